@@ -187,7 +187,7 @@ bench: build venv-test ## our own benchmarks: record, wire, log by criterion; th
 	$(PY) bench/node.py $(BIN)/wellhead
 
 .PHONY: compare
-compare: build lib venv-test wheel ## side by side with the rivals on this machine, A B A B: make compare [ONLY=broker|secure|cluster|clients|streams|sql] [FIGURES=name,...]; writes docs/benchmarks.md
+compare: build lib venv-test wheel ## side by side with the rivals on this machine, A B A B: make compare [ONLY=broker|secure|cluster|clients|package|streams|sql] [FIGURES=name,...]; writes docs/benchmarks.md
 	cargo build --locked --quiet --release $(PACKAGES) -p wellhead-streams --example measure
 	$(PY) bench/compare --target $(CARGO_TARGET_DIR) --only "$(ONLY)" --figures "$(FIGURES)"
 

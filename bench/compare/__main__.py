@@ -1,5 +1,6 @@
-"""`make compare [ONLY=broker|secure|cluster|clients|streams|sql] [FIGURES=name,...]`: everything, or a part of it, measured beside its rivals on this machine. Each run
-of a figure is a JSON line on standard output; tables and plots go to docs/benchmarks.md; the last line counts the aims."""
+"""`make compare [ONLY=part,...] [FIGURES=name,...]`: everything, or some of `PARTS`, measured
+beside its rivals on this machine. Each run of a figure is a JSON line on standard output; tables
+and plots go to docs/benchmarks.md; the last line counts the aims."""
 
 import argparse
 from pathlib import Path
@@ -8,17 +9,20 @@ import broker
 import clients
 import cluster
 import common
+import package
 import secure
 import sql
 import streams
 
-PARTS = {"broker": broker, "secure": secure, "cluster": cluster, "clients": clients, "streams": streams, "sql": sql}
+PARTS = {
+    part.__name__: part for part in (broker, secure, cluster, clients, package, streams, sql)
+}
 
 
 def main():
     p = argparse.ArgumentParser(prog="compare", description=__doc__)
     p.add_argument("--target", type=Path, required=True, help="the Cargo target folder")
-    p.add_argument("--only", default="", help="broker, secure, cluster, clients, streams or sql")
+    p.add_argument("--only", default="", help=", ".join(PARTS))
     p.add_argument("--figures", default="", help="some of a part's figures, with commas between")
     p.add_argument("--rounds", type=int, default=3)
     a = p.parse_args()
@@ -29,7 +33,8 @@ def main():
     for name, part in PARTS.items():
         if not a.only or name in a.only.split(","):
             part.measure(f, names)
-    print(f"{len(f.held)} aims hold, {len(f.short)} fall short" + (": " + "; ".join(f.short) if f.short else ""))
+    which = ": " + "; ".join(f.short) if f.short else ""
+    print(f"{len(f.held)} aims hold, {len(f.short)} fall short{which}")
 
 
 if __name__ == "__main__":

@@ -1,10 +1,13 @@
-"""Wellhead: a durable, Kafka-protocol event log in your process, and clients for it or for any Kafka cluster.
+"""Wellhead: a durable, Kafka-protocol event log in your process, and clients for it or for any
+Kafka cluster.
 
-The names and behaviours are those of confluent-kafka, so `import wellhead as confluent_kafka` runs everyday scripts. Beyond them:
-`Broker` (the log itself, embedded), `Consumer.batches()` (records as Arrow columns), `wellhead.aio` (asyncio without threads).
+The names and behaviours are those of confluent-kafka, so `import wellhead as confluent_kafka` runs
+everyday scripts. Beyond them: `Broker` (the log itself, embedded), `Consumer.batches()` (records as
+Arrow columns), `wellhead.aio` (asyncio without threads).
 """
 
 import atexit as _atexit
+import importlib as _importlib
 import os as _os
 from typing import TYPE_CHECKING as _TYPE_CHECKING
 from typing import Any as _Any
@@ -13,7 +16,6 @@ from . import _main_only as _main_only  # first: it may refuse
 from . import _live, _wellhead
 from ._broker import Broker
 from ._clients import Consumer, ConsumerGroupMetadata, Producer
-from ._load import Loaded, load
 from ._model import (
     AcknowledgeType,
     ConsumerGroupState,
@@ -29,8 +31,6 @@ from ._model import (
     Uuid,
 )
 from ._partitioners import consistent, fnv1a, murmur2
-from ._sql import sql
-from ._table import TopicTable, table
 from ._wellhead import Batch, KafkaError, KafkaException, Message, TopicPartition
 from .admin import AdminClient
 from .cimpl import (
@@ -50,7 +50,21 @@ from .deserializing_consumer import DeserializingConsumer
 from .serializing_producer import SerializingProducer
 
 if _TYPE_CHECKING:
+    from ._load import Loaded, load
+    from ._sql import sql
+    from ._table import TopicTable, table
     from .aio import AsyncConsumer, AsyncProducer
+
+#: Names whose modules are loaded by who first uses them: a producer's start does not wait for them.
+_LATER = {
+    "AsyncConsumer": ".aio",
+    "AsyncProducer": ".aio",
+    "Loaded": "._load",
+    "load": "._load",
+    "sql": "._sql",
+    "TopicTable": "._table",
+    "table": "._table",
+}
 
 __version__: str = _wellhead.__version__
 
@@ -104,7 +118,7 @@ __all__ = [
 
 
 def _forked() -> None:
-    """A child of a fork makes its own clients; one that was made before says so there instead of hanging."""
+    """A fork's child makes its own clients; one from before says so there instead of hanging."""
     _wellhead._forked()
     _live.forked()
 
@@ -112,17 +126,20 @@ def _forked() -> None:
 if hasattr(_os, "register_at_fork"):
     _os.register_at_fork(after_in_child=_forked)
 
-# Ends what still lives: producers send what is queued (for a few seconds at most), consumers leave their groups, brokers close.
+# Ends what still lives: producers send what is queued (for a few seconds at most), consumers leave
+# their groups, brokers close.
 _atexit.register(_live.end)
 
 
 def __getattr__(name: str) -> _Any:
-    # asyncio is loaded by those who use it.
-    if name in ("AsyncConsumer", "AsyncProducer"):
-        from . import aio
+    if name not in _LATER:
+        raise AttributeError(f"module 'wellhead' has no attribute {name!r}")
+    found = globals()[name] = getattr(_importlib.import_module(_LATER[name], __name__), name)
+    return found
 
-        return getattr(aio, name)
-    raise AttributeError(f"module 'wellhead' has no attribute {name!r}")
+
+def __dir__() -> list[str]:
+    return sorted({*globals(), *_LATER})
 
 
 def load_ipython_extension(shell: _Any) -> None:

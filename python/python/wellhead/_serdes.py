@@ -1,11 +1,13 @@
-"""The pair of serializers, or deserializers, of one client: given ready made, or built from its configuration.
+"""The pair of serializers, or deserializers, of one client: given ready made, or built from its
+configuration.
 
-Owns: which of them the client had built, and so closes; and what of the configuration the builders leave to it. Written once for both kinds
-of clients: what may wait is a coroutine, and `at_once` runs one that never does. What is done for each record is the clients' own.
+Owns: which of them the client had built, and so closes; and what of the configuration the builders
+leave to it. Written once for both kinds of clients: what may wait is a coroutine, and `at_once`
+runs one that never does. What is done for each record is the clients' own.
 """
 
-import inspect
 import weakref
+from collections.abc import Awaitable
 from typing import Any, Callable, Coroutine, Dict, List, Optional, Tuple, TypeVar
 
 T = TypeVar("T")
@@ -22,15 +24,19 @@ def at_once(work: "Coroutine[Any, Any, T]") -> T:
         done: T = e.value
         return done
     work.close()
-    raise TypeError("a serializer that has to be awaited is for AsyncSerializingProducer and AsyncDeserializingConsumer")
+    raise TypeError(
+        "a serializer that has to be awaited is for AsyncSerializingProducer and "
+        "AsyncDeserializingConsumer"
+    )
 
 
 async def awaited(value: Any) -> Any:
-    return await value if inspect.isawaitable(value) else value
+    return await value if isinstance(value, Awaitable) else value
 
 
 class Serdes:
-    """`kind` is "serializer" or "deserializer"; `conf` may have `key.<kind>`, or `key.<kind>.builder`, and the same of the value."""
+    """`kind` is "serializer" or "deserializer"; `conf` may have `key.<kind>`, or
+    `key.<kind>.builder`, and the same of the value."""
 
     def __init__(self, kind: str, conf: Dict[str, Any]) -> None:
         self._conf = dict(conf)
@@ -46,7 +52,8 @@ class Serdes:
                 raise ValueError(f"{name} and {name}.builder are both set: one of them is enough")
 
     async def build(self) -> Dict[str, Any]:
-        """Has the builders do their work, each with the whole configuration. Gives what none of them took for itself."""
+        """Has the builders do their work, each with the whole configuration. Gives what none of
+        them took for itself."""
         left: Optional[Dict[str, Any]] = None
         try:
             for i, (name, builder) in enumerate(self._builders):
@@ -54,7 +61,10 @@ class Serdes:
                     continue
                 made = await awaited(builder.build(dict(self._conf), i == 0))
                 if not (isinstance(made, tuple) and len(made) == 2 and isinstance(made[1], dict)):
-                    raise ValueError(f"{name}: build() must return the serializer and a dict of the configuration it leaves, not {made!r}")
+                    raise ValueError(
+                        f"{name}: build() must return the serializer and a dict of the "
+                        f"configuration it leaves, not {made!r}"
+                    )
                 self.pair[i], rest = made
                 self._built.append(made[0])
                 left = rest if left is None else {k: v for k, v in rest.items() if k in left}
@@ -75,7 +85,8 @@ class Serdes:
             raise
 
     def introduce(self, client: Any, setter: str) -> None:
-        """Tells those that want to know how to ask for the cluster's id. Nobody is asked yet, and the client is not held."""
+        """Tells those that want to know how to ask for the cluster's id. Nobody is asked yet, and
+        the client is not held."""
         asked = weakref.ref(client)
 
         def cluster_id() -> Any:
@@ -88,7 +99,8 @@ class Serdes:
                 tell(cluster_id)
 
     async def close(self) -> None:
-        """Ends those that were built here. All of them, whatever one says; then its exception is raised."""
+        """Ends those that were built here. All of them, whatever one says; then its exception is
+        raised."""
         built, self._built = self._built, []
         failed: Optional[BaseException] = None
         for serde in built:
