@@ -10,6 +10,28 @@ use std::ptr;
 use wellhead::{DeliveryReport, Event, Loan, Persisted, RecordSet, TopicPartition, TopicPartitionOffset};
 use wellhead_base::Error;
 
+/// An offset: the first record that a partition has.
+pub const WH_OFFSET_BEGINNING: i64 = -2;
+/// An offset: the next record that will come.
+pub const WH_OFFSET_END: i64 = -1;
+/// An offset: what the group committed.
+pub const WH_OFFSET_STORED: i64 = -1000;
+/// No offset.
+pub const WH_OFFSET_INVALID: i64 = -1001;
+/// Offsets below this count back from the end: see WH_OFFSET_TAIL.
+pub const WH_OFFSET_TAIL_BASE: i64 = -2000;
+/// No partition: the producer chooses one.
+pub const WH_PARTITION_ANY: i32 = -1;
+// cbindgen needs the numbers themselves.
+const _: () = {
+    assert!(WH_OFFSET_BEGINNING == wellhead::OFFSET_BEGINNING);
+    assert!(WH_OFFSET_END == wellhead::OFFSET_END);
+    assert!(WH_OFFSET_STORED == wellhead::OFFSET_STORED);
+    assert!(WH_OFFSET_INVALID == wellhead::OFFSET_INVALID);
+    assert!(WH_OFFSET_TAIL_BASE == wellhead::OFFSET_TAIL_BASE);
+    assert!(WH_PARTITION_ANY == wellhead::PARTITION_ANY);
+};
+
 /// Records of one partition: `first` and `count` are rows of the records table.
 pub const WH_EVENT_RECORDS: u32 = 1;
 /// The end of a partition was reached at `offset`.
@@ -41,7 +63,7 @@ pub struct wh_event {
     pub topic_len: u32,
     /// RECORDS: of the leader that wrote them; -1 where not known.
     pub leader_epoch: i32,
-    /// RECORDS: of the first record; EOF: of the end; ERROR: of what cannot be read, -1001 where that is none.
+    /// RECORDS: of the first record; EOF: of the end; ERROR: of what cannot be read, WH_OFFSET_INVALID where that is none.
     pub offset: i64,
     pub first: u32,
     pub count: u32,
@@ -79,7 +101,7 @@ pub struct wh_partition {
     pub topic_offset: u64,
     pub topic_len: u32,
     pub partition: i32,
-    /// -2 the beginning, -1 the end, -1000 what the group committed, -1001 none, -2000 - n: n before the end.
+    /// A record's offset, or one of WH_OFFSET_...
     pub offset: i64,
     /// -1 where not known.
     pub leader_epoch: i32,
@@ -102,7 +124,7 @@ impl Default for wh_partition {
             topic_offset: 0,
             topic_len: 0,
             partition: -1,
-            offset: -1001,
+            offset: WH_OFFSET_INVALID,
             leader_epoch: -1,
             code: 0,
             metadata_offset: 0,
@@ -266,12 +288,12 @@ impl Batch {
         });
     }
     pub fn push_tp(&mut self, p: &TopicPartition) {
-        self.push_partition(&p.at(-1001));
+        self.push_partition(&p.at(WH_OFFSET_INVALID));
     }
 
     /// Appends one event, copying what it holds.
     pub fn push_event(&mut self, event: &Event) {
-        let mut row = wh_event { partition: -1, leader_epoch: -1, offset: -1001, ..wh_event::default() };
+        let mut row = wh_event { partition: -1, leader_epoch: -1, offset: WH_OFFSET_INVALID, ..wh_event::default() };
         match event {
             Event::Records(set) => return self.push_records(set, usize::MAX),
             Event::PartitionEof { topic, partition, offset } => {
@@ -364,7 +386,7 @@ impl Batch {
             topic_offset,
             topic_len,
             leader_epoch: set.leader_epoch,
-            offset: if set.is_empty() { -1001 } else { set.first_offset() },
+            offset: if set.is_empty() { WH_OFFSET_INVALID } else { set.first_offset() },
             first: first as u32,
             count: count as u32,
             ..wh_event::default()

@@ -79,7 +79,7 @@ pub unsafe extern "C" fn wh_consumer_subscription(consumer: u64, batch: *mut u64
     })
 }
 
-/// Changes the assignment: `how` is WH_ASSIGN_... The offset of an entry may be special; -1001 means the committed one, else
+/// Changes the assignment: `how` is WH_ASSIGN_... The offset of an entry may be special; WH_OFFSET_INVALID means the committed one, else
 /// auto.offset.reset.
 ///
 /// # Safety
@@ -265,9 +265,9 @@ pub unsafe extern "C" fn wh_consumer_store_offsets(
     })
 }
 
-/// wh_consumer_offsets: what the group committed; -1001 where nothing.
+/// wh_consumer_offsets: what the group committed; WH_OFFSET_INVALID where nothing.
 pub const WH_OFFSETS_COMMITTED: u32 = 0;
-/// wh_consumer_offsets: one past the last record polled; -1001 before the first. Does not block.
+/// wh_consumer_offsets: one past the last record polled; WH_OFFSET_INVALID before the first. Does not block.
 pub const WH_OFFSETS_POSITION: u32 = 1;
 /// wh_consumer_offsets: the first offset at or after each entry's `offset`, which is a time in milliseconds; -1 when there is none.
 pub const WH_OFFSETS_FOR_TIMES: u32 = 2;

@@ -11,7 +11,10 @@ static void codes(void) {
 
 static void structs(void) {
     wh_send s = WH_SEND_INIT, want_s = {.key_len = -1, .value_len = -1, .partition = -1};
-    wh_partition p = WH_PARTITION_INIT, want_p = {.partition = -1, .offset = -1001, .leader_epoch = -1, .metadata_len = -1};
+    wh_partition p = WH_PARTITION_INIT, want_p = {
+        .partition = WH_PARTITION_ANY, .offset = WH_OFFSET_INVALID,
+        .leader_epoch = -1, .metadata_len = -1};
+    CHECK(WH_OFFSET_TAIL(2 + 3) == -2005 && -WH_OFFSET_BEGINNING == 2);
     CHECK(memcmp(&s, &want_s, sizeof s) == 0);
     CHECK(memcmp(&p, &want_p, sizeof p) == 0);
 }
