@@ -1,5 +1,7 @@
 //! Times as people type them: UTC unless they say otherwise, without a time zone database.
 
+use wellhead::streams::calendar;
+
 /// Milliseconds since the epoch from digits, or from a date and perhaps a time: `2026-01-31`, `2026-01-31T12:00`,
 /// `2026-01-31 12:00:00.250+02:00`. Without a zone it is UTC.
 pub fn parse(s: &str) -> Option<i64> {
@@ -13,11 +15,11 @@ pub fn parse(s: &str) -> Option<i64> {
     };
     let mut parts = date.splitn(3, '-').map(|p| number(p, if p.len() == 4 { 4 } else { 2 }));
     let (year, month, day) = (parts.next()??, parts.next()??, parts.next()??);
-    if !(1..=12).contains(&month) || day < 1 || day > days_in(year, month) {
+    if !(1..=12).contains(&month) || day < 1 || day > calendar::days_in(year, month) {
         return None;
     }
     let (clock, zone_minutes) = split_zone(clock)?;
-    let mut ms = days_from_civil(year, month, day) * 86_400_000;
+    let mut ms = calendar::days_of(year, month, day) * calendar::DAY_MS;
     if !clock.is_empty() {
         let (whole, fraction) = clock.split_once(['.', ',']).unwrap_or((clock, ""));
         let mut parts = whole.splitn(3, ':').map(|p| number(p, 2));
@@ -57,24 +59,6 @@ fn split_zone(clock: &str) -> Option<(&str, i64)> {
     };
     let sign = if clock.as_bytes()[at] == b'-' { -1 } else { 1 };
     Some((&clock[..at], sign * (hours * 60 + minutes)))
-}
-
-fn days_in(y: i64, m: i64) -> i64 {
-    match m {
-        2 if y % 4 == 0 && (y % 100 != 0 || y % 400 == 0) => 29,
-        2 => 28,
-        4 | 6 | 9 | 11 => 30,
-        _ => 31,
-    }
-}
-
-// Days since 1970-01-01 in the proleptic Gregorian calendar; years count from March so that the leap day is the last.
-fn days_from_civil(y: i64, m: i64, d: i64) -> i64 {
-    let y = if m <= 2 { y - 1 } else { y };
-    let era = y.div_euclid(400);
-    let year_of_era = y.rem_euclid(400);
-    let day_of_year = (153 * ((m + 9) % 12) + 2) / 5 + d - 1;
-    era * 146_097 + year_of_era * 365 + year_of_era / 4 - year_of_era / 100 + day_of_year - 719_468
 }
 
 #[cfg(test)]

@@ -1,35 +1,39 @@
-//! The calendar: milliseconds since the epoch to days, months and years and back, in UTC, by the day counts of the proleptic Gregorian
-//! calendar; and times as ISO 8601 text. Knows no time zone beside a numeric offset in a text.
+//! The calendar: milliseconds since the epoch to days, months and years and back, in UTC; and times
+//! as ISO 8601 text. Knows no time zone beside a numeric offset in a text.
+//!
+//! The days are chrono's. Its years end at 262,142 and those of a time stamp do not, so it is asked
+//! about the first 400, after which the Gregorian calendar repeats itself.
+
+use chrono::{Datelike, NaiveDate};
 
 pub const DAY_MS: i64 = 86_400_000;
+const ERA_YEARS: i64 = 400;
+const ERA_DAYS: i64 = 146_097;
+/// 1970-01-01 as chrono counts days: 0001-01-01 is the first.
+const EPOCH: i64 = 719_163;
 
-/// Days since the epoch of a date (month 1 to 12). The year begins in March here, so that the leap day is the last one.
-pub fn days_of(year: i64, month: i64, day: i64) -> i64 {
-    let y = if month <= 2 { year - 1 } else { year };
-    let era = y.div_euclid(400);
-    let of_era = y - era * 400;
-    let of_year = (153 * ((month + 9) % 12) + 2) / 5 + day - 1;
-    era * 146_097 + of_era * 365 + of_era / 4 - of_era / 100 + of_year - 719_468
+/// The first day of a month in the first era. A month that there is not is the nearest one.
+fn first_of(year: i64, month: i64) -> NaiveDate {
+    let (year, month) = (year.rem_euclid(ERA_YEARS) as i32, month.clamp(1, 12) as u32);
+    NaiveDate::from_ymd_opt(year, month, 1).expect("every month has a first day")
 }
+
+/// Days since the epoch of a date (month 1 to 12).
+pub fn days_of(year: i64, month: i64, day: i64) -> i64 {
+    let first = i64::from(first_of(year, month).num_days_from_ce());
+    year.div_euclid(ERA_YEARS) * ERA_DAYS + first + day - 1 - EPOCH
+}
+
 /// Year, month (1 to 12) and day (1 to 31) of a day since the epoch.
 pub fn date_of(days: i64) -> (i64, i64, i64) {
-    let z = days + 719_468;
-    let era = z.div_euclid(146_097);
-    let of_era = z - era * 146_097;
-    let year = (of_era - of_era / 1460 + of_era / 36_524 - of_era / 146_096) / 365;
-    let of_year = of_era - (365 * year + year / 4 - year / 100);
-    let m = (5 * of_year + 2) / 153;
-    let month = if m < 10 { m + 3 } else { m - 9 };
-    (year + era * 400 + i64::from(month <= 2), month, of_year - (153 * m + 2) / 5 + 1)
+    let of_era = (days.rem_euclid(ERA_DAYS) + EPOCH) as i32;
+    let date = NaiveDate::from_num_days_from_ce_opt(of_era).expect("between 1970 and 2370");
+    let year = days.div_euclid(ERA_DAYS) * ERA_YEARS + i64::from(date.year());
+    (year, date.month().into(), date.day().into())
 }
 
 pub fn days_in(year: i64, month: i64) -> i64 {
-    match month {
-        4 | 6 | 9 | 11 => 30,
-        2 if year % 4 == 0 && (year % 100 != 0 || year % 400 == 0) => 29,
-        2 => 28,
-        _ => 31,
-    }
+    first_of(year, month).num_days_in_month().into()
 }
 
 struct Text<'a>(&'a [u8]);

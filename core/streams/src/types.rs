@@ -236,23 +236,9 @@ impl fmt::Display for Schema {
 
 /// The name that is nearest to a misspelt one, where one is near: at most a third of its letters differ.
 pub fn nearest<'a>(name: &str, among: &[&'a str]) -> Option<&'a str> {
-    let best = among.iter().map(|n| (distance(&name.to_lowercase(), &n.to_lowercase()), *n)).min()?;
+    let lower = name.to_lowercase();
+    let best = among.iter().map(|n| (strsim::levenshtein(&lower, &n.to_lowercase()), *n)).min()?;
     (best.0 <= name.chars().count().div_ceil(3)).then_some(best.1)
-}
-
-fn distance(a: &str, b: &str) -> usize {
-    let b: Vec<char> = b.chars().collect();
-    let mut row: Vec<usize> = (0..=b.len()).collect();
-    for (i, x) in a.chars().enumerate() {
-        let mut corner = row[0];
-        row[0] = i + 1;
-        for (j, y) in b.iter().enumerate() {
-            let next = (corner + usize::from(x != *y)).min(row[j] + 1).min(row[j + 1] + 1);
-            corner = row[j + 1];
-            row[j + 1] = next;
-        }
-    }
-    row[b.len()]
 }
 
 #[cfg(test)]

@@ -169,23 +169,9 @@ pub fn nearest<'a>(candidates: impl Iterator<Item = &'a str>, name: &str) -> Opt
     if name.len() > 200 {
         return None;
     }
-    candidates.map(|c| (distance(c, &name), c)).min_by_key(|&(d, _)| d).filter(|&(d, c)| d <= 2 + c.len().min(name.len()) / 5).map(|(_, c)| c)
-}
-
-/// Levenshtein's distance over bytes.
-fn distance(a: &str, b: &str) -> usize {
-    let (a, b) = (a.as_bytes(), b.as_bytes());
-    let mut row: Vec<usize> = (0..=b.len()).collect();
-    for (i, ca) in a.iter().enumerate() {
-        let mut diagonal = row[0];
-        row[0] = i + 1;
-        for (j, cb) in b.iter().enumerate() {
-            let cost = if ca == cb { diagonal } else { diagonal + 1 };
-            diagonal = row[j + 1];
-            row[j + 1] = cost.min(row[j] + 1).min(diagonal + 1);
-        }
-    }
-    row[b.len()]
+    let distances = candidates.map(|c| (strsim::levenshtein(c, &name), c));
+    let (distance, best) = distances.min_by_key(|&(d, _)| d)?;
+    (distance <= 2 + best.len().min(name.len()) / 5).then_some(best)
 }
 
 /// Properties with checked values: what was set, under canonical names, over a table's defaults.

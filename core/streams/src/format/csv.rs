@@ -5,6 +5,9 @@
 //! between two delimiters is null; `""` is an empty text. One line break at the line's end is allowed and not written, whichever system's
 //! it is or what is left of it, and so is a byte-order mark at its beginning. A line with fewer fields than columns is a bad row; fields
 //! beyond the columns are skipped, though they must be well-formed. A value's text is what `text` reads and writes.
+//!
+//! The crate `csv`, which reads files, is not used here: it cannot tell a null from `""`, and it
+//! takes a broken line without a word.
 
 use super::column::Rows;
 use super::{Decoded, Decoder, Encoder, columns_of, text};

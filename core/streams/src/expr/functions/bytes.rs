@@ -212,46 +212,6 @@ fn hash_column(v: &Value, ty: &Type, hashes: &mut [u64]) {
     }
 }
 
-const P1: u64 = 0x9e37_79b1_85eb_ca87;
-const P2: u64 = 0xc2b2_ae3d_27d4_eb4f;
-const P3: u64 = 0x1656_67b1_9e37_79f9;
-const P4: u64 = 0x85eb_ca77_c2b2_ae63;
-const P5: u64 = 0x27d4_eb2f_1656_67c5;
-
-fn round(acc: u64, word: u64) -> u64 {
-    acc.wrapping_add(word.wrapping_mul(P2)).rotate_left(31).wrapping_mul(P1)
-}
-/// XXH64 as its specification has it.
-pub(crate) fn xxh64(data: &[u8], seed: u64) -> u64 {
-    let word = |b: &[u8]| u64::from_le_bytes(b.try_into().expect("eight bytes"));
-    let mut stripes = data.chunks_exact(32);
-    let mut h = if data.len() >= 32 {
-        let mut acc = [seed.wrapping_add(P1).wrapping_add(P2), seed.wrapping_add(P2), seed, seed.wrapping_sub(P1)];
-        for s in &mut stripes {
-            for (a, w) in acc.iter_mut().zip(s.chunks_exact(8)) {
-                *a = round(*a, word(w));
-            }
-        }
-        let mixed = [1, 7, 12, 18].iter().zip(acc).fold(0u64, |h, (r, a)| h.wrapping_add(a.rotate_left(*r)));
-        acc.iter().fold(mixed, |h, a| (h ^ round(0, *a)).wrapping_mul(P1).wrapping_add(P4))
-    } else {
-        seed.wrapping_add(P5)
-    };
-    h = h.wrapping_add(data.len() as u64);
-    let mut words = stripes.remainder().chunks_exact(8);
-    for w in &mut words {
-        h = (h ^ round(0, word(w))).rotate_left(27).wrapping_mul(P1).wrapping_add(P4);
-    }
-    let mut rest = words.remainder();
-    if let Some((four, tail)) = rest.split_at_checked(4) {
-        let w = u64::from(u32::from_le_bytes(four.try_into().expect("four bytes")));
-        h = (h ^ w.wrapping_mul(P1)).rotate_left(23).wrapping_mul(P2).wrapping_add(P3);
-        rest = tail;
-    }
-    for b in rest {
-        h = (h ^ u64::from(*b).wrapping_mul(P5)).rotate_left(11).wrapping_mul(P1);
-    }
-    h = (h ^ h >> 33).wrapping_mul(P2);
-    h = (h ^ h >> 29).wrapping_mul(P3);
-    h ^ h >> 32
+fn xxh64(data: &[u8], seed: u64) -> u64 {
+    twox_hash::XxHash64::oneshot(seed, data)
 }
