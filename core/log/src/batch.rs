@@ -1,11 +1,22 @@
-//! Batch headers as they lie in a segment, without the records: what offset lookups, replays of producer state and the end of a
-//! clean log need. The layout is record's; here it is read from 61 bytes where record's borrowed batch needs the whole batch.
+//! Batches as they lie in a segment: their headers, and the two ways to walk them, by the headers
+//! alone ([`HeaderScan`]) or with every checksum ([`CrcScan`]).
+//!
+//! The layout is record's, whose borrowed batch needs all of a batch's bytes. Here a header is read
+//! from its 61 bytes alone, and no other file of this crate knows a position or a bit of it.
 
 use std::io;
+use wellhead_base::bugs::{self, Bug};
 use wellhead_base::env::DiskFile;
-use wellhead_record::{HEADER_LEN, LOG_OVERHEAD, MAGIC};
+use wellhead_record::{BatchRef, HEADER_LEN, LOG_OVERHEAD, MAGIC, crc32c};
+
+const MAGIC_AT: usize = 16;
+/// Where a batch's CRC stands, and where what it covers begins.
+const CRC_AT: usize = 17;
+const CRC_FROM: usize = 21;
 
 const LOG_APPEND_TIME: i16 = 0x08;
+const TRANSACTIONAL: i16 = 0x10;
+const CONTROL: i16 = 0x20;
 const DELETE_HORIZON: i16 = 0x40;
 
 /// One batch's header.
@@ -50,7 +61,7 @@ impl Header {
             base_sequence: i32_at(53),
             record_count: i32_at(57),
         };
-        let sound = h[16] as i8 == MAGIC
+        let sound = h[MAGIC_AT] as i8 == MAGIC
             && header.len >= HEADER_LEN as u64
             && header.base_offset >= 0
             && header.last_offset_delta >= 0
@@ -68,8 +79,28 @@ impl Header {
         if self.base_sequence < 0 { -1 } else { ((i64::from(self.base_sequence) + i64::from(self.last_offset_delta)) & 0x7fff_ffff) as i32 }
     }
     pub(crate) fn is_control(&self) -> bool {
-        self.attributes & 0x20 != 0
+        self.attributes & CONTROL != 0
     }
+    pub(crate) fn is_transactional(&self) -> bool {
+        self.attributes & TRANSACTIONAL != 0
+    }
+    /// The time at which the batch begins: under LogAppendTime the one that all its records have.
+    pub(crate) fn first_timestamp(&self) -> i64 {
+        if self.attributes & LOG_APPEND_TIME == 0 { self.base_timestamp } else { self.max_timestamp }
+    }
+}
+
+/// Whether a batch may begin where `bytes` do, which are a header's length at least. For searches:
+/// it looks at one byte.
+pub(crate) fn may_begin(bytes: &[u8]) -> bool {
+    bytes[MAGIC_AT] as i8 == MAGIC
+}
+
+/// Of the beginning of a batch, a header's length at least: the CRC of the bytes so far, and the one
+/// that the header names for all of them.
+pub(crate) fn crcs(head: &[u8]) -> (u32, u32) {
+    let named = head[CRC_AT..CRC_FROM].try_into().expect("four bytes");
+    (crc32c(&head[CRC_FROM..]), u32::from_be_bytes(named))
 }
 
 /// Why a scan cannot go on.
@@ -136,6 +167,128 @@ impl<'a> HeaderScan<'a> {
                 Ok(Some((pos, h)))
             }
             _ => Err(ScanStop::Bad(pos)),
+        }
+    }
+}
+
+/// Bytes that a [`CrcScan`] reads at once.
+const READ_BYTES: usize = 1 << 20;
+
+/// Walks whole batches and checks their CRC.
+pub(crate) struct CrcScan<'a> {
+    file: &'a dyn DiskFile,
+    pos: u64,
+    end: u64,
+    buf: Vec<u8>,
+    buf_pos: u64,
+}
+
+impl<'a> CrcScan<'a> {
+    /// From `pos`, where a batch begins, up to `end`.
+    pub(crate) fn new(file: &'a dyn DiskFile, pos: u64, end: u64) -> Self {
+        Self { file, pos, end, buf: Vec::new(), buf_pos: 0 }
+    }
+    /// Where the next batch begins.
+    pub(crate) fn pos(&self) -> u64 {
+        self.pos
+    }
+    /// The bytes of the batch that `next` gave.
+    pub(crate) fn batch(&self, pos: u64, h: &Header) -> &[u8] {
+        let at = (pos - self.buf_pos) as usize;
+        &self.buf[at..at + h.len as usize]
+    }
+    /// The next batch, which must not begin below `offset_min`.
+    pub(crate) fn next(&mut self, offset_min: i64) -> Result<Option<(u64, Header)>, ScanStop> {
+        if self.pos >= self.end {
+            return Ok(None);
+        }
+        let bad = ScanStop::Bad(self.pos);
+        let left = self.end - self.pos;
+        if left < HEADER_LEN as u64 {
+            return Err(bad);
+        }
+        self.fill(HEADER_LEN as u64)?;
+        let Some(h) = Header::parse(self.at()) else { return Err(bad) };
+        // The length is within the file before anything is allocated for it.
+        if h.base_offset < offset_min || h.len > left {
+            return Err(bad);
+        }
+        self.fill(h.len)?;
+        match BatchRef::parse(self.at()) {
+            Ok(b) if b.len() as u64 == h.len && (b.verify_crc().is_ok() || bugs::on(Bug::RecoverySkipsCrc)) => {}
+            _ => return Err(bad),
+        }
+        let pos = self.pos;
+        self.pos += h.len;
+        Ok(Some((pos, h)))
+    }
+    fn at(&self) -> &[u8] {
+        &self.buf[(self.pos - self.buf_pos) as usize..]
+    }
+    /// Has `need` bytes in the buffer at the position.
+    fn fill(&mut self, need: u64) -> Result<(), ScanStop> {
+        if self.pos >= self.buf_pos && self.pos + need <= self.buf_pos + self.buf.len() as u64 {
+            return Ok(());
+        }
+        let want = (self.end - self.pos).min(need.max(READ_BYTES as u64)) as usize;
+        self.buf.resize(want, 0);
+        self.buf_pos = self.pos;
+        match self.file.read_exact_at(&mut self.buf, self.pos) {
+            Ok(()) => Ok(()),
+            Err(e) if e.kind() == io::ErrorKind::UnexpectedEof => Err(ScanStop::Bad(self.pos)),
+            Err(e) => Err(ScanStop::Io(e)),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use wellhead_record::{BatchBuilder, BuilderOptions, NO_HEADERS, TimestampType};
+
+    #[test]
+    fn a_header_says_what_record_reads_from_the_whole_batch() {
+        let plain = BuilderOptions {
+            base_offset: 1 << 40,
+            leader_epoch: 3,
+            producer_id: 1 << 35,
+            producer_epoch: 5,
+            base_sequence: i32::MAX,
+            ..BuilderOptions::default()
+        };
+        let appended = TimestampType::LogAppendTime;
+        for (options, first) in [
+            (plain.clone(), 1_000),
+            (BuilderOptions { transactional: true, ..plain }, 1_000),
+            (BuilderOptions { control: true, ..plain }, 1_000),
+            (BuilderOptions { timestamp_type: appended, log_append_time_ms: 7, ..plain }, 7),
+            (BuilderOptions { delete_horizon_ms: Some(9_000), ..plain }, 9_000),
+        ] {
+            let mut builder = BatchBuilder::new(options);
+            for time in [1_000, 3_000, 2_000] {
+                builder.append(time, None, Some(b"v"), NO_HEADERS).unwrap();
+            }
+            let bytes = builder.finish().unwrap();
+            let b = BatchRef::parse(&bytes).unwrap();
+            let h = Header::parse(&bytes[..HEADER_LEN]).unwrap();
+            let whole = Header {
+                base_offset: b.base_offset(),
+                len: b.len() as u64,
+                leader_epoch: b.leader_epoch(),
+                attributes: b.attributes(),
+                last_offset_delta: b.last_offset_delta(),
+                base_timestamp: b.base_timestamp(),
+                max_timestamp: b.max_timestamp(),
+                producer_id: b.producer_id(),
+                producer_epoch: b.producer_epoch(),
+                base_sequence: b.base_sequence(),
+                record_count: b.record_count(),
+            };
+            assert_eq!(h, whole);
+            assert_eq!((h.is_control(), h.is_transactional()), (b.is_control(), b.is_transactional()));
+            assert_eq!((h.last_sequence(), h.first_timestamp()), (b.last_sequence(), first));
+            assert_eq!(crcs(&bytes), (b.crc(), b.crc()));
+            assert!(may_begin(&bytes) && !may_begin(&bytes[1..]));
         }
     }
 }

@@ -8,12 +8,11 @@
 //! segment. The map of keys has a bound; what does not fit waits for the next run.
 
 use crate::append::options_of;
-use crate::batch::{Header, HeaderScan, ScanStop};
+use crate::batch::{CrcScan, Header, HeaderScan, ScanStop};
 use crate::config::LogConfig;
 use crate::error::LogError;
 use crate::load::install_swap;
 use crate::partition::{LogPos, PartitionLog, View};
-use crate::recover::CrcScan;
 use crate::segment::{IndexEntries, Segment, Times, file_name};
 use std::collections::HashMap;
 use std::hash::{BuildHasher, RandomState};

@@ -2,9 +2,8 @@
 //!
 //! Every batch's CRC is checked, and its records. Reads only; who goes past such a place is [`crate::past`].
 
-use crate::batch::{Header, ScanStop};
+use crate::batch::{CrcScan, Header, ScanStop, may_begin};
 use crate::error::LogError;
-use crate::recover::CrcScan;
 use crate::segment::Segment;
 use wellhead_base::env::DiskFile;
 use wellhead_record::{BatchRef, HEADER_LEN};
@@ -76,7 +75,7 @@ fn find_batch(file: &dyn DiskFile, from: u64, end: u64, offset: i64, below: Opti
         file.read_exact_at(&mut window, pos)?;
         let last = window.len() - HEADER_LEN;
         for at in 0..=last {
-            if window[at + 16] != 2 {
+            if !may_begin(&window[at..]) {
                 continue;
             }
             let Some(h) = Header::parse(&window[at..]) else { continue };

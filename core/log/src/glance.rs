@@ -15,8 +15,6 @@ use wellhead_record::{BatchRef, EndTxnMarker};
 
 /// A producer snapshot of Kafka's holds 46 bytes a producer; a larger one is damaged.
 const SNAPSHOT_BYTES_MAX: u64 = 256 << 20;
-/// The attribute of a batch that belongs to a transaction.
-const TRANSACTIONAL: i16 = 0x10;
 /// A marker has about 80 bytes.
 const MARKER_BYTES_MAX: u64 = 4096;
 
@@ -81,7 +79,7 @@ pub fn transactions(disk: &dyn Disk, partition: &Path) -> Result<Transactions, L
         let mut scan = HeaderScan::new(&*file, 0, end, base);
         // What cannot be read ends it: whether that is damage is for who opens the log.
         while let Ok(Some((at, h))) = scan.next() {
-            if h.base_offset < from || h.attributes & TRANSACTIONAL == 0 {
+            if h.base_offset < from || !h.is_transactional() {
                 continue;
             }
             if !h.is_control() {

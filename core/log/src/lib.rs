@@ -47,6 +47,7 @@ pub mod sim;
 mod sound;
 mod sync;
 mod told;
+mod torn;
 
 pub use compact::Compacted;
 pub use config::{Cleanup, CommitMode, Compression, Durability, LogConfig, LogDirOptions};

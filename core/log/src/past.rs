@@ -2,7 +2,7 @@
 //!
 //! Owns: what is given up by it, and that a copy of it stays. Nothing here happens by itself.
 
-use crate::batch::Header;
+use crate::batch::{CrcScan, Header};
 use crate::config::{CommitMode, LogConfig, LogDirOptions};
 use crate::damage::{Damage, damages};
 use crate::dir::LogDir;
@@ -11,7 +11,6 @@ use crate::files::remove_if_there;
 use crate::findings::METADATA;
 use crate::gap::{copy_path, empty_batch, keep_copy};
 use crate::overlay::Overlay;
-use crate::recover::CrcScan;
 use crate::segment::{Segment, file_name, parse_name};
 use std::io;
 use std::path::{Path, PathBuf};

@@ -112,7 +112,7 @@ impl PartitionLog {
         let Some(part) = slice.parts.first().filter(|p| p.len >= HEADER_LEN as u64) else { return Ok(None) };
         let mut header = [0; HEADER_LEN];
         part.file.read_exact_at(&mut header, part.position).map_err(|e| LogError::io("reading a batch of", self.path(), e))?;
-        Ok(Header::parse(&header).map(|h| if h.attributes & 8 == 0 { h.base_timestamp } else { h.max_timestamp }))
+        Ok(Header::parse(&header).map(|h| h.first_timestamp()))
     }
 
     /// Whether `next` begins where the sealed `segment` ends. Compaction leaves gaps; without it records are missing, and reading on

@@ -8,18 +8,17 @@
 //! probably synced, acknowledged and then damaged. That is an error too, not a truncation. Under class `page-cache` nothing was
 //! promised, and the log is cut as Kafka does.
 
-use crate::batch::{Header, HeaderScan, ScanStop};
+use crate::batch::{CrcScan, Header, HeaderScan, ScanStop};
 use crate::config::Durability;
 use crate::error::LogError;
 use crate::files::remove_if_there;
 use crate::gap::keep_copy;
 use crate::partition::PartitionLog;
 use crate::segment::{IndexEntries, Segment};
-use std::io;
+use crate::torn::damaged_not_torn;
 use std::sync::Arc;
 use wellhead_base::bugs::{self, Bug};
 use wellhead_base::env::DiskFile;
-use wellhead_record::{BatchRef, HEADER_LEN, crc32c};
 
 /// What a recovery found.
 #[derive(Debug)]
@@ -37,10 +36,6 @@ pub(crate) struct Recovered {
 
 /// Bytes read at once.
 const CHUNK: usize = 1 << 20;
-const SECTOR: usize = 512;
-/// Where a batch's CRC stands, and where what it covers begins.
-const CRC_AT: usize = 17;
-const CRC_FROM: usize = 21;
 
 pub(crate) fn recover(p: &PartitionLog, segments: &mut Vec<Arc<Segment>>, durable_below: i64) -> Result<Recovered, LogError> {
     let config = p.config();
@@ -95,8 +90,8 @@ pub(crate) fn recover(p: &PartitionLog, segments: &mut Vec<Arc<Segment>>, durabl
         let mut before = (0, 0);
         let mut looked = pos;
         let bad = loop {
-            if scan.pos - looked >= CHUNK as u64 {
-                looked = scan.pos;
+            if scan.pos() - looked >= CHUNK as u64 {
+                looked = scan.pos();
                 if p.shared.gives_up() || p.is_deleted() {
                     return Err(LogError::Gone);
                 }
@@ -290,182 +285,6 @@ fn confirms(segment: &Segment, file: &dyn DiskFile, pos: u64, entry: (i64, i64))
             Ok(Some((_, h))) => return Ok((h.max_timestamp, h.last_offset()) == entry),
             Ok(None) | Err(ScanStop::Bad(_)) => return Ok(false),
             Err(ScanStop::Io(e)) => return Err(LogError::io("reading", segment.log.path(), e)),
-        }
-    }
-}
-
-/// Walks whole batches and checks their CRC.
-pub(crate) struct CrcScan<'a> {
-    file: &'a dyn DiskFile,
-    pos: u64,
-    end: u64,
-    buf: Vec<u8>,
-    buf_pos: u64,
-}
-
-impl<'a> CrcScan<'a> {
-    /// From `pos`, where a batch begins, up to `end`.
-    pub(crate) fn new(file: &'a dyn DiskFile, pos: u64, end: u64) -> Self {
-        Self { file, pos, end, buf: Vec::new(), buf_pos: 0 }
-    }
-    /// The bytes of the batch that `next` gave.
-    pub(crate) fn batch(&self, pos: u64, h: &Header) -> &[u8] {
-        let at = (pos - self.buf_pos) as usize;
-        &self.buf[at..at + h.len as usize]
-    }
-    /// The next batch, which must not begin below `offset_min`.
-    pub(crate) fn next(&mut self, offset_min: i64) -> Result<Option<(u64, Header)>, ScanStop> {
-        if self.pos >= self.end {
-            return Ok(None);
-        }
-        let bad = ScanStop::Bad(self.pos);
-        let left = self.end - self.pos;
-        if left < HEADER_LEN as u64 {
-            return Err(bad);
-        }
-        self.fill(HEADER_LEN as u64)?;
-        let Some(h) = Header::parse(self.at()) else { return Err(bad) };
-        // The length is within the file before anything is allocated for it.
-        if h.base_offset < offset_min || h.len > left {
-            return Err(bad);
-        }
-        self.fill(h.len)?;
-        match BatchRef::parse(self.at()) {
-            Ok(b) if b.len() as u64 == h.len && (b.verify_crc().is_ok() || bugs::on(Bug::RecoverySkipsCrc)) => {}
-            _ => return Err(bad),
-        }
-        let pos = self.pos;
-        self.pos += h.len;
-        Ok(Some((pos, h)))
-    }
-    fn at(&self) -> &[u8] {
-        &self.buf[(self.pos - self.buf_pos) as usize..]
-    }
-    /// Has `need` bytes in the buffer at the position.
-    fn fill(&mut self, need: u64) -> Result<(), ScanStop> {
-        if self.pos >= self.buf_pos && self.pos + need <= self.buf_pos + self.buf.len() as u64 {
-            return Ok(());
-        }
-        let want = (self.end - self.pos).min(need.max(CHUNK as u64)) as usize;
-        self.buf.resize(want, 0);
-        self.buf_pos = self.pos;
-        match self.file.read_exact_at(&mut self.buf, self.pos) {
-            Ok(()) => Ok(()),
-            Err(e) if e.kind() == io::ErrorKind::UnexpectedEof => Err(ScanStop::Bad(self.pos)),
-            Err(e) => Err(ScanStop::Io(e)),
-        }
-    }
-}
-
-/// Whether the bad batch at `pos` was written whole and damaged later. None: it was not written whole.
-fn damaged_not_torn(segments: &[Arc<Segment>], file: &dyn DiskFile, pos: u64, offset: i64) -> Result<Option<String>, LogError> {
-    let segment = &segments[0];
-    let mut rest = vec![0; (segment.size() - pos) as usize];
-    let got = read_up_to(file, &mut rest, pos).map_err(|e| LogError::io("reading", segment.log.path(), e))?;
-    rest.truncate(got);
-    let later = later_batch(&rest, offset);
-    let mut hole_end = later.unwrap_or(rest.len());
-    if later.is_none() {
-        // Perhaps the next segment goes on.
-        let mut goes_on = false;
-        for s in &segments[1..] {
-            let f = s.log.open()?;
-            let mut scan = CrcScan::new(&*f, 0, s.size());
-            goes_on |= matches!(scan.next(s.base), Ok(Some(_)));
-        }
-        if !goes_on {
-            return Ok(None);
-        }
-        hole_end = rest.len();
-        // The end of this file may never have been written at all: then there is no whole header, or its batch is cut off.
-        if Header::parse(&rest).is_none_or(|h| h.len > rest.len() as u64) {
-            return Ok(None);
-        }
-    }
-    // A sector that was never written reads as zeros. The one that the batch begins in may hold the end of the batch before it, and
-    // then what is missing are the first bytes of this one: its offset, which is known, and its length, which is not 0.
-    let first = pos.next_multiple_of(SECTOR as u64);
-    let head = &rest[..((first - pos) as usize).min(hole_end)];
-    let zeros = |b: &[u8]| b.iter().all(|&b| b == 0);
-    let known = offset.to_be_bytes();
-    if !head.is_empty() && zeros(head) && (head.len() >= 12 || !zeros(&known[..head.len().min(8)])) {
-        return Ok(None);
-    }
-    let mut at = (first - pos) as usize;
-    while at < hole_end {
-        // The last one may have the first bytes of the batch that follows, which are zeros anyhow: those of its offset.
-        let sector = &rest[at..(at + SECTOR).min(rest.len())];
-        // A sector that is cut short is the end of the file, which need not have been written. Of its last bytes a few may be zeros in a
-        // whole batch, too: then it was not written if other bytes there make the batch whole.
-        let torn = sector.len() == SECTOR || (later.is_none() && (sector.len() >= 4 || completes(&rest[..at], sector.len())));
-        if zeros(sector) && torn {
-            return Ok(None);
-        }
-        at += SECTOR;
-    }
-    Ok(Some("is damaged, and whole batches follow it".into()))
-}
-
-/// Whether the batch whose beginning is `head` and that has `missing` more bytes, at most three, has its CRC with some bytes there.
-fn completes(head: &[u8], missing: usize) -> bool {
-    let known = Header::parse(head).is_some_and(|h| h.len == (head.len() + missing) as u64 && head.len() >= HEADER_LEN);
-    known && crc32c_completes(crc32c(&head[CRC_FROM..]), missing, u32::from_be_bytes(head[CRC_AT..CRC_AT + 4].try_into().expect("four bytes")))
-}
-
-/// Whether `crc` becomes `wanted` by some `missing` more bytes, at most four. From the end each byte of `wanted` names the entry of the
-/// table that made it; what is left must agree with `crc` where the bytes that are not known have no say.
-fn crc32c_completes(crc: u32, missing: usize, wanted: u32) -> bool {
-    const POLYNOMIAL: u32 = 0x82f6_3b78;
-    let entry = |i: u32| (0..8).fold(i, |c, _| if c & 1 == 1 { c >> 1 ^ POLYNOMIAL } else { c >> 1 });
-    let mut state = !wanted;
-    for _ in 0..missing {
-        let index = (0..256).find(|i| entry(*i) >> 24 == state >> 24).expect("each top byte stands in the table once");
-        state = (state ^ entry(index)) << 8;
-    }
-    // The lower bits are the unknown bytes'.
-    (!crc ^ state).checked_shr(8 * missing as u32).unwrap_or(0) == 0
-}
-
-/// Where a whole batch at or after `offset` begins in `bytes`, beyond the first one.
-fn later_batch(bytes: &[u8], offset: i64) -> Option<usize> {
-    (1..bytes.len().saturating_sub(HEADER_LEN)).find(|&at| {
-        bytes[at + 16] == 2
-            && Header::parse(&bytes[at..]).is_some_and(|h| h.base_offset >= offset && h.base_offset - offset <= i64::from(i32::MAX))
-            && BatchRef::parse(&bytes[at..]).is_ok_and(|b| b.verify_crc().is_ok())
-    })
-}
-
-fn read_up_to(file: &dyn DiskFile, buf: &mut [u8], pos: u64) -> io::Result<usize> {
-    let mut got = 0;
-    while got < buf.len() {
-        match file.read_at(&mut buf[got..], pos + got as u64) {
-            Ok(0) => break,
-            Ok(n) => got += n,
-            Err(e) if e.kind() == io::ErrorKind::Interrupted => {}
-            Err(e) => return Err(e),
-        }
-    }
-    Ok(got)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use wellhead_base::env::Rng;
-
-    #[test]
-    fn missing_bytes_are_found_where_there_are_some_and_nowhere_else() {
-        let mut rng = Rng::seeded(1);
-        for missing in 1..=4usize {
-            let mut found = 0;
-            for _ in 0..2_000 {
-                let bytes: Vec<u8> = (0..20).map(|_| rng.next_u64() as u8).collect();
-                let (head, wanted) = (crc32c(&bytes[..20 - missing]), crc32c(&bytes));
-                assert!(crc32c_completes(head, missing, wanted));
-                found += usize::from(crc32c_completes(head, missing, rng.next_u64() as u32));
-            }
-            // Of three bytes one CRC in 256 has some, of four every one.
-            assert!(if missing == 4 { found == 2_000 } else { found < 40 }, "{missing}: {found}");
         }
     }
 }

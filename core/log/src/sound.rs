@@ -3,8 +3,7 @@
 //!
 //! Costs a reader of old data one more pass over bytes that the disk has just brought, and nothing from the second time on.
 
-use crate::batch::ScanStop;
-use crate::recover::CrcScan;
+use crate::batch::{CrcScan, ScanStop};
 use parking_lot::Mutex;
 use std::ops::Range;
 use std::sync::atomic::{AtomicU64, Ordering};
