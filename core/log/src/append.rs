@@ -7,7 +7,6 @@
 use crate::batch::Header;
 use crate::config::{Compression, LogConfig};
 use crate::error::{AppendError, RecordError};
-use crate::partition::{AppendInfo, Origin};
 use wellhead_base::Code;
 use wellhead_base::limits::{DECOMPRESSED_BATCH_BYTES_MAX, produced_batch_bytes_max};
 use wellhead_record::{BatchError, BatchRef, Blame, BuilderOptions, Codec, LEVEL_DEFAULT, Produced, ProducedRules, TimestampType};
@@ -15,6 +14,41 @@ use wellhead_record::{HEADER_LEN, set_base_offset, set_leader_epoch, set_max_tim
 
 /// A produce response names at most so many records of a batch.
 const RECORD_ERRORS_MAX: usize = 100;
+
+/// Who wrote what is appended; it decides what is checked.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Origin {
+    /// A producer: everything is checked, offsets are assigned.
+    Client,
+    /// This broker (offsets, group state): offsets are assigned; sizes, timestamps and sequences are not checked.
+    Coordinator,
+    /// A leader's bytes: offsets and leader epochs are kept and must continue the log.
+    Replication,
+}
+
+/// What goes with an append.
+#[derive(Debug, Clone, Copy)]
+pub struct AppendInfo {
+    pub leader_epoch: i32,
+    pub origin: Origin,
+    /// Wall clock, milliseconds.
+    pub now_ms: i64,
+}
+
+/// Where an append went.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Appended {
+    pub base_offset: i64,
+    pub last_offset: i64,
+    /// The time that replaced the records' own under LogAppendTime, else -1.
+    pub log_append_time: i64,
+    pub log_start_offset: i64,
+    /// An idempotent producer's batch that was in the log already; the offsets are the first append's. It may not be durable
+    /// yet: wait for the high watermark to pass `last_offset` like for any other.
+    pub duplicate: bool,
+    /// Under which the last record was written: no other record ever has this epoch and this offset.
+    pub leader_epoch: i32,
+}
 
 #[derive(Debug)]
 pub(crate) struct PreparedBatch {

@@ -3,8 +3,14 @@
 //! The file is derived from the batches (each carries its epoch), written with the checkpoints and rebuilt when it does not fit the
 //! log. Invariant: epochs and start offsets both rise.
 
-use crate::partition::EpochEnd;
 use std::fmt::Write;
+
+/// Where a leader epoch ends: the offset after its last record. Epoch -1 and offset -1 where it is not known.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct EpochEnd {
+    pub epoch: i32,
+    pub end_offset: i64,
+}
 
 #[derive(Debug, Default, Clone, PartialEq, Eq)]
 pub(crate) struct Epochs {

@@ -232,6 +232,11 @@ pub(crate) fn never_opens(e: &io::Error) -> bool {
     matches!(e.kind(), PermissionDenied | InvalidInput | IsADirectory | NotADirectory | ReadOnlyFilesystem)
 }
 
+/// Whether a write was refused for want of room.
+pub(crate) fn is_full(e: &io::Error) -> bool {
+    matches!(e.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded | io::ErrorKind::FileTooLarge)
+}
+
 /// Whether something was refused for want of files, memory or threads: others may have given some back by the next try.
 pub(crate) fn is_shortage(e: &io::Error) -> bool {
     let of_system = [Errno::MFILE, Errno::NFILE, Errno::NOMEM].iter().any(|known| e.raw_os_error() == Some(known.raw_os_error()));

@@ -2,10 +2,9 @@
 //!
 //! Owns: the form of a finding, and that each is logged and kept once. Does not own: who finds it.
 
-use crate::dir::DirShared;
 use crate::error::LogError;
-use crate::partition::PartitionLog;
 use std::path::{Path, PathBuf};
+use wellhead_base::lock::Mutex;
 
 /// How bad it is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -52,10 +51,19 @@ pub(crate) const METADATA: &str = "__cluster_metadata";
 /// Findings that are kept; the log has all.
 const KEPT_MAX: usize = 10_000;
 
-impl DirShared {
+/// What was found wrong since the directory was opened.
+#[derive(Default)]
+pub(crate) struct Findings(Mutex<Vec<Finding>>);
+
+impl Findings {
+    /// In the order in which they were found.
+    pub(crate) fn list(&self) -> Vec<Finding> {
+        self.0.lock().clone()
+    }
+
     /// Logs a finding, and keeps it for whoever asks. One that was told already is not told again.
     pub(crate) fn tell(&self, finding: Finding) {
-        let mut kept = self.findings.lock();
+        let mut kept = self.0.lock();
         if kept.contains(&finding) {
             return;
         }
@@ -70,32 +78,5 @@ impl DirShared {
         if kept.len() < KEPT_MAX {
             kept.push(finding);
         }
-    }
-}
-
-impl PartitionLog {
-    /// Says that the partition cannot be read or written, and why. Only the first time: whoever meets the
-    /// same error again may call this again.
-    pub fn report(&self, e: &LogError) {
-        let damaged = matches!(e, LogError::Corrupt { .. });
-        // Without some of it the metadata would say of others what is not so.
-        let passable = damaged && self.topic() != METADATA;
-        let way_out = match e {
-            LogError::Corrupt { .. } if passable => {
-                "restore the partition's folder from a copy while the node is down, or go on without what is damaged"
-            }
-            LogError::Corrupt { .. } => "restore the folder from a copy while the node is down",
-            LogError::Io { .. } => "see to it that the user whom the node runs as may read and write it, and start again",
-            // Of an offset, or of the whole directory, which says so itself.
-            _ => return,
-        };
-        self.shared.tell(Finding {
-            severity: Severity::OutOfService,
-            partition: Some((self.topic().to_owned(), self.partition())),
-            path: e.path().unwrap_or(self.path()).to_owned(),
-            what: format!("{}-{} cannot be served: {e}", self.topic(), self.partition()),
-            way_out: Some(way_out.into()),
-            passable,
-        });
     }
 }

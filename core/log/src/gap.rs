@@ -6,7 +6,7 @@
 use crate::error::LogError;
 use crate::files::LogFile;
 use crate::findings::{Finding, Severity};
-use crate::partition::PartitionLog;
+use crate::folder::Folder;
 use crate::segment::{Segment, file_name};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -26,17 +26,17 @@ pub(crate) fn empty_batch(first: i64, next: i64, leader_epoch: i32) -> Option<Ve
 
 /// The log ends at `end`, though records below `next` were durable: these files are older than the
 /// recovery point. Goes on at `next`, durably; gives the offset at which it does.
-pub(crate) fn leave_out(p: &PartitionLog, segments: &mut Vec<Arc<Segment>>, end: i64, next: i64, epoch: i32) -> Result<i64, LogError> {
+pub(crate) fn leave_out(p: &Folder, segments: &mut Vec<Arc<Segment>>, end: i64, next: i64, epoch: i32) -> Result<i64, LogError> {
     let path = p.path();
     let Some(batch) = empty_batch(end, next, epoch) else {
         tracing::warn!("{}: the recovery point {next} is not believed, as the log ends at {end}", path.display());
         return Ok(end);
     };
-    let disk = &*p.shared.disk;
+    let disk = &*p.store.disk;
     let active = segments.last().expect("a log that is loaded has a segment").clone();
     let far = next - 1 - active.base > i64::from(i32::MAX) || active.size() + batch.len() as u64 > i32::MAX as u64;
     let s = if far {
-        let made = Segment::create(&p.shared.pool, path, end, p.shared.clock.wall_ms());
+        let made = Segment::create(&p.store.pool, path, end, p.store.clock.wall_ms());
         let made = Arc::new(made.map_err(|e| LogError::io("making", &path.join(file_name(end, "log")), e))?);
         segments.push(made.clone());
         made
@@ -50,12 +50,12 @@ pub(crate) fn leave_out(p: &PartitionLog, segments: &mut Vec<Arc<Segment>>, end:
         let _ = file.set_len(at);
         return Err(LogError::io("writing", s.log.path(), e));
     }
-    file.sync_data().map_err(|e| p.shared.go_offline(&LogError::io("syncing", s.log.path(), e)))?;
-    disk.sync_dir(path).map_err(|e| p.shared.go_offline(&LogError::io("syncing", path, e)))?;
+    file.sync_data().map_err(|e| p.store.go_offline(&LogError::io("syncing", s.log.path(), e)))?;
+    disk.sync_dir(path).map_err(|e| p.store.go_offline(&LogError::io("syncing", path, e)))?;
     let header = crate::batch::Header::parse(&batch).expect("a batch that was just built");
     s.note(disk, p.config().index_interval_bytes, at, &header);
     s.set_size(at + batch.len() as u64);
-    p.shared.tell(Finding {
+    p.store.findings.tell(Finding {
         severity: Severity::Missing,
         partition: Some((p.topic().to_owned(), p.partition())),
         path: path.to_owned(),
@@ -72,8 +72,8 @@ pub(crate) fn leave_out(p: &PartitionLog, segments: &mut Vec<Arc<Segment>>, end:
 }
 
 /// Tells that the log begins later than it should.
-pub(crate) fn say_first_missing(p: &PartitionLog, start: i64, first: i64) {
-    p.shared.tell(Finding {
+pub(crate) fn say_first_missing(p: &Folder, start: i64, first: i64) {
+    p.store.findings.tell(Finding {
         severity: Severity::Missing,
         partition: Some((p.topic().to_owned(), p.partition())),
         path: p.path().to_owned(),

@@ -47,8 +47,8 @@ pub fn inspect(path: &Path, disk: Arc<dyn Disk>, every_record: bool) -> Vec<Find
 
 /// Reads every batch of a partition that can be opened.
 fn check(p: &PartitionLog, found: &mut Vec<Finding>) {
-    let segments = p.view.read().segments.clone();
-    let cleaner_point = p.shared.cleaner_point(p.topic(), p.partition());
+    let segments = p.syncer().view().segments.clone();
+    let cleaner_point = p.folder().store.points.cleaner_point(p.topic(), p.partition());
     for (i, s) in segments.iter().enumerate() {
         let of = |severity, what: String, way_out: &str, passable| Finding {
             severity,

@@ -15,12 +15,11 @@
 //! failed sync was to make durable is in nobody's list any more.
 //! Lock order: a partition's state, the journal, then what `sync` locks.
 
-use crate::dir::DirShared;
 use crate::error::LogError;
-use crate::files::is_shortage;
-use crate::partition::PartitionLog;
-use crate::replay::Replayed;
-use crate::sync::{Owed, SyncJob};
+use crate::files::{is_full, is_shortage};
+use crate::job::{Owed, SyncJob};
+use crate::store::Store;
+use crate::sync::Syncer;
 use std::collections::{HashMap, VecDeque};
 use std::io;
 use std::path::PathBuf;
@@ -80,7 +79,7 @@ pub(crate) fn cheaper(files: u64, bytes: u64) -> bool {
 
 /// A partition with entries in the ring.
 struct Live {
-    partition: Arc<PartitionLog>,
+    partition: Arc<Syncer>,
     /// Everything that entries say is synced in its own place. The entries are there all the same.
     synced: bool,
     /// Which files have entries.
@@ -114,9 +113,8 @@ pub(crate) struct Journal {
 }
 
 impl Journal {
-    /// The empty ring that a replay leaves. `capacity` is in bytes, of one file.
-    pub(crate) fn new(capacity: u64, unsynced_max: usize, replayed: Replayed) -> Self {
-        let Replayed { files, seq, key, .. } = replayed;
+    /// The empty ring that a replay leaves, with its `files`, `seq` and `key`. `capacity` is in bytes, of one file.
+    pub(crate) fn new(capacity: u64, unsynced_max: usize, files: [Option<Arc<dyn DiskFile>>; 2], seq: u64, key: u64) -> Self {
         // A file holds at least its header and one group of some size.
         let capacity = if capacity == 0 { 0 } else { capacity.max(16 * PAGE as u64) };
         Self {
@@ -165,7 +163,7 @@ impl Journal {
 
     /// Writes the jobs' bytes as one group and syncs it. False: they are not in the journal (a full disk, or a segment that cannot
     /// be read back), and nothing is lost by that. An error: nobody knows what is on the disk.
-    pub(crate) fn write(&mut self, shared: &DirShared, jobs: &[(Arc<PartitionLog>, SyncJob)]) -> Result<bool, LogError> {
+    pub(crate) fn write(&mut self, store: &Store, jobs: &[(Arc<Syncer>, SyncJob)]) -> Result<bool, LogError> {
         self.begin();
         for (p, job) in jobs {
             for d in &job.dirty {
@@ -173,11 +171,11 @@ impl Journal {
                 if from >= to {
                     continue;
                 }
-                put_header(&mut self.buf, DATA, p.dir_name(), p.topic_id());
+                put_header(&mut self.buf, DATA, p.folder().dir_name(), p.folder().topic_id());
                 self.buf.extend_from_slice(&d.segment.base.to_be_bytes());
                 self.buf.extend_from_slice(&from.to_be_bytes());
                 self.buf.extend_from_slice(&((to - from) as u32).to_be_bytes());
-                self.buf.extend_from_slice(p.dir_name().as_bytes());
+                self.buf.extend_from_slice(p.folder().dir_name().as_bytes());
                 if let Some(bytes) = job.recent.range(&d.segment, from, to) {
                     self.buf.extend_from_slice(bytes);
                     continue;
@@ -195,10 +193,10 @@ impl Journal {
                 }
             }
         }
-        if !self.commit(shared)? {
+        if !self.commit(store)? {
             return Ok(false);
         }
-        let now_ms = shared.clock.mono_ms();
+        let now_ms = store.clock.mono_ms();
         for (p, _) in jobs {
             self.note(p, now_ms);
         }
@@ -211,8 +209,8 @@ impl Journal {
     }
 
     /// Takes note of entries of a partition in the current file.
-    fn note(&mut self, p: &Arc<PartitionLog>, now_ms: i64) {
-        let name = p.dir_name();
+    fn note(&mut self, p: &Arc<Syncer>, now_ms: i64) {
+        let name = p.folder().dir_name();
         let live = self.live.entry(name.to_owned()).or_insert_with(|| Live { partition: p.clone(), synced: true, files: [false; 2] });
         live.files[self.current] = true;
         if std::mem::replace(&mut live.synced, false) {
@@ -221,7 +219,7 @@ impl Journal {
     }
 
     /// Writes the group in the buffer and syncs it. False: there is no room for it on the disk.
-    fn commit(&mut self, shared: &DirShared) -> Result<bool, LogError> {
+    fn commit(&mut self, store: &Store) -> Result<bool, LogError> {
         let entries = self.buf.len() - GROUP_HEADER;
         self.buf.resize(self.buf.len().next_multiple_of(PAGE), 0);
         self.buf[..4].copy_from_slice(&GROUP_MAGIC.to_be_bytes());
@@ -234,8 +232,8 @@ impl Journal {
         self.buf[16..24].copy_from_slice(&self.seq.to_be_bytes());
         let crc = crc32c(&self.buf[8..GROUP_HEADER + entries]);
         self.buf[4..8].copy_from_slice(&crc.to_be_bytes());
-        let path = path(shared, self.current);
-        let file = match self.file(shared) {
+        let path = path(store, self.current);
+        let file = match self.file(store) {
             Ok(f) => f,
             Err(e) if is_full(&e) || is_shortage(&e) => return Ok(false),
             Err(e) => return Err(LogError::io("making", &path, e)),
@@ -261,30 +259,30 @@ impl Journal {
     }
 
     /// The current file, made durably if it is not there.
-    fn file(&mut self, shared: &DirShared) -> io::Result<Arc<dyn DiskFile>> {
+    fn file(&mut self, store: &Store) -> io::Result<Arc<dyn DiskFile>> {
         if let Some(f) = &self.files[self.current] {
             return Ok(f.clone());
         }
-        let path = path(shared, self.current);
-        let f = shared.disk.open(&path, OpenMode::Create)?;
+        let path = path(store, self.current);
+        let f = store.disk.open(&path, OpenMode::Create)?;
         f.write_all_at(&file_header(self.seq, self.key), 0)?;
         f.sync_data()?;
-        shared.disk.sync_dir(&shared.path)?;
+        store.disk.sync_dir(&store.path)?;
         self.files[self.current] = Some(f.clone());
         Ok(f)
     }
 
     /// Makes room for a group of about so many bytes, in the other file when this one is full. To be called before jobs are taken:
     /// what is in a job is nobody's to sync, and the other file may have to be freed.
-    pub(crate) fn make_room(&mut self, shared: &DirShared, bytes: u64) -> Result<(), LogError> {
-        if let Some(e) = shared.offline() {
+    pub(crate) fn make_room(&mut self, store: &Store, bytes: u64) -> Result<(), LogError> {
+        if let Some(e) = store.offline() {
             return Err(e);
         }
         if self.at + 2 * bytes + PAGE as u64 <= self.capacity {
             return Ok(());
         }
         if self.occupied {
-            self.drain(shared, usize::MAX, true)?;
+            self.drain(store, usize::MAX, true)?;
         }
         self.current = 1 - self.current;
         self.at = PAGE as u64;
@@ -295,7 +293,7 @@ impl Journal {
     /// Syncs the own files of up to `max` partitions with entries, the longest unsynced first (or only those in the older file), and
     /// frees the older file when all of its are. High watermarks may move; partitions that they move for are queued for the commit
     /// thread, which tells whoever waits.
-    fn drain(&mut self, shared: &DirShared, max: usize, old_only: bool) -> Result<(), LogError> {
+    fn drain(&mut self, store: &Store, max: usize, old_only: bool) -> Result<(), LogError> {
         let old = 1 - self.current;
         let mut batch = Vec::new();
         while batch.len() < max
@@ -310,27 +308,27 @@ impl Journal {
             batch.push(live.partition.clone());
         }
         if !bugs::on(Bug::JournalReusedEarly) {
-            sync_own_files(shared, &batch)?;
+            sync_own_files(store, &batch)?;
         }
         let old_waits = self.unsynced.front().is_some_and(|(name, _)| self.live[name].files[old]);
         if self.occupied && !old_waits {
-            self.free(shared, old)?;
+            self.free(store, old)?;
             self.occupied = false;
         }
         Ok(())
     }
 
     /// Says durably that a file's groups are old.
-    fn free(&mut self, shared: &DirShared, file: usize) -> Result<(), LogError> {
+    fn free(&mut self, store: &Store, file: usize) -> Result<(), LogError> {
         if let Some(f) = &self.files[file] {
-            let path = path(shared, file);
+            let path = path(store, file);
             match f.write_all_at(&file_header(self.seq, self.key), 0) {
                 Ok(()) => f.sync_data().map_err(|e| LogError::io("syncing", &path, e))?,
                 // A file system that never writes in place has no room for it; a removal needs none.
                 Err(e) if is_full(&e) => {
                     self.files[file] = None;
-                    crate::files::remove_if_there(&*shared.disk, &path)?;
-                    shared.disk.sync_dir(&shared.path).map_err(|e| LogError::io("syncing", &shared.path, e))?;
+                    crate::files::remove_if_there(&*store.disk, &path)?;
+                    store.disk.sync_dir(&store.path).map_err(|e| LogError::io("syncing", &store.path, e))?;
                 }
                 Err(e) => return Err(LogError::io("writing", &path, e)),
             }
@@ -347,16 +345,16 @@ impl Journal {
     }
 
     /// The journal's share of upkeep after a group commit: a little of what must be done before the ring comes round.
-    pub(crate) fn upkeep(&mut self, shared: &DirShared) -> Result<(), LogError> {
-        if let Some(e) = shared.offline() {
+    pub(crate) fn upkeep(&mut self, store: &Store) -> Result<(), LogError> {
+        if let Some(e) = store.offline() {
             return Err(e);
         }
-        self.busy_ms = shared.clock.mono_ms();
+        self.busy_ms = store.clock.mono_ms();
         let excess = self.unsynced.len().saturating_sub(self.unsynced_max);
         if excess > 0 {
-            self.drain(shared, excess, false)?;
+            self.drain(store, excess, false)?;
         } else if self.occupied {
-            self.drain(shared, DRAIN_PER_GROUP, true)?;
+            self.drain(store, DRAIN_PER_GROUP, true)?;
         }
         Ok(())
     }
@@ -367,22 +365,22 @@ impl Journal {
     }
     /// Syncs the partition that has waited longest, if that is long, so that a stop finds little to do. One, since somebody may come
     /// meanwhile.
-    pub(crate) fn idle(&mut self, shared: &DirShared) -> Result<(), LogError> {
-        if let Some(e) = shared.offline() {
+    pub(crate) fn idle(&mut self, store: &Store) -> Result<(), LogError> {
+        if let Some(e) = store.offline() {
             return Err(e);
         }
-        if self.idle_at().is_some_and(|at| at <= shared.clock.mono_ms()) { self.drain(shared, 1, false) } else { Ok(()) }
+        if self.idle_at().is_some_and(|at| at <= store.clock.mono_ms()) { self.drain(store, 1, false) } else { Ok(()) }
     }
 
     /// Everything in the ring is synced in its own place, and the ring is empty.
-    pub(crate) fn empty(&mut self, shared: &DirShared) -> Result<(), LogError> {
-        if let Some(e) = shared.offline() {
+    pub(crate) fn empty(&mut self, store: &Store) -> Result<(), LogError> {
+        if let Some(e) = store.offline() {
             return Err(e);
         }
-        self.drain(shared, usize::MAX, false)?;
+        self.drain(store, usize::MAX, false)?;
         // Entries of partitions that are not live are void.
         if !self.live.is_empty() {
-            self.free(shared, self.current)?;
+            self.free(store, self.current)?;
         }
         assert!(self.live.is_empty(), "an empty ring says nothing of any partition");
         Ok(())
@@ -390,45 +388,45 @@ impl Journal {
 
     /// Before the partitions' segments change under what the journal says: syncs their files (unless they go
     /// anyway), and voids the entries durably.
-    pub(crate) fn settle(&mut self, shared: &DirShared, partitions: &[Arc<PartitionLog>], sync: bool) -> Result<(), LogError> {
-        let live: Vec<Arc<PartitionLog>> = partitions.iter().filter(|p| self.live.contains_key(p.dir_name())).cloned().collect();
+    pub(crate) fn settle(&mut self, store: &Store, partitions: &[Arc<Syncer>], sync: bool) -> Result<(), LogError> {
+        let live: Vec<Arc<Syncer>> = partitions.iter().filter(|p| self.live.contains_key(p.folder().dir_name())).cloned().collect();
         for some in live.chunks(VOIDS_PER_GROUP) {
-            self.make_room(shared, 2 * PAGE as u64 + some.len() as u64 * VOID_BYTES_MAX)?;
+            self.make_room(store, 2 * PAGE as u64 + some.len() as u64 * VOID_BYTES_MAX)?;
             if sync {
-                sync_own_files(shared, some)?;
+                sync_own_files(store, some)?;
                 for p in some {
-                    if let Some(l) = self.live.get_mut(p.dir_name()) {
+                    if let Some(l) = self.live.get_mut(p.folder().dir_name()) {
                         l.synced = true;
                     }
                 }
-                self.unsynced.retain(|u| some.iter().all(|p| u.0 != p.dir_name()));
+                self.unsynced.retain(|u| some.iter().all(|p| u.0 != p.folder().dir_name()));
             }
             self.begin();
             for p in some {
-                put_header(&mut self.buf, VOID, p.dir_name(), p.topic_id());
-                self.buf.extend_from_slice(p.dir_name().as_bytes());
+                put_header(&mut self.buf, VOID, p.folder().dir_name(), p.folder().topic_id());
+                self.buf.extend_from_slice(p.folder().dir_name().as_bytes());
             }
-            if !self.commit(shared)? {
+            if !self.commit(store)? {
                 // No room for a page: then nothing may be left in the ring that needs one.
-                return self.empty(shared);
+                return self.empty(store);
             }
             for p in some {
-                self.live.remove(p.dir_name());
+                self.live.remove(p.folder().dir_name());
             }
-            self.unsynced.retain(|u| some.iter().all(|p| u.0 != p.dir_name()));
+            self.unsynced.retain(|u| some.iter().all(|p| u.0 != p.folder().dir_name()));
         }
         Ok(())
     }
 
     /// For a clean end, after `empty`: the files go.
-    pub(crate) fn remove_files(&mut self, shared: &DirShared) -> Result<(), LogError> {
+    pub(crate) fn remove_files(&mut self, store: &Store) -> Result<(), LogError> {
         assert!(self.live.is_empty(), "the ring is emptied before its files go");
         for file in 0..FILES.len() {
             if self.files[file].take().is_some() {
-                crate::files::remove_if_there(&*shared.disk, &path(shared, file))?;
+                crate::files::remove_if_there(&*store.disk, &path(store, file))?;
             }
         }
-        shared.disk.sync_dir(&shared.path).map_err(|e| LogError::io("syncing", &shared.path, e))
+        store.disk.sync_dir(&store.path).map_err(|e| LogError::io("syncing", &store.path, e))
     }
 
     /// The partitions hold the directory, and the directory holds this.
@@ -439,24 +437,24 @@ impl Journal {
 }
 
 /// Syncs everything of these partitions, and once the root if one of them is new in it.
-fn sync_own_files(shared: &DirShared, partitions: &[Arc<PartitionLog>]) -> Result<(), LogError> {
+fn sync_own_files(store: &Store, partitions: &[Arc<Syncer>]) -> Result<(), LogError> {
     let jobs: Vec<SyncJob> = partitions.iter().map(|p| p.take_all()).collect();
-    let all = partitions.len() >= SYNC_ALL_FROM && shared.sync_file_system();
+    let all = partitions.len() >= SYNC_ALL_FROM && store.sync_file_system();
     let mut root = false;
     for (p, job) in partitions.iter().zip(&jobs) {
-        if all && !p.is_elsewhere() {
+        if all && !p.folder().is_elsewhere() {
             job.unpin();
             continue;
         }
-        match job.run(&*shared.disk, p) {
+        match job.run(&*store.disk, p.folder().path()) {
             Ok(()) => root |= job.root_entry,
             // Its files went away under the sync, on purpose.
-            Err(_) if p.is_deleted() => {}
+            Err(_) if p.folder().is_deleted() => {}
             Err(e) => return Err(e),
         }
     }
     if root {
-        shared.disk.sync_dir(&shared.path).map_err(|e| LogError::io("syncing", &shared.path, e))?;
+        store.disk.sync_dir(&store.path).map_err(|e| LogError::io("syncing", &store.path, e))?;
     }
     for (p, job) in partitions.iter().zip(&jobs) {
         p.finish_job(job);
@@ -464,8 +462,8 @@ fn sync_own_files(shared: &DirShared, partitions: &[Arc<PartitionLog>]) -> Resul
     Ok(())
 }
 
-fn path(shared: &DirShared, file: usize) -> PathBuf {
-    shared.path.join(FILES[file])
+fn path(store: &Store, file: usize) -> PathBuf {
+    store.path.join(FILES[file])
 }
 
 fn put_header(buf: &mut Vec<u8>, kind: u8, name: &str, id: TopicId) {
@@ -483,8 +481,4 @@ pub(crate) fn file_header(seq: u64, key: u64) -> Vec<u8> {
     let crc = crc32c(&page[..24]);
     page[24..28].copy_from_slice(&crc.to_be_bytes());
     page
-}
-
-pub(crate) fn is_full(e: &io::Error) -> bool {
-    matches!(e.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded | io::ErrorKind::FileTooLarge)
 }

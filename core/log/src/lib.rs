@@ -4,6 +4,23 @@
 //! Owns every file below a data directory but the metadata log's content. Does not own who may append (the broker), when a
 //! request is answered (the broker) or replication. Everything goes through base's `Disk` and `Clock`, so the simulated disk of
 //! [`sim`] drives the same code as the operating system's.
+//!
+//! The modules, each of which uses only those in its own row and below:
+//!
+//! | modules | own |
+//! |---|---|
+//! | `inspect`, `past`, `glance` | looking at a directory, and going past its damage |
+//! | `dir`, `commit`, `leave`, `shared` | the open directory and its commit thread |
+//! | `partition` | one partition's calls, and the order of their steps |
+//! | `state`, `recover`, `gap` | what changes under a partition's state lock |
+//! | `replay`, `journal` | one sync for many partitions |
+//! | `sync`, `job`, `queue`, `read`, `view` | what is durable, what is visible, and reading it |
+//! | `folder` | a partition's names, and whether it is in service |
+//! | `store`, `points`, `room`, `findings`, `trash` | the directory without its partitions |
+//! | the rest | files and their forms |
+//!
+//! Locks are taken in this order: a partition's `cleaning`, its `state`, `checkpointing` of `points`, the journal, the syncer's `sync`,
+//! its `view`.
 
 // Kafka's file names are what they are, case and all.
 #![allow(clippy::case_sensitive_file_extension_comparisons)]
@@ -12,57 +29,63 @@ mod append;
 mod batch;
 mod checkpoint;
 mod commit;
-mod compact;
 mod config;
 mod damage;
-mod derived;
 mod dir;
 mod disk;
 mod epochs;
 mod error;
 mod files;
 mod findings;
+mod folder;
 mod gap;
 pub mod glance;
 mod index;
 mod inspect;
+mod job;
 mod journal;
 mod leave;
-mod load;
 mod map;
+mod naming;
 mod overlay;
 mod partition;
 mod past;
+mod points;
 mod producers;
+mod queue;
 mod read;
 mod recover;
 mod replay;
-mod replica;
-mod retain;
-mod roll;
 mod room;
 mod segment;
+mod shared;
 #[cfg(any(test, feature = "sim"))]
 pub mod sim;
 mod sound;
+mod state;
+mod store;
 mod sync;
-mod told;
 mod torn;
+mod trash;
+mod view;
 
-pub use compact::Compacted;
+pub use append::{AppendInfo, Appended, Origin};
 pub use config::{Cleanup, CommitMode, Compression, Durability, LogConfig, LogDirOptions};
 pub use dir::LogDir;
 pub use disk::{open_files_limit, raise_open_files_limit, real_disk};
+pub use epochs::EpochEnd;
 pub use error::{AppendError, LogError, ReadError, RecordError};
 pub use findings::{Finding, Severity};
 pub use inspect::inspect;
 pub use overlay::Overlay;
-pub use partition::{AppendInfo, Appended, EpochEnd, Offsets, OnAdvance, Origin, PartitionLog};
+pub use partition::PartitionLog;
+pub use partition::compact::Compacted;
+pub use partition::retain::Retained;
 pub use past::{Passed, cost_of_going_past, go_past};
 pub use producers::ActiveProducer;
 pub use read::{FileRange, ReadSlice, ReadUpTo, TimestampOffset};
-pub use replica::Ends;
-pub use retain::Retained;
+pub use sync::{Ends, OnAdvance};
+pub use view::Offsets;
 
 #[cfg(test)]
 mod tests;

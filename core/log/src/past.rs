@@ -75,17 +75,17 @@ impl Partition<'_> {
             let what = format!("nothing of {} can be given up: it says which topics there are. Restore it from a copy", self.path.display());
             return Err(LogError::Invalid(what.into()));
         }
-        let shared = self.dir.shared();
-        let disk = &*shared.disk;
+        let store = self.dir.store();
+        let disk = &*store.disk;
         let key = (self.topic.to_owned(), self.partition);
         if disk.exists(&self.path)
             && disk.read_dir(&self.path).is_err_and(|e| [io::ErrorKind::NotADirectory, io::ErrorKind::NotFound].contains(&e.kind()))
         {
             // A file, or a link that leads nowhere.
-            shared.put_aside(self.topic, self.partition, TopicId::ZERO, "the partition's folder belongs there")?;
-            shared.remove(&format!("{}-{}", self.topic, self.partition));
+            store.put_aside(self.topic, self.partition, TopicId::ZERO, "the partition's folder belongs there")?;
+            self.dir.shared().remove(&format!("{}-{}", self.topic, self.partition));
         }
-        let durable = shared.recovery_point(&key.0, key.1).max(shared.log_start(&key.0, key.1));
+        let durable = store.points.recovery_point(&key.0, key.1).max(store.points.log_start(&key.0, key.1));
         let bases = match disk.read_dir(&self.path) {
             Ok(names) => {
                 let mut bases: Vec<i64> = names.iter().filter_map(|n| parse_name(n.0.to_str()?, "log")).collect();
@@ -97,14 +97,14 @@ impl Partition<'_> {
         };
         let mut segments = Vec::with_capacity(bases.len());
         for base in bases {
-            segments.push(Segment::existing(&shared.pool, &self.path, base, 0)?);
+            segments.push(Segment::existing(&store.pool, &self.path, base, 0)?);
         }
         if segments.iter().all(|s| s.size() == 0) {
             return self.begin_at(durable, &segments);
         }
         let mut passed = Vec::new();
         for (i, s) in segments.iter().enumerate() {
-            let compacted = s.base < shared.cleaner_point(&key.0, key.1);
+            let compacted = s.base < store.points.cleaner_point(&key.0, key.1);
             let (found, _) = damages(s, segments.get(i + 1).map(|n| n.base), compacted)?;
             if !self.act {
                 let kept = |d: &Damage| (d.to > d.from).then(|| copy_path(&s.log, s.base, d.from));
@@ -123,8 +123,8 @@ impl Partition<'_> {
 
     /// Nothing is left: an empty log that goes on where the old one was.
     fn begin_at(&self, offset: i64, empty: &[Segment]) -> Result<Vec<Passed>, LogError> {
-        let shared = self.dir.shared();
-        let disk = &*shared.disk;
+        let store = self.dir.store();
+        let disk = &*store.disk;
         let first = empty.first().map_or(0, |s| s.base);
         if offset <= first {
             return Ok(Vec::new());
@@ -139,13 +139,13 @@ impl Partition<'_> {
             remove_if_there(disk, &path)?;
         }
         sync(&self.path)?;
-        sync(&shared.path)?;
+        sync(&store.path)?;
         Ok(vec![Passed { first, next: offset, kept: None }])
     }
 
     /// Puts a file in the place of a segment's that has an empty batch where it is damaged. The old one's bytes there are kept first.
     fn write_anew(&self, s: &Segment, found: &[Damage]) -> Result<Vec<Passed>, LogError> {
-        let disk = &*self.dir.shared().disk;
+        let disk = &*self.dir.store().disk;
         let input = s.log.open()?;
         let path = self.path.join(file_name(s.base, "log.tmp"));
         let io = |e| LogError::io("writing", &path, e);

@@ -1,18 +1,19 @@
 //! Reads: an offset becomes ranges of segment files, a timestamp becomes an offset.
 //!
-//! No lock is held while files are looked at: a read works on the view it took. When retention or compaction replaced a file under
-//! it, the file says so (it is retired) and the read begins again with a new view; bytes found through an open handle are never
-//! mixed with positions of another file.
+//! Owns: the hints, by which readers in sequence need no lookup. Works on the view that it is given, and holds no lock while files are
+//! looked at; bytes found through an open handle are never mixed with positions of another file.
 
-use crate::batch::{Header, HeaderScan};
-use crate::error::{LogError, ReadError};
-use crate::partition::{Hint, LogPos, PartitionLog, View};
+use crate::batch::HeaderScan;
+use crate::error::LogError;
+use crate::folder::Folder;
 use crate::segment::Segment;
+use crate::view::{LogPos, View, visible_end};
 use bytes::Bytes;
+use parking_lot::Mutex;
 use std::sync::Arc;
 use wellhead_base::env::DiskFile;
 use wellhead_base::limits::DECOMPRESSED_BATCH_BYTES_MAX;
-use wellhead_record::{BatchRef, HEADER_LEN, TimestampType};
+use wellhead_record::{BatchRef, TimestampType};
 
 /// How far a read may go.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -79,47 +80,41 @@ pub struct TimestampOffset {
 
 /// A read touches at most this many segments; many tiny ones are read in several goes.
 const PARTS_MAX: usize = 64;
-/// A read begins again when its files were replaced; more often than this in a row does not happen.
-const ATTEMPTS: usize = 8;
 
-impl PartitionLog {
-    /// Whole batches from the one that holds `offset`, as file ranges, up to `max_bytes`. With `min_one` the first batch comes
-    /// whatever its size. Empty at the end of what `up_to` allows. No record bytes are read.
-    pub fn read(&self, offset: i64, max_bytes: usize, up_to: ReadUpTo, min_one: bool) -> Result<ReadSlice, ReadError> {
-        let mut last = LogError::Gone;
-        for _ in 0..ATTEMPTS {
-            let view = self.snapshot_view()?;
-            if offset < view.log_start || offset > view.end.offset {
-                return Err(ReadError::OffsetOutOfRange {
-                    offset,
-                    log_start: view.log_start,
-                    high_watermark: view.hw.offset,
-                    log_end: view.end.offset,
-                });
-            }
-            match self.read_view(&view, offset, max_bytes as u64, up_to, min_one) {
-                Ok(slice) => return Ok(slice),
-                Err(e) if view.segments.iter().any(|s| s.log.is_retired()) => last = e,
-                Err(e) => return Err(self.damaged_at(offset, e).into()),
-            }
-        }
-        Err(last.into())
-    }
+/// Offset, timestamp and leader epoch of the record that a lookup found.
+pub(crate) type Found = Option<(i64, i64, i32)>;
 
-    /// The earliest time in the visible batch that holds `offset`, or the next one behind it; None at the end. Reads its header alone.
-    pub fn time_at(&self, offset: i64) -> Result<Option<i64>, ReadError> {
-        let slice = self.read(offset, 1, ReadUpTo::HighWatermark, true)?;
-        let Some(part) = slice.parts.first().filter(|p| p.len >= HEADER_LEN as u64) else { return Ok(None) };
-        let mut header = [0; HEADER_LEN];
-        part.file.read_exact_at(&mut header, part.position).map_err(|e| LogError::io("reading a batch of", self.path(), e))?;
-        Ok(Header::parse(&header).map(|h| h.first_timestamp()))
+/// Where an earlier read or append found an offset.
+#[derive(Debug, Clone, Copy)]
+struct Hint {
+    offset: i64,
+    /// The segment's own id: a position says nothing of another file under the same name.
+    segment: u64,
+    pos: u64,
+}
+const NO_HINT: Hint = Hint { offset: -1, segment: 0, pos: 0 };
+/// Readers in sequence that are served without a lookup.
+const HINTS: usize = 4;
+
+/// Reads one partition.
+pub(crate) struct Reader {
+    folder: Arc<Folder>,
+    hints: Mutex<[Hint; HINTS]>,
+}
+
+impl Reader {
+    pub(crate) fn new(folder: Arc<Folder>) -> Self {
+        Self { folder, hints: Mutex::new([NO_HINT; HINTS]) }
     }
 
     /// Whether `next` begins where the sealed `segment` ends. Compaction leaves gaps; without it records are missing, and reading on
     /// behind them would not tell anybody.
     fn goes_on(&self, segment: &Segment, next: &Segment) -> Result<(), LogError> {
         let end = segment.ends_at()?;
-        if end == next.base || self.config().cleanup.compact || segment.base < self.shared.cleaner_point(self.topic(), self.partition()) {
+        if end == next.base
+            || self.folder.config().cleanup.compact
+            || segment.base < self.folder.store.points.cleaner_point(self.folder.topic(), self.folder.partition())
+        {
             return Ok(());
         }
         Err(LogError::corrupt(
@@ -128,8 +123,9 @@ impl PartitionLog {
         ))
     }
 
-    fn read_view(&self, view: &View, offset: i64, max_bytes: u64, up_to: ReadUpTo, min_one: bool) -> Result<ReadSlice, LogError> {
-        let disk = &*self.shared.disk;
+    /// Whole batches from the one that holds `offset`, which lies between the view's start and end.
+    pub(crate) fn read(&self, view: &View, offset: i64, max_bytes: u64, up_to: ReadUpTo, min_one: bool) -> Result<ReadSlice, LogError> {
+        let disk = &*self.folder.store.disk;
         let limit = match up_to {
             ReadUpTo::HighWatermark => view.hw,
             ReadUpTo::LogEnd => view.end,
@@ -150,7 +146,7 @@ impl PartitionLog {
             }
             return Ok(slice);
         }
-        let interval = self.config().index_interval_bytes;
+        let interval = self.folder.config().index_interval_bytes;
         let mut i = segments.partition_point(|s| s.base <= offset).saturating_sub(1);
         let mut pos = 0;
         let mut known = false;
@@ -268,75 +264,71 @@ impl PartitionLog {
     }
 
     /// The first visible record whose timestamp is at least `timestamp_ms`.
-    pub fn offset_for_timestamp(&self, timestamp_ms: i64) -> Result<Option<TimestampOffset>, LogError> {
-        self.again(|view| {
-            let (disk, interval) = (&*self.shared.disk, self.config().index_interval_bytes);
-            for (i, segment) in view.segments.iter().enumerate() {
-                let sealed = i + 1 < view.segments.len();
-                if segment.base >= view.hw.offset || segment.times(disk, interval, sealed)?.max.0 < timestamp_ms {
+    pub(crate) fn at_time(&self, view: &View, timestamp_ms: i64) -> Result<Found, LogError> {
+        let (disk, interval) = (&*self.folder.store.disk, self.folder.config().index_interval_bytes);
+        for (i, segment) in view.segments.iter().enumerate() {
+            let sealed = i + 1 < view.segments.len();
+            if segment.base >= view.hw.offset || segment.times(disk, interval, sealed)?.max.0 < timestamp_ms {
+                continue;
+            }
+            let file = segment.log.open()?;
+            let from = segment.floor_time(disk, &*file, timestamp_ms, interval, sealed)?.max(view.log_start);
+            let end = visible_end(&view.segments, i, view.hw);
+            let Some((at, _)) = segment.locate(disk, &*file, from, end, interval)? else { continue };
+            let mut scan = HeaderScan::new(&*file, at, end, segment.base);
+            while let Some((pos, h)) = scan.next().map_err(|e| segment.stopped(e))? {
+                if h.max_timestamp < timestamp_ms || h.record_count == 0 {
                     continue;
                 }
-                let file = segment.log.open()?;
-                let from = segment.floor_time(disk, &*file, timestamp_ms, interval, sealed)?.max(view.log_start);
-                let end = visible_end(&view.segments, i, view.hw);
-                let Some((at, _)) = segment.locate(disk, &*file, from, end, interval)? else { continue };
-                let mut scan = HeaderScan::new(&*file, at, end, segment.base);
-                while let Some((pos, h)) = scan.next().map_err(|e| segment.stopped(e))? {
-                    if h.max_timestamp < timestamp_ms || h.record_count == 0 {
-                        continue;
-                    }
-                    match find_record(segment, &*file, pos, h.len, |offset, ts| offset >= view.log_start && ts >= timestamp_ms) {
-                        Ok(Some((offset, timestamp))) => return Ok(Some((offset, timestamp, h.leader_epoch))),
-                        Ok(None) => {}
-                        // Nobody can read it, so that the first record to read from is behind it.
-                        Err(e @ LogError::Corrupt { .. }) => drop(self.damaged_at(h.base_offset, e)),
-                        Err(e) => return Err(e),
-                    }
+                match find_record(segment, &*file, pos, h.len, |offset, ts| offset >= view.log_start && ts >= timestamp_ms) {
+                    Ok(Some((offset, timestamp))) => return Ok(Some((offset, timestamp, h.leader_epoch))),
+                    Ok(None) => {}
+                    // Nobody can read it, so that the first record to read from is behind it.
+                    Err(e @ LogError::Corrupt { .. }) => drop(self.folder.damaged_at(h.base_offset, e)),
+                    Err(e) => return Err(e),
                 }
             }
-            Ok(None)
-        })
+        }
+        Ok(None)
     }
 
     /// The visible record with the largest timestamp (the first of equals).
-    pub fn max_timestamp_offset(&self) -> Result<Option<TimestampOffset>, LogError> {
-        self.again(|view| {
-            let (disk, interval) = (&*self.shared.disk, self.config().index_interval_bytes);
-            let mut best: Option<(i64, usize, i64)> = None;
-            for (i, segment) in view.segments.iter().enumerate() {
-                let sealed = i + 1 < view.segments.len();
-                if segment.base >= view.hw.offset {
-                    break;
-                }
-                let max = if visible_end(&view.segments, i, view.hw) == segment.size() && segment.base >= view.log_start {
-                    segment.times(disk, interval, sealed)?.max
-                } else {
-                    // Part of the segment does not count: its headers are walked.
-                    self.max_of_part(view, i)?
-                };
-                if max.0 >= 0 && best.is_none_or(|b| max.0 > b.0) {
-                    best = Some((max.0, i, max.1));
-                }
+    pub(crate) fn newest(&self, view: &View) -> Result<Found, LogError> {
+        let (disk, interval) = (&*self.folder.store.disk, self.folder.config().index_interval_bytes);
+        let mut best: Option<(i64, usize, i64)> = None;
+        for (i, segment) in view.segments.iter().enumerate() {
+            let sealed = i + 1 < view.segments.len();
+            if segment.base >= view.hw.offset {
+                break;
             }
-            let Some((timestamp, i, last_offset)) = best else { return Ok(None) };
-            let segment = &view.segments[i];
-            let file = segment.log.open()?;
-            let end = visible_end(&view.segments, i, view.hw);
-            let Some((pos, h)) = segment.locate(disk, &*file, last_offset, end, interval)? else { return Ok(None) };
-            match find_record(segment, &*file, pos, h.len, |offset, ts| offset >= view.log_start && ts == timestamp) {
-                Ok(found) => Ok(found.map(|(offset, ts)| (offset, ts, h.leader_epoch))),
-                // The header says when, and where it is at the latest.
-                Err(e @ LogError::Corrupt { .. }) => {
-                    drop(self.damaged_at(h.base_offset, e));
-                    Ok(Some((h.last_offset(), timestamp, h.leader_epoch)))
-                }
-                Err(e) => Err(e),
+            let max = if visible_end(&view.segments, i, view.hw) == segment.size() && segment.base >= view.log_start {
+                segment.times(disk, interval, sealed)?.max
+            } else {
+                // Part of the segment does not count: its headers are walked.
+                self.max_of_part(view, i)?
+            };
+            if max.0 >= 0 && best.is_none_or(|b| max.0 > b.0) {
+                best = Some((max.0, i, max.1));
             }
-        })
+        }
+        let Some((timestamp, i, last_offset)) = best else { return Ok(None) };
+        let segment = &view.segments[i];
+        let file = segment.log.open()?;
+        let end = visible_end(&view.segments, i, view.hw);
+        let Some((pos, h)) = segment.locate(disk, &*file, last_offset, end, interval)? else { return Ok(None) };
+        match find_record(segment, &*file, pos, h.len, |offset, ts| offset >= view.log_start && ts == timestamp) {
+            Ok(found) => Ok(found.map(|(offset, ts)| (offset, ts, h.leader_epoch))),
+            // The header says when, and where it is at the latest.
+            Err(e @ LogError::Corrupt { .. }) => {
+                drop(self.folder.damaged_at(h.base_offset, e));
+                Ok(Some((h.last_offset(), timestamp, h.leader_epoch)))
+            }
+            Err(e) => Err(e),
+        }
     }
 
     fn max_of_part(&self, view: &View, i: usize) -> Result<(i64, i64), LogError> {
-        let (disk, interval) = (&*self.shared.disk, self.config().index_interval_bytes);
+        let (disk, interval) = (&*self.folder.store.disk, self.folder.config().index_interval_bytes);
         let segment = &view.segments[i];
         let file = segment.log.open()?;
         let end = visible_end(&view.segments, i, view.hw);
@@ -348,26 +340,6 @@ impl PartitionLog {
         }
         Ok(seen.max)
     }
-
-    /// The first offset that is on this disk; the log start, as nothing is tiered.
-    pub fn earliest_local(&self) -> Result<TimestampOffset, LogError> {
-        let offset = self.offsets()?.log_start;
-        Ok(TimestampOffset { timestamp: -1, offset, leader_epoch: self.epoch_of(offset) })
-    }
-
-    /// Runs a lookup on a view, again when its files were replaced meanwhile.
-    fn again(&self, f: impl Fn(&View) -> Result<Option<(i64, i64, i32)>, LogError>) -> Result<Option<TimestampOffset>, LogError> {
-        let mut last = LogError::Gone;
-        for _ in 0..ATTEMPTS {
-            let view = self.snapshot_view()?;
-            match f(&view) {
-                Ok(found) => return Ok(found.map(|(offset, timestamp, leader_epoch)| TimestampOffset { timestamp, offset, leader_epoch })),
-                Err(e) if view.segments.iter().any(|s| s.log.is_retired()) => last = e,
-                Err(e) => return Err(e),
-            }
-        }
-        Err(last)
-    }
 }
 
 impl Segment {
@@ -378,18 +350,6 @@ impl Segment {
             _ => String::new(),
         };
         LogError::corrupt(self.log.path(), format!("the batch at position {pos} is not what its checksum says{behind}"))
-    }
-}
-
-/// How much of segment `i` lies before `limit`.
-pub(crate) fn visible_end(segments: &[Arc<Segment>], i: usize, limit: LogPos) -> u64 {
-    let s = &segments[i];
-    match segments.get(i + 1) {
-        Some(next) if next.base <= limit.offset => s.size(),
-        _ if s.base > limit.offset => 0,
-        _ if limit.segment == s.base => limit.pos.min(s.size()),
-        // The limit was noted at the end of the segment before this one.
-        _ => 0,
     }
 }
 

@@ -12,8 +12,8 @@ use crate::batch::{CrcScan, Header, HeaderScan, ScanStop};
 use crate::config::Durability;
 use crate::error::LogError;
 use crate::files::remove_if_there;
+use crate::folder::Folder;
 use crate::gap::keep_copy;
-use crate::partition::PartitionLog;
 use crate::segment::{IndexEntries, Segment};
 use crate::torn::damaged_not_torn;
 use std::sync::Arc;
@@ -37,9 +37,9 @@ pub(crate) struct Recovered {
 /// Bytes read at once.
 const CHUNK: usize = 1 << 20;
 
-pub(crate) fn recover(p: &PartitionLog, segments: &mut Vec<Arc<Segment>>, durable_below: i64) -> Result<Recovered, LogError> {
+pub(crate) fn recover(p: &Folder, segments: &mut Vec<Arc<Segment>>, durable_below: i64) -> Result<Recovered, LogError> {
     let config = p.config();
-    let disk = &*p.shared.disk;
+    let disk = &*p.store.disk;
     // Files older than the recovery point: it says nothing of them, and the last segment may have been copied while it was written.
     let newest = segments.last().expect("a log that is recovered has a segment");
     let older = ends_below(newest, durable_below)?;
@@ -92,7 +92,7 @@ pub(crate) fn recover(p: &PartitionLog, segments: &mut Vec<Arc<Segment>>, durabl
         let bad = loop {
             if scan.pos() - looked >= CHUNK as u64 {
                 looked = scan.pos();
-                if p.shared.gives_up() || p.is_deleted() {
+                if p.store.gives_up() || p.is_deleted() {
                     return Err(LogError::Gone);
                 }
             }
@@ -156,7 +156,7 @@ pub(crate) fn recover(p: &PartitionLog, segments: &mut Vec<Arc<Segment>>, durabl
             }
         }
         // They must not come back behind a segment that was cut.
-        disk.sync_dir(p.path()).map_err(|e| p.shared.go_offline(&LogError::io("syncing", p.path(), e)))?;
+        disk.sync_dir(p.path()).map_err(|e| p.store.go_offline(&LogError::io("syncing", p.path(), e)))?;
         let s = &segments[i];
         let pos = if bugs::on(Bug::TornTailKept) { s.size() } else { pos };
         s.log.open()?.set_len(pos).map_err(|e| LogError::io("cutting", s.log.path(), e))?;
@@ -168,7 +168,7 @@ pub(crate) fn recover(p: &PartitionLog, segments: &mut Vec<Arc<Segment>>, durabl
             remove_if_there(disk, &path)?;
         }
     }
-    if p.shared.is_suspect() {
+    if p.store.is_suspect() {
         for (i, s) in segments.iter().enumerate().skip(first) {
             write_again(s, if i == first { suspect_from } else { 0 })?;
         }
@@ -177,10 +177,10 @@ pub(crate) fn recover(p: &PartitionLog, segments: &mut Vec<Arc<Segment>>, durabl
     if read_any || trimmed || cut.is_some() {
         // What was read came from the page cache perhaps; it becomes visible, so it has to be durable.
         for s in &segments[first.min(segments.len() - 1)..] {
-            s.log.open()?.sync_data().map_err(|e| p.shared.go_offline(&LogError::io("syncing", s.log.path(), e)))?;
+            s.log.open()?.sync_data().map_err(|e| p.store.go_offline(&LogError::io("syncing", s.log.path(), e)))?;
         }
     }
-    disk.sync_dir(p.path()).map_err(|e| p.shared.go_offline(&LogError::io("syncing", p.path(), e)))?;
+    disk.sync_dir(p.path()).map_err(|e| p.store.go_offline(&LogError::io("syncing", p.path(), e)))?;
     Ok(found)
 }
 

@@ -11,6 +11,7 @@ use crate::files::remove_if_there;
 use crate::journal::{
     DATA, DATA_HEADER, ENTRY_HEADER, FILE_HEADER, FILE_MAGIC, FILES, GROUP_HEADER, GROUP_MAGIC, PAGE, SYNC_ALL_FROM, VOID, file_header,
 };
+use crate::naming::parse_dir_name;
 use crate::segment::file_name;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::hash::{BuildHasher, RandomState};
@@ -266,7 +267,7 @@ fn parse_entry(b: &[u8]) -> Option<(Entry<'_>, &[u8])> {
     };
     let name = std::str::from_utf8(b.get(header..header + name_len)?).ok()?;
     // It becomes a path below the data directory.
-    crate::dir::parse_dir_name(name)?;
+    parse_dir_name(name)?;
     let bytes = b.get(header + name_len..)?.get(..len)?;
     Some((Entry { void: kind == VOID, name, id, base, pos, bytes }, &b[header + name_len + len..]))
 }

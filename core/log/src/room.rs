@@ -4,31 +4,44 @@
 //! Owns: whether records are refused for want of room. A write that found none changes nothing, so that the
 //! next one may be tried; a sync that fails is another matter ([`crate::commit`]).
 
+use crate::append::Origin;
 use crate::checkpoint::ROOM;
-use crate::dir::{DirShared, LogDir};
 use crate::error::{AppendError, LogError};
-use crate::journal::is_full;
-use crate::partition::{Origin, PartitionLog};
+use crate::files::is_full;
 use std::io;
-use std::sync::atomic::Ordering;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use wellhead_base::Code;
-use wellhead_base::env::OpenMode;
+use wellhead_base::env::{Clock, Disk, OpenMode};
 
 /// With less than this the disk counts as full, once a write found it so.
 const ROOM_BYTES: usize = 1 << 20;
 /// How often it is looked at while it is full.
 const LOOK_MS: i64 = 1_000;
 
-impl LogDir {
-    /// Why records are refused for want of room, if they are. Looks at the disk, now and then, while it is full.
-    pub fn full(&self) -> Option<String> {
-        let shared = self.shared();
-        shared.look_for_room();
-        shared.full.load(Ordering::Acquire).then(|| format!("the disk of {} is full; records are refused until there is room", shared.path.display()))
-    }
+/// Whether the disk of a data directory has room.
+pub(crate) struct Room {
+    path: PathBuf,
+    disk: Arc<dyn Disk>,
+    clock: Arc<dyn Clock>,
+    /// A write found the disk full, and nobody found room since.
+    full: AtomicBool,
+    /// When the disk is looked at again while it is full (monotonic milliseconds).
+    due_ms: AtomicI64,
 }
 
-impl DirShared {
+impl Room {
+    pub(crate) fn new(path: PathBuf, disk: Arc<dyn Disk>, clock: Arc<dyn Clock>) -> Self {
+        Self { path, disk, clock, full: AtomicBool::new(false), due_ms: i64::MIN.into() }
+    }
+
+    /// Whether records are refused. Looks at the disk, now and then, while they are.
+    pub(crate) fn is_full(&self) -> bool {
+        self.look();
+        self.full.load(Ordering::Acquire)
+    }
+
     /// A write found no room.
     pub(crate) fn note_full(&self, e: &LogError) {
         if !self.full.swap(true, Ordering::AcqRel) {
@@ -37,13 +50,13 @@ impl DirShared {
     }
 
     /// While the disk counts as full: whether it still is.
-    pub(crate) fn look_for_room(&self) {
+    pub(crate) fn look(&self) {
         if !self.full.load(Ordering::Relaxed) {
             return;
         }
         let now = self.clock.mono_ms();
-        let due = self.room_looked_ms.load(Ordering::Acquire);
-        if now < due || self.room_looked_ms.compare_exchange(due, now + LOOK_MS, Ordering::AcqRel, Ordering::Acquire).is_err() {
+        let due = self.due_ms.load(Ordering::Acquire);
+        if now < due || self.due_ms.compare_exchange(due, now + LOOK_MS, Ordering::AcqRel, Ordering::Acquire).is_err() {
             return;
         }
         let path = self.path.join(format!("{ROOM}.tmp"));
@@ -57,14 +70,6 @@ impl DirShared {
             self.full.store(false, Ordering::Release);
             tracing::info!("there is room again on the disk of {}: records are taken", self.path.display());
         }
-    }
-}
-
-impl PartitionLog {
-    /// As [`LogDir::full`], of this partition's directory.
-    pub fn full(&self) -> bool {
-        self.shared.look_for_room();
-        self.shared.full.load(Ordering::Acquire)
     }
 }
 

@@ -5,7 +5,7 @@
 
 use crate::batch::{Header, HeaderScan, ScanStop};
 use crate::error::LogError;
-use crate::files::{FilePool, LogFile};
+use crate::files::{FilePool, LogFile, remove_if_there};
 use crate::index::{Entry, Index, Kind};
 use crate::sound::Sound;
 use parking_lot::Mutex;
@@ -174,6 +174,13 @@ impl Segment {
     pub(crate) fn paths(&self) -> [PathBuf; 4] {
         let log = self.log.path();
         ["log", "index", "timeindex", "txnindex"].map(|s| log.with_extension(s))
+    }
+    /// The log first: without it the others are nothing, and with it they can be made again.
+    pub(crate) fn remove_files(&self, disk: &dyn Disk) -> Result<(), LogError> {
+        for path in self.paths() {
+            remove_if_there(disk, &path)?;
+        }
+        Ok(())
     }
     /// Nothing of it is opened by its path any more.
     pub(crate) fn retire(&self) {

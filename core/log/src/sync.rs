@@ -1,215 +1,372 @@
-//! What one partition owes the disk, and paying it: the state that appends leave for the commit thread, the jobs it takes, and
-//! waiting for it.
+//! How far one partition is written, durable and visible, and what it owes the disk for that.
 //!
-//! Invariants: a segment is pinned open from its first unsynced byte until it is synced; what a job takes is either synced, or put
+//! Owns: the view that readers take, the high watermark in it, the durable offset, and what the commit thread has to do. Nobody else
+//! changes any of them. Does not own: the files' content ([`crate::state`]), how a group becomes durable ([`crate::commit`]), and
+//! where a log with other replicas has its cap (`state::replica` in the crate of that name).
+//!
+//! Invariants: the high watermark moves forward only, but for a truncation; with a cap it moves by [`Syncer::cap`] alone (a truncation
+//! takes it along). A segment is pinned open from its first unsynced byte until it is synced; what a job takes is either synced, or put
 //! back with the bytes marked that the journal holds; `durable` never passes what is synced or in the journal.
 //! The commit thread, the journal and whoever settles a partition take jobs under the journal's lock, one at a time.
 
-use crate::commit;
-use crate::config::{CommitMode, Durability};
-use crate::dir::DirShared;
+use crate::append::PreparedBatch;
+use crate::config::{CommitMode, Durability, LogConfig};
 use crate::error::LogError;
-use crate::partition::{LogPos, PartitionLog};
-use crate::replica::Marks;
+use crate::folder::Folder;
+use crate::job::{Dirty, Owed, Recent, SyncJob};
+use crate::points::Point;
+use crate::queue::Queue;
 use crate::segment::Segment;
-use std::sync::atomic::Ordering;
-use std::sync::{Arc, Weak};
+use crate::view::{LogPos, Marks, View, visible_end};
+use parking_lot::{RwLock, RwLockReadGuard};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use wellhead_base::bugs::{self, Bug};
-use wellhead_base::env::{Disk, DiskFile};
+use wellhead_base::env::DiskFile;
+use wellhead_base::lock::{Condvar, Mutex};
 
-/// A segment with unsynced bytes, pinned open once.
-pub(crate) struct Dirty {
-    pub segment: Arc<Segment>,
-    /// Unsynced bytes below this position are in the journal.
-    pub covered: u64,
-}
-
-/// The last bytes that were written to a segment: the journal takes them from here and not from the file. Empty when there were more
-/// than it is good for.
-#[derive(Default)]
-pub(crate) struct Recent {
-    /// The segment's own id.
-    segment: u64,
-    /// Where they begin in it.
-    from: u64,
-    bytes: Vec<u8>,
-    too_many: bool,
-}
-
-impl Recent {
-    /// Partitions with more than this since the last group commit are rarely the journal's.
-    const BYTES_MAX: usize = 16 << 10;
-
-    /// `bytes` were written at `at`.
-    pub(crate) fn wrote(&mut self, segment: &Segment, at: u64, bytes: &[u8]) {
-        let goes_on = self.bytes.is_empty() || (self.segment, self.from + self.bytes.len() as u64) == (segment.id, at);
-        if self.too_many || !goes_on || self.bytes.len() + bytes.len() > Self::BYTES_MAX {
-            (self.too_many, self.bytes) = (true, Vec::new());
-            return;
-        }
-        if self.bytes.is_empty() {
-            (self.segment, self.from) = (segment.id, at);
-        }
-        self.bytes.extend_from_slice(bytes);
-    }
-    /// What lies between two positions of the segment, if all of it is here.
-    pub(crate) fn range(&self, segment: &Segment, from: u64, to: u64) -> Option<&[u8]> {
-        let at = usize::try_from(from.checked_sub(self.from)?).ok()?;
-        let end = usize::try_from(to.checked_sub(self.from)?).ok()?;
-        if self.segment == segment.id { self.bytes.get(at..end) } else { None }
-    }
-}
-
-/// What the commit thread has to do for a partition.
-#[derive(Default)]
-pub(crate) struct SyncState {
-    pub queued: bool,
-    dirty: Vec<Dirty>,
-    pub recent: Recent,
-    /// Other new files, to be synced once.
-    pub files: Vec<Arc<dyn DiskFile>>,
-    pub dir_entries: bool,
-    pub root_entry: bool,
-    /// Something has to be synced (under class page-cache most appends only notify).
-    pub want_sync: bool,
+/// How far a log is.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct Ends {
+    /// The offset after the last record that is written.
+    pub appended: i64,
+    /// The offset after the last record that is synced.
     pub durable: i64,
-    /// When `flush.ms` last asked for a sync, by the wall clock; 0: never.
-    flushed_ms: i64,
-    /// Counts truncations: a sync that began before one says nothing of what came after.
-    generation: u64,
-    /// A truncation is under way.
-    pub frozen: bool,
-    /// The log has a cap ([`PartitionLog::cap`]): nothing becomes visible by a sync or an append alone.
-    pub marks: Option<Marks>,
 }
 
-impl SyncState {
-    /// Whether `flush.ms` asks for a sync with this append. The first append of all begins the count.
-    pub(crate) fn overdue(&mut self, now_ms: i64, flush_ms: i64) -> bool {
-        if flush_ms == i64::MAX {
-            return false;
-        }
-        let due = self.flushed_ms != 0 && now_ms.saturating_sub(self.flushed_ms) >= flush_ms;
-        if due || self.flushed_ms == 0 {
-            self.flushed_ms = now_ms;
-        }
-        due
-    }
-    /// Bytes were written at `at`, the end of the segment until then.
-    pub(crate) fn wrote(&mut self, segment: &Arc<Segment>, at: u64) {
-        if !self.dirty.iter().any(|d| Arc::ptr_eq(&d.segment, segment)) {
-            segment.log.pin();
-            self.dirty.push(Dirty { segment: segment.clone(), covered: at });
-        }
-    }
-    pub(crate) fn generation(&self) -> u64 {
-        self.generation
-    }
-    /// The log was cut: these segments are left, synced by the truncation, and it ends here.
-    pub(crate) fn truncated(&mut self, left: &[Arc<Segment>], end: i64) {
-        self.generation += 1;
-        self.frozen = false;
-        self.recent = Recent::default();
-        self.durable = end;
-        if let Some(marks) = &mut self.marks {
-            marks.cut(end);
-        }
-        let (keep, gone): (Vec<_>, Vec<_>) =
-            std::mem::take(&mut self.dirty).into_iter().partition(|d| left.iter().any(|s| Arc::ptr_eq(s, &d.segment)));
-        self.dirty = keep;
-        for d in gone {
-            d.segment.log.unpin();
-        }
-    }
+/// Called when the high watermark moved or the log failed; with a cap, when something was appended or synced.
+pub type OnAdvance = Arc<dyn Fn() + Send + Sync>;
+
+/// A place is looked up again when its segment was replaced meanwhile; more often than this in a row does not happen.
+const ATTEMPTS: usize = 8;
+
+/// All that the commit thread and the journal know of a partition.
+pub(crate) struct Syncer {
+    folder: Arc<Folder>,
+    queue: Arc<Queue<Arc<Syncer>>>,
+    /// Taken before `view`.
+    sync: Mutex<SyncState>,
+    synced: Condvar,
+    /// Held for moments. Readers take nothing else, so that a slow write does not stop them.
+    view: RwLock<View>,
+    hook: RwLock<Option<OnAdvance>>,
+    /// Something was appended since this object was made: the journal may have it. Set under the state lock.
+    appended: AtomicBool,
 }
 
-/// What syncing a partition would take.
-#[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct Owed {
-    /// The class is `fsync`, and there are bytes that the journal does not hold.
-    pub journals: bool,
-    pub bytes: u64,
-    /// Files and directories to sync.
-    pub files: u64,
+/// One write at the end of a segment.
+pub(crate) struct Written<'a> {
+    pub segment: &'a Arc<Segment>,
+    /// The list with that segment, where the view does not have it yet.
+    pub segments: Option<Arc<Vec<Arc<Segment>>>>,
+    /// Where in the segment the bytes begin.
+    pub at: u64,
+    pub bytes: &'a [u8],
+    pub batches: &'a [PreparedBatch],
+    /// The offset after them.
+    pub next: i64,
 }
 
-/// One partition's share of a group commit.
-pub(crate) struct SyncJob {
-    pub sync: bool,
-    pub dirty: Vec<Dirty>,
-    pub recent: Recent,
-    pub files: Vec<Arc<dyn DiskFile>>,
-    pub dir_entries: bool,
-    pub root_entry: bool,
-    upto: LogPos,
-    generation: u64,
+/// Who is to hear of a write, by [`Syncer::tell`].
+#[must_use]
+pub(crate) struct Published {
+    pub log_start: i64,
+    queue: bool,
+    at_once: bool,
+    capped: bool,
 }
 
-impl SyncJob {
-    /// Where the job's bytes of this segment end.
-    pub(crate) fn end(&self, segment: &Segment) -> u64 {
-        if segment.base == self.upto.segment { self.upto.pos } else { segment.size() }
-    }
-    pub(crate) fn unpin(&self) {
-        for d in &self.dirty {
-            d.segment.log.unpin();
+impl Syncer {
+    pub(crate) fn new(folder: Arc<Folder>, queue: Arc<Queue<Arc<Self>>>) -> Self {
+        Self {
+            folder,
+            queue,
+            sync: Mutex::default(),
+            synced: Condvar::new(),
+            view: RwLock::new(View::empty()),
+            hook: RwLock::new(None),
+            appended: AtomicBool::new(false),
         }
     }
-
-    /// Syncs the partition's own files and directory, but not the entry of that directory in the root.
-    pub(crate) fn run(&self, disk: &dyn Disk, p: &PartitionLog) -> Result<(), LogError> {
-        let done = self.sync_files(disk, p);
-        self.unpin();
-        done
+    /// The partition's files were read.
+    pub(crate) fn loaded(&self, view: View, durable: i64) {
+        self.sync.lock().durable = durable;
+        *self.view.write() = view;
     }
-    fn sync_files(&self, disk: &dyn Disk, p: &PartitionLog) -> Result<(), LogError> {
-        for d in &self.dirty {
-            // Pinned since its first unsynced byte, so this does not open anything; and a retired one need not be durable any more.
-            if d.segment.log.is_retired() {
-                continue;
+
+    // ---- questions ----
+
+    pub(crate) fn folder(&self) -> &Folder {
+        &self.folder
+    }
+    /// What readers see. No other method is called while it is held.
+    pub(crate) fn view(&self) -> RwLockReadGuard<'_, View> {
+        self.view.read()
+    }
+    pub(crate) fn ends(&self) -> Ends {
+        let sync = self.sync.lock();
+        let appended = self.view.read().end.offset;
+        Ends { appended, durable: sync.durable }
+    }
+    /// Whether the journal may have something of the partition.
+    pub(crate) fn was_written(&self) -> bool {
+        self.appended.load(Ordering::Acquire)
+    }
+    /// What a checkpoint says of the partition; None while it has no segment. The caller holds the journal's lock, so that no sync of
+    /// the directory is under way.
+    pub(crate) fn point(&self) -> Option<Point> {
+        let sync = self.sync.lock();
+        let view = self.view.read();
+        let first = view.segments.first()?;
+        // While the removal of segments is not synced they may come back.
+        let unsaid = view.log_start > first.base || (sync.dir_entries && view.log_start > 0);
+        let durable = if bugs::on(Bug::RecoveryPointAhead) { view.end.offset } else { sync.durable };
+        let watermark = sync.marks.as_ref().map(|_| view.hw.offset);
+        Some(Point { durable, start: unsaid.then_some(view.log_start), watermark })
+    }
+
+    // ---- what an append did; the caller holds the state lock ----
+
+    /// The partition's folder was made.
+    pub(crate) fn made_folder(&self) {
+        let mut sync = self.sync.lock();
+        sync.dir_entries = true;
+        sync.root_entry = true;
+    }
+    /// A file was made that is no segment, to be synced once.
+    pub(crate) fn made_file(&self, file: Arc<dyn DiskFile>) {
+        self.sync.lock().files.push(file);
+    }
+    pub(crate) fn made_first_segment(&self) {
+        self.sync.lock().dir_entries = true;
+    }
+    /// The active segment was sealed, and the next one made.
+    pub(crate) fn rolled(&self) {
+        let mut sync = self.sync.lock();
+        sync.dir_entries = true;
+        // Also under class page-cache: a sealed segment is synced once, so that recovery need not read it.
+        sync.want_sync = true;
+    }
+    /// Readers see this list, whose new segment is empty and begins at the log's end.
+    pub(crate) fn begin_segment(&self, segments: Arc<Vec<Arc<Segment>>>, base: i64) {
+        let mut view = self.view.write();
+        view.end = LogPos { offset: base, segment: base, pos: 0 };
+        view.segments = segments;
+    }
+    /// Before each write.
+    pub(crate) fn will_write(&self) {
+        self.appended.store(true, Ordering::Release);
+    }
+    /// A write at `at` failed and was cut off. The cut has to be durable before a later segment is, or a recovery finds half a batch
+    /// in the middle of the log.
+    pub(crate) fn cut_write(self: &Arc<Self>, segment: &Arc<Segment>, at: u64) {
+        self.sync.lock().wrote(segment, at);
+        self.request_sync(false);
+    }
+    /// Moves the log's end behind a write, and the high watermark with it where no sync is waited for.
+    pub(crate) fn publish(&self, written: Written<'_>, config: &LogConfig, now_ms: i64) -> Published {
+        let Written { segment, segments, at, bytes, batches, next } = written;
+        let (first, pos) = (batches[0].header.base_offset, at + bytes.len() as u64);
+        let mut sync = self.sync.lock();
+        // What waits for its sync is not made visible by the next append either: that finds as many records that are not synced.
+        let at_once =
+            (config.durability == Durability::PageCache && next - sync.durable < config.flush_messages) || bugs::on(Bug::HighWatermarkAhead);
+        sync.want_sync |= config.durability == Durability::PageCache && sync.overdue(now_ms, config.flush_ms);
+        if !at_once && self.folder.store.options.journal_bytes > 0 {
+            sync.recent.wrote(segment, at, bytes);
+        }
+        let mut view = self.view.write();
+        if let Some(segments) = segments {
+            view.segments = segments;
+        }
+        view.end = LogPos { offset: next, segment: segment.base, pos };
+        if segment.base == first && view.segments.len() == 1 {
+            // Also where a leader's gap was too wide for the segment to begin before it.
+            view.log_start = view.log_start.max(first);
+        }
+        if !at_once {
+            sync.want_sync = true;
+        } else if sync.marks.is_none() {
+            view.hw = view.end;
+        }
+        let log_start = view.log_start;
+        drop(view);
+        let capped = sync.marks.is_some();
+        if let Some(marks) = &mut sync.marks {
+            let mut pos = at;
+            for b in batches {
+                pos += b.header.len;
+                marks.note(LogPos { offset: b.header.next_offset(), segment: segment.base, pos });
             }
-            if bugs::on(Bug::AckBeforeSync) {
-                continue;
-            }
-            let file = d.segment.log.open()?;
-            let mut synced = file.sync_data();
-            if bugs::on(Bug::FailedSyncRetried) && synced.is_err() {
-                synced = file.sync_data();
-            }
-            synced.map_err(|e| LogError::io("syncing", d.segment.log.path(), e))?;
         }
-        if bugs::on(Bug::NoDirectorySync) {
-            return Ok(());
-        }
-        for file in &self.files {
-            file.sync_data().map_err(|e| LogError::io("syncing a file of", p.path(), e))?;
-        }
-        if self.dir_entries {
-            disk.sync_dir(p.path()).map_err(|e| LogError::io("syncing", p.path(), e))?;
-        }
-        Ok(())
+        sync.wrote(segment, at);
+        let queue = sync.want_sync && !std::mem::replace(&mut sync.queued, true);
+        Published { log_start, queue, at_once, capped }
     }
-}
-
-impl DirShared {
-    /// See [`PartitionLog::settle`].
-    pub(crate) fn settle(&self, partitions: &[Arc<PartitionLog>], sync: bool) -> Result<(), LogError> {
-        // Of one that was not written to nothing can be in the journal: the caller need not wait for a group commit that is under way.
-        let written: Vec<_> = partitions.iter().filter(|p| p.appended.load(Ordering::Acquire)).cloned().collect();
-        if written.is_empty() {
-            return Ok(());
+    /// After [`Self::publish`], with no lock held.
+    pub(crate) fn tell(self: &Arc<Self>, published: Published) {
+        if published.queue {
+            self.queue.push(self.clone());
         }
-        let mut journal = self.journal.lock();
-        journal.settle(self, &written, sync).map_err(|e| self.go_offline(&e))
+        if published.at_once {
+            self.queue.moved();
+        }
+        if published.at_once || published.capped {
+            self.call_hook();
+        }
     }
-}
 
-impl PartitionLog {
+    // ---- what retention, compaction and truncation did; the caller holds the state lock ----
+
+    /// Readers see the list of a roll that no append follows. The end keeps its place in the sealed segment.
+    pub(crate) fn set_segments(&self, segments: Arc<Vec<Arc<Segment>>>) {
+        self.view.write().segments = segments;
+    }
+    /// To an offset that is visible and durable.
+    pub(crate) fn set_log_start(&self, offset: i64) {
+        self.view.write().log_start = offset;
+    }
+    /// Takes the first `count` segments out and retires them. Gives them and the log start.
+    pub(crate) fn drop_first(&self, count: usize) -> (Vec<Arc<Segment>>, i64) {
+        let mut view = self.view.write();
+        let View { segments, log_start, .. } = &mut *view;
+        assert!(count < segments.len(), "the active segment stays");
+        for s in &segments[..count] {
+            s.retire();
+        }
+        let dropped = segments[..count].to_vec();
+        *segments = Arc::new(segments[count..].to_vec());
+        *log_start = (*log_start).max(segments[0].base);
+        (dropped, *log_start)
+    }
+    /// Puts a compacted segment in the place of a run of sealed ones.
+    pub(crate) fn swap(&self, group: &[Arc<Segment>], segment: Segment) {
+        let mut view = self.view.write();
+        let View { segments, hw, end, .. } = &mut *view;
+        let at = segments.iter().position(|s| Arc::ptr_eq(s, &group[0])).expect("nobody else takes segments out while cleaning");
+        let mut list = Vec::clone(segments);
+        list.splice(at..at + group.len(), [Arc::new(segment)]);
+        // A mark at the end of the last old one is the beginning of the segment after it.
+        for mark in [hw, end] {
+            if group.iter().any(|s| s.base == mark.segment) {
+                *mark = LogPos { offset: mark.offset, segment: list[at + 1].base, pos: 0 };
+            }
+        }
+        *segments = Arc::new(list);
+    }
+    /// The log is about to be cut at `offset`. From here until the new end is installed no sync and no checkpoint may speak of the old
+    /// one.
+    pub(crate) fn freeze(&self, offset: i64) {
+        let mut sync = self.sync.lock();
+        sync.frozen = true;
+        sync.durable = sync.durable.min(offset);
+    }
+    /// After the files are cut: the parts of the state that the commit thread and readers look at.
+    pub(crate) fn install_truncated(&self, segments: Arc<Vec<Arc<Segment>>>, end: LogPos) {
+        let mut sync = self.sync.lock();
+        sync.truncated(&segments, end.offset);
+        let mut view = self.view.write();
+        view.segments = segments;
+        view.end = end;
+        if view.hw.offset >= end.offset {
+            view.hw = end;
+        }
+        view.log_start = view.log_start.min(end.offset);
+    }
+    /// As [`Self::freeze`], where all of the log goes and it begins anew at `offset`.
+    pub(crate) fn freeze_all(&self, offset: i64) {
+        let mut sync = self.sync.lock();
+        sync.frozen = true;
+        sync.durable = 0;
+        let mut view = self.view.write();
+        view.log_start = view.log_start.min(offset);
+    }
+    /// The log is empty, and begins at `end`.
+    pub(crate) fn install_empty(&self, segments: Arc<Vec<Arc<Segment>>>, end: LogPos) {
+        let mut sync = self.sync.lock();
+        sync.truncated(&segments, end.offset);
+        *self.view.write() = View { segments, log_start: end.offset, hw: end, end };
+    }
+
+    // ---- a log with other replicas ----
+
+    /// From now on readers see what lies below `offset`, whatever is written and synced. True when the high watermark moved.
+    pub(crate) fn cap(&self, offset: i64) -> Result<bool, LogError> {
+        for _ in 0..ATTEMPTS {
+            let (view, generation) = {
+                let mut sync = self.sync.lock();
+                let marks = sync.marks.get_or_insert_default();
+                let mut view = self.view.write();
+                let to = offset.clamp(view.log_start, view.end.offset);
+                if to == view.hw.offset {
+                    return Ok(false);
+                }
+                if let Some(place) = if to == view.end.offset { Some(view.end) } else { marks.at(to) } {
+                    view.hw = place;
+                    break;
+                }
+                (view.clone(), sync.generation)
+            };
+            let (segment, place) = self.place_of(&view, offset.clamp(view.log_start, view.end.offset))?;
+            let sync = self.sync.lock();
+            let mut now = self.view.write();
+            if sync.generation == generation && now.segments.iter().any(|s| Arc::ptr_eq(s, &segment)) {
+                if now.hw.offset == place.offset {
+                    return Ok(false);
+                }
+                now.hw = place;
+                break;
+            }
+        }
+        // The next checkpoint says it.
+        self.queue.moved();
+        Ok(true)
+    }
+
+    /// The place between two batches that `offset` is at, or the last one before it.
+    fn place_of(&self, view: &View, offset: i64) -> Result<(Arc<Segment>, LogPos), LogError> {
+        let i = view.segments.partition_point(|s| s.base < offset).saturating_sub(1);
+        let segment = view.segments.get(i).ok_or(LogError::Gone)?;
+        let end = visible_end(&view.segments, i, view.end);
+        let found = segment.locate(&*self.folder.store.disk, &*segment.log.open()?, offset, end, self.folder.config().index_interval_bytes)?;
+        let (pos, offset) = found.map_or((end, offset), |(pos, h)| (pos, offset.min(h.base_offset)));
+        Ok((segment.clone(), LogPos { offset, segment: segment.base, pos }))
+    }
+
+    /// What is durable is visible again, and under class `page-cache` what is written.
+    pub(crate) fn uncap(self: &Arc<Self>) {
+        let written = self.folder.config().durability == Durability::PageCache;
+        {
+            let mut sync = self.sync.lock();
+            if sync.marks.take().is_none() {
+                return;
+            }
+            let mut view = self.view.write();
+            if written || sync.durable >= view.end.offset {
+                view.hw = view.end;
+            }
+        }
+        // What is not durable yet becomes visible by its sync.
+        self.request_sync(false);
+        self.call_hook();
+    }
+
+    /// Moves the log start toward `offset`, as far as the log is visible and durable.
+    pub(crate) fn raise_start(&self, offset: i64) {
+        let sync = self.sync.lock();
+        let mut view = self.view.write();
+        // The log start never lies above what a power cut leaves.
+        let offset = offset.min(view.hw.offset).min(sync.durable);
+        view.log_start = view.log_start.max(offset);
+    }
+
+    // ---- jobs ----
+
     /// What a job would have to do.
     pub(crate) fn owed(&self) -> Owed {
-        let fsync = self.config().durability == Durability::Fsync;
+        let fsync = self.folder.config().durability == Durability::Fsync;
         let sync = self.sync.lock();
-        if !sync.want_sync || self.is_deleted() {
+        if !sync.want_sync || self.folder.is_deleted() {
             return Owed::default();
         }
         let upto = self.view.read().end;
@@ -289,6 +446,12 @@ impl PartitionLog {
         drop(sync);
         self.synced.notify_all();
     }
+
+    // ---- waiting ----
+
+    pub(crate) fn set_hook(&self, hook: OnAdvance) {
+        *self.hook.write() = Some(hook);
+    }
     pub(crate) fn call_hook(&self) {
         let hook = self.hook.read().clone();
         if let Some(hook) = hook {
@@ -302,59 +465,105 @@ impl PartitionLog {
         self.call_hook();
     }
 
-    /// Blocks until everything appended before the call is durable, whatever the class.
-    pub fn flush(&self) -> Result<(), LogError> {
-        if !self.is_loaded() {
-            return self.writable();
-        }
-        let target = self.view.read().end.offset;
-        self.flush_to(target)
-    }
-
-    pub(crate) fn flush_to(&self, target: i64) -> Result<(), LogError> {
-        let manual = self.shared.options.commit == CommitMode::Manual;
+    /// Blocks until the log is durable up to `target`. Where there is no commit thread `commit` is called in its place.
+    pub(crate) fn flush_to(self: &Arc<Self>, target: i64, commit: impl Fn() -> Result<usize, LogError>) -> Result<(), LogError> {
+        let manual = self.folder.store.options.commit == CommitMode::Manual;
         loop {
             let mut sync = self.sync.lock();
             let end = self.view.read().end.offset;
             if sync.durable >= target.min(end) {
                 return Ok(());
             }
-            if let Some(e) = self.shared.offline() {
+            if let Some(e) = self.folder.store.offline() {
                 return Err(e);
             }
-            if self.is_deleted() {
+            if self.folder.is_deleted() {
                 return Err(LogError::Gone);
             }
             sync.want_sync = true;
             let queue = !std::mem::replace(&mut sync.queued, true);
             if queue {
                 // The queue's lock is a leaf; taking it here keeps the wake-up from being missed.
-                self.enqueue();
+                self.queue.push(self.clone());
             }
             if manual {
                 drop(sync);
-                commit::run_once(&self.shared)?;
+                commit()?;
             } else {
                 self.synced.wait(&mut sync);
             }
         }
     }
 
-    /// Before segments change in place or go: what the journal says of them is void from here on, and with `sync` in its own place.
-    /// The caller holds the state lock, so that nothing is appended before it is done.
-    pub(crate) fn settle(&self, sync: bool) -> Result<(), LogError> {
-        self.this.get().and_then(Weak::upgrade).map_or(Ok(()), |this| self.shared.settle(&[this], sync))
-    }
-
     /// Asks for a sync of the directory and of everything dirty.
-    pub(crate) fn request_sync(&self, dir_entries: bool) {
+    pub(crate) fn request_sync(self: &Arc<Self>, dir_entries: bool) {
         let mut sync = self.sync.lock();
         sync.want_sync = true;
         sync.dir_entries |= dir_entries;
         let queue = !std::mem::replace(&mut sync.queued, true);
         drop(sync);
         if queue {
-            self.enqueue();
+            self.queue.push(self.clone());
+        }
+    }
+}
+
+/// What the commit thread has to do for a partition.
+#[derive(Default)]
+struct SyncState {
+    queued: bool,
+    dirty: Vec<Dirty>,
+    recent: Recent,
+    /// Other new files, to be synced once.
+    files: Vec<Arc<dyn DiskFile>>,
+    dir_entries: bool,
+    root_entry: bool,
+    /// Something has to be synced (under class page-cache most appends only notify).
+    want_sync: bool,
+    durable: i64,
+    /// When `flush.ms` last asked for a sync, by the wall clock; 0: never.
+    flushed_ms: i64,
+    /// Counts truncations: a sync that began before one says nothing of what came after.
+    generation: u64,
+    /// A truncation is under way.
+    frozen: bool,
+    /// The log has a cap ([`Syncer::cap`]): nothing becomes visible by a sync or an append alone.
+    marks: Option<Marks>,
+}
+
+impl SyncState {
+    /// Whether `flush.ms` asks for a sync with this append. The first append of all begins the count.
+    fn overdue(&mut self, now_ms: i64, flush_ms: i64) -> bool {
+        if flush_ms == i64::MAX {
+            return false;
+        }
+        let due = self.flushed_ms != 0 && now_ms.saturating_sub(self.flushed_ms) >= flush_ms;
+        if due || self.flushed_ms == 0 {
+            self.flushed_ms = now_ms;
+        }
+        due
+    }
+    /// Bytes were written at `at`, the end of the segment until then.
+    fn wrote(&mut self, segment: &Arc<Segment>, at: u64) {
+        if !self.dirty.iter().any(|d| Arc::ptr_eq(&d.segment, segment)) {
+            segment.log.pin();
+            self.dirty.push(Dirty { segment: segment.clone(), covered: at });
+        }
+    }
+    /// The log was cut: these segments are left, synced by the truncation, and it ends here.
+    fn truncated(&mut self, left: &[Arc<Segment>], end: i64) {
+        self.generation += 1;
+        self.frozen = false;
+        self.recent = Recent::default();
+        self.durable = end;
+        if let Some(marks) = &mut self.marks {
+            marks.cut(end);
+        }
+        let (keep, gone): (Vec<_>, Vec<_>) =
+            std::mem::take(&mut self.dirty).into_iter().partition(|d| left.iter().any(|s| Arc::ptr_eq(s, &d.segment)));
+        self.dirty = keep;
+        for d in gone {
+            d.segment.log.unpin();
         }
     }
 }

@@ -398,7 +398,7 @@ fn five_segments(dir: &LogDir) -> (Arc<PartitionLog>, Vec<i64>) {
         append(&p, &format!("{i}{}", "c".repeat(100))).unwrap();
         dir.commit_now().unwrap();
     }
-    let bases: Vec<i64> = p.view.read().segments.iter().map(|s| s.base).collect();
+    let bases: Vec<i64> = p.syncer().view().segments.iter().map(|s| s.base).collect();
     assert!(bases.len() == 5 && bases.windows(2).all(|b| b[1] == b[0] + 2), "{bases:?}");
     (p, bases)
 }
@@ -493,7 +493,7 @@ fn a_tear_of_the_last_bytes_before_another_segment_is_a_tear() {
         let dir = f.open();
         let p = log(&dir, LogConfig { segment_bytes: 1_000, ..config() });
         append(&p, &"v".repeat(len)).unwrap();
-        let size = p.view.read().segments[0].size() as usize;
+        let size = p.syncer().view().segments[0].size() as usize;
         let over = size % 512;
         if !(1..=3).contains(&over) {
             continue;
@@ -537,7 +537,7 @@ fn a_tear_that_takes_the_zeros_of_the_next_batch_is_a_tear() {
         let dir = f.open();
         let p = log(&dir, config.clone());
         append(&p, &"v".repeat(len)).unwrap();
-        let size = p.view.read().segments[0].size() as usize;
+        let size = p.syncer().view().segments[0].size() as usize;
         let within = size.next_multiple_of(512) - size;
         if !(1..=7).contains(&within) {
             continue;
@@ -550,7 +550,7 @@ fn a_tear_that_takes_the_zeros_of_the_next_batch_is_a_tear() {
         let dir = f.open();
         let p = log(&dir, config.clone());
         p.load().unwrap_or_else(|e| panic!("{len}: {e}"));
-        assert_eq!(p.view.read().end.offset, 0, "{len}: what is torn and what is behind it are cut off");
+        assert_eq!(p.syncer().view().end.offset, 0, "{len}: what is torn and what is behind it are cut off");
         seen.insert(within);
         // A sector in which something is left was written: a record ends with the number of its headers, a zero, and before it is the value.
         let sim = SimDisk::new();

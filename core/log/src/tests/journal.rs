@@ -460,8 +460,8 @@ fn partitions_are_synced_in_their_own_place_when_nobody_has_written_for_a_while(
     let dir = f.open();
     let idle = || {
         let mut journal = dir.shared().journal.lock();
-        journal.idle(dir.shared()).unwrap();
-        journal.idle_at().map(|at| at - dir.shared().clock.mono_ms())
+        journal.idle(dir.store()).unwrap();
+        journal.idle_at().map(|at| at - dir.store().clock.mono_ms())
     };
     group(&dir, 3, "one");
     assert_eq!(idle(), Some(1_000));

@@ -62,7 +62,7 @@ fn one_record_of_the_future_keeps_its_partition_and_is_told() {
     p.flush().unwrap();
     assert_eq!(p.retain(NOW + 5_000).unwrap().segments_deleted, 1);
     assert_eq!(p.log_start_offset(), 1);
-    assert!(!p.told.first(1), "it was told already");
+    assert!(!p.told().first(1), "it was told already");
     // The way out that it names.
     p.set_config(LogConfig { retention_bytes: 200, ..(*p.config()).clone() });
     assert!(p.retain(NOW + 5_000).unwrap().segments_deleted > 0);

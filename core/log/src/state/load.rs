@@ -1,21 +1,22 @@
-//! From files to a log: what is read when a partition is used for the first time, and truncation, which leaves the same kind of
-//! state behind.
+//! From files to a log: what is read when a partition is used for the first time.
 //!
 //! After a clean stop the names, the last index entries and the headers behind them say everything. After an unclean one
 //! [`crate::recover`] reads what lies past the recovery point first. Derived files (indexes, snapshots, epochs) are believed as far
 //! as they fit the log, and made again where they do not.
 
+use super::Log;
 use crate::batch::{Header, HeaderScan};
 use crate::checkpoint as names;
 use crate::epochs::Epochs;
 use crate::error::LogError;
 use crate::files::{LogFile, read_derived, remove_if_there, replace};
+use crate::folder::Folder;
 use crate::gap::{self, RESTORE};
-use crate::leave::is_partitions;
-use crate::partition::{Log, LogPos, PartitionLog, View};
+use crate::naming::is_partitions;
 use crate::producers::Producers;
 use crate::recover;
 use crate::segment::{Segment, file_name, parse_name};
+use crate::view::{LogPos, View};
 use std::io;
 use std::sync::Arc;
 use wellhead_base::bugs::{self, Bug};
@@ -27,8 +28,8 @@ const SNAPSHOT_BYTES_MAX: u64 = 256 << 20;
 const REFILL_BYTES: u64 = 256 << 10;
 
 /// Reads the partition's directory. Gives the state, what readers see, and how far the log is durable.
-pub(crate) fn load(p: &PartitionLog) -> Result<(Log, View, i64), LogError> {
-    let disk = &*p.shared.disk;
+pub(crate) fn load(p: &Folder) -> Result<(Log, View, i64), LogError> {
+    let disk = &*p.store.disk;
     let entries = match disk.read_dir(p.path()) {
         Ok(e) => e,
         Err(e) if e.kind() == io::ErrorKind::NotFound => return lost(p).map_or_else(|| Ok(fresh()), Err),
@@ -46,8 +47,8 @@ pub(crate) fn load(p: &PartitionLog) -> Result<(Log, View, i64), LogError> {
     let mut snapshots: Vec<i64> = listing.iter().filter_map(|n| parse_name(n, "snapshot")).collect();
     snapshots.sort_unstable();
 
-    let recovery_point = p.shared.recovery_point(p.topic(), p.partition());
-    let start_noted = p.shared.log_start(p.topic(), p.partition());
+    let recovery_point = p.store.points.recovery_point(p.topic(), p.partition());
+    let start_noted = p.store.points.log_start(p.topic(), p.partition());
     if bases.is_empty() {
         if recovery_point > 0 {
             return Err(LogError::corrupt(p.path(), format!("it has no segments, though records below {recovery_point} were durable. {RESTORE}")));
@@ -57,13 +58,13 @@ pub(crate) fn load(p: &PartitionLog) -> Result<(Log, View, i64), LogError> {
         log.0.dir_looked = true;
         return Ok(log);
     }
-    let now = p.shared.clock.wall_ms();
+    let now = p.store.clock.wall_ms();
     let mut segments = Vec::with_capacity(bases.len());
     for &base in &bases {
-        segments.push(Arc::new(Segment::existing(&p.shared.pool, p.path(), base, now)?));
+        segments.push(Arc::new(Segment::existing(&p.store.pool, p.path(), base, now)?));
     }
 
-    let clean = if p.shared.unclean() { None } else { clean_end(p, &segments)?.filter(|c| c.0 >= recovery_point) };
+    let clean = if p.store.unclean() { None } else { clean_end(p, &segments)?.filter(|c| c.0 >= recovery_point) };
     let (mut end, last, recovered) = match clean {
         Some((end, last)) => (end, last, None),
         None => {
@@ -84,7 +85,7 @@ pub(crate) fn load(p: &PartitionLog) -> Result<(Log, View, i64), LogError> {
         log.end = end;
     }
     // After an unclean stop retention may have come between.
-    if !p.shared.unclean()
+    if !p.store.unclean()
         && let Some(start) = log.epochs.start().map(|s| s.max(start_noted)).filter(|s| *s < segments[0].base)
     {
         gap::say_first_missing(p, start, segments[0].base);
@@ -113,29 +114,28 @@ pub(crate) fn load(p: &PartitionLog) -> Result<(Log, View, i64), LogError> {
 }
 
 /// Why a partition without a folder is not an empty one: records of it were durable.
-pub(crate) fn lost(p: &PartitionLog) -> Option<LogError> {
-    let below = p.shared.recovery_point(p.topic(), p.partition()).max(p.shared.log_start(p.topic(), p.partition()));
+pub(crate) fn lost(p: &Folder) -> Option<LogError> {
+    let below = p.store.points.recovery_point(p.topic(), p.partition()).max(p.store.points.log_start(p.topic(), p.partition()));
     (below > 0).then(|| LogError::corrupt(p.path(), format!("the folder is not there, though records below {below} were durable. {RESTORE}")))
 }
 
 fn fresh() -> (Log, View, i64) {
-    let zero = LogPos { offset: 0, segment: 0, pos: 0 };
-    (Log::default(), View { segments: Arc::new(Vec::new()), log_start: 0, hw: zero, end: zero }, 0)
+    (Log::default(), View::empty(), 0)
 }
 
 /// Compares `partition.metadata` with the id the partition was asked for under. False: the files are another topic's and were put
 /// aside.
-fn topic_id_fits(p: &PartitionLog) -> Result<bool, LogError> {
-    let disk = &*p.shared.disk;
+fn topic_id_fits(p: &Folder) -> Result<bool, LogError> {
+    let disk = &*p.store.disk;
     let path = p.path().join(names::PARTITION_METADATA);
     let mine = p.topic_id();
     match names::read_partition_metadata(disk, &path)? {
         Some(id) if mine.is_zero() => p.set_topic_id(id),
         Some(id) if id != mine => {
             // First what the checkpoints say: without the folder they would say that it was lost.
-            p.shared.forget_checkpoints(&[(p.topic().to_owned(), p.partition())])?;
-            p.shared.put_aside(p.topic(), p.partition(), id, &format!("the topic of this name has the id {mine} now"))?;
-            disk.sync_dir(&p.shared.path).map_err(|e| LogError::io("syncing", &p.shared.path, e))?;
+            p.store.points.forget(&[(p.topic().to_owned(), p.partition())])?;
+            p.store.put_aside(p.topic(), p.partition(), id, &format!("the topic of this name has the id {mine} now"))?;
+            disk.sync_dir(&p.store.path).map_err(|e| LogError::io("syncing", &p.store.path, e))?;
             return Ok(false);
         }
         Some(_) => {}
@@ -145,13 +145,13 @@ fn topic_id_fits(p: &PartitionLog) -> Result<bool, LogError> {
             return Ok(true);
         }
     }
-    if p.shared.unclean() && !p.topic_id().is_zero() {
+    if p.store.unclean() && !p.topic_id().is_zero() {
         // The process that made it may have died before its first commit. Without its id the directory would pass for any topic's.
-        if p.shared.is_suspect() {
+        if p.store.is_suspect() {
             replace(disk, &path, names::partition_metadata(p.topic_id()).as_bytes(), true)?;
         } else {
             let synced = disk.open(&path, OpenMode::ReadWrite).and_then(|f| f.sync_data());
-            synced.map_err(|e| p.shared.go_offline(&LogError::io("syncing", &path, e)))?;
+            synced.map_err(|e| p.store.go_offline(&LogError::io("syncing", &path, e)))?;
         }
     }
     Ok(true)
@@ -159,8 +159,8 @@ fn topic_id_fits(p: &PartitionLog) -> Result<bool, LogError> {
 
 /// Removes what an interrupted operation left, and finishes a compaction that had come to its commit point (a `.log.swap`).
 /// Returns the segments that it replaced.
-fn finish_swaps(p: &PartitionLog, listing: &[String]) -> Result<Vec<i64>, LogError> {
-    let disk = &*p.shared.disk;
+fn finish_swaps(p: &Folder, listing: &[String]) -> Result<Vec<i64>, LogError> {
+    let disk = &*p.store.disk;
     let gone = |n: &str| [".cleaned", ".deleted", ".tmp"].iter().any(|s| n.ends_with(s)) || (n.ends_with(".swap") && !n.ends_with(".log.swap"));
     for n in listing.iter().filter(|n| gone(n) && is_partitions(n)) {
         remove_if_there(disk, &p.path().join(n))?;
@@ -168,7 +168,7 @@ fn finish_swaps(p: &PartitionLog, listing: &[String]) -> Result<Vec<i64>, LogErr
     let mut removed = Vec::new();
     for base in listing.iter().filter_map(|n| parse_name(n, "log.swap")) {
         let path = p.path().join(file_name(base, "log.swap"));
-        let file = LogFile::existing(&p.shared.pool, path.clone());
+        let file = LogFile::existing(&p.store.pool, path.clone());
         let handle = file.open()?;
         let len = handle.len().map_err(|e| LogError::io("measuring", &path, e))?;
         let mut end = base;
@@ -186,8 +186,8 @@ fn finish_swaps(p: &PartitionLog, listing: &[String]) -> Result<Vec<i64>, LogErr
 
 /// The second half of a compaction: `<base>.log.swap` takes the place of `<base>.log` and of the segments `replaced`. Their removal
 /// is durable before the new name is, so that old and new never stand side by side.
-pub(crate) fn install_swap(p: &PartitionLog, base: i64, replaced: &[i64]) -> Result<(), LogError> {
-    let disk = &*p.shared.disk;
+pub(crate) fn install_swap(p: &Folder, base: i64, replaced: &[i64]) -> Result<(), LogError> {
+    let disk = &*p.store.disk;
     let dir = p.path();
     for &b in replaced {
         for suffix in ["log", "index", "timeindex", "txnindex"] {
@@ -206,10 +206,10 @@ pub(crate) fn install_swap(p: &PartitionLog, base: i64, replaced: &[i64]) -> Res
 
 /// After a clean stop: the log end and the last header, from the last index entry on. None when the last segment is not whole,
 /// against what the marker says.
-fn clean_end(p: &PartitionLog, segments: &[Arc<Segment>]) -> Result<Option<(i64, Option<Header>)>, LogError> {
+fn clean_end(p: &Folder, segments: &[Arc<Segment>]) -> Result<Option<(i64, Option<Header>)>, LogError> {
     let active = segments.last().expect("at least one");
     let file = active.log.open()?;
-    let disk = &*p.shared.disk;
+    let disk = &*p.store.disk;
     let interval = p.config().index_interval_bytes;
     let from = if active.index.needs_rebuild()? {
         0
@@ -244,7 +244,7 @@ fn clean_end(p: &PartitionLog, segments: &[Arc<Segment>]) -> Result<Option<(i64,
 
 /// The epochs in the checkpoint if they fit the log, else those in the batches.
 fn load_epochs(
-    p: &PartitionLog,
+    p: &Folder,
     log: &mut Log,
     segments: &[Arc<Segment>],
     last: Option<&Header>,
@@ -262,7 +262,7 @@ fn load_epochs(
         Ok(e)
     };
     let path = p.path().join(names::LEADER_EPOCHS);
-    let bytes = read_derived(&*p.shared.disk, &path, 64 << 20)?;
+    let bytes = read_derived(&*p.store.disk, &path, 64 << 20)?;
     let mut epochs = bytes.as_deref().and_then(Epochs::parse);
     if let (Some(e), Some(h)) = (&epochs, last)
         && e.of(h.last_offset()) != h.leader_epoch
@@ -279,7 +279,7 @@ fn load_epochs(
                 }
                 // A power cut may leave the file of another time, which says something else of records that were cut and written anew.
                 // Replicas find by it where their logs part; who is alone needs it for nothing.
-                if log.end > segments[0].base && p.shared.options.replicated {
+                if log.end > segments[0].base && p.store.options.replicated {
                     (e, log.epochs_dirty) = (all()?, true);
                 }
             }
@@ -302,8 +302,8 @@ fn load_epochs(
 }
 
 /// Producer state at the log end: the newest good snapshot, and the batches after it.
-pub(crate) fn load_producers(p: &PartitionLog, log: &mut Log, segments: &[Arc<Segment>]) -> Result<(), LogError> {
-    let disk = &*p.shared.disk;
+pub(super) fn load_producers(p: &Folder, log: &mut Log, segments: &[Arc<Segment>]) -> Result<(), LogError> {
+    let disk = &*p.store.disk;
     let (mut at, mut producers) = (0, Producers::default());
     for &offset in log.snapshots.iter().rev() {
         let path = p.path().join(file_name(offset, "snapshot"));
@@ -333,8 +333,8 @@ pub(crate) fn load_producers(p: &PartitionLog, log: &mut Log, segments: &[Arc<Se
 }
 
 /// Walks the headers of all batches at or after `offset`.
-fn replay(p: &PartitionLog, segments: &[Arc<Segment>], offset: i64, mut f: impl FnMut(&Header)) -> Result<(), LogError> {
-    let (disk, interval) = (&*p.shared.disk, p.config().index_interval_bytes);
+fn replay(p: &Folder, segments: &[Arc<Segment>], offset: i64, mut f: impl FnMut(&Header)) -> Result<(), LogError> {
+    let (disk, interval) = (&*p.store.disk, p.config().index_interval_bytes);
     for (i, s) in segments.iter().enumerate() {
         if segments.get(i + 1).is_some_and(|next| next.base <= offset) || s.size() == 0 {
             continue;
@@ -353,66 +353,5 @@ fn replay(p: &PartitionLog, segments: &[Arc<Segment>], offset: i64, mut f: impl 
             f(&h);
         }
     }
-    Ok(())
-}
-
-/// Cuts the log at `offset`, which lies between log start and log end. The state lock is held.
-pub(crate) fn truncate(p: &PartitionLog, log: &mut Log, view: &View, offset: i64) -> Result<(), LogError> {
-    let disk = &*p.shared.disk;
-    let interval = p.config().index_interval_bytes;
-    let now = p.shared.clock.wall_ms();
-    p.shared.lower_recovery_point(p.topic(), p.partition(), offset)?;
-    let mut end = offset;
-    let mut keep: Vec<Arc<Segment>> = Vec::new();
-    let mut cut = None;
-    for s in view.segments.iter() {
-        if s.base < offset {
-            let file = s.log.open()?;
-            if let Some((pos, h)) = s.locate(disk, &*file, offset, s.size(), interval)? {
-                end = end.min(h.base_offset);
-                cut = Some((s.clone(), pos));
-                break;
-            }
-            keep.push(s.clone());
-        }
-    }
-    for s in view.segments.iter().rev().filter(|s| !keep.iter().any(|k| Arc::ptr_eq(k, s))) {
-        s.retire();
-        if cut.as_ref().is_some_and(|(c, _)| Arc::ptr_eq(c, s)) {
-            continue;
-        }
-        for path in s.paths() {
-            remove_if_there(disk, &path)?;
-        }
-    }
-    disk.sync_dir(p.path()).map_err(|e| p.shared.go_offline(&LogError::io("syncing", p.path(), e)))?;
-    if let Some((s, pos)) = cut {
-        let file = LogFile::existing(&p.shared.pool, s.log.path().to_owned());
-        file.open()?.set_len(pos).map_err(|e| LogError::io("cutting", s.log.path(), e))?;
-        let s = Segment::existing(&p.shared.pool, p.path(), s.base, now)?;
-        s.rebuild_indexes(disk, interval, false)?;
-        keep.push(Arc::new(s));
-    } else if let Some(s) = keep.pop() {
-        // It takes appends again: its sealed index must not be written behind a map.
-        s.retire();
-        let s = Segment::existing(&p.shared.pool, p.path(), s.base, now)?;
-        s.rebuild_indexes(disk, interval, false)?;
-        keep.push(Arc::new(s));
-    } else {
-        let s = Segment::create(&p.shared.pool, p.path(), end, now).map_err(|e| LogError::io("making a segment in", p.path(), e))?;
-        keep.push(Arc::new(s));
-    }
-    for &s in log.snapshots.iter().filter(|&&s| s > end) {
-        remove_if_there(disk, &p.path().join(file_name(s, "snapshot")))?;
-    }
-    log.snapshots.retain(|&s| s <= end);
-    let active = keep.last().expect("just put there").clone();
-    active.log.open()?.sync_data().map_err(|e| p.shared.go_offline(&LogError::io("syncing", active.log.path(), e)))?;
-    disk.sync_dir(p.path()).map_err(|e| p.shared.go_offline(&LogError::io("syncing", p.path(), e)))?;
-    log.end = end;
-    log.epochs_dirty |= log.epochs.truncate_end(end);
-    load_producers(p, log, &keep)?;
-    let at = LogPos { offset: end, segment: active.base, pos: active.size() };
-    p.install_truncated(Arc::new(keep), at);
     Ok(())
 }

@@ -1,13 +1,12 @@
 //! What leaves the log at its beginning: retention by time and size, and DeleteRecords. Segments leave whole; the log start moves in
 //! between. Only what is visible leaves.
 
+use super::PartitionLog;
 use crate::config::LogConfig;
 use crate::error::LogError;
-use crate::partition::{Log, PartitionLog, View};
-use crate::segment::{Segment, file_name};
+use crate::state::Log;
 use parking_lot::MappedMutexGuard;
 use std::ops::Range;
-use std::sync::Arc;
 use wellhead_base::bugs::{self, Bug};
 
 /// Clocks differ; a record that is dated ahead by more than this is worth a word.
@@ -34,14 +33,14 @@ impl PartitionLog {
             return Err(e);
         }
         let mut log = self.log()?;
-        log.producers.expire(now_ms, config.producer_id_expiration_ms);
-        let view = self.view.read().clone();
-        let disk = &*self.shared.disk;
+        log.expire_producers(now_ms, config.producer_id_expiration_ms);
+        let view = self.syncer.view().clone();
+        let disk = &*self.folder.store.disk;
         let mut total: u64 = view.segments.iter().map(|s| s.size()).sum();
         let mut drop_count = 0;
         for (i, s) in view.segments.iter().enumerate() {
             let sealed = i + 1 < view.segments.len();
-            let next = view.segments.get(i + 1).map_or(log.end, |n| n.base);
+            let next = view.segments.get(i + 1).map_or(log.end(), |n| n.base);
             if next > view.hw.offset || s.size() == 0 && !sealed {
                 break;
             }
@@ -50,7 +49,7 @@ impl PartitionLog {
                 Ok(times) => times.max.0,
                 // What cannot be read has no time either, and must not keep everything behind it.
                 Err(e @ LogError::Corrupt { .. }) => {
-                    drop(self.damaged_in(s, e));
+                    drop(self.folder.damaged_in(s, e));
                     -1
                 }
                 Err(e) => return Err(e),
@@ -71,22 +70,20 @@ impl PartitionLog {
         if drop_count == 0 {
             return Ok(Retained::default());
         }
-        let end_before = log.end;
+        let end_before = log.end();
         drop(log);
         self.keep_producers();
         let mut log = self.log()?;
         // Nothing but an append can have come between, to the active segment or one behind it.
-        if drop_count == view.segments.len() && log.end != end_before {
+        if drop_count == view.segments.len() && log.end() != end_before {
             drop_count -= 1;
             if drop_count == 0 {
                 return Ok(Retained::default());
             }
         }
-        if drop_count == self.view.read().segments.len() {
+        if drop_count == self.syncer.view().segments.len() {
             // Everything is old: what comes next needs a segment to go to.
-            let end = log.end;
-            let list = self.roll(&mut log, end, now_ms)?;
-            self.view.write().segments = list;
+            log.roll_now(&self.syncer, now_ms)?;
         }
         self.drop_segments(log, drop_count)
     }
@@ -119,24 +116,24 @@ impl PartitionLog {
         // The log start never lies above what a power cut leaves.
         self.flush_to(self.offsets()?.high_watermark)?;
         let log = self.log()?;
-        let view = self.view.read().clone();
+        let view = self.syncer.view().clone();
         let before = if before == -1 { view.hw.offset } else { before };
         if before < 0 || before > view.hw.offset {
             return Err(LogError::OutOfRange { offset: before, log_start: view.log_start, log_end: view.hw.offset });
         }
         if before <= view.log_start {
             // Retention may have moved it here, and that its segments are gone may not be durable yet.
-            if self.shared.log_start(self.topic(), self.partition()) < before {
-                self.shared.set_log_start(self.topic(), self.partition(), before)?;
+            if self.folder.store.points.log_start(self.topic(), self.partition()) < before {
+                self.folder.store.points.set_log_start(self.topic(), self.partition(), before)?;
             }
             return Ok(view.log_start);
         }
         // On disk before the answer: records that somebody was told are gone must not come back. And before readers see it: if it
         // cannot be written, the next attempt must not find it done.
         if !bugs::on(Bug::LogStartNotKept) {
-            self.shared.set_log_start(self.topic(), self.partition(), before)?;
+            self.folder.store.points.set_log_start(self.topic(), self.partition(), before)?;
         }
-        self.view.write().log_start = before;
+        self.syncer.set_log_start(before);
         let whole = view.segments.windows(2).take_while(|w| w[1].base <= before).count();
         drop(log);
         if whole > 0 {
@@ -149,7 +146,7 @@ impl PartitionLog {
     /// Batches are about to go from which the state of producers could be replayed, so it is made durable. On a full disk they go
     /// nevertheless: that makes room.
     fn keep_producers(&self) {
-        if self.log().is_ok_and(|log| !log.producers.is_empty())
+        if self.log().is_ok_and(|log| !log.producers().is_empty())
             && let Err(e) = self.take_durable_snapshot()
         {
             tracing::warn!("the producers of {} are not kept durably: {e}", self.path().display());
@@ -162,51 +159,20 @@ impl PartitionLog {
         if count > 0 {
             self.settle(true)?;
         }
-        let dropped: Vec<Arc<Segment>>;
-        let start;
-        while let Some(s) = log.leftovers.first() {
-            self.remove_files(s)?;
-            log.leftovers.remove(0);
-        }
-        {
-            let mut view = self.view.write();
-            let View { segments, log_start, .. } = &mut *view;
-            assert!(count < segments.len(), "the active segment stays");
-            for s in &segments[..count] {
-                s.retire();
-            }
-            dropped = segments[..count].to_vec();
-            *segments = Arc::new(segments[count..].to_vec());
-            *log_start = (*log_start).max(segments[0].base);
-            start = *log_start;
-        }
-        log.epochs_dirty |= log.epochs.truncate_start(start);
-        let disk = &*self.shared.disk;
-        // A snapshot from before the log start is of no use beside a newer one.
-        while log.snapshots.len() > 1 && log.snapshots[0] < start && Some(log.snapshots[0]) != log.snapshot_durable {
-            let old = log.snapshots.remove(0);
-            let _ = disk.remove_file(&self.path().join(file_name(old, "snapshot")));
-        }
+        let dropped = log.drop_first(&self.syncer, count)?;
         drop(log);
         let mut done = Retained::default();
         for (i, s) in dropped.iter().enumerate() {
-            if let Err(e) = self.remove_files(s) {
-                self.log()?.leftovers.extend_from_slice(&dropped[i..]);
+            if let Err(e) = s.remove_files(&*self.folder.store.disk) {
+                self.log()?.keep_leftovers(&dropped[i..]);
                 return Err(e);
             }
             done.segments_deleted += 1;
             done.bytes_deleted += s.size();
         }
         if done.segments_deleted > 0 {
-            self.request_sync(true);
+            self.syncer.request_sync(true);
         }
         Ok(done)
-    }
-    /// The log first: without it the others are nothing, and with it they can be made again.
-    fn remove_files(&self, s: &Segment) -> Result<(), LogError> {
-        for path in s.paths() {
-            crate::files::remove_if_there(&*self.shared.disk, &path)?;
-        }
-        Ok(())
     }
 }

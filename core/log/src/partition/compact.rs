@@ -4,16 +4,17 @@
 //!
 //! Sealed, visible, durable segments only. A group of them becomes one new file: written as `.log.cleaned`, synced, renamed to
 //! `.log.swap` (from here on it counts), then put in the place of the old ones. A crash before that leaves the old segments, one after
-//! it is finished by the next load ([`crate::load`]). The recovery point is on disk first, so that no recovery scans a compacted
+//! it is finished by the next load ([`crate::state::load`]). The recovery point is on disk first, so that no recovery scans a compacted
 //! segment. The map of keys has a bound; what does not fit waits for the next run.
 
+use super::PartitionLog;
 use crate::append::options_of;
 use crate::batch::{CrcScan, Header, HeaderScan, ScanStop};
 use crate::config::LogConfig;
 use crate::error::LogError;
-use crate::load::install_swap;
-use crate::partition::{LogPos, PartitionLog, View};
+use crate::folder::Folder;
 use crate::segment::{IndexEntries, Segment, Times, file_name};
+use crate::state::load::install_swap;
 use std::collections::HashMap;
 use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
@@ -83,11 +84,11 @@ impl PartitionLog {
         let Some(plan) = self.plan(&config, now_ms)? else { return Ok(Compacted::default()) };
         self.flush_to(plan.end)?;
         self.take_durable_snapshot()?;
-        self.shared.checkpoint()?;
+        self.dir.checkpoint()?;
         let map = self.map_keys(&plan)?;
         let producers: HashMap<i64, i64> = {
             let log = self.log()?;
-            log.producers.list().iter().filter_map(|a| Some((a.producer_id, log.producers.last_offset(a.producer_id)?))).collect()
+            log.producers().list().iter().filter_map(|a| Some((a.producer_id, log.producers().last_offset(a.producer_id)?))).collect()
         };
         let mut done = Compacted { ran: true, more: map.end < plan.end, ..Compacted::default() };
         let segments: Vec<_> = plan.cleanable.iter().filter(|s| s.base < map.end).cloned().collect();
@@ -95,11 +96,11 @@ impl PartitionLog {
             match self.clean_group(group, &map, &producers, &config, now_ms, &mut done) {
                 Ok(removed) => done.records_removed += removed,
                 // Told when it was found. The segments stay as they are, and the others are compacted.
-                Err(LogError::Corrupt { .. }) if self.writable().is_ok() => {}
+                Err(LogError::Corrupt { .. }) if self.folder.writable().is_ok() => {}
                 Err(e) => return Err(e),
             }
         }
-        self.shared.set_cleaner_point(self.topic(), self.partition(), map.end)?;
+        self.folder.store.points.set_cleaner_point(self.topic(), self.partition(), map.end)?;
         if done.keyless_removed > 0 {
             tracing::warn!(
                 "{}-{}: compaction removed {} records that have no key; cleanup.policy=compact keeps the last record of each key, and theirs \
@@ -118,15 +119,13 @@ impl PartitionLog {
             return Ok(());
         }
         let mut log = self.log()?;
-        let Some(active) = self.view.read().segments.last().cloned() else { return Ok(()) };
-        let first = active.times(&*self.shared.disk, config.index_interval_bytes, false)?.first;
+        let Some(active) = self.syncer.view().segments.last().cloned() else { return Ok(()) };
+        let first = active.times(&*self.folder.store.disk, config.index_interval_bytes, false)?.first;
         let since = if first >= 0 { first } else { active.created_ms };
         if active.size() > 0 && now_ms.saturating_sub(since) > config.max_compaction_lag_ms {
-            let end = log.end;
-            let list = self.roll(&mut log, end, now_ms)?;
-            self.view.write().segments = list;
+            log.roll_now(&self.syncer, now_ms)?;
             drop(log);
-            self.request_sync(true);
+            self.syncer.request_sync(true);
         }
         Ok(())
     }
@@ -134,8 +133,8 @@ impl PartitionLog {
     /// None: nothing is due.
     fn plan(&self, config: &LogConfig, now_ms: i64) -> Result<Option<Plan>, LogError> {
         let view = self.snapshot_view()?;
-        let (disk, interval) = (&*self.shared.disk, config.index_interval_bytes);
-        let mut first_dirty = self.shared.cleaner_point(self.topic(), self.partition());
+        let (disk, interval) = (&*self.folder.store.disk, config.index_interval_bytes);
+        let mut first_dirty = self.folder.store.points.cleaner_point(self.topic(), self.partition());
         if first_dirty < view.log_start || first_dirty > view.end.offset {
             first_dirty = view.log_start;
         }
@@ -148,7 +147,7 @@ impl PartitionLog {
                 Ok(times) => times,
                 // It is left as it is when its turn comes, and the others are compacted.
                 Err(e @ LogError::Corrupt { .. }) => {
-                    drop(self.damaged_in(s, e));
+                    drop(self.folder.damaged_in(s, e));
                     Times::NONE
                 }
                 Err(e) => return Err(e),
@@ -173,12 +172,12 @@ impl PartitionLog {
 
     /// Reads the keys of what was not compacted yet.
     fn map_keys(&self, plan: &Plan) -> Result<KeyMap, LogError> {
-        let max = (self.shared.options.dedupe_buffer_bytes / ENTRY_BYTES).max(1_000);
+        let max = (self.folder.store.options.dedupe_buffer_bytes / ENTRY_BYTES).max(1_000);
         let mut map = KeyMap { hashers: [RandomState::new(), RandomState::new()], last: HashMap::new(), max, end: plan.first_dirty };
         let (mut scratch, mut keys) = (Vec::new(), Vec::new());
         for s in &plan.cleanable {
             let file = s.log.open()?;
-            let mut batches = Checked::new(self, s, &*file);
+            let mut batches = Checked::new(&self.folder, s, &*file);
             loop {
                 let (pos, h) = match batches.next() {
                     Ok(Some(found)) => found,
@@ -206,7 +205,7 @@ impl PartitionLog {
                 });
                 match read {
                     Ok(()) => map.last.extend(keys.drain(..)),
-                    Err(e) => drop(self.damaged_at(h.base_offset, bad_batch(s, pos, e))),
+                    Err(e) => drop(self.folder.damaged_at(h.base_offset, bad_batch(s, pos, e))),
                 }
                 map.end = h.next_offset();
             }
@@ -225,7 +224,7 @@ impl PartitionLog {
         now_ms: i64,
         done: &mut Compacted,
     ) -> Result<u64, LogError> {
-        let disk = &*self.shared.disk;
+        let disk = &*self.folder.store.disk;
         let base = group[0].base;
         let path = self.path().join(file_name(base, "log.cleaned"));
         let io = |e| LogError::io("writing", &path, e);
@@ -236,7 +235,7 @@ impl PartitionLog {
         let mut scratch = Vec::new();
         for s in group {
             let input = s.log.open()?;
-            let mut batches = Checked::new(self, s, &*input);
+            let mut batches = Checked::new(&self.folder, s, &*input);
             while let Some((pos, h)) = batches.next()? {
                 let Some(batch) = batches.whole(pos, &h) else {
                     out.put(&batches.raw(pos, &h)?);
@@ -246,7 +245,7 @@ impl PartitionLog {
                 let cleaned = clean_batch(&batch, map, producers, now_ms, config.delete_retention_ms, &mut scratch, &mut keyless);
                 let cleaned = cleaned.unwrap_or_else(|e| {
                     // It stays as it is, for whoever can make something of it.
-                    drop(self.damaged_at(h.base_offset, bad_batch(s, pos, e)));
+                    drop(self.folder.damaged_at(h.base_offset, bad_batch(s, pos, e)));
                     keyless = 0;
                     Cleaned::Same
                 });
@@ -275,7 +274,7 @@ impl PartitionLog {
             return Ok(0);
         }
         entries.seal();
-        file.sync_data().map_err(|e| self.shared.go_offline(&LogError::io("syncing", &path, e)))?;
+        file.sync_data().map_err(|e| self.folder.store.go_offline(&LogError::io("syncing", &path, e)))?;
         drop(file);
         self.swap(group, entries, now_ms)?;
         Ok(removed)
@@ -283,7 +282,7 @@ impl PartitionLog {
 
     /// Puts `<base>.log.cleaned` in the place of the group.
     fn swap(&self, group: &[Arc<Segment>], entries: IndexEntries, now_ms: i64) -> Result<(), LogError> {
-        let disk = &*self.shared.disk;
+        let disk = &*self.folder.store.disk;
         let base = group[0].base;
         let log = self.log()?;
         self.settle(true)?;
@@ -295,33 +294,21 @@ impl PartitionLog {
             }
         }
         disk.rename(&from, &to).map_err(|e| LogError::io("renaming", &from, e))?;
-        disk.sync_dir(self.path()).map_err(|e| self.shared.go_offline(&LogError::io("syncing", self.path(), e)))?;
+        disk.sync_dir(self.path()).map_err(|e| self.folder.store.go_offline(&LogError::io("syncing", self.path(), e)))?;
         for s in group {
             s.retire();
         }
         let replaced: Vec<i64> = group[1..].iter().map(|s| s.base).collect();
-        let segment = install_swap(self, base, &replaced)
-            .and_then(|()| Segment::existing(&self.shared.pool, self.path(), base, now_ms))
+        let segment = install_swap(&self.folder, base, &replaced)
+            .and_then(|()| Segment::existing(&self.folder.store.pool, self.path(), base, now_ms))
             // Between old and new there is no going on; the next start finishes it.
-            .map_err(|e| self.fail(e))?;
+            .map_err(|e| self.folder.fail(e))?;
         segment.adopt(disk, entries);
-        if self.shared.options.maps {
+        if self.folder.store.options.maps {
             segment.index.map_sealed();
             segment.time.map_sealed();
         }
-        let mut view = self.view.write();
-        let View { segments, hw, end, .. } = &mut *view;
-        let at = segments.iter().position(|s| Arc::ptr_eq(s, &group[0])).expect("nobody else takes segments out while cleaning");
-        let mut list = Vec::clone(segments);
-        list.splice(at..at + group.len(), [Arc::new(segment)]);
-        // A mark at the end of the last old one is the beginning of the segment after it.
-        for mark in [hw, end] {
-            if group.iter().any(|s| s.base == mark.segment) {
-                *mark = LogPos { offset: mark.offset, segment: list[at + 1].base, pos: 0 };
-            }
-        }
-        *segments = Arc::new(list);
-        drop(view);
+        self.syncer.swap(group, segment);
         drop(log);
         Ok(())
     }
@@ -349,7 +336,7 @@ fn groups<'s>(segments: &'s [Arc<Segment>], config: &LogConfig) -> Vec<&'s [Arc<
 
 /// The batches of a segment with their checksums looked at. One that is damaged between sound headers is told and passed by.
 struct Checked<'a> {
-    log: &'a PartitionLog,
+    folder: &'a Folder,
     segment: &'a Segment,
     file: &'a dyn DiskFile,
     scan: CrcScan<'a>,
@@ -357,8 +344,8 @@ struct Checked<'a> {
     damaged: Option<u64>,
 }
 impl<'a> Checked<'a> {
-    fn new(log: &'a PartitionLog, segment: &'a Segment, file: &'a dyn DiskFile) -> Self {
-        Self { log, segment, file, scan: CrcScan::new(file, 0, segment.size()), damaged: None }
+    fn new(folder: &'a Folder, segment: &'a Segment, file: &'a dyn DiskFile) -> Self {
+        Self { folder, segment, file, scan: CrcScan::new(file, 0, segment.size()), damaged: None }
     }
 
     /// The next batch, damaged or not. An error of the kind `Corrupt` when nobody can tell where the one after it begins.
@@ -374,10 +361,10 @@ impl<'a> Checked<'a> {
         let found = headers.next();
         let (Ok(Some((_, h))), Ok(_)) = (found, headers.next()) else {
             let e = LogError::corrupt(s.log.path(), format!("no batch begins at position {pos}, where one must"));
-            return Err(self.log.damaged_in(s, e));
+            return Err(self.folder.damaged_in(s, e));
         };
         let e = LogError::corrupt(s.log.path(), format!("the checksum of the batch at position {pos} is wrong"));
-        drop(self.log.damaged_at(h.base_offset, e));
+        drop(self.folder.damaged_at(h.base_offset, e));
         self.scan = CrcScan::new(self.file, pos + h.len, s.size());
         self.damaged = Some(pos);
         Ok(Some((pos, h)))

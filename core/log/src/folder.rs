@@ -1,0 +1,172 @@
+//! What everything that works on a partition knows of it: its names, its folder, its configuration,
+//! and whether it is still in service.
+//!
+//! Owns: the topic id, that it is deleted or has failed (both for good), and what is said of its
+//! damage. Knows nothing of its offsets; its locks are leaves.
+
+use crate::batch::HeaderScan;
+use crate::checkpoint as names;
+use crate::config::LogConfig;
+use crate::error::LogError;
+use crate::files::replace;
+use crate::findings::{Finding, METADATA, Severity};
+use crate::segment::Segment;
+use crate::store::Store;
+use parking_lot::{Mutex, RwLock};
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
+use wellhead_base::TopicId;
+
+pub(crate) struct Folder {
+    pub store: Arc<Store>,
+    topic: Arc<str>,
+    partition: i32,
+    dir_name: String,
+    path: PathBuf,
+    topic_id: Mutex<TopicId>,
+    config: RwLock<Arc<LogConfig>>,
+    /// The directory was there when this object was made.
+    on_disk: bool,
+    /// The folder lies on another file system than the data directory: a link, or a mount. Looked at once.
+    elsewhere: OnceLock<bool>,
+    failed: OnceLock<LogError>,
+    deleted: AtomicBool,
+}
+
+impl Folder {
+    /// Touches no file.
+    pub(crate) fn new(store: Arc<Store>, topic: &str, partition: i32, topic_id: TopicId, config: LogConfig) -> Self {
+        let dir_name = format!("{topic}-{partition}");
+        Self {
+            path: store.path.join(&dir_name),
+            on_disk: store.has(&dir_name),
+            dir_name,
+            store,
+            topic: topic.into(),
+            partition,
+            topic_id: Mutex::new(topic_id),
+            config: RwLock::new(Arc::new(config)),
+            elsewhere: OnceLock::new(),
+            failed: OnceLock::new(),
+            deleted: AtomicBool::new(false),
+        }
+    }
+
+    pub(crate) fn topic(&self) -> &str {
+        &self.topic
+    }
+    pub(crate) fn partition(&self) -> i32 {
+        self.partition
+    }
+    pub(crate) fn topic_id(&self) -> TopicId {
+        *self.topic_id.lock()
+    }
+    /// The partition's directory, which exists once something was appended.
+    pub(crate) fn path(&self) -> &Path {
+        &self.path
+    }
+    pub(crate) fn config(&self) -> Arc<LogConfig> {
+        self.config.read().clone()
+    }
+    /// Takes effect with the next append, roll, retention or compaction.
+    pub(crate) fn set_config(&self, config: LogConfig) {
+        *self.config.write() = Arc::new(config);
+    }
+    pub(crate) fn was_on_disk(&self) -> bool {
+        self.on_disk
+    }
+    /// The name of its directory: `topic-0`.
+    pub(crate) fn dir_name(&self) -> &str {
+        &self.dir_name
+    }
+    /// False when the log has another id already.
+    pub(crate) fn adopt_topic_id(&self, id: TopicId) -> bool {
+        let mut mine = self.topic_id.lock();
+        if mine.is_zero() {
+            *mine = id;
+        }
+        *mine == id
+    }
+    /// Writes the id into the directory if there is one: `load_all` opened it without knowing whose it is.
+    pub(crate) fn keep_topic_id(&self) -> Result<(), LogError> {
+        if self.store.disk.exists(&self.path) {
+            let text = names::partition_metadata(self.topic_id());
+            replace(&*self.store.disk, &self.path.join(names::PARTITION_METADATA), text.as_bytes(), true)?;
+        }
+        Ok(())
+    }
+    pub(crate) fn set_topic_id(&self, id: TopicId) {
+        *self.topic_id.lock() = id;
+    }
+    /// A sync of the data directory's file system does not reach its files.
+    pub(crate) fn is_elsewhere(&self) -> bool {
+        // What this object made itself lies in the data directory.
+        self.on_disk && *self.elsewhere.get_or_init(|| !self.store.disk.same_file_system(&self.store.path, &self.path))
+    }
+    pub(crate) fn is_deleted(&self) -> bool {
+        self.deleted.load(Ordering::Acquire)
+    }
+    /// True for the first who says so.
+    pub(crate) fn mark_deleted(&self) -> bool {
+        !self.deleted.swap(true, Ordering::AcqRel)
+    }
+
+    /// Why this partition, and not its directory, is out of service.
+    pub(crate) fn damage(&self) -> Option<LogError> {
+        self.failed.get().cloned()
+    }
+    pub(crate) fn writable(&self) -> Result<(), LogError> {
+        if self.is_deleted() {
+            return Err(LogError::Gone);
+        }
+        if let Some(e) = self.failed.get() {
+            return Err(e.clone());
+        }
+        self.store.writable()
+    }
+    pub(crate) fn fail(&self, e: LogError) -> LogError {
+        self.report(&e);
+        let _ = self.failed.set(e.clone());
+        e
+    }
+    /// Makes a finding of an error that keeps the partition from being read or written.
+    pub(crate) fn report(&self, e: &LogError) {
+        let damaged = matches!(e, LogError::Corrupt { .. });
+        // Without some of it the metadata would say of others what is not so.
+        let passable = damaged && self.topic() != METADATA;
+        let way_out = match e {
+            LogError::Corrupt { .. } if passable => {
+                "restore the partition's folder from a copy while the node is down, or go on without what is damaged"
+            }
+            LogError::Corrupt { .. } => "restore the folder from a copy while the node is down",
+            LogError::Io { .. } => "see to it that the user whom the node runs as may read and write it, and start again",
+            // Of an offset, or of the whole directory, which says so itself.
+            _ => return,
+        };
+        self.store.findings.tell(Finding {
+            severity: Severity::OutOfService,
+            partition: Some((self.topic().to_owned(), self.partition())),
+            path: e.path().unwrap_or(self.path()).to_owned(),
+            what: format!("{}-{} cannot be served: {e}", self.topic(), self.partition()),
+            way_out: Some(way_out.into()),
+            passable,
+        });
+    }
+
+    /// The error of a read that found damage at `offset`, with that in it, and reported.
+    pub(crate) fn damaged_at(&self, offset: i64, e: LogError) -> LogError {
+        let LogError::Corrupt { path, what } = e else { return e };
+        let e = LogError::Corrupt { path, what: format!("offset {offset} cannot be read: {what}").into() };
+        self.report(&e);
+        e
+    }
+
+    /// The same of damage that was found somewhere in a segment: its headers are walked to where it begins.
+    pub(crate) fn damaged_in(&self, segment: &Segment, e: LogError) -> LogError {
+        let Ok(file) = segment.log.open() else { return e };
+        let mut scan = HeaderScan::new(&*file, 0, segment.size(), segment.base);
+        while let Ok(Some(_)) = scan.next() {}
+        self.damaged_at(scan.offset(), e)
+    }
+}

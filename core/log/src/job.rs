@@ -1,0 +1,125 @@
+//! One partition's share of a group commit: the files that it has to sync, and syncing them.
+//!
+//! A job is taken from [`crate::sync`] and given back to it. Its segments are pinned open until it
+//! has run or is given back.
+
+use crate::error::LogError;
+use crate::segment::Segment;
+use crate::view::LogPos;
+use std::path::Path;
+use std::sync::Arc;
+use wellhead_base::bugs::{self, Bug};
+use wellhead_base::env::{Disk, DiskFile};
+
+/// One partition's share of a group commit.
+pub(crate) struct SyncJob {
+    pub sync: bool,
+    pub dirty: Vec<Dirty>,
+    pub recent: Recent,
+    pub files: Vec<Arc<dyn DiskFile>>,
+    pub dir_entries: bool,
+    pub root_entry: bool,
+    /// The log's end when the job was taken.
+    pub upto: LogPos,
+    /// How often the log was cut before that.
+    pub generation: u64,
+}
+
+impl SyncJob {
+    /// Where the job's bytes of this segment end.
+    pub(crate) fn end(&self, segment: &Segment) -> u64 {
+        if segment.base == self.upto.segment { self.upto.pos } else { segment.size() }
+    }
+    pub(crate) fn unpin(&self) {
+        for d in &self.dirty {
+            d.segment.log.unpin();
+        }
+    }
+
+    /// Syncs the partition's own files and directory, but not the entry of that directory in the root.
+    pub(crate) fn run(&self, disk: &dyn Disk, folder: &Path) -> Result<(), LogError> {
+        let done = self.sync_files(disk, folder);
+        self.unpin();
+        done
+    }
+    fn sync_files(&self, disk: &dyn Disk, folder: &Path) -> Result<(), LogError> {
+        for d in &self.dirty {
+            // Pinned since its first unsynced byte, so this does not open anything; and a retired one need not be durable any more.
+            if d.segment.log.is_retired() {
+                continue;
+            }
+            if bugs::on(Bug::AckBeforeSync) {
+                continue;
+            }
+            let file = d.segment.log.open()?;
+            let mut synced = file.sync_data();
+            if bugs::on(Bug::FailedSyncRetried) && synced.is_err() {
+                synced = file.sync_data();
+            }
+            synced.map_err(|e| LogError::io("syncing", d.segment.log.path(), e))?;
+        }
+        if bugs::on(Bug::NoDirectorySync) {
+            return Ok(());
+        }
+        for file in &self.files {
+            file.sync_data().map_err(|e| LogError::io("syncing a file of", folder, e))?;
+        }
+        if self.dir_entries {
+            disk.sync_dir(folder).map_err(|e| LogError::io("syncing", folder, e))?;
+        }
+        Ok(())
+    }
+}
+
+/// What syncing a partition would take.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Owed {
+    /// The class is `fsync`, and there are bytes that the journal does not hold.
+    pub journals: bool,
+    pub bytes: u64,
+    /// Files and directories to sync.
+    pub files: u64,
+}
+
+/// A segment with unsynced bytes, pinned open once.
+pub(crate) struct Dirty {
+    pub segment: Arc<Segment>,
+    /// Unsynced bytes below this position are in the journal.
+    pub covered: u64,
+}
+
+/// The last bytes that were written to a segment: the journal takes them from here and not from the file. Empty when there were more
+/// than it is good for.
+#[derive(Default)]
+pub(crate) struct Recent {
+    /// The segment's own id.
+    segment: u64,
+    /// Where they begin in it.
+    from: u64,
+    bytes: Vec<u8>,
+    too_many: bool,
+}
+
+impl Recent {
+    /// Partitions with more than this since the last group commit are rarely the journal's.
+    const BYTES_MAX: usize = 16 << 10;
+
+    /// `bytes` were written at `at`.
+    pub(crate) fn wrote(&mut self, segment: &Segment, at: u64, bytes: &[u8]) {
+        let goes_on = self.bytes.is_empty() || (self.segment, self.from + self.bytes.len() as u64) == (segment.id, at);
+        if self.too_many || !goes_on || self.bytes.len() + bytes.len() > Self::BYTES_MAX {
+            (self.too_many, self.bytes) = (true, Vec::new());
+            return;
+        }
+        if self.bytes.is_empty() {
+            (self.segment, self.from) = (segment.id, at);
+        }
+        self.bytes.extend_from_slice(bytes);
+    }
+    /// What lies between two positions of the segment, if all of it is here.
+    pub(crate) fn range(&self, segment: &Segment, from: u64, to: u64) -> Option<&[u8]> {
+        let at = usize::try_from(from.checked_sub(self.from)?).ok()?;
+        let end = usize::try_from(to.checked_sub(self.from)?).ok()?;
+        if self.segment == segment.id { self.bytes.get(at..end) } else { None }
+    }
+}

@@ -1,0 +1,82 @@
+//! The names of partitions' folders, of those that are put aside or deleted, and of the files that
+//! are a partition's. Pure.
+
+use crate::checkpoint as names;
+use crate::segment::parse_name;
+use std::fmt::Write;
+use wellhead_base::TopicId;
+use wellhead_base::ids::topic_name_valid;
+
+/// `topic-0` to its parts.
+pub(crate) fn parse_dir_name(name: &str) -> Option<(&str, i32)> {
+    let (topic, partition) = name.rsplit_once('-')?;
+    let number: i32 = partition.parse().ok()?;
+    (topic_name_valid(topic) && number >= 0 && number.to_string() == partition).then_some((topic, number))
+}
+
+/// `topic-0.<id>-delete`, shortened to what a file system takes, as Kafka names folders that it is about to
+/// remove. `n` tells several of one name apart, from 1.
+pub(crate) fn aside_name(topic: &str, partition: i32, id: TopicId, n: u32, suffix: &str) -> String {
+    let mut tail = format!("-{partition}.");
+    for b in id.0 {
+        let _ = write!(tail, "{b:02x}");
+    }
+    if n > 1 {
+        let _ = write!(tail, "_{n}");
+    }
+    let _ = write!(tail, "-{suffix}");
+    let room = 255usize.saturating_sub(tail.len());
+    format!("{}{tail}", &topic[..topic.len().min(room)])
+}
+
+/// Whether a folder of this name was left by a deletion: `topic-0.<id>-delete`.
+pub(crate) fn is_deleted_name(name: &str) -> bool {
+    let parts = name.strip_suffix("-delete").and_then(|n| n.rsplit_once('.'));
+    parts.is_some_and(|(of, id)| !id.is_empty() && of.rsplit_once('-').is_some_and(|(_, n)| n.parse::<i32>().is_ok()))
+}
+
+/// Whether a file of this name in a partition's folder is the partition's.
+pub(crate) fn is_partitions(name: &str) -> bool {
+    let bare = name.strip_suffix(".tmp").unwrap_or(name);
+    let of_segment = bare.split_once('.').is_some_and(|(base, suffix)| parse_name(bare, suffix).is_some() && !base.is_empty());
+    of_segment || [names::LEADER_EPOCHS, names::PARTITION_METADATA].contains(&bare)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_are_known_by_their_form() {
+        for (name, deleted) in [
+            ("t-0.0b0b-delete", true),
+            ("a.b-12.0b0b_2-delete", true),
+            ("u-0.00-delete", true),
+            ("to-delete", false),
+            ("t-0-delete", false),
+            ("notes.old-delete", false),
+            ("t-0.0b0b-stray", false),
+        ] {
+            assert_eq!(is_deleted_name(name), deleted, "{name}");
+        }
+        for (name, ours) in [
+            ("00000000000000000000.log", true),
+            ("00000000000000000042.timeindex", true),
+            ("00000000000000000042.snapshot.tmp", true),
+            ("00000000000000000042.log.deleted", true),
+            ("leader-epoch-checkpoint.tmp", true),
+            ("partition.metadata", true),
+            ("notes.txt", false),
+            ("1.log", false),
+            (".DS_Store", false),
+            ("00000000000000000000 (copy).log", false),
+        ] {
+            assert_eq!(is_partitions(name), ours, "{name}");
+        }
+        let long = "x".repeat(249);
+        for n in [1, 2, 1000] {
+            let name = aside_name(&long, 12, TopicId([0xab; 16]), n, "delete");
+            assert!(name.len() <= 255 && is_deleted_name(&name), "{name}");
+        }
+    }
+}

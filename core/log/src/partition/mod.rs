@@ -1,0 +1,385 @@
+//! One partition's log as the broker calls it.
+//!
+//! Owns: the two locks that order what is done to a partition, `cleaning` and `state`, and that its files are read before the first
+//! use. All else it asks of four parts, none of which knows this one:
+//!
+//! - [`Folder`]: names, configuration, whether it is in service
+//! - [`Log`]: what changes under the state lock
+//! - [`Syncer`]: what is durable and what is visible
+//! - [`Reader`]: where in the files an offset or a time is
+//!
+//! The files beside this one are the calls by their purpose: `read`, `replica`, `retain`, `compact`.
+
+pub(crate) mod compact;
+mod read;
+mod replica;
+pub(crate) mod retain;
+mod told;
+
+use crate::append::{self, AppendInfo, Appended};
+use crate::config::LogConfig;
+use crate::epochs::EpochEnd;
+use crate::error::{AppendError, LogError};
+use crate::folder::Folder;
+use crate::points::Point;
+use crate::producers::ActiveProducer;
+use crate::queue::Queue;
+use crate::read::Reader;
+use crate::state::{Log, load};
+use crate::sync::{OnAdvance, Syncer};
+use crate::view::{Offsets, View};
+use parking_lot::{MappedMutexGuard, Mutex, MutexGuard};
+use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Weak};
+use told::Told;
+use wellhead_base::{Code, TopicId};
+
+/// All that a partition asks of the directory which holds it: what concerns the other partitions too.
+pub(crate) trait Directory: Send + Sync {
+    /// Voids what the journal says of the partition; with `sync`, after it is in its own place.
+    fn settle(&self, partition: &Arc<Syncer>, sync: bool) -> Result<(), LogError>;
+    /// Runs one group commit, where there is no commit thread.
+    fn commit_now(&self) -> Result<usize, LogError>;
+    /// Writes a checkpoint. The caller holds no state lock.
+    fn checkpoint(&self) -> Result<(), LogError>;
+    /// Takes the partition out and removes its files.
+    fn delete(&self, partition: Arc<PartitionLog>) -> Result<(), LogError>;
+}
+
+/// One partition's log. Calls block for microseconds, but the first one on a partition that has files reads (after an unclean
+/// stop: recovers) them.
+pub struct PartitionLog {
+    folder: Arc<Folder>,
+    syncer: Arc<Syncer>,
+    reader: Reader,
+    dir: Arc<dyn Directory>,
+    /// One compaction at a time; retention waits for it too, so that segments do not go away under it. Taken before `state`.
+    cleaning: Mutex<()>,
+    /// Held over one write. None: not loaded yet.
+    state: Mutex<Option<Box<Log>>>,
+    loaded: AtomicBool,
+    told: Told,
+    /// What the directory is given to delete.
+    this: Weak<PartitionLog>,
+}
+
+impl PartitionLog {
+    pub(crate) fn new(folder: Folder, queue: Arc<Queue<Arc<Syncer>>>, dir: Arc<dyn Directory>) -> Arc<Self> {
+        let folder = Arc::new(folder);
+        Arc::new_cyclic(|this| Self {
+            syncer: Arc::new(Syncer::new(folder.clone(), queue)),
+            reader: Reader::new(folder.clone()),
+            folder,
+            dir,
+            cleaning: Mutex::new(()),
+            state: Mutex::new(None),
+            loaded: AtomicBool::new(false),
+            told: Told::default(),
+            this: this.clone(),
+        })
+    }
+
+    pub fn topic(&self) -> &str {
+        self.folder.topic()
+    }
+    pub fn partition(&self) -> i32 {
+        self.folder.partition()
+    }
+    pub fn topic_id(&self) -> TopicId {
+        self.folder.topic_id()
+    }
+    /// The partition's directory, which exists once something was appended.
+    pub fn path(&self) -> &Path {
+        self.folder.path()
+    }
+    pub fn config(&self) -> Arc<LogConfig> {
+        self.folder.config()
+    }
+    /// Takes effect with the next append, roll, retention or compaction.
+    pub fn set_config(&self, config: LogConfig) {
+        self.folder.set_config(config);
+    }
+    /// Called after the high watermark moved or the log failed, with no lock of this crate held: from the commit thread, or under class
+    /// `page-cache` by who appends. It must be quick and must not block; it may call this log. Replaces the one set before.
+    pub fn set_on_advance(&self, hook: OnAdvance) {
+        self.syncer.set_hook(hook);
+    }
+    /// Reads the partition's files if that did not happen yet.
+    pub fn load(&self) -> Result<(), LogError> {
+        if self.folder.is_deleted() {
+            return Err(LogError::Gone);
+        }
+        if !self.loaded.load(Ordering::Acquire) {
+            drop(self.log()?);
+        }
+        Ok(())
+    }
+    pub(crate) fn is_loaded(&self) -> bool {
+        self.loaded.load(Ordering::Acquire)
+    }
+    /// Why the partition (or its whole data directory) takes no appends any more, if it does not.
+    pub fn failed(&self) -> Option<LogError> {
+        self.folder.writable().err()
+    }
+    /// For a produce request that cannot go on: the code and message of this log's failure.
+    pub fn failure_code(&self) -> Option<(Code, String)> {
+        self.failed().map(|e| (e.code(), e.to_string()))
+    }
+    /// Says that the partition cannot be read or written, and why. Only the first time: whoever meets the
+    /// same error again may call this again.
+    pub fn report(&self, e: &LogError) {
+        self.folder.report(e);
+    }
+    /// As [`crate::LogDir::full`], of this partition's directory.
+    pub fn full(&self) -> bool {
+        self.folder.store.room.is_full()
+    }
+
+    /// The state, loaded. A partition that is damaged stays failed; other errors are tried again by the next call.
+    fn log(&self) -> Result<MappedMutexGuard<'_, Log>, LogError> {
+        let mut state = self.state.lock();
+        if self.folder.is_deleted() {
+            return Err(LogError::Gone);
+        }
+        if state.is_none() {
+            if let Some(e) = self.folder.damage() {
+                return Err(e);
+            }
+            if let Some(e) = self.folder.store.damage(self.folder.dir_name()) {
+                return Err(self.folder.fail(e));
+            }
+            let (log, view, durable) = if self.folder.was_on_disk() {
+                load::load(&self.folder).map_err(|e| if matches!(e, LogError::Corrupt { .. }) { self.folder.fail(e) } else { e })?
+            } else if let Some(e) = load::lost(&self.folder) {
+                return Err(self.folder.fail(e));
+            } else {
+                (Log::default(), self.syncer.view().clone(), 0)
+            };
+            self.syncer.loaded(view, durable);
+            *state = Some(Box::new(log));
+            self.loaded.store(true, Ordering::Release);
+        }
+        Ok(MutexGuard::map(state, |s| &mut **s.as_mut().expect("just loaded")))
+    }
+
+    fn snapshot_view(&self) -> Result<View, LogError> {
+        self.load()?;
+        Ok(self.syncer.view().clone())
+    }
+
+    /// Checks `batches` (one or more batches v2, nothing else), assigns their offsets and leader epoch in place, and writes them
+    /// with one write. The records are visible and may be acknowledged (acks=all) once `high_watermark()` is past `last_offset`;
+    /// under class `fsync` the commit thread does that, under `page-cache` it is so on return.
+    pub fn append(&self, batches: &mut [u8], info: AppendInfo) -> Result<Appended, AppendError> {
+        self.folder.writable()?;
+        let config = self.config();
+        let mut prepared = append::prepare(batches, &info, &config)?;
+        let mut replaced = prepared.replaced.take();
+        let bytes: &mut [u8] = replaced.as_deref_mut().unwrap_or(batches);
+
+        let mut log = self.log()?;
+        self.folder.writable()?;
+        let (appended, published) = log.append(&self.syncer, &config, info, bytes, &mut prepared)?;
+        drop(log);
+        if let Some(published) = published {
+            self.syncer.tell(published);
+        }
+        Ok(appended)
+    }
+
+    // ---- durability ----
+
+    /// Blocks until everything appended before the call is durable, whatever the class.
+    pub fn flush(&self) -> Result<(), LogError> {
+        if !self.is_loaded() {
+            return self.folder.writable();
+        }
+        let target = self.syncer.view().end.offset;
+        self.flush_to(target)
+    }
+
+    fn flush_to(&self, target: i64) -> Result<(), LogError> {
+        self.syncer.flush_to(target, || self.dir.commit_now())
+    }
+
+    /// Before segments change in place or go: what the journal says of them is void from here on, and with `sync` in its own place.
+    /// The caller holds the state lock, so that nothing is appended before it is done.
+    fn settle(&self, sync: bool) -> Result<(), LogError> {
+        self.dir.settle(&self.syncer, sync)
+    }
+
+    /// Writes what is known of producers now, durably. Compaction is about to take away batches from which it could be replayed.
+    fn take_durable_snapshot(&self) -> Result<(), LogError> {
+        let mut log = self.log()?;
+        let end = log.write_durable_snapshot(&self.folder)?;
+        drop(log);
+        // A power cut must not leave a log that ends before it, for which it would say nothing.
+        self.flush_to(end)?;
+        self.log()?.rely_on_snapshot(end);
+        Ok(())
+    }
+
+    // ---- questions ----
+
+    fn offset(&self, f: impl Fn(&View) -> i64) -> i64 {
+        match self.load() {
+            Ok(()) => f(&self.syncer.view()),
+            Err(_) => 0,
+        }
+    }
+    /// The offset below which records are visible. Loads the log; 0 when that fails (see `offsets`).
+    pub fn high_watermark(&self) -> i64 {
+        self.offset(|v| v.hw.offset)
+    }
+    /// The last stable offset: without transactions the high watermark.
+    pub fn last_stable_offset(&self) -> i64 {
+        self.high_watermark()
+    }
+    pub fn log_start_offset(&self) -> i64 {
+        self.offset(|v| v.log_start)
+    }
+    /// The offset that the next record gets.
+    pub fn log_end_offset(&self) -> i64 {
+        self.offset(|v| v.end.offset)
+    }
+    /// All three at once, or why the log could not be loaded.
+    pub fn offsets(&self) -> Result<Offsets, LogError> {
+        self.load()?;
+        let v = self.syncer.view();
+        Ok(Offsets { log_start: v.log_start, high_watermark: v.hw.offset, log_end: v.end.offset })
+    }
+    /// The latest leader epoch in the log.
+    pub fn latest_epoch(&self) -> Option<i32> {
+        self.log().ok()?.epochs().latest()
+    }
+    /// The epoch in the log that holds `offset` (for ListOffsets answers); -1 where not known.
+    pub fn epoch_of(&self, offset: i64) -> i32 {
+        self.log().map_or(-1, |l| l.epochs().of(offset))
+    }
+    /// Where the largest epoch that is not above `epoch` ends, as Kafka's OffsetForLeaderEpoch answers.
+    pub fn offset_for_leader_epoch(&self, epoch: i32) -> Result<EpochEnd, LogError> {
+        let log = self.log()?;
+        Ok(log.epochs().end_of(epoch, log.end()))
+    }
+    /// Bytes of all segments' log files. 0 for a partition never written.
+    pub fn size_bytes(&self) -> u64 {
+        self.load().map_or(0, |()| self.syncer.view().segments.iter().map(|s| s.size()).sum())
+    }
+    /// The idempotent producers that the log remembers, by id.
+    pub fn active_producers(&self) -> Result<Vec<ActiveProducer>, LogError> {
+        Ok(self.log()?.producers().list())
+    }
+
+    // ---- truncation and removal ----
+
+    /// Drops everything from `offset` on (a follower that diverged). Visible records may go; that is the caller's decision.
+    pub fn truncate_to(&self, offset: i64) -> Result<(), LogError> {
+        let _cleaning = self.cleaning.lock();
+        self.folder.writable()?;
+        let mut log = self.log()?;
+        self.truncate(&mut log, offset)
+    }
+    fn truncate(&self, log: &mut Log, offset: i64) -> Result<(), LogError> {
+        let view = self.syncer.view().clone();
+        if offset >= log.end() {
+            return Ok(());
+        }
+        if offset < view.log_start {
+            return Err(LogError::OutOfRange { offset, log_start: view.log_start, log_end: log.end() });
+        }
+        self.settle(true)?;
+        self.syncer.freeze(offset);
+        log.truncate(&self.syncer, &view, offset).map_err(|e| self.folder.fail(e))
+    }
+
+    /// Takes the partition out of the data directory and removes its files. Every later call fails with `Gone`. The name is free
+    /// for another partition on return, durably.
+    pub fn delete(&self) -> Result<(), LogError> {
+        self.this.upgrade().map_or(Ok(()), |this| self.dir.delete(this))
+    }
+
+    // ---- for the directory ----
+
+    pub(crate) fn folder(&self) -> &Folder {
+        &self.folder
+    }
+    pub(crate) fn syncer(&self) -> &Arc<Syncer> {
+        &self.syncer
+    }
+    #[cfg(test)]
+    pub(crate) fn told(&self) -> &Told {
+        &self.told
+    }
+    /// What a checkpoint says of this partition; None while there is nothing to say. Does not take the state lock.
+    pub(crate) fn point(&self) -> Option<Point> {
+        if !self.is_loaded() || self.folder.is_deleted() {
+            return None;
+        }
+        self.syncer.point()
+    }
+
+    /// Brings the derived files up to date, before a checkpoint says how far recovery need not look.
+    pub(crate) fn write_derived(&self) -> Result<(), LogError> {
+        if !self.is_loaded() || self.folder.is_deleted() {
+            return Ok(());
+        }
+        let mut log = match self.log() {
+            Ok(l) => l,
+            Err(LogError::Gone) => return Ok(()),
+            Err(e) => return Err(e),
+        };
+        log.write_derived(&self.syncer)
+    }
+
+    /// For a clean close: all durable, derived files complete.
+    pub(crate) fn seal(&self) -> Result<(), LogError> {
+        if self.folder.is_deleted() {
+            return Ok(());
+        }
+        if !self.is_loaded() {
+            return self.folder.damage().map_or(Ok(()), Err);
+        }
+        let end = {
+            let mut log = match self.log() {
+                Ok(l) => l,
+                Err(LogError::Gone) => return Ok(()),
+                Err(e) => return Err(e),
+            };
+            if !log.has_files() {
+                return Ok(());
+            }
+            log.seal(&self.syncer)?
+        };
+        // The first segments may never have been written to; then there is nothing to flush.
+        self.flush_to(end)?;
+        self.folder.damage().map_or(Ok(()), Err)
+    }
+
+    /// Waits for a compaction, retention or truncation that is under way, and keeps the next one away.
+    pub(crate) fn hold_cleaning(&self) -> MutexGuard<'_, ()> {
+        self.cleaning.lock()
+    }
+    /// Waits for whoever is at the log. Whether it has files.
+    pub(crate) fn end_use(&self) -> bool {
+        let state = self.state.lock();
+        for s in self.syncer.view().segments.iter() {
+            s.retire();
+        }
+        self.folder.was_on_disk() || state.as_ref().is_some_and(|l| l.has_files())
+    }
+}
+
+impl std::fmt::Debug for PartitionLog {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let v = self.syncer.view();
+        f.debug_struct("PartitionLog")
+            .field("topic", &self.topic())
+            .field("partition", &self.partition())
+            .field("loaded", &self.is_loaded())
+            .field("log_start", &v.log_start)
+            .field("high_watermark", &v.hw.offset)
+            .field("log_end", &v.end.offset)
+            .finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,172 @@
+//! The offsets that a data directory keeps of its partitions, in Kafka's four checkpoint files:
+//! recovery points, log starts, cleaner points and high watermarks.
+//!
+//! Owns: these files, and what they say now. Does not own: which figures are true
+//! ([`crate::sync`]), when they are written ([`crate::commit`]), their form ([`crate::checkpoint`]).
+//! Invariants: a map changes only after its file has, durably. A recovery point is lowered before
+//! a truncation.
+
+use crate::checkpoint::{self as files, Offsets};
+use crate::error::LogError;
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use wellhead_base::env::Disk;
+use wellhead_base::lock::{Mutex, MutexGuard};
+
+pub(crate) struct Points {
+    path: PathBuf,
+    disk: Arc<dyn Disk>,
+    recovery_points: Mutex<Offsets>,
+    log_starts: Mutex<Offsets>,
+    cleaner_points: Mutex<Offsets>,
+    watermarks: Mutex<Offsets>,
+    /// One checkpoint at a time: two would write the same temporary file. Taken after a partition's state, never before.
+    checkpointing: Mutex<()>,
+}
+
+impl Points {
+    /// As the files in the directory at `path` have them.
+    pub(crate) fn read(path: &Path, disk: &Arc<dyn Disk>) -> Result<Self, LogError> {
+        let read = |name: &str| Ok::<_, LogError>(files::read_offsets(&**disk, &path.join(name))?.unwrap_or_default());
+        Ok(Self {
+            recovery_points: Mutex::new(read(files::RECOVERY_POINTS)?),
+            log_starts: Mutex::new(read(files::LOG_STARTS)?),
+            cleaner_points: Mutex::new(read(files::CLEANER_POINTS)?),
+            watermarks: Mutex::new(read(files::WATERMARKS)?),
+            checkpointing: Mutex::default(),
+            path: path.to_owned(),
+            disk: disk.clone(),
+        })
+    }
+
+    /// Gives `f` the partitions of which records were durable, sorted; that stays so until it returns.
+    pub(crate) fn with_known<T>(&self, f: impl FnOnce(BTreeSet<(String, i32)>) -> T) -> T {
+        let (points, starts) = (self.recovery_points.lock(), self.log_starts.lock());
+        f(points.iter().chain(starts.iter()).filter(|p| *p.1 > 0).map(|p| p.0.clone()).collect())
+    }
+
+    pub(crate) fn recovery_point(&self, topic: &str, partition: i32) -> i64 {
+        self.recovery_points.lock().get(&(topic.to_owned(), partition)).copied().unwrap_or(0)
+    }
+    pub(crate) fn log_start(&self, topic: &str, partition: i32) -> i64 {
+        self.log_starts.lock().get(&(topic.to_owned(), partition)).copied().unwrap_or(0)
+    }
+    pub(crate) fn watermark(&self, topic: &str, partition: i32) -> i64 {
+        self.watermarks.lock().get(&(topic.to_owned(), partition)).copied().unwrap_or(0)
+    }
+    pub(crate) fn cleaner_point(&self, topic: &str, partition: i32) -> i64 {
+        self.cleaner_points.lock().get(&(topic.to_owned(), partition)).copied().unwrap_or(0)
+    }
+    pub(crate) fn set_cleaner_point(&self, topic: &str, partition: i32, offset: i64) -> Result<(), LogError> {
+        let _one = self.checkpointing.lock();
+        let mut points = self.cleaner_points.lock().clone();
+        points.insert((topic.to_owned(), partition), offset);
+        files::write_offsets(&*self.disk, &self.path.join(files::CLEANER_POINTS), &points)?;
+        *self.cleaner_points.lock() = points;
+        Ok(())
+    }
+
+    /// Notes a log start durably.
+    pub(crate) fn set_log_start(&self, topic: &str, partition: i32, offset: i64) -> Result<(), LogError> {
+        let _one = self.checkpointing.lock();
+        let mut starts = self.log_starts.lock().clone();
+        starts.insert((topic.to_owned(), partition), offset);
+        files::write_offsets(&*self.disk, &self.path.join(files::LOG_STARTS), &starts)?;
+        *self.log_starts.lock() = starts;
+        Ok(())
+    }
+
+    /// Drops what the checkpoints say of these partitions, durably if they said anything: they are deleted, or begin anew.
+    pub(crate) fn forget(&self, partitions: &[(String, i32)]) -> Result<(), LogError> {
+        let _one = self.checkpointing.lock();
+        for (map, name) in [
+            (&self.recovery_points, files::RECOVERY_POINTS),
+            (&self.log_starts, files::LOG_STARTS),
+            (&self.cleaner_points, files::CLEANER_POINTS),
+            (&self.watermarks, files::WATERMARKS),
+        ] {
+            let mut left = map.lock().clone();
+            let before = left.len();
+            for p in partitions {
+                left.remove(p);
+            }
+            if left.len() < before {
+                files::write_offsets(&*self.disk, &self.path.join(name), &left)?;
+                *map.lock() = left;
+            }
+        }
+        Ok(())
+    }
+
+    /// Lowers the recovery point on disk, and the watermark, before bytes above `offset` are cut off.
+    pub(crate) fn lower_recovery_point(&self, topic: &str, partition: i32, offset: i64) -> Result<(), LogError> {
+        let _one = self.checkpointing.lock();
+        let key = (topic.to_owned(), partition);
+        for (map, name) in [(&self.recovery_points, files::RECOVERY_POINTS), (&self.watermarks, files::WATERMARKS)] {
+            let mut points = map.lock().clone();
+            if points.get(&key).is_some_and(|&p| p > offset) {
+                points.insert(key.clone(), offset);
+                files::write_offsets(&*self.disk, &self.path.join(name), &points)?;
+                *map.lock() = points;
+            }
+        }
+        Ok(())
+    }
+
+    /// Begins a checkpoint. Nobody else changes a file until it is written or dropped.
+    pub(crate) fn begin(&self) -> Checkpoint<'_> {
+        let one = self.checkpointing.lock();
+        let (points, starts) = (self.recovery_points.lock().clone(), self.log_starts.lock().clone());
+        let watermarks = self.watermarks.lock().clone();
+        Checkpoint { of: self, points, starts, watermarks, _one: one }
+    }
+}
+
+/// What a checkpoint says of one partition.
+pub(crate) struct Point {
+    /// How far it is durable.
+    pub durable: i64,
+    /// The log start, where the first segment does not say it durably.
+    pub start: Option<i64>,
+    /// The high watermark of a log with a cap.
+    pub watermark: Option<i64>,
+}
+
+/// A checkpoint that is being gathered. Partitions of which it hears nothing keep their figures.
+pub(crate) struct Checkpoint<'a> {
+    of: &'a Points,
+    points: Offsets,
+    starts: Offsets,
+    watermarks: Offsets,
+    _one: MutexGuard<'a, ()>,
+}
+
+impl Checkpoint<'_> {
+    pub(crate) fn note(&mut self, topic: &str, partition: i32, point: Point) {
+        let key = (topic.to_owned(), partition);
+        if let Some(offset) = point.watermark {
+            self.watermarks.insert(key.clone(), offset);
+        }
+        self.points.insert(key.clone(), point.durable);
+        // One below the first segment stays: that the segments before it are gone may not be durable yet.
+        if let Some(offset) = point.start {
+            self.starts.insert(key, offset);
+        }
+    }
+
+    /// Replaces the files in which something changed, durably.
+    pub(crate) fn write(self) -> Result<(), LogError> {
+        for (map, new, name) in [
+            (&self.of.log_starts, self.starts, files::LOG_STARTS),
+            (&self.of.recovery_points, self.points, files::RECOVERY_POINTS),
+            (&self.of.watermarks, self.watermarks, files::WATERMARKS),
+        ] {
+            if *map.lock() != new {
+                files::write_offsets(&*self.of.disk, &self.of.path.join(name), &new)?;
+                *map.lock() = new;
+            }
+        }
+        Ok(())
+    }
+}

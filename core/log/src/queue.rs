@@ -1,0 +1,112 @@
+//! What waits for the commit thread, and how that is woken.
+//!
+//! Owns: that no wake-up is lost. Its lock is a leaf: it may be taken under any other.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+use wellhead_base::env::Clock;
+use wellhead_base::lock::{Condvar, Mutex};
+
+/// `T` stands for a partition.
+pub(crate) struct Queue<T> {
+    waiting: Mutex<Waiting<T>>,
+    wake: Condvar,
+    /// Something was appended that no checkpoint knows.
+    unnoted: AtomicBool,
+}
+
+struct Waiting<T> {
+    /// Each partition at most once.
+    partitions: Vec<T>,
+    /// The directory went offline: tell every partition's waiters.
+    announce: bool,
+    stop: bool,
+}
+
+/// Why the commit thread's wait ended.
+pub(crate) enum Woken {
+    /// There is something to take.
+    Work,
+    /// There is nothing, and a time has come that it asked for.
+    Time,
+    /// There is nothing, and it is to end.
+    Stop,
+}
+
+impl<T> Queue<T> {
+    pub(crate) fn new() -> Self {
+        let waiting = Waiting { partitions: Vec::new(), announce: false, stop: false };
+        Self { waiting: Mutex::new(waiting), wake: Condvar::new(), unnoted: AtomicBool::new(false) }
+    }
+
+    /// Queues a partition; the caller has set its queued flag.
+    pub(crate) fn push(&self, partition: T) {
+        let mut queue = self.waiting.lock();
+        queue.partitions.push(partition);
+        // Only the first one finds the thread asleep.
+        let wake = queue.partitions.len() == 1;
+        drop(queue);
+        if wake {
+            self.wake.notify_one();
+        }
+    }
+    /// Something was appended that the commit thread has nothing to do for but a checkpoint in its time.
+    pub(crate) fn moved(&self) {
+        if !self.unnoted.load(Ordering::Relaxed) && !self.unnoted.swap(true, Ordering::AcqRel) {
+            // It looks under this lock before it sleeps.
+            drop(self.waiting.lock());
+            self.wake.notify_one();
+        }
+    }
+    /// The directory went offline.
+    pub(crate) fn announce(&self) {
+        self.waiting.lock().announce = true;
+        self.wake.notify_all();
+    }
+    /// The commit thread ends when it has done what is queued.
+    pub(crate) fn stop(&self) {
+        self.waiting.lock().stop = true;
+        self.wake.notify_all();
+    }
+    /// Lets go of the partitions that nobody will commit.
+    pub(crate) fn clear(&self) {
+        self.waiting.lock().partitions.clear();
+    }
+
+    // ---- for who commits ----
+
+    /// The partitions that are queued, and whether all are to hear that the directory went offline.
+    pub(crate) fn take(&self) -> (Vec<T>, bool) {
+        let mut queue = self.waiting.lock();
+        (std::mem::take(&mut queue.partitions), std::mem::take(&mut queue.announce))
+    }
+    pub(crate) fn is_unnoted(&self) -> bool {
+        self.unnoted.load(Ordering::Acquire)
+    }
+    pub(crate) fn set_unnoted(&self, unnoted: bool) {
+        self.unnoted.store(unnoted, Ordering::Release);
+    }
+    /// Sleeps while there is nothing to take, up to the time that `until` names (monotonic milliseconds; None: for ever). That is
+    /// asked under the lock before each sleep, so that it misses no [`Self::moved`].
+    pub(crate) fn wait(&self, clock: &dyn Clock, mut until: impl FnMut() -> Option<i64>) -> Woken {
+        let mut queue = self.waiting.lock();
+        while queue.partitions.is_empty() && !queue.announce && !queue.stop {
+            let Some(until) = until() else {
+                self.wake.wait(&mut queue);
+                continue;
+            };
+            let left = until - clock.mono_ms();
+            if left <= 0 {
+                break;
+            }
+            self.wake.wait_for(&mut queue, Duration::from_millis(left.min(1_000) as u64));
+        }
+        if !queue.partitions.is_empty() || queue.announce {
+            Woken::Work
+        } else if queue.stop {
+            Woken::Stop
+        } else {
+            Woken::Time
+        }
+    }
+}

@@ -1,0 +1,145 @@
+//! What takes batches out of the log: a truncation at its end, segments that go at its beginning, and beginning anew.
+//!
+//! The caller has settled the partition, so that the journal says nothing of the bytes that go.
+
+use super::Log;
+use super::load::load_producers;
+use crate::epochs::Epochs;
+use crate::error::LogError;
+use crate::files::{LogFile, remove_if_there};
+use crate::folder::Folder;
+use crate::producers::Producers;
+use crate::segment::{Segment, file_name};
+use crate::sync::Syncer;
+use crate::view::{LogPos, View};
+use std::sync::Arc;
+
+impl Log {
+    /// Cuts the log at `offset`, which lies between log start and log end. The syncer is frozen.
+    pub(crate) fn truncate(&mut self, syncer: &Syncer, view: &View, offset: i64) -> Result<(), LogError> {
+        let p = syncer.folder();
+        let disk = &*p.store.disk;
+        let interval = p.config().index_interval_bytes;
+        let now = p.store.clock.wall_ms();
+        p.store.points.lower_recovery_point(p.topic(), p.partition(), offset)?;
+        let mut end = offset;
+        let mut keep: Vec<Arc<Segment>> = Vec::new();
+        let mut cut = None;
+        for s in view.segments.iter() {
+            if s.base < offset {
+                let file = s.log.open()?;
+                if let Some((pos, h)) = s.locate(disk, &*file, offset, s.size(), interval)? {
+                    end = end.min(h.base_offset);
+                    cut = Some((s.clone(), pos));
+                    break;
+                }
+                keep.push(s.clone());
+            }
+        }
+        for s in view.segments.iter().rev().filter(|s| !keep.iter().any(|k| Arc::ptr_eq(k, s))) {
+            s.retire();
+            if cut.as_ref().is_some_and(|(c, _)| Arc::ptr_eq(c, s)) {
+                continue;
+            }
+            for path in s.paths() {
+                remove_if_there(disk, &path)?;
+            }
+        }
+        disk.sync_dir(p.path()).map_err(|e| p.store.go_offline(&LogError::io("syncing", p.path(), e)))?;
+        if let Some((s, pos)) = cut {
+            let file = LogFile::existing(&p.store.pool, s.log.path().to_owned());
+            file.open()?.set_len(pos).map_err(|e| LogError::io("cutting", s.log.path(), e))?;
+            let s = Segment::existing(&p.store.pool, p.path(), s.base, now)?;
+            s.rebuild_indexes(disk, interval, false)?;
+            keep.push(Arc::new(s));
+        } else if let Some(s) = keep.pop() {
+            // It takes appends again: its sealed index must not be written behind a map.
+            s.retire();
+            let s = Segment::existing(&p.store.pool, p.path(), s.base, now)?;
+            s.rebuild_indexes(disk, interval, false)?;
+            keep.push(Arc::new(s));
+        } else {
+            let s = Segment::create(&p.store.pool, p.path(), end, now).map_err(|e| LogError::io("making a segment in", p.path(), e))?;
+            keep.push(Arc::new(s));
+        }
+        for &s in self.snapshots.iter().filter(|&&s| s > end) {
+            remove_if_there(disk, &p.path().join(file_name(s, "snapshot")))?;
+        }
+        self.snapshots.retain(|&s| s <= end);
+        let active = keep.last().expect("just put there").clone();
+        active.log.open()?.sync_data().map_err(|e| p.store.go_offline(&LogError::io("syncing", active.log.path(), e)))?;
+        disk.sync_dir(p.path()).map_err(|e| p.store.go_offline(&LogError::io("syncing", p.path(), e)))?;
+        self.end = end;
+        self.epochs_dirty |= self.epochs.truncate_end(end);
+        load_producers(p, self, &keep)?;
+        let at = LogPos { offset: end, segment: active.base, pos: active.size() };
+        syncer.install_truncated(Arc::new(keep), at);
+        Ok(())
+    }
+
+    /// Takes the first `count` segments out of the log and gives them: the caller removes their files once the lock is free. Before
+    /// that the files go that an earlier call left.
+    pub(crate) fn drop_first(&mut self, syncer: &Syncer, count: usize) -> Result<Vec<Arc<Segment>>, LogError> {
+        let p = syncer.folder();
+        while let Some(s) = self.leftovers.first() {
+            s.remove_files(&*p.store.disk)?;
+            self.leftovers.remove(0);
+        }
+        let (dropped, start) = syncer.drop_first(count);
+        self.epochs_dirty |= self.epochs.truncate_start(start);
+        let disk = &*p.store.disk;
+        // A snapshot from before the log start is of no use beside a newer one.
+        while self.snapshots.len() > 1 && self.snapshots[0] < start && Some(self.snapshots[0]) != self.snapshot_durable {
+            let old = self.snapshots.remove(0);
+            let _ = disk.remove_file(&p.path().join(file_name(old, "snapshot")));
+        }
+        Ok(dropped)
+    }
+    /// The files of these dropped segments could not be removed.
+    pub(crate) fn keep_leftovers(&mut self, segments: &[Arc<Segment>]) {
+        self.leftovers.extend_from_slice(segments);
+    }
+
+    /// Drops `old`, which are all segments, and goes on at `offset`. If there are any, the syncer is frozen.
+    pub(crate) fn begin_anew(&mut self, syncer: &Syncer, old: Arc<Vec<Arc<Segment>>>, offset: i64) -> Result<(), LogError> {
+        let p = syncer.folder();
+        let mut segments = old.clone();
+        let mut end = LogPos { offset, segment: 0, pos: 0 };
+        if !old.is_empty() {
+            let segment = self.replace_all(p, &old, offset).map_err(|e| p.fail(e))?;
+            end.segment = segment.base;
+            segments = Arc::new(vec![segment]);
+        }
+        self.end = offset;
+        self.producers = Producers::default();
+        syncer.install_empty(segments, end);
+        Ok(())
+    }
+
+    /// An empty segment in the place of all others. Whenever the power goes, what is left is a beginning of the old log or an empty one.
+    fn replace_all(&mut self, p: &Folder, old: &[Arc<Segment>], offset: i64) -> Result<Arc<Segment>, LogError> {
+        let disk = &*p.store.disk;
+        let sync_dir = || disk.sync_dir(p.path()).map_err(|e| p.store.go_offline(&LogError::io("syncing", p.path(), e)));
+        p.store.points.forget(&[(p.topic().to_owned(), p.partition())])?;
+        self.epochs = Epochs::default();
+        self.epochs_dirty = true;
+        self.write_epochs(p)?;
+        for s in old.iter().rev() {
+            s.retire();
+        }
+        for path in old.iter().rev().chain(self.leftovers.iter().rev()).flat_map(|s| s.paths()) {
+            remove_if_there(disk, &path)?;
+        }
+        self.leftovers.clear();
+        for s in std::mem::take(&mut self.snapshots) {
+            remove_if_there(disk, &p.path().join(file_name(s, "snapshot")))?;
+        }
+        self.snapshot_durable = None;
+        sync_dir()?;
+        let made = Segment::create(&p.store.pool, p.path(), offset, p.store.clock.wall_ms());
+        let segment = made.map_err(|e| LogError::io("making a segment in", p.path(), e))?;
+        segment.log.open()?.sync_data().map_err(|e| p.store.go_offline(&LogError::io("syncing", segment.log.path(), e)))?;
+        sync_dir()?;
+        Ok(Arc::new(segment))
+    }
+}

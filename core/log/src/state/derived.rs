@@ -1,0 +1,104 @@
+//! What is derived from the log and written beside it: producer snapshots, the epoch checkpoint, indexes. None of it is evidence about
+//! the log, and all of it can be made again.
+
+use super::Log;
+use crate::checkpoint as names;
+use crate::error::LogError;
+use crate::files::replace;
+use crate::folder::Folder;
+use crate::segment::file_name;
+use crate::sync::Syncer;
+
+impl Log {
+    /// What is known of producers now, as a snapshot.
+    fn producers_now(&self, p: &Folder) -> Vec<u8> {
+        self.producers.to_snapshot(p.store.clock.wall_ms(), p.config().producer_id_expiration_ms)
+    }
+
+    /// Writes what is known of producers at `offset`; the newest two snapshots are kept, and the newest durable one. These are not
+    /// synced: a snapshot proves itself by its CRC, and without it the state is replayed from an older one.
+    pub(super) fn take_snapshot(&mut self, p: &Folder, offset: i64) {
+        let disk = &*p.store.disk;
+        if self.snapshot_durable == Some(offset) {
+            // It says the same, and durably.
+            return;
+        }
+        let path = p.path().join(file_name(offset, "snapshot"));
+        if let Err(e) = replace(disk, &path, &self.producers_now(p), false) {
+            tracing::warn!("{e}");
+            return;
+        }
+        if self.snapshots.last() != Some(&offset) {
+            self.snapshots.push(offset);
+        }
+        while self.snapshots.len() > 2
+            && let Some(at) = self.snapshots.iter().position(|s| Some(*s) != self.snapshot_durable)
+            && at + 2 < self.snapshots.len()
+        {
+            let old = self.snapshots.remove(at);
+            let _ = disk.remove_file(&p.path().join(file_name(old, "snapshot")));
+        }
+    }
+
+    pub(super) fn write_epochs(&mut self, p: &Folder) -> Result<(), LogError> {
+        if std::mem::take(&mut self.epochs_dirty) {
+            let done = replace(&*p.store.disk, &p.path().join(names::LEADER_EPOCHS), self.epochs.to_text().as_bytes(), false);
+            self.epochs_dirty = done.is_err();
+            done?;
+        }
+        Ok(())
+    }
+
+    /// Writes what is known of producers now and syncs it. Gives the snapshot's offset.
+    pub(crate) fn write_durable_snapshot(&mut self, p: &Folder) -> Result<i64, LogError> {
+        let end = self.end;
+        let bytes = self.producers_now(p);
+        replace(&*p.store.disk, &p.path().join(file_name(end, "snapshot")), &bytes, true)?;
+        if !self.snapshots.contains(&end) {
+            self.snapshots.push(end);
+        }
+        Ok(end)
+    }
+    /// The log is durable up to the snapshot at `offset`, which stays until there is a newer such one.
+    pub(crate) fn rely_on_snapshot(&mut self, offset: i64) {
+        self.snapshot_durable = Some(offset);
+    }
+
+    /// Brings the derived files up to date.
+    pub(crate) fn write_derived(&mut self, syncer: &Syncer) -> Result<(), LogError> {
+        let p = syncer.folder();
+        if !self.dir_made {
+            return Ok(());
+        }
+        self.write_epochs(p)?;
+        let end = self.end;
+        if self.snapshots.last().is_none_or(|&s| s < end) {
+            // So that a recovery replays producer state from here.
+            self.take_snapshot(p, end);
+        }
+        let active = syncer.view().segments.last().cloned();
+        if let Some(active) = active
+            && let Err(e) = active.write_indexes(&*p.store.disk, false)
+        {
+            tracing::warn!("{e}");
+        }
+        Ok(())
+    }
+
+    /// Completes them for a clean close. Gives the log's end.
+    pub(crate) fn seal(&mut self, syncer: &Syncer) -> Result<i64, LogError> {
+        let p = syncer.folder();
+        let end = self.end;
+        if self.snapshots.last() != Some(&end) {
+            self.take_snapshot(p, end);
+        }
+        self.write_epochs(p)?;
+        if let Some(active) = syncer.view().segments.last()
+            && let Err(e) = active.write_indexes(&*p.store.disk, true)
+        {
+            // What an index lacks is read from the log.
+            tracing::warn!("{e}");
+        }
+        Ok(end)
+    }
+}

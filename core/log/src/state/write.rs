@@ -1,0 +1,109 @@
+//! An append under the state lock: fence and sequences, offsets, the one write, and what follows from it.
+
+use super::Log;
+use crate::append::{self, AppendInfo, Appended, Origin, Prepared};
+use crate::config::LogConfig;
+use crate::error::{AppendError, LogError};
+use crate::files::{is_full, is_shortage};
+use crate::producers::Verdict;
+use crate::room::refusal;
+use crate::segment::Segment;
+use crate::sync::{Published, Syncer, Written};
+use std::io;
+use std::sync::Arc;
+
+impl Log {
+    /// Writes batches that were prepared. Unless they were in the log already, the caller has to [`Syncer::tell`] of it once the lock
+    /// is free.
+    pub(crate) fn append(
+        &mut self,
+        syncer: &Arc<Syncer>,
+        config: &LogConfig,
+        info: AppendInfo,
+        bytes: &mut [u8],
+        prepared: &mut Prepared,
+    ) -> Result<(Appended, Option<Published>), AppendError> {
+        let p = syncer.folder();
+        self.check_fence(info.leader_epoch)?;
+        if info.origin == Origin::Client {
+            match self.producers.judge(prepared.batches.iter().map(|b| &b.header)) {
+                Ok(Verdict::Append) => {}
+                Ok(Verdict::Duplicate { base_offset, last_offset, timestamp }) => {
+                    let log_append_time = if config.log_append_time { timestamp } else { -1 };
+                    let log_start_offset = syncer.view().log_start;
+                    let leader_epoch = self.epochs.of(last_offset);
+                    let first = Appended { base_offset, last_offset, log_append_time, log_start_offset, duplicate: true, leader_epoch };
+                    return Ok((first, None));
+                }
+                Err(e) => return Err(AppendError::new(e.code, e.message)),
+            }
+        }
+        let next = append::assign_offsets(bytes, &mut prepared.batches, self.end, &info)?;
+        let first = prepared.batches[0].header.base_offset;
+        let (segment, mut segments) = self.segment_for(syncer, config, &info, prepared, next).map_err(|e| refusal(e, info.origin))?;
+        if segment.base == self.end
+            && let Some(list) = segments.take()
+        {
+            // The new segment is there from now on, also when the write fails: a smaller batch must not go to the one before it, behind
+            // which a file with a lower offset would then stand.
+            syncer.begin_segment(list, segment.base);
+        }
+        let at = segment.size();
+        syncer.will_write();
+        write(syncer, &segment, bytes, at).map_err(|e| refusal(e, info.origin))?;
+        let mut pos = at;
+        for b in &prepared.batches {
+            segment.note(&*p.store.disk, config.index_interval_bytes, pos, &b.header);
+            pos += b.header.len;
+            self.producers.note(&b.header);
+            self.epochs_dirty |= self.epochs.assign(b.header.leader_epoch, b.header.base_offset);
+        }
+        debug_assert_eq!(pos, at + bytes.len() as u64);
+        segment.set_size(pos);
+        segment.set_written(info.now_ms);
+        self.end = next;
+
+        let written = Written { segment: &segment, segments, at, bytes, batches: &prepared.batches, next };
+        let published = syncer.publish(written, config, info.now_ms);
+        let appended = Appended {
+            base_offset: first,
+            last_offset: next - 1,
+            log_append_time: prepared.log_append_time,
+            log_start_offset: published.log_start,
+            duplicate: false,
+            leader_epoch: prepared.batches.last().map_or(info.leader_epoch, |b| b.header.leader_epoch),
+        };
+        Ok((appended, Some(published)))
+    }
+}
+
+/// One write at the segment's end. When it fails nothing of it stays: a full disk is an error to try again, anything else takes
+/// the directory offline.
+fn write(syncer: &Arc<Syncer>, segment: &Arc<Segment>, bytes: &[u8], at: u64) -> Result<(), LogError> {
+    let store = &syncer.folder().store;
+    let file = segment.log.open()?;
+    if segment.log.is_read_only() {
+        return Err(LogError::io("writing", segment.log.path(), io::ErrorKind::PermissionDenied.into()));
+    }
+    let Err(e) = file.write_all_at(bytes, at) else {
+        store.room.look();
+        return Ok(());
+    };
+    let full = is_full(&e);
+    let again = full || is_shortage(&e);
+    let e = LogError::io("writing", segment.log.path(), e);
+    if full {
+        store.room.note_full(&e);
+    }
+    match file.set_len(at) {
+        Ok(()) if again => {
+            syncer.cut_write(segment, at);
+            Err(e)
+        }
+        Ok(()) => Err(store.go_offline(&e)),
+        Err(cut) => {
+            let cut = LogError::io("cutting off a failed write of", segment.log.path(), cut);
+            Err(store.go_offline(&cut))
+        }
+    }
+}

@@ -1,0 +1,85 @@
+//! What readers see of a partition: its segments and three places among them.
+//!
+//! A plain value; [`crate::sync`] holds the current one and alone changes it.
+//! Invariants: log start <= high watermark <= log end; the end is a batch boundary of the active
+//! segment.
+
+use crate::segment::Segment;
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+/// The three offsets of a log, read together.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Offsets {
+    pub log_start: i64,
+    pub high_watermark: i64,
+    pub log_end: i64,
+}
+
+/// A place between two batches: the offset of the one behind it, and where that would be in a segment.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct LogPos {
+    pub offset: i64,
+    /// The segment's base offset.
+    pub segment: i64,
+    pub pos: u64,
+}
+
+/// What readers see.
+#[derive(Debug, Clone)]
+pub(crate) struct View {
+    /// In offset order; the last one is active.
+    pub segments: Arc<Vec<Arc<Segment>>>,
+    pub log_start: i64,
+    pub hw: LogPos,
+    pub end: LogPos,
+}
+
+impl View {
+    /// Of a log that was never written to.
+    pub(crate) fn empty() -> Self {
+        let zero = LogPos { offset: 0, segment: 0, pos: 0 };
+        Self { segments: Arc::new(Vec::new()), log_start: 0, hw: zero, end: zero }
+    }
+}
+
+/// How much of segment `i` lies before `limit`.
+pub(crate) fn visible_end(segments: &[Arc<Segment>], i: usize, limit: LogPos) -> u64 {
+    let s = &segments[i];
+    match segments.get(i + 1) {
+        Some(next) if next.base <= limit.offset => s.size(),
+        _ if s.base > limit.offset => 0,
+        _ if limit.segment == s.base => limit.pos.min(s.size()),
+        // The limit was noted at the end of the segment before this one.
+        _ => 0,
+    }
+}
+
+/// Where the last batches end, so that the watermark finds its place without a read.
+#[derive(Debug, Default)]
+pub(crate) struct Marks(VecDeque<LogPos>);
+
+impl Marks {
+    /// A watermark that is further behind is looked up in the segment.
+    const KEPT_MAX: usize = 128;
+
+    pub(crate) fn note(&mut self, end: LogPos) {
+        if self.0.len() == Self::KEPT_MAX {
+            self.0.pop_front();
+        }
+        self.0.push_back(end);
+    }
+    /// The place of `offset`, if a batch ended there. Those before it are forgotten.
+    pub(crate) fn at(&mut self, offset: i64) -> Option<LogPos> {
+        while self.0.front().is_some_and(|m| m.offset < offset) {
+            self.0.pop_front();
+        }
+        self.0.front().copied().filter(|m| m.offset == offset)
+    }
+    /// The log ends here now.
+    pub(crate) fn cut(&mut self, end: i64) {
+        while self.0.back().is_some_and(|m| m.offset > end) {
+            self.0.pop_back();
+        }
+    }
+}
