@@ -6,10 +6,11 @@
 use crate::batch::HeaderScan;
 use crate::error::LogError;
 use crate::folder::Folder;
-use crate::segment::Segment;
+use crate::segment::{Segment, Times};
 use crate::view::{LogPos, View, visible_end};
 use bytes::Bytes;
 use parking_lot::Mutex;
+use std::ops::Range;
 use std::sync::Arc;
 use wellhead_base::env::DiskFile;
 use wellhead_base::limits::DECOMPRESSED_BATCH_BYTES_MAX;
@@ -107,25 +108,8 @@ impl Reader {
         Self { folder, hints: Mutex::new([NO_HINT; HINTS]) }
     }
 
-    /// Whether `next` begins where the sealed `segment` ends. Compaction leaves gaps; without it records are missing, and reading on
-    /// behind them would not tell anybody.
-    fn goes_on(&self, segment: &Segment, next: &Segment) -> Result<(), LogError> {
-        let end = segment.ends_at()?;
-        if end == next.base
-            || self.folder.config().cleanup.compact
-            || segment.base < self.folder.store.points.cleaner_point(self.folder.topic(), self.folder.partition())
-        {
-            return Ok(());
-        }
-        Err(LogError::corrupt(
-            segment.log.path(),
-            format!("it ends at offset {end}, and the next segment begins at {}: records are missing", next.base),
-        ))
-    }
-
     /// Whole batches from the one that holds `offset`, which lies between the view's start and end.
     pub(crate) fn read(&self, view: &View, offset: i64, max_bytes: u64, up_to: ReadUpTo, min_one: bool) -> Result<ReadSlice, LogError> {
-        let disk = &*self.folder.store.disk;
         let limit = match up_to {
             ReadUpTo::HighWatermark => view.hw,
             ReadUpTo::LogEnd => view.end,
@@ -146,6 +130,30 @@ impl Reader {
             }
             return Ok(slice);
         }
+        let next = self.gather(segments, offset, limit, max_bytes, min_one, &mut slice)?;
+        slice.more = next.is_none_or(|n| n.offset < limit.offset);
+        if let Some(next) = next
+            && !slice.is_empty()
+        {
+            self.remember(segments, next);
+        }
+        if slice.is_empty() {
+            slice.base_offset = offset;
+        }
+        Ok(slice)
+    }
+
+    /// Puts the batches from `offset` up to `limit` into the slice, as far as they fit. Gives the place behind them, if that is known.
+    fn gather(
+        &self,
+        segments: &[Arc<Segment>],
+        offset: i64,
+        limit: LogPos,
+        max_bytes: u64,
+        min_one: bool,
+        slice: &mut ReadSlice,
+    ) -> Result<Option<LogPos>, LogError> {
+        let disk = &*self.folder.store.disk;
         let interval = self.folder.config().index_interval_bytes;
         let mut i = segments.partition_point(|s| s.base <= offset).saturating_sub(1);
         let mut pos = 0;
@@ -157,7 +165,6 @@ impl Reader {
             (i, pos, known) = (at, hint.pos, true);
         }
         let mut left = max_bytes;
-        let mut next = None;
         while i < segments.len() && slice.parts.len() < PARTS_MAX {
             let segment = &segments[i];
             if segment.base > limit.offset {
@@ -187,48 +194,18 @@ impl Reader {
                     }
                 }
                 known = true;
-                let have = end - pos;
-                let mut take = if have <= left { have } else { segment.boundary(&*file, pos, pos + left, end)?.0 - pos };
-                if take < have && slice.parts.is_empty() && take == 0 && min_one {
-                    let first = HeaderScan::new(&*file, pos, end, segment.base).next().map_err(|e| segment.stopped(e))?;
-                    take = first.map_or(0, |(_, h)| h.len);
-                }
-                let sound = segment.sound.check(&*file, pos..pos + take).map_err(|e| segment.stopped(e))?;
-                if sound < pos + take {
-                    if sound > pos {
-                        slice.parts.push(FileRange { file, position: pos, len: sound - pos });
-                    } else if slice.is_empty() {
-                        return Err(segment.wrong_checksum(&*file, sound, end));
-                    }
-                    // What stands before the damage is good; who goes on from there hears of it.
-                    next = None;
-                    break;
-                }
-                if take > 0 {
-                    slice.parts.push(FileRange { file, position: pos, len: take });
-                    left = left.saturating_sub(take);
-                }
-                if take < have {
-                    next = None;
-                    if take > 0
-                        && let Some(p) = slice.parts.last()
-                        && let Some((_, h)) = HeaderScan::new(&*p.file, pos + take, end, segment.base).next().map_err(|e| segment.stopped(e))?
-                    {
-                        next = Some(LogPos { offset: h.base_offset, segment: segment.base, pos: pos + take });
-                    }
-                    break;
+                if let Taken::Part(behind) = take_batches(segment, file, pos..end, &mut left, min_one, slice)? {
+                    return Ok(behind);
                 }
             }
             if last {
-                next = Some(limit);
-                break;
+                return Ok(Some(limit));
             }
             if let Err(e) = self.goes_on(segment, &segments[i + 1]) {
                 // What stands before the gap is good; who asks for what is missing hears of it.
                 if slice.is_empty() {
                     return Err(e);
                 }
-                next = None;
                 break;
             }
             i += 1;
@@ -236,16 +213,23 @@ impl Reader {
             // A later segment is read from its beginning, unless the batch has not been found yet.
             known |= segments.get(i).is_some_and(|s| s.base > offset);
         }
-        slice.more = next.is_none_or(|n| n.offset < limit.offset);
-        if let Some(next) = next
-            && !slice.is_empty()
+        Ok(None)
+    }
+
+    /// Whether `next` begins where the sealed `segment` ends. Compaction leaves gaps; without it records are missing, and reading on
+    /// behind them would not tell anybody.
+    fn goes_on(&self, segment: &Segment, next: &Segment) -> Result<(), LogError> {
+        let end = segment.ends_at()?;
+        if end == next.base
+            || self.folder.config().cleanup.compact
+            || segment.base < self.folder.store.points.cleaner_point(self.folder.topic(), self.folder.partition())
         {
-            self.remember(segments, next);
+            return Ok(());
         }
-        if slice.is_empty() {
-            slice.base_offset = offset;
-        }
-        Ok(slice)
+        Err(LogError::corrupt(
+            segment.log.path(),
+            format!("it ends at offset {end}, and the next segment begins at {}: records are missing", next.base),
+        ))
     }
 
     fn hint(&self, offset: i64) -> Option<Hint> {
@@ -332,7 +316,7 @@ impl Reader {
         let segment = &view.segments[i];
         let file = segment.log.open()?;
         let end = visible_end(&view.segments, i, view.hw);
-        let mut seen = crate::segment::Times::NONE;
+        let mut seen = Times::NONE;
         let Some((from, _)) = segment.locate(disk, &*file, view.log_start.max(segment.base), end, interval)? else { return Ok((-1, -1)) };
         let mut scan = HeaderScan::new(&*file, from, end, segment.base);
         while let Some((_, h)) = scan.next().map_err(|e| segment.stopped(e))? {
@@ -340,6 +324,56 @@ impl Reader {
         }
         Ok(seen.max)
     }
+}
+
+/// How much of a segment a read took.
+enum Taken {
+    All,
+    /// The read ends in it; at this place, if that is known.
+    Part(Option<LogPos>),
+}
+
+/// Adds to the slice the whole, sound batches of `range` that fit into `left` bytes, and counts those down.
+fn take_batches(
+    segment: &Segment,
+    file: Arc<dyn DiskFile>,
+    range: Range<u64>,
+    left: &mut u64,
+    min_one: bool,
+    slice: &mut ReadSlice,
+) -> Result<Taken, LogError> {
+    let Range { start: pos, end } = range;
+    let have = end - pos;
+    let mut take = if have <= *left { have } else { segment.boundary(&*file, pos, pos + *left, end)?.0 - pos };
+    if take < have && slice.parts.is_empty() && take == 0 && min_one {
+        let first = HeaderScan::new(&*file, pos, end, segment.base).next().map_err(|e| segment.stopped(e))?;
+        take = first.map_or(0, |(_, h)| h.len);
+    }
+    let sound = segment.sound.check(&*file, pos..pos + take).map_err(|e| segment.stopped(e))?;
+    if sound < pos + take {
+        if sound > pos {
+            slice.parts.push(FileRange { file, position: pos, len: sound - pos });
+        } else if slice.is_empty() {
+            return Err(segment.wrong_checksum(&*file, sound, end));
+        }
+        // What stands before the damage is good; who goes on from there hears of it.
+        return Ok(Taken::Part(None));
+    }
+    if take > 0 {
+        slice.parts.push(FileRange { file, position: pos, len: take });
+        *left = left.saturating_sub(take);
+    }
+    if take < have {
+        let mut next = None;
+        if take > 0
+            && let Some(p) = slice.parts.last()
+            && let Some((_, h)) = HeaderScan::new(&*p.file, pos + take, end, segment.base).next().map_err(|e| segment.stopped(e))?
+        {
+            next = Some(LogPos { offset: h.base_offset, segment: segment.base, pos: pos + take });
+        }
+        return Ok(Taken::Part(next));
+    }
+    Ok(Taken::All)
 }
 
 impl Segment {

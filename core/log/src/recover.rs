@@ -9,9 +9,8 @@
 //! promised, and the log is cut as Kafka does.
 
 use crate::batch::{CrcScan, Header, HeaderScan, ScanStop};
-use crate::config::Durability;
+use crate::config::{Durability, LogConfig};
 use crate::error::LogError;
-use crate::files::remove_if_there;
 use crate::folder::Folder;
 use crate::gap::keep_copy;
 use crate::segment::{IndexEntries, Segment};
@@ -37,6 +36,20 @@ pub(crate) struct Recovered {
 /// Bytes read at once.
 const CHUNK: usize = 1 << 20;
 
+/// What reading past the recovery point found, and what is left to do about it.
+struct Scanned {
+    found: Recovered,
+    /// The segment and the position in it from which on everything goes.
+    cut: Option<(usize, u64)>,
+    /// Empty segments that the log never went on in.
+    orphans: Vec<Arc<Segment>>,
+    /// Where in the first segment the reading began.
+    suspect_from: u64,
+    /// Something was read or trimmed, and may not be on the disk yet.
+    unsynced: bool,
+}
+
+/// Leaves `segments` whole and durable. Records below `durable_below` were durable before.
 pub(crate) fn recover(p: &Folder, segments: &mut Vec<Arc<Segment>>, durable_below: i64) -> Result<Recovered, LogError> {
     let config = p.config();
     let disk = &*p.store.disk;
@@ -45,6 +58,34 @@ pub(crate) fn recover(p: &Folder, segments: &mut Vec<Arc<Segment>>, durable_belo
     let older = ends_below(newest, durable_below)?;
     let recovery_point = if older { newest.base } else { durable_below };
     let first = segments.partition_point(|s| s.base <= recovery_point).saturating_sub(1);
+    let Scanned { found, cut, orphans, suspect_from, unsynced } = scan(p, &config, segments, first, recovery_point, older)?;
+    if let Some((i, pos)) = cut {
+        cut_off(p, segments, i, pos, found.end, older)?;
+    }
+    for o in &orphans {
+        o.retire();
+        o.remove_files(disk)?;
+    }
+    if p.store.is_suspect() {
+        for (i, s) in segments.iter().enumerate().skip(first) {
+            write_again(s, if i == first { suspect_from } else { 0 })?;
+        }
+    }
+    segments.retain(|s| !orphans.iter().any(|o| Arc::ptr_eq(o, s)));
+    if unsynced || cut.is_some() {
+        // What was read came from the page cache perhaps; it becomes visible, so it has to be durable.
+        for s in &segments[first.min(segments.len() - 1)..] {
+            s.log.open()?.sync_data().map_err(|e| p.store.go_offline(&LogError::io("syncing", s.log.path(), e)))?;
+        }
+    }
+    disk.sync_dir(p.path()).map_err(|e| p.store.go_offline(&LogError::io("syncing", p.path(), e)))?;
+    Ok(found)
+}
+
+/// Reads the segments from `first` on, up to the first batch that is not whole. With `older` the files are older than the noted
+/// recovery point.
+fn scan(p: &Folder, config: &LogConfig, segments: &[Arc<Segment>], first: usize, recovery_point: i64, older: bool) -> Result<Scanned, LogError> {
+    let disk = &*p.store.disk;
     let mut found = Recovered { end: segments[first].base, from_offset: 0, from_start: first == 0, epochs: Vec::new(), last_known: None };
     let mut cut: Option<(usize, u64)> = None;
     let mut read_any = false;
@@ -68,52 +109,11 @@ pub(crate) fn recover(p: &Folder, segments: &mut Vec<Arc<Segment>>, durable_belo
         let mut entries = IndexEntries::new(config.index_interval_bytes);
         let mut pos = 0;
         if i == first {
-            pos = skip_durable(&segment, &*file, recovery_point, &mut entries, &mut found)?;
-            let reached = found.last_known.map_or(segment.base, |h| h.next_offset());
-            if reached < recovery_point && pos >= segment.size() {
-                // Also where other segments follow: compaction, which leaves gaps, puts the recovery point behind them first. Nothing is
-                // cut off or removed then, so that whoever looks into it finds what there is.
-                return Err(LogError::corrupt(
-                    segment.log.path(),
-                    format!("it ends at offset {reached}, though records below {recovery_point} were durable"),
-                ));
-            }
-            found.end = reached;
-            found.from_offset = reached;
-            found.from_start &= pos == 0;
-        }
-        read_any |= pos < segment.size();
-        if i == first {
+            pos = begin(&segment, &*file, recovery_point, &mut entries, &mut found)?;
             suspect_from = pos;
         }
-        let mut scan = CrcScan::new(&*file, pos, segment.size());
-        let mut before = (0, 0);
-        let mut looked = pos;
-        let bad = loop {
-            if scan.pos() - looked >= CHUNK as u64 {
-                looked = scan.pos();
-                if p.store.gives_up() || p.is_deleted() {
-                    return Err(LogError::Gone);
-                }
-            }
-            match scan.next(found.end.max(segment.base)) {
-                Ok(Some((pos, h))) => {
-                    before = (pos, h.base_offset);
-                    entries.note(pos, &h);
-                    if h.leader_epoch >= 0 && found.epochs.last().is_none_or(|l| h.leader_epoch > l.0) {
-                        found.epochs.push((h.leader_epoch, h.base_offset));
-                    }
-                    found.end = h.next_offset();
-                }
-                Ok(None) => break None,
-                Err(ScanStop::Bad(_)) if bugs::on(Bug::CutsOneBatchMore) && before.0 > 0 => {
-                    found.end = before.1;
-                    break Some(before.0);
-                }
-                Err(ScanStop::Bad(pos)) => break Some(pos),
-                Err(ScanStop::Io(e)) => return Err(LogError::io("reading", segment.log.path(), e)),
-            }
-        };
+        read_any |= pos < segment.size();
+        let bad = check_batches(p, &segment, &*file, pos, &mut entries, &mut found)?;
         if i + 1 < segments.len() && bad.is_none() {
             entries.seal();
         }
@@ -140,48 +140,88 @@ pub(crate) fn recover(p: &Folder, segments: &mut Vec<Arc<Segment>>, durable_belo
         }
         found.end = found.end.max(segment.base);
     }
-    if let Some((i, pos)) = cut {
-        let lost: u64 = segments[i..].iter().map(|s| s.size()).sum::<u64>() - pos;
-        let path = p.path().display();
-        if older {
-            let kept = keep_copy(disk, &segments[i].log, segments[i].base, pos, segments[i].size())?;
-            tracing::warn!("{path}: {lost} bytes at offset {} are no whole batch; they are cut off and kept as {}", found.end, kept.display());
-        } else {
-            tracing::warn!("{path} was not closed cleanly: from a torn or damaged batch on, {lost} bytes are cut off at offset {}", found.end);
-        }
-        for s in segments.drain(i + 1..) {
-            s.retire();
-            for path in s.paths() {
-                remove_if_there(disk, &path)?;
+    Ok(Scanned { found, cut, orphans, suspect_from, unsynced: read_any || trimmed })
+}
+
+/// Where the reading begins in the segment that holds the recovery point.
+fn begin(segment: &Segment, file: &dyn DiskFile, recovery_point: i64, entries: &mut IndexEntries, found: &mut Recovered) -> Result<u64, LogError> {
+    let pos = skip_durable(segment, file, recovery_point, entries, found)?;
+    let reached = found.last_known.map_or(segment.base, |h| h.next_offset());
+    if reached < recovery_point && pos >= segment.size() {
+        // Also where other segments follow: compaction, which leaves gaps, puts the recovery point behind them first. Nothing is
+        // cut off or removed then, so that whoever looks into it finds what there is.
+        return Err(LogError::corrupt(
+            segment.log.path(),
+            format!("it ends at offset {reached}, though records below {recovery_point} were durable"),
+        ));
+    }
+    found.end = reached;
+    found.from_offset = reached;
+    found.from_start &= pos == 0;
+    Ok(pos)
+}
+
+/// Checks a segment's batches from `pos` on and takes note of them. Gives the position of the first one that is not whole.
+fn check_batches(
+    p: &Folder,
+    segment: &Segment,
+    file: &dyn DiskFile,
+    pos: u64,
+    entries: &mut IndexEntries,
+    found: &mut Recovered,
+) -> Result<Option<u64>, LogError> {
+    let mut scan = CrcScan::new(file, pos, segment.size());
+    let mut before = (0, 0);
+    let mut looked = pos;
+    loop {
+        if scan.pos() - looked >= CHUNK as u64 {
+            looked = scan.pos();
+            if p.store.gives_up() || p.is_deleted() {
+                return Err(LogError::Gone);
             }
         }
-        // They must not come back behind a segment that was cut.
-        disk.sync_dir(p.path()).map_err(|e| p.store.go_offline(&LogError::io("syncing", p.path(), e)))?;
-        let s = &segments[i];
-        let pos = if bugs::on(Bug::TornTailKept) { s.size() } else { pos };
-        s.log.open()?.set_len(pos).map_err(|e| LogError::io("cutting", s.log.path(), e))?;
-        s.set_size(pos);
-    }
-    for o in &orphans {
-        o.retire();
-        for path in o.paths() {
-            remove_if_there(disk, &path)?;
+        match scan.next(found.end.max(segment.base)) {
+            Ok(Some((pos, h))) => {
+                before = (pos, h.base_offset);
+                entries.note(pos, &h);
+                if h.leader_epoch >= 0 && found.epochs.last().is_none_or(|l| h.leader_epoch > l.0) {
+                    found.epochs.push((h.leader_epoch, h.base_offset));
+                }
+                found.end = h.next_offset();
+            }
+            Ok(None) => return Ok(None),
+            Err(ScanStop::Bad(_)) if bugs::on(Bug::CutsOneBatchMore) && before.0 > 0 => {
+                found.end = before.1;
+                return Ok(Some(before.0));
+            }
+            Err(ScanStop::Bad(pos)) => return Ok(Some(pos)),
+            Err(ScanStop::Io(e)) => return Err(LogError::io("reading", segment.log.path(), e)),
         }
     }
-    if p.store.is_suspect() {
-        for (i, s) in segments.iter().enumerate().skip(first) {
-            write_again(s, if i == first { suspect_from } else { 0 })?;
-        }
+}
+
+/// Cuts off what lies from `pos` of segment `i` on, so that the log ends at offset `end`. Of `older` files a copy is kept.
+fn cut_off(p: &Folder, segments: &mut Vec<Arc<Segment>>, i: usize, pos: u64, end: i64, older: bool) -> Result<(), LogError> {
+    let disk = &*p.store.disk;
+    let lost: u64 = segments[i..].iter().map(|s| s.size()).sum::<u64>() - pos;
+    let path = p.path().display();
+    if older {
+        let kept = keep_copy(disk, &segments[i].log, segments[i].base, pos, segments[i].size())?;
+        tracing::warn!("{path}: {lost} bytes at offset {end} are no whole batch; they are cut off and kept as {}", kept.display());
+    } else {
+        tracing::warn!("{path} was not closed cleanly: from a torn or damaged batch on, {lost} bytes are cut off at offset {end}");
     }
-    segments.retain(|s| !orphans.iter().any(|o| Arc::ptr_eq(o, s)));
-    if read_any || trimmed || cut.is_some() {
-        // What was read came from the page cache perhaps; it becomes visible, so it has to be durable.
-        for s in &segments[first.min(segments.len() - 1)..] {
-            s.log.open()?.sync_data().map_err(|e| p.store.go_offline(&LogError::io("syncing", s.log.path(), e)))?;
-        }
+    for s in segments.drain(i + 1..) {
+        s.retire();
+        s.remove_files(disk)?;
     }
+    // They must not come back behind a segment that was cut.
     disk.sync_dir(p.path()).map_err(|e| p.store.go_offline(&LogError::io("syncing", p.path(), e)))?;
-    Ok(found)
+    let s = &segments[i];
+    let pos = if bugs::on(Bug::TornTailKept) { s.size() } else { pos };
+    s.log.open()?.set_len(pos).map_err(|e| LogError::io("cutting", s.log.path(), e))?;
+    s.set_size(pos);
+    Ok(())
 }
 
 /// Whether the last whole batch that can be seen without reading records lies below `offset`.
