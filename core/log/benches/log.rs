@@ -1,10 +1,13 @@
-//! What an append and a read cost, and one durable append from end to end. `cargo bench -p wellhead-log`.
+//! What an append and a read cost, and one durable append from end to end.
+//! `cargo bench -p wellhead-log`.
 
 use criterion::{BatchSize, Criterion, Throughput, criterion_group, criterion_main};
 use std::sync::Arc;
 use wellhead_base::TopicId;
 use wellhead_base::env::SystemClock;
-use wellhead_log::{AppendInfo, Durability, LogConfig, LogDir, LogDirOptions, Origin, ReadUpTo, real_disk};
+use wellhead_log::{
+    AppendInfo, Durability, LogConfig, LogDir, LogDirOptions, Origin, ReadUpTo, real_disk,
+};
 use wellhead_record::{BatchBuilder, BuilderOptions, Codec, NO_HEADERS};
 
 const NOW: i64 = 1_700_000_000_000;
@@ -20,7 +23,13 @@ fn batch(records: usize, value: usize, codec: Codec) -> Vec<u8> {
 
 fn benches(c: &mut Criterion) {
     let tmp = tempfile::tempdir().expect("a temporary directory");
-    let dir = LogDir::open(tmp.path(), real_disk(), Arc::new(SystemClock::default()), LogDirOptions::default()).expect("a new data directory");
+    let dir = LogDir::open(
+        tmp.path(),
+        real_disk(),
+        Arc::new(SystemClock::default()),
+        LogDirOptions::default(),
+    )
+    .expect("a new data directory");
     let info = AppendInfo { leader_epoch: 0, origin: Origin::Client, now_ms: NOW };
     let open = |topic: &str, durability| {
         let config = LogConfig { durability, segment_bytes: 256 << 20, ..LogConfig::default() };
@@ -29,8 +38,13 @@ fn benches(c: &mut Criterion) {
 
     let p = open("cache", Durability::PageCache);
     let mut group = c.benchmark_group("append");
-    let sizes = [("1x100B", 1, 100, Codec::None), ("1000x100B", 1000, 100, Codec::None), ("60x16KB", 60, 16 << 10, Codec::None)];
-    let packed = [("1000x100B lz4", 1000, 100, Codec::Lz4), ("1000x100B zstd", 1000, 100, Codec::Zstd)];
+    let sizes = [
+        ("1x100B", 1, 100, Codec::None),
+        ("1000x100B", 1000, 100, Codec::None),
+        ("60x16KB", 60, 16 << 10, Codec::None),
+    ];
+    let packed =
+        [("1000x100B lz4", 1000, 100, Codec::Lz4), ("1000x100B zstd", 1000, 100, Codec::Zstd)];
     for (name, records, value, codec) in sizes.into_iter().chain(packed) {
         let bytes = batch(records, value, codec);
         group.throughput(Throughput::Elements(records as u64));
@@ -38,7 +52,11 @@ fn benches(c: &mut Criterion) {
         for (who, origin) in [("", Origin::Client), (", unopened", Origin::Coordinator)] {
             let info = AppendInfo { origin, ..info };
             group.bench_function(format!("{name}{who}"), |b| {
-                b.iter_batched_ref(|| bytes.clone(), |bytes| p.append(bytes, info).expect("appended"), BatchSize::LargeInput);
+                b.iter_batched_ref(
+                    || bytes.clone(),
+                    |bytes| p.append(bytes, info).expect("appended"),
+                    BatchSize::LargeInput,
+                );
                 p.retain(NOW + 30 * 86_400_000).expect("retention");
             });
         }
@@ -72,7 +90,8 @@ fn benches(c: &mut Criterion) {
             b.iter(|| {
                 let slice = p.read(at, 1 << 20, ReadUpTo::HighWatermark, true).expect("in range");
                 let records = slice.len() as i64 / bytes.len() as i64 * 100;
-                at = if step == 0 { (slice.base_offset + records) % end } else { (at + step) % end };
+                at =
+                    if step == 0 { (slice.base_offset + records) % end } else { (at + step) % end };
                 slice.to_bytes().expect("read")
             });
         });

@@ -1,15 +1,20 @@
-//! What is checked and changed in batches before they are written. Pure: bytes and configuration in, bytes and headers out.
+//! What is checked and changed in batches before they are written. Pure: bytes and configuration
+//! in, bytes and headers out.
 //!
-//! A producer's batch is opened: what is acknowledged can be read, and its header says of its records what is so. It is written as it
-//! came where that is right, with another greatest time where only that was wrong, and anew where the topic has another codec or a
-//! reader would stumble over it.
+//! A producer's batch is opened: what is acknowledged can be read, and its header says of its
+//! records what is so. It is written as it came where that is right, with another greatest time
+//! where only that was wrong, and anew where the topic has another codec or a reader would stumble
+//! over it.
 
 use crate::batch::Header;
 use crate::config::{Compression, LogConfig};
 use crate::error::{AppendError, RecordError};
 use wellhead_base::Code;
 use wellhead_base::limits::{DECOMPRESSED_BATCH_BYTES_MAX, produced_batch_bytes_max};
-use wellhead_record::{BatchError, BatchRef, Blame, BuilderOptions, Codec, LEVEL_DEFAULT, Produced, ProducedRules, TimestampType};
+use wellhead_record::{
+    BatchError, BatchRef, Blame, BuilderOptions, Codec, LEVEL_DEFAULT, Produced, ProducedRules,
+    TimestampType,
+};
 use wellhead_record::{HEADER_LEN, set_base_offset, set_leader_epoch, set_max_timestamp};
 
 /// A produce response names at most so many records of a batch.
@@ -20,7 +25,8 @@ const RECORD_ERRORS_MAX: usize = 100;
 pub enum Origin {
     /// A producer: everything is checked, offsets are assigned.
     Client,
-    /// This broker (offsets, group state): offsets are assigned; sizes, timestamps and sequences are not checked.
+    /// This broker (offsets, group state): offsets are assigned; sizes, timestamps and sequences
+    /// are not checked.
     Coordinator,
     /// A leader's bytes: offsets and leader epochs are kept and must continue the log.
     Replication,
@@ -43,10 +49,12 @@ pub struct Appended {
     /// The time that replaced the records' own under LogAppendTime, else -1.
     pub log_append_time: i64,
     pub log_start_offset: i64,
-    /// An idempotent producer's batch that was in the log already; the offsets are the first append's. It may not be durable
-    /// yet: wait for the high watermark to pass `last_offset` like for any other.
+    /// An idempotent producer's batch that was in the log already; the offsets are the first
+    /// append's. It may not be durable yet: wait for the high watermark to pass `last_offset` like
+    /// for any other.
     pub duplicate: bool,
-    /// Under which the last record was written: no other record ever has this epoch and this offset.
+    /// Under which the last record was written: no other record ever has this epoch and this
+    /// offset.
     pub leader_epoch: i32,
 }
 
@@ -76,9 +84,13 @@ enum Change {
     Anew,
 }
 
-/// Checks the batches and makes every change that does not depend on where they go. The caller's bytes may be changed even when
-/// the result is an error.
-pub(crate) fn prepare(bytes: &mut [u8], info: &AppendInfo, config: &LogConfig) -> Result<Prepared, AppendError> {
+/// Checks the batches and makes every change that does not depend on where they go. The caller's
+/// bytes may be changed even when the result is an error.
+pub(crate) fn prepare(
+    bytes: &mut [u8],
+    info: &AppendInfo,
+    config: &LogConfig,
+) -> Result<Prepared, AppendError> {
     let client = info.origin == Origin::Client;
     let mut spans: Vec<(usize, usize, Change)> = Vec::with_capacity(1);
     let mut at = 0;
@@ -105,7 +117,11 @@ pub(crate) fn prepare(bytes: &mut [u8], info: &AppendInfo, config: &LogConfig) -
     let mut replaced = if anew { Some(write_anew(bytes, &mut spans, config)?) } else { None };
     let bytes: &mut [u8] = replaced.as_deref_mut().unwrap_or(bytes);
     if client && bytes.len() as u64 > config.segment_bytes {
-        let message = format!("{} bytes are more than a segment may have: segment.bytes is {}", bytes.len(), config.segment_bytes);
+        let message = format!(
+            "{} bytes are more than a segment may have: segment.bytes is {}",
+            bytes.len(),
+            config.segment_bytes
+        );
         return Err(AppendError::new(Code::RECORD_LIST_TOO_LARGE, message));
     }
     let log_append_time = if client && config.log_append_time { info.now_ms } else { -1 };
@@ -115,21 +131,29 @@ pub(crate) fn prepare(bytes: &mut [u8], info: &AppendInfo, config: &LogConfig) -
         if log_append_time >= 0 {
             set_max_timestamp(b, TimestampType::LogAppendTime, log_append_time);
         }
-        let header = Header::parse(b)
-            .filter(|h| h.len == len as u64)
-            .ok_or_else(|| AppendError::new(Code::INVALID_RECORD, "the record batch's header is wrong"))?;
+        let header = Header::parse(b).filter(|h| h.len == len as u64).ok_or_else(|| {
+            AppendError::new(Code::INVALID_RECORD, "the record batch's header is wrong")
+        })?;
         batches.push(PreparedBatch { at, header });
     }
     Ok(Prepared { replaced, batches, log_append_time })
 }
 
 /// Gives the batches their offsets and leader epoch and returns the offset after them.
-pub(crate) fn assign_offsets(bytes: &mut [u8], batches: &mut [PreparedBatch], end: i64, info: &AppendInfo) -> Result<i64, AppendError> {
+pub(crate) fn assign_offsets(
+    bytes: &mut [u8],
+    batches: &mut [PreparedBatch],
+    end: i64,
+    info: &AppendInfo,
+) -> Result<i64, AppendError> {
     let mut next = end;
     for b in batches {
         if info.origin == Origin::Replication {
             if b.header.base_offset < next {
-                let message = format!("the leader's batch at offset {} does not continue the log at {next}", b.header.base_offset);
+                let message = format!(
+                    "the leader's batch at offset {} does not continue the log at {next}",
+                    b.header.base_offset
+                );
                 return Err(AppendError::new(Code::OFFSET_OUT_OF_RANGE, message));
             }
         } else {
@@ -143,17 +167,23 @@ pub(crate) fn assign_offsets(bytes: &mut [u8], batches: &mut [PreparedBatch], en
             .header
             .base_offset
             .checked_add(i64::from(b.header.last_offset_delta) + 1)
-            .ok_or_else(|| AppendError::new(Code::INVALID_RECORD, "the partition's offsets are used up"))?;
+            .ok_or_else(|| {
+                AppendError::new(Code::INVALID_RECORD, "the partition's offsets are used up")
+            })?;
     }
     Ok(next)
 }
 
 fn refused(e: BatchError) -> AppendError {
     match e {
-        // The code of a damaged batch would have the producer send it again and again: it is as its sender made it.
+        // The code of a damaged batch would have the producer send it again and again: it is as its
+        // sender made it.
         BatchError::BadCompression(_) => AppendError::new(Code::INVALID_RECORD, e.to_string()),
         BatchError::TooLarge { max } => {
-            let message = format!("the records of the batch take more than {max} bytes uncompressed, and no reader opens more; send less at once");
+            let message = format!(
+                "the records of the batch take more than {max} bytes uncompressed, and no reader \
+                 opens more; send less at once"
+            );
             AppendError::new(e.code(), message)
         }
         _ => AppendError::new(e.code(), e.to_string()),
@@ -173,26 +203,42 @@ fn target_codec(c: Compression) -> Option<(Codec, i32)> {
 }
 
 /// A producer's batch: its header, its checksum and its records.
-fn check_produced(batch: &BatchRef<'_>, info: &AppendInfo, config: &LogConfig) -> Result<Change, AppendError> {
+fn check_produced(
+    batch: &BatchRef<'_>,
+    info: &AppendInfo,
+    config: &LogConfig,
+) -> Result<Change, AppendError> {
     check_size("has", batch.len(), config)?;
     if let Err(e) = batch.check_produced_header() {
         // A damaged header is called damaged.
         return Err(refused(batch.verify_crc().err().unwrap_or(e)));
     }
     if batch.is_transactional() {
-        return Err(AppendError::new(Code::INVALID_TXN_STATE, "transactions are not supported yet"));
+        return Err(AppendError::new(
+            Code::INVALID_TXN_STATE,
+            "transactions are not supported yet",
+        ));
     }
     let bounded = !config.log_append_time;
     let rules = ProducedRules {
         keys_required: config.cleanup.compact,
-        timestamp_min: if bounded { info.now_ms.saturating_sub(config.timestamp_before_max_ms) } else { i64::MIN },
-        timestamp_max: if bounded { info.now_ms.saturating_add(config.timestamp_after_max_ms) } else { i64::MAX },
+        timestamp_min: if bounded {
+            info.now_ms.saturating_sub(config.timestamp_before_max_ms)
+        } else {
+            i64::MIN
+        },
+        timestamp_max: if bounded {
+            info.now_ms.saturating_add(config.timestamp_after_max_ms)
+        } else {
+            i64::MAX
+        },
         bytes_max: DECOMPRESSED_BATCH_BYTES_MAX,
     };
     let opened = batch.open_produced(&rules).map_err(|(e, record)| {
         let mut refusal = refused(e);
         if let Some(i) = record {
-            let what = if let BatchError::BadRecord(what) = e { what.to_owned() } else { e.to_string() };
+            let what =
+                if let BatchError::BadRecord(what) = e { what.to_owned() } else { e.to_string() };
             refusal.message = format!("record {i} of the batch cannot be read: {what}");
         }
         refusal
@@ -204,12 +250,22 @@ fn check_produced(batch: &BatchRef<'_>, info: &AppendInfo, config: &LogConfig) -
     if said_append_time && config.log_append_time {
         let message = "A producer must not set the timestamp type LogAppendTime";
         let record_errors = (0..batch.record_count()).take(RECORD_ERRORS_MAX);
-        let record_errors = record_errors.map(|batch_index| RecordError { batch_index, message: message.into() }).collect();
-        return Err(AppendError { code: Code::INVALID_TIMESTAMP, message: message.into(), record_errors });
+        let record_errors = record_errors
+            .map(|batch_index| RecordError { batch_index, message: message.into() })
+            .collect();
+        return Err(AppendError {
+            code: Code::INVALID_TIMESTAMP,
+            message: message.into(),
+            record_errors,
+        });
     }
     let codec = target_codec(config.compression).map_or(batch.codec(), |c| c.0);
     if codec == Codec::None && codec != batch.codec() {
-        check_size("has uncompressed, as the topic's compression.type wants it,", HEADER_LEN + opened.plain_bytes as usize, config)?;
+        check_size(
+            "has uncompressed, as the topic's compression.type wants it,",
+            HEADER_LEN + opened.plain_bytes as usize,
+            config,
+        )?;
     }
     Ok(if opened.odd || codec != batch.codec() {
         Change::Anew
@@ -224,23 +280,31 @@ fn check_size(has: &str, len: usize, config: &LogConfig) -> Result<(), AppendErr
     if len as u64 <= config.max_message_bytes {
         return Ok(());
     }
-    let message = format!("the record batch {has} {len} bytes, and the topic's max.message.bytes is {}", config.max_message_bytes);
+    let message = format!(
+        "the record batch {has} {len} bytes, and the topic's max.message.bytes is {}",
+        config.max_message_bytes
+    );
     Err(AppendError::new(Code::MSG_SIZE_TOO_LARGE, message))
 }
 
-/// Names the records that a topic does not take. One that is untimely decides the code, as in Kafka.
+/// Names the records that a topic does not take. One that is untimely decides the code, as in
+/// Kafka.
 #[cold]
 fn blame(opened: &Produced, rules: &ProducedRules) -> AppendError {
     let untimely = opened.blamed.iter().any(|b| matches!(b.1, Blame::Timestamp(_)));
-    let record_errors = opened.blamed.iter().take(RECORD_ERRORS_MAX).map(|(index, what)| RecordError {
-        batch_index: *index as i32,
-        message: match what {
-            Blame::NoKey => "Compacted topic cannot accept message without key".into(),
-            Blame::Timestamp(t) => {
-                format!("Timestamp {t} is out of range: it should be within [{}, {}]", rules.timestamp_min, rules.timestamp_max)
-            }
-        },
-    });
+    let record_errors =
+        opened.blamed.iter().take(RECORD_ERRORS_MAX).map(|(index, what)| RecordError {
+            batch_index: *index as i32,
+            message: match what {
+                Blame::NoKey => "Compacted topic cannot accept message without key".into(),
+                Blame::Timestamp(t) => {
+                    format!(
+                        "Timestamp {t} is out of range: it should be within [{}, {}]",
+                        rules.timestamp_min, rules.timestamp_max
+                    )
+                }
+            },
+        });
     let (code, message) = if untimely {
         (Code::INVALID_TIMESTAMP, "One or more records have been rejected due to invalid timestamp")
     } else {
@@ -249,16 +313,23 @@ fn blame(opened: &Produced, rules: &ProducedRules) -> AppendError {
     AppendError { code, message: message.into(), record_errors: record_errors.collect() }
 }
 
-/// All batches in a new buffer, those that need it with the topic's codec and as a producer should have sent them; `spans` then says
-/// where they are in it.
-fn write_anew(bytes: &[u8], spans: &mut [(usize, usize, Change)], config: &LogConfig) -> Result<Vec<u8>, AppendError> {
+/// All batches in a new buffer, those that need it with the topic's codec and as a producer should
+/// have sent them; `spans` then says where they are in it.
+fn write_anew(
+    bytes: &[u8],
+    spans: &mut [(usize, usize, Change)],
+    config: &LogConfig,
+) -> Result<Vec<u8>, AppendError> {
     let mut out = Vec::with_capacity(bytes.len());
     for span in spans {
         let batch = BatchRef::parse(&bytes[span.0..span.0 + span.1]).map_err(refused)?;
         let at = out.len();
         if span.2 == Change::Anew {
-            let (codec, level) = target_codec(config.compression).unwrap_or((batch.codec(), LEVEL_DEFAULT));
-            let new = batch.rewritten(codec, level, produced_batch_bytes_max(batch.len())).map_err(refused)?;
+            let (codec, level) =
+                target_codec(config.compression).unwrap_or((batch.codec(), LEVEL_DEFAULT));
+            let new = batch
+                .rewritten(codec, level, produced_batch_bytes_max(batch.len()))
+                .map_err(refused)?;
             check_size("has, written anew,", new.len(), config)?;
             out.extend_from_slice(&new);
         } else {

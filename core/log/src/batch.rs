@@ -29,8 +29,8 @@ pub(crate) struct Header {
     pub attributes: i16,
     pub last_offset_delta: i32,
     pub base_timestamp: i64,
-    /// The greatest time that the header knows of: batches that were stored before they were opened may have -1 where it belongs, and a
-    /// first record with a time.
+    /// The greatest time that the header knows of: batches that were stored before they were opened
+    /// may have -1 where it belongs, and a first record with a time.
     pub max_timestamp: i64,
     pub producer_id: i64,
     pub producer_epoch: i16,
@@ -55,7 +55,11 @@ impl Header {
             last_offset_delta: i32_at(23),
             base_timestamp,
             // With one of these flags the base is not a record's time.
-            max_timestamp: if attributes & (LOG_APPEND_TIME | DELETE_HORIZON) == 0 { max_timestamp.max(base_timestamp) } else { max_timestamp },
+            max_timestamp: if attributes & (LOG_APPEND_TIME | DELETE_HORIZON) == 0 {
+                max_timestamp.max(base_timestamp)
+            } else {
+                max_timestamp
+            },
             producer_id: i64_at(43),
             producer_epoch: i16_at(51),
             base_sequence: i32_at(53),
@@ -76,7 +80,12 @@ impl Header {
         self.last_offset() + 1
     }
     pub(crate) fn last_sequence(&self) -> i32 {
-        if self.base_sequence < 0 { -1 } else { ((i64::from(self.base_sequence) + i64::from(self.last_offset_delta)) & 0x7fff_ffff) as i32 }
+        if self.base_sequence < 0 {
+            -1
+        } else {
+            ((i64::from(self.base_sequence) + i64::from(self.last_offset_delta)) & 0x7fff_ffff)
+                as i32
+        }
     }
     pub(crate) fn is_control(&self) -> bool {
         self.attributes & CONTROL != 0
@@ -86,7 +95,11 @@ impl Header {
     }
     /// The time at which the batch begins: under LogAppendTime the one that all its records have.
     pub(crate) fn first_timestamp(&self) -> i64 {
-        if self.attributes & LOG_APPEND_TIME == 0 { self.base_timestamp } else { self.max_timestamp }
+        if self.attributes & LOG_APPEND_TIME == 0 {
+            self.base_timestamp
+        } else {
+            self.max_timestamp
+        }
     }
 }
 
@@ -96,8 +109,8 @@ pub(crate) fn may_begin(bytes: &[u8]) -> bool {
     bytes[MAGIC_AT] as i8 == MAGIC
 }
 
-/// Of the beginning of a batch, a header's length at least: the CRC of the bytes so far, and the one
-/// that the header names for all of them.
+/// Of the beginning of a batch, a header's length at least: the CRC of the bytes so far, and the
+/// one that the header names for all of them.
 pub(crate) fn crcs(head: &[u8]) -> (u32, u32) {
     let named = head[CRC_AT..CRC_FROM].try_into().expect("four bytes");
     (crc32c(&head[CRC_FROM..]), u32::from_be_bytes(named))
@@ -115,7 +128,8 @@ const CHUNK_MIN: usize = 1 << 10;
 const CHUNK_MAX: usize = 64 << 10;
 const _: () = assert!(CHUNK_MIN >= HEADER_LEN);
 
-/// Walks batch headers from a batch boundary on. Reads little where batches are large and in chunks where they are small.
+/// Walks batch headers from a batch boundary on. Reads little where batches are large and in chunks
+/// where they are small.
 pub(crate) struct HeaderScan<'a> {
     file: &'a dyn DiskFile,
     pos: u64,
@@ -143,10 +157,12 @@ impl<'a> HeaderScan<'a> {
         if self.pos >= self.end {
             return Ok(None);
         }
-        let buffered = self.pos >= self.buf_pos && self.pos + HEADER_LEN as u64 <= self.buf_pos + self.buf.len() as u64;
+        let buffered = self.pos >= self.buf_pos
+            && self.pos + HEADER_LEN as u64 <= self.buf_pos + self.buf.len() as u64;
         if !buffered {
             let hop = self.pos.saturating_sub(self.buf_pos + self.buf.len() as u64);
-            self.chunk = if hop > self.chunk as u64 { CHUNK_MIN } else { (self.chunk * 2).min(CHUNK_MAX) };
+            self.chunk =
+                if hop > self.chunk as u64 { CHUNK_MIN } else { (self.chunk * 2).min(CHUNK_MAX) };
             let want = (self.end - self.pos).min(self.chunk as u64) as usize;
             if want < HEADER_LEN {
                 return Err(ScanStop::Bad(self.pos));
@@ -155,7 +171,11 @@ impl<'a> HeaderScan<'a> {
             self.buf_pos = self.pos;
             if let Err(e) = self.file.read_exact_at(&mut self.buf, self.pos) {
                 self.buf.clear();
-                return if e.kind() == io::ErrorKind::UnexpectedEof { Err(ScanStop::Bad(self.pos)) } else { Err(ScanStop::Io(e)) };
+                return if e.kind() == io::ErrorKind::UnexpectedEof {
+                    Err(ScanStop::Bad(self.pos))
+                } else {
+                    Err(ScanStop::Io(e))
+                };
             }
         }
         let pos = self.pos;
@@ -215,7 +235,9 @@ impl<'a> CrcScan<'a> {
         }
         self.fill(h.len)?;
         match BatchRef::parse(self.at()) {
-            Ok(b) if b.len() as u64 == h.len && (b.verify_crc().is_ok() || bugs::on(Bug::RecoverySkipsCrc)) => {}
+            Ok(b)
+                if b.len() as u64 == h.len
+                    && (b.verify_crc().is_ok() || bugs::on(Bug::RecoverySkipsCrc)) => {}
             _ => return Err(bad),
         }
         let pos = self.pos;
@@ -285,7 +307,10 @@ mod tests {
                 record_count: b.record_count(),
             };
             assert_eq!(h, whole);
-            assert_eq!((h.is_control(), h.is_transactional()), (b.is_control(), b.is_transactional()));
+            assert_eq!(
+                (h.is_control(), h.is_transactional()),
+                (b.is_control(), b.is_transactional())
+            );
             assert_eq!((h.last_sequence(), h.first_timestamp()), (b.last_sequence(), first));
             assert_eq!(crcs(&bytes), (b.crc(), b.crc()));
             assert!(may_begin(&bytes) && !may_begin(&bytes[1..]));

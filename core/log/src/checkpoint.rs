@@ -1,5 +1,5 @@
-//! The small text files of a data directory, in Kafka's form: offset checkpoints, `partition.metadata`, `meta.properties` and the
-//! clean-shutdown marker.
+//! The small text files of a data directory, in Kafka's form: offset checkpoints,
+//! `partition.metadata`, `meta.properties` and the clean-shutdown marker.
 
 use crate::error::LogError;
 use crate::files::{read_small, replace};
@@ -20,7 +20,15 @@ pub(crate) const PARTITION_METADATA: &str = "partition.metadata";
 pub(crate) const LEADER_EPOCHS: &str = "leader-epoch-checkpoint";
 pub(crate) const LOCK: &str = ".lock";
 /// Those that are replaced as a whole, by way of a file with `.tmp` behind the name.
-pub(crate) const OF_DIRECTORY: [&str; 7] = [RECOVERY_POINTS, LOG_STARTS, CLEANER_POINTS, WATERMARKS, CLEAN_SHUTDOWN, META_PROPERTIES, ROOM];
+pub(crate) const OF_DIRECTORY: [&str; 7] = [
+    RECOVERY_POINTS,
+    LOG_STARTS,
+    CLEANER_POINTS,
+    WATERMARKS,
+    CLEAN_SHUTDOWN,
+    META_PROPERTIES,
+    ROOM,
+];
 /// With `.tmp`: there for a moment, to see whether there is room.
 pub(crate) const ROOM: &str = "wellhead-room";
 /// Empty; there after a sync failed, until a clean end. See `recover::write_again`.
@@ -32,8 +40,13 @@ const TEXT_BYTES_MAX: u64 = 64 << 20;
 /// Topic and partition to offset.
 pub(crate) type Offsets = BTreeMap<(String, i32), i64>;
 
-/// Kafka's offset checkpoint: a version line "0", the count, and a line "topic partition offset" each.
-pub(crate) fn write_offsets(disk: &dyn Disk, path: &Path, offsets: &Offsets) -> Result<(), LogError> {
+/// Kafka's offset checkpoint: a version line "0", the count, and a line "topic partition offset"
+/// each.
+pub(crate) fn write_offsets(
+    disk: &dyn Disk,
+    path: &Path,
+    offsets: &Offsets,
+) -> Result<(), LogError> {
     let mut text = format!("0\n{}\n", offsets.len());
     for ((topic, partition), offset) in offsets {
         let _ = writeln!(text, "{topic} {partition} {offset}");
@@ -72,7 +85,8 @@ fn parse_offsets(bytes: &[u8]) -> Option<Offsets> {
     let mut offsets = Offsets::new();
     for line in lines.filter(|l| !l.is_empty()) {
         let mut words = line.split(' ');
-        let (topic, partition, offset) = (words.next()?, words.next()?.parse().ok()?, words.next()?.parse().ok()?);
+        let (topic, partition, offset) =
+            (words.next()?, words.next()?.parse().ok()?, words.next()?.parse().ok()?);
         if words.next().is_some() || offset < 0 {
             return None;
         }
@@ -88,7 +102,11 @@ pub(crate) fn clean_shutdown(broker_epoch: i64) -> String {
 /// The broker epoch in a clean-shutdown marker; -1 where it says none.
 pub(crate) fn broker_epoch(text: &[u8]) -> i64 {
     let text = std::str::from_utf8(text).unwrap_or("");
-    let behind = text.split_once("\"brokerEpoch\"").and_then(|t| t.1.trim_start().strip_prefix(':')).unwrap_or("").trim_start();
+    let behind = text
+        .split_once("\"brokerEpoch\"")
+        .and_then(|t| t.1.trim_start().strip_prefix(':'))
+        .unwrap_or("")
+        .trim_start();
     let end = behind.find(|c: char| c != '-' && !c.is_ascii_digit()).unwrap_or(behind.len());
     behind[..end].parse().unwrap_or(-1)
 }
@@ -98,29 +116,46 @@ pub(crate) fn partition_metadata(id: TopicId) -> String {
 }
 
 /// The topic id in a `partition.metadata`; None when there is none that can be read.
-pub(crate) fn read_partition_metadata(disk: &dyn Disk, path: &Path) -> Result<Option<TopicId>, LogError> {
+pub(crate) fn read_partition_metadata(
+    disk: &dyn Disk,
+    path: &Path,
+) -> Result<Option<TopicId>, LogError> {
     let bytes = match read_small(disk, path, 4096) {
         Ok(Some(b)) => b,
         Ok(None) | Err(LogError::Corrupt { .. }) => return Ok(None),
         Err(e) => return Err(e),
     };
     let Ok(text) = std::str::from_utf8(&bytes) else { return Ok(None) };
-    Ok(text.lines().find_map(|l| l.strip_prefix("topic_id:")).and_then(|id| TopicId::parse(id.trim())))
+    Ok(text
+        .lines()
+        .find_map(|l| l.strip_prefix("topic_id:"))
+        .and_then(|id| TopicId::parse(id.trim())))
 }
 
 /// `key=value` lines, as Java's Properties writes them without anything to escape.
-pub(crate) fn read_properties(disk: &dyn Disk, path: &Path) -> Result<BTreeMap<String, String>, LogError> {
+pub(crate) fn read_properties(
+    disk: &dyn Disk,
+    path: &Path,
+) -> Result<BTreeMap<String, String>, LogError> {
     let bytes = read_small(disk, path, 1 << 20)?.unwrap_or_default();
-    let text = std::str::from_utf8(&bytes).map_err(|_| LogError::corrupt(path, "it is not text"))?;
+    let text =
+        std::str::from_utf8(&bytes).map_err(|_| LogError::corrupt(path, "it is not text"))?;
     let mut map = BTreeMap::new();
-    for line in text.lines().map(str::trim).filter(|l| !l.is_empty() && !l.starts_with(['#', '!'])) {
-        let (k, v) = line.split_once('=').ok_or_else(|| LogError::corrupt(path, format!("the line {line:?} has no '='")))?;
+    for line in text.lines().map(str::trim).filter(|l| !l.is_empty() && !l.starts_with(['#', '!']))
+    {
+        let (k, v) = line
+            .split_once('=')
+            .ok_or_else(|| LogError::corrupt(path, format!("the line {line:?} has no '='")))?;
         map.insert(k.trim().to_owned(), v.trim().to_owned());
     }
     Ok(map)
 }
 
-pub(crate) fn write_properties(disk: &dyn Disk, path: &Path, map: &BTreeMap<String, String>) -> Result<(), LogError> {
+pub(crate) fn write_properties(
+    disk: &dyn Disk,
+    path: &Path,
+    map: &BTreeMap<String, String>,
+) -> Result<(), LogError> {
     let mut text = String::new();
     for (k, v) in map {
         if k.contains(['=', '\n', '\r']) || v.contains(['\n', '\r']) {
@@ -138,9 +173,12 @@ mod tests {
     #[test]
     fn the_marker_tells_the_broker_epoch() {
         assert_eq!(clean_shutdown(-1), "{\"version\":0,\"brokerEpoch\":-1}");
-        for (text, epoch) in
-            [(clean_shutdown(42).as_str(), 42), ("{\"brokerEpoch\" : 7,\"version\":0}", 7), ("", -1), ("{\"brokerEpoch\":\"x\"}", -1)]
-        {
+        for (text, epoch) in [
+            (clean_shutdown(42).as_str(), 42),
+            ("{\"brokerEpoch\" : 7,\"version\":0}", 7),
+            ("", -1),
+            ("{\"brokerEpoch\":\"x\"}", -1),
+        ] {
             assert_eq!(broker_epoch(text.as_bytes()), epoch, "{text}");
         }
     }
@@ -150,9 +188,17 @@ mod tests {
         let good = parse_offsets(b"0\n2\nflights 0 17\na.b_c-d 11 9223372036854775807\n").unwrap();
         assert_eq!(good.get(&("flights".to_owned(), 0)), Some(&17));
         assert_eq!(good.get(&("a.b_c-d".to_owned(), 11)), Some(&i64::MAX));
-        for bad in
-            ["", "0\n", "1\n0\n", "0\n5\na 0 1\n", "0\n1\na 0 -4\n", "0\n1\na 0 1 2\n", "0\n1\na 0\n", "0\n99999999999999999999\n", "0\n1\na x 1\n"]
-        {
+        for bad in [
+            "",
+            "0\n",
+            "1\n0\n",
+            "0\n5\na 0 1\n",
+            "0\n1\na 0 -4\n",
+            "0\n1\na 0 1 2\n",
+            "0\n1\na 0\n",
+            "0\n99999999999999999999\n",
+            "0\n1\na x 1\n",
+        ] {
             assert!(parse_offsets(bad.as_bytes()).is_none(), "{bad:?}");
         }
     }

@@ -1,12 +1,14 @@
-//! The commit seam: appended batches become durable. Partitions with something to sync queue up; one thread takes all that are
-//! queued, syncs what they touched and moves their high watermarks. While it works the next group gathers, so that a busy directory
-//! shares its syncs and a single quick producer waits for one.
+//! The commit seam: appended batches become durable. Partitions with something to sync queue up;
+//! one thread takes all that are queued, syncs what they touched and moves their high watermarks.
+//! While it works the next group gathers, so that a busy directory shares its syncs and a single
+//! quick producer waits for one.
 //!
-//! Nobody else syncs segment data (but recovery, before anybody reads). A sync that fails takes the directory offline and is never
-//! tried again: the kernel may have dropped the pages and would call the second try a success.
+//! Nobody else syncs segment data (but recovery, before anybody reads). A sync that fails takes the
+//! directory offline and is never tried again: the kernel may have dropped the pages and would call
+//! the second try a success.
 //!
-//! `sync_group` is the one place that decides how a group becomes durable: by the journal ([`crate::journal`]), where many files have
-//! little to sync, or by the segments' own syncs.
+//! `sync_group` is the one place that decides how a group becomes durable: by the journal
+//! ([`crate::journal`]), where many files have little to sync, or by the segments' own syncs.
 
 use crate::error::LogError;
 use crate::job::{Owed, SyncJob};
@@ -22,7 +24,8 @@ pub(crate) fn run(shared: &Arc<DirShared>) {
     let interval = store.options.checkpoint_interval_ms.max(1);
     let mut checkpoint_due = None;
     loop {
-        // Partitions that wait for their own sync are a reason to look again, when nothing else is to be done.
+        // Partitions that wait for their own sync are a reason to look again, when nothing else is
+        // to be done.
         let idle_at = shared.journal.lock().idle_at().filter(|_| store.offline().is_none());
         let woken = shared.queue.wait(&*store.clock, || {
             if checkpoint_due.is_none() && shared.queue.is_unnoted() {
@@ -86,8 +89,8 @@ pub(crate) fn run_once(shared: &DirShared) -> Result<usize, LogError> {
     result.map(|()| group.len())
 }
 
-/// Makes one group durable: what the journal takes with one sync, and then the rest, file by file. A partition is told as soon as
-/// it is durable, with no lock held.
+/// Makes one group durable: what the journal takes with one sync, and then the rest, file by file.
+/// A partition is told as soon as it is durable, with no lock held.
 fn sync_group(shared: &DirShared, group: &[Arc<Syncer>]) -> Result<(), LogError> {
     let store = &*shared.store;
     // Before the journal's lock is released.
@@ -98,7 +101,12 @@ fn sync_group(shared: &DirShared, group: &[Arc<Syncer>]) -> Result<(), LogError>
     let (chosen, bytes) = journal.choose(&owed);
     if chosen.contains(&true) {
         journal.make_room(store, bytes).map_err(failed)?;
-        let jobs: Vec<_> = group.iter().zip(&chosen).filter(|c| *c.1).map(|(p, _)| (p.clone(), p.take_job())).collect();
+        let jobs: Vec<_> = group
+            .iter()
+            .zip(&chosen)
+            .filter(|c| *c.1)
+            .map(|(p, _)| (p.clone(), p.take_job()))
+            .collect();
         let written = journal.write(store, &jobs).map_err(failed)?;
         let mut told = Vec::with_capacity(jobs.len());
         for (p, job) in jobs {
@@ -133,8 +141,12 @@ fn finish_directly(store: &Store, p: &Syncer, job: SyncJob) -> Result<(), LogErr
     if !job.sync {
         return Ok(());
     }
-    let root = || store.disk.sync_dir(&store.path).map_err(|e| LogError::io("syncing", &store.path, e));
-    match job.run(&*store.disk, p.folder().path()).and_then(|()| if job.root_entry { root() } else { Ok(()) }) {
+    let root =
+        || store.disk.sync_dir(&store.path).map_err(|e| LogError::io("syncing", &store.path, e));
+    match job
+        .run(&*store.disk, p.folder().path())
+        .and_then(|()| if job.root_entry { root() } else { Ok(()) })
+    {
         Ok(()) => p.finish_job(&job),
         // Its files went away under the sync, on purpose.
         Err(_) if p.folder().is_deleted() => {}

@@ -1,6 +1,8 @@
-//! What a data directory and a partition can be told. The broker fills these from Kafka's property names.
+//! What a data directory and a partition can be told. The broker fills these from Kafka's property
+//! names.
 
-/// When an appended batch counts as durable, so becomes visible and is acknowledged (topic config `wellhead.durability`).
+/// When an appended batch counts as durable, so becomes visible and is acknowledged (topic config
+/// `wellhead.durability`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Durability {
     /// After fdatasync, shared by everything that arrived while the last one ran.
@@ -35,9 +37,11 @@ pub enum Compression {
 pub struct LogConfig {
     /// `segment.bytes`: a segment is rolled before it would grow past this.
     pub segment_bytes: u64,
-    /// `segment.ms`: a segment is rolled when its first record is this much older than the next one.
+    /// `segment.ms`: a segment is rolled when its first record is this much older than the next
+    /// one.
     pub segment_ms: i64,
-    /// `segment.jitter.ms`: up to this much is taken off `segment_ms`, a fixed share for each partition.
+    /// `segment.jitter.ms`: up to this much is taken off `segment_ms`, a fixed share for each
+    /// partition.
     pub segment_jitter_ms: i64,
     /// `segment.index.bytes`: a segment is rolled when one of its indexes is this large.
     pub segment_index_bytes: u64,
@@ -45,7 +49,8 @@ pub struct LogConfig {
     pub index_interval_bytes: u64,
     /// `max.message.bytes`: the largest batch.
     pub max_message_bytes: u64,
-    /// `retention.bytes`: the oldest segments go while more than this would stay; negative: no limit.
+    /// `retention.bytes`: the oldest segments go while more than this would stay; negative: no
+    /// limit.
     pub retention_bytes: i64,
     /// `retention.ms`: segments whose newest record is older go; negative: no limit.
     pub retention_ms: i64,
@@ -67,13 +72,16 @@ pub struct LogConfig {
     pub timestamp_before_max_ms: i64,
     /// `message.timestamp.after.max.ms`.
     pub timestamp_after_max_ms: i64,
-    /// `producer.id.expiration.ms`: an idempotent producer is forgotten after so long without an append.
+    /// `producer.id.expiration.ms`: an idempotent producer is forgotten after so long without an
+    /// append.
     pub producer_id_expiration_ms: i64,
     /// `wellhead.durability`.
     pub durability: Durability,
-    /// `flush.messages`: under class `page-cache`, so many records that are not synced make an append wait for a sync, as in Kafka.
+    /// `flush.messages`: under class `page-cache`, so many records that are not synced make an
+    /// append wait for a sync, as in Kafka.
     pub flush_messages: i64,
-    /// `flush.ms`: under class `page-cache`, an append this long after the last sync asks for one and does not wait for it.
+    /// `flush.ms`: under class `page-cache`, an append this long after the last sync asks for one
+    /// and does not wait for it.
     pub flush_ms: i64,
 }
 impl Default for LogConfig {
@@ -110,7 +118,8 @@ pub enum CommitMode {
     /// A thread of the data directory, woken by appends.
     #[default]
     Thread,
-    /// Nobody: the caller runs `LogDir::commit_now`. For tests and the simulation, which must repeat.
+    /// Nobody: the caller runs `LogDir::commit_now`. For tests and the simulation, which must
+    /// repeat.
     Manual,
 }
 
@@ -118,23 +127,30 @@ pub enum CommitMode {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LogDirOptions {
     pub commit: CommitMode,
-    /// Whether sealed indexes may be mapped into memory. Off in embedded mode: an I/O error on a map is a signal there.
+    /// Whether sealed indexes may be mapped into memory. Off in embedded mode: an I/O error on a
+    /// map is a signal there.
     pub maps: bool,
-    /// Others have replicas of these partitions: after an unclean stop the leader epochs are read from the batches themselves.
+    /// Others have replicas of these partitions: after an unclean stop the leader epochs are read
+    /// from the batches themselves.
     pub replicated: bool,
     /// Files kept open beyond those being written; the longest unused are closed first.
     pub open_files_max: usize,
-    /// `log.flush.offset.checkpoint.interval.ms`: how often the commit thread writes the recovery points, in milliseconds.
+    /// `log.flush.offset.checkpoint.interval.ms`: how often the commit thread writes the recovery
+    /// points, in milliseconds.
     pub checkpoint_interval_ms: i64,
-    /// `wellhead.journal.bytes`: the commit journal's two files have half of this each, when they have been filled once; 0: no journal.
+    /// `wellhead.journal.bytes`: the commit journal's two files have half of this each, when they
+    /// have been filled once; 0: no journal.
     pub journal_bytes: u64,
-    /// Partitions that may have bytes in the journal and not yet in their own files, durably; each keeps up to three files open.
+    /// Partitions that may have bytes in the journal and not yet in their own files, durably; each
+    /// keeps up to three files open.
     pub journal_partitions_max: usize,
-    /// Marks this journal's groups, against bytes of a producer that look like one: a random number; 0: one is made up.
+    /// Marks this journal's groups, against bytes of a producer that look like one: a random
+    /// number; 0: one is made up.
     pub journal_key: u64,
     /// `log.cleaner.dedupe.buffer.size`: memory of one compaction's map of keys, in bytes.
     pub dedupe_buffer_bytes: usize,
-    /// How long a close goes on with the recovery after an unclean stop, in milliseconds. What is left then is the next open's.
+    /// How long a close goes on with the recovery after an unclean stop, in milliseconds. What is
+    /// left then is the next open's.
     pub recover_at_close_ms: i64,
 }
 impl Default for LogDirOptions {

@@ -1,6 +1,7 @@
 //! Where a segment holds no whole batches, and which offsets that takes away.
 //!
-//! Every batch's CRC is checked, and its records. Reads only; who goes past such a place is [`crate::past`].
+//! Every batch's CRC is checked, and its records. Reads only; who goes past such a place is
+//! [`crate::past`].
 
 use crate::batch::{CrcScan, Header, ScanStop, may_begin};
 use crate::error::LogError;
@@ -14,7 +15,8 @@ pub(crate) struct Damage {
     /// Positions in the segment.
     pub from: u64,
     pub to: u64,
-    /// The offsets that are lost: from `first` up to `next`, which may be the same where nobody knows.
+    /// The offsets that are lost: from `first` up to `next`, which may be the same where nobody
+    /// knows.
     pub first: i64,
     pub next: i64,
 }
@@ -22,9 +24,14 @@ pub(crate) struct Damage {
 /// Bytes searched at once.
 const WINDOW: usize = 4 << 20;
 
-/// All such places of a segment, in order, and the offset behind its last whole batch. What comes after the segment begins at
-/// `follows`, if something does. Offsets between them are lost, unless the log is `compacted` or looks like it.
-pub(crate) fn damages(s: &Segment, follows: Option<i64>, mut compacted: bool) -> Result<(Vec<Damage>, i64), LogError> {
+/// All such places of a segment, in order, and the offset behind its last whole batch. What comes
+/// after the segment begins at `follows`, if something does. Offsets between them are lost, unless
+/// the log is `compacted` or looks like it.
+pub(crate) fn damages(
+    s: &Segment,
+    follows: Option<i64>,
+    mut compacted: bool,
+) -> Result<(Vec<Damage>, i64), LogError> {
     let file = s.log.open()?;
     let (mut found, mut pos, mut next) = (Vec::new(), 0, s.base);
     while pos < s.size() {
@@ -32,7 +39,11 @@ pub(crate) fn damages(s: &Segment, follows: Option<i64>, mut compacted: bool) ->
         let bad = loop {
             match scan.next(next) {
                 // As earlier versions took it from a producer, unopened: no consumer gets past it.
-                Ok(Some((pos, h))) if !BatchRef::parse(scan.batch(pos, &h)).is_ok_and(|b| b.is_readable()) => break Some(pos),
+                Ok(Some((pos, h)))
+                    if !BatchRef::parse(scan.batch(pos, &h)).is_ok_and(|b| b.is_readable()) =>
+                {
+                    break Some(pos);
+                }
                 Ok(Some((_, h))) => {
                     compacted |= h.base_offset > next;
                     next = h.next_offset();
@@ -43,10 +54,14 @@ pub(crate) fn damages(s: &Segment, follows: Option<i64>, mut compacted: bool) ->
             }
         };
         let Some(at) = bad else { break };
-        let later = find_batch(&*file, at + 1, s.size(), next, follows).map_err(|e| LogError::io("reading", s.log.path(), e))?;
+        let later = find_batch(&*file, at + 1, s.size(), next, follows)
+            .map_err(|e| LogError::io("reading", s.log.path(), e))?;
         // Its own header may still say how many there were.
-        let claimed = header_at(&*file, at, s.size()).filter(|h| h.base_offset == next).map_or(next, |h| h.next_offset());
-        let (to, goes_on) = later.map_or((s.size(), follows.unwrap_or(claimed)), |(at, h)| (at, h.base_offset));
+        let claimed = header_at(&*file, at, s.size())
+            .filter(|h| h.base_offset == next)
+            .map_or(next, |h| h.next_offset());
+        let (to, goes_on) =
+            later.map_or((s.size(), follows.unwrap_or(claimed)), |(at, h)| (at, h.base_offset));
         found.push(Damage { from: at, to, first: next, next: goes_on.max(next) });
         (pos, next) = (to, goes_on.max(next));
     }
@@ -66,8 +81,15 @@ fn header_at(file: &dyn DiskFile, pos: u64, end: u64) -> Option<Header> {
     Header::parse(&head)
 }
 
-/// The first whole batch that begins at or behind `from`, with offsets from `offset` on and below `below`.
-fn find_batch(file: &dyn DiskFile, from: u64, end: u64, offset: i64, below: Option<i64>) -> std::io::Result<Option<(u64, Header)>> {
+/// The first whole batch that begins at or behind `from`, with offsets from `offset` on and below
+/// `below`.
+fn find_batch(
+    file: &dyn DiskFile,
+    from: u64,
+    end: u64,
+    offset: i64,
+    below: Option<i64>,
+) -> std::io::Result<Option<(u64, Header)>> {
     let mut pos = from;
     let mut window = Vec::new();
     while pos + HEADER_LEN as u64 <= end {

@@ -1,9 +1,9 @@
 //! A data directory as the broker calls it: opening and closing it, and which partitions it has.
 //!
-//! Owns: the commit thread and the clean-shutdown marker. Does not own: whether it may still be written ([`crate::store`]), what its
-//! open partitions have together ([`crate::shared`]).
-//! Invariants: the clean-shutdown marker is gone, durably, before anything is written; it comes back only when everything is durable
-//! and no partition failed.
+//! Owns: the commit thread and the clean-shutdown marker. Does not own: whether it may still be
+//! written ([`crate::store`]), what its open partitions have together ([`crate::shared`]).
+//! Invariants: the clean-shutdown marker is gone, durably, before anything is written; it comes
+//! back only when everything is durable and no partition failed.
 
 use crate::checkpoint as files;
 use crate::commit;
@@ -34,7 +34,8 @@ use wellhead_base::ids::topic_name_valid;
 use wellhead_base::lock::Mutex;
 use wellhead_base::meter::Histogram;
 
-/// A locked data directory and its commit thread. Clones share it; the last one to go, or `close`, stops it.
+/// A locked data directory and its commit thread. Clones share it; the last one to go, or `close`,
+/// stops it.
 #[derive(Clone)]
 pub struct LogDir {
     handle: Arc<Handle>,
@@ -61,12 +62,14 @@ fn no_folder(disk: &dyn Disk, path: &Path) -> LogError {
     LogError::corrupt(path, what)
 }
 
-/// Makes the directory and, durably, its name and those of the directories above it that were missing.
+/// Makes the directory and, durably, its name and those of the directories above it that were
+/// missing.
 fn make_root(disk: &dyn Disk, path: &Path) -> Result<(), LogError> {
-    // The lock file is made after this. Where it is not there yet an earlier start may have died between making a directory and
-    // syncing its name, so that all names down to here are synced.
+    // The lock file is made after this. Where it is not there yet an earlier start may have died
+    // between making a directory and syncing its name, so that all names down to here are synced.
     let begun = disk.exists(&path.join(files::LOCK));
-    let missing: Vec<&Path> = path.ancestors().take_while(|p| !begun && !p.as_os_str().is_empty()).collect();
+    let missing: Vec<&Path> =
+        path.ancestors().take_while(|p| !begun && !p.as_os_str().is_empty()).collect();
     if !disk.exists(path) {
         // Where it exists it may be a link; only what lies below it may not.
         disk.create_dir_all(path).map_err(|e| LogError::io("making", path, e))?;
@@ -83,18 +86,29 @@ fn make_root(disk: &dyn Disk, path: &Path) -> Result<(), LogError> {
 }
 
 impl LogDir {
-    /// Makes `path` if needed and locks it (`LogError::Locked` when another process has it). Reads the checkpoints and the names
-    /// of the partitions, but no partition: that happens on first use. Blocks on the disk.
-    pub fn open(path: &Path, disk: Arc<dyn Disk>, clock: Arc<dyn Clock>, options: LogDirOptions) -> Result<Self, LogError> {
+    /// Makes `path` if needed and locks it (`LogError::Locked` when another process has it). Reads
+    /// the checkpoints and the names of the partitions, but no partition: that happens on first
+    /// use. Blocks on the disk.
+    pub fn open(
+        path: &Path,
+        disk: Arc<dyn Disk>,
+        clock: Arc<dyn Clock>,
+        options: LogDirOptions,
+    ) -> Result<Self, LogError> {
         make_root(&*disk, path)?;
         let lock = match disk.lock(&path.join(files::LOCK)) {
             Ok(l) => l,
-            Err(e) if e.kind() == io::ErrorKind::WouldBlock => return Err(LogError::Locked(path.to_owned())),
+            Err(e) if e.kind() == io::ErrorKind::WouldBlock => {
+                return Err(LogError::Locked(path.to_owned()));
+            }
             Err(e) => return Err(LogError::io("locking", &path.join(files::LOCK), e)),
         };
         let marker = path.join(files::CLEAN_SHUTDOWN);
         let was_clean = disk.exists(&marker);
-        let previous_epoch = read_derived(&*disk, &marker, 4096).ok().flatten().map_or(-1, |text| files::broker_epoch(&text));
+        let previous_epoch = read_derived(&*disk, &marker, 4096)
+            .ok()
+            .flatten()
+            .map_or(-1, |text| files::broker_epoch(&text));
         // First of all: it may make directories.
         let mut replayed = replay::replay(&*disk, &*lock, path, was_clean, options.journal_key)?;
         let mut on_disk = HashSet::new();
@@ -105,7 +119,8 @@ impl LogDir {
                 if is_dir {
                     on_disk.insert(name.to_owned());
                 } else {
-                    // Whose it is, and whether its records are still somewhere, is not for us to guess.
+                    // Whose it is, and whether its records are still somewhere, is not for us to
+                    // guess.
                     replayed.damaged.insert(name.to_owned(), no_folder(&*disk, &path.join(name)));
                 }
             } else if is_dir && is_deleted_name(name) {
@@ -117,12 +132,14 @@ impl LogDir {
         if was_clean && !bugs::on(Bug::MarkerKept) {
             remove_if_there(&*disk, &marker)?;
         }
-        // Durably: the marker's removal, and after an unclean stop the names of directories whose records will be visible.
+        // Durably: the marker's removal, and after an unclean stop the names of directories whose
+        // records will be visible.
         if was_clean || !on_disk.is_empty() {
             disk.sync_dir(path).map_err(|e| LogError::io("syncing", path, e))?;
         }
         let Replayed { files: ring, seq, key, damaged } = replayed;
-        let journal = Journal::new(options.journal_bytes / 2, options.journal_partitions_max, ring, seq, key);
+        let journal =
+            Journal::new(options.journal_bytes / 2, options.journal_partitions_max, ring, seq, key);
         let queue = Arc::new(Queue::new());
         let announce = {
             let queue = queue.clone();
@@ -138,11 +155,19 @@ impl LogDir {
             CommitMode::Manual => None,
             CommitMode::Thread => {
                 let shared = shared.clone();
-                let spawned = std::thread::Builder::new().name("wellhead-commit".into()).spawn(move || commit::run(&shared));
+                let spawned = std::thread::Builder::new()
+                    .name("wellhead-commit".into())
+                    .spawn(move || commit::run(&shared));
                 Some(spawned.map_err(|e| LogError::io("starting the commit thread of", path, e))?)
             }
         };
-        let handle = Handle { shared, thread: Mutex::new(thread), pid: std::process::id(), previous_epoch, epoch: AtomicI64::new(-1) };
+        let handle = Handle {
+            shared,
+            thread: Mutex::new(thread),
+            pid: std::process::id(),
+            previous_epoch,
+            epoch: AtomicI64::new(-1),
+        };
         Ok(Self { handle: Arc::new(handle) })
     }
 
@@ -153,10 +178,16 @@ impl LogDir {
         &self.handle.shared.store
     }
 
-    /// The log of one partition; the same object for the same partition. Touches no file: a directory is made by the first
-    /// append, files are read on first use. Files that bear another topic id (a topic deleted and made again under its name) are
-    /// set aside then.
-    pub fn partition(&self, topic: &str, partition: i32, topic_id: TopicId, config: LogConfig) -> Result<Arc<PartitionLog>, LogError> {
+    /// The log of one partition; the same object for the same partition. Touches no file: a
+    /// directory is made by the first append, files are read on first use. Files that bear another
+    /// topic id (a topic deleted and made again under its name) are set aside then.
+    pub fn partition(
+        &self,
+        topic: &str,
+        partition: i32,
+        topic_id: TopicId,
+        config: LogConfig,
+    ) -> Result<Arc<PartitionLog>, LogError> {
         let shared = self.shared();
         if shared.store.is_closed() {
             return Err(LogError::Gone);
@@ -166,7 +197,8 @@ impl LogDir {
         }
         let name = format!("{topic}-{partition}");
         let make = || {
-            let folder = Folder::new(shared.store.clone(), topic, partition, topic_id, config.clone());
+            let folder =
+                Folder::new(shared.store.clone(), topic, partition, topic_id, config.clone());
             PartitionLog::new(folder, shared.queue.clone(), shared.clone())
         };
         loop {
@@ -182,16 +214,18 @@ impl LogDir {
                 p.set_config(config);
                 return Ok(p);
             }
-            // Who asks knows which topic bears this name now. The other one was deleted while nobody was there to remove its files,
-            // and `load_all` took them for somebody's.
+            // Who asks knows which topic bears this name now. The other one was deleted while
+            // nobody was there to remove its files, and `load_all` took them for somebody's.
             leave(shared, &[p], Leaving::Aside)?;
         }
     }
 
-    /// Puts aside, durably, whatever bears these partitions' names. For those that are about to be made: what is there is nobody's.
+    /// Puts aside, durably, whatever bears these partitions' names. For those that are about to be
+    /// made: what is there is nobody's.
     pub fn clear(&self, partitions: &[(String, i32)]) -> Result<(), LogError> {
         let shared = self.shared();
-        // First of all, and also of those whose folders were lost: without its folder a partition that they know passes for lost.
+        // First of all, and also of those whose folders were lost: without its folder a partition
+        // that they know passes for lost.
         shared.store.points.forget(partitions)?;
         let mut there = Vec::new();
         for (topic, partition) in partitions {
@@ -199,21 +233,36 @@ impl LogDir {
             if shared.store.has(&name) || shared.get(&name).is_some() {
                 there.push(self.existing(topic, *partition)?);
             } else if shared.store.damage(&name).is_some() {
-                shared.store.put_aside(topic, *partition, TopicId::ZERO, "a topic of this name is made")?;
-                shared.store.disk.sync_dir(&shared.store.path).map_err(|e| LogError::io("syncing", &shared.store.path, e))?;
+                shared.store.put_aside(
+                    topic,
+                    *partition,
+                    TopicId::ZERO,
+                    "a topic of this name is made",
+                )?;
+                shared
+                    .store
+                    .disk
+                    .sync_dir(&shared.store.path)
+                    .map_err(|e| LogError::io("syncing", &shared.store.path, e))?;
                 shared.remove(&name);
             }
         }
         leave(shared, &there, Leaving::Aside)
     }
 
-    /// Deletes topics (name, id and number of partitions), all together: the names are free on return, durably, and the files go soon
-    /// after. A folder that bears another topic's id is put aside. An error says that files of some stay.
+    /// Deletes topics (name, id and number of partitions), all together: the names are free on
+    /// return, durably, and the files go soon after. A folder that bears another topic's id is put
+    /// aside. An error says that files of some stay.
     pub fn delete(&self, topics: &[(Arc<str>, TopicId, usize)]) -> Result<(), LogError> {
         let shared = self.shared();
-        let names: Vec<(String, i32)> = topics.iter().flat_map(|(t, _, n)| (0..*n as i32).map(|p| (t.to_string(), p))).collect();
+        let names: Vec<(String, i32)> = topics
+            .iter()
+            .flat_map(|(t, _, n)| (0..*n as i32).map(|p| (t.to_string(), p)))
+            .collect();
         let mut there = Vec::new();
-        for ((topic, partition), id) in names.iter().zip(topics.iter().flat_map(|(_, id, n)| std::iter::repeat_n(*id, *n))) {
+        for ((topic, partition), id) in
+            names.iter().zip(topics.iter().flat_map(|(_, id, n)| std::iter::repeat_n(*id, *n)))
+        {
             let name = format!("{topic}-{partition}");
             if let Some(p) = shared.get(&name) {
                 there.push(p);
@@ -231,7 +280,8 @@ impl LogDir {
         self.store().findings.list()
     }
 
-    /// Partitions of which records were durable here and that have no folder any more: name and number, sorted. Using one says so.
+    /// Partitions of which records were durable here and that have no folder any more: name and
+    /// number, sorted. Using one says so.
     pub fn partitions_missing(&self) -> Vec<(String, i32)> {
         self.store().partitions_missing()
     }
@@ -253,24 +303,31 @@ impl LogDir {
         !self.store().unclean()
     }
 
-    /// The broker epoch that the last clean end noted; -1 where there was none, or the node was alone.
+    /// The broker epoch that the last clean end noted; -1 where there was none, or the node was
+    /// alone.
     pub fn previous_epoch(&self) -> i64 {
         self.handle.previous_epoch
     }
-    /// The broker epoch of this life, which a clean end will note: what is here is then known to be whole.
+    /// The broker epoch of this life, which a clean end will note: what is here is then known to be
+    /// whole.
     pub fn note_epoch(&self, epoch: i64) {
         self.handle.epoch.store(epoch, Ordering::Release);
     }
 
-    /// Loads every partition that has a directory, after an unclean stop recovering it, on `threads` threads. Optional: first use
-    /// does the same for one. Partitions not asked for before are loaded with the default configuration. Returns those that failed.
-    /// A [`Self::close`] on another thread ends it early.
+    /// Loads every partition that has a directory, after an unclean stop recovering it, on
+    /// `threads` threads. Optional: first use does the same for one. Partitions not asked for
+    /// before are loaded with the default configuration. Returns those that failed. A
+    /// [`Self::close`] on another thread ends it early.
     pub fn load_all(&self, threads: usize) -> Vec<(String, i32, LogError)> {
         let todo = Mutex::new(self.partitions_on_disk().into_iter());
         let failed = Mutex::new(Vec::new());
         let work = || {
             loop {
-                let Some((topic, partition)) = todo.lock().next().filter(|_| !self.store().gives_up()) else { return };
+                let Some((topic, partition)) =
+                    todo.lock().next().filter(|_| !self.store().gives_up())
+                else {
+                    return;
+                };
                 match self.existing(&topic, partition).and_then(|p| p.load()) {
                     // Deleted meanwhile, or given up because the directory closes.
                     Ok(()) | Err(LogError::Gone) => {}
@@ -299,9 +356,15 @@ impl LogDir {
     pub fn offline(&self) -> Option<LogError> {
         self.store().offline()
     }
-    /// Why records are refused for want of room, if they are. Looks at the disk, now and then, while it is full.
+    /// Why records are refused for want of room, if they are. Looks at the disk, now and then,
+    /// while it is full.
     pub fn full(&self) -> Option<String> {
-        self.store().room.is_full().then(|| format!("the disk of {} is full; records are refused until there is room", self.path().display()))
+        self.store().room.is_full().then(|| {
+            format!(
+                "the disk of {} is full; records are refused until there is room",
+                self.path().display()
+            )
+        })
     }
     /// How long group commits took: the syncs by which records become durable.
     pub fn commits(&self) -> &Histogram {
@@ -312,8 +375,15 @@ impl LogDir {
         files::read_properties(&*self.store().disk, &self.path().join(files::META_PROPERTIES))
     }
     /// Replaces `meta.properties` durably.
-    pub fn set_meta_properties(&self, properties: &BTreeMap<String, String>) -> Result<(), LogError> {
-        files::write_properties(&*self.store().disk, &self.path().join(files::META_PROPERTIES), properties)
+    pub fn set_meta_properties(
+        &self,
+        properties: &BTreeMap<String, String>,
+    ) -> Result<(), LogError> {
+        files::write_properties(
+            &*self.store().disk,
+            &self.path().join(files::META_PROPERTIES),
+            properties,
+        )
     }
     /// Writes recovery points and log starts. The commit thread does so by itself at its interval.
     pub fn checkpoint(&self) -> Result<(), LogError> {
@@ -324,9 +394,11 @@ impl LogDir {
         commit::run_once(self.shared())
     }
 
-    /// Makes everything durable, writes the checkpoints and the clean-shutdown marker, stops the commit thread and unlocks.
-    /// Without it (drop, kill) the next open recovers. A second call does nothing.
-    /// A recovery that is still under way after [`LogDirOptions::recover_at_close_ms`] is left to the next open, and with it the marker.
+    /// Makes everything durable, writes the checkpoints and the clean-shutdown marker, stops the
+    /// commit thread and unlocks. Without it (drop, kill) the next open recovers. A second call
+    /// does nothing.
+    /// A recovery that is still under way after [`LogDirOptions::recover_at_close_ms`] is left to
+    /// the next open, and with it the marker.
     pub fn close(&self) -> Result<(), LogError> {
         let shared = self.shared();
         if shared.store.is_closed() {
@@ -348,9 +420,12 @@ impl LogDir {
         }
         let mut failed = None;
         if store.unclean() {
-            // Partitions that nobody used are still as the crash left them; the marker would say otherwise.
+            // Partitions that nobody used are still as the crash left them; the marker would say
+            // otherwise.
             let threads = if store.options.commit == CommitMode::Manual { 1 } else { 2 };
-            store.give_up_at(store.clock.mono_ms().saturating_add(store.options.recover_at_close_ms));
+            store.give_up_at(
+                store.clock.mono_ms().saturating_add(store.options.recover_at_close_ms),
+            );
             failed = self.load_all(threads).into_iter().next().map(|f| f.2);
         }
         // From here on nothing is appended; what is under way finishes before `seal` gets its lock.
@@ -364,14 +439,21 @@ impl LogDir {
         }
         {
             let mut journal = shared.journal.lock();
-            journal.empty(store).and_then(|()| journal.remove_files(store)).map_err(|e| store.go_offline(&e))?;
+            journal
+                .empty(store)
+                .and_then(|()| journal.remove_files(store))
+                .map_err(|e| store.go_offline(&e))?;
         }
         shared.checkpoint()?;
         if let Some(e) = failed {
             return Err(e);
         }
         if left > 0 {
-            tracing::info!(partitions = left, "closed before the recovery from an unclean stop was done; the next start goes on with it");
+            tracing::info!(
+                partitions = left,
+                "closed before the recovery from an unclean stop was done; the next start goes on \
+                 with it"
+            );
             return Ok(());
         }
         if store.is_suspect() {

@@ -14,9 +14,9 @@ use std::time::Duration;
 use wellhead_base::env::{Disk, DiskFile, OpenMode};
 use wellhead_base::process::Ours;
 
-/// The operating system's file system. Files are made with mode 0600 and directories with 0700, less the umask. Below the data
-/// directory folders may be links, as in Kafka; a single file is not reached through one, and nothing but regular files is read or
-/// written.
+/// The operating system's file system. Files are made with mode 0600 and directories with 0700,
+/// less the umask. Below the data directory folders may be links, as in Kafka; a single file is not
+/// reached through one, and nothing but regular files is read or written.
 pub fn real_disk() -> Arc<dyn Disk> {
     Arc::new(RealDisk { spare: Mutex::new(spare_file()) })
 }
@@ -26,7 +26,8 @@ pub fn open_files_limit() -> u64 {
     getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX)
 }
 
-/// Raises that limit as far as the system allows; a program of its own does so, a guest in somebody else's process does not.
+/// Raises that limit as far as the system allows; a program of its own does so, a guest in somebody
+/// else's process does not.
 pub fn raise_open_files_limit() {
     let limit = getrlimit(Resource::Nofile);
     // A failure leaves the limit as it was, which is enough for most.
@@ -47,16 +48,20 @@ fn is_link(path: &Path) -> bool {
 }
 
 fn not_followed() -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidInput, "it is a symbolic link: folders of partitions may be links, single files may not")
+    io::Error::new(
+        io::ErrorKind::InvalidInput,
+        "it is a symbolic link: folders of partitions may be links, single files may not",
+    )
 }
 
-/// O_NONBLOCK, as the open of a pipe in a file's place would wait for its other end; to a regular file it is nothing.
+/// O_NONBLOCK, as the open of a pipe in a file's place would wait for its other end; to a regular
+/// file it is nothing.
 const FLAGS: OFlags = OFlags::NOFOLLOW.union(OFlags::NONBLOCK);
 
 #[derive(Debug)]
 struct RealDisk {
-    /// Kept open to be closed when a directory is to be synced and no file may be opened any more. A sync that did not happen
-    /// would take the whole data directory offline.
+    /// Kept open to be closed when a directory is to be synced and no file may be opened any more.
+    /// A sync that did not happen would take the whole data directory offline.
     spare: Mutex<Option<File>>,
 }
 
@@ -64,15 +69,18 @@ fn spare_file() -> Option<File> {
     File::open("/dev/null").ok()
 }
 
-/// How often a directory is tried to be opened when there are no files left, and how long in between.
+/// How often a directory is tried to be opened when there are no files left, and how long in
+/// between.
 const SHORTAGE_TRIES: usize = 300;
 const SHORTAGE_PAUSE: Duration = Duration::from_millis(10);
 
 #[derive(Debug)]
 struct RealFile {
-    /// No child of a fork keeps it: a file that was deleted would hold its space for as long as the child lives.
+    /// No child of a fork keeps it: a file that was deleted would hold its space for as long as the
+    /// child lives.
     file: Ours<File>,
-    /// It is a lock, which ends with this object: by itself the system would keep it until every process has closed what it inherited.
+    /// It is a lock, which ends with this object: by itself the system would keep it until every
+    /// process has closed what it inherited.
     locks: bool,
 }
 
@@ -95,9 +103,12 @@ impl Disk for RealDisk {
             OpenMode::Create => o.write(true).create(true),
             OpenMode::CreateNew => o.write(true).create_new(true),
         };
-        // A read of what was just written would write the time of the read to the file's inode. Only the owner may do without.
+        // A read of what was just written would write the time of the read to the file's inode.
+        // Only the owner may do without.
         let f = match o.custom_flags((FLAGS | OFlags::NOATIME).bits() as i32).open(path) {
-            Err(e) if e.kind() == io::ErrorKind::PermissionDenied => o.custom_flags(FLAGS.bits() as i32).open(path),
+            Err(e) if e.kind() == io::ErrorKind::PermissionDenied => {
+                o.custom_flags(FLAGS.bits() as i32).open(path)
+            }
             opened => opened,
         };
         let f = f.map_err(|e| if is_link(path) { not_followed() } else { e })?;
@@ -164,7 +175,12 @@ impl Disk for RealDisk {
     }
     fn lock(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
         let mut o = OpenOptions::new();
-        o.read(true).write(true).create(true).truncate(false).mode(0o600).custom_flags(FLAGS.bits() as i32);
+        o.read(true)
+            .write(true)
+            .create(true)
+            .truncate(false)
+            .mode(0o600)
+            .custom_flags(FLAGS.bits() as i32);
         let f = o.open(path).map_err(|e| if is_link(path) { not_followed() } else { e })?;
         flock(&f, FlockOperation::NonBlockingLockExclusive)?;
         Ok(Arc::new(RealFile { file: Ours::new(f), locks: true }))
@@ -185,7 +201,8 @@ impl DiskFile for RealFile {
         self.file.io.set_len(len)
     }
     fn sync_file_system(&self) -> bool {
-        // Its errors are those since this file was opened, of any file of the file system: then each of ours is asked by its own sync.
+        // Its errors are those since this file was opened, of any file of the file system: then
+        // each of ours is asked by its own sync.
         syncfs_tells() && syncfs(&self.file.io).is_ok()
     }
     fn sync_data(&self) -> io::Result<()> {
@@ -216,8 +233,14 @@ mod tests {
 
     #[test]
     fn kernel_versions_compare_by_number() {
-        for (release, new) in [("5.8.0", true), ("5.10.0-20-amd64", true), ("6.1.155+", true), ("5.4.0-generic", false), ("4.19", false), ("", false)]
-        {
+        for (release, new) in [
+            ("5.8.0", true),
+            ("5.10.0-20-amd64", true),
+            ("6.1.155+", true),
+            ("5.4.0-generic", false),
+            ("4.19", false),
+            ("", false),
+        ] {
             assert_eq!(at_least(release, (5, 8)), new, "{release}");
         }
     }

@@ -1,11 +1,13 @@
-//! Which leader epoch began at which offset: Kafka's `leader-epoch-checkpoint`, and the questions asked of it.
+//! Which leader epoch began at which offset: Kafka's `leader-epoch-checkpoint`, and the questions
+//! asked of it.
 //!
-//! The file is derived from the batches (each carries its epoch), written with the checkpoints and rebuilt when it does not fit the
-//! log. Invariant: epochs and start offsets both rise.
+//! The file is derived from the batches (each carries its epoch), written with the checkpoints and
+//! rebuilt when it does not fit the log. Invariant: epochs and start offsets both rise.
 
 use std::fmt::Write;
 
-/// Where a leader epoch ends: the offset after its last record. Epoch -1 and offset -1 where it is not known.
+/// Where a leader epoch ends: the offset after its last record. Epoch -1 and offset -1 where it is
+/// not known.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct EpochEnd {
     pub epoch: i32,
@@ -19,14 +21,21 @@ pub(crate) struct Epochs {
 }
 
 impl Epochs {
-    /// Notes that a batch at `offset` has `epoch`, or that it begins there. True when that changed anything.
+    /// Notes that a batch at `offset` has `epoch`, or that it begins there. True when that changed
+    /// anything.
     pub(crate) fn assign(&mut self, epoch: i32, offset: i64) -> bool {
         // Noted behind a batch of its own it was before a power cut, which took what lay between.
-        if epoch < 0 || self.entries.last().is_some_and(|&(latest, start)| latest == epoch && start <= offset) {
+        if epoch < 0
+            || self
+                .entries
+                .last()
+                .is_some_and(|&(latest, start)| latest == epoch && start <= offset)
+        {
             return false;
         }
         let known = self.entries.len();
-        // Epochs in which nothing was written give way, also to the records of an earlier one that this replica did not have.
+        // Epochs in which nothing was written give way, also to the records of an earlier one that
+        // this replica did not have.
         while self.entries.last().is_some_and(|&(_, start)| start >= offset) {
             self.entries.pop();
         }
@@ -48,7 +57,8 @@ impl Epochs {
         let n = self.entries.partition_point(|e| e.1 <= offset);
         n.checked_sub(1).map_or(-1, |i| self.entries[i].0)
     }
-    /// Kafka's OffsetForLeaderEpoch: the largest epoch that is not above the one asked for, and where it ends.
+    /// Kafka's OffsetForLeaderEpoch: the largest epoch that is not above the one asked for, and
+    /// where it ends.
     pub(crate) fn end_of(&self, epoch: i32, log_end: i64) -> EpochEnd {
         const UNKNOWN: EpochEnd = EpochEnd { epoch: -1, end_offset: -1 };
         if epoch < 0 {
@@ -101,7 +111,10 @@ impl Epochs {
         for line in lines.filter(|l| !l.trim().is_empty()) {
             let (epoch, start) = line.trim().split_once(' ')?;
             let (epoch, start): (i32, i64) = (epoch.parse().ok()?, start.trim().parse().ok()?);
-            if epoch < 0 || start < 0 || entries.last().is_some_and(|&(e, s)| epoch <= e || start <= s) {
+            if epoch < 0
+                || start < 0
+                || entries.last().is_some_and(|&(e, s)| epoch <= e || start <= s)
+            {
                 return None;
             }
             entries.push((epoch, start));
@@ -122,7 +135,16 @@ mod tests {
         assert!(!c.assign(7, 30) && !c.assign(3, 40) && !c.assign(-1, 50));
         assert!(c.assign(9, 40) && c.assign(7, 40), "nothing was written in epoch 9");
         // (asked, epoch, end offset) with a log end of 40
-        for (asked, epoch, end) in [(-1, -1, -1), (0, 0, 0), (2, 2, 10), (3, 2, 10), (4, 4, 25), (6, 4, 25), (7, 7, 40), (8, -1, -1)] {
+        for (asked, epoch, end) in [
+            (-1, -1, -1),
+            (0, 0, 0),
+            (2, 2, 10),
+            (3, 2, 10),
+            (4, 4, 25),
+            (6, 4, 25),
+            (7, 7, 40),
+            (8, -1, -1),
+        ] {
             assert_eq!(c.end_of(asked, 40), EpochEnd { epoch, end_offset: end }, "epoch {asked}");
         }
         for (offset, epoch) in [(0, 2), (9, 2), (10, 4), (24, 4), (25, 7), (99, 7)] {

@@ -11,10 +11,11 @@ use wellhead_base::{Code, Error};
 pub enum LogError {
     /// Another process has the data directory open.
     Locked(PathBuf),
-    /// A write or sync failed in a way that leaves the whole data directory untrusted: nothing more is appended or acknowledged
-    /// until a restart; what was visible can still be read.
+    /// A write or sync failed in a way that leaves the whole data directory untrusted: nothing more
+    /// is appended or acknowledged until a restart; what was visible can still be read.
     Offline(Arc<str>),
-    /// This partition's files are damaged below what was known durable; the partition is out of service.
+    /// This partition's files are damaged below what was known durable; the partition is out of
+    /// service.
     Corrupt { path: PathBuf, what: Arc<str> },
     /// One file operation failed; the caller may try again (a full disk, for one).
     Io { what: Arc<str>, path: PathBuf, source: Arc<io::Error> },
@@ -33,7 +34,9 @@ impl LogError {
             Self::OutOfRange { .. } => Code::OFFSET_OUT_OF_RANGE,
             Self::Invalid(_) => Code::INVALID_REQUEST,
             Self::Gone => Code::UNKNOWN_TOPIC_OR_PART,
-            Self::Locked(_) | Self::Offline(_) | Self::Corrupt { .. } | Self::Io { .. } => Code::KAFKA_STORAGE_ERROR,
+            Self::Locked(_) | Self::Offline(_) | Self::Corrupt { .. } | Self::Io { .. } => {
+                Code::KAFKA_STORAGE_ERROR
+            }
         }
     }
     /// The file or folder that it is about, if it is about one.
@@ -53,11 +56,15 @@ impl LogError {
 impl fmt::Display for LogError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Locked(p) => write!(f, "the data directory {} is in use by another process", p.display()),
+            Self::Locked(p) => {
+                write!(f, "the data directory {} is in use by another process", p.display())
+            }
             Self::Offline(why) => write!(f, "the data directory is offline: {why}"),
             Self::Corrupt { path, what } => write!(f, "{} is damaged: {what}", path.display()),
             Self::Io { what, path, source } => write!(f, "{what} {}: {source}", path.display()),
-            Self::OutOfRange { offset, log_start, log_end } => write!(f, "offset {offset} is outside of {log_start}..{log_end}"),
+            Self::OutOfRange { offset, log_start, log_end } => {
+                write!(f, "offset {offset} is outside of {log_start}..{log_end}")
+            }
             Self::Invalid(what) => f.write_str(what),
             Self::Gone => f.write_str("the partition is deleted or its data directory closed"),
         }
@@ -145,7 +152,11 @@ impl fmt::Display for ReadError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::OffsetOutOfRange { offset, log_start, high_watermark, log_end } => {
-                write!(f, "offset {offset} is outside of {log_start}..{log_end} (high watermark {high_watermark})")
+                write!(
+                    f,
+                    "offset {offset} is outside of {log_start}..{log_end} (high watermark \
+                     {high_watermark})"
+                )
             }
             Self::Log(e) => e.fmt(f),
         }

@@ -1,8 +1,9 @@
 //! Open files of segments, and how many of them there are.
 //!
-//! A [`LogFile`] is a path whose file is opened when it is needed; the pool closes the longest opened ones beyond its bound. Files
-//! with unsynced bytes are pinned: closing one could lose the error of its write-back. A retired file's path may hold something
-//! else already, so that opening it fails; who still has its handle can go on reading.
+//! A [`LogFile`] is a path whose file is opened when it is needed; the pool closes the longest
+//! opened ones beyond its bound. Files with unsynced bytes are pinned: closing one could lose the
+//! error of its write-back. A retired file's path may hold something else already, so that opening
+//! it fails; who still has its handle can go on reading.
 
 use crate::error::LogError;
 use parking_lot::Mutex;
@@ -14,8 +15,9 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, Weak};
 use wellhead_base::env::{Disk, DiskFile, OpenMode};
 
-/// How many files an open looks at to find idle ones. Each adds one and may close several, so that the bound is kept; where
-/// thousands are pinned, looking at all of them at each open would take longer than the open.
+/// How many files an open looks at to find idle ones. Each adds one and may close several, so that
+/// the bound is kept; where thousands are pinned, looking at all of them at each open would take
+/// longer than the open.
 const LOOKS_MAX: usize = 16;
 
 /// Bounds the open files of a data directory.
@@ -57,7 +59,8 @@ impl FilePool {
     /// Closes every file that is not pinned.
     pub(crate) fn close_idle(&self) {
         let all: Vec<Weak<LogFile>> = self.open.lock().drain(..).collect();
-        let (pinned, idle): (Vec<_>, Vec<_>) = all.iter().filter_map(Weak::upgrade).partition(|f| f.pins.load(Ordering::Acquire) > 0);
+        let (pinned, idle): (Vec<_>, Vec<_>) =
+            all.iter().filter_map(Weak::upgrade).partition(|f| f.pins.load(Ordering::Acquire) > 0);
         self.open.lock().extend(pinned.iter().map(Arc::downgrade));
         for f in &idle {
             f.close();
@@ -116,7 +119,8 @@ impl LogFile {
         &self.path
     }
     fn close(&self) {
-        // Being opened, or pinned since somebody looked: it stays open and uncounted, which is harmless.
+        // Being opened, or pinned since somebody looked: it stays open and uncounted, which is
+        // harmless.
         let Some(mut handle) = self.handle.try_lock() else { return };
         if self.pins.load(Ordering::Acquire) == 0 {
             *handle = None;
@@ -131,7 +135,8 @@ impl LogFile {
             if let Some(h) = &*slot {
                 return Ok(h.clone());
             }
-            // The flag is set before the path is given away, so that looking at it after the open catches a replaced file.
+            // The flag is set before the path is given away, so that looking at it after the open
+            // catches a replaced file.
             let h = self.open_now();
             if self.retired.load(Ordering::Acquire) {
                 return Err(io::ErrorKind::NotFound.into());
@@ -155,7 +160,12 @@ impl LogFile {
             open(OpenMode::ReadWrite)
         });
         match opened {
-            Err(e) if matches!(e.kind(), io::ErrorKind::PermissionDenied | io::ErrorKind::ReadOnlyFilesystem) => {
+            Err(e)
+                if matches!(
+                    e.kind(),
+                    io::ErrorKind::PermissionDenied | io::ErrorKind::ReadOnlyFilesystem
+                ) =>
+            {
                 let read = open(OpenMode::Read).map_err(|_| e)?;
                 self.read_only.store(true, Ordering::Release);
                 Ok(read)
@@ -197,8 +207,13 @@ impl LogFile {
     }
 }
 
-/// Reads a whole small file; None when it is not there. More than `max` bytes is an error of the file.
-pub(crate) fn read_small(disk: &dyn Disk, path: &Path, max: u64) -> Result<Option<Vec<u8>>, LogError> {
+/// Reads a whole small file; None when it is not there. More than `max` bytes is an error of the
+/// file.
+pub(crate) fn read_small(
+    disk: &dyn Disk,
+    path: &Path,
+    max: u64,
+) -> Result<Option<Vec<u8>>, LogError> {
     let file = match disk.open(path, OpenMode::Read) {
         Ok(f) => f,
         Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(None),
@@ -206,16 +221,23 @@ pub(crate) fn read_small(disk: &dyn Disk, path: &Path, max: u64) -> Result<Optio
     };
     let len = file.len().map_err(|e| LogError::io("measuring", path, e))?;
     if len > max {
-        return Err(LogError::corrupt(path, format!("it has {len} bytes, and at most {max} make sense")));
+        return Err(LogError::corrupt(
+            path,
+            format!("it has {len} bytes, and at most {max} make sense"),
+        ));
     }
     let mut bytes = vec![0; len as usize];
     file.read_exact_at(&mut bytes, 0).map_err(|e| LogError::io("reading", path, e))?;
     Ok(Some(bytes))
 }
 
-/// As [`read_small`], of a file that can be made again: None also where it makes no sense, is no file, or is not for us to read. An
-/// error is worth another try.
-pub(crate) fn read_derived(disk: &dyn Disk, path: &Path, max: u64) -> Result<Option<Vec<u8>>, LogError> {
+/// As [`read_small`], of a file that can be made again: None also where it makes no sense, is no
+/// file, or is not for us to read. An error is worth another try.
+pub(crate) fn read_derived(
+    disk: &dyn Disk,
+    path: &Path,
+    max: u64,
+) -> Result<Option<Vec<u8>>, LogError> {
     match read_small(disk, path, max) {
         Err(e @ LogError::Corrupt { .. }) => tracing::warn!("{e}; it is made again"),
         Err(LogError::Io { source, .. }) if never_opens(&source) => {
@@ -228,23 +250,40 @@ pub(crate) fn read_derived(disk: &dyn Disk, path: &Path, max: u64) -> Result<Opt
 
 /// Whether an open failed for a reason that stays: what is there is somebody else's, or no file.
 pub(crate) fn never_opens(e: &io::Error) -> bool {
-    use io::ErrorKind::{InvalidInput, IsADirectory, NotADirectory, PermissionDenied, ReadOnlyFilesystem};
-    matches!(e.kind(), PermissionDenied | InvalidInput | IsADirectory | NotADirectory | ReadOnlyFilesystem)
+    use io::ErrorKind::{
+        InvalidInput, IsADirectory, NotADirectory, PermissionDenied, ReadOnlyFilesystem,
+    };
+    matches!(
+        e.kind(),
+        PermissionDenied | InvalidInput | IsADirectory | NotADirectory | ReadOnlyFilesystem
+    )
 }
 
 /// Whether a write was refused for want of room.
 pub(crate) fn is_full(e: &io::Error) -> bool {
-    matches!(e.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded | io::ErrorKind::FileTooLarge)
+    matches!(
+        e.kind(),
+        io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded | io::ErrorKind::FileTooLarge
+    )
 }
 
-/// Whether something was refused for want of files, memory or threads: others may have given some back by the next try.
+/// Whether something was refused for want of files, memory or threads: others may have given some
+/// back by the next try.
 pub(crate) fn is_shortage(e: &io::Error) -> bool {
-    let of_system = [Errno::MFILE, Errno::NFILE, Errno::NOMEM].iter().any(|known| e.raw_os_error() == Some(known.raw_os_error()));
+    let of_system = [Errno::MFILE, Errno::NFILE, Errno::NOMEM]
+        .iter()
+        .any(|known| e.raw_os_error() == Some(known.raw_os_error()));
     of_system || e.kind() == io::ErrorKind::OutOfMemory
 }
 
-/// Puts `bytes` in place of the file at `path` atomically; with `durable` they are on the disk on return.
-pub(crate) fn replace(disk: &dyn Disk, path: &Path, bytes: &[u8], durable: bool) -> Result<(), LogError> {
+/// Puts `bytes` in place of the file at `path` atomically; with `durable` they are on the disk on
+/// return.
+pub(crate) fn replace(
+    disk: &dyn Disk,
+    path: &Path,
+    bytes: &[u8],
+    durable: bool,
+) -> Result<(), LogError> {
     let mut name = path.file_name().expect("a file has a name").to_owned();
     name.push(".tmp");
     let tmp = path.with_file_name(name);

@@ -1,4 +1,5 @@
-//! What a data directory has to tell whoever runs the node: what was mended, what is missing, what is out of service.
+//! What a data directory has to tell whoever runs the node: what was mended, what is missing, what
+//! is out of service.
 //!
 //! Owns: the form of a finding, and that each is logged and kept once. Does not own: who finds it.
 
@@ -68,7 +69,8 @@ impl Findings {
             return;
         }
         let way_out = finding.way_out.as_ref().map(|w| format!("; {w}")).unwrap_or_default();
-        let how = if finding.passable { " (`wellhead doctor` says how, and what it costs)" } else { "" };
+        let how =
+            if finding.passable { " (`wellhead doctor` says how, and what it costs)" } else { "" };
         let said = format!("{}{way_out}{how}", finding.what);
         match finding.severity {
             Severity::Mended => tracing::info!("{said}"),

@@ -28,7 +28,8 @@ pub(crate) struct Folder {
     config: RwLock<Arc<LogConfig>>,
     /// The directory was there when this object was made.
     on_disk: bool,
-    /// The folder lies on another file system than the data directory: a link, or a mount. Looked at once.
+    /// The folder lies on another file system than the data directory: a link, or a mount. Looked
+    /// at once.
     elsewhere: OnceLock<bool>,
     failed: OnceLock<LogError>,
     deleted: AtomicBool,
@@ -36,7 +37,13 @@ pub(crate) struct Folder {
 
 impl Folder {
     /// Touches no file.
-    pub(crate) fn new(store: Arc<Store>, topic: &str, partition: i32, topic_id: TopicId, config: LogConfig) -> Self {
+    pub(crate) fn new(
+        store: Arc<Store>,
+        topic: &str,
+        partition: i32,
+        topic_id: TopicId,
+        config: LogConfig,
+    ) -> Self {
         let dir_name = format!("{topic}-{partition}");
         Self {
             path: store.path.join(&dir_name),
@@ -88,11 +95,17 @@ impl Folder {
         }
         *mine == id
     }
-    /// Writes the id into the directory if there is one: `load_all` opened it without knowing whose it is.
+    /// Writes the id into the directory if there is one: `load_all` opened it without knowing whose
+    /// it is.
     pub(crate) fn keep_topic_id(&self) -> Result<(), LogError> {
         if self.store.disk.exists(&self.path) {
             let text = names::partition_metadata(self.topic_id());
-            replace(&*self.store.disk, &self.path.join(names::PARTITION_METADATA), text.as_bytes(), true)?;
+            replace(
+                &*self.store.disk,
+                &self.path.join(names::PARTITION_METADATA),
+                text.as_bytes(),
+                true,
+            )?;
         }
         Ok(())
     }
@@ -102,7 +115,10 @@ impl Folder {
     /// A sync of the data directory's file system does not reach its files.
     pub(crate) fn is_elsewhere(&self) -> bool {
         // What this object made itself lies in the data directory.
-        self.on_disk && *self.elsewhere.get_or_init(|| !self.store.disk.same_file_system(&self.store.path, &self.path))
+        self.on_disk
+            && *self
+                .elsewhere
+                .get_or_init(|| !self.store.disk.same_file_system(&self.store.path, &self.path))
     }
     pub(crate) fn is_deleted(&self) -> bool {
         self.deleted.load(Ordering::Acquire)
@@ -137,10 +153,14 @@ impl Folder {
         let passable = damaged && self.topic() != METADATA;
         let way_out = match e {
             LogError::Corrupt { .. } if passable => {
-                "restore the partition's folder from a copy while the node is down, or go on without what is damaged"
+                "restore the partition's folder from a copy while the node is down, or go on \
+                 without what is damaged"
             }
             LogError::Corrupt { .. } => "restore the folder from a copy while the node is down",
-            LogError::Io { .. } => "see to it that the user whom the node runs as may read and write it, and start again",
+            LogError::Io { .. } => {
+                "see to it that the user whom the node runs as may read and write it, and start \
+                 again"
+            }
             // Of an offset, or of the whole directory, which says so itself.
             _ => return,
         };
@@ -157,12 +177,16 @@ impl Folder {
     /// The error of a read that found damage at `offset`, with that in it, and reported.
     pub(crate) fn damaged_at(&self, offset: i64, e: LogError) -> LogError {
         let LogError::Corrupt { path, what } = e else { return e };
-        let e = LogError::Corrupt { path, what: format!("offset {offset} cannot be read: {what}").into() };
+        let e = LogError::Corrupt {
+            path,
+            what: format!("offset {offset} cannot be read: {what}").into(),
+        };
         self.report(&e);
         e
     }
 
-    /// The same of damage that was found somewhere in a segment: its headers are walked to where it begins.
+    /// The same of damage that was found somewhere in a segment: its headers are walked to where it
+    /// begins.
     pub(crate) fn damaged_in(&self, segment: &Segment, e: LogError) -> LogError {
         let Ok(file) = segment.log.open() else { return e };
         let mut scan = HeaderScan::new(&*file, 0, segment.size(), segment.base);

@@ -1,7 +1,9 @@
-//! Offsets whose records are gone: they are taken by batches without records, as compaction leaves them.
+//! Offsets whose records are gone: they are taken by batches without records, as compaction leaves
+//! them.
 //!
-//! So the log goes on without a hole, every client passes over them, and no later record gets an offset
-//! that a group may have committed already. Owns: such batches, the copy that is kept of damaged bytes.
+//! So the log goes on without a hole, every client passes over them, and no later record gets an
+//! offset that a group may have committed already. Owns: such batches, the copy that is kept of
+//! damaged bytes.
 
 use crate::error::LogError;
 use crate::files::LogFile;
@@ -19,25 +21,41 @@ pub(crate) const RESTORE: &str = "Mount or restore what is missing, and start ag
 /// A batch without records that takes the offsets from `first` up to `next`; None where one cannot.
 pub(crate) fn empty_batch(first: i64, next: i64, leader_epoch: i32) -> Option<Vec<u8>> {
     let delta = i32::try_from(next.checked_sub(first)?.checked_sub(1)?).ok().filter(|d| *d >= 0)?;
-    let mut builder = BatchBuilder::new(BuilderOptions { base_offset: first, leader_epoch, ..BuilderOptions::default() });
+    let mut builder = BatchBuilder::new(BuilderOptions {
+        base_offset: first,
+        leader_epoch,
+        ..BuilderOptions::default()
+    });
     builder.set_last_offset_delta(delta).ok()?;
     builder.finish().ok()
 }
 
 /// The log ends at `end`, though records below `next` were durable: these files are older than the
 /// recovery point. Goes on at `next`, durably; gives the offset at which it does.
-pub(crate) fn leave_out(p: &Folder, segments: &mut Vec<Arc<Segment>>, end: i64, next: i64, epoch: i32) -> Result<i64, LogError> {
+pub(crate) fn leave_out(
+    p: &Folder,
+    segments: &mut Vec<Arc<Segment>>,
+    end: i64,
+    next: i64,
+    epoch: i32,
+) -> Result<i64, LogError> {
     let path = p.path();
     let Some(batch) = empty_batch(end, next, epoch) else {
-        tracing::warn!("{}: the recovery point {next} is not believed, as the log ends at {end}", path.display());
+        tracing::warn!(
+            "{}: the recovery point {next} is not believed, as the log ends at {end}",
+            path.display()
+        );
         return Ok(end);
     };
     let disk = &*p.store.disk;
     let active = segments.last().expect("a log that is loaded has a segment").clone();
-    let far = next - 1 - active.base > i64::from(i32::MAX) || active.size() + batch.len() as u64 > i32::MAX as u64;
+    let far = next - 1 - active.base > i64::from(i32::MAX)
+        || active.size() + batch.len() as u64 > i32::MAX as u64;
     let s = if far {
         let made = Segment::create(&p.store.pool, path, end, p.store.clock.wall_ms());
-        let made = Arc::new(made.map_err(|e| LogError::io("making", &path.join(file_name(end, "log")), e))?);
+        let made = Arc::new(
+            made.map_err(|e| LogError::io("making", &path.join(file_name(end, "log")), e))?,
+        );
         segments.push(made.clone());
         made
     } else {
@@ -60,8 +78,9 @@ pub(crate) fn leave_out(p: &Folder, segments: &mut Vec<Arc<Segment>>, end: i64, 
         partition: Some((p.topic().to_owned(), p.partition())),
         path: path.to_owned(),
         what: format!(
-            "{}: the records from offset {end} to {} are missing: they were durable once. These files are older (a copy taken while the \
-             node ran, or of an earlier day) or lost their end. What is there is served, and new records begin at {next}",
+            "{}: the records from offset {end} to {} are missing: they were durable once. These \
+             files are older (a copy taken while the node ran, or of an earlier day) or lost their \
+             end. What is there is served, and new records begin at {next}",
             path.display(),
             next - 1
         ),
@@ -77,7 +96,11 @@ pub(crate) fn say_first_missing(p: &Folder, start: i64, first: i64) {
         severity: Severity::Missing,
         partition: Some((p.topic().to_owned(), p.partition())),
         path: p.path().to_owned(),
-        what: format!("{}: its first files are missing, with the records from offset {start} to {}", p.path().display(), first - 1),
+        what: format!(
+            "{}: its first files are missing, with the records from offset {start} to {}",
+            p.path().display(),
+            first - 1
+        ),
         way_out: Some("restore them while the node is down".into()),
         passable: false,
     });
@@ -89,7 +112,13 @@ pub(crate) fn copy_path(log: &LogFile, base: i64, from: u64) -> PathBuf {
 }
 
 /// Copies part of a segment into a file of its own beside it, durably. Gives its path.
-pub(crate) fn keep_copy(disk: &dyn Disk, log: &Arc<LogFile>, base: i64, from: u64, to: u64) -> Result<PathBuf, LogError> {
+pub(crate) fn keep_copy(
+    disk: &dyn Disk,
+    log: &Arc<LogFile>,
+    base: i64,
+    from: u64,
+    to: u64,
+) -> Result<PathBuf, LogError> {
     let path = copy_path(log, base, from);
     let io = |e| LogError::io("writing", &path, e);
     let input = log.open()?;
@@ -99,7 +128,9 @@ pub(crate) fn keep_copy(disk: &dyn Disk, log: &Arc<LogFile>, base: i64, from: u6
     let mut at = from;
     while at < to {
         let n = buf.len().min((to - at) as usize);
-        input.read_exact_at(&mut buf[..n], at).map_err(|e| LogError::io("reading", log.path(), e))?;
+        input
+            .read_exact_at(&mut buf[..n], at)
+            .map_err(|e| LogError::io("reading", log.path(), e))?;
         output.write_all_at(&buf[..n], at - from).map_err(io)?;
         at += n as u64;
     }

@@ -1,5 +1,5 @@
-//! What a data directory and its partitions say of themselves, read from the disk as it is: nothing is opened, recovered or changed.
-//! For who has to decide whether a directory may be opened at all.
+//! What a data directory and its partitions say of themselves, read from the disk as it is: nothing
+//! is opened, recovered or changed. For who has to decide whether a directory may be opened at all.
 
 use crate::batch::{Header, HeaderScan};
 use crate::checkpoint as names;
@@ -28,7 +28,8 @@ pub fn topic_id(disk: &dyn Disk, partition: &Path) -> Result<Option<TopicId>, Lo
     names::read_partition_metadata(disk, &partition.join(names::PARTITION_METADATA))
 }
 
-/// What Kafka's transactions left in a partition that a reader of committed records would have to be told.
+/// What Kafka's transactions left in a partition that a reader of committed records would have to
+/// be told.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Transactions {
     /// Every record counts.
@@ -39,14 +40,20 @@ pub enum Transactions {
     Open { producer_id: i64, first_offset: i64 },
 }
 
-/// Looks for transactions in a partition that Kafka wrote: at its transaction indexes, at the newest snapshot of its producers, and
-/// at the headers of what was appended after that.
+/// Looks for transactions in a partition that Kafka wrote: at its transaction indexes, at the
+/// newest snapshot of its producers, and at the headers of what was appended after that.
 pub fn transactions(disk: &dyn Disk, partition: &Path) -> Result<Transactions, LogError> {
     let entries = disk.read_dir(partition).map_err(|e| LogError::io("listing", partition, e))?;
-    let files: Vec<String> = entries.into_iter().filter(|e| !e.1).filter_map(|e| e.0.to_str().map(str::to_owned)).collect();
+    let files: Vec<String> = entries
+        .into_iter()
+        .filter(|e| !e.1)
+        .filter_map(|e| e.0.to_str().map(str::to_owned))
+        .collect();
     let len = |name: &str| {
         let path = partition.join(name);
-        disk.open(&path, OpenMode::Read).and_then(|f| f.len()).map_err(|e| LogError::io("measuring", &path, e))
+        disk.open(&path, OpenMode::Read)
+            .and_then(|f| f.len())
+            .map_err(|e| LogError::io("measuring", &path, e))
     };
     for index in files.iter().filter(|n| parse_name(n, "txnindex").is_some()) {
         if len(index)? > 0 {
@@ -63,7 +70,8 @@ pub fn transactions(disk: &dyn Disk, partition: &Path) -> Result<Transactions, L
             other => other?,
         };
         if let Some(producers) = bytes.as_deref().and_then(Producers::from_snapshot) {
-            let unfinished = producers.list().into_iter().filter(|p| p.current_txn_start_offset >= 0);
+            let unfinished =
+                producers.list().into_iter().filter(|p| p.current_txn_start_offset >= 0);
             open = unfinished.map(|p| (p.producer_id, p.current_txn_start_offset)).collect();
             from = offset;
             break;
@@ -74,7 +82,8 @@ pub fn transactions(disk: &dyn Disk, partition: &Path) -> Result<Transactions, L
     let first = bases.range(..=from).next_back().copied().unwrap_or(0);
     for &base in bases.range(first..) {
         let path = partition.join(file_name(base, "log"));
-        let file = disk.open(&path, OpenMode::Read).map_err(|e| LogError::io("opening", &path, e))?;
+        let file =
+            disk.open(&path, OpenMode::Read).map_err(|e| LogError::io("opening", &path, e))?;
         let end = file.len().map_err(|e| LogError::io("measuring", &path, e))?;
         let mut scan = HeaderScan::new(&*file, 0, end, base);
         // What cannot be read ends it: whether that is damage is for who opens the log.
@@ -89,7 +98,9 @@ pub fn transactions(disk: &dyn Disk, partition: &Path) -> Result<Transactions, L
             }
         }
     }
-    Ok(open.into_iter().next().map_or(Transactions::None, |(producer_id, first_offset)| Transactions::Open { producer_id, first_offset }))
+    Ok(open.into_iter().next().map_or(Transactions::None, |(producer_id, first_offset)| {
+        Transactions::Open { producer_id, first_offset }
+    }))
 }
 
 /// Whether the marker at this position says that its transaction counts.
@@ -101,7 +112,10 @@ fn commits(file: &dyn DiskFile, at: u64, h: &Header) -> bool {
     let Ok(batch) = BatchRef::parse(&bytes) else { return false };
     let mut scratch = Vec::new();
     let Ok(mut records) = batch.records(&mut scratch, 0) else { return false };
-    records.next().and_then(Result::ok).is_some_and(|r| matches!(EndTxnMarker::parse(r.key, r.value), Ok(Some(m)) if m.commit))
+    records
+        .next()
+        .and_then(Result::ok)
+        .is_some_and(|r| matches!(EndTxnMarker::parse(r.key, r.value), Ok(Some(m)) if m.commit))
 }
 
 #[cfg(test)]
@@ -112,8 +126,14 @@ mod tests {
     use wellhead_record::{BatchBuilder, BuilderOptions, NO_HEADERS};
 
     fn data(offset: i64, producer_id: i64, transactional: bool) -> Vec<u8> {
-        let options =
-            BuilderOptions { base_offset: offset, producer_id, producer_epoch: 0, base_sequence: 0, transactional, ..BuilderOptions::default() };
+        let options = BuilderOptions {
+            base_offset: offset,
+            producer_id,
+            producer_epoch: 0,
+            base_sequence: 0,
+            transactional,
+            ..BuilderOptions::default()
+        };
         let mut b = BatchBuilder::new(options);
         b.append(5, None, Some(b"v"), NO_HEADERS).unwrap();
         b.finish().unwrap()

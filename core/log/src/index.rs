@@ -1,9 +1,11 @@
-//! A segment's sparse indexes, in Kafka's layout: `.index` (4 bytes relative offset, 4 bytes position) and `.timeindex` (8 bytes
-//! timestamp, 4 bytes relative offset), big-endian, both columns rising.
+//! A segment's sparse indexes, in Kafka's layout: `.index` (4 bytes relative offset, 4 bytes
+//! position) and `.timeindex` (8 bytes timestamp, 4 bytes relative offset), big-endian, both
+//! columns rising.
 //!
-//! Invariants: an index is derived from its log and never evidence about it; whoever uses an entry checks it against the batch it
-//! points to, and rebuilds the index when they differ. A prefix of an index is an index: losing its end only makes lookups slower.
-//! Entries are kept in memory until some hundreds are due and are then written with one pwrite; nothing here is synced.
+//! Invariants: an index is derived from its log and never evidence about it; whoever uses an entry
+//! checks it against the batch it points to, and rebuilds the index when they differ. A prefix of
+//! an index is an index: losing its end only makes lookups slower. Entries are kept in memory until
+//! some hundreds are due and are then written with one pwrite; nothing here is synced.
 
 use crate::error::LogError;
 use crate::files::{FilePool, LogFile, never_opens, replace};
@@ -42,10 +44,14 @@ impl Kind {
         }
     }
     fn decode(self, base: i64, b: &[u8]) -> Entry {
-        let u32_at = |at: usize| i64::from(u32::from_be_bytes(b[at..at + 4].try_into().expect("4 bytes")));
+        let u32_at =
+            |at: usize| i64::from(u32::from_be_bytes(b[at..at + 4].try_into().expect("4 bytes")));
         match self {
             Self::Offset => (base.wrapping_add(u32_at(0)), u32_at(4)),
-            Self::Time => (i64::from_be_bytes(b[..8].try_into().expect("8 bytes")), base.wrapping_add(u32_at(8))),
+            Self::Time => (
+                i64::from_be_bytes(b[..8].try_into().expect("8 bytes")),
+                base.wrapping_add(u32_at(8)),
+            ),
         }
     }
     fn encode(self, base: i64, e: Entry, out: &mut Vec<u8>) {
@@ -87,7 +93,12 @@ pub(crate) struct Index {
 impl Index {
     /// The index of a new segment: empty, its file made when the first entries are written.
     pub(crate) fn fresh(kind: Kind, base: i64, pool: &Arc<FilePool>, path: PathBuf) -> Self {
-        Self { kind, base, file: LogFile::existing(pool, path), inner: Mutex::new(Inner { opened: true, ..Inner::default() }) }
+        Self {
+            kind,
+            base,
+            file: LogFile::existing(pool, path),
+            inner: Mutex::new(Inner { opened: true, ..Inner::default() }),
+        }
     }
     /// The index of a segment found on disk; looked at on first use.
     pub(crate) fn existing(kind: Kind, base: i64, pool: &Arc<FilePool>, path: PathBuf) -> Self {
@@ -126,7 +137,10 @@ impl Index {
             Err(e) if e.kind() == io::ErrorKind::NotFound => None,
             // Somebody else's, or something else in its place: a link, a pipe, a directory.
             Err(e) if never_opens(&e) => {
-                tracing::warn!("{} cannot be opened ({e}); it is made again", self.file.path().display());
+                tracing::warn!(
+                    "{} cannot be opened ({e}); it is made again",
+                    self.file.path().display()
+                );
                 None
             }
             Err(e) => return Err(self.io("opening", e)),
@@ -154,14 +168,29 @@ impl Index {
         replace(disk, self.file.path(), &bytes, false)?;
         // A handle of the file that was replaced must not be used again.
         self.file.forget();
-        *inner = Inner { written: entries.len() as u32, last: entries.last().copied(), opened: true, damaged: false, pending: Vec::new(), map: None };
+        *inner = Inner {
+            written: entries.len() as u32,
+            last: entries.last().copied(),
+            opened: true,
+            damaged: false,
+            pending: Vec::new(),
+            map: None,
+        };
         Ok(())
     }
 
-    /// As [`Self::rebuild`] in memory only, when the disk refused: lookups work, the file is made at the next restart.
+    /// As [`Self::rebuild`] in memory only, when the disk refused: lookups work, the file is made
+    /// at the next restart.
     pub(crate) fn rebuild_in_memory(&self, entries: Vec<Entry>) {
         let mut inner = self.inner.lock();
-        *inner = Inner { written: 0, last: entries.last().copied(), opened: true, damaged: false, pending: entries, map: None };
+        *inner = Inner {
+            written: 0,
+            last: entries.last().copied(),
+            opened: true,
+            damaged: false,
+            pending: entries,
+            map: None,
+        };
     }
 
     /// Entries, in the file and not yet written.
@@ -187,7 +216,8 @@ impl Index {
         if inner.pending.len() >= PENDING_MAX
             && let Err(err) = self.write_pending(disk, &mut inner)
         {
-            // The log itself is what counts; the entries stay in memory and are tried again with the next ones.
+            // The log itself is what counts; the entries stay in memory and are tried again with
+            // the next ones.
             tracing::warn!("{err}");
         }
     }
@@ -262,8 +292,9 @@ impl Index {
         self.floor(|e| e.1 <= value)
     }
 
-    /// All entries from the first on that rise and for which `keep` holds. Reads the file as far as they go: its length says nothing
-    /// about how many there are, as Kafka preallocates indexes and a damaged one may be of any size.
+    /// All entries from the first on that rise and for which `keep` holds. Reads the file as far as
+    /// they go: its length says nothing about how many there are, as Kafka preallocates indexes and
+    /// a damaged one may be of any size.
     pub(crate) fn prefix(&self, keep: impl Fn(&Entry) -> bool) -> Result<Vec<Entry>, LogError> {
         let mut inner = self.inner.lock();
         self.look(&mut inner)?;
@@ -281,7 +312,8 @@ impl Index {
             let mut bytes = Vec::new();
             for first in (0..inner.written).step_by(PREFIX_ENTRIES as usize) {
                 bytes.resize((inner.written - first).min(PREFIX_ENTRIES) as usize * width, 0);
-                file.read_exact_at(&mut bytes, first as u64 * width as u64).map_err(|e| self.io("reading", e))?;
+                file.read_exact_at(&mut bytes, first as u64 * width as u64)
+                    .map_err(|e| self.io("reading", e))?;
                 if !bytes.chunks_exact(width).all(|b| take(self.kind.decode(self.base, b))) {
                     return Ok(all);
                 }
@@ -334,7 +366,8 @@ impl Index {
             }
         }
         let mut block = vec![0; (hi - lo) as usize * width];
-        file.read_exact_at(&mut block, lo as u64 * width as u64).map_err(|e| self.io("reading", e))?;
+        file.read_exact_at(&mut block, lo as u64 * width as u64)
+            .map_err(|e| self.io("reading", e))?;
         for b in block.chunks_exact(width) {
             let e = self.kind.decode(self.base, b);
             if !below(&e) {

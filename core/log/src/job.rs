@@ -36,7 +36,8 @@ impl SyncJob {
         }
     }
 
-    /// Syncs the partition's own files and directory, but not the entry of that directory in the root.
+    /// Syncs the partition's own files and directory, but not the entry of that directory in the
+    /// root.
     pub(crate) fn run(&self, disk: &dyn Disk, folder: &Path) -> Result<(), LogError> {
         let done = self.sync_files(disk, folder);
         self.unpin();
@@ -44,7 +45,8 @@ impl SyncJob {
     }
     fn sync_files(&self, disk: &dyn Disk, folder: &Path) -> Result<(), LogError> {
         for d in &self.dirty {
-            // Pinned since its first unsynced byte, so this does not open anything; and a retired one need not be durable any more.
+            // Pinned since its first unsynced byte, so this does not open anything; and a retired
+            // one need not be durable any more.
             if d.segment.log.is_retired() {
                 continue;
             }
@@ -88,8 +90,8 @@ pub(crate) struct Dirty {
     pub covered: u64,
 }
 
-/// The last bytes that were written to a segment: the journal takes them from here and not from the file. Empty when there were more
-/// than it is good for.
+/// The last bytes that were written to a segment: the journal takes them from here and not from the
+/// file. Empty when there were more than it is good for.
 #[derive(Default)]
 pub(crate) struct Recent {
     /// The segment's own id.
@@ -106,7 +108,8 @@ impl Recent {
 
     /// `bytes` were written at `at`.
     pub(crate) fn wrote(&mut self, segment: &Segment, at: u64, bytes: &[u8]) {
-        let goes_on = self.bytes.is_empty() || (self.segment, self.from + self.bytes.len() as u64) == (segment.id, at);
+        let goes_on = self.bytes.is_empty()
+            || (self.segment, self.from + self.bytes.len() as u64) == (segment.id, at);
         if self.too_many || !goes_on || self.bytes.len() + bytes.len() > Self::BYTES_MAX {
             (self.too_many, self.bytes) = (true, Vec::new());
             return;

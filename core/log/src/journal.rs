@@ -1,18 +1,22 @@
-//! The commit journal: one file that makes small batches of many partitions durable with one sync, before their own files are.
+//! The commit journal: one file that makes small batches of many partitions durable with one sync,
+//! before their own files are.
 //!
-//! Owns: the two files of the ring and their form (docs/format.md), which partitions have entries in them, when a partition's own
-//! files are synced so that a file can be used again, and the rule when the journal is cheaper than syncing the segments. Does not
-//! own: when a group commit runs (`commit`), reading the files after a crash ([`crate::replay`]).
+//! Owns: the two files of the ring and their form (docs/format.md), which partitions have entries
+//! in them, when a partition's own files are synced so that a file can be used again, and the rule
+//! when the journal is cheaper than syncing the segments. Does not own: when a group commit runs
+//! (`commit`), reading the files after a crash ([`crate::replay`]).
 //!
-//! An entry is positional: these bytes lie at this place of that segment. So replaying it twice, or over what is there, changes
-//! nothing. Before a segment's bytes may become others (retention, compaction, truncation, deletion) its partition is *settled*: its
-//! files are synced, and a void entry says durably that what the journal said of it before is void.
+//! An entry is positional: these bytes lie at this place of that segment. So replaying it twice, or
+//! over what is there, changes nothing. Before a segment's bytes may become others (retention,
+//! compaction, truncation, deletion) its partition is *settled*: its files are synced, and a void
+//! entry says durably that what the journal said of it before is void.
 //!
-//! Invariants: a group is written after the sync of the one before it returned, and begins on a page of its own, so that a torn one
-//! takes nothing with it; a file is written from its start again only when everything in it is synced in its own place and the
-//! file's header says durably that its groups are old.
-//! A sync that fails takes the directory offline before the journal's lock is released, and nothing is done here afterwards: what a
-//! failed sync was to make durable is in nobody's list any more.
+//! Invariants: a group is written after the sync of the one before it returned, and begins on a
+//! page of its own, so that a torn one takes nothing with it; a file is written from its start
+//! again only when everything in it is synced in its own place and the file's header says durably
+//! that its groups are old.
+//! A sync that fails takes the directory offline before the journal's lock is released, and nothing
+//! is done here afterwards: what a failed sync was to make durable is in nobody's list any more.
 //! Lock order: a partition's state, the journal, then what `sync` locks.
 
 use crate::error::LogError;
@@ -31,7 +35,8 @@ use wellhead_record::crc32c;
 
 /// The files of the ring, in the data directory.
 pub(crate) const FILES: [&str; 2] = ["wellhead-journal-0", "wellhead-journal-1"];
-/// Groups begin at multiples of this: no sync ever writes into a page that an earlier one made durable.
+/// Groups begin at multiples of this: no sync ever writes into a page that an earlier one made
+/// durable.
 pub(crate) const PAGE: usize = 4096;
 pub(crate) const FILE_MAGIC: &[u8; 8] = b"WHJRNL01";
 pub(crate) const GROUP_MAGIC: u32 = 0x5748_4731;
@@ -46,29 +51,32 @@ pub(crate) const DATA: u8 = 1;
 pub(crate) const VOID: u8 = 2;
 /// A group commit puts at most this much into the journal; the rest syncs its segments.
 const GROUP_BYTES_MAX: u64 = 4 << 20;
-/// A void entry with the longest name, and how many of them one group has: the smallest ring holds them.
+/// A void entry with the longest name, and how many of them one group has: the smallest ring holds
+/// them.
 const VOID_BYTES_MAX: u64 = ENTRY_HEADER as u64 + 255;
 const VOIDS_PER_GROUP: usize = 64;
-const _: () = assert!(2 * (2 * PAGE + VOIDS_PER_GROUP * VOID_BYTES_MAX as usize) + 2 * PAGE <= 16 * PAGE);
+const _: () =
+    assert!(2 * (2 * PAGE + VOIDS_PER_GROUP * VOID_BYTES_MAX as usize) + 2 * PAGE <= 16 * PAGE);
 /// The buffer that is kept between groups.
 const BUFFER_KEPT: usize = 256 << 10;
-/// Partitions whose own files a group commit syncs beside its work while the older file of the ring waits to be used again.
+/// Partitions whose own files a group commit syncs beside its work while the older file of the ring
+/// waits to be used again.
 const DRAIN_PER_GROUP: usize = 16;
 
-/// A commit thread has nothing else to do when it had nothing for so long. Between the groups of a busy producer there are shorter pauses,
-/// and a sync in one of them keeps the next group waiting.
+/// A commit thread has nothing else to do when it had nothing for so long. Between the groups of a
+/// busy producer there are shorter pauses, and a sync in one of them keeps the next group waiting.
 const IDLE_PAUSE_MS: i64 = 100;
 /// They have waited this long by then, so that what is written often is not synced often.
 const IDLE_AFTER_MS: i64 = 1_000;
-/// From so many partitions on, the whole file system is synced instead of each file: 1,000 new partitions take 10 ms or more each
-/// on ext4, and 50 ms together.
+/// From so many partitions on, the whole file system is synced instead of each file: 1,000 new
+/// partitions take 10 ms or more each on ext4, and 50 ms together.
 pub(crate) const SYNC_ALL_FROM: usize = 32;
 
-/// A sync of one file or directory, in microseconds. Measured on a two-core machine with a local disk, ext4: 64 files of 1 KB in a
-/// row 4 to 10 ms, a file that grows by 4 KB 90 us.
+/// A sync of one file or directory, in microseconds. Measured on a two-core machine with a local
+/// disk, ext4: 64 files of 1 KB in a row 4 to 10 ms, a file that grows by 4 KB 90 us.
 const FILE_SYNC_US: u64 = 100;
-/// The same machine: a write and sync into space of a file that was written before, 70 us for 4 KB, 180 us for 256 KB, 650 us for
-/// 1 MB. The bytes are read, checksummed and written a second time.
+/// The same machine: a write and sync into space of a file that was written before, 70 us for 4 KB,
+/// 180 us for 256 KB, 650 us for 1 MB. The bytes are read, checksummed and written a second time.
 const JOURNAL_SYNC_US: u64 = 80;
 const JOURNAL_NS_PER_BYTE: u64 = 1;
 
@@ -101,9 +109,8 @@ pub(crate) struct Journal {
     key: u64,
     /// By directory name.
     live: HashMap<String, Live>,
-    /// Names of the live partitions that are not synced, in the order in which they became so, and when that was (monotonic
-    /// milliseconds). Those with entries in the older file
-    /// come first.
+    /// Names of the live partitions that are not synced, in the order in which they became so, and
+    /// when that was (monotonic milliseconds). Those with entries in the older file come first.
     unsynced: VecDeque<(String, i64)>,
     /// When the last group commit was done; monotonic milliseconds.
     busy_ms: i64,
@@ -113,8 +120,15 @@ pub(crate) struct Journal {
 }
 
 impl Journal {
-    /// The empty ring that a replay leaves, with its `files`, `seq` and `key`. `capacity` is in bytes, of one file.
-    pub(crate) fn new(capacity: u64, unsynced_max: usize, files: [Option<Arc<dyn DiskFile>>; 2], seq: u64, key: u64) -> Self {
+    /// The empty ring that a replay leaves, with its `files`, `seq` and `key`. `capacity` is in
+    /// bytes, of one file.
+    pub(crate) fn new(
+        capacity: u64,
+        unsynced_max: usize,
+        files: [Option<Arc<dyn DiskFile>>; 2],
+        seq: u64,
+        key: u64,
+    ) -> Self {
         // A file holds at least its header and one group of some size.
         let capacity = if capacity == 0 { 0 } else { capacity.max(16 * PAGE as u64) };
         Self {
@@ -133,8 +147,8 @@ impl Journal {
         }
     }
 
-    /// Which of a group commit's partitions go into the journal: the ones with the fewest bytes, as far as that is cheaper. Also
-    /// about how many bytes that will be.
+    /// Which of a group commit's partitions go into the journal: the ones with the fewest bytes, as
+    /// far as that is cheaper. Also about how many bytes that will be.
     pub(crate) fn choose(&self, owed: &[Owed]) -> (Vec<bool>, u64) {
         let mut chosen = vec![false; owed.len()];
         if self.capacity == 0 {
@@ -161,9 +175,14 @@ impl Journal {
         (chosen, best.1)
     }
 
-    /// Writes the jobs' bytes as one group and syncs it. False: they are not in the journal (a full disk, or a segment that cannot
-    /// be read back), and nothing is lost by that. An error: nobody knows what is on the disk.
-    pub(crate) fn write(&mut self, store: &Store, jobs: &[(Arc<Syncer>, SyncJob)]) -> Result<bool, LogError> {
+    /// Writes the jobs' bytes as one group and syncs it. False: they are not in the journal (a full
+    /// disk, or a segment that cannot be read back), and nothing is lost by that. An error: nobody
+    /// knows what is on the disk.
+    pub(crate) fn write(
+        &mut self,
+        store: &Store,
+        jobs: &[(Arc<Syncer>, SyncJob)],
+    ) -> Result<bool, LogError> {
         self.begin();
         for (p, job) in jobs {
             for d in &job.dirty {
@@ -182,11 +201,10 @@ impl Journal {
                 }
                 let at = self.buf.len();
                 self.buf.resize(at + (to - from) as usize, 0);
-                let read = d
-                    .segment
-                    .log
-                    .open()
-                    .and_then(|f| f.read_exact_at(&mut self.buf[at..], from).map_err(|e| LogError::io("reading back", d.segment.log.path(), e)));
+                let read = d.segment.log.open().and_then(|f| {
+                    f.read_exact_at(&mut self.buf[at..], from)
+                        .map_err(|e| LogError::io("reading back", d.segment.log.path(), e))
+                });
                 if let Err(e) = read {
                     tracing::warn!("{e}; the segments are synced instead");
                     return Ok(false);
@@ -211,7 +229,11 @@ impl Journal {
     /// Takes note of entries of a partition in the current file.
     fn note(&mut self, p: &Arc<Syncer>, now_ms: i64) {
         let name = p.folder().dir_name();
-        let live = self.live.entry(name.to_owned()).or_insert_with(|| Live { partition: p.clone(), synced: true, files: [false; 2] });
+        let live = self.live.entry(name.to_owned()).or_insert_with(|| Live {
+            partition: p.clone(),
+            synced: true,
+            files: [false; 2],
+        });
         live.files[self.current] = true;
         if std::mem::replace(&mut live.synced, false) {
             self.unsynced.push_back((name.to_owned(), now_ms));
@@ -241,9 +263,14 @@ impl Journal {
         match file.write_all_at(&self.buf, self.at) {
             Ok(()) => {}
             Err(e) if is_full(&e) => {
-                // It may be a whole group all the same, when only what fills its last page is missing. Nobody would void it, and a
-                // replay would bring back what has gone since. So it goes, durably; that needs no room.
-                return file.set_len(self.at).and_then(|()| file.sync_data()).map(|()| false).map_err(|e| LogError::io("cutting", &path, e));
+                // It may be a whole group all the same, when only what fills its last page is
+                // missing. Nobody would void it, and a replay would bring back what has gone since.
+                // So it goes, durably; that needs no room.
+                return file
+                    .set_len(self.at)
+                    .and_then(|()| file.sync_data())
+                    .map(|()| false)
+                    .map_err(|e| LogError::io("cutting", &path, e));
             }
             Err(e) => return Err(LogError::io("writing", &path, e)),
         }
@@ -272,8 +299,9 @@ impl Journal {
         Ok(f)
     }
 
-    /// Makes room for a group of about so many bytes, in the other file when this one is full. To be called before jobs are taken:
-    /// what is in a job is nobody's to sync, and the other file may have to be freed.
+    /// Makes room for a group of about so many bytes, in the other file when this one is full. To
+    /// be called before jobs are taken: what is in a job is nobody's to sync, and the other file
+    /// may have to be freed.
     pub(crate) fn make_room(&mut self, store: &Store, bytes: u64) -> Result<(), LogError> {
         if let Some(e) = store.offline() {
             return Err(e);
@@ -290,9 +318,10 @@ impl Journal {
         Ok(())
     }
 
-    /// Syncs the own files of up to `max` partitions with entries, the longest unsynced first (or only those in the older file), and
-    /// frees the older file when all of its are. High watermarks may move; partitions that they move for are queued for the commit
-    /// thread, which tells whoever waits.
+    /// Syncs the own files of up to `max` partitions with entries, the longest unsynced first (or
+    /// only those in the older file), and frees the older file when all of its are. High watermarks
+    /// may move; partitions that they move for are queued for the commit thread, which tells
+    /// whoever waits.
     fn drain(&mut self, store: &Store, max: usize, old_only: bool) -> Result<(), LogError> {
         let old = 1 - self.current;
         let mut batch = Vec::new();
@@ -324,11 +353,15 @@ impl Journal {
             let path = path(store, file);
             match f.write_all_at(&file_header(self.seq, self.key), 0) {
                 Ok(()) => f.sync_data().map_err(|e| LogError::io("syncing", &path, e))?,
-                // A file system that never writes in place has no room for it; a removal needs none.
+                // A file system that never writes in place has no room for it; a removal needs
+                // none.
                 Err(e) if is_full(&e) => {
                     self.files[file] = None;
                     crate::files::remove_if_there(&*store.disk, &path)?;
-                    store.disk.sync_dir(&store.path).map_err(|e| LogError::io("syncing", &store.path, e))?;
+                    store
+                        .disk
+                        .sync_dir(&store.path)
+                        .map_err(|e| LogError::io("syncing", &store.path, e))?;
                 }
                 Err(e) => return Err(LogError::io("writing", &path, e)),
             }
@@ -344,7 +377,8 @@ impl Journal {
         Ok(())
     }
 
-    /// The journal's share of upkeep after a group commit: a little of what must be done before the ring comes round.
+    /// The journal's share of upkeep after a group commit: a little of what must be done before the
+    /// ring comes round.
     pub(crate) fn upkeep(&mut self, store: &Store) -> Result<(), LogError> {
         if let Some(e) = store.offline() {
             return Err(e);
@@ -363,13 +397,17 @@ impl Journal {
     pub(crate) fn idle_at(&self) -> Option<i64> {
         self.unsynced.front().map(|u| (u.1 + IDLE_AFTER_MS).max(self.busy_ms + IDLE_PAUSE_MS))
     }
-    /// Syncs the partition that has waited longest, if that is long, so that a stop finds little to do. One, since somebody may come
-    /// meanwhile.
+    /// Syncs the partition that has waited longest, if that is long, so that a stop finds little to
+    /// do. One, since somebody may come meanwhile.
     pub(crate) fn idle(&mut self, store: &Store) -> Result<(), LogError> {
         if let Some(e) = store.offline() {
             return Err(e);
         }
-        if self.idle_at().is_some_and(|at| at <= store.clock.mono_ms()) { self.drain(store, 1, false) } else { Ok(()) }
+        if self.idle_at().is_some_and(|at| at <= store.clock.mono_ms()) {
+            self.drain(store, 1, false)
+        } else {
+            Ok(())
+        }
     }
 
     /// Everything in the ring is synced in its own place, and the ring is empty.
@@ -386,10 +424,19 @@ impl Journal {
         Ok(())
     }
 
-    /// Before the partitions' segments change under what the journal says: syncs their files (unless they go
-    /// anyway), and voids the entries durably.
-    pub(crate) fn settle(&mut self, store: &Store, partitions: &[Arc<Syncer>], sync: bool) -> Result<(), LogError> {
-        let live: Vec<Arc<Syncer>> = partitions.iter().filter(|p| self.live.contains_key(p.folder().dir_name())).cloned().collect();
+    /// Before the partitions' segments change under what the journal says: syncs their files
+    /// (unless they go anyway), and voids the entries durably.
+    pub(crate) fn settle(
+        &mut self,
+        store: &Store,
+        partitions: &[Arc<Syncer>],
+        sync: bool,
+    ) -> Result<(), LogError> {
+        let live: Vec<Arc<Syncer>> = partitions
+            .iter()
+            .filter(|p| self.live.contains_key(p.folder().dir_name()))
+            .cloned()
+            .collect();
         for some in live.chunks(VOIDS_PER_GROUP) {
             self.make_room(store, 2 * PAGE as u64 + some.len() as u64 * VOID_BYTES_MAX)?;
             if sync {

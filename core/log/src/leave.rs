@@ -1,8 +1,10 @@
 //! How partitions leave a data directory: deleted, or put aside under a free name.
 //!
-//! Any number leave together, with one write of each checkpoint, one group in the journal and one sync
-//! of the directory. Their names are free then, durably; the files of deleted ones go afterwards.
-//! Invariants: only a deletion removes records; what has a name already is never removed for another.
+//! Any number leave together, with one write of each checkpoint, one group in the journal and one
+//! sync of the directory. Their names are free then, durably; the files of deleted ones go
+//! afterwards.
+//! Invariants: only a deletion removes records; what has a name already is never removed for
+//! another.
 
 use crate::checkpoint as names;
 use crate::error::LogError;
@@ -27,7 +29,11 @@ pub(crate) enum Leaving {
 
 /// Takes the partitions out of the directory. Every later call on them fails with `Gone`. Gives the
 /// first error; the others leave all the same.
-pub(crate) fn leave(shared: &DirShared, partitions: &[Arc<PartitionLog>], how: Leaving) -> Result<(), LogError> {
+pub(crate) fn leave(
+    shared: &DirShared,
+    partitions: &[Arc<PartitionLog>],
+    how: Leaving,
+) -> Result<(), LogError> {
     let store = &*shared.store;
     let mut all = partitions.to_vec();
     // Who waits for several of these locks takes them in this order.
@@ -39,14 +45,15 @@ pub(crate) fn leave(shared: &DirShared, partitions: &[Arc<PartitionLog>], how: L
         p.syncer().wake_all();
     }
     let guards: Vec<_> = all.iter().map(|p| p.hold_cleaning()).collect();
-    let leaving: Vec<Arc<PartitionLog>> = all.iter().zip(first).filter(|p| p.1).map(|p| p.0.clone()).collect();
+    let leaving: Vec<Arc<PartitionLog>> =
+        all.iter().zip(first).filter(|p| p.1).map(|p| p.0.clone()).collect();
     if leaving.is_empty() {
         return Ok(());
     }
     let have_files: Vec<bool> = leaving.iter().map(|p| p.end_use()).collect();
     let keys: Vec<_> = leaving.iter().map(|p| (p.topic().to_owned(), p.partition())).collect();
-    // First what the checkpoints say: the void leaves a folder without its last bytes, should it come
-    // back after a power cut. On a full disk they stay until the files are gone.
+    // First what the checkpoints say: the void leaves a folder without its last bytes, should it
+    // come back after a power cut. On a full disk they stay until the files are gone.
     let forgotten = store.points.forget(&keys);
     let mut done = shared.settle(leaving.iter().map(|p| p.syncer()), forgotten.is_err());
     let mut gone = Vec::new();
@@ -58,7 +65,10 @@ pub(crate) fn leave(shared: &DirShared, partitions: &[Arc<PartitionLog>], how: L
             }
         }
         if have_files.contains(&true) {
-            let synced = store.disk.sync_dir(&store.path).map_err(|e| LogError::io("syncing", &store.path, e));
+            let synced = store
+                .disk
+                .sync_dir(&store.path)
+                .map_err(|e| LogError::io("syncing", &store.path, e));
             if synced.is_err() {
                 // They may come back with a power cut, and must be whole then.
                 gone.clear();
@@ -81,10 +91,14 @@ pub(crate) fn leave(shared: &DirShared, partitions: &[Arc<PartitionLog>], how: L
     done.and_then(|()| if forgotten.is_err() { store.points.forget(&keys) } else { Ok(()) })
 }
 
-/// Gives the folder of a partition another name, not durably yet. Gives that name if it is to be removed.
+/// Gives the folder of a partition another name, not durably yet. Gives that name if it is to be
+/// removed.
 fn rename_away(store: &Store, p: &Folder, how: Leaving) -> Result<Option<PathBuf>, LogError> {
     // It may have been opened by its name alone, and never been read.
-    let known = names::read_partition_metadata(&*store.disk, &p.path().join(names::PARTITION_METADATA)).ok().flatten();
+    let known =
+        names::read_partition_metadata(&*store.disk, &p.path().join(names::PARTITION_METADATA))
+            .ok()
+            .flatten();
     let id = known.unwrap_or(p.topic_id());
     if how == Leaving::Aside {
         store.put_aside(p.topic(), p.partition(), id, "no topic has it any more")?;

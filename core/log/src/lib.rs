@@ -1,9 +1,11 @@
-//! One partition on disk, in Kafka's format: segments with their offset and time index, leader epochs, producer state, recovery,
-//! retention and compaction; and the data directory that holds the partitions, with its lock, checkpoints and group commit.
+//! One partition on disk, in Kafka's format: segments with their offset and time index, leader
+//! epochs, producer state, recovery, retention and compaction; and the data directory that holds
+//! the partitions, with its lock, checkpoints and group commit.
 //!
-//! Owns every file below a data directory but the metadata log's content. Does not own who may append (the broker), when a
-//! request is answered (the broker) or replication. Everything goes through base's `Disk` and `Clock`, so the simulated disk of
-//! [`sim`] drives the same code as the operating system's.
+//! Owns every file below a data directory but the metadata log's content. Does not own who may
+//! append (the broker), when a request is answered (the broker) or replication. Everything goes
+//! through base's `Disk` and `Clock`, so the simulated disk of [`sim`] drives the same code as the
+//! operating system's.
 //!
 //! The modules, each of which uses only those in its own row and below:
 //!
@@ -19,8 +21,8 @@
 //! | `store`, `points`, `room`, `findings`, `trash` | the directory without its partitions |
 //! | the rest | files and their forms |
 //!
-//! Locks are taken in this order: a partition's `cleaning`, its `state`, `checkpointing` of `points`, the journal, the syncer's `sync`,
-//! its `view`.
+//! Locks are taken in this order: a partition's `cleaning`, its `state`, `checkpointing` of
+//! `points`, the journal, the syncer's `sync`, its `view`.
 
 // Kafka's file names are what they are, case and all.
 #![allow(clippy::case_sensitive_file_extension_comparisons)]

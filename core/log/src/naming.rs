@@ -11,11 +11,12 @@ use wellhead_base::ids::topic_name_valid;
 pub(crate) fn parse_dir_name(name: &str) -> Option<(&str, i32)> {
     let (topic, partition) = name.rsplit_once('-')?;
     let number: i32 = partition.parse().ok()?;
-    (topic_name_valid(topic) && number >= 0 && number.to_string() == partition).then_some((topic, number))
+    (topic_name_valid(topic) && number >= 0 && number.to_string() == partition)
+        .then_some((topic, number))
 }
 
-/// `topic-0.<id>-delete`, shortened to what a file system takes, as Kafka names folders that it is about to
-/// remove. `n` tells several of one name apart, from 1.
+/// `topic-0.<id>-delete`, shortened to what a file system takes, as Kafka names folders that it is
+/// about to remove. `n` tells several of one name apart, from 1.
 pub(crate) fn aside_name(topic: &str, partition: i32, id: TopicId, n: u32, suffix: &str) -> String {
     let mut tail = format!("-{partition}.");
     for b in id.0 {
@@ -32,13 +33,17 @@ pub(crate) fn aside_name(topic: &str, partition: i32, id: TopicId, n: u32, suffi
 /// Whether a folder of this name was left by a deletion: `topic-0.<id>-delete`.
 pub(crate) fn is_deleted_name(name: &str) -> bool {
     let parts = name.strip_suffix("-delete").and_then(|n| n.rsplit_once('.'));
-    parts.is_some_and(|(of, id)| !id.is_empty() && of.rsplit_once('-').is_some_and(|(_, n)| n.parse::<i32>().is_ok()))
+    parts.is_some_and(|(of, id)| {
+        !id.is_empty() && of.rsplit_once('-').is_some_and(|(_, n)| n.parse::<i32>().is_ok())
+    })
 }
 
 /// Whether a file of this name in a partition's folder is the partition's.
 pub(crate) fn is_partitions(name: &str) -> bool {
     let bare = name.strip_suffix(".tmp").unwrap_or(name);
-    let of_segment = bare.split_once('.').is_some_and(|(base, suffix)| parse_name(bare, suffix).is_some() && !base.is_empty());
+    let of_segment = bare
+        .split_once('.')
+        .is_some_and(|(base, suffix)| parse_name(bare, suffix).is_some() && !base.is_empty());
     of_segment || [names::LEADER_EPOCHS, names::PARTITION_METADATA].contains(&bare)
 }
 

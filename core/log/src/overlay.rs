@@ -1,7 +1,8 @@
-//! A disk that leaves the one below it as it is: what is written stays in memory, and is read from there.
+//! A disk that leaves the one below it as it is: what is written stays in memory, and is read from
+//! there.
 //!
-//! So the code that opens a data directory can be run on one that must not change. Does not own: locks, which
-//! nobody takes here; syncs, which do nothing.
+//! So the code that opens a data directory can be run on one that must not change. Does not own:
+//! locks, which nobody takes here; syncs, which do nothing.
 
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
@@ -68,13 +69,16 @@ impl Disk for Overlay {
     fn open(&self, path: &Path, mode: OpenMode) -> io::Result<Arc<dyn DiskFile>> {
         let mut changes = self.changes.lock();
         match changes.here.get(path) {
-            Some(_) if mode == OpenMode::CreateNew => return Err(io::ErrorKind::AlreadyExists.into()),
+            Some(_) if mode == OpenMode::CreateNew => {
+                return Err(io::ErrorKind::AlreadyExists.into());
+            }
             Some(Node::File(f)) => return Ok(f.clone()),
             Some(Node::Dir) => return Err(io::ErrorKind::IsADirectory.into()),
             None => {}
         }
         let there = if changes.shows(path) {
-            // As who opens it for writing would, so that its errors are the same; nothing is written through it.
+            // As who opens it for writing would, so that its errors are the same; nothing is
+            // written through it.
             let as_if = if mode == OpenMode::Read { OpenMode::Read } else { OpenMode::ReadWrite };
             self.below.open(path, as_if)
         } else {
@@ -84,9 +88,14 @@ impl Disk for Overlay {
             (Ok(_), OpenMode::CreateNew) => return Err(io::ErrorKind::AlreadyExists.into()),
             (Ok(f), _) => {
                 let len = f.len()?;
-                OverFile { below: Some(f), over: Mutex::new(Over { len, below_len: len, writes: Vec::new() }) }
+                OverFile {
+                    below: Some(f),
+                    over: Mutex::new(Over { len, below_len: len, writes: Vec::new() }),
+                }
             }
-            (Err(e), OpenMode::Create | OpenMode::CreateNew) if e.kind() == io::ErrorKind::NotFound => {
+            (Err(e), OpenMode::Create | OpenMode::CreateNew)
+                if e.kind() == io::ErrorKind::NotFound =>
+            {
                 OverFile { below: None, over: Mutex::default() }
             }
             (Err(e), _) => return Err(e),
@@ -109,8 +118,11 @@ impl Disk for Overlay {
         let mut names: BTreeMap<PathBuf, bool> = BTreeMap::new();
         if changes.shows(path) {
             match self.below.read_dir(path) {
-                Ok(there) => names.extend(there.into_iter().filter(|n| changes.shows(&path.join(&n.0)))),
-                Err(e) if e.kind() == io::ErrorKind::NotFound && changes.here.contains_key(path) => {}
+                Ok(there) => {
+                    names.extend(there.into_iter().filter(|n| changes.shows(&path.join(&n.0))));
+                }
+                Err(e)
+                    if e.kind() == io::ErrorKind::NotFound && changes.here.contains_key(path) => {}
                 Err(e) => return Err(e),
             }
         } else if !changes.here.contains_key(path) {
@@ -173,7 +185,8 @@ impl DiskFile for OverFile {
         for (at, bytes) in &over.writes {
             let (from, to) = ((*at).max(offset), (at + bytes.len() as u64).min(end));
             if from < to {
-                buf[(from - offset) as usize..(to - offset) as usize].copy_from_slice(&bytes[(from - at) as usize..(to - at) as usize]);
+                buf[(from - offset) as usize..(to - offset) as usize]
+                    .copy_from_slice(&bytes[(from - at) as usize..(to - at) as usize]);
             }
         }
         Ok(n)

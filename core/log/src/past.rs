@@ -29,32 +29,65 @@ pub struct Passed {
     pub kept: Option<PathBuf>,
 }
 
-/// Makes a partition of the data directory at `path` usable that is out of service, or at whose records readers stop, because files
-/// are damaged or missing. The node must be down: `LogError::Locked` when it is not. Blocks for as long as reading the partition
-/// takes, and needs room for one segment.
+/// Makes a partition of the data directory at `path` usable that is out of service, or at whose
+/// records readers stop, because files are damaged or missing. The node must be down:
+/// `LogError::Locked` when it is not. Blocks for as long as reading the partition takes, and needs
+/// room for one segment.
 ///
-/// **What is lost:** the records of each batch that is not whole, and those that are not there at all; the answer names their
-/// offsets. Everything else stays under its own offset. The damaged bytes are kept beside the log as `<segment>.log.damaged-<position>`
-/// until somebody removes them, so that an expert may still look at them. Readers pass over the lost offsets without an error.
+/// **What is lost:** the records of each batch that is not whole, and those that are not there at
+/// all; the answer names their offsets. Everything else stays under its own offset. The damaged
+/// bytes are kept beside the log as `<segment>.log.damaged-<position>` until somebody removes them,
+/// so that an expert may still look at them. Readers pass over the lost offsets without an error.
 ///
-/// A partition without a folder, or without any record, becomes an empty one that goes on behind the offsets that it had. A damaged
-/// place that is not there any more is no error: nothing is given up then.
-pub fn go_past(path: &Path, disk: Arc<dyn Disk>, clock: Arc<dyn Clock>, topic: &str, partition: i32) -> Result<Vec<Passed>, LogError> {
+/// A partition without a folder, or without any record, becomes an empty one that goes on behind
+/// the offsets that it had. A damaged place that is not there any more is no error: nothing is
+/// given up then.
+pub fn go_past(
+    path: &Path,
+    disk: Arc<dyn Disk>,
+    clock: Arc<dyn Clock>,
+    topic: &str,
+    partition: i32,
+) -> Result<Vec<Passed>, LogError> {
     pass(path, disk, clock, topic, partition, true)
 }
 
 /// What [`go_past`] would give up. Changes nothing and takes no lock.
-pub fn cost_of_going_past(path: &Path, disk: Arc<dyn Disk>, clock: Arc<dyn Clock>, topic: &str, partition: i32) -> Result<Vec<Passed>, LogError> {
+pub fn cost_of_going_past(
+    path: &Path,
+    disk: Arc<dyn Disk>,
+    clock: Arc<dyn Clock>,
+    topic: &str,
+    partition: i32,
+) -> Result<Vec<Passed>, LogError> {
     pass(path, Overlay::of(disk), clock, topic, partition, false)
 }
 
-fn pass(path: &Path, disk: Arc<dyn Disk>, clock: Arc<dyn Clock>, topic: &str, partition: i32, act: bool) -> Result<Vec<Passed>, LogError> {
-    let options = LogDirOptions { commit: CommitMode::Manual, recover_at_close_ms: 0, ..LogDirOptions::default() };
+fn pass(
+    path: &Path,
+    disk: Arc<dyn Disk>,
+    clock: Arc<dyn Clock>,
+    topic: &str,
+    partition: i32,
+    act: bool,
+) -> Result<Vec<Passed>, LogError> {
+    let options = LogDirOptions {
+        commit: CommitMode::Manual,
+        recover_at_close_ms: 0,
+        ..LogDirOptions::default()
+    };
     if !disk.exists(path) {
         return Err(LogError::Invalid(format!("there is no {}", path.display()).into()));
     }
     let dir = LogDir::open(path, disk, clock, options)?;
-    let passed = Partition { dir: &dir, path: path.join(format!("{topic}-{partition}")), topic, partition, act }.pass();
+    let passed = Partition {
+        dir: &dir,
+        path: path.join(format!("{topic}-{partition}")),
+        topic,
+        partition,
+        act,
+    }
+    .pass();
     let closed = dir.close();
     let passed = passed?;
     closed.map(|()| passed)
@@ -72,27 +105,46 @@ struct Partition<'a> {
 impl Partition<'_> {
     fn pass(&self) -> Result<Vec<Passed>, LogError> {
         if self.topic == METADATA {
-            let what = format!("nothing of {} can be given up: it says which topics there are. Restore it from a copy", self.path.display());
+            let what = format!(
+                "nothing of {} can be given up: it says which topics there are. Restore it from a \
+                 copy",
+                self.path.display()
+            );
             return Err(LogError::Invalid(what.into()));
         }
         let store = self.dir.store();
         let disk = &*store.disk;
         let key = (self.topic.to_owned(), self.partition);
         if disk.exists(&self.path)
-            && disk.read_dir(&self.path).is_err_and(|e| [io::ErrorKind::NotADirectory, io::ErrorKind::NotFound].contains(&e.kind()))
+            && disk.read_dir(&self.path).is_err_and(|e| {
+                [io::ErrorKind::NotADirectory, io::ErrorKind::NotFound].contains(&e.kind())
+            })
         {
             // A file, or a link that leads nowhere.
-            store.put_aside(self.topic, self.partition, TopicId::ZERO, "the partition's folder belongs there")?;
+            store.put_aside(
+                self.topic,
+                self.partition,
+                TopicId::ZERO,
+                "the partition's folder belongs there",
+            )?;
             self.dir.shared().remove(&format!("{}-{}", self.topic, self.partition));
         }
-        let durable = store.points.recovery_point(&key.0, key.1).max(store.points.log_start(&key.0, key.1));
+        let durable =
+            store.points.recovery_point(&key.0, key.1).max(store.points.log_start(&key.0, key.1));
         let bases = match disk.read_dir(&self.path) {
             Ok(names) => {
-                let mut bases: Vec<i64> = names.iter().filter_map(|n| parse_name(n.0.to_str()?, "log")).collect();
+                let mut bases: Vec<i64> =
+                    names.iter().filter_map(|n| parse_name(n.0.to_str()?, "log")).collect();
                 bases.sort_unstable();
                 bases
             }
-            Err(e) if e.kind() == io::ErrorKind::NotFound && durable > 0 && !disk.exists(&self.path) => Vec::new(),
+            Err(e)
+                if e.kind() == io::ErrorKind::NotFound
+                    && durable > 0
+                    && !disk.exists(&self.path) =>
+            {
+                Vec::new()
+            }
             Err(e) => return Err(LogError::io("listing", &self.path, e)),
         };
         let mut segments = Vec::with_capacity(bases.len());
@@ -108,7 +160,11 @@ impl Partition<'_> {
             let (found, _) = damages(s, segments.get(i + 1).map(|n| n.base), compacted)?;
             if !self.act {
                 let kept = |d: &Damage| (d.to > d.from).then(|| copy_path(&s.log, s.base, d.from));
-                passed.extend(found.iter().map(|d| Passed { first: d.first, next: d.next, kept: kept(d) }));
+                passed.extend(found.iter().map(|d| Passed {
+                    first: d.first,
+                    next: d.next,
+                    kept: kept(d),
+                }));
             } else if !found.is_empty() {
                 passed.extend(self.write_anew(s, &found)?);
             }
@@ -117,7 +173,9 @@ impl Partition<'_> {
             return Ok(passed);
         }
         // What is still wrong is said now and not at the next start.
-        self.dir.partition(self.topic, self.partition, TopicId::ZERO, LogConfig::default())?.load()?;
+        self.dir
+            .partition(self.topic, self.partition, TopicId::ZERO, LogConfig::default())?
+            .load()?;
         Ok(passed)
     }
 
@@ -143,7 +201,8 @@ impl Partition<'_> {
         Ok(vec![Passed { first, next: offset, kept: None }])
     }
 
-    /// Puts a file in the place of a segment's that has an empty batch where it is damaged. The old one's bytes there are kept first.
+    /// Puts a file in the place of a segment's that has an empty batch where it is damaged. The old
+    /// one's bytes there are kept first.
     fn write_anew(&self, s: &Segment, found: &[Damage]) -> Result<Vec<Passed>, LogError> {
         let disk = &*self.dir.store().disk;
         let input = s.log.open()?;
@@ -159,12 +218,17 @@ impl Partition<'_> {
             while first < d.next {
                 // One batch takes two thousand million offsets at most.
                 let next = d.next.min(first.saturating_add(i64::from(i32::MAX)));
-                let batch = empty_batch(first, next, epoch).expect("offsets that rise, and not too many");
+                let batch =
+                    empty_batch(first, next, epoch).expect("offsets that rise, and not too many");
                 output.write_all_at(&batch, at).map_err(io)?;
                 at += batch.len() as u64;
                 first = next;
             }
-            let kept = if d.to > d.from { Some(keep_copy(disk, &s.log, s.base, d.from, d.to)?) } else { None };
+            let kept = if d.to > d.from {
+                Some(keep_copy(disk, &s.log, s.base, d.from, d.to)?)
+            } else {
+                None
+            };
             passed.push(Passed { first: d.first, next: d.next, kept });
             from = d.to;
         }
@@ -181,7 +245,8 @@ impl Partition<'_> {
     }
 }
 
-/// Copies the batches between two positions; gives where the output ends. `epoch` becomes the last one's.
+/// Copies the batches between two positions; gives where the output ends. `epoch` becomes the last
+/// one's.
 fn copy_whole(
     s: &Segment,
     input: &dyn DiskFile,
@@ -193,7 +258,9 @@ fn copy_whole(
     let mut scan = CrcScan::new(input, range.start, range.end);
     while let Some((pos, h)) = scan.next(s.base).map_err(|e| s.stopped(e))? {
         let h: Header = h;
-        output.write_all_at(scan.batch(pos, &h), at).map_err(|e| LogError::io("copying", s.log.path(), e))?;
+        output
+            .write_all_at(scan.batch(pos, &h), at)
+            .map_err(|e| LogError::io("copying", s.log.path(), e))?;
         at += h.len;
         *epoch = h.leader_epoch.max(*epoch);
     }

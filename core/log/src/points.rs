@@ -2,7 +2,8 @@
 //! recovery points, log starts, cleaner points and high watermarks.
 //!
 //! Owns: these files, and what they say now. Does not own: which figures are true
-//! ([`crate::sync`]), when they are written ([`crate::commit`]), their form ([`crate::checkpoint`]).
+//! ([`crate::sync`]), when they are written ([`crate::commit`]), their form
+//! ([`crate::checkpoint`]).
 //! Invariants: a map changes only after its file has, durably. A recovery point is lowered before
 //! a truncation.
 
@@ -21,14 +22,17 @@ pub(crate) struct Points {
     log_starts: Mutex<Offsets>,
     cleaner_points: Mutex<Offsets>,
     watermarks: Mutex<Offsets>,
-    /// One checkpoint at a time: two would write the same temporary file. Taken after a partition's state, never before.
+    /// One checkpoint at a time: two would write the same temporary file. Taken after a partition's
+    /// state, never before.
     checkpointing: Mutex<()>,
 }
 
 impl Points {
     /// As the files in the directory at `path` have them.
     pub(crate) fn read(path: &Path, disk: &Arc<dyn Disk>) -> Result<Self, LogError> {
-        let read = |name: &str| Ok::<_, LogError>(files::read_offsets(&**disk, &path.join(name))?.unwrap_or_default());
+        let read = |name: &str| {
+            Ok::<_, LogError>(files::read_offsets(&**disk, &path.join(name))?.unwrap_or_default())
+        };
         Ok(Self {
             recovery_points: Mutex::new(read(files::RECOVERY_POINTS)?),
             log_starts: Mutex::new(read(files::LOG_STARTS)?),
@@ -40,7 +44,8 @@ impl Points {
         })
     }
 
-    /// Gives `f` the partitions of which records were durable, sorted; that stays so until it returns.
+    /// Gives `f` the partitions of which records were durable, sorted; that stays so until it
+    /// returns.
     pub(crate) fn with_known<T>(&self, f: impl FnOnce(BTreeSet<(String, i32)>) -> T) -> T {
         let (points, starts) = (self.recovery_points.lock(), self.log_starts.lock());
         f(points.iter().chain(starts.iter()).filter(|p| *p.1 > 0).map(|p| p.0.clone()).collect())
@@ -58,7 +63,12 @@ impl Points {
     pub(crate) fn cleaner_point(&self, topic: &str, partition: i32) -> i64 {
         self.cleaner_points.lock().get(&(topic.to_owned(), partition)).copied().unwrap_or(0)
     }
-    pub(crate) fn set_cleaner_point(&self, topic: &str, partition: i32, offset: i64) -> Result<(), LogError> {
+    pub(crate) fn set_cleaner_point(
+        &self,
+        topic: &str,
+        partition: i32,
+        offset: i64,
+    ) -> Result<(), LogError> {
         let _one = self.checkpointing.lock();
         let mut points = self.cleaner_points.lock().clone();
         points.insert((topic.to_owned(), partition), offset);
@@ -68,7 +78,12 @@ impl Points {
     }
 
     /// Notes a log start durably.
-    pub(crate) fn set_log_start(&self, topic: &str, partition: i32, offset: i64) -> Result<(), LogError> {
+    pub(crate) fn set_log_start(
+        &self,
+        topic: &str,
+        partition: i32,
+        offset: i64,
+    ) -> Result<(), LogError> {
         let _one = self.checkpointing.lock();
         let mut starts = self.log_starts.lock().clone();
         starts.insert((topic.to_owned(), partition), offset);
@@ -77,7 +92,8 @@ impl Points {
         Ok(())
     }
 
-    /// Drops what the checkpoints say of these partitions, durably if they said anything: they are deleted, or begin anew.
+    /// Drops what the checkpoints say of these partitions, durably if they said anything: they are
+    /// deleted, or begin anew.
     pub(crate) fn forget(&self, partitions: &[(String, i32)]) -> Result<(), LogError> {
         let _one = self.checkpointing.lock();
         for (map, name) in [
@@ -99,11 +115,19 @@ impl Points {
         Ok(())
     }
 
-    /// Lowers the recovery point on disk, and the watermark, before bytes above `offset` are cut off.
-    pub(crate) fn lower_recovery_point(&self, topic: &str, partition: i32, offset: i64) -> Result<(), LogError> {
+    /// Lowers the recovery point on disk, and the watermark, before bytes above `offset` are cut
+    /// off.
+    pub(crate) fn lower_recovery_point(
+        &self,
+        topic: &str,
+        partition: i32,
+        offset: i64,
+    ) -> Result<(), LogError> {
         let _one = self.checkpointing.lock();
         let key = (topic.to_owned(), partition);
-        for (map, name) in [(&self.recovery_points, files::RECOVERY_POINTS), (&self.watermarks, files::WATERMARKS)] {
+        for (map, name) in
+            [(&self.recovery_points, files::RECOVERY_POINTS), (&self.watermarks, files::WATERMARKS)]
+        {
             let mut points = map.lock().clone();
             if points.get(&key).is_some_and(|&p| p > offset) {
                 points.insert(key.clone(), offset);
@@ -117,7 +141,8 @@ impl Points {
     /// Begins a checkpoint. Nobody else changes a file until it is written or dropped.
     pub(crate) fn begin(&self) -> Checkpoint<'_> {
         let one = self.checkpointing.lock();
-        let (points, starts) = (self.recovery_points.lock().clone(), self.log_starts.lock().clone());
+        let (points, starts) =
+            (self.recovery_points.lock().clone(), self.log_starts.lock().clone());
         let watermarks = self.watermarks.lock().clone();
         Checkpoint { of: self, points, starts, watermarks, _one: one }
     }
@@ -149,7 +174,8 @@ impl Checkpoint<'_> {
             self.watermarks.insert(key.clone(), offset);
         }
         self.points.insert(key.clone(), point.durable);
-        // One below the first segment stays: that the segments before it are gone may not be durable yet.
+        // One below the first segment stays: that the segments before it are gone may not be
+        // durable yet.
         if let Some(offset) = point.start {
             self.starts.insert(key, offset);
         }

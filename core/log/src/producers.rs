@@ -1,11 +1,13 @@
-//! What a partition remembers of idempotent producers: the last batches of each, so that a retried batch is answered and not
-//! appended again, and a batch that skips one is refused. The rules are Kafka's (`ProducerStateManager`), as is the snapshot file.
+//! What a partition remembers of idempotent producers: the last batches of each, so that a retried
+//! batch is answered and not appended again, and a batch that skips one is refused. The rules are
+//! Kafka's (`ProducerStateManager`), as is the snapshot file.
 //!
-//! A producer is forgotten some time after it was last heard of. That is no matter of its records' times: who writes last year's events
-//! is as much alive as others.
+//! A producer is forgotten some time after it was last heard of. That is no matter of its records'
+//! times: who writes last year's events is as much alive as others.
 //!
-//! Pure but for nothing: files come and go as bytes. Legal: a producer that is not known may begin at any sequence (its records may
-//! have been deleted); a known one must continue at the next sequence, or begin a higher epoch at 0.
+//! Pure but for nothing: files come and go as bytes. Legal: a producer that is not known may begin
+//! at any sequence (its records may have been deleted); a known one must continue at the next
+//! sequence, or begin a higher epoch at 0.
 
 use crate::batch::Header;
 use std::collections::{HashMap, VecDeque};
@@ -54,7 +56,14 @@ struct Entry {
 
 impl Entry {
     fn new(epoch: i16) -> Self {
-        Self { epoch, batches: VecDeque::new(), last_timestamp: -1, heard_ms: None, coordinator_epoch: -1, txn_first_offset: -1 }
+        Self {
+            epoch,
+            batches: VecDeque::new(),
+            last_timestamp: -1,
+            heard_ms: None,
+            coordinator_epoch: -1,
+            txn_first_offset: -1,
+        }
     }
     fn note(&mut self, h: &Header) {
         if h.producer_epoch != self.epoch {
@@ -99,16 +108,21 @@ pub(crate) struct Producers {
 }
 
 impl Producers {
-    /// Judges one append's batches in their order; a later one may continue an earlier one. A duplicate anywhere makes the whole
-    /// append a duplicate, as Kafka has it (a produce request holds one batch per partition).
-    pub(crate) fn judge<'h>(&self, batches: impl Iterator<Item = &'h Header>) -> Result<Verdict, SequenceError> {
+    /// Judges one append's batches in their order; a later one may continue an earlier one. A
+    /// duplicate anywhere makes the whole append a duplicate, as Kafka has it (a produce request
+    /// holds one batch per partition).
+    pub(crate) fn judge<'h>(
+        &self,
+        batches: impl Iterator<Item = &'h Header>,
+    ) -> Result<Verdict, SequenceError> {
         let mut staged: Vec<(i64, Entry)> = Vec::new();
         for h in batches.filter(|h| h.producer_id >= 0) {
             if !staged.iter().any(|s| s.0 == h.producer_id) {
                 let entry = self.map.get(&h.producer_id).cloned().unwrap_or_else(|| Entry::new(-1));
                 staged.push((h.producer_id, entry));
             }
-            let entry = &mut staged.iter_mut().find(|s| s.0 == h.producer_id).expect("just put there").1;
+            let entry =
+                &mut staged.iter_mut().find(|s| s.0 == h.producer_id).expect("just put there").1;
             if let Some(d) = duplicate(entry, h) {
                 return Ok(d);
             }
@@ -159,8 +173,9 @@ impl Producers {
         all
     }
 
-    /// Kafka's snapshots keep the last batch of each producer only. `replayed` was built from the log's tail: where its last batch of a
-    /// producer is the same, it may know more of the batches before that.
+    /// Kafka's snapshots keep the last batch of each producer only. `replayed` was built from the
+    /// log's tail: where its last batch of a producer is the same, it may know more of the batches
+    /// before that.
     pub(crate) fn refill(&mut self, replayed: &Self) {
         for (id, e) in &mut self.map {
             if let Some(r) = replayed.map.get(id)
@@ -173,10 +188,12 @@ impl Producers {
         }
     }
 
-    /// Kafka's `.snapshot`: version 1 (2 bytes), CRC-32C of what follows it (4), count (4), and entries of 46 bytes. Kafka writes one
-    /// entry a producer, with its last batch; we write one a remembered batch, oldest first, so that a batch that is sent again after
-    /// a restart is recognized. Of several entries of a producer Kafka keeps the last one. By its time the producer is forgotten
-    /// one day: where the records are so old that it soon would be, it is when the producer was heard of.
+    /// Kafka's `.snapshot`: version 1 (2 bytes), CRC-32C of what follows it (4), count (4), and
+    /// entries of 46 bytes. Kafka writes one entry a producer, with its last batch; we write one a
+    /// remembered batch, oldest first, so that a batch that is sent again after a restart is
+    /// recognized. Of several entries of a producer Kafka keeps the last one. By its time the
+    /// producer is forgotten one day: where the records are so old that it soon would be, it is
+    /// when the producer was heard of.
     pub(crate) fn to_snapshot(&self, now_ms: i64, expiration_ms: i64) -> Vec<u8> {
         let mut out = Vec::with_capacity(10 + self.map.len() * ENTRY_BYTES);
         out.extend_from_slice(&1i16.to_be_bytes());
@@ -186,17 +203,29 @@ impl Producers {
         ids.sort_unstable();
         for id in ids {
             let e = &self.map[&id];
-            let none = Remembered { last_sequence: -1, last_offset: -1, offset_delta: 0, timestamp: e.last_timestamp };
+            let none = Remembered {
+                last_sequence: -1,
+                last_offset: -1,
+                offset_delta: 0,
+                timestamp: e.last_timestamp,
+            };
             let old = now_ms.saturating_sub(e.last_timestamp) >= expiration_ms / 2;
-            let last_ms = if old { e.last_timestamp.max(e.heard_ms.unwrap_or(now_ms)) } else { e.last_timestamp };
+            let last_ms = if old {
+                e.last_timestamp.max(e.heard_ms.unwrap_or(now_ms))
+            } else {
+                e.last_timestamp
+            };
             let last = e.batches.len().saturating_sub(1);
-            for (i, b) in e.batches.iter().chain(e.batches.is_empty().then_some(&none)).enumerate() {
+            for (i, b) in e.batches.iter().chain(e.batches.is_empty().then_some(&none)).enumerate()
+            {
                 out.extend_from_slice(&id.to_be_bytes());
                 out.extend_from_slice(&e.epoch.to_be_bytes());
                 out.extend_from_slice(&b.last_sequence.to_be_bytes());
                 out.extend_from_slice(&b.last_offset.to_be_bytes());
                 out.extend_from_slice(&b.offset_delta.to_be_bytes());
-                out.extend_from_slice(&(if i == last { last_ms } else { b.timestamp }).to_be_bytes());
+                out.extend_from_slice(
+                    &(if i == last { last_ms } else { b.timestamp }).to_be_bytes(),
+                );
                 out.extend_from_slice(&e.coordinator_epoch.to_be_bytes());
                 out.extend_from_slice(&e.txn_first_offset.to_be_bytes());
                 count += 1;
@@ -211,7 +240,8 @@ impl Producers {
     /// None when the bytes are no such snapshot.
     pub(crate) fn from_snapshot(bytes: &[u8]) -> Option<Self> {
         let (head, entries) = bytes.split_at_checked(10)?;
-        let (version, crc, count) = (&head[..2], &head[2..6], i32::from_be_bytes(head[6..10].try_into().ok()?));
+        let (version, crc, count) =
+            (&head[..2], &head[2..6], i32::from_be_bytes(head[6..10].try_into().ok()?));
         if version != 1i16.to_be_bytes() || crc != crc32c(&bytes[6..]).to_be_bytes() {
             return None;
         }
@@ -222,7 +252,12 @@ impl Producers {
         for b in entries.chunks_exact(ENTRY_BYTES) {
             let i64_at = |at: usize| i64::from_be_bytes(b[at..at + 8].try_into().expect("8 bytes"));
             let i32_at = |at: usize| i32::from_be_bytes(b[at..at + 4].try_into().expect("4 bytes"));
-            let last = Remembered { last_sequence: i32_at(10), last_offset: i64_at(14), offset_delta: i32_at(22), timestamp: i64_at(26) };
+            let last = Remembered {
+                last_sequence: i32_at(10),
+                last_offset: i64_at(14),
+                offset_delta: i32_at(22),
+                timestamp: i64_at(26),
+            };
             let epoch = i16::from_be_bytes(b[8..10].try_into().expect("2 bytes"));
             let entry = map.entry(i64_at(0)).or_insert_with(|| Entry::new(epoch));
             if entry.epoch != epoch {
@@ -248,28 +283,45 @@ fn duplicate(entry: &Entry, h: &Header) -> Option<Verdict> {
     if h.producer_epoch != entry.epoch || h.base_sequence < 0 {
         return None;
     }
-    let d = entry.batches.iter().find(|b| b.first_sequence() == h.base_sequence && b.last_sequence == h.last_sequence())?;
-    Some(Verdict::Duplicate { base_offset: d.last_offset - i64::from(d.offset_delta), last_offset: d.last_offset, timestamp: d.timestamp })
+    let d = entry
+        .batches
+        .iter()
+        .find(|b| b.first_sequence() == h.base_sequence && b.last_sequence == h.last_sequence())?;
+    Some(Verdict::Duplicate {
+        base_offset: d.last_offset - i64::from(d.offset_delta),
+        last_offset: d.last_offset,
+        timestamp: d.timestamp,
+    })
 }
 
 fn check(entry: &Entry, h: &Header) -> Result<(), SequenceError> {
     if h.producer_epoch < entry.epoch {
         return Err(SequenceError {
             code: Code::INVALID_PRODUCER_EPOCH,
-            message: format!("producer {} has epoch {}, and {} was seen already", h.producer_id, h.producer_epoch, entry.epoch),
+            message: format!(
+                "producer {} has epoch {}, and {} was seen already",
+                h.producer_id, h.producer_epoch, entry.epoch
+            ),
         });
     }
     let out_of_order = |expected: String| {
         Err(SequenceError {
             code: Code::OUT_OF_ORDER_SEQUENCE_NUMBER,
-            message: format!("producer {} sends sequence {} where {expected} is next", h.producer_id, h.base_sequence),
+            message: format!(
+                "producer {} sends sequence {} where {expected} is next",
+                h.producer_id, h.base_sequence
+            ),
         })
     };
     if entry.epoch == -1 {
         return Ok(());
     }
     if h.producer_epoch != entry.epoch {
-        return if h.base_sequence == 0 { Ok(()) } else { out_of_order(format!("0 (the first of epoch {})", h.producer_epoch)) };
+        return if h.base_sequence == 0 {
+            Ok(())
+        } else {
+            out_of_order(format!("0 (the first of epoch {})", h.producer_epoch))
+        };
     }
     match entry.batches.back() {
         None if h.base_sequence == 0 => Ok(()),
@@ -311,7 +363,10 @@ mod tests {
         p.note(&batch(1, 0, 0, 10, 0));
         p.note(&batch(1, 0, 10, 5, 10));
         assert_eq!(judge(&p, batch(1, 0, 15, 1, 15)), Ok(Verdict::Append));
-        assert_eq!(judge(&p, batch(1, 0, 0, 10, 0)), Ok(Verdict::Duplicate { base_offset: 0, last_offset: 9, timestamp: 7 }));
+        assert_eq!(
+            judge(&p, batch(1, 0, 0, 10, 0)),
+            Ok(Verdict::Duplicate { base_offset: 0, last_offset: 9, timestamp: 7 })
+        );
         assert_eq!(code(judge(&p, batch(1, 0, 16, 1, 15))), Code::OUT_OF_ORDER_SEQUENCE_NUMBER);
         assert_eq!(code(judge(&p, batch(1, 0, 10, 4, 15))), Code::OUT_OF_ORDER_SEQUENCE_NUMBER);
         assert_eq!(judge(&p, batch(1, 1, 0, 1, 15)), Ok(Verdict::Append));
@@ -323,7 +378,10 @@ mod tests {
         assert_eq!(judge(&p, batch(2, 0, 0, 1, 18)), Ok(Verdict::Append));
         p.note(&batch(3, 0, i32::MAX, 2, 18));
         assert_eq!(judge(&p, batch(3, 0, 1, 1, 20)), Ok(Verdict::Append));
-        assert_eq!(judge(&p, batch(3, 0, i32::MAX, 2, 20)), Ok(Verdict::Duplicate { base_offset: 18, last_offset: 19, timestamp: 7 }));
+        assert_eq!(
+            judge(&p, batch(3, 0, i32::MAX, 2, 20)),
+            Ok(Verdict::Duplicate { base_offset: 18, last_offset: 19, timestamp: 7 })
+        );
         let two = [batch(1, 1, 1, 2, 20), batch(1, 1, 3, 1, 22)];
         assert_eq!(p.judge(two.iter()), Ok(Verdict::Append));
         let gap = [batch(1, 1, 1, 2, 20), batch(1, 1, 4, 1, 22)];

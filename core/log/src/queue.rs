@@ -50,7 +50,8 @@ impl<T> Queue<T> {
             self.wake.notify_one();
         }
     }
-    /// Something was appended that the commit thread has nothing to do for but a checkpoint in its time.
+    /// Something was appended that the commit thread has nothing to do for but a checkpoint in its
+    /// time.
     pub(crate) fn moved(&self) {
         if !self.unnoted.load(Ordering::Relaxed) && !self.unnoted.swap(true, Ordering::AcqRel) {
             // It looks under this lock before it sleeps.
@@ -86,8 +87,9 @@ impl<T> Queue<T> {
     pub(crate) fn set_unnoted(&self, unnoted: bool) {
         self.unnoted.store(unnoted, Ordering::Release);
     }
-    /// Sleeps while there is nothing to take, up to the time that `until` names (monotonic milliseconds; None: for ever). That is
-    /// asked under the lock before each sleep, so that it misses no [`Self::moved`].
+    /// Sleeps while there is nothing to take, up to the time that `until` names (monotonic
+    /// milliseconds; None: for ever). That is asked under the lock before each sleep, so that it
+    /// misses no [`Self::moved`].
     pub(crate) fn wait(&self, clock: &dyn Clock, mut until: impl FnMut() -> Option<i64>) -> Woken {
         let mut queue = self.waiting.lock();
         while queue.partitions.is_empty() && !queue.announce && !queue.stop {

@@ -1,7 +1,8 @@
 //! Reads: an offset becomes ranges of segment files, a timestamp becomes an offset.
 //!
-//! Owns: the hints, by which readers in sequence need no lookup. Works on the view that it is given, and holds no lock while files are
-//! looked at; bytes found through an open handle are never mixed with positions of another file.
+//! Owns: the hints, by which readers in sequence need no lookup. Works on the view that it is
+//! given, and holds no lock while files are looked at; bytes found through an open handle are never
+//! mixed with positions of another file.
 
 use crate::batch::HeaderScan;
 use crate::error::LogError;
@@ -33,16 +34,19 @@ pub struct FileRange {
     pub len: u64,
 }
 
-/// Whole batches in offset order, not read yet. Holding it keeps the files readable, also when retention deletes them.
+/// Whole batches in offset order, not read yet. Holding it keeps the files readable, also when
+/// retention deletes them.
 #[derive(Debug, Clone)]
 pub struct ReadSlice {
     pub parts: Vec<FileRange>,
-    /// The base offset of the first batch, which may lie before the offset asked for; the offset asked for when empty.
+    /// The base offset of the first batch, which may lie before the offset asked for; the offset
+    /// asked for when empty.
     pub base_offset: i64,
     pub high_watermark: i64,
     pub log_start: i64,
     pub log_end: i64,
-    /// Whether more could be read at once: a limit of size ended this, not the end of what is there.
+    /// Whether more could be read at once: a limit of size ended this, not the end of what is
+    /// there.
     pub more: bool,
 }
 impl ReadSlice {
@@ -109,7 +113,14 @@ impl Reader {
     }
 
     /// Whole batches from the one that holds `offset`, which lies between the view's start and end.
-    pub(crate) fn read(&self, view: &View, offset: i64, max_bytes: u64, up_to: ReadUpTo, min_one: bool) -> Result<ReadSlice, LogError> {
+    pub(crate) fn read(
+        &self,
+        view: &View,
+        offset: i64,
+        max_bytes: u64,
+        up_to: ReadUpTo,
+        min_one: bool,
+    ) -> Result<ReadSlice, LogError> {
         let limit = match up_to {
             ReadUpTo::HighWatermark => view.hw,
             ReadUpTo::LogEnd => view.end,
@@ -143,7 +154,8 @@ impl Reader {
         Ok(slice)
     }
 
-    /// Puts the batches from `offset` up to `limit` into the slice, as far as they fit. Gives the place behind them, if that is known.
+    /// Puts the batches from `offset` up to `limit` into the slice, as far as they fit. Gives the
+    /// place behind them, if that is known.
     fn gather(
         &self,
         segments: &[Arc<Segment>],
@@ -171,7 +183,8 @@ impl Reader {
                 break;
             }
             let end = visible_end(segments, i, limit);
-            let last = end < segment.size() || segments.get(i + 1).is_none_or(|s| s.base > limit.offset);
+            let last =
+                end < segment.size() || segments.get(i + 1).is_none_or(|s| s.base > limit.offset);
             if pos < end {
                 let file = segment.log.open()?;
                 if !known {
@@ -188,13 +201,18 @@ impl Reader {
                 let file = segment.log.open()?;
                 if known && slice.parts.is_empty() {
                     // The hint was right or the header does not fit.
-                    match HeaderScan::new(&*file, pos, end, segment.base).next().map_err(|e| segment.stopped(e))? {
+                    match HeaderScan::new(&*file, pos, end, segment.base)
+                        .next()
+                        .map_err(|e| segment.stopped(e))?
+                    {
                         Some((_, h)) => slice.base_offset = h.base_offset,
                         None => unreachable!("there is something before the end"),
                     }
                 }
                 known = true;
-                if let Taken::Part(behind) = take_batches(segment, file, pos..end, &mut left, min_one, slice)? {
+                if let Taken::Part(behind) =
+                    take_batches(segment, file, pos..end, &mut left, min_one, slice)?
+                {
                     return Ok(behind);
                 }
             }
@@ -216,19 +234,27 @@ impl Reader {
         Ok(None)
     }
 
-    /// Whether `next` begins where the sealed `segment` ends. Compaction leaves gaps; without it records are missing, and reading on
-    /// behind them would not tell anybody.
+    /// Whether `next` begins where the sealed `segment` ends. Compaction leaves gaps; without it
+    /// records are missing, and reading on behind them would not tell anybody.
     fn goes_on(&self, segment: &Segment, next: &Segment) -> Result<(), LogError> {
         let end = segment.ends_at()?;
         if end == next.base
             || self.folder.config().cleanup.compact
-            || segment.base < self.folder.store.points.cleaner_point(self.folder.topic(), self.folder.partition())
+            || segment.base
+                < self
+                    .folder
+                    .store
+                    .points
+                    .cleaner_point(self.folder.topic(), self.folder.partition())
         {
             return Ok(());
         }
         Err(LogError::corrupt(
             segment.log.path(),
-            format!("it ends at offset {end}, and the next segment begins at {}: records are missing", next.base),
+            format!(
+                "it ends at offset {end}, and the next segment begins at {}: records are missing",
+                next.base
+            ),
         ))
     }
 
@@ -249,26 +275,39 @@ impl Reader {
 
     /// The first visible record whose timestamp is at least `timestamp_ms`.
     pub(crate) fn at_time(&self, view: &View, timestamp_ms: i64) -> Result<Found, LogError> {
-        let (disk, interval) = (&*self.folder.store.disk, self.folder.config().index_interval_bytes);
+        let (disk, interval) =
+            (&*self.folder.store.disk, self.folder.config().index_interval_bytes);
         for (i, segment) in view.segments.iter().enumerate() {
             let sealed = i + 1 < view.segments.len();
-            if segment.base >= view.hw.offset || segment.times(disk, interval, sealed)?.max.0 < timestamp_ms {
+            if segment.base >= view.hw.offset
+                || segment.times(disk, interval, sealed)?.max.0 < timestamp_ms
+            {
                 continue;
             }
             let file = segment.log.open()?;
-            let from = segment.floor_time(disk, &*file, timestamp_ms, interval, sealed)?.max(view.log_start);
+            let from = segment
+                .floor_time(disk, &*file, timestamp_ms, interval, sealed)?
+                .max(view.log_start);
             let end = visible_end(&view.segments, i, view.hw);
-            let Some((at, _)) = segment.locate(disk, &*file, from, end, interval)? else { continue };
+            let Some((at, _)) = segment.locate(disk, &*file, from, end, interval)? else {
+                continue;
+            };
             let mut scan = HeaderScan::new(&*file, at, end, segment.base);
             while let Some((pos, h)) = scan.next().map_err(|e| segment.stopped(e))? {
                 if h.max_timestamp < timestamp_ms || h.record_count == 0 {
                     continue;
                 }
-                match find_record(segment, &*file, pos, h.len, |offset, ts| offset >= view.log_start && ts >= timestamp_ms) {
-                    Ok(Some((offset, timestamp))) => return Ok(Some((offset, timestamp, h.leader_epoch))),
+                match find_record(segment, &*file, pos, h.len, |offset, ts| {
+                    offset >= view.log_start && ts >= timestamp_ms
+                }) {
+                    Ok(Some((offset, timestamp))) => {
+                        return Ok(Some((offset, timestamp, h.leader_epoch)));
+                    }
                     Ok(None) => {}
                     // Nobody can read it, so that the first record to read from is behind it.
-                    Err(e @ LogError::Corrupt { .. }) => drop(self.folder.damaged_at(h.base_offset, e)),
+                    Err(e @ LogError::Corrupt { .. }) => {
+                        drop(self.folder.damaged_at(h.base_offset, e));
+                    }
                     Err(e) => return Err(e),
                 }
             }
@@ -278,14 +317,17 @@ impl Reader {
 
     /// The visible record with the largest timestamp (the first of equals).
     pub(crate) fn newest(&self, view: &View) -> Result<Found, LogError> {
-        let (disk, interval) = (&*self.folder.store.disk, self.folder.config().index_interval_bytes);
+        let (disk, interval) =
+            (&*self.folder.store.disk, self.folder.config().index_interval_bytes);
         let mut best: Option<(i64, usize, i64)> = None;
         for (i, segment) in view.segments.iter().enumerate() {
             let sealed = i + 1 < view.segments.len();
             if segment.base >= view.hw.offset {
                 break;
             }
-            let max = if visible_end(&view.segments, i, view.hw) == segment.size() && segment.base >= view.log_start {
+            let max = if visible_end(&view.segments, i, view.hw) == segment.size()
+                && segment.base >= view.log_start
+            {
                 segment.times(disk, interval, sealed)?.max
             } else {
                 // Part of the segment does not count: its headers are walked.
@@ -299,8 +341,12 @@ impl Reader {
         let segment = &view.segments[i];
         let file = segment.log.open()?;
         let end = visible_end(&view.segments, i, view.hw);
-        let Some((pos, h)) = segment.locate(disk, &*file, last_offset, end, interval)? else { return Ok(None) };
-        match find_record(segment, &*file, pos, h.len, |offset, ts| offset >= view.log_start && ts == timestamp) {
+        let Some((pos, h)) = segment.locate(disk, &*file, last_offset, end, interval)? else {
+            return Ok(None);
+        };
+        match find_record(segment, &*file, pos, h.len, |offset, ts| {
+            offset >= view.log_start && ts == timestamp
+        }) {
             Ok(found) => Ok(found.map(|(offset, ts)| (offset, ts, h.leader_epoch))),
             // The header says when, and where it is at the latest.
             Err(e @ LogError::Corrupt { .. }) => {
@@ -312,12 +358,17 @@ impl Reader {
     }
 
     fn max_of_part(&self, view: &View, i: usize) -> Result<(i64, i64), LogError> {
-        let (disk, interval) = (&*self.folder.store.disk, self.folder.config().index_interval_bytes);
+        let (disk, interval) =
+            (&*self.folder.store.disk, self.folder.config().index_interval_bytes);
         let segment = &view.segments[i];
         let file = segment.log.open()?;
         let end = visible_end(&view.segments, i, view.hw);
         let mut seen = Times::NONE;
-        let Some((from, _)) = segment.locate(disk, &*file, view.log_start.max(segment.base), end, interval)? else { return Ok((-1, -1)) };
+        let Some((from, _)) =
+            segment.locate(disk, &*file, view.log_start.max(segment.base), end, interval)?
+        else {
+            return Ok((-1, -1));
+        };
         let mut scan = HeaderScan::new(&*file, from, end, segment.base);
         while let Some((_, h)) = scan.next().map_err(|e| segment.stopped(e))? {
             seen.note(&h);
@@ -333,7 +384,8 @@ enum Taken {
     Part(Option<LogPos>),
 }
 
-/// Adds to the slice the whole, sound batches of `range` that fit into `left` bytes, and counts those down.
+/// Adds to the slice the whole, sound batches of `range` that fit into `left` bytes, and counts
+/// those down.
 fn take_batches(
     segment: &Segment,
     file: Arc<dyn DiskFile>,
@@ -344,9 +396,12 @@ fn take_batches(
 ) -> Result<Taken, LogError> {
     let Range { start: pos, end } = range;
     let have = end - pos;
-    let mut take = if have <= *left { have } else { segment.boundary(&*file, pos, pos + *left, end)?.0 - pos };
+    let mut take =
+        if have <= *left { have } else { segment.boundary(&*file, pos, pos + *left, end)?.0 - pos };
     if take < have && slice.parts.is_empty() && take == 0 && min_one {
-        let first = HeaderScan::new(&*file, pos, end, segment.base).next().map_err(|e| segment.stopped(e))?;
+        let first = HeaderScan::new(&*file, pos, end, segment.base)
+            .next()
+            .map_err(|e| segment.stopped(e))?;
         take = first.map_or(0, |(_, h)| h.len);
     }
     let sound = segment.sound.check(&*file, pos..pos + take).map_err(|e| segment.stopped(e))?;
@@ -367,7 +422,9 @@ fn take_batches(
         let mut next = None;
         if take > 0
             && let Some(p) = slice.parts.last()
-            && let Some((_, h)) = HeaderScan::new(&*p.file, pos + take, end, segment.base).next().map_err(|e| segment.stopped(e))?
+            && let Some((_, h)) = HeaderScan::new(&*p.file, pos + take, end, segment.base)
+                .next()
+                .map_err(|e| segment.stopped(e))?
         {
             next = Some(LogPos { offset: h.base_offset, segment: segment.base, pos: pos + take });
         }
@@ -383,21 +440,36 @@ impl Segment {
             Ok(Some((_, h))) => format!("; offset {} is behind it", h.next_offset()),
             _ => String::new(),
         };
-        LogError::corrupt(self.log.path(), format!("the batch at position {pos} is not what its checksum says{behind}"))
+        LogError::corrupt(
+            self.log.path(),
+            format!("the batch at position {pos} is not what its checksum says{behind}"),
+        )
     }
 }
 
 /// Opens the batch at `pos` and finds the first record that fits: offset and timestamp.
-fn find_record(segment: &Segment, file: &dyn DiskFile, pos: u64, len: u64, fits: impl Fn(i64, i64) -> bool) -> Result<Option<(i64, i64)>, LogError> {
+fn find_record(
+    segment: &Segment,
+    file: &dyn DiskFile,
+    pos: u64,
+    len: u64,
+    fits: impl Fn(i64, i64) -> bool,
+) -> Result<Option<(i64, i64)>, LogError> {
     let mut bytes = vec![0; len as usize];
-    file.read_exact_at(&mut bytes, pos).map_err(|e| LogError::io("reading", segment.log.path(), e))?;
-    let damaged = |e: wellhead_record::BatchError| LogError::corrupt(segment.log.path(), format!("position {pos}: {e}"));
+    file.read_exact_at(&mut bytes, pos)
+        .map_err(|e| LogError::io("reading", segment.log.path(), e))?;
+    let damaged = |e: wellhead_record::BatchError| {
+        LogError::corrupt(segment.log.path(), format!("position {pos}: {e}"))
+    };
     let batch = BatchRef::parse(&bytes).map_err(damaged)?;
     batch.verify_crc().map_err(damaged)?;
     let mut scratch = Vec::new();
     for r in batch.records(&mut scratch, DECOMPRESSED_BATCH_BYTES_MAX).map_err(damaged)? {
         let r = r.map_err(damaged)?;
-        debug_assert!(batch.timestamp_type() == TimestampType::CreateTime || r.timestamp == batch.max_timestamp());
+        debug_assert!(
+            batch.timestamp_type() == TimestampType::CreateTime
+                || r.timestamp == batch.max_timestamp()
+        );
         if fits(r.offset, r.timestamp) {
             return Ok(Some((r.offset, r.timestamp)));
         }

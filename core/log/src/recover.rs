@@ -1,12 +1,14 @@
-//! After an unclean stop: what lies past the recovery point is read and every batch's CRC checked; the log ends before the first
-//! one that is not whole.
+//! After an unclean stop: what lies past the recovery point is read and every batch's CRC checked;
+//! the log ends before the first one that is not whole.
 //!
-//! Below the recovery point everything was durable, so that damage there is an error of the disk and takes the partition out of
-//! service. Past it a bad batch is the trace of writes that a power cut kept out of order: a torn tail, or a hole with the length of
-//! unwritten sectors (which read as zeros) and later batches behind it. Neither was acknowledged, and both are cut off. Under class
-//! `fsync` a bad batch that is fully written and has whole batches behind it is neither: those were written after it, so it was
-//! probably synced, acknowledged and then damaged. That is an error too, not a truncation. Under class `page-cache` nothing was
-//! promised, and the log is cut as Kafka does.
+//! Below the recovery point everything was durable, so that damage there is an error of the disk
+//! and takes the partition out of service. Past it a bad batch is the trace of writes that a power
+//! cut kept out of order: a torn tail, or a hole with the length of unwritten sectors (which read
+//! as zeros) and later batches behind it. Neither was acknowledged, and both are cut off. Under
+//! class `fsync` a bad batch that is fully written and has whole batches behind it is neither:
+//! those were written after it, so it was probably synced, acknowledged and then damaged. That is
+//! an error too, not a truncation. Under class `page-cache` nothing was promised, and the log is
+//! cut as Kafka does.
 
 use crate::batch::{CrcScan, Header, HeaderScan, ScanStop};
 use crate::config::{Durability, LogConfig};
@@ -50,15 +52,21 @@ struct Scanned {
 }
 
 /// Leaves `segments` whole and durable. Records below `durable_below` were durable before.
-pub(crate) fn recover(p: &Folder, segments: &mut Vec<Arc<Segment>>, durable_below: i64) -> Result<Recovered, LogError> {
+pub(crate) fn recover(
+    p: &Folder,
+    segments: &mut Vec<Arc<Segment>>,
+    durable_below: i64,
+) -> Result<Recovered, LogError> {
     let config = p.config();
     let disk = &*p.store.disk;
-    // Files older than the recovery point: it says nothing of them, and the last segment may have been copied while it was written.
+    // Files older than the recovery point: it says nothing of them, and the last segment may have
+    // been copied while it was written.
     let newest = segments.last().expect("a log that is recovered has a segment");
     let older = ends_below(newest, durable_below)?;
     let recovery_point = if older { newest.base } else { durable_below };
     let first = segments.partition_point(|s| s.base <= recovery_point).saturating_sub(1);
-    let Scanned { found, cut, orphans, suspect_from, unsynced } = scan(p, &config, segments, first, recovery_point, older)?;
+    let Scanned { found, cut, orphans, suspect_from, unsynced } =
+        scan(p, &config, segments, first, recovery_point, older)?;
     if let Some((i, pos)) = cut {
         cut_off(p, segments, i, pos, found.end, older)?;
     }
@@ -73,20 +81,38 @@ pub(crate) fn recover(p: &Folder, segments: &mut Vec<Arc<Segment>>, durable_belo
     }
     segments.retain(|s| !orphans.iter().any(|o| Arc::ptr_eq(o, s)));
     if unsynced || cut.is_some() {
-        // What was read came from the page cache perhaps; it becomes visible, so it has to be durable.
+        // What was read came from the page cache perhaps; it becomes visible, so it has to be
+        // durable.
         for s in &segments[first.min(segments.len() - 1)..] {
-            s.log.open()?.sync_data().map_err(|e| p.store.go_offline(&LogError::io("syncing", s.log.path(), e)))?;
+            s.log
+                .open()?
+                .sync_data()
+                .map_err(|e| p.store.go_offline(&LogError::io("syncing", s.log.path(), e)))?;
         }
     }
-    disk.sync_dir(p.path()).map_err(|e| p.store.go_offline(&LogError::io("syncing", p.path(), e)))?;
+    disk.sync_dir(p.path())
+        .map_err(|e| p.store.go_offline(&LogError::io("syncing", p.path(), e)))?;
     Ok(found)
 }
 
-/// Reads the segments from `first` on, up to the first batch that is not whole. With `older` the files are older than the noted
-/// recovery point.
-fn scan(p: &Folder, config: &LogConfig, segments: &[Arc<Segment>], first: usize, recovery_point: i64, older: bool) -> Result<Scanned, LogError> {
+/// Reads the segments from `first` on, up to the first batch that is not whole. With `older` the
+/// files are older than the noted recovery point.
+fn scan(
+    p: &Folder,
+    config: &LogConfig,
+    segments: &[Arc<Segment>],
+    first: usize,
+    recovery_point: i64,
+    older: bool,
+) -> Result<Scanned, LogError> {
     let disk = &*p.store.disk;
-    let mut found = Recovered { end: segments[first].base, from_offset: 0, from_start: first == 0, epochs: Vec::new(), last_known: None };
+    let mut found = Recovered {
+        end: segments[first].base,
+        from_offset: 0,
+        from_start: first == 0,
+        epochs: Vec::new(),
+        last_known: None,
+    };
     let mut cut: Option<(usize, u64)> = None;
     let mut read_any = false;
     let mut orphans: Vec<Arc<Segment>> = Vec::new();
@@ -96,8 +122,9 @@ fn scan(p: &Folder, config: &LogConfig, segments: &[Arc<Segment>], first: usize,
         let segment = segments[i].clone();
         let file = segment.log.open()?;
         if i > first && segment.base > found.end && segment.base >= recovery_point {
-            // The end of the segment before it was never written: nothing from here on was visible. (A segment begins where the
-            // one before it ended; compaction leaves gaps only below the recovery point.)
+            // The end of the segment before it was never written: nothing from here on was visible.
+            // (A segment begins where the one before it ended; compaction leaves gaps only below
+            // the recovery point.)
             cut = Some((i - 1, segments[i - 1].size()));
             break;
         }
@@ -121,9 +148,14 @@ fn scan(p: &Folder, config: &LogConfig, segments: &[Arc<Segment>], first: usize,
         if let Some(pos) = bad
             && segments.get(i + 1).is_some_and(|next| next.base == found.end)
         {
-            // The next segment begins where the good part of this one ends: no record is missing. A write that was refused (a full
-            // disk) left its beginning here, and the cut after it was not durable.
-            tracing::warn!("{}: {} bytes of a refused write are cut off", segment.log.path().display(), segment.size() - pos);
+            // The next segment begins where the good part of this one ends: no record is missing. A
+            // write that was refused (a full disk) left its beginning here, and the cut after it
+            // was not durable.
+            tracing::warn!(
+                "{}: {} bytes of a refused write are cut off",
+                segment.log.path().display(),
+                segment.size() - pos
+            );
             file.set_len(pos).map_err(|e| LogError::io("cutting", segment.log.path(), e))?;
             segment.set_size(pos);
             trimmed = true;
@@ -133,7 +165,10 @@ fn scan(p: &Folder, config: &LogConfig, segments: &[Arc<Segment>], first: usize,
             if (config.durability == Durability::Fsync || older)
                 && let Some(why) = damaged_not_torn(&segments[i..], &*file, pos, found.end)?
             {
-                return Err(LogError::corrupt(segment.log.path(), format!("the batch at position {pos} (offset {}) {why}", found.end)));
+                return Err(LogError::corrupt(
+                    segment.log.path(),
+                    format!("the batch at position {pos} (offset {}) {why}", found.end),
+                ));
             }
             cut = Some((i, pos));
             break;
@@ -144,15 +179,24 @@ fn scan(p: &Folder, config: &LogConfig, segments: &[Arc<Segment>], first: usize,
 }
 
 /// Where the reading begins in the segment that holds the recovery point.
-fn begin(segment: &Segment, file: &dyn DiskFile, recovery_point: i64, entries: &mut IndexEntries, found: &mut Recovered) -> Result<u64, LogError> {
+fn begin(
+    segment: &Segment,
+    file: &dyn DiskFile,
+    recovery_point: i64,
+    entries: &mut IndexEntries,
+    found: &mut Recovered,
+) -> Result<u64, LogError> {
     let pos = skip_durable(segment, file, recovery_point, entries, found)?;
     let reached = found.last_known.map_or(segment.base, |h| h.next_offset());
     if reached < recovery_point && pos >= segment.size() {
-        // Also where other segments follow: compaction, which leaves gaps, puts the recovery point behind them first. Nothing is
-        // cut off or removed then, so that whoever looks into it finds what there is.
+        // Also where other segments follow: compaction, which leaves gaps, puts the recovery point
+        // behind them first. Nothing is cut off or removed then, so that whoever looks into it
+        // finds what there is.
         return Err(LogError::corrupt(
             segment.log.path(),
-            format!("it ends at offset {reached}, though records below {recovery_point} were durable"),
+            format!(
+                "it ends at offset {reached}, though records below {recovery_point} were durable"
+            ),
         ));
     }
     found.end = reached;
@@ -161,7 +205,8 @@ fn begin(segment: &Segment, file: &dyn DiskFile, recovery_point: i64, entries: &
     Ok(pos)
 }
 
-/// Checks a segment's batches from `pos` on and takes note of them. Gives the position of the first one that is not whole.
+/// Checks a segment's batches from `pos` on and takes note of them. Gives the position of the first
+/// one that is not whole.
 fn check_batches(
     p: &Folder,
     segment: &Segment,
@@ -200,23 +245,39 @@ fn check_batches(
     }
 }
 
-/// Cuts off what lies from `pos` of segment `i` on, so that the log ends at offset `end`. Of `older` files a copy is kept.
-fn cut_off(p: &Folder, segments: &mut Vec<Arc<Segment>>, i: usize, pos: u64, end: i64, older: bool) -> Result<(), LogError> {
+/// Cuts off what lies from `pos` of segment `i` on, so that the log ends at offset `end`. Of
+/// `older` files a copy is kept.
+fn cut_off(
+    p: &Folder,
+    segments: &mut Vec<Arc<Segment>>,
+    i: usize,
+    pos: u64,
+    end: i64,
+    older: bool,
+) -> Result<(), LogError> {
     let disk = &*p.store.disk;
     let lost: u64 = segments[i..].iter().map(|s| s.size()).sum::<u64>() - pos;
     let path = p.path().display();
     if older {
         let kept = keep_copy(disk, &segments[i].log, segments[i].base, pos, segments[i].size())?;
-        tracing::warn!("{path}: {lost} bytes at offset {end} are no whole batch; they are cut off and kept as {}", kept.display());
+        tracing::warn!(
+            "{path}: {lost} bytes at offset {end} are no whole batch; they are cut off and kept as \
+             {}",
+            kept.display()
+        );
     } else {
-        tracing::warn!("{path} was not closed cleanly: from a torn or damaged batch on, {lost} bytes are cut off at offset {end}");
+        tracing::warn!(
+            "{path} was not closed cleanly: from a torn or damaged batch on, {lost} bytes are cut \
+             off at offset {end}"
+        );
     }
     for s in segments.drain(i + 1..) {
         s.retire();
         s.remove_files(disk)?;
     }
     // They must not come back behind a segment that was cut.
-    disk.sync_dir(p.path()).map_err(|e| p.store.go_offline(&LogError::io("syncing", p.path(), e)))?;
+    disk.sync_dir(p.path())
+        .map_err(|e| p.store.go_offline(&LogError::io("syncing", p.path(), e)))?;
     let s = &segments[i];
     let pos = if bugs::on(Bug::TornTailKept) { s.size() } else { pos };
     s.log.open()?.set_len(pos).map_err(|e| LogError::io("cutting", s.log.path(), e))?;
@@ -245,22 +306,24 @@ fn ends_below(s: &Segment, offset: i64) -> Result<bool, LogError> {
     }
 }
 
-/// Writes what is there once more from `pos` on. A sync of an earlier life failed: the kernel then holds these pages as clean, and a
-/// sync alone would not bring them to the disk.
+/// Writes what is there once more from `pos` on. A sync of an earlier life failed: the kernel then
+/// holds these pages as clean, and a sync alone would not bring them to the disk.
 fn write_again(s: &Segment, mut pos: u64) -> Result<(), LogError> {
     let file = s.log.open()?;
     let mut buf = vec![0; CHUNK];
     while pos < s.size() {
         let n = (s.size() - pos).min(CHUNK as u64) as usize;
-        file.read_exact_at(&mut buf[..n], pos).map_err(|e| LogError::io("reading", s.log.path(), e))?;
+        file.read_exact_at(&mut buf[..n], pos)
+            .map_err(|e| LogError::io("reading", s.log.path(), e))?;
         file.write_all_at(&buf[..n], pos).map_err(|e| LogError::io("writing", s.log.path(), e))?;
         pos += n as u64;
     }
     Ok(())
 }
 
-/// The position of the first batch that reaches past the recovery point. The batches before it are walked from the last index entry
-/// that can be trusted, so that the index and the times go on from there.
+/// The position of the first batch that reaches past the recovery point. The batches before it are
+/// walked from the last index entry that can be trusted, so that the index and the times go on from
+/// there.
 fn skip_durable(
     segment: &Segment,
     file: &dyn DiskFile,
@@ -277,16 +340,24 @@ fn skip_durable(
         && let Some(e) = segment.index.floor_key(recovery_point - 1)?
         && segment.entry_true(file, e)?
     {
-        // What is skipped must be known by offset and by time. After a power cut either index may have lost its end: the last time
-        // entry that the log confirms says how far the times are whole.
-        let times = if segment.time.needs_rebuild()? { Vec::new() } else { segment.time.prefix(|t| t.1 <= e.0)? };
+        // What is skipped must be known by offset and by time. After a power cut either index may
+        // have lost its end: the last time entry that the log confirms says how far the times are
+        // whole.
+        let times = if segment.time.needs_rebuild()? {
+            Vec::new()
+        } else {
+            segment.time.prefix(|t| t.1 <= e.0)?
+        };
         if let Some(last) = times.last()
             && let Some(e) = segment.index.floor_key(last.1)?
             && segment.entry_true(file, e)?
             && confirms(segment, file, e.1 as u64, *last)?
         {
             from = e.1 as u64;
-            entries.keep(segment.index.prefix(|k| k.0 <= e.0)?, times.into_iter().filter(|t| t.1 <= e.0).collect());
+            entries.keep(
+                segment.index.prefix(|k| k.0 <= e.0)?,
+                times.into_iter().filter(|t| t.1 <= e.0).collect(),
+            );
         }
         if let Ok(Some((_, h))) = HeaderScan::new(file, 0, size, segment.base).next() {
             entries.seen.first = h.max_timestamp;
@@ -308,7 +379,10 @@ fn skip_durable(
                 }
                 return Err(LogError::corrupt(
                     segment.log.path(),
-                    format!("no batch begins at position {pos} (offset {reached}), though records below {recovery_point} were durable"),
+                    format!(
+                        "no batch begins at position {pos} (offset {reached}), though records \
+                         below {recovery_point} were durable"
+                    ),
                 ));
             }
             Err(ScanStop::Io(e)) => return Err(LogError::io("reading", segment.log.path(), e)),
@@ -317,7 +391,12 @@ fn skip_durable(
 }
 
 /// The batch that a time entry names is there, from `pos` on, and has this time.
-fn confirms(segment: &Segment, file: &dyn DiskFile, pos: u64, entry: (i64, i64)) -> Result<bool, LogError> {
+fn confirms(
+    segment: &Segment,
+    file: &dyn DiskFile,
+    pos: u64,
+    entry: (i64, i64),
+) -> Result<bool, LogError> {
     let mut scan = HeaderScan::new(file, pos, segment.size(), segment.base);
     loop {
         match scan.next() {

@@ -1,15 +1,18 @@
-//! After an unclean stop: what the commit journal says is put in its place, before anything else is read.
+//! After an unclean stop: what the commit journal says is put in its place, before anything else is
+//! read.
 //!
-//! Groups are applied in their order, less what a later void takes back; then everything touched is synced and the ring is empty.
-//! The journal's end is the first group that is not whole: it was being written, and nothing in it was acknowledged. A whole group
-//! behind such a one is another matter: groups are written one after the other's sync, so the bad one was acknowledged and is
+//! Groups are applied in their order, less what a later void takes back; then everything touched is
+//! synced and the ring is empty. The journal's end is the first group that is not whole: it was
+//! being written, and nothing in it was acknowledged. A whole group behind such a one is another
+//! matter: groups are written one after the other's sync, so the bad one was acknowledged and is
 //! damaged. That is an error for whoever runs the node, and not a silent loss.
 
 use crate::checkpoint as names;
 use crate::error::LogError;
 use crate::files::remove_if_there;
 use crate::journal::{
-    DATA, DATA_HEADER, ENTRY_HEADER, FILE_HEADER, FILE_MAGIC, FILES, GROUP_HEADER, GROUP_MAGIC, PAGE, SYNC_ALL_FROM, VOID, file_header,
+    DATA, DATA_HEADER, ENTRY_HEADER, FILE_HEADER, FILE_MAGIC, FILES, GROUP_HEADER, GROUP_MAGIC,
+    PAGE, SYNC_ALL_FROM, VOID, file_header,
 };
 use crate::naming::parse_dir_name;
 use crate::segment::file_name;
@@ -28,7 +31,8 @@ pub(crate) struct Replayed {
     pub files: [Option<Arc<dyn DiskFile>>; 2],
     /// The next group's sequence.
     pub seq: u64,
-    /// What marks groups from now on. A new one: the groups of the files that are there are old in any case.
+    /// What marks groups from now on. A new one: the groups of the files that are there are old in
+    /// any case.
     pub key: u64,
     /// Partitions that could not take what the journal has for them, by directory name, and why.
     pub damaged: HashMap<String, LogError>,
@@ -52,10 +56,22 @@ struct Entry<'a> {
     bytes: &'a [u8],
 }
 
-/// Reads the journal of the data directory at `root` and empties it; groups will carry `key` from then on. After a clean stop
-/// (`was_clean`) it is not read: there is none, or somebody else has written to the directory since.
-pub(crate) fn replay(disk: &dyn Disk, lock: &dyn DiskFile, root: &Path, was_clean: bool, key: u64) -> Result<Replayed, LogError> {
-    let mut out = Replayed { files: [None, None], seq: 1, key: if key == 0 { new_key() } else { key }, damaged: HashMap::new() };
+/// Reads the journal of the data directory at `root` and empties it; groups will carry `key` from
+/// then on. After a clean stop (`was_clean`) it is not read: there is none, or somebody else has
+/// written to the directory since.
+pub(crate) fn replay(
+    disk: &dyn Disk,
+    lock: &dyn DiskFile,
+    root: &Path,
+    was_clean: bool,
+    key: u64,
+) -> Result<Replayed, LogError> {
+    let mut out = Replayed {
+        files: [None, None],
+        seq: 1,
+        key: if key == 0 { new_key() } else { key },
+        damaged: HashMap::new(),
+    };
     let paths = FILES.map(|f| root.join(f));
     if was_clean {
         let stale: Vec<_> = paths.iter().filter(|p| disk.exists(p)).collect();
@@ -87,7 +103,14 @@ pub(crate) fn replay(disk: &dyn Disk, lock: &dyn DiskFile, root: &Path, was_clea
             Ok(())
         })?;
     }
-    let mut place = Place { disk, root, dirs: BTreeMap::new(), files: BTreeMap::new(), closed: BTreeSet::new(), damaged: HashMap::new() };
+    let mut place = Place {
+        disk,
+        root,
+        dirs: BTreeMap::new(),
+        files: BTreeMap::new(),
+        closed: BTreeSet::new(),
+        damaged: HashMap::new(),
+    };
     let (mut entries, mut bytes) = (0u64, 0u64);
     for g in &groups {
         each_entry(&out.files, &paths, g, |e| {
@@ -100,20 +123,28 @@ pub(crate) fn replay(disk: &dyn Disk, lock: &dyn DiskFile, root: &Path, was_clea
     }
     place.sync(lock)?;
     if entries > 0 {
-        tracing::info!("{} was not closed cleanly: the journal gave back {bytes} bytes in {entries} pieces", root.display());
+        tracing::info!(
+            "{} was not closed cleanly: the journal gave back {bytes} bytes in {entries} pieces",
+            root.display()
+        );
     }
     out.damaged = place.damaged;
     for (file, path) in out.files.iter().zip(&paths) {
         if let Some(f) = file {
-            f.write_all_at(&file_header(out.seq, out.key), 0).and_then(|()| f.sync_data()).map_err(|e| LogError::io("emptying", path, e))?;
+            f.write_all_at(&file_header(out.seq, out.key), 0)
+                .and_then(|()| f.sync_data())
+                .map_err(|e| LogError::io("emptying", path, e))?;
         }
     }
     Ok(out)
 }
 
-/// The groups that are not old, in their order, and the sequence after everything that the files ever had. An error where a group in
-/// the middle is damaged.
-fn find_groups(files: &[Option<Arc<dyn DiskFile>>; 2], paths: &[PathBuf; 2]) -> Result<(Vec<Found>, u64), LogError> {
+/// The groups that are not old, in their order, and the sequence after everything that the files
+/// ever had. An error where a group in the middle is damaged.
+fn find_groups(
+    files: &[Option<Arc<dyn DiskFile>>; 2],
+    paths: &[PathBuf; 2],
+) -> Result<(Vec<Found>, u64), LogError> {
     let mut chains: Vec<Chain> = Vec::new();
     let mut seq_next = 1;
     for (i, (file, path)) in files.iter().zip(paths).enumerate() {
@@ -141,7 +172,12 @@ struct Chain {
     end: u64,
 }
 
-fn find_chain(file: usize, f: &dyn DiskFile, path: &Path, header: &FileHeader) -> Result<Chain, LogError> {
+fn find_chain(
+    file: usize,
+    f: &dyn DiskFile,
+    path: &Path,
+    header: &FileHeader,
+) -> Result<Chain, LogError> {
     let len = f.len().map_err(|e| LogError::io("measuring", path, e))?;
     let mut buf = Vec::new();
     let mut chain = Chain { groups: Vec::new(), end: PAGE as u64 };
@@ -153,9 +189,22 @@ fn find_chain(file: usize, f: &dyn DiskFile, path: &Path, header: &FileHeader) -
         chain.groups.push(Found { file, at: chain.end + GROUP_HEADER as u64, len: entries, seq });
         chain.end += (GROUP_HEADER + entries).next_multiple_of(PAGE) as u64;
     }
-    if chain.end + PAGE as u64 <= len && begins_group(f, path, chain.end, header.key, chain.groups.last().map_or(header.seq, |g| g.seq + 1))? {
-        // That it was being written is most likely, and cannot be told from damage of the very last group.
-        tracing::warn!("the last group of {} is not whole and is left out: it was being written when the node stopped", path.display());
+    if chain.end + PAGE as u64 <= len
+        && begins_group(
+            f,
+            path,
+            chain.end,
+            header.key,
+            chain.groups.last().map_or(header.seq, |g| g.seq + 1),
+        )?
+    {
+        // That it was being written is most likely, and cannot be told from damage of the very last
+        // group.
+        tracing::warn!(
+            "the last group of {} is not whole and is left out: it was being written when the node \
+             stopped",
+            path.display()
+        );
     }
     // Behind the end lie groups of earlier laps, or nothing. A newer one says that the end is none.
     let newest = chain.groups.last().map_or(header.seq - 1, |g| g.seq);
@@ -173,8 +222,9 @@ fn find_chain(file: usize, f: &dyn DiskFile, path: &Path, header: &FileHeader) -
 
 fn damaged(path: &Path, at: u64, seq: u64) -> LogError {
     let what = format!(
-        "the commit journal cannot be read at position {at}, though group {seq} was written after it: acknowledged records may be \
-         missing. To start without them, move the journal's two files away"
+        "the commit journal cannot be read at position {at}, though group {seq} was written after \
+         it: acknowledged records may be missing. To start without them, move the journal's two \
+         files away"
     );
     LogError::corrupt(path, what)
 }
@@ -186,7 +236,8 @@ struct FileHeader {
     key: u64,
 }
 
-/// None: the file was being made, and has no group. A header that cannot be read in a file with content is damage.
+/// None: the file was being made, and has no group. A header that cannot be read in a file with
+/// content is damage.
 fn read_file_header(f: &dyn DiskFile, path: &Path) -> Result<Option<FileHeader>, LogError> {
     let mut page = [0; FILE_HEADER];
     match f.read_exact_at(&mut page, 0) {
@@ -203,11 +254,22 @@ fn read_file_header(f: &dyn DiskFile, path: &Path) -> Result<Option<FileHeader>,
     if len <= PAGE as u64 {
         return Ok(None);
     }
-    Err(LogError::corrupt(path, "its first page is not a commit journal's. To start without what it holds, move the journal's two files away"))
+    Err(LogError::corrupt(
+        path,
+        "its first page is not a commit journal's. To start without what it holds, move the \
+         journal's two files away",
+    ))
 }
 
 /// The group at `at`, if there is a whole one: its sequence and the length of its entries.
-fn read_group(f: &dyn DiskFile, path: &Path, at: u64, len: u64, key: u64, buf: &mut Vec<u8>) -> Result<Option<(u64, usize)>, LogError> {
+fn read_group(
+    f: &dyn DiskFile,
+    path: &Path,
+    at: u64,
+    len: u64,
+    key: u64,
+    buf: &mut Vec<u8>,
+) -> Result<Option<(u64, usize)>, LogError> {
     let io = |e| LogError::io("reading", path, e);
     if at + PAGE as u64 > len {
         return Ok(None);
@@ -215,7 +277,10 @@ fn read_group(f: &dyn DiskFile, path: &Path, at: u64, len: u64, key: u64, buf: &
     buf.resize(GROUP_HEADER, 0);
     f.read_exact_at(buf, at).map_err(io)?;
     let (crc, seq, entries) = (u32_at(buf, 4), u64_at(buf, 16), u64_at(buf, 24));
-    if u32_at(buf, 0) != GROUP_MAGIC || u64_at(buf, 8) != key || entries > len - at - GROUP_HEADER as u64 {
+    if u32_at(buf, 0) != GROUP_MAGIC
+        || u64_at(buf, 8) != key
+        || entries > len - at - GROUP_HEADER as u64
+    {
         return Ok(None);
     }
     buf.resize(GROUP_HEADER + entries as usize, 0);
@@ -224,7 +289,13 @@ fn read_group(f: &dyn DiskFile, path: &Path, at: u64, len: u64, key: u64, buf: &
 }
 
 /// The first page of a group with this sequence, whole or not.
-fn begins_group(f: &dyn DiskFile, path: &Path, at: u64, key: u64, seq: u64) -> Result<bool, LogError> {
+fn begins_group(
+    f: &dyn DiskFile,
+    path: &Path,
+    at: u64,
+    key: u64,
+    seq: u64,
+) -> Result<bool, LogError> {
     let mut head = [0; GROUP_HEADER];
     f.read_exact_at(&mut head, at).map_err(|e| LogError::io("reading", path, e))?;
     Ok(u32_at(&head, 0) == GROUP_MAGIC && u64_at(&head, 8) == key && u64_at(&head, 16) == seq)
@@ -242,7 +313,10 @@ fn each_entry(
     let mut rest = &buf[..];
     while !rest.is_empty() {
         let Some((entry, tail)) = parse_entry(rest) else {
-            return Err(LogError::corrupt(path, format!("an entry of group {} has a form that is not known", g.seq)));
+            return Err(LogError::corrupt(
+                path,
+                format!("an entry of group {} has a form that is not known", g.seq),
+            ));
         };
         f(entry)?;
         rest = tail;
@@ -306,28 +380,35 @@ impl Place<'_> {
         }
         if e.base < 0 || e.pos + e.bytes.len() as u64 > i32::MAX as u64 {
             let path = self.root.join(e.name);
-            self.damaged.insert(e.name.to_owned(), LogError::corrupt(&path, "the commit journal names a place that no segment has"));
+            self.damaged.insert(
+                e.name.to_owned(),
+                LogError::corrupt(&path, "the commit journal names a place that no segment has"),
+            );
             return Ok(());
         }
         let path = self.root.join(e.name).join(file_name(e.base, "log"));
         let file = match self.files.get(&path) {
             Some(f) => f.clone(),
             None => {
-                // Many partitions' files at once are more than a process may have open. The longest opened one is synced when it is
-                // needed again, or at the end.
+                // Many partitions' files at once are more than a process may have open. The longest
+                // opened one is synced when it is needed again, or at the end.
                 if self.files.len() >= OPEN_MAX
                     && let Some((path, _)) = self.files.pop_first()
                 {
                     self.closed.insert(path);
                 }
-                let f = self.disk.open(&path, OpenMode::Create).map_err(|e| LogError::io("opening", &path, e))?;
+                let f = self
+                    .disk
+                    .open(&path, OpenMode::Create)
+                    .map_err(|e| LogError::io("opening", &path, e))?;
                 self.files.insert(path.clone(), f.clone());
                 f
             }
         };
         let len = file.len().map_err(|e| LogError::io("measuring", &path, e))?;
         if len < e.pos {
-            let what = format!("it ends at position {len}, and the commit journal goes on at {}", e.pos);
+            let what =
+                format!("it ends at position {len}, and the commit journal goes on at {}", e.pos);
             let error = LogError::corrupt(&path, what);
             tracing::error!("{error}");
             self.damaged.insert(e.name.to_owned(), error);
@@ -349,7 +430,11 @@ impl Place<'_> {
         // A file that was made and not written has none.
         match names::read_partition_metadata(self.disk, &meta)? {
             Some(other) if other != id => {
-                tracing::warn!("{} belongs to topic id {other}; what the commit journal has for {id} is left out", path.display());
+                tracing::warn!(
+                    "{} belongs to topic id {other}; what the commit journal has for {id} is left \
+                     out",
+                    path.display()
+                );
                 Ok(false)
             }
             Some(_) => {
@@ -358,9 +443,14 @@ impl Place<'_> {
                 Ok(true)
             }
             None => {
-                let f = self.disk.open(&meta, OpenMode::Create).map_err(|e| LogError::io("opening", &meta, e))?;
+                let f = self
+                    .disk
+                    .open(&meta, OpenMode::Create)
+                    .map_err(|e| LogError::io("opening", &meta, e))?;
                 let text = names::partition_metadata(id);
-                f.set_len(0).and_then(|()| f.write_all_at(text.as_bytes(), 0)).map_err(|e| LogError::io("writing", &meta, e))?;
+                f.set_len(0)
+                    .and_then(|()| f.write_all_at(text.as_bytes(), 0))
+                    .map_err(|e| LogError::io("writing", &meta, e))?;
                 self.closed.insert(meta);
                 Ok(true)
             }
@@ -369,7 +459,10 @@ impl Place<'_> {
 
     fn sync_files(&mut self) -> Result<(), LogError> {
         for path in std::mem::take(&mut self.closed) {
-            let f = self.disk.open(&path, OpenMode::ReadWrite).map_err(|e| LogError::io("opening", &path, e))?;
+            let f = self
+                .disk
+                .open(&path, OpenMode::ReadWrite)
+                .map_err(|e| LogError::io("opening", &path, e))?;
             f.sync_data().map_err(|e| LogError::io("syncing", &path, e))?;
         }
         for (path, f) in std::mem::take(&mut self.files) {
@@ -381,7 +474,8 @@ impl Place<'_> {
     fn sync(&mut self, lock: &dyn DiskFile) -> Result<(), LogError> {
         // A folder may be a link to another disk, or a mount.
         let here = |name: &String| self.disk.same_file_system(self.root, &self.root.join(name));
-        if self.dirs.len() >= SYNC_ALL_FROM && self.dirs.keys().all(here) && lock.sync_file_system() {
+        if self.dirs.len() >= SYNC_ALL_FROM && self.dirs.keys().all(here) && lock.sync_file_system()
+        {
             return Ok(());
         }
         self.sync_files()?;

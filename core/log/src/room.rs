@@ -1,8 +1,8 @@
-//! A full disk: producers hear of it at once, whoever asks whether the node is ready does too, and it goes
-//! on by itself when there is room again.
+//! A full disk: producers hear of it at once, whoever asks whether the node is ready does too, and
+//! it goes on by itself when there is room again.
 //!
-//! Owns: whether records are refused for want of room. A write that found none changes nothing, so that the
-//! next one may be tried; a sync that fails is another matter ([`crate::commit`]).
+//! Owns: whether records are refused for want of room. A write that found none changes nothing, so
+//! that the next one may be tried; a sync that fails is another matter ([`crate::commit`]).
 
 use crate::append::Origin;
 use crate::checkpoint::ROOM;
@@ -45,7 +45,10 @@ impl Room {
     /// A write found no room.
     pub(crate) fn note_full(&self, e: &LogError) {
         if !self.full.swap(true, Ordering::AcqRel) {
-            tracing::error!("an append failed: the disk is full, and records are refused until there is room: {e}");
+            tracing::error!(
+                "an append failed: the disk is full, and records are refused until there is room: \
+                 {e}"
+            );
         }
     }
 
@@ -56,7 +59,12 @@ impl Room {
         }
         let now = self.clock.mono_ms();
         let due = self.due_ms.load(Ordering::Acquire);
-        if now < due || self.due_ms.compare_exchange(due, now + LOOK_MS, Ordering::AcqRel, Ordering::Acquire).is_err() {
+        if now < due
+            || self
+                .due_ms
+                .compare_exchange(due, now + LOOK_MS, Ordering::AcqRel, Ordering::Acquire)
+                .is_err()
+        {
             return;
         }
         let path = self.path.join(format!("{ROOM}.tmp"));
@@ -68,18 +76,25 @@ impl Room {
         let _ = self.disk.remove_file(&path);
         if found {
             self.full.store(false, Ordering::Release);
-            tracing::info!("there is room again on the disk of {}: records are taken", self.path.display());
+            tracing::info!(
+                "there is room again on the disk of {}: records are taken",
+                self.path.display()
+            );
         }
     }
 }
 
-/// What a write that failed means to whoever appends. Clients try a storage error again until they give up,
-/// and then say "timed out"; a producer is to hear of a full disk at once. Kafka has no code for it, and this
-/// one ends the tries and brings the message. Coordinators have Kafka's answer.
+/// What a write that failed means to whoever appends. Clients try a storage error again until they
+/// give up, and then say "timed out"; a producer is to hear of a full disk at once. Kafka has no
+/// code for it, and this one ends the tries and brings the message. Coordinators have Kafka's
+/// answer.
 pub(crate) fn refusal(e: LogError, origin: Origin) -> AppendError {
     match &e {
         LogError::Io { source, .. } if origin != Origin::Coordinator && is_full(source) => {
-            AppendError::new(Code::POLICY_VIOLATION, format!("the broker's disk is full, and the record was not kept: {e}"))
+            AppendError::new(
+                Code::POLICY_VIOLATION,
+                format!("the broker's disk is full, and the record was not kept: {e}"),
+            )
         }
         _ => e.into(),
     }

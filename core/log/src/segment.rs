@@ -1,7 +1,7 @@
 //! One segment: a log file and its two indexes, named by the first offset it may hold.
 //!
-//! Invariants: `size` bytes of the file are whole batches in offset order; bytes behind it are nobody's. Index entries are checked
-//! against the batch they point to before they are believed.
+//! Invariants: `size` bytes of the file are whole batches in offset order; bytes behind it are
+//! nobody's. Index entries are checked against the batch they point to before they are believed.
 
 use crate::batch::{Header, HeaderScan, ScanStop};
 use crate::error::LogError;
@@ -23,13 +23,15 @@ pub(crate) fn file_name(base: i64, suffix: &str) -> String {
 /// The base offset in such a name, if its suffix is this one.
 pub(crate) fn parse_name(name: &str, suffix: &str) -> Option<i64> {
     let digits = name.strip_suffix(suffix)?.strip_suffix('.')?;
-    (digits.len() == 20 && digits.bytes().all(|b| b.is_ascii_digit())).then(|| digits.parse().ok())?
+    (digits.len() == 20 && digits.bytes().all(|b| b.is_ascii_digit()))
+        .then(|| digits.parse().ok())?
 }
 
 /// What a segment's batches say about time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Times {
-    /// The largest timestamp and the last offset of the first batch that has it; -1 where there is none.
+    /// The largest timestamp and the last offset of the first batch that has it; -1 where there is
+    /// none.
     pub max: (i64, i64),
     /// The max timestamp of the first batch; -1 where there is none.
     pub first: i64,
@@ -115,7 +117,12 @@ pub(crate) struct Segment {
 }
 
 impl Segment {
-    pub(crate) fn create(pool: &Arc<FilePool>, dir: &Path, base: i64, now_ms: i64) -> io::Result<Self> {
+    pub(crate) fn create(
+        pool: &Arc<FilePool>,
+        dir: &Path,
+        base: i64,
+        now_ms: i64,
+    ) -> io::Result<Self> {
         let log = LogFile::create(pool, dir.join(file_name(base, "log")))?;
         Ok(Self {
             id: NEXT_ID.fetch_add(1, Ordering::Relaxed),
@@ -133,11 +140,19 @@ impl Segment {
         })
     }
 
-    pub(crate) fn existing(pool: &Arc<FilePool>, dir: &Path, base: i64, now_ms: i64) -> Result<Self, LogError> {
+    pub(crate) fn existing(
+        pool: &Arc<FilePool>,
+        dir: &Path,
+        base: i64,
+        now_ms: i64,
+    ) -> Result<Self, LogError> {
         let log = LogFile::existing(pool, dir.join(file_name(base, "log")));
         let size = log.open()?.len().map_err(|e| LogError::io("measuring", log.path(), e))?;
         if size > i64::from(i32::MAX) as u64 {
-            return Err(LogError::corrupt(log.path(), format!("it has {size} bytes, and no segment is larger than 2 GiB")));
+            return Err(LogError::corrupt(
+                log.path(),
+                format!("it has {size} bytes, and no segment is larger than 2 GiB"),
+            ));
         }
         Ok(Self {
             id: NEXT_ID.fetch_add(1, Ordering::Relaxed),
@@ -209,7 +224,8 @@ impl Segment {
         }
     }
 
-    /// Takes over what a scan of the whole segment found. The files of damaged indexes are replaced.
+    /// Takes over what a scan of the whole segment found. The files of damaged indexes are
+    /// replaced.
     pub(crate) fn adopt(&self, disk: &dyn Disk, entries: IndexEntries) {
         self.since_index.store(entries.bytes_since_entry(), Ordering::Relaxed);
         *self.times.lock() = Some(entries.seen);
@@ -233,15 +249,26 @@ impl Segment {
         self.time.write_out(disk)
     }
 
-    /// Makes the indexes usable: rebuilds them by reading all headers when one is missing or damaged.
-    pub(crate) fn ready_indexes(&self, disk: &dyn Disk, interval: u64, sealed: bool) -> Result<(), LogError> {
+    /// Makes the indexes usable: rebuilds them by reading all headers when one is missing or
+    /// damaged.
+    pub(crate) fn ready_indexes(
+        &self,
+        disk: &dyn Disk,
+        interval: u64,
+        sealed: bool,
+    ) -> Result<(), LogError> {
         if self.index.needs_rebuild()? || self.time.needs_rebuild()? {
             self.rebuild_indexes(disk, interval, sealed)?;
         }
         Ok(())
     }
 
-    pub(crate) fn rebuild_indexes(&self, disk: &dyn Disk, interval: u64, sealed: bool) -> Result<(), LogError> {
+    pub(crate) fn rebuild_indexes(
+        &self,
+        disk: &dyn Disk,
+        interval: u64,
+        sealed: bool,
+    ) -> Result<(), LogError> {
         let file = self.log.open()?;
         let mut entries = IndexEntries::new(interval);
         let mut scan = HeaderScan::new(&*file, 0, self.size(), self.base);
@@ -259,12 +286,22 @@ impl Segment {
     pub(crate) fn stopped(&self, e: ScanStop) -> LogError {
         match e {
             ScanStop::Io(e) => LogError::io("reading", self.log.path(), e),
-            ScanStop::Bad(pos) => LogError::corrupt(self.log.path(), format!("no batch begins at position {pos}, where one must")),
+            ScanStop::Bad(pos) => LogError::corrupt(
+                self.log.path(),
+                format!("no batch begins at position {pos}, where one must"),
+            ),
         }
     }
 
-    /// A position from which a scan finds the batch of `offset`, by an index entry that was checked; 0 where there is none.
-    pub(crate) fn floor_position(&self, disk: &dyn Disk, file: &dyn DiskFile, offset: i64, interval: u64) -> Result<u64, LogError> {
+    /// A position from which a scan finds the batch of `offset`, by an index entry that was
+    /// checked; 0 where there is none.
+    pub(crate) fn floor_position(
+        &self,
+        disk: &dyn Disk,
+        file: &dyn DiskFile,
+        offset: i64,
+        interval: u64,
+    ) -> Result<u64, LogError> {
         for _ in 0..2 {
             if self.index.needs_rebuild()? {
                 self.rebuild_indexes(disk, interval, false)?;
@@ -312,8 +349,15 @@ impl Segment {
         Ok(None)
     }
 
-    /// The last batch boundary in `start..=limit`, and the offset after it if a batch lies between. `start` is a boundary.
-    pub(crate) fn boundary(&self, file: &dyn DiskFile, start: u64, limit: u64, end: u64) -> Result<(u64, Option<i64>), LogError> {
+    /// The last batch boundary in `start..=limit`, and the offset after it if a batch lies between.
+    /// `start` is a boundary.
+    pub(crate) fn boundary(
+        &self,
+        file: &dyn DiskFile,
+        start: u64,
+        limit: u64,
+        end: u64,
+    ) -> Result<(u64, Option<i64>), LogError> {
         let mut from = start;
         if !self.index.needs_rebuild()?
             && let Some(e) = self.index.floor_value(limit as i64)?
@@ -326,15 +370,21 @@ impl Segment {
         let mut at = (from, None);
         while let Some((pos, h)) = scan.next().map_err(|e| self.stopped(e))? {
             if pos + h.len > limit {
-                // The batch before `from` is not known here; its end is `from`, and this batch begins there at the earliest.
-                return Ok(if at.1.is_none() && from > start { (from, Some(h.base_offset)) } else { at });
+                // The batch before `from` is not known here; its end is `from`, and this batch
+                // begins there at the earliest.
+                return Ok(if at.1.is_none() && from > start {
+                    (from, Some(h.base_offset))
+                } else {
+                    at
+                });
             }
             at = (pos + h.len, Some(h.next_offset()));
         }
         Ok(at)
     }
 
-    /// The offset after the last batch of a sealed segment, its base where it has none. Reads headers the first time.
+    /// The offset after the last batch of a sealed segment, its base where it has none. Reads
+    /// headers the first time.
     pub(crate) fn ends_at(&self) -> Result<i64, LogError> {
         let known = self.ends_at.load(Ordering::Relaxed);
         if known >= 0 {
@@ -354,8 +404,14 @@ impl Segment {
         Ok(end)
     }
 
-    /// What the segment's batches say about time: remembered, or from the last (checked) time index entry and what follows it.
-    pub(crate) fn times(&self, disk: &dyn Disk, interval: u64, sealed: bool) -> Result<Times, LogError> {
+    /// What the segment's batches say about time: remembered, or from the last (checked) time index
+    /// entry and what follows it.
+    pub(crate) fn times(
+        &self,
+        disk: &dyn Disk,
+        interval: u64,
+        sealed: bool,
+    ) -> Result<Times, LogError> {
         if let Some(t) = *self.times.lock() {
             return Ok(t);
         }
@@ -374,8 +430,9 @@ impl Segment {
             match self.locate(disk, &*file, max.1, self.size(), interval)? {
                 Some((pos, h)) if h.max_timestamp == max.0 && h.last_offset() == max.1 => {
                     seen.max = max;
-                    // It is the largest up to its batch. A segment that was sealed well has nothing newer behind it; after a power cut
-                    // the end of the time index may be missing while the offset index is whole.
+                    // It is the largest up to its batch. A segment that was sealed well has nothing
+                    // newer behind it; after a power cut the end of the time index may be missing
+                    // while the offset index is whole.
                     from = pos;
                 }
                 _ => {
@@ -391,11 +448,20 @@ impl Segment {
         *self.times.lock() = Some(seen);
         Ok(seen)
     }
-    /// An offset from which a scan finds the first record that is not older than `timestamp`; the base where the index knows none.
-    pub(crate) fn floor_time(&self, disk: &dyn Disk, file: &dyn DiskFile, timestamp: i64, interval: u64, sealed: bool) -> Result<i64, LogError> {
+    /// An offset from which a scan finds the first record that is not older than `timestamp`; the
+    /// base where the index knows none.
+    pub(crate) fn floor_time(
+        &self,
+        disk: &dyn Disk,
+        file: &dyn DiskFile,
+        timestamp: i64,
+        interval: u64,
+        sealed: bool,
+    ) -> Result<i64, LogError> {
         for _ in 0..2 {
             self.ready_indexes(disk, interval, sealed)?;
-            // Entries say "up to this offset nothing is newer than this": the one strictly below the time asked for is safe.
+            // Entries say "up to this offset nothing is newer than this": the one strictly below
+            // the time asked for is safe.
             let Some(e) = self.time.floor_key(timestamp - 1)? else { return Ok(self.base) };
             match self.locate(disk, file, e.1, self.size(), interval)? {
                 Some((_, h)) if h.max_timestamp == e.0 && h.last_offset() == e.1 => return Ok(e.1),

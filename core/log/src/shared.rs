@@ -1,6 +1,8 @@
-//! What the open partitions of a data directory have together: their list, the commit queue, the journal, and a checkpoint of all.
+//! What the open partitions of a data directory have together: their list, the commit queue, the
+//! journal, and a checkpoint of all.
 //!
-//! Owns: that there is one object for each partition. Does not own: the thread and the directory's start and end ([`crate::dir`]).
+//! Owns: that there is one object for each partition. Does not own: the thread and the directory's
+//! start and end ([`crate::dir`]).
 //! Invariant: a recovery point on disk never lies above what is durable.
 
 use crate::error::LogError;
@@ -46,8 +48,13 @@ impl DirShared {
     pub(crate) fn get(&self, name: &str) -> Option<Arc<PartitionLog>> {
         self.partitions.lock().get(name).cloned()
     }
-    /// The partition that is open under this name, or else the one that `make` gives; and whether it is that.
-    pub(crate) fn get_or_make(&self, name: &str, make: impl FnOnce() -> Arc<PartitionLog>) -> (Arc<PartitionLog>, bool) {
+    /// The partition that is open under this name, or else the one that `make` gives; and whether
+    /// it is that.
+    pub(crate) fn get_or_make(
+        &self,
+        name: &str,
+        make: impl FnOnce() -> Arc<PartitionLog>,
+    ) -> (Arc<PartitionLog>, bool) {
         let mut map = self.partitions.lock();
         if let Some(p) = map.get(name) {
             return (p.clone(), false);
@@ -78,8 +85,13 @@ impl DirShared {
     }
 
     /// Voids what the journal says of the partitions; with `sync`, after it is in its own place.
-    pub(crate) fn settle<'a>(&self, partitions: impl IntoIterator<Item = &'a Arc<Syncer>>, sync: bool) -> Result<(), LogError> {
-        // Of one that was not written to nothing can be in the journal: the caller need not wait for a group commit that is under way.
+    pub(crate) fn settle<'a>(
+        &self,
+        partitions: impl IntoIterator<Item = &'a Arc<Syncer>>,
+        sync: bool,
+    ) -> Result<(), LogError> {
+        // Of one that was not written to nothing can be in the journal: the caller need not wait
+        // for a group commit that is under way.
         let written: Vec<_> = partitions.into_iter().filter(|p| p.was_written()).cloned().collect();
         if written.is_empty() {
             return Ok(());
@@ -88,7 +100,8 @@ impl DirShared {
         journal.settle(&self.store, &written, sync).map_err(|e| self.store.go_offline(&e))
     }
 
-    /// Writes recovery points and log starts of the partitions in use; those not in use keep theirs.
+    /// Writes recovery points and log starts of the partitions in use; those not in use keep
+    /// theirs.
     pub(crate) fn checkpoint(&self) -> Result<(), LogError> {
         if let Some(e) = self.store.offline() {
             return Err(e);

@@ -1,11 +1,13 @@
 //! A simulated disk in memory that forgets what was not synced.
 //!
-//! Owns the model of what a power cut leaves: of a file, its synced content and any of the sectors written since (a torn write), or
-//! none; of a directory, its synced entries and the first few of the changes made since, in their order, as a journaling file system
-//! keeps them. A synced file whose entry was not synced is lost with the entry. A killed process loses nothing. Errors and the
-//! power cut itself are injected at the nth operation, so that a test can walk through all of them, or by chance ([`Chaos`]); the
-//! same seed gives the same remains. A sync that fails leaves what Linux leaves: the pages are clean and not on the disk, so that a
-//! second sync succeeds and a power cut then takes them. Does not model reordering between directories' entries, bit rot (see
+//! Owns the model of what a power cut leaves: of a file, its synced content and any of the sectors
+//! written since (a torn write), or none; of a directory, its synced entries and the first few of
+//! the changes made since, in their order, as a journaling file system keeps them. A synced file
+//! whose entry was not synced is lost with the entry. A killed process loses nothing. Errors and
+//! the power cut itself are injected at the nth operation, so that a test can walk through all of
+//! them, or by chance ([`Chaos`]); the same seed gives the same remains. A sync that fails leaves
+//! what Linux leaves: the pages are clean and not on the disk, so that a second sync succeeds and a
+//! power cut then takes them. Does not model reordering between directories' entries, bit rot (see
 //! [`SimDisk::damage`]) or time (see [`SimDisk::set_on_sync`]).
 
 use std::collections::{BTreeMap, HashMap, HashSet};
@@ -62,7 +64,8 @@ pub struct Chaos {
     pub eio_syncs: u64,
     /// Of creations, renames, removals, changes of length and syncs of directories.
     pub eio_entries: u64,
-    /// Bytes of all files together; a write past it puts down what fits and then finds the disk full.
+    /// Bytes of all files together; a write past it puts down what fits and then finds the disk
+    /// full.
     pub capacity: Option<u64>,
 }
 
@@ -124,7 +127,10 @@ struct World {
 }
 impl std::fmt::Debug for World {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("World").field("nodes", &self.nodes.len()).field("changes", &self.changes).finish_non_exhaustive()
+        f.debug_struct("World")
+            .field("nodes", &self.nodes.len())
+            .field("changes", &self.changes)
+            .finish_non_exhaustive()
     }
 }
 
@@ -155,11 +161,13 @@ impl SimDisk {
     pub fn changes(&self) -> u64 {
         self.lock().changes
     }
-    /// The machine stops dead when `changes()` would pass `n`: that change and everything after it fails, until a power cut.
+    /// The machine stops dead when `changes()` would pass `n`: that change and everything after it
+    /// fails, until a power cut.
     pub fn power_off_at(&self, n: u64) {
         self.lock().off_at = Some(n);
     }
-    /// The machine stops dead `then` changes after the `nth` further operation of this kind (1: the next one).
+    /// The machine stops dead `then` changes after the `nth` further operation of this kind (1: the
+    /// next one).
     pub fn power_off_after(&self, op: Op, nth: u64, then: u64) {
         let mut w = self.lock();
         let at = w.counts.get(&op).copied().unwrap_or(0) + nth;
@@ -192,8 +200,8 @@ impl SimDisk {
     pub fn bytes(&self) -> u64 {
         self.lock().bytes
     }
-    /// `hook` runs in the middle of every sync of a file, before its content is durable, with no lock of the disk held: what others do
-    /// while the disk is slow.
+    /// `hook` runs in the middle of every sync of a file, before its content is durable, with no
+    /// lock of the disk held: what others do while the disk is slow.
     pub fn set_on_sync(&self, hook: Option<OnSync>) {
         self.lock().on_sync = hook;
     }
@@ -201,7 +209,8 @@ impl SimDisk {
     pub fn set_verbose(&self, verbose: bool) {
         self.lock().verbose = verbose;
     }
-    /// A figure of all changes so far, names and bytes: two runs that give the same one did the same.
+    /// A figure of all changes so far, names and bytes: two runs that give the same one did the
+    /// same.
     pub fn digest(&self) -> u64 {
         self.lock().digest
     }
@@ -209,7 +218,9 @@ impl SimDisk {
     pub fn files(&self) -> Vec<PathBuf> {
         fn walk(w: &World, id: u64, at: &Path, out: &mut Vec<PathBuf>) {
             match w.nodes.get(&id) {
-                Some(Node::Dir { live, .. }) => live.iter().for_each(|(name, id)| walk(w, *id, &at.join(name), out)),
+                Some(Node::Dir { live, .. }) => {
+                    live.iter().for_each(|(name, id)| walk(w, *id, &at.join(name), out));
+                }
                 Some(Node::File { .. }) => out.push(at.to_owned()),
                 None => {}
             }
@@ -220,7 +231,12 @@ impl SimDisk {
     }
     /// Reads so far of files whose names end in `suffix`.
     pub fn reads(&self, suffix: &str) -> u64 {
-        self.lock().reads_by_suffix.iter().filter(|(name, _)| name.ends_with(suffix)).map(|r| r.1).sum()
+        self.lock()
+            .reads_by_suffix
+            .iter()
+            .filter(|(name, _)| name.ends_with(suffix))
+            .map(|r| r.1)
+            .sum()
     }
 
     /// The process dies: handles and locks are gone, the page cache stays.
@@ -275,7 +291,8 @@ impl SimDisk {
         let id = w.find(path).expect("the file is there");
         w.access.insert(id, access);
     }
-    /// From now on a file system can be synced as a whole, and what lies below `path` is on another one.
+    /// From now on a file system can be synced as a whole, and what lies below `path` is on another
+    /// one.
     pub fn mount(&self, path: &Path) {
         self.lock().mount = Some(path.to_owned());
     }
@@ -296,7 +313,9 @@ impl SimDisk {
     pub fn damage(&self, path: &Path, f: impl FnOnce(&mut Vec<u8>)) {
         let mut w = self.lock();
         let id = w.find(path).expect("the file to damage is there");
-        let Some(Node::File { live, durable, pending }) = w.nodes.get_mut(&id) else { panic!("not a file") };
+        let Some(Node::File { live, durable, pending }) = w.nodes.get_mut(&id) else {
+            panic!("not a file")
+        };
         f(live);
         durable.clone_from(live);
         pending.clear();
@@ -334,8 +353,8 @@ fn apply_file(content: &mut Vec<u8>, op: &FileOp) {
         FileOp::SetLen(n) => content.resize(*n as usize, 0),
     }
 }
-/// Each sector as it was after some of the changes (a sector is written whole, as the page cache has it at that moment), and the
-/// length as it was after some of them.
+/// Each sector as it was after some of the changes (a sector is written whole, as the page cache
+/// has it at that moment), and the length as it was after some of them.
 fn torn(durable: &[u8], ops: &[FileOp], rng: &mut Rng) -> Vec<u8> {
     let cut = |rng: &mut Rng| match rng.below(3) {
         0 => 0,
@@ -361,7 +380,8 @@ fn torn(durable: &[u8], ops: &[FileOp], rng: &mut Rng) -> Vec<u8> {
                 FileOp::Write(at, data) => {
                     let (a, b) = ((*at as usize).max(from), (*at as usize + data.len()).min(to));
                     if a < b {
-                        sector[a - from..b - from].copy_from_slice(&data[a - *at as usize..b - *at as usize]);
+                        sector[a - from..b - from]
+                            .copy_from_slice(&data[a - *at as usize..b - *at as usize]);
                     }
                 }
             }
@@ -382,7 +402,9 @@ fn not_found() -> io::Error {
 
 impl World {
     fn parts(path: &Path) -> Vec<OsString> {
-        path.components().filter_map(|c| if let Component::Normal(n) = c { Some(n.to_owned()) } else { None }).collect()
+        path.components()
+            .filter_map(|c| if let Component::Normal(n) = c { Some(n.to_owned()) } else { None })
+            .collect()
     }
     fn find(&self, path: &Path) -> Option<u64> {
         let mut at = ROOT;
@@ -398,7 +420,9 @@ impl World {
         Ok((parent, name))
     }
     fn change_dir(&mut self, dir: u64, op: DirOp) -> io::Result<()> {
-        let Some(Node::Dir { live, pending, .. }) = self.nodes.get_mut(&dir) else { return Err(not_found()) };
+        let Some(Node::Dir { live, pending, .. }) = self.nodes.get_mut(&dir) else {
+            return Err(not_found());
+        };
         let unlinked = match &op {
             DirOp::Del(name) | DirOp::Rename(_, name, _) => live.get(name).copied(),
             DirOp::Set(..) => None,
@@ -445,7 +469,13 @@ impl World {
     fn count_bytes(&mut self) {
         let mut reached = HashSet::new();
         self.reach(ROOT, &mut reached);
-        let len = |id: &u64| if let Some(Node::File { live, .. }) = self.nodes.get(id) { live.len() as u64 } else { 0 };
+        let len = |id: &u64| {
+            if let Some(Node::File { live, .. }) = self.nodes.get(id) {
+                live.len() as u64
+            } else {
+                0
+            }
+        };
         self.bytes = reached.iter().map(len).sum();
     }
     /// What chance says to an operation.
@@ -456,7 +486,9 @@ impl World {
             Op::Read => c.eio_reads,
             Op::Write => c.eio_writes,
             Op::Sync => c.eio_syncs,
-            Op::Create | Op::CreateDir | Op::Rename | Op::Remove | Op::SetLen | Op::SyncDir => c.eio_entries,
+            Op::Create | Op::CreateDir | Op::Rename | Op::Remove | Op::SetLen | Op::SyncDir => {
+                c.eio_entries
+            }
             Op::Open => 0,
         };
         if of > 0 && rng.below(1_000_000) < of {
@@ -487,7 +519,9 @@ impl World {
             self.off_at = Some(self.changes + then);
         }
         self.chance(op)?;
-        let Some(i) = self.faults.iter().position(|f| f.0 == op && f.1 == count) else { return Ok(None) };
+        let Some(i) = self.faults.iter().position(|f| f.0 == op && f.1 == count) else {
+            return Ok(None);
+        };
         match self.faults.swap_remove(i).2 {
             Fault::Eio => Err(io::Error::other("injected I/O error")),
             Fault::Enospc => Err(io::ErrorKind::StorageFull.into()),
@@ -518,7 +552,11 @@ struct SimFile {
 }
 
 impl SimFile {
-    fn with<T>(&self, op: Op, f: impl FnOnce(&mut World, Option<usize>) -> io::Result<T>) -> io::Result<T> {
+    fn with<T>(
+        &self,
+        op: Op,
+        f: impl FnOnce(&mut World, Option<usize>) -> io::Result<T>,
+    ) -> io::Result<T> {
         let mut w = self.disk.lock();
         if w.life != self.life {
             return Err(gone());
@@ -537,7 +575,9 @@ impl Disk for SimDisk {
         }
         match found.and_then(|id| w.access.get(&id)) {
             Some(Access::Nothing) => return Err(io::ErrorKind::PermissionDenied.into()),
-            Some(Access::Reading) if mode != OpenMode::Read => return Err(io::ErrorKind::PermissionDenied.into()),
+            Some(Access::Reading) if mode != OpenMode::Read => {
+                return Err(io::ErrorKind::PermissionDenied.into());
+            }
             _ => {}
         }
         let id = match (found, mode) {
@@ -546,11 +586,17 @@ impl Disk for SimDisk {
                 w.step(Op::Open)?;
                 id
             }
-            (None, OpenMode::Read | OpenMode::ReadWrite) => return Err(if w.off { gone() } else { not_found() }),
+            (None, OpenMode::Read | OpenMode::ReadWrite) => {
+                return Err(if w.off { gone() } else { not_found() });
+            }
             (None, OpenMode::Create | OpenMode::CreateNew) => {
                 w.step(Op::Create)?;
                 let (parent, name) = w.parent(path)?;
-                let id = w.add(Node::File { live: Vec::new(), durable: Vec::new(), pending: Vec::new() });
+                let id = w.add(Node::File {
+                    live: Vec::new(),
+                    durable: Vec::new(),
+                    pending: Vec::new(),
+                });
                 w.change_dir(parent, DirOp::Set(name, id))?;
                 id
             }
@@ -580,8 +626,13 @@ impl Disk for SimDisk {
         let mut w = self.lock();
         w.step(Op::Read)?;
         let id = w.find(path).ok_or_else(not_found)?;
-        let Some(Node::Dir { live, .. }) = w.nodes.get(&id) else { return Err(io::ErrorKind::NotADirectory.into()) };
-        Ok(live.iter().map(|(n, id)| (PathBuf::from(n), matches!(w.nodes.get(id), Some(Node::Dir { .. })))).collect())
+        let Some(Node::Dir { live, .. }) = w.nodes.get(&id) else {
+            return Err(io::ErrorKind::NotADirectory.into());
+        };
+        Ok(live
+            .iter()
+            .map(|(n, id)| (PathBuf::from(n), matches!(w.nodes.get(id), Some(Node::Dir { .. }))))
+            .collect())
     }
     fn exists(&self, path: &Path) -> bool {
         self.lock().find(path).is_some()
@@ -619,7 +670,9 @@ impl Disk for SimDisk {
         w.step(Op::SyncDir)?;
         w.say(|| format!("sync {}", path.display()));
         let id = w.find(path).ok_or_else(not_found)?;
-        let Some(Node::Dir { live, durable, pending }) = w.nodes.get_mut(&id) else { return Err(io::ErrorKind::NotADirectory.into()) };
+        let Some(Node::Dir { live, durable, pending }) = w.nodes.get_mut(&id) else {
+            return Err(io::ErrorKind::NotADirectory.into());
+        };
         durable.clone_from(live);
         pending.clear();
         Ok(())
@@ -632,7 +685,13 @@ impl Disk for SimDisk {
         if !w.locked.insert(id) {
             return Err(io::ErrorKind::WouldBlock.into());
         }
-        Ok(Arc::new(SimFile { disk: self.clone(), id, life: w.life, name: String::new(), lock: true }))
+        Ok(Arc::new(SimFile {
+            disk: self.clone(),
+            id,
+            life: w.life,
+            name: String::new(),
+            lock: true,
+        }))
     }
 }
 
@@ -662,15 +721,26 @@ impl DiskFile for SimFile {
     }
     fn write_all_at(&self, buf: &[u8], offset: u64) -> io::Result<()> {
         self.with(Op::Write, |w, short| {
-            w.say(|| format!("write {} {} at {offset}: {} bytes, short {short:?}", self.id, self.name, buf.len()));
+            w.say(|| {
+                format!(
+                    "write {} {} at {offset}: {} bytes, short {short:?}",
+                    self.id,
+                    self.name,
+                    buf.len()
+                )
+            });
             w.note(&offset.to_le_bytes());
             w.note(buf);
             let (used, capacity) = (w.bytes, w.chaos.capacity);
-            let Some(Node::File { live, pending, .. }) = w.nodes.get_mut(&self.id) else { return Err(gone()) };
+            let Some(Node::File { live, pending, .. }) = w.nodes.get_mut(&self.id) else {
+                return Err(gone());
+            };
             let before = live.len() as u64;
             let grows = (offset + buf.len() as u64).saturating_sub(before);
             let short = match capacity {
-                Some(max) if grows > 0 && used + grows > max => Some(buf.len().saturating_sub((used + grows - max) as usize)),
+                Some(max) if grows > 0 && used + grows > max => {
+                    Some(buf.len().saturating_sub((used + grows - max) as usize))
+                }
                 _ => short,
             };
             let data = &buf[..short.unwrap_or(buf.len()).min(buf.len())];
@@ -695,7 +765,9 @@ impl DiskFile for SimFile {
     fn set_len(&self, len: u64) -> io::Result<()> {
         self.with(Op::SetLen, |w, _| {
             w.say(|| format!("set_len {} {} to {len}", self.id, self.name));
-            let Some(Node::File { live, pending, .. }) = w.nodes.get_mut(&self.id) else { return Err(gone()) };
+            let Some(Node::File { live, pending, .. }) = w.nodes.get_mut(&self.id) else {
+                return Err(gone());
+            };
             w.bytes = w.bytes.saturating_sub(live.len() as u64) + len;
             live.resize(len as usize, 0);
             pending.push(FileOp::SetLen(len));
@@ -704,7 +776,9 @@ impl DiskFile for SimFile {
     }
     fn sync_file_system(&self) -> bool {
         let mut w = self.disk.lock();
-        let Some(mount) = w.mount.clone().filter(|_| w.life == self.life && !w.off) else { return false };
+        let Some(mount) = w.mount.clone().filter(|_| w.life == self.life && !w.off) else {
+            return false;
+        };
         // Of the root's file system, where the lock is.
         let mut elsewhere = HashSet::new();
         if let Some(id) = w.find(&mount) {
@@ -737,11 +811,14 @@ impl DiskFile for SimFile {
         let off = w.off;
         w.say(|| format!("sync {} {}: {failed:?}", self.id, self.name));
         w.note(&self.id.to_le_bytes());
-        let Some(Node::File { durable, pending, .. }) = w.nodes.get_mut(&self.id) else { return Err(gone()) };
+        let Some(Node::File { durable, pending, .. }) = w.nodes.get_mut(&self.id) else {
+            return Err(gone());
+        };
         match failed {
             Some(e) if off => Err(e),
             Some(e) => {
-                // Linux marks the pages clean after telling once: they are in memory, not on the disk, and no sync comes back to them.
+                // Linux marks the pages clean after telling once: they are in memory, not on the
+                // disk, and no sync comes back to them.
                 pending.clear();
                 Err(e)
             }

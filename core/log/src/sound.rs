@@ -1,7 +1,9 @@
-//! Which bytes of a segment were compared with their checksums. What this process appended it has checked; what it found on the disk is
-//! checked once, when it is read first: a bit that flipped while nobody looked must not reach a consumer that does not look either.
+//! Which bytes of a segment were compared with their checksums. What this process appended it has
+//! checked; what it found on the disk is checked once, when it is read first: a bit that flipped
+//! while nobody looked must not reach a consumer that does not look either.
 //!
-//! Costs a reader of old data one more pass over bytes that the disk has just brought, and nothing from the second time on.
+//! Costs a reader of old data one more pass over bytes that the disk has just brought, and nothing
+//! from the second time on.
 
 use crate::batch::{CrcScan, ScanStop};
 use parking_lot::Mutex;
@@ -11,7 +13,8 @@ use wellhead_base::env::DiskFile;
 
 #[derive(Debug)]
 pub(crate) struct Sound {
-    /// Bytes that were found on the disk and may have to be checked; those behind them are this process's own.
+    /// Bytes that were found on the disk and may have to be checked; those behind them are this
+    /// process's own.
     found: AtomicU64,
     /// Those of them that were, in order and apart from each other.
     checked: Mutex<Vec<Range<u64>>>,
@@ -35,7 +38,8 @@ impl Sound {
         self.found.fetch_min(size, Ordering::Relaxed);
     }
 
-    /// How far the batches in `range`, which begins and ends between two, are what their checksums say.
+    /// How far the batches in `range`, which begins and ends between two, are what their checksums
+    /// say.
     pub(crate) fn check(&self, file: &dyn DiskFile, range: Range<u64>) -> Result<u64, ScanStop> {
         let end = range.end.min(self.found.load(Ordering::Relaxed));
         let mut at = range.start;
@@ -44,7 +48,10 @@ impl Sound {
                 let checked = self.checked.lock();
                 let i = checked.partition_point(|r| r.end <= at);
                 let next = checked.get(i).cloned();
-                (next.as_ref().filter(|r| r.start <= at).map(|r| r.end), next.map_or(end, |r| r.start.min(end)))
+                (
+                    next.as_ref().filter(|r| r.start <= at).map(|r| r.end),
+                    next.map_or(end, |r| r.start.min(end)),
+                )
             };
             if let Some(end) = known {
                 at = end;
@@ -75,7 +82,8 @@ impl Sound {
         let mut checked = self.checked.lock();
         let first = checked.partition_point(|r| r.end < new.start);
         let behind = checked.partition_point(|r| r.start <= new.end);
-        let joined = checked[first..behind].iter().fold(new, |a, b| a.start.min(b.start)..a.end.max(b.end));
+        let joined =
+            checked[first..behind].iter().fold(new, |a, b| a.start.min(b.start)..a.end.max(b.end));
         checked.splice(first..behind, [joined]);
         if checked.len() > Self::RANGES_MAX
             && let Some(i) = (0..checked.len()).min_by_key(|&i| checked[i].end - checked[i].start)

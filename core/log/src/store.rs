@@ -2,7 +2,7 @@
 //! life ended, and whether it may still be written.
 //!
 //! Owns: the lock file, the names of folders, going offline. Knows no open partition
-//! ([`crate::shared`]), and its locks are leaves.
+//! ([`crate::shared`]), and its own locks are leaves.
 //! Invariants: once offline, always offline: nothing is appended, synced, checkpointed or
 //! acknowledged any more, and reads go on.
 
@@ -34,15 +34,18 @@ pub(crate) struct Store {
     pub room: Room,
     /// Directories found at open or made since.
     on_disk: Mutex<HashSet<String>>,
-    /// Partitions that the journal's replay could not restore, or whose name something else has, by directory name.
+    /// Partitions that the journal's replay could not restore, or whose name something else has, by
+    /// directory name.
     damaged: Mutex<HashMap<String, LogError>>,
     was_clean: bool,
-    /// A sync of an earlier life failed: what lies past the recovery points may be in memory only, and its pages clean.
+    /// A sync of an earlier life failed: what lies past the recovery points may be in memory only,
+    /// and its pages clean.
     suspect: bool,
     offline: OnceLock<Arc<str>>,
     on_offline: Box<dyn Fn() + Send + Sync>,
     closed: AtomicBool,
-    /// Recoveries that are not done by this time (monotonic milliseconds) are given up: a close does not wait for them.
+    /// Recoveries that are not done by this time (monotonic milliseconds) are given up: a close
+    /// does not wait for them.
     recover_until: AtomicI64,
     lock: Mutex<Option<Arc<dyn DiskFile>>>,
 }
@@ -57,7 +60,8 @@ pub(crate) struct Opened {
 }
 
 impl Store {
-    /// Reads the checkpoints. `on_offline` is called once, by a thread that may hold any lock but the commit queue's.
+    /// Reads the checkpoints. `on_offline` is called once, by a thread that may hold any lock but
+    /// the commit queue's.
     pub(crate) fn new(
         path: &Path,
         disk: Arc<dyn Disk>,
@@ -110,7 +114,13 @@ impl Store {
     }
     /// The partitions that have a folder, sorted.
     pub(crate) fn partitions(&self) -> Vec<(String, i32)> {
-        let mut all: Vec<_> = self.on_disk.lock().iter().filter_map(|n| parse_dir_name(n)).map(|(t, p)| (t.to_owned(), p)).collect();
+        let mut all: Vec<_> = self
+            .on_disk
+            .lock()
+            .iter()
+            .filter_map(|n| parse_dir_name(n))
+            .map(|(t, p)| (t.to_owned(), p))
+            .collect();
         all.sort_unstable();
         all
     }
@@ -123,7 +133,13 @@ impl Store {
     }
 
     /// Gives whatever has this partition's name a free one, not durably yet, and says so.
-    pub(crate) fn put_aside(&self, topic: &str, partition: i32, id: TopicId, why: &str) -> Result<PathBuf, LogError> {
+    pub(crate) fn put_aside(
+        &self,
+        topic: &str,
+        partition: i32,
+        id: TopicId,
+        why: &str,
+    ) -> Result<PathBuf, LogError> {
         let path = self.path.join(format!("{topic}-{partition}"));
         let aside = self.free_name(topic, partition, id, "stray");
         match self.disk.rename(&path, &aside) {
@@ -143,13 +159,20 @@ impl Store {
     }
 
     /// A name beside the partition's own that nothing has yet.
-    pub(crate) fn free_name(&self, topic: &str, partition: i32, id: TopicId, suffix: &str) -> PathBuf {
+    pub(crate) fn free_name(
+        &self,
+        topic: &str,
+        partition: i32,
+        id: TopicId,
+        suffix: &str,
+    ) -> PathBuf {
         let name = |n| self.path.join(aside_name(topic, partition, id, n, suffix));
         (1..u32::MAX).map(name).find(|path| !self.disk.exists(path)).expect("some number is free")
     }
 
-    /// Makes everything that was written so far durable at once, where that can be known. The lock's file was opened before the first
-    /// write of this life, so that no error since escapes it.
+    /// Makes everything that was written so far durable at once, where that can be known. The
+    /// lock's file was opened before the first write of this life, so that no error since escapes
+    /// it.
     pub(crate) fn sync_file_system(&self) -> bool {
         let lock = self.lock.lock().clone();
         lock.is_some_and(|f| f.sync_file_system())
@@ -163,7 +186,8 @@ impl Store {
     pub(crate) fn is_suspect(&self) -> bool {
         self.suspect
     }
-    /// Whether a recovery is to be given up, since the directory closes. What it has done so far is done again.
+    /// Whether a recovery is to be given up, since the directory closes. What it has done so far is
+    /// done again.
     pub(crate) fn gives_up(&self) -> bool {
         let until = self.recover_until.load(Ordering::Acquire);
         until != i64::MAX && self.clock.mono_ms() >= until
@@ -194,17 +218,22 @@ impl Store {
             None => Ok(()),
         }
     }
-    /// The directory cannot be trusted with another byte. Whoever waits is told by the commit thread, since the caller may hold
-    /// locks.
+    /// The directory cannot be trusted with another byte. Whoever waits is told by the commit
+    /// thread, since the caller may hold locks.
     pub(crate) fn go_offline(&self, why: &LogError) -> LogError {
         let why: Arc<str> = why.to_string().into();
         if self.offline.set(why.clone()).is_ok() {
             tracing::error!("the data directory {} goes offline: {why}", self.path.display());
-            // For the next life of this process on this running machine, so that it need not be durable. If it cannot be written,
-            // only a restart of the machine shows what the disk has.
+            // For the next life of this process on this running machine, so that it need not be
+            // durable. If it cannot be written, only a restart of the machine shows what the disk
+            // has.
             let mark = self.path.join(files::SYNC_FAILED);
             if let Err(e) = self.disk.open(&mark, OpenMode::Create) {
-                tracing::error!("{} cannot be written ({e}): restart the machine before this directory is used again", mark.display());
+                tracing::error!(
+                    "{} cannot be written ({e}): restart the machine before this directory is used \
+                     again",
+                    mark.display()
+                );
             }
             (self.on_offline)();
         }

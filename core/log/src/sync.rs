@@ -1,13 +1,16 @@
 //! How far one partition is written, durable and visible, and what it owes the disk for that.
 //!
-//! Owns: the view that readers take, the high watermark in it, the durable offset, and what the commit thread has to do. Nobody else
-//! changes any of them. Does not own: the files' content ([`crate::state`]), how a group becomes durable ([`crate::commit`]), and
-//! where a log with other replicas has its cap (`state::replica` in the crate of that name).
+//! Owns: the view that readers take, the high watermark in it, the durable offset, and what the
+//! commit thread has to do. Nobody else changes any of them. Does not own: the files' content
+//! ([`crate::state`]), how a group becomes durable ([`crate::commit`]), and where a log with other
+//! replicas has its cap (`state::replica` in the crate of that name).
 //!
-//! Invariants: the high watermark moves forward only, but for a truncation; with a cap it moves by [`Syncer::cap`] alone (a truncation
-//! takes it along). A segment is pinned open from its first unsynced byte until it is synced; what a job takes is either synced, or put
-//! back with the bytes marked that the journal holds; `durable` never passes what is synced or in the journal.
-//! The commit thread, the journal and whoever settles a partition take jobs under the journal's lock, one at a time.
+//! Invariants: the high watermark moves forward only, but for a truncation; with a cap it moves by
+//! [`Syncer::cap`] alone (a truncation takes it along). A segment is pinned open from its first
+//! unsynced byte until it is synced; what a job takes is either synced, or put back with the bytes
+//! marked that the journal holds; `durable` never passes what is synced or in the journal.
+//! The commit thread, the journal and whoever settles a partition take jobs under the journal's
+//! lock, one at a time.
 
 use crate::append::PreparedBatch;
 use crate::config::{CommitMode, Durability, LogConfig};
@@ -34,10 +37,12 @@ pub struct Ends {
     pub durable: i64,
 }
 
-/// Called when the high watermark moved or the log failed; with a cap, when something was appended or synced.
+/// Called when the high watermark moved or the log failed; with a cap, when something was appended
+/// or synced.
 pub type OnAdvance = Arc<dyn Fn() + Send + Sync>;
 
-/// A place is looked up again when its segment was replaced meanwhile; more often than this in a row does not happen.
+/// A place is looked up again when its segment was replaced meanwhile; more often than this in a
+/// row does not happen.
 const ATTEMPTS: usize = 8;
 
 /// All that the commit thread and the journal know of a partition.
@@ -50,7 +55,8 @@ pub(crate) struct Syncer {
     /// Held for moments. Readers take nothing else, so that a slow write does not stop them.
     view: RwLock<View>,
     hook: RwLock<Option<OnAdvance>>,
-    /// Something was appended since this object was made: the journal may have it. Set under the state lock.
+    /// Something was appended since this object was made: the journal may have it. Set under the
+    /// state lock.
     appended: AtomicBool,
 }
 
@@ -112,15 +118,16 @@ impl Syncer {
     pub(crate) fn was_written(&self) -> bool {
         self.appended.load(Ordering::Acquire)
     }
-    /// What a checkpoint says of the partition; None while it has no segment. The caller holds the journal's lock, so that no sync of
-    /// the directory is under way.
+    /// What a checkpoint says of the partition; None while it has no segment. The caller holds the
+    /// journal's lock, so that no sync of the directory is under way.
     pub(crate) fn point(&self) -> Option<Point> {
         let sync = self.sync.lock();
         let view = self.view.read();
         let first = view.segments.first()?;
         // While the removal of segments is not synced they may come back.
         let unsaid = view.log_start > first.base || (sync.dir_entries && view.log_start > 0);
-        let durable = if bugs::on(Bug::RecoveryPointAhead) { view.end.offset } else { sync.durable };
+        let durable =
+            if bugs::on(Bug::RecoveryPointAhead) { view.end.offset } else { sync.durable };
         let watermark = sync.marks.as_ref().map(|_| view.hw.offset);
         Some(Point { durable, start: unsaid.then_some(view.log_start), watermark })
     }
@@ -144,7 +151,8 @@ impl Syncer {
     pub(crate) fn rolled(&self) {
         let mut sync = self.sync.lock();
         sync.dir_entries = true;
-        // Also under class page-cache: a sealed segment is synced once, so that recovery need not read it.
+        // Also under class page-cache: a sealed segment is synced once, so that recovery need not
+        // read it.
         sync.want_sync = true;
     }
     /// Readers see this list, whose new segment is empty and begins at the log's end.
@@ -157,21 +165,30 @@ impl Syncer {
     pub(crate) fn will_write(&self) {
         self.appended.store(true, Ordering::Release);
     }
-    /// A write at `at` failed and was cut off. The cut has to be durable before a later segment is, or a recovery finds half a batch
-    /// in the middle of the log.
+    /// A write at `at` failed and was cut off. The cut has to be durable before a later segment is,
+    /// or a recovery finds half a batch in the middle of the log.
     pub(crate) fn cut_write(self: &Arc<Self>, segment: &Arc<Segment>, at: u64) {
         self.sync.lock().wrote(segment, at);
         self.request_sync(false);
     }
-    /// Moves the log's end behind a write, and the high watermark with it where no sync is waited for.
-    pub(crate) fn publish(&self, written: Written<'_>, config: &LogConfig, now_ms: i64) -> Published {
+    /// Moves the log's end behind a write, and the high watermark with it where no sync is waited
+    /// for.
+    pub(crate) fn publish(
+        &self,
+        written: Written<'_>,
+        config: &LogConfig,
+        now_ms: i64,
+    ) -> Published {
         let Written { segment, segments, at, bytes, batches, next } = written;
         let (first, pos) = (batches[0].header.base_offset, at + bytes.len() as u64);
         let mut sync = self.sync.lock();
-        // What waits for its sync is not made visible by the next append either: that finds as many records that are not synced.
-        let at_once =
-            (config.durability == Durability::PageCache && next - sync.durable < config.flush_messages) || bugs::on(Bug::HighWatermarkAhead);
-        sync.want_sync |= config.durability == Durability::PageCache && sync.overdue(now_ms, config.flush_ms);
+        // What waits for its sync is not made visible by the next append either: that finds as many
+        // records that are not synced.
+        let at_once = (config.durability == Durability::PageCache
+            && next - sync.durable < config.flush_messages)
+            || bugs::on(Bug::HighWatermarkAhead);
+        sync.want_sync |=
+            config.durability == Durability::PageCache && sync.overdue(now_ms, config.flush_ms);
         if !at_once && self.folder.store.options.journal_bytes > 0 {
             sync.recent.wrote(segment, at, bytes);
         }
@@ -218,7 +235,8 @@ impl Syncer {
 
     // ---- what retention, compaction and truncation did; the caller holds the state lock ----
 
-    /// Readers see the list of a roll that no append follows. The end keeps its place in the sealed segment.
+    /// Readers see the list of a roll that no append follows. The end keeps its place in the sealed
+    /// segment.
     pub(crate) fn set_segments(&self, segments: Arc<Vec<Arc<Segment>>>) {
         self.view.write().segments = segments;
     }
@@ -243,7 +261,10 @@ impl Syncer {
     pub(crate) fn swap(&self, group: &[Arc<Segment>], segment: Segment) {
         let mut view = self.view.write();
         let View { segments, hw, end, .. } = &mut *view;
-        let at = segments.iter().position(|s| Arc::ptr_eq(s, &group[0])).expect("nobody else takes segments out while cleaning");
+        let at = segments
+            .iter()
+            .position(|s| Arc::ptr_eq(s, &group[0]))
+            .expect("nobody else takes segments out while cleaning");
         let mut list = Vec::clone(segments);
         list.splice(at..at + group.len(), [Arc::new(segment)]);
         // A mark at the end of the last old one is the beginning of the segment after it.
@@ -254,8 +275,8 @@ impl Syncer {
         }
         *segments = Arc::new(list);
     }
-    /// The log is about to be cut at `offset`. From here until the new end is installed no sync and no checkpoint may speak of the old
-    /// one.
+    /// The log is about to be cut at `offset`. From here until the new end is installed no sync and
+    /// no checkpoint may speak of the old one.
     pub(crate) fn freeze(&self, offset: i64) {
         let mut sync = self.sync.lock();
         sync.frozen = true;
@@ -290,7 +311,8 @@ impl Syncer {
 
     // ---- a log with other replicas ----
 
-    /// From now on readers see what lies below `offset`, whatever is written and synced. True when the high watermark moved.
+    /// From now on readers see what lies below `offset`, whatever is written and synced. True when
+    /// the high watermark moved.
     pub(crate) fn cap(&self, offset: i64) -> Result<bool, LogError> {
         for _ in 0..ATTEMPTS {
             let (view, generation) = {
@@ -301,16 +323,21 @@ impl Syncer {
                 if to == view.hw.offset {
                     return Ok(false);
                 }
-                if let Some(place) = if to == view.end.offset { Some(view.end) } else { marks.at(to) } {
+                if let Some(place) =
+                    if to == view.end.offset { Some(view.end) } else { marks.at(to) }
+                {
                     view.hw = place;
                     break;
                 }
                 (view.clone(), sync.generation)
             };
-            let (segment, place) = self.place_of(&view, offset.clamp(view.log_start, view.end.offset))?;
+            let (segment, place) =
+                self.place_of(&view, offset.clamp(view.log_start, view.end.offset))?;
             let sync = self.sync.lock();
             let mut now = self.view.write();
-            if sync.generation == generation && now.segments.iter().any(|s| Arc::ptr_eq(s, &segment)) {
+            if sync.generation == generation
+                && now.segments.iter().any(|s| Arc::ptr_eq(s, &segment))
+            {
                 if now.hw.offset == place.offset {
                     return Ok(false);
                 }
@@ -328,8 +355,15 @@ impl Syncer {
         let i = view.segments.partition_point(|s| s.base < offset).saturating_sub(1);
         let segment = view.segments.get(i).ok_or(LogError::Gone)?;
         let end = visible_end(&view.segments, i, view.end);
-        let found = segment.locate(&*self.folder.store.disk, &*segment.log.open()?, offset, end, self.folder.config().index_interval_bytes)?;
-        let (pos, offset) = found.map_or((end, offset), |(pos, h)| (pos, offset.min(h.base_offset)));
+        let found = segment.locate(
+            &*self.folder.store.disk,
+            &*segment.log.open()?,
+            offset,
+            end,
+            self.folder.config().index_interval_bytes,
+        )?;
+        let (pos, offset) =
+            found.map_or((end, offset), |(pos, h)| (pos, offset.min(h.base_offset)));
         Ok((segment.clone(), LogPos { offset, segment: segment.base, pos }))
     }
 
@@ -372,7 +406,10 @@ impl Syncer {
         let upto = self.view.read().end;
         let end = |s: &Segment| if s.base == upto.segment { upto.pos } else { s.size() };
         let bytes = sync.dirty.iter().map(|d| end(&d.segment).saturating_sub(d.covered)).sum();
-        let files = sync.dirty.len() + sync.files.len() + usize::from(sync.dir_entries) + usize::from(sync.root_entry);
+        let files = sync.dirty.len()
+            + sync.files.len()
+            + usize::from(sync.dir_entries)
+            + usize::from(sync.root_entry);
         Owed { journals: fsync && bytes > 0 && !sync.frozen, bytes, files: files as u64 }
     }
 
@@ -418,7 +455,8 @@ impl Syncer {
         let mut sync = self.sync.lock();
         for d in &job.dirty {
             let covered = job.end(&d.segment);
-            if let Some(again) = sync.dirty.iter_mut().find(|a| Arc::ptr_eq(&a.segment, &d.segment)) {
+            if let Some(again) = sync.dirty.iter_mut().find(|a| Arc::ptr_eq(&a.segment, &d.segment))
+            {
                 // Written to meanwhile, from where the job ends, and pinned for that.
                 again.covered = again.covered.max(covered);
                 d.segment.log.unpin();
@@ -465,8 +503,13 @@ impl Syncer {
         self.call_hook();
     }
 
-    /// Blocks until the log is durable up to `target`. Where there is no commit thread `commit` is called in its place.
-    pub(crate) fn flush_to(self: &Arc<Self>, target: i64, commit: impl Fn() -> Result<usize, LogError>) -> Result<(), LogError> {
+    /// Blocks until the log is durable up to `target`. Where there is no commit thread `commit` is
+    /// called in its place.
+    pub(crate) fn flush_to(
+        self: &Arc<Self>,
+        target: i64,
+        commit: impl Fn() -> Result<usize, LogError>,
+    ) -> Result<(), LogError> {
         let manual = self.folder.store.options.commit == CommitMode::Manual;
         loop {
             let mut sync = self.sync.lock();
@@ -532,7 +575,8 @@ struct SyncState {
 }
 
 impl SyncState {
-    /// Whether `flush.ms` asks for a sync with this append. The first append of all begins the count.
+    /// Whether `flush.ms` asks for a sync with this append. The first append of all begins the
+    /// count.
     fn overdue(&mut self, now_ms: i64, flush_ms: i64) -> bool {
         if flush_ms == i64::MAX {
             return false;
@@ -559,8 +603,9 @@ impl SyncState {
         if let Some(marks) = &mut self.marks {
             marks.cut(end);
         }
-        let (keep, gone): (Vec<_>, Vec<_>) =
-            std::mem::take(&mut self.dirty).into_iter().partition(|d| left.iter().any(|s| Arc::ptr_eq(s, &d.segment)));
+        let (keep, gone): (Vec<_>, Vec<_>) = std::mem::take(&mut self.dirty)
+            .into_iter()
+            .partition(|d| left.iter().any(|s| Arc::ptr_eq(s, &d.segment)));
         self.dirty = keep;
         for d in gone {
             d.segment.log.unpin();

@@ -12,11 +12,18 @@ use wellhead_record::{BatchRef, HEADER_LEN, LOG_OVERHEAD};
 
 const SECTOR: usize = 512;
 
-/// Whether the bad batch at `pos` was written whole and damaged later. None: it was not written whole.
-pub(crate) fn damaged_not_torn(segments: &[Arc<Segment>], file: &dyn DiskFile, pos: u64, offset: i64) -> Result<Option<String>, LogError> {
+/// Whether the bad batch at `pos` was written whole and damaged later. None: it was not written
+/// whole.
+pub(crate) fn damaged_not_torn(
+    segments: &[Arc<Segment>],
+    file: &dyn DiskFile,
+    pos: u64,
+    offset: i64,
+) -> Result<Option<String>, LogError> {
     let segment = &segments[0];
     let mut rest = vec![0; (segment.size() - pos) as usize];
-    let got = read_up_to(file, &mut rest, pos).map_err(|e| LogError::io("reading", segment.log.path(), e))?;
+    let got = read_up_to(file, &mut rest, pos)
+        .map_err(|e| LogError::io("reading", segment.log.path(), e))?;
     rest.truncate(got);
     let later = later_batch(&rest, offset);
     let mut hole_end = later.unwrap_or(rest.len());
@@ -32,27 +39,35 @@ pub(crate) fn damaged_not_torn(segments: &[Arc<Segment>], file: &dyn DiskFile, p
             return Ok(None);
         }
         hole_end = rest.len();
-        // The end of this file may never have been written at all: then there is no whole header, or its batch is cut off.
+        // The end of this file may never have been written at all: then there is no whole header,
+        // or its batch is cut off.
         if Header::parse(&rest).is_none_or(|h| h.len > rest.len() as u64) {
             return Ok(None);
         }
     }
-    // A sector that was never written reads as zeros. The one that the batch begins in may hold the end of the batch before it, and
-    // then what is missing are the first bytes of this one: its offset, which is known, and its length, which is not 0.
+    // A sector that was never written reads as zeros. The one that the batch begins in may hold the
+    // end of the batch before it, and then what is missing are the first bytes of this one: its
+    // offset, which is known, and its length, which is not 0.
     let first = pos.next_multiple_of(SECTOR as u64);
     let head = &rest[..((first - pos) as usize).min(hole_end)];
     let zeros = |b: &[u8]| b.iter().all(|&b| b == 0);
     let known = offset.to_be_bytes();
-    if !head.is_empty() && zeros(head) && (head.len() >= LOG_OVERHEAD || !zeros(&known[..head.len().min(8)])) {
+    if !head.is_empty()
+        && zeros(head)
+        && (head.len() >= LOG_OVERHEAD || !zeros(&known[..head.len().min(8)]))
+    {
         return Ok(None);
     }
     let mut at = (first - pos) as usize;
     while at < hole_end {
-        // The last one may have the first bytes of the batch that follows, which are zeros anyhow: those of its offset.
+        // The last one may have the first bytes of the batch that follows, which are zeros anyhow:
+        // those of its offset.
         let sector = &rest[at..(at + SECTOR).min(rest.len())];
-        // A sector that is cut short is the end of the file, which need not have been written. Of its last bytes a few may be zeros in a
-        // whole batch, too: then it was not written if other bytes there make the batch whole.
-        let torn = sector.len() == SECTOR || (later.is_none() && (sector.len() >= 4 || completes(&rest[..at], sector.len())));
+        // A sector that is cut short is the end of the file, which need not have been written. Of
+        // its last bytes a few may be zeros in a whole batch, too: then it was not written if other
+        // bytes there make the batch whole.
+        let torn = sector.len() == SECTOR
+            || (later.is_none() && (sector.len() >= 4 || completes(&rest[..at], sector.len())));
         if zeros(sector) && torn {
             return Ok(None);
         }
@@ -61,9 +76,11 @@ pub(crate) fn damaged_not_torn(segments: &[Arc<Segment>], file: &dyn DiskFile, p
     Ok(Some("is damaged, and whole batches follow it".into()))
 }
 
-/// Whether the batch whose beginning is `head` and that has `missing` more bytes, at most three, has its CRC with some bytes there.
+/// Whether the batch whose beginning is `head` and that has `missing` more bytes, at most three,
+/// has its CRC with some bytes there.
 fn completes(head: &[u8], missing: usize) -> bool {
-    let known = Header::parse(head).is_some_and(|h| h.len == (head.len() + missing) as u64 && head.len() >= HEADER_LEN);
+    let known = Header::parse(head)
+        .is_some_and(|h| h.len == (head.len() + missing) as u64 && head.len() >= HEADER_LEN);
     if !known {
         return false;
     }
@@ -71,14 +88,18 @@ fn completes(head: &[u8], missing: usize) -> bool {
     crc32c_completes(crc, missing, wanted)
 }
 
-/// Whether `crc` becomes `wanted` by some `missing` more bytes, at most four. From the end each byte of `wanted` names the entry of the
-/// table that made it; what is left must agree with `crc` where the bytes that are not known have no say.
+/// Whether `crc` becomes `wanted` by some `missing` more bytes, at most four. From the end each
+/// byte of `wanted` names the entry of the table that made it; what is left must agree with `crc`
+/// where the bytes that are not known have no say.
 fn crc32c_completes(crc: u32, missing: usize, wanted: u32) -> bool {
     const POLYNOMIAL: u32 = 0x82f6_3b78;
-    let entry = |i: u32| (0..8).fold(i, |c, _| if c & 1 == 1 { c >> 1 ^ POLYNOMIAL } else { c >> 1 });
+    let entry =
+        |i: u32| (0..8).fold(i, |c, _| if c & 1 == 1 { c >> 1 ^ POLYNOMIAL } else { c >> 1 });
     let mut state = !wanted;
     for _ in 0..missing {
-        let index = (0..256).find(|i| entry(*i) >> 24 == state >> 24).expect("each top byte stands in the table once");
+        let index = (0..256)
+            .find(|i| entry(*i) >> 24 == state >> 24)
+            .expect("each top byte stands in the table once");
         state = (state ^ entry(index)) << 8;
     }
     // The lower bits are the unknown bytes'.
@@ -89,7 +110,9 @@ fn crc32c_completes(crc: u32, missing: usize, wanted: u32) -> bool {
 fn later_batch(bytes: &[u8], offset: i64) -> Option<usize> {
     (1..bytes.len().saturating_sub(HEADER_LEN)).find(|&at| {
         may_begin(&bytes[at..])
-            && Header::parse(&bytes[at..]).is_some_and(|h| h.base_offset >= offset && h.base_offset - offset <= i64::from(i32::MAX))
+            && Header::parse(&bytes[at..]).is_some_and(|h| {
+                h.base_offset >= offset && h.base_offset - offset <= i64::from(i32::MAX)
+            })
             && BatchRef::parse(&bytes[at..]).is_ok_and(|b| b.verify_crc().is_ok())
     })
 }

@@ -1,4 +1,5 @@
-//! Removing the folders of deleted partitions, at once or on a thread that runs while there are some.
+//! Removing the folders of deleted partitions, at once or on a thread that runs while there are
+//! some.
 //!
 //! Invariant: nothing is removed once somebody else may have the directory.
 
@@ -32,7 +33,8 @@ impl Trash {
         Self { store, pile: Mutex::default(), done: Condvar::new() }
     }
 
-    /// Removes the folder of a deleted partition. What cannot be removed now is tried by the next open.
+    /// Removes the folder of a deleted partition. What cannot be removed now is tried by the next
+    /// open.
     pub(crate) fn remove_folder(&self, folder: &Path) {
         if let Err(e) = remove_partition(&*self.store.disk, folder)
             && e.kind() != io::ErrorKind::NotFound
@@ -56,7 +58,10 @@ impl Trash {
         pile.at_work = thread.spawn(move || this.empty()).is_ok();
         if !pile.at_work {
             // No thread to be had: the next deletion tries again, or the next open.
-            tracing::warn!(folders = pile.folders.len(), "files of deleted topics stay for now: no thread can be started");
+            tracing::warn!(
+                folders = pile.folders.len(),
+                "files of deleted topics stay for now: no thread can be started"
+            );
         }
     }
 
@@ -84,8 +89,8 @@ impl Trash {
     }
 }
 
-/// Removes a partition's folder. Behind a link it removes what is a partition's, and leaves what else lies
-/// there.
+/// Removes a partition's folder. Behind a link it removes what is a partition's, and leaves what
+/// else lies there.
 fn remove_partition(disk: &dyn Disk, folder: &Path) -> io::Result<()> {
     if disk.is_link(folder) {
         for (name, is_dir) in disk.read_dir(folder).unwrap_or_default() {

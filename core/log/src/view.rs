@@ -16,7 +16,8 @@ pub struct Offsets {
     pub log_end: i64,
 }
 
-/// A place between two batches: the offset of the one behind it, and where that would be in a segment.
+/// A place between two batches: the offset of the one behind it, and where that would be in a
+/// segment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct LogPos {
     pub offset: i64,

@@ -1,11 +1,14 @@
-//! Compaction by key, by Kafka's rules: of each key the last record stays, a tombstone stays for `delete.retention.ms` after the first
-//! compaction that met it (its batch then carries that delete horizon), offsets never change, and the last batch of an idempotent
-//! producer stays as an empty one so that its sequence is not lost.
+//! Compaction by key, by Kafka's rules: of each key the last record stays, a tombstone stays for
+//! `delete.retention.ms` after the first compaction that met it (its batch then carries that delete
+//! horizon), offsets never change, and the last batch of an idempotent producer stays as an empty
+//! one so that its sequence is not lost.
 //!
-//! Sealed, visible, durable segments only. A group of them becomes one new file: written as `.log.cleaned`, synced, renamed to
-//! `.log.swap` (from here on it counts), then put in the place of the old ones. A crash before that leaves the old segments, one after
-//! it is finished by the next load ([`crate::state::load`]). The recovery point is on disk first, so that no recovery scans a compacted
-//! segment. The map of keys has a bound; what does not fit waits for the next run.
+//! Sealed, visible, durable segments only. A group of them becomes one new file: written as
+//! `.log.cleaned`, synced, renamed to `.log.swap` (from here on it counts), then put in the place
+//! of the old ones. A crash before that leaves the old segments, one after it is finished by the
+//! next load ([`crate::state::load`]). The recovery point is on disk first, so that no recovery
+//! scans a compacted segment. The map of keys has a bound; what does not fit waits for the next
+//! run.
 
 use super::PartitionLog;
 use crate::append::options_of;
@@ -21,7 +24,9 @@ use std::sync::Arc;
 use wellhead_base::bugs::{self, Bug};
 use wellhead_base::env::{DiskFile, OpenMode};
 use wellhead_base::limits::DECOMPRESSED_BATCH_BYTES_MAX;
-use wellhead_record::{BatchBuilder, BatchError, BatchRef, BuilderOptions, Codec, set_max_timestamp};
+use wellhead_record::{
+    BatchBuilder, BatchError, BatchRef, BuilderOptions, Codec, set_max_timestamp,
+};
 
 /// What a compaction run did.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -42,8 +47,8 @@ const ENTRY_BYTES: usize = 64;
 /// Output is written in pieces of about this size.
 const WRITE_BYTES: usize = 1 << 20;
 
-/// Of each key the last offset. Keys are known by 128 bits of two keyed hashes: equal ones by accident do not happen, and whoever
-/// picks the keys does not know the hashes'.
+/// Of each key the last offset. Keys are known by 128 bits of two keyed hashes: equal ones by
+/// accident do not happen, and whoever picks the keys does not know the hashes'.
 struct KeyMap {
     hashers: [RandomState; 2],
     last: HashMap<u128, i64>,
@@ -69,7 +74,8 @@ struct Plan {
 }
 
 impl PartitionLog {
-    /// Compacts the log if its policy asks for it and it is due. Takes long; for a background thread.
+    /// Compacts the log if its policy asks for it and it is due. Takes long; for a background
+    /// thread.
     pub fn compact(&self, now_ms: i64) -> Result<Compacted, LogError> {
         let config = self.config();
         if !config.cleanup.compact {
@@ -88,14 +94,20 @@ impl PartitionLog {
         let map = self.map_keys(&plan)?;
         let producers: HashMap<i64, i64> = {
             let log = self.log()?;
-            log.producers().list().iter().filter_map(|a| Some((a.producer_id, log.producers().last_offset(a.producer_id)?))).collect()
+            log.producers()
+                .list()
+                .iter()
+                .filter_map(|a| Some((a.producer_id, log.producers().last_offset(a.producer_id)?)))
+                .collect()
         };
         let mut done = Compacted { ran: true, more: map.end < plan.end, ..Compacted::default() };
-        let segments: Vec<_> = plan.cleanable.iter().filter(|s| s.base < map.end).cloned().collect();
+        let segments: Vec<_> =
+            plan.cleanable.iter().filter(|s| s.base < map.end).cloned().collect();
         for group in groups(&segments, &config) {
             match self.clean_group(group, &map, &producers, &config, now_ms, &mut done) {
                 Ok(removed) => done.records_removed += removed,
-                // Told when it was found. The segments stay as they are, and the others are compacted.
+                // Told when it was found. The segments stay as they are, and the others are
+                // compacted.
                 Err(LogError::Corrupt { .. }) if self.folder.writable().is_ok() => {}
                 Err(e) => return Err(e),
             }
@@ -103,8 +115,8 @@ impl PartitionLog {
         self.folder.store.points.set_cleaner_point(self.topic(), self.partition(), map.end)?;
         if done.keyless_removed > 0 {
             tracing::warn!(
-                "{}-{}: compaction removed {} records that have no key; cleanup.policy=compact keeps the last record of each key, and theirs \
-                 were written before it was set",
+                "{}-{}: compaction removed {} records that have no key; cleanup.policy=compact \
+                 keeps the last record of each key, and theirs were written before it was set",
                 self.topic(),
                 self.partition(),
                 done.keyless_removed,
@@ -120,7 +132,8 @@ impl PartitionLog {
         }
         let mut log = self.log()?;
         let Some(active) = self.syncer.view().segments.last().cloned() else { return Ok(()) };
-        let first = active.times(&*self.folder.store.disk, config.index_interval_bytes, false)?.first;
+        let first =
+            active.times(&*self.folder.store.disk, config.index_interval_bytes, false)?.first;
         let since = if first >= 0 { first } else { active.created_ms };
         if active.size() > 0 && now_ms.saturating_sub(since) > config.max_compaction_lag_ms {
             log.roll_now(&self.syncer, now_ms)?;
@@ -134,7 +147,8 @@ impl PartitionLog {
     fn plan(&self, config: &LogConfig, now_ms: i64) -> Result<Option<Plan>, LogError> {
         let view = self.snapshot_view()?;
         let (disk, interval) = (&*self.folder.store.disk, config.index_interval_bytes);
-        let mut first_dirty = self.folder.store.points.cleaner_point(self.topic(), self.partition());
+        let mut first_dirty =
+            self.folder.store.points.cleaner_point(self.topic(), self.partition());
         if first_dirty < view.log_start || first_dirty > view.end.offset {
             first_dirty = view.log_start;
         }
@@ -152,7 +166,8 @@ impl PartitionLog {
                 }
                 Err(e) => return Err(e),
             };
-            let young = config.min_compaction_lag_ms > 0 && times.max.0 > now_ms.saturating_sub(config.min_compaction_lag_ms);
+            let young = config.min_compaction_lag_ms > 0
+                && times.max.0 > now_ms.saturating_sub(config.min_compaction_lag_ms);
             if next > view.hw.offset || young {
                 break;
             }
@@ -160,20 +175,28 @@ impl PartitionLog {
                 clean += s.size();
             } else {
                 dirty += s.size();
-                overdue |=
-                    config.max_compaction_lag_ms != i64::MAX && times.first >= 0 && now_ms.saturating_sub(times.first) > config.max_compaction_lag_ms;
+                overdue |= config.max_compaction_lag_ms != i64::MAX
+                    && times.first >= 0
+                    && now_ms.saturating_sub(times.first) > config.max_compaction_lag_ms;
             }
             plan.cleanable.push(s.clone());
             plan.end = next;
         }
-        let due = dirty > 0 && (overdue || dirty as f64 / (clean + dirty) as f64 > config.min_cleanable_dirty_ratio);
+        let due = dirty > 0
+            && (overdue
+                || dirty as f64 / (clean + dirty) as f64 > config.min_cleanable_dirty_ratio);
         Ok(due.then_some(plan))
     }
 
     /// Reads the keys of what was not compacted yet.
     fn map_keys(&self, plan: &Plan) -> Result<KeyMap, LogError> {
         let max = (self.folder.store.options.dedupe_buffer_bytes / ENTRY_BYTES).max(1_000);
-        let mut map = KeyMap { hashers: [RandomState::new(), RandomState::new()], last: HashMap::new(), max, end: plan.first_dirty };
+        let mut map = KeyMap {
+            hashers: [RandomState::new(), RandomState::new()],
+            last: HashMap::new(),
+            max,
+            end: plan.first_dirty,
+        };
         let (mut scratch, mut keys) = (Vec::new(), Vec::new());
         for s in &plan.cleanable {
             let file = s.log.open()?;
@@ -182,7 +205,8 @@ impl PartitionLog {
                 let (pos, h) = match batches.next() {
                     Ok(Some(found)) => found,
                     Ok(None) => break,
-                    // The keys behind the damage are not known, so that none of their older records goes.
+                    // The keys behind the damage are not known, so that none of their older records
+                    // goes.
                     Err(LogError::Corrupt { .. }) => break,
                     Err(e) => return Err(e),
                 };
@@ -194,15 +218,22 @@ impl PartitionLog {
                     map.end = h.base_offset.max(map.end);
                     return Ok(map);
                 }
-                // All of its keys or none: a batch that nobody can read to its end must not take older records with it.
+                // All of its keys or none: a batch that nobody can read to its end must not take
+                // older records with it.
                 keys.clear();
-                let read = batch.records(&mut scratch, DECOMPRESSED_BATCH_BYTES_MAX).and_then(|mut records| {
-                    records.try_for_each(|r| {
-                        let r = r?;
-                        keys.extend(r.key.filter(|_| r.offset >= plan.first_dirty).map(|key| (map.hash(key), r.offset)));
-                        Ok(())
-                    })
-                });
+                let read = batch.records(&mut scratch, DECOMPRESSED_BATCH_BYTES_MAX).and_then(
+                    |mut records| {
+                        records.try_for_each(|r| {
+                            let r = r?;
+                            keys.extend(
+                                r.key
+                                    .filter(|_| r.offset >= plan.first_dirty)
+                                    .map(|key| (map.hash(key), r.offset)),
+                            );
+                            Ok(())
+                        })
+                    },
+                );
                 match read {
                     Ok(()) => map.last.extend(keys.drain(..)),
                     Err(e) => drop(self.folder.damaged_at(h.base_offset, bad_batch(s, pos, e))),
@@ -230,7 +261,12 @@ impl PartitionLog {
         let io = |e| LogError::io("writing", &path, e);
         let file = disk.open(&path, OpenMode::Create).map_err(io)?;
         file.set_len(0).map_err(io)?;
-        let mut out = Output { file: &*file, at: 0, buf: Vec::new(), entries: IndexEntries::new(config.index_interval_bytes) };
+        let mut out = Output {
+            file: &*file,
+            at: 0,
+            buf: Vec::new(),
+            entries: IndexEntries::new(config.index_interval_bytes),
+        };
         let (mut removed, mut changed) = (0, false);
         let mut scratch = Vec::new();
         for s in group {
@@ -242,7 +278,15 @@ impl PartitionLog {
                     continue;
                 };
                 let mut keyless = 0;
-                let cleaned = clean_batch(&batch, map, producers, now_ms, config.delete_retention_ms, &mut scratch, &mut keyless);
+                let cleaned = clean_batch(
+                    &batch,
+                    map,
+                    producers,
+                    now_ms,
+                    config.delete_retention_ms,
+                    &mut scratch,
+                    &mut keyless,
+                );
                 let cleaned = cleaned.unwrap_or_else(|e| {
                     // It stays as it is, for whoever can make something of it.
                     drop(self.folder.damaged_at(h.base_offset, bad_batch(s, pos, e)));
@@ -274,19 +318,28 @@ impl PartitionLog {
             return Ok(0);
         }
         entries.seal();
-        file.sync_data().map_err(|e| self.folder.store.go_offline(&LogError::io("syncing", &path, e)))?;
+        file.sync_data()
+            .map_err(|e| self.folder.store.go_offline(&LogError::io("syncing", &path, e)))?;
         drop(file);
         self.swap(group, entries, now_ms)?;
         Ok(removed)
     }
 
     /// Puts `<base>.log.cleaned` in the place of the group.
-    fn swap(&self, group: &[Arc<Segment>], entries: IndexEntries, now_ms: i64) -> Result<(), LogError> {
+    fn swap(
+        &self,
+        group: &[Arc<Segment>],
+        entries: IndexEntries,
+        now_ms: i64,
+    ) -> Result<(), LogError> {
         let disk = &*self.folder.store.disk;
         let base = group[0].base;
         let log = self.log()?;
         self.settle(true)?;
-        let (from, to) = (self.path().join(file_name(base, "log.cleaned")), self.path().join(file_name(base, "log.swap")));
+        let (from, to) = (
+            self.path().join(file_name(base, "log.cleaned")),
+            self.path().join(file_name(base, "log.swap")),
+        );
         if bugs::on(Bug::SwapOutOfOrder) {
             for s in group {
                 s.retire();
@@ -294,7 +347,8 @@ impl PartitionLog {
             }
         }
         disk.rename(&from, &to).map_err(|e| LogError::io("renaming", &from, e))?;
-        disk.sync_dir(self.path()).map_err(|e| self.folder.store.go_offline(&LogError::io("syncing", self.path(), e)))?;
+        disk.sync_dir(self.path())
+            .map_err(|e| self.folder.store.go_offline(&LogError::io("syncing", self.path(), e)))?;
         for s in group {
             s.retire();
         }
@@ -321,10 +375,15 @@ fn groups<'s>(segments: &'s [Arc<Segment>], config: &LogConfig) -> Vec<&'s [Arc<
     for i in 1..=segments.len() {
         let fits = i < segments.len() && {
             let run = &segments[from..=i];
-            // The end of the run's last segment is not known here; its base and a whole segment's offsets are far enough away.
+            // The end of the run's last segment is not known here; its base and a whole segment's
+            // offsets are far enough away.
             run.iter().map(|s| s.size()).sum::<u64>() <= config.segment_bytes
-                && run.iter().map(|s| s.index.len().unwrap_or(usize::MAX / 1024)).sum::<usize>() as u64 * 12 <= config.segment_index_bytes
-                && segments.get(i + 1).map_or(segments[i].base, |n| n.base) - segments[from].base <= i64::from(i32::MAX) / 2
+                && run.iter().map(|s| s.index.len().unwrap_or(usize::MAX / 1024)).sum::<usize>()
+                    as u64
+                    * 12
+                    <= config.segment_index_bytes
+                && segments.get(i + 1).map_or(segments[i].base, |n| n.base) - segments[from].base
+                    <= i64::from(i32::MAX) / 2
         };
         if !fits {
             out.push(&segments[from..i]);
@@ -334,7 +393,8 @@ fn groups<'s>(segments: &'s [Arc<Segment>], config: &LogConfig) -> Vec<&'s [Arc<
     out
 }
 
-/// The batches of a segment with their checksums looked at. One that is damaged between sound headers is told and passed by.
+/// The batches of a segment with their checksums looked at. One that is damaged between sound
+/// headers is told and passed by.
 struct Checked<'a> {
     folder: &'a Folder,
     segment: &'a Segment,
@@ -348,7 +408,8 @@ impl<'a> Checked<'a> {
         Self { folder, segment, file, scan: CrcScan::new(file, 0, segment.size()), damaged: None }
     }
 
-    /// The next batch, damaged or not. An error of the kind `Corrupt` when nobody can tell where the one after it begins.
+    /// The next batch, damaged or not. An error of the kind `Corrupt` when nobody can tell where
+    /// the one after it begins.
     fn next(&mut self) -> Result<Option<(u64, Header)>, LogError> {
         self.damaged = None;
         let s = self.segment;
@@ -360,10 +421,16 @@ impl<'a> Checked<'a> {
         let mut headers = HeaderScan::new(self.file, pos, s.size(), s.base);
         let found = headers.next();
         let (Ok(Some((_, h))), Ok(_)) = (found, headers.next()) else {
-            let e = LogError::corrupt(s.log.path(), format!("no batch begins at position {pos}, where one must"));
+            let e = LogError::corrupt(
+                s.log.path(),
+                format!("no batch begins at position {pos}, where one must"),
+            );
             return Err(self.folder.damaged_in(s, e));
         };
-        let e = LogError::corrupt(s.log.path(), format!("the checksum of the batch at position {pos} is wrong"));
+        let e = LogError::corrupt(
+            s.log.path(),
+            format!("the checksum of the batch at position {pos} is wrong"),
+        );
         drop(self.folder.damaged_at(h.base_offset, e));
         self.scan = CrcScan::new(self.file, pos + h.len, s.size());
         self.damaged = Some(pos);
@@ -376,7 +443,9 @@ impl<'a> Checked<'a> {
     /// The bytes of a damaged one.
     fn raw(&self, pos: u64, h: &Header) -> Result<Vec<u8>, LogError> {
         let mut bytes = vec![0; h.len as usize];
-        self.file.read_exact_at(&mut bytes, pos).map_err(|e| LogError::io("reading", self.segment.log.path(), e))?;
+        self.file
+            .read_exact_at(&mut bytes, pos)
+            .map_err(|e| LogError::io("reading", self.segment.log.path(), e))?;
         Ok(bytes)
     }
 }
@@ -426,8 +495,13 @@ fn clean_batch(
     let keep = |key: Option<&[u8]>, has_value: bool, offset: i64| {
         offset >= map.end
             || key.is_some_and(|k| {
-                let newest =
-                    |last| if bugs::on(Bug::CompactionDropsNewest) && offset == batch.last_offset() { offset > last } else { offset >= last };
+                let newest = |last| {
+                    if bugs::on(Bug::CompactionDropsNewest) && offset == batch.last_offset() {
+                        offset > last
+                    } else {
+                        offset >= last
+                    }
+                };
                 map.last(k).is_none_or(newest) && (has_value || !expired)
             })
     };
@@ -443,10 +517,12 @@ fn clean_batch(
     let set_horizon = tombstones && horizon.is_none();
     if kept == batch.record_count() as u64 && !set_horizon {
         // Also an empty batch that an earlier run left: it goes once its producer has gone on.
-        let needed = batch.record_count() > 0 || producers.get(&batch.producer_id()) == Some(&batch.last_offset());
+        let needed = batch.record_count() > 0
+            || producers.get(&batch.producer_id()) == Some(&batch.last_offset());
         return Ok(if needed { Cleaned::Same } else { Cleaned::Gone });
     }
-    let last_of_producer = batch.producer_id() >= 0 && producers.get(&batch.producer_id()) == Some(&batch.last_offset());
+    let last_of_producer = batch.producer_id() >= 0
+        && producers.get(&batch.producer_id()) == Some(&batch.last_offset());
     if kept == 0 && !last_of_producer {
         return Ok(Cleaned::Gone);
     }

@@ -1,14 +1,16 @@
 //! One partition's log as the broker calls it.
 //!
-//! Owns: the two locks that order what is done to a partition, `cleaning` and `state`, and that its files are read before the first
-//! use. All else it asks of four parts, none of which knows this one:
+//! Owns: the two locks that order what is done to a partition, `cleaning` and `state`, and that its
+//! files are read before the first use. All else it asks of four parts, none of which knows this
+//! one:
 //!
 //! - [`Folder`]: names, configuration, whether it is in service
 //! - [`Log`]: what changes under the state lock
 //! - [`Syncer`]: what is durable and what is visible
 //! - [`Reader`]: where in the files an offset or a time is
 //!
-//! The files beside this one are the calls by their purpose: `read`, `replica`, `retain`, `compact`.
+//! The files beside this one are the calls by their purpose: `read`, `replica`, `retain`,
+//! `compact`.
 
 pub(crate) mod compact;
 mod read;
@@ -35,7 +37,8 @@ use std::sync::{Arc, Weak};
 use told::Told;
 use wellhead_base::{Code, TopicId};
 
-/// All that a partition asks of the directory which holds it: what concerns the other partitions too.
+/// All that a partition asks of the directory which holds it: what concerns the other partitions
+/// too.
 pub(crate) trait Directory: Send + Sync {
     /// Voids what the journal says of the partition; with `sync`, after it is in its own place.
     fn settle(&self, partition: &Arc<Syncer>, sync: bool) -> Result<(), LogError>;
@@ -47,14 +50,15 @@ pub(crate) trait Directory: Send + Sync {
     fn delete(&self, partition: Arc<PartitionLog>) -> Result<(), LogError>;
 }
 
-/// One partition's log. Calls block for microseconds, but the first one on a partition that has files reads (after an unclean
-/// stop: recovers) them.
+/// One partition's log. Calls block for microseconds, but the first one on a partition that has
+/// files reads (after an unclean stop: recovers) them.
 pub struct PartitionLog {
     folder: Arc<Folder>,
     syncer: Arc<Syncer>,
     reader: Reader,
     dir: Arc<dyn Directory>,
-    /// One compaction at a time; retention waits for it too, so that segments do not go away under it. Taken before `state`.
+    /// One compaction at a time; retention waits for it too, so that segments do not go away under
+    /// it. Taken before `state`.
     cleaning: Mutex<()>,
     /// Held over one write. None: not loaded yet.
     state: Mutex<Option<Box<Log>>>,
@@ -65,7 +69,11 @@ pub struct PartitionLog {
 }
 
 impl PartitionLog {
-    pub(crate) fn new(folder: Folder, queue: Arc<Queue<Arc<Syncer>>>, dir: Arc<dyn Directory>) -> Arc<Self> {
+    pub(crate) fn new(
+        folder: Folder,
+        queue: Arc<Queue<Arc<Syncer>>>,
+        dir: Arc<dyn Directory>,
+    ) -> Arc<Self> {
         let folder = Arc::new(folder);
         Arc::new_cyclic(|this| Self {
             syncer: Arc::new(Syncer::new(folder.clone(), queue)),
@@ -100,8 +108,9 @@ impl PartitionLog {
     pub fn set_config(&self, config: LogConfig) {
         self.folder.set_config(config);
     }
-    /// Called after the high watermark moved or the log failed, with no lock of this crate held: from the commit thread, or under class
-    /// `page-cache` by who appends. It must be quick and must not block; it may call this log. Replaces the one set before.
+    /// Called after the high watermark moved or the log failed, with no lock of this crate held:
+    /// from the commit thread, or under class `page-cache` by who appends. It must be quick and
+    /// must not block; it may call this log. Replaces the one set before.
     pub fn set_on_advance(&self, hook: OnAdvance) {
         self.syncer.set_hook(hook);
     }
@@ -126,8 +135,8 @@ impl PartitionLog {
     pub fn failure_code(&self) -> Option<(Code, String)> {
         self.failed().map(|e| (e.code(), e.to_string()))
     }
-    /// Says that the partition cannot be read or written, and why. Only the first time: whoever meets the
-    /// same error again may call this again.
+    /// Says that the partition cannot be read or written, and why. Only the first time: whoever
+    /// meets the same error again may call this again.
     pub fn report(&self, e: &LogError) {
         self.folder.report(e);
     }
@@ -136,7 +145,8 @@ impl PartitionLog {
         self.folder.store.room.is_full()
     }
 
-    /// The state, loaded. A partition that is damaged stays failed; other errors are tried again by the next call.
+    /// The state, loaded. A partition that is damaged stays failed; other errors are tried again by
+    /// the next call.
     fn log(&self) -> Result<MappedMutexGuard<'_, Log>, LogError> {
         let mut state = self.state.lock();
         if self.folder.is_deleted() {
@@ -150,7 +160,9 @@ impl PartitionLog {
                 return Err(self.folder.fail(e));
             }
             let (log, view, durable) = if self.folder.was_on_disk() {
-                load::load(&self.folder).map_err(|e| if matches!(e, LogError::Corrupt { .. }) { self.folder.fail(e) } else { e })?
+                load::load(&self.folder).map_err(|e| {
+                    if matches!(e, LogError::Corrupt { .. }) { self.folder.fail(e) } else { e }
+                })?
             } else if let Some(e) = load::lost(&self.folder) {
                 return Err(self.folder.fail(e));
             } else {
@@ -168,9 +180,10 @@ impl PartitionLog {
         Ok(self.syncer.view().clone())
     }
 
-    /// Checks `batches` (one or more batches v2, nothing else), assigns their offsets and leader epoch in place, and writes them
-    /// with one write. The records are visible and may be acknowledged (acks=all) once `high_watermark()` is past `last_offset`;
-    /// under class `fsync` the commit thread does that, under `page-cache` it is so on return.
+    /// Checks `batches` (one or more batches v2, nothing else), assigns their offsets and leader
+    /// epoch in place, and writes them with one write. The records are visible and may be
+    /// acknowledged (acks=all) once `high_watermark()` is past `last_offset`; under class `fsync`
+    /// the commit thread does that, under `page-cache` it is so on return.
     pub fn append(&self, batches: &mut [u8], info: AppendInfo) -> Result<Appended, AppendError> {
         self.folder.writable()?;
         let config = self.config();
@@ -180,7 +193,8 @@ impl PartitionLog {
 
         let mut log = self.log()?;
         self.folder.writable()?;
-        let (appended, published) = log.append(&self.syncer, &config, info, bytes, &mut prepared)?;
+        let (appended, published) =
+            log.append(&self.syncer, &config, info, bytes, &mut prepared)?;
         drop(log);
         if let Some(published) = published {
             self.syncer.tell(published);
@@ -203,13 +217,15 @@ impl PartitionLog {
         self.syncer.flush_to(target, || self.dir.commit_now())
     }
 
-    /// Before segments change in place or go: what the journal says of them is void from here on, and with `sync` in its own place.
-    /// The caller holds the state lock, so that nothing is appended before it is done.
+    /// Before segments change in place or go: what the journal says of them is void from here on,
+    /// and with `sync` in its own place. The caller holds the state lock, so that nothing is
+    /// appended before it is done.
     fn settle(&self, sync: bool) -> Result<(), LogError> {
         self.dir.settle(&self.syncer, sync)
     }
 
-    /// Writes what is known of producers now, durably. Compaction is about to take away batches from which it could be replayed.
+    /// Writes what is known of producers now, durably. Compaction is about to take away batches
+    /// from which it could be replayed.
     fn take_durable_snapshot(&self) -> Result<(), LogError> {
         let mut log = self.log()?;
         let end = log.write_durable_snapshot(&self.folder)?;
@@ -228,7 +244,8 @@ impl PartitionLog {
             Err(_) => 0,
         }
     }
-    /// The offset below which records are visible. Loads the log; 0 when that fails (see `offsets`).
+    /// The offset below which records are visible. Loads the log; 0 when that fails (see
+    /// `offsets`).
     pub fn high_watermark(&self) -> i64 {
         self.offset(|v| v.hw.offset)
     }
@@ -257,7 +274,8 @@ impl PartitionLog {
     pub fn epoch_of(&self, offset: i64) -> i32 {
         self.log().map_or(-1, |l| l.epochs().of(offset))
     }
-    /// Where the largest epoch that is not above `epoch` ends, as Kafka's OffsetForLeaderEpoch answers.
+    /// Where the largest epoch that is not above `epoch` ends, as Kafka's OffsetForLeaderEpoch
+    /// answers.
     pub fn offset_for_leader_epoch(&self, epoch: i32) -> Result<EpochEnd, LogError> {
         let log = self.log()?;
         Ok(log.epochs().end_of(epoch, log.end()))
@@ -273,7 +291,8 @@ impl PartitionLog {
 
     // ---- truncation and removal ----
 
-    /// Drops everything from `offset` on (a follower that diverged). Visible records may go; that is the caller's decision.
+    /// Drops everything from `offset` on (a follower that diverged). Visible records may go; that
+    /// is the caller's decision.
     pub fn truncate_to(&self, offset: i64) -> Result<(), LogError> {
         let _cleaning = self.cleaning.lock();
         self.folder.writable()?;
@@ -286,15 +305,19 @@ impl PartitionLog {
             return Ok(());
         }
         if offset < view.log_start {
-            return Err(LogError::OutOfRange { offset, log_start: view.log_start, log_end: log.end() });
+            return Err(LogError::OutOfRange {
+                offset,
+                log_start: view.log_start,
+                log_end: log.end(),
+            });
         }
         self.settle(true)?;
         self.syncer.freeze(offset);
         log.truncate(&self.syncer, &view, offset).map_err(|e| self.folder.fail(e))
     }
 
-    /// Takes the partition out of the data directory and removes its files. Every later call fails with `Gone`. The name is free
-    /// for another partition on return, durably.
+    /// Takes the partition out of the data directory and removes its files. Every later call fails
+    /// with `Gone`. The name is free for another partition on return, durably.
     pub fn delete(&self) -> Result<(), LogError> {
         self.this.upgrade().map_or(Ok(()), |this| self.dir.delete(this))
     }
@@ -311,7 +334,8 @@ impl PartitionLog {
     pub(crate) fn told(&self) -> &Told {
         &self.told
     }
-    /// What a checkpoint says of this partition; None while there is nothing to say. Does not take the state lock.
+    /// What a checkpoint says of this partition; None while there is nothing to say. Does not take
+    /// the state lock.
     pub(crate) fn point(&self) -> Option<Point> {
         if !self.is_loaded() || self.folder.is_deleted() {
             return None;
@@ -319,7 +343,8 @@ impl PartitionLog {
         self.syncer.point()
     }
 
-    /// Brings the derived files up to date, before a checkpoint says how far recovery need not look.
+    /// Brings the derived files up to date, before a checkpoint says how far recovery need not
+    /// look.
     pub(crate) fn write_derived(&self) -> Result<(), LogError> {
         if !self.is_loaded() || self.folder.is_deleted() {
             return Ok(());
@@ -356,7 +381,8 @@ impl PartitionLog {
         self.folder.damage().map_or(Ok(()), Err)
     }
 
-    /// Waits for a compaction, retention or truncation that is under way, and keeps the next one away.
+    /// Waits for a compaction, retention or truncation that is under way, and keeps the next one
+    /// away.
     pub(crate) fn hold_cleaning(&self) -> MutexGuard<'_, ()> {
         self.cleaning.lock()
     }

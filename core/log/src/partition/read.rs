@@ -1,6 +1,7 @@
 //! A partition's reads and lookups: each takes a view, and has [`crate::read`] work on it.
 //!
-//! When retention or compaction replaced a file under it, the file says so (it is retired) and the read begins again with a new view.
+//! When retention or compaction replaced a file under it, the file says so (it is retired) and the
+//! read begins again with a new view.
 
 use super::PartitionLog;
 use crate::batch::Header;
@@ -13,9 +14,16 @@ use wellhead_record::HEADER_LEN;
 const ATTEMPTS: usize = 8;
 
 impl PartitionLog {
-    /// Whole batches from the one that holds `offset`, as file ranges, up to `max_bytes`. With `min_one` the first batch comes
-    /// whatever its size. Empty at the end of what `up_to` allows. No record bytes are read.
-    pub fn read(&self, offset: i64, max_bytes: usize, up_to: ReadUpTo, min_one: bool) -> Result<ReadSlice, ReadError> {
+    /// Whole batches from the one that holds `offset`, as file ranges, up to `max_bytes`. With
+    /// `min_one` the first batch comes whatever its size. Empty at the end of what `up_to` allows.
+    /// No record bytes are read.
+    pub fn read(
+        &self,
+        offset: i64,
+        max_bytes: usize,
+        up_to: ReadUpTo,
+        min_one: bool,
+    ) -> Result<ReadSlice, ReadError> {
         let mut last = LogError::Gone;
         for _ in 0..ATTEMPTS {
             let view = self.snapshot_view()?;
@@ -36,17 +44,25 @@ impl PartitionLog {
         Err(last.into())
     }
 
-    /// The earliest time in the visible batch that holds `offset`, or the next one behind it; None at the end. Reads its header alone.
+    /// The earliest time in the visible batch that holds `offset`, or the next one behind it; None
+    /// at the end. Reads its header alone.
     pub fn time_at(&self, offset: i64) -> Result<Option<i64>, ReadError> {
         let slice = self.read(offset, 1, ReadUpTo::HighWatermark, true)?;
-        let Some(part) = slice.parts.first().filter(|p| p.len >= HEADER_LEN as u64) else { return Ok(None) };
+        let Some(part) = slice.parts.first().filter(|p| p.len >= HEADER_LEN as u64) else {
+            return Ok(None);
+        };
         let mut header = [0; HEADER_LEN];
-        part.file.read_exact_at(&mut header, part.position).map_err(|e| LogError::io("reading a batch of", self.path(), e))?;
+        part.file
+            .read_exact_at(&mut header, part.position)
+            .map_err(|e| LogError::io("reading a batch of", self.path(), e))?;
         Ok(Header::parse(&header).map(|h| h.first_timestamp()))
     }
 
     /// The first visible record whose timestamp is at least `timestamp_ms`.
-    pub fn offset_for_timestamp(&self, timestamp_ms: i64) -> Result<Option<TimestampOffset>, LogError> {
+    pub fn offset_for_timestamp(
+        &self,
+        timestamp_ms: i64,
+    ) -> Result<Option<TimestampOffset>, LogError> {
         self.again(|view| self.reader.at_time(view, timestamp_ms))
     }
 
@@ -62,12 +78,21 @@ impl PartitionLog {
     }
 
     /// Runs a lookup on a view, again when its files were replaced meanwhile.
-    fn again(&self, f: impl Fn(&View) -> Result<Found, LogError>) -> Result<Option<TimestampOffset>, LogError> {
+    fn again(
+        &self,
+        f: impl Fn(&View) -> Result<Found, LogError>,
+    ) -> Result<Option<TimestampOffset>, LogError> {
         let mut last = LogError::Gone;
         for _ in 0..ATTEMPTS {
             let view = self.snapshot_view()?;
             match f(&view) {
-                Ok(found) => return Ok(found.map(|(offset, timestamp, leader_epoch)| TimestampOffset { timestamp, offset, leader_epoch })),
+                Ok(found) => {
+                    return Ok(found.map(|(offset, timestamp, leader_epoch)| TimestampOffset {
+                        timestamp,
+                        offset,
+                        leader_epoch,
+                    }));
+                }
                 Err(e) if view.segments.iter().any(|s| s.log.is_retired()) => last = e,
                 Err(e) => return Err(e),
             }

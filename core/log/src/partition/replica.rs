@@ -1,9 +1,10 @@
-//! A log that is one of several replicas: what its readers may see, whose appends it takes, where a leader's epoch begins, and beginning
-//! anew where the leader's log starts higher.
+//! A log that is one of several replicas: what its readers may see, whose appends it takes, where a
+//! leader's epoch begins, and beginning anew where the leader's log starts higher.
 //!
-//! Does not own: what is visible and who leads, which `state::replica` in the crate of that name decides. The cap is kept by
-//! [`crate::sync`] and the fence by [`crate::state`], where it is looked at under the state lock. A log without other replicas never
-//! comes here: what is durable is visible.
+//! Does not own: what is visible and who leads, which `state::replica` in the crate of that name
+//! decides. The cap is kept by [`crate::sync`] and the fence by [`crate::state`], where it is
+//! looked at under the state lock. A log without other replicas never comes here: what is durable
+//! is visible.
 
 use super::PartitionLog;
 use crate::append::{AppendInfo, Appended, Origin};
@@ -18,19 +19,22 @@ impl PartitionLog {
         Ok(self.syncer.ends())
     }
 
-    /// From now on readers see what lies below `offset`, whatever is written and synced, and the hook (`set_on_advance`) is called after
-    /// each append and each sync. True when the high watermark moved.
+    /// From now on readers see what lies below `offset`, whatever is written and synced, and the
+    /// hook (`set_on_advance`) is called after each append and each sync. True when the high
+    /// watermark moved.
     pub fn cap(&self, offset: i64) -> Result<bool, LogError> {
         self.load()?;
         self.syncer.cap(offset)
     }
 
-    /// There are no other replicas: what is durable is visible again, and under class `page-cache` what is written.
+    /// There are no other replicas: what is durable is visible again, and under class `page-cache`
+    /// what is written.
     pub fn uncap(&self) {
         self.syncer.uncap();
     }
 
-    /// The high watermark that the last checkpoint noted, which after a restart is what was visible; 0 where it noted none.
+    /// The high watermark that the last checkpoint noted, which after a restart is what was
+    /// visible; 0 where it noted none.
     pub fn noted_watermark(&self) -> i64 {
         self.folder.store.points.watermark(self.topic(), self.partition())
     }
@@ -40,13 +44,15 @@ impl PartitionLog {
         self.log()?.fence(epoch);
         Ok(())
     }
-    /// The leader epoch begins at the log's end, also if nothing is written in it: every earlier one has ended.
+    /// The leader epoch begins at the log's end, also if nothing is written in it: every earlier
+    /// one has ended.
     pub fn begin_epoch(&self, epoch: i32) -> Result<(), LogError> {
         self.log()?.begin_epoch(epoch);
         Ok(())
     }
 
-    /// As a follower of the leader of `epoch`: drops everything from `offset` on, where the two logs part.
+    /// As a follower of the leader of `epoch`: drops everything from `offset` on, where the two
+    /// logs part.
     pub fn cut(&self, offset: i64, epoch: i32) -> Result<(), AppendError> {
         let _cleaning = self.cleaning.lock();
         self.folder.writable()?;
@@ -57,7 +63,8 @@ impl PartitionLog {
         }
         Ok(self.truncate(&mut log, offset)?)
     }
-    /// As a follower of the leader of `epoch`: drops everything and goes on at `offset`, where the leader's log begins.
+    /// As a follower of the leader of `epoch`: drops everything and goes on at `offset`, where the
+    /// leader's log begins.
     pub fn begin_at(&self, offset: i64, epoch: i32) -> Result<(), AppendError> {
         let _cleaning = self.cleaning.lock();
         self.folder.writable()?;
@@ -65,17 +72,22 @@ impl PartitionLog {
         log.check_fence(epoch)?;
         Ok(self.begin_anew(&mut log, offset)?)
     }
-    /// As a follower: the leader's log starts at `offset`. Said on disk by the next checkpoint; until then the leader says it again.
+    /// As a follower: the leader's log starts at `offset`. Said on disk by the next checkpoint;
+    /// until then the leader says it again.
     pub fn raise_start(&self, offset: i64) -> Result<(), LogError> {
         self.load()?;
         self.syncer.raise_start(offset);
         Ok(())
     }
 
-    /// As a follower: appends what the leader of `epoch` sent, whole batches, which keep their offsets and epochs.
+    /// As a follower: appends what the leader of `epoch` sent, whole batches, which keep their
+    /// offsets and epochs.
     pub fn follow(&self, batches: &mut [u8], epoch: i32) -> Result<Appended, AppendError> {
         let now_ms = self.folder.store.clock.wall_ms();
-        self.append(batches, AppendInfo { leader_epoch: epoch, origin: Origin::Replication, now_ms })
+        self.append(
+            batches,
+            AppendInfo { leader_epoch: epoch, origin: Origin::Replication, now_ms },
+        )
     }
 
     fn begin_anew(&self, log: &mut Log, offset: i64) -> Result<(), LogError> {

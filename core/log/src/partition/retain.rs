@@ -1,5 +1,5 @@
-//! What leaves the log at its beginning: retention by time and size, and DeleteRecords. Segments leave whole; the log start moves in
-//! between. Only what is visible leaves.
+//! What leaves the log at its beginning: retention by time and size, and DeleteRecords. Segments
+//! leave whole; the log start moves in between. Only what is visible leaves.
 
 use super::PartitionLog;
 use crate::config::LogConfig;
@@ -20,11 +20,13 @@ pub struct Retained {
 }
 
 impl PartitionLog {
-    /// Drops segments past `retention.ms` and `retention.bytes` and forgets expired producers; does nothing on a partition that
-    /// was never used, or whose configuration keeps everything and that nobody uses. For a background thread.
+    /// Drops segments past `retention.ms` and `retention.bytes` and forgets expired producers; does
+    /// nothing on a partition that was never used, or whose configuration keeps everything and that
+    /// nobody uses. For a background thread.
     pub fn retain(&self, now_ms: i64) -> Result<Retained, LogError> {
         let config = self.config();
-        let by_policy = config.cleanup.delete && (config.retention_ms >= 0 || config.retention_bytes >= 0);
+        let by_policy =
+            config.cleanup.delete && (config.retention_ms >= 0 || config.retention_bytes >= 0);
         if !self.is_loaded() && !by_policy {
             return Ok(Retained::default());
         }
@@ -57,7 +59,9 @@ impl PartitionLog {
             let newest = if max >= 0 { max } else { s.written_ms() };
             let by_time = config.cleanup.delete && config.retention_ms >= 0;
             let old = by_time && now_ms.saturating_sub(newest) > config.retention_ms;
-            let excess = config.cleanup.delete && config.retention_bytes >= 0 && total - s.size() >= config.retention_bytes as u64;
+            let excess = config.cleanup.delete
+                && config.retention_bytes >= 0
+                && total - s.size() >= config.retention_bytes as u64;
             if !(below_start || old || excess) {
                 if by_time && newest.saturating_sub(now_ms) > AHEAD_MS && self.told.first(s.base) {
                     self.say_ahead(newest, now_ms, s.base..next, &config);
@@ -88,12 +92,14 @@ impl PartitionLog {
         self.drop_segments(log, drop_count)
     }
 
-    /// A record dated ahead keeps its segment and all behind it, as in Kafka: who dates records ahead may want them until then.
+    /// A record dated ahead keeps its segment and all behind it, as in Kafka: who dates records
+    /// ahead may want them until then.
     fn say_ahead(&self, newest: i64, now_ms: i64, offsets: Range<i64>, config: &LogConfig) {
         let days = |ms: i64| ms as f64 / 86_400_000.0;
         tracing::warn!(
-            "{}-{}: a record among the offsets {} to {} is dated {:.1} days ahead (timestamp {newest}), and retention.ms deletes neither it nor \
-             anything behind it for {:.1} days. To free the disk sooner set retention.bytes, or delete the records before offset {}; \
+            "{}-{}: a record among the offsets {} to {} is dated {:.1} days ahead (timestamp \
+             {newest}), and retention.ms deletes neither it nor anything behind it for {:.1} days. \
+             To free the disk sooner set retention.bytes, or delete the records before offset {}; \
              message.timestamp.after.max.ms, now {}, refuses such records (said once)",
             self.topic(),
             self.partition(),
@@ -106,8 +112,8 @@ impl PartitionLog {
         );
     }
 
-    /// Moves the log start to `before` (-1: the high watermark) durably, and drops whole segments below. Returns the new log
-    /// start.
+    /// Moves the log start to `before` (-1: the high watermark) durably, and drops whole segments
+    /// below. Returns the new log start.
     pub fn delete_records(&self, before: i64) -> Result<i64, LogError> {
         let _cleaning = self.cleaning.lock();
         if let Some(e) = self.failed() {
@@ -119,17 +125,23 @@ impl PartitionLog {
         let view = self.syncer.view().clone();
         let before = if before == -1 { view.hw.offset } else { before };
         if before < 0 || before > view.hw.offset {
-            return Err(LogError::OutOfRange { offset: before, log_start: view.log_start, log_end: view.hw.offset });
+            return Err(LogError::OutOfRange {
+                offset: before,
+                log_start: view.log_start,
+                log_end: view.hw.offset,
+            });
         }
         if before <= view.log_start {
-            // Retention may have moved it here, and that its segments are gone may not be durable yet.
+            // Retention may have moved it here, and that its segments are gone may not be durable
+            // yet.
             if self.folder.store.points.log_start(self.topic(), self.partition()) < before {
                 self.folder.store.points.set_log_start(self.topic(), self.partition(), before)?;
             }
             return Ok(view.log_start);
         }
-        // On disk before the answer: records that somebody was told are gone must not come back. And before readers see it: if it
-        // cannot be written, the next attempt must not find it done.
+        // On disk before the answer: records that somebody was told are gone must not come back.
+        // And before readers see it: if it cannot be written, the next attempt must not find it
+        // done.
         if !bugs::on(Bug::LogStartNotKept) {
             self.folder.store.points.set_log_start(self.topic(), self.partition(), before)?;
         }
@@ -143,8 +155,8 @@ impl PartitionLog {
         Ok(before)
     }
 
-    /// Batches are about to go from which the state of producers could be replayed, so it is made durable. On a full disk they go
-    /// nevertheless: that makes room.
+    /// Batches are about to go from which the state of producers could be replayed, so it is made
+    /// durable. On a full disk they go nevertheless: that makes room.
     fn keep_producers(&self) {
         if self.log().is_ok_and(|log| !log.producers().is_empty())
             && let Err(e) = self.take_durable_snapshot()
@@ -153,9 +165,14 @@ impl PartitionLog {
         }
     }
 
-    /// Takes the first `count` segments out of the log; their files go once the lock is free. Files that cannot be removed are tried
-    /// again before others go, oldest first: a hole among the segments would look like lost records to the next recovery.
-    fn drop_segments(&self, mut log: MappedMutexGuard<'_, Log>, count: usize) -> Result<Retained, LogError> {
+    /// Takes the first `count` segments out of the log; their files go once the lock is free. Files
+    /// that cannot be removed are tried again before others go, oldest first: a hole among the
+    /// segments would look like lost records to the next recovery.
+    fn drop_segments(
+        &self,
+        mut log: MappedMutexGuard<'_, Log>,
+        count: usize,
+    ) -> Result<Retained, LogError> {
         if count > 0 {
             self.settle(true)?;
         }

@@ -1,4 +1,5 @@
-//! What takes batches out of the log: a truncation at its end, segments that go at its beginning, and beginning anew.
+//! What takes batches out of the log: a truncation at its end, segments that go at its beginning,
+//! and beginning anew.
 //!
 //! The caller has settled the partition, so that the journal says nothing of the bytes that go.
 
@@ -16,7 +17,12 @@ use std::sync::Arc;
 
 impl Log {
     /// Cuts the log at `offset`, which lies between log start and log end. The syncer is frozen.
-    pub(crate) fn truncate(&mut self, syncer: &Syncer, view: &View, offset: i64) -> Result<(), LogError> {
+    pub(crate) fn truncate(
+        &mut self,
+        syncer: &Syncer,
+        view: &View,
+        offset: i64,
+    ) -> Result<(), LogError> {
         let p = syncer.folder();
         let disk = &*p.store.disk;
         let interval = p.config().index_interval_bytes;
@@ -45,7 +51,8 @@ impl Log {
                 remove_if_there(disk, &path)?;
             }
         }
-        disk.sync_dir(p.path()).map_err(|e| p.store.go_offline(&LogError::io("syncing", p.path(), e)))?;
+        disk.sync_dir(p.path())
+            .map_err(|e| p.store.go_offline(&LogError::io("syncing", p.path(), e)))?;
         if let Some((s, pos)) = cut {
             let file = LogFile::existing(&p.store.pool, s.log.path().to_owned());
             file.open()?.set_len(pos).map_err(|e| LogError::io("cutting", s.log.path(), e))?;
@@ -59,7 +66,8 @@ impl Log {
             s.rebuild_indexes(disk, interval, false)?;
             keep.push(Arc::new(s));
         } else {
-            let s = Segment::create(&p.store.pool, p.path(), end, now).map_err(|e| LogError::io("making a segment in", p.path(), e))?;
+            let s = Segment::create(&p.store.pool, p.path(), end, now)
+                .map_err(|e| LogError::io("making a segment in", p.path(), e))?;
             keep.push(Arc::new(s));
         }
         for &s in self.snapshots.iter().filter(|&&s| s > end) {
@@ -67,8 +75,13 @@ impl Log {
         }
         self.snapshots.retain(|&s| s <= end);
         let active = keep.last().expect("just put there").clone();
-        active.log.open()?.sync_data().map_err(|e| p.store.go_offline(&LogError::io("syncing", active.log.path(), e)))?;
-        disk.sync_dir(p.path()).map_err(|e| p.store.go_offline(&LogError::io("syncing", p.path(), e)))?;
+        active
+            .log
+            .open()?
+            .sync_data()
+            .map_err(|e| p.store.go_offline(&LogError::io("syncing", active.log.path(), e)))?;
+        disk.sync_dir(p.path())
+            .map_err(|e| p.store.go_offline(&LogError::io("syncing", p.path(), e)))?;
         self.end = end;
         self.epochs_dirty |= self.epochs.truncate_end(end);
         load_producers(p, self, &keep)?;
@@ -77,9 +90,13 @@ impl Log {
         Ok(())
     }
 
-    /// Takes the first `count` segments out of the log and gives them: the caller removes their files once the lock is free. Before
-    /// that the files go that an earlier call left.
-    pub(crate) fn drop_first(&mut self, syncer: &Syncer, count: usize) -> Result<Vec<Arc<Segment>>, LogError> {
+    /// Takes the first `count` segments out of the log and gives them: the caller removes their
+    /// files once the lock is free. Before that the files go that an earlier call left.
+    pub(crate) fn drop_first(
+        &mut self,
+        syncer: &Syncer,
+        count: usize,
+    ) -> Result<Vec<Arc<Segment>>, LogError> {
         let p = syncer.folder();
         while let Some(s) = self.leftovers.first() {
             s.remove_files(&*p.store.disk)?;
@@ -89,7 +106,10 @@ impl Log {
         self.epochs_dirty |= self.epochs.truncate_start(start);
         let disk = &*p.store.disk;
         // A snapshot from before the log start is of no use beside a newer one.
-        while self.snapshots.len() > 1 && self.snapshots[0] < start && Some(self.snapshots[0]) != self.snapshot_durable {
+        while self.snapshots.len() > 1
+            && self.snapshots[0] < start
+            && Some(self.snapshots[0]) != self.snapshot_durable
+        {
             let old = self.snapshots.remove(0);
             let _ = disk.remove_file(&p.path().join(file_name(old, "snapshot")));
         }
@@ -100,8 +120,14 @@ impl Log {
         self.leftovers.extend_from_slice(segments);
     }
 
-    /// Drops `old`, which are all segments, and goes on at `offset`. If there are any, the syncer is frozen.
-    pub(crate) fn begin_anew(&mut self, syncer: &Syncer, old: Arc<Vec<Arc<Segment>>>, offset: i64) -> Result<(), LogError> {
+    /// Drops `old`, which are all segments, and goes on at `offset`. If there are any, the syncer
+    /// is frozen.
+    pub(crate) fn begin_anew(
+        &mut self,
+        syncer: &Syncer,
+        old: Arc<Vec<Arc<Segment>>>,
+        offset: i64,
+    ) -> Result<(), LogError> {
         let p = syncer.folder();
         let mut segments = old.clone();
         let mut end = LogPos { offset, segment: 0, pos: 0 };
@@ -116,10 +142,19 @@ impl Log {
         Ok(())
     }
 
-    /// An empty segment in the place of all others. Whenever the power goes, what is left is a beginning of the old log or an empty one.
-    fn replace_all(&mut self, p: &Folder, old: &[Arc<Segment>], offset: i64) -> Result<Arc<Segment>, LogError> {
+    /// An empty segment in the place of all others. Whenever the power goes, what is left is a
+    /// beginning of the old log or an empty one.
+    fn replace_all(
+        &mut self,
+        p: &Folder,
+        old: &[Arc<Segment>],
+        offset: i64,
+    ) -> Result<Arc<Segment>, LogError> {
         let disk = &*p.store.disk;
-        let sync_dir = || disk.sync_dir(p.path()).map_err(|e| p.store.go_offline(&LogError::io("syncing", p.path(), e)));
+        let sync_dir = || {
+            disk.sync_dir(p.path())
+                .map_err(|e| p.store.go_offline(&LogError::io("syncing", p.path(), e)))
+        };
         p.store.points.forget(&[(p.topic().to_owned(), p.partition())])?;
         self.epochs = Epochs::default();
         self.epochs_dirty = true;
@@ -138,7 +173,11 @@ impl Log {
         sync_dir()?;
         let made = Segment::create(&p.store.pool, p.path(), offset, p.store.clock.wall_ms());
         let segment = made.map_err(|e| LogError::io("making a segment in", p.path(), e))?;
-        segment.log.open()?.sync_data().map_err(|e| p.store.go_offline(&LogError::io("syncing", segment.log.path(), e)))?;
+        segment
+            .log
+            .open()?
+            .sync_data()
+            .map_err(|e| p.store.go_offline(&LogError::io("syncing", segment.log.path(), e)))?;
         sync_dir()?;
         Ok(Arc::new(segment))
     }

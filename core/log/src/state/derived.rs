@@ -1,5 +1,5 @@
-//! What is derived from the log and written beside it: producer snapshots, the epoch checkpoint, indexes. None of it is evidence about
-//! the log, and all of it can be made again.
+//! What is derived from the log and written beside it: producer snapshots, the epoch checkpoint,
+//! indexes. None of it is evidence about the log, and all of it can be made again.
 
 use super::Log;
 use crate::checkpoint as names;
@@ -15,8 +15,9 @@ impl Log {
         self.producers.to_snapshot(p.store.clock.wall_ms(), p.config().producer_id_expiration_ms)
     }
 
-    /// Writes what is known of producers at `offset`; the newest two snapshots are kept, and the newest durable one. These are not
-    /// synced: a snapshot proves itself by its CRC, and without it the state is replayed from an older one.
+    /// Writes what is known of producers at `offset`; the newest two snapshots are kept, and the
+    /// newest durable one. These are not synced: a snapshot proves itself by its CRC, and without
+    /// it the state is replayed from an older one.
     pub(super) fn take_snapshot(&mut self, p: &Folder, offset: i64) {
         let disk = &*p.store.disk;
         if self.snapshot_durable == Some(offset) {
@@ -42,7 +43,12 @@ impl Log {
 
     pub(super) fn write_epochs(&mut self, p: &Folder) -> Result<(), LogError> {
         if std::mem::take(&mut self.epochs_dirty) {
-            let done = replace(&*p.store.disk, &p.path().join(names::LEADER_EPOCHS), self.epochs.to_text().as_bytes(), false);
+            let done = replace(
+                &*p.store.disk,
+                &p.path().join(names::LEADER_EPOCHS),
+                self.epochs.to_text().as_bytes(),
+                false,
+            );
             self.epochs_dirty = done.is_err();
             done?;
         }
@@ -59,7 +65,8 @@ impl Log {
         }
         Ok(end)
     }
-    /// The log is durable up to the snapshot at `offset`, which stays until there is a newer such one.
+    /// The log is durable up to the snapshot at `offset`, which stays until there is a newer such
+    /// one.
     pub(crate) fn rely_on_snapshot(&mut self, offset: i64) {
         self.snapshot_durable = Some(offset);
     }

@@ -1,8 +1,9 @@
 //! From files to a log: what is read when a partition is used for the first time.
 //!
-//! After a clean stop the names, the last index entries and the headers behind them say everything. After an unclean one
-//! [`crate::recover`] reads what lies past the recovery point first. Derived files (indexes, snapshots, epochs) are believed as far
-//! as they fit the log, and made again where they do not.
+//! After a clean stop the names, the last index entries and the headers behind them say everything.
+//! After an unclean one [`crate::recover`] reads what lies past the recovery point first. Derived
+//! files (indexes, snapshots, epochs) are believed as far as they fit the log, and made again where
+//! they do not.
 
 use super::Log;
 use crate::batch::{Header, HeaderScan};
@@ -24,36 +25,56 @@ use wellhead_base::env::OpenMode;
 
 /// A snapshot holds 46 bytes a producer; a larger one is damaged.
 const SNAPSHOT_BYTES_MAX: u64 = 256 << 20;
-/// How much of the log's tail is walked for the last batches of idempotent producers, which a snapshot does not hold all of.
+/// How much of the log's tail is walked for the last batches of idempotent producers, which a
+/// snapshot does not hold all of.
 const REFILL_BYTES: u64 = 256 << 10;
 
-/// Reads the partition's directory. Gives the state, what readers see, and how far the log is durable.
+/// Reads the partition's directory. Gives the state, what readers see, and how far the log is
+/// durable.
 pub(crate) fn load(p: &Folder) -> Result<(Log, View, i64), LogError> {
     let disk = &*p.store.disk;
     let entries = match disk.read_dir(p.path()) {
         Ok(e) => e,
-        Err(e) if e.kind() == io::ErrorKind::NotFound => return lost(p).map_or_else(|| Ok(fresh()), Err),
+        Err(e) if e.kind() == io::ErrorKind::NotFound => {
+            return lost(p).map_or_else(|| Ok(fresh()), Err);
+        }
         Err(e) => return Err(LogError::io("listing", p.path(), e)),
     };
     if !topic_id_fits(p)? {
         return Ok(fresh());
     }
-    let listing: Vec<String> = entries.into_iter().filter(|e| !e.1).filter_map(|e| e.0.to_str().map(str::to_owned)).collect();
+    let listing: Vec<String> = entries
+        .into_iter()
+        .filter(|e| !e.1)
+        .filter_map(|e| e.0.to_str().map(str::to_owned))
+        .collect();
     let removed = finish_swaps(p, &listing)?;
-    let mut bases: Vec<i64> = listing.iter().filter_map(|n| parse_name(n, "log")).filter(|b| !removed.contains(b)).collect();
+    let mut bases: Vec<i64> = listing
+        .iter()
+        .filter_map(|n| parse_name(n, "log"))
+        .filter(|b| !removed.contains(b))
+        .collect();
     bases.extend(listing.iter().filter_map(|n| parse_name(n, "log.swap")));
     bases.sort_unstable();
     bases.dedup();
-    let mut snapshots: Vec<i64> = listing.iter().filter_map(|n| parse_name(n, "snapshot")).collect();
+    let mut snapshots: Vec<i64> =
+        listing.iter().filter_map(|n| parse_name(n, "snapshot")).collect();
     snapshots.sort_unstable();
 
     let recovery_point = p.store.points.recovery_point(p.topic(), p.partition());
     let start_noted = p.store.points.log_start(p.topic(), p.partition());
     if bases.is_empty() {
         if recovery_point > 0 {
-            return Err(LogError::corrupt(p.path(), format!("it has no segments, though records below {recovery_point} were durable. {RESTORE}")));
+            return Err(LogError::corrupt(
+                p.path(),
+                format!(
+                    "it has no segments, though records below {recovery_point} were durable. \
+                     {RESTORE}"
+                ),
+            ));
         }
-        // Whoever made the directory may have died before it wrote the topic id: the first append does all of it again.
+        // Whoever made the directory may have died before it wrote the topic id: the first append
+        // does all of it again.
         let mut log = fresh();
         log.0.dir_looked = true;
         return Ok(log);
@@ -64,7 +85,11 @@ pub(crate) fn load(p: &Folder) -> Result<(Log, View, i64), LogError> {
         segments.push(Arc::new(Segment::existing(&p.store.pool, p.path(), base, now)?));
     }
 
-    let clean = if p.store.unclean() { None } else { clean_end(p, &segments)?.filter(|c| c.0 >= recovery_point) };
+    let clean = if p.store.unclean() {
+        None
+    } else {
+        clean_end(p, &segments)?.filter(|c| c.0 >= recovery_point)
+    };
     let (mut end, last, recovered) = match clean {
         Some((end, last)) => (end, last, None),
         None => {
@@ -79,14 +104,26 @@ pub(crate) fn load(p: &Folder) -> Result<(Log, View, i64), LogError> {
     let there = end;
     if end < recovery_point {
         if end == segments[0].base {
-            return Err(LogError::corrupt(p.path(), format!("it has no records, though those below {recovery_point} were durable. {RESTORE}")));
+            return Err(LogError::corrupt(
+                p.path(),
+                format!(
+                    "it has no records, though those below {recovery_point} were durable. {RESTORE}"
+                ),
+            ));
         }
-        end = gap::leave_out(p, &mut segments, end, recovery_point, log.epochs.latest().unwrap_or(0))?;
+        end = gap::leave_out(
+            p,
+            &mut segments,
+            end,
+            recovery_point,
+            log.epochs.latest().unwrap_or(0),
+        )?;
         log.end = end;
     }
     // After an unclean stop retention may have come between.
     if !p.store.unclean()
-        && let Some(start) = log.epochs.start().map(|s| s.max(start_noted)).filter(|s| *s < segments[0].base)
+        && let Some(start) =
+            log.epochs.start().map(|s| s.max(start_noted)).filter(|s| *s < segments[0].base)
     {
         gap::say_first_missing(p, start, segments[0].base);
     }
@@ -115,16 +152,27 @@ pub(crate) fn load(p: &Folder) -> Result<(Log, View, i64), LogError> {
 
 /// Why a partition without a folder is not an empty one: records of it were durable.
 pub(crate) fn lost(p: &Folder) -> Option<LogError> {
-    let below = p.store.points.recovery_point(p.topic(), p.partition()).max(p.store.points.log_start(p.topic(), p.partition()));
-    (below > 0).then(|| LogError::corrupt(p.path(), format!("the folder is not there, though records below {below} were durable. {RESTORE}")))
+    let below = p
+        .store
+        .points
+        .recovery_point(p.topic(), p.partition())
+        .max(p.store.points.log_start(p.topic(), p.partition()));
+    (below > 0).then(|| {
+        LogError::corrupt(
+            p.path(),
+            format!(
+                "the folder is not there, though records below {below} were durable. {RESTORE}"
+            ),
+        )
+    })
 }
 
 fn fresh() -> (Log, View, i64) {
     (Log::default(), View::empty(), 0)
 }
 
-/// Compares `partition.metadata` with the id the partition was asked for under. False: the files are another topic's and were put
-/// aside.
+/// Compares `partition.metadata` with the id the partition was asked for under. False: the files
+/// are another topic's and were put aside.
 fn topic_id_fits(p: &Folder) -> Result<bool, LogError> {
     let disk = &*p.store.disk;
     let path = p.path().join(names::PARTITION_METADATA);
@@ -134,7 +182,12 @@ fn topic_id_fits(p: &Folder) -> Result<bool, LogError> {
         Some(id) if id != mine => {
             // First what the checkpoints say: without the folder they would say that it was lost.
             p.store.points.forget(&[(p.topic().to_owned(), p.partition())])?;
-            p.store.put_aside(p.topic(), p.partition(), id, &format!("the topic of this name has the id {mine} now"))?;
+            p.store.put_aside(
+                p.topic(),
+                p.partition(),
+                id,
+                &format!("the topic of this name has the id {mine} now"),
+            )?;
             disk.sync_dir(&p.store.path).map_err(|e| LogError::io("syncing", &p.store.path, e))?;
             return Ok(false);
         }
@@ -146,7 +199,8 @@ fn topic_id_fits(p: &Folder) -> Result<bool, LogError> {
         }
     }
     if p.store.unclean() && !p.topic_id().is_zero() {
-        // The process that made it may have died before its first commit. Without its id the directory would pass for any topic's.
+        // The process that made it may have died before its first commit. Without its id the
+        // directory would pass for any topic's.
         if p.store.is_suspect() {
             replace(disk, &path, names::partition_metadata(p.topic_id()).as_bytes(), true)?;
         } else {
@@ -157,11 +211,14 @@ fn topic_id_fits(p: &Folder) -> Result<bool, LogError> {
     Ok(true)
 }
 
-/// Removes what an interrupted operation left, and finishes a compaction that had come to its commit point (a `.log.swap`).
-/// Returns the segments that it replaced.
+/// Removes what an interrupted operation left, and finishes a compaction that had come to its
+/// commit point (a `.log.swap`). Returns the segments that it replaced.
 fn finish_swaps(p: &Folder, listing: &[String]) -> Result<Vec<i64>, LogError> {
     let disk = &*p.store.disk;
-    let gone = |n: &str| [".cleaned", ".deleted", ".tmp"].iter().any(|s| n.ends_with(s)) || (n.ends_with(".swap") && !n.ends_with(".log.swap"));
+    let gone = |n: &str| {
+        [".cleaned", ".deleted", ".tmp"].iter().any(|s| n.ends_with(s))
+            || (n.ends_with(".swap") && !n.ends_with(".log.swap"))
+    };
     for n in listing.iter().filter(|n| gone(n) && is_partitions(n)) {
         remove_if_there(disk, &p.path().join(n))?;
     }
@@ -174,18 +231,26 @@ fn finish_swaps(p: &Folder, listing: &[String]) -> Result<Vec<i64>, LogError> {
         let mut end = base;
         let mut scan = HeaderScan::new(&*handle, 0, len, base);
         // It was synced before it got this name: damage here is damage below the recovery point.
-        while let Some((_, h)) = scan.next().map_err(|_| LogError::corrupt(&path, "a compacted segment cannot be read"))? {
+        while let Some((_, h)) = scan
+            .next()
+            .map_err(|_| LogError::corrupt(&path, "a compacted segment cannot be read"))?
+        {
             end = h.next_offset();
         }
-        let replaced: Vec<i64> = listing.iter().filter_map(|n| parse_name(n, "log")).filter(|&b| b > base && b < end).collect();
+        let replaced: Vec<i64> = listing
+            .iter()
+            .filter_map(|n| parse_name(n, "log"))
+            .filter(|&b| b > base && b < end)
+            .collect();
         install_swap(p, base, &replaced)?;
         removed.extend(replaced);
     }
     Ok(removed)
 }
 
-/// The second half of a compaction: `<base>.log.swap` takes the place of `<base>.log` and of the segments `replaced`. Their removal
-/// is durable before the new name is, so that old and new never stand side by side.
+/// The second half of a compaction: `<base>.log.swap` takes the place of `<base>.log` and of the
+/// segments `replaced`. Their removal is durable before the new name is, so that old and new never
+/// stand side by side.
 pub(crate) fn install_swap(p: &Folder, base: i64, replaced: &[i64]) -> Result<(), LogError> {
     let disk = &*p.store.disk;
     let dir = p.path();
@@ -204,9 +269,12 @@ pub(crate) fn install_swap(p: &Folder, base: i64, replaced: &[i64]) -> Result<()
     sync()
 }
 
-/// After a clean stop: the log end and the last header, from the last index entry on. None when the last segment is not whole,
-/// against what the marker says.
-fn clean_end(p: &Folder, segments: &[Arc<Segment>]) -> Result<Option<(i64, Option<Header>)>, LogError> {
+/// After a clean stop: the log end and the last header, from the last index entry on. None when the
+/// last segment is not whole, against what the marker says.
+fn clean_end(
+    p: &Folder,
+    segments: &[Arc<Segment>],
+) -> Result<Option<(i64, Option<Header>)>, LogError> {
     let active = segments.last().expect("at least one");
     let file = active.log.open()?;
     let disk = &*p.store.disk;
@@ -230,7 +298,10 @@ fn clean_end(p: &Folder, segments: &[Arc<Segment>]) -> Result<Option<(i64, Optio
             Ok(Some((_, h))) => (end, last) = (h.next_offset(), Some(h)),
             Ok(None) => break,
             Err(crate::batch::ScanStop::Bad(pos)) => {
-                tracing::warn!("{} is not whole at position {pos} after a clean stop; it is recovered", active.log.path().display());
+                tracing::warn!(
+                    "{} is not whole at position {pos} after a clean stop; it is recovered",
+                    active.log.path().display()
+                );
                 return Ok(None);
             }
             Err(e) => return Err(active.stopped(e)),
@@ -277,8 +348,9 @@ fn load_epochs(
                 for &(epoch, offset) in &r.epochs {
                     log.epochs_dirty |= e.assign(epoch, offset);
                 }
-                // A power cut may leave the file of another time, which says something else of records that were cut and written anew.
-                // Replicas find by it where their logs part; who is alone needs it for nothing.
+                // A power cut may leave the file of another time, which says something else of
+                // records that were cut and written anew. Replicas find by it where their logs
+                // part; who is alone needs it for nothing.
                 if log.end > segments[0].base && p.store.options.replicated {
                     (e, log.epochs_dirty) = (all()?, true);
                 }
@@ -302,7 +374,11 @@ fn load_epochs(
 }
 
 /// Producer state at the log end: the newest good snapshot, and the batches after it.
-pub(super) fn load_producers(p: &Folder, log: &mut Log, segments: &[Arc<Segment>]) -> Result<(), LogError> {
+pub(super) fn load_producers(
+    p: &Folder,
+    log: &mut Log,
+    segments: &[Arc<Segment>],
+) -> Result<(), LogError> {
     let disk = &*p.store.disk;
     let (mut at, mut producers) = (0, Producers::default());
     for &offset in log.snapshots.iter().rev() {
@@ -316,7 +392,8 @@ pub(super) fn load_producers(p: &Folder, log: &mut Log, segments: &[Arc<Segment>
     }
     replay(p, segments, at, |h| producers.note(h))?;
     if !producers.is_empty() && at > 0 {
-        // Walk the tail for the batches that the snapshot does not name, so that a retry from before the stop is recognized.
+        // Walk the tail for the batches that the snapshot does not name, so that a retry from
+        // before the stop is recognized.
         let active = segments.last().expect("at least one");
         let from = active.size().saturating_sub(REFILL_BYTES);
         let file = active.log.open()?;
@@ -328,12 +405,18 @@ pub(super) fn load_producers(p: &Folder, log: &mut Log, segments: &[Arc<Segment>
         }
         producers.refill(&tail);
     }
-    log.producers = if bugs::on(Bug::ProducersForgotten) { Producers::default() } else { producers };
+    log.producers =
+        if bugs::on(Bug::ProducersForgotten) { Producers::default() } else { producers };
     Ok(())
 }
 
 /// Walks the headers of all batches at or after `offset`.
-fn replay(p: &Folder, segments: &[Arc<Segment>], offset: i64, mut f: impl FnMut(&Header)) -> Result<(), LogError> {
+fn replay(
+    p: &Folder,
+    segments: &[Arc<Segment>],
+    offset: i64,
+    mut f: impl FnMut(&Header),
+) -> Result<(), LogError> {
     let (disk, interval) = (&*p.store.disk, p.config().index_interval_bytes);
     for (i, s) in segments.iter().enumerate() {
         if segments.get(i + 1).is_some_and(|next| next.base <= offset) || s.size() == 0 {

@@ -1,10 +1,12 @@
 //! What changes under a partition's state lock, and the files that change with it.
 //!
-//! Owns: the next offset, the fence, leader epochs, producers and their snapshots. The fields are this module's, and each file here is
-//! one way in which they change: `load`, `write` with `roll`, `cut`, and `derived` for the files that keep them. Does not own: the
-//! lock ([`crate::partition`]); what is durable and visible ([`crate::sync`]), which is told of each change.
-//! Invariants: whenever the lock is free, epochs and producers are those of the batches below `end`; nothing of a leader before the
-//! fence is appended or cut.
+//! Owns: the next offset, the fence, leader epochs, producers and their snapshots. The fields are
+//! this module's, and each file here is one way in which they change: `load`, `write` with `roll`,
+//! `cut`, and `derived` for the files that keep them. Does not own: the lock
+//! ([`crate::partition`]); what is durable and visible ([`crate::sync`]), which is told of each
+//! change.
+//! Invariants: whenever the lock is free, epochs and producers are those of the batches below
+//! `end`; nothing of a leader before the fence is appended or cut.
 
 mod cut;
 mod derived;
@@ -70,7 +72,11 @@ impl Log {
         if epoch.max(0) >= self.fence {
             return Ok(());
         }
-        let message = format!("the leader epoch {epoch} is over: the partition's leader was elected anew, in epoch {}", self.fence);
+        let message = format!(
+            "the leader epoch {epoch} is over: the partition's leader was elected anew, in \
+             epoch {}",
+            self.fence
+        );
         Err(AppendError::new(Code::NOT_LEADER_FOR_PARTITION, message))
     }
 }

@@ -1,4 +1,5 @@
-//! Which segment takes an append: the active one, or a new one when that is full or old. The state lock is held.
+//! Which segment takes an append: the active one, or a new one when that is full or old. The state
+//! lock is held.
 
 use super::Log;
 use crate::append::{self, AppendInfo};
@@ -35,7 +36,8 @@ impl Log {
         let first = prepared.batches[0].header.base_offset;
         if let Some(active) = segments.last() {
             let bytes = prepared.batches.iter().map(|b| b.header.len).sum::<u64>();
-            let newest = prepared.batches.iter().map(|b| b.header.max_timestamp).max().unwrap_or(-1);
+            let newest =
+                prepared.batches.iter().map(|b| b.header.max_timestamp).max().unwrap_or(-1);
             if !must_roll(p, active, config, bytes, newest, info.now_ms, next)? {
                 return Ok((active.clone(), None));
             }
@@ -63,12 +65,23 @@ impl Log {
             return Ok(());
         }
         let disk = &*p.store.disk;
-        // What checkpoints of an earlier partition of this name say would be taken for ours after a crash.
+        // What checkpoints of an earlier partition of this name say would be taken for ours after a
+        // crash.
         p.store.points.forget(&[(p.topic().to_owned(), p.partition())])?;
         if !std::mem::replace(&mut self.dir_looked, true) && disk.exists(p.path()) {
-            // Of a deleted topic whose files could not be removed: its segments must not be taken for ours.
-            let id = names::read_partition_metadata(disk, &p.path().join(names::PARTITION_METADATA)).ok().flatten().unwrap_or(TopicId::ZERO);
-            p.store.put_aside(p.topic(), p.partition(), id, "it was to be deleted, and could not be")?;
+            // Of a deleted topic whose files could not be removed: its segments must not be taken
+            // for ours.
+            let id =
+                names::read_partition_metadata(disk, &p.path().join(names::PARTITION_METADATA))
+                    .ok()
+                    .flatten()
+                    .unwrap_or(TopicId::ZERO);
+            p.store.put_aside(
+                p.topic(),
+                p.partition(),
+                id,
+                "it was to be deleted, and could not be",
+            )?;
             disk.sync_dir(&p.store.path).map_err(|e| LogError::io("syncing", &p.store.path, e))?;
         }
         disk.create_dir_all(p.path()).map_err(|e| LogError::io("making", p.path(), e))?;
@@ -97,14 +110,19 @@ impl Log {
     }
 
     /// Seals the active segment and makes the next one. The list is not in the view yet.
-    fn roll(&mut self, syncer: &Syncer, base: i64, now_ms: i64) -> Result<Arc<Vec<Arc<Segment>>>, LogError> {
+    fn roll(
+        &mut self,
+        syncer: &Syncer,
+        base: i64,
+        now_ms: i64,
+    ) -> Result<Arc<Vec<Arc<Segment>>>, LogError> {
         let p = syncer.folder();
         let disk = &*p.store.disk;
         let segments = syncer.view().segments.clone();
         let active = segments.last().expect("only a log with a segment is rolled");
         assert!(base > active.base, "segments are in offset order");
-        let new =
-            Segment::create(&p.store.pool, p.path(), base, now_ms).map_err(|e| LogError::io("making", &p.path().join(file_name(base, "log")), e))?;
+        let new = Segment::create(&p.store.pool, p.path(), base, now_ms)
+            .map_err(|e| LogError::io("making", &p.path().join(file_name(base, "log")), e))?;
         if let Err(e) = active.write_indexes(disk, true) {
             tracing::warn!("{e}");
         }
@@ -120,7 +138,15 @@ impl Log {
     }
 }
 
-fn must_roll(p: &Folder, active: &Segment, config: &LogConfig, bytes: u64, newest: i64, now_ms: i64, next: i64) -> Result<bool, LogError> {
+fn must_roll(
+    p: &Folder,
+    active: &Segment,
+    config: &LogConfig,
+    bytes: u64,
+    newest: i64,
+    now_ms: i64,
+    next: i64,
+) -> Result<bool, LogError> {
     let size = active.size();
     if next - 1 - active.base > i64::from(i32::MAX) {
         return Ok(true);
@@ -132,18 +158,37 @@ fn must_roll(p: &Folder, active: &Segment, config: &LogConfig, bytes: u64, newes
         return Ok(true);
     }
     let index_bytes = config.segment_index_bytes;
-    if active.index.len()? as u64 * 8 + 8 > index_bytes || active.time.len()? as u64 * 12 + 12 > index_bytes {
+    if active.index.len()? as u64 * 8 + 8 > index_bytes
+        || active.time.len()? as u64 * 12 + 12 > index_bytes
+    {
         return Ok(true);
     }
     past_segment_ms(p, active, config, newest, now_ms)
 }
 
-/// Whether the active segment is as old as a segment may get, measured in record time where there is one.
-fn past_segment_ms(p: &Folder, active: &Segment, config: &LogConfig, newest: i64, now_ms: i64) -> Result<bool, LogError> {
+/// Whether the active segment is as old as a segment may get, measured in record time where there
+/// is one.
+fn past_segment_ms(
+    p: &Folder,
+    active: &Segment,
+    config: &LogConfig,
+    newest: i64,
+    now_ms: i64,
+) -> Result<bool, LogError> {
     let first = active.times(&*p.store.disk, config.index_interval_bytes, false)?.first;
-    let waited = if first >= 0 && newest >= 0 { newest.saturating_sub(first) } else { now_ms.saturating_sub(active.created_ms) };
-    // A fixed share of the jitter for each partition, so that partitions made together do not roll together.
-    let share = p.topic().bytes().fold(p.partition() as u32, |h, b| h.wrapping_mul(31).wrapping_add(u32::from(b))) % 1000;
-    let jitter = config.segment_jitter_ms.clamp(0, config.segment_ms.max(0)) / 1000 * i64::from(share);
+    let waited = if first >= 0 && newest >= 0 {
+        newest.saturating_sub(first)
+    } else {
+        now_ms.saturating_sub(active.created_ms)
+    };
+    // A fixed share of the jitter for each partition, so that partitions made together do not roll
+    // together.
+    let share = p
+        .topic()
+        .bytes()
+        .fold(p.partition() as u32, |h, b| h.wrapping_mul(31).wrapping_add(u32::from(b)))
+        % 1000;
+    let jitter =
+        config.segment_jitter_ms.clamp(0, config.segment_ms.max(0)) / 1000 * i64::from(share);
     Ok(waited > config.segment_ms.saturating_sub(jitter))
 }

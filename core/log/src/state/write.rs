@@ -1,4 +1,5 @@
-//! An append under the state lock: fence and sequences, offsets, the one write, and what follows from it.
+//! An append under the state lock: fence and sequences, offsets, the one write, and what follows
+//! from it.
 
 use super::Log;
 use crate::append::{self, AppendInfo, Appended, Origin, Prepared};
@@ -13,8 +14,8 @@ use std::io;
 use std::sync::Arc;
 
 impl Log {
-    /// Writes batches that were prepared. Unless they were in the log already, the caller has to [`Syncer::tell`] of it once the lock
-    /// is free.
+    /// Writes batches that were prepared. Unless they were in the log already, the caller has to
+    /// [`Syncer::tell`] of it once the lock is free.
     pub(crate) fn append(
         &mut self,
         syncer: &Arc<Syncer>,
@@ -32,7 +33,14 @@ impl Log {
                     let log_append_time = if config.log_append_time { timestamp } else { -1 };
                     let log_start_offset = syncer.view().log_start;
                     let leader_epoch = self.epochs.of(last_offset);
-                    let first = Appended { base_offset, last_offset, log_append_time, log_start_offset, duplicate: true, leader_epoch };
+                    let first = Appended {
+                        base_offset,
+                        last_offset,
+                        log_append_time,
+                        log_start_offset,
+                        duplicate: true,
+                        leader_epoch,
+                    };
                     return Ok((first, None));
                 }
                 Err(e) => return Err(AppendError::new(e.code, e.message)),
@@ -40,12 +48,15 @@ impl Log {
         }
         let next = append::assign_offsets(bytes, &mut prepared.batches, self.end, &info)?;
         let first = prepared.batches[0].header.base_offset;
-        let (segment, mut segments) = self.segment_for(syncer, config, &info, prepared, next).map_err(|e| refusal(e, info.origin))?;
+        let (segment, mut segments) = self
+            .segment_for(syncer, config, &info, prepared, next)
+            .map_err(|e| refusal(e, info.origin))?;
         if segment.base == self.end
             && let Some(list) = segments.take()
         {
-            // The new segment is there from now on, also when the write fails: a smaller batch must not go to the one before it, behind
-            // which a file with a lower offset would then stand.
+            // The new segment is there from now on, also when the write fails: a smaller batch must
+            // not go to the one before it, behind which a file with a lower offset would then
+            // stand.
             syncer.begin_segment(list, segment.base);
         }
         let at = segment.size();
@@ -63,7 +74,8 @@ impl Log {
         segment.set_written(info.now_ms);
         self.end = next;
 
-        let written = Written { segment: &segment, segments, at, bytes, batches: &prepared.batches, next };
+        let written =
+            Written { segment: &segment, segments, at, bytes, batches: &prepared.batches, next };
         let published = syncer.publish(written, config, info.now_ms);
         let appended = Appended {
             base_offset: first,
@@ -71,19 +83,31 @@ impl Log {
             log_append_time: prepared.log_append_time,
             log_start_offset: published.log_start,
             duplicate: false,
-            leader_epoch: prepared.batches.last().map_or(info.leader_epoch, |b| b.header.leader_epoch),
+            leader_epoch: prepared
+                .batches
+                .last()
+                .map_or(info.leader_epoch, |b| b.header.leader_epoch),
         };
         Ok((appended, Some(published)))
     }
 }
 
-/// One write at the segment's end. When it fails nothing of it stays: a full disk is an error to try again, anything else takes
-/// the directory offline.
-fn write(syncer: &Arc<Syncer>, segment: &Arc<Segment>, bytes: &[u8], at: u64) -> Result<(), LogError> {
+/// One write at the segment's end. When it fails nothing of it stays: a full disk is an error to
+/// try again, anything else takes the directory offline.
+fn write(
+    syncer: &Arc<Syncer>,
+    segment: &Arc<Segment>,
+    bytes: &[u8],
+    at: u64,
+) -> Result<(), LogError> {
     let store = &syncer.folder().store;
     let file = segment.log.open()?;
     if segment.log.is_read_only() {
-        return Err(LogError::io("writing", segment.log.path(), io::ErrorKind::PermissionDenied.into()));
+        return Err(LogError::io(
+            "writing",
+            segment.log.path(),
+            io::ErrorKind::PermissionDenied.into(),
+        ));
     }
     let Err(e) = file.write_all_at(bytes, at) else {
         store.room.look();

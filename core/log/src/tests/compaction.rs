@@ -24,7 +24,12 @@ fn config() -> LogConfig {
 fn put(p: &PartitionLog, records: &[(&str, Option<&str>)]) -> Appended {
     put_with(p, BuilderOptions::default(), NOW, records)
 }
-fn put_with(p: &PartitionLog, options: BuilderOptions, ts: i64, records: &[(&str, Option<&str>)]) -> Appended {
+fn put_with(
+    p: &PartitionLog,
+    options: BuilderOptions,
+    ts: i64,
+    records: &[(&str, Option<&str>)],
+) -> Appended {
     let records: Vec<_> = records.iter().map(|(k, v)| (Some(*k), *v)).collect();
     p.append(&mut batch_of(options, ts, &records), info()).unwrap()
 }
@@ -34,7 +39,11 @@ fn seal(p: &PartitionLog) {
     p.flush().unwrap();
 }
 fn pairs(p: &PartitionLog) -> Vec<(i64, String, Option<String>)> {
-    scan(p).into_iter().filter(|r| r.1.as_deref() != Some("filler")).map(|r| (r.0, r.1.unwrap(), r.2)).collect()
+    scan(p)
+        .into_iter()
+        .filter(|r| r.1.as_deref() != Some("filler"))
+        .map(|r| (r.0, r.1.unwrap(), r.2))
+        .collect()
 }
 fn kept(list: &[(i64, &str, Option<&str>)]) -> Vec<(i64, String, Option<String>)> {
     list.iter().map(|(o, k, v)| (*o, (*k).to_owned(), v.map(str::to_owned))).collect()
@@ -123,7 +132,11 @@ fn a_log_is_compacted_when_it_is_due() {
     assert!(p.compact(NOW).unwrap().ran);
     fill(2);
     assert!(!p.compact(NOW).unwrap().ran, "less than half is dirty");
-    p.set_config(LogConfig { min_cleanable_dirty_ratio: 0.5, max_compaction_lag_ms: 1_000, ..config() });
+    p.set_config(LogConfig {
+        min_cleanable_dirty_ratio: 0.5,
+        max_compaction_lag_ms: 1_000,
+        ..config()
+    });
     assert!(!p.compact(NOW + 999).unwrap().ran);
     assert!(p.compact(NOW + 1_001).unwrap().ran, "records are older than max.compaction.lag.ms");
     // Young records wait.
@@ -146,7 +159,12 @@ fn a_producers_last_batch_keeps_its_sequence() {
     let f = Fixture::real();
     let dir = f.open();
     let p = log(&dir, config());
-    let of = |sequence: i32| BuilderOptions { producer_id: 5, producer_epoch: 1, base_sequence: sequence, ..BuilderOptions::default() };
+    let of = |sequence: i32| BuilderOptions {
+        producer_id: 5,
+        producer_epoch: 1,
+        base_sequence: sequence,
+        ..BuilderOptions::default()
+    };
     put_with(&p, of(0), NOW, &[("a", Some("1"))]);
     put_with(&p, of(1), NOW, &[("a", Some("2")), ("a", Some("3"))]);
     put(&p, &[("a", Some("4"))]);
@@ -156,11 +174,16 @@ fn a_producers_last_batch_keeps_its_sequence() {
     assert_eq!(pairs(&p), kept(&[(3, "a", Some("4"))]));
     let bytes = p.read(0, 1 << 20, ReadUpTo::HighWatermark, true).unwrap().to_bytes().unwrap();
     let empty = Batches::new(&bytes).next().unwrap().unwrap();
-    assert_eq!((empty.record_count(), empty.base_offset(), empty.last_offset(), empty.base_sequence()), (0, 1, 2, 1));
+    assert_eq!(
+        (empty.record_count(), empty.base_offset(), empty.last_offset(), empty.base_sequence()),
+        (0, 1, 2, 1)
+    );
     // It is enough to know the producer by after everything else is lost.
     dir.close().unwrap();
     drop((p, dir));
-    for name in listing(&*f.disk, &f.path.join("t-0")).into_iter().filter(|n| n.ends_with("snapshot")) {
+    for name in
+        listing(&*f.disk, &f.path.join("t-0")).into_iter().filter(|n| n.ends_with("snapshot"))
+    {
         std::fs::remove_file(f.file(&name)).unwrap();
     }
     let dir = f.open();
@@ -173,7 +196,10 @@ fn a_producers_last_batch_keeps_its_sequence() {
     seal(&p);
     p.compact(NOW).unwrap();
     let bytes = p.read(0, 1 << 20, ReadUpTo::HighWatermark, true).unwrap().to_bytes().unwrap();
-    assert!(Batches::new(&bytes).all(|b| b.unwrap().record_count() > 0), "the empty batch goes once the producer has gone on");
+    assert!(
+        Batches::new(&bytes).all(|b| b.unwrap().record_count() > 0),
+        "the empty batch goes once the producer has gone on"
+    );
 }
 
 #[test]
@@ -217,17 +243,24 @@ fn a_damaged_batch_is_passed_by_and_kept() {
     let offset = name[..20].parse().unwrap();
     let done = p.compact(NOW).unwrap();
     assert!(done.ran && done.records_removed == 7, "{done:?}");
-    let kept = listing(&*f.disk, &f.path.join("t-0")).iter().filter(|n| n.ends_with(".log")).any(|n| {
-        let there = std::fs::read(f.file(n)).unwrap();
-        there.windows(bytes.len()).any(|w| w == bytes)
-    });
+    let kept =
+        listing(&*f.disk, &f.path.join("t-0")).iter().filter(|n| n.ends_with(".log")).any(|n| {
+            let there = std::fs::read(f.file(n)).unwrap();
+            there.windows(bytes.len()).any(|w| w == bytes)
+        });
     assert!(kept, "whoever can make something of it finds it as it was");
     assert_eq!(p.offsets().unwrap().log_start, 0);
-    assert!(p.append(&mut batch_of(BuilderOptions::default(), NOW, &[(Some("b"), Some("x"))]), info()).is_ok());
+    assert!(
+        p.append(&mut batch_of(BuilderOptions::default(), NOW, &[(Some("b"), Some("x"))]), info())
+            .is_ok()
+    );
     dir.close().unwrap();
     drop((p, dir));
     let p = log(&f.open(), config());
-    assert!(matches!(p.read(offset, 1 << 20, ReadUpTo::HighWatermark, true), Err(ReadError::Log(LogError::Corrupt { .. }))));
+    assert!(matches!(
+        p.read(offset, 1 << 20, ReadUpTo::HighWatermark, true),
+        Err(ReadError::Log(LogError::Corrupt { .. }))
+    ));
 }
 
 /// The last value of each key, with deleted keys left out.
@@ -251,11 +284,15 @@ fn live(
     visible: &mut i64,
     now: &mut i64,
 ) -> Result<(), LogError> {
-    let options = LogDirOptions { commit: CommitMode::Manual, open_files_max: 2, ..LogDirOptions::default() };
+    let options =
+        LogDirOptions { commit: CommitMode::Manual, open_files_max: 2, ..LogDirOptions::default() };
     let f = Fixture::on(sim.disk(), PathBuf::from("/data"), options, None);
     let dir = f.try_open()?;
     let p = dir.partition("t", 0, ID, LogConfig { delete_retention_ms: 1_000, ..config() })?;
-    let check = |p: &PartitionLog, appended: &mut BTreeMap<i64, (String, Option<String>)>, visible: &mut i64| -> Result<(), LogError> {
+    let check = |p: &PartitionLog,
+                 appended: &mut BTreeMap<i64, (String, Option<String>)>,
+                 visible: &mut i64|
+     -> Result<(), LogError> {
         let o = p.offsets()?;
         assert!(o.log_end >= *visible && o.log_start == 0);
         appended.retain(|&offset, _| offset < o.log_end);
@@ -269,7 +306,12 @@ fn live(
         let now_there = table(got.iter().map(|r| (r.1.as_deref().unwrap(), r.2.as_deref())));
         let want = table(appended.values().map(|r| (&r.0[..], r.1.as_deref())));
         let files = f.disk.read_dir(&f.path.join("t-0"));
-        assert_eq!(now_there, want, "no key is lost, none comes back: {o:?} {:?} {files:?}", got.iter().map(|r| r.0).collect::<Vec<_>>());
+        assert_eq!(
+            now_there,
+            want,
+            "no key is lost, none comes back: {o:?} {:?} {files:?}",
+            got.iter().map(|r| r.0).collect::<Vec<_>>()
+        );
         Ok(())
     };
     check(&p, appended, visible)?;
@@ -277,11 +319,13 @@ fn live(
         match rng.below(10) {
             0..=6 => {
                 let k = format!("k{}", rng.below(6));
-                let v = (rng.below(4) > 0).then(|| format!("{} {}", appended.len(), "v".repeat(rng.below(150) as usize)));
+                let v = (rng.below(4) > 0)
+                    .then(|| format!("{} {}", appended.len(), "v".repeat(rng.below(150) as usize)));
                 let end = p.offsets()?.log_end;
                 appended.insert(end, (k.clone(), v.clone()));
                 let mut b = batch_of(BuilderOptions::default(), *now, &[(Some(&k), v.as_deref())]);
-                p.append(&mut b, AppendInfo { now_ms: *now, ..info() }).map_err(|e| LogError::Invalid(e.message.into()))?;
+                p.append(&mut b, AppendInfo { now_ms: *now, ..info() })
+                    .map_err(|e| LogError::Invalid(e.message.into()))?;
             }
             7 => {
                 dir.commit_now()?;
@@ -300,7 +344,10 @@ fn live(
     Ok(())
 }
 
-fn check_visible(p: &PartitionLog, appended: &BTreeMap<i64, (String, Option<String>)>) -> Result<(), LogError> {
+fn check_visible(
+    p: &PartitionLog,
+    appended: &BTreeMap<i64, (String, Option<String>)>,
+) -> Result<(), LogError> {
     let hw = p.offsets()?.high_watermark;
     let got = try_scan_from(p, 0, 700).map_err(|e| LogError::Invalid(e.to_string().into()))?;
     let want = table(appended.range(..hw).map(|(_, r)| (&r.0[..], r.1.as_deref())));
@@ -313,11 +360,15 @@ fn a_power_cut_at_every_step_of_a_compaction_loses_no_key() {
     for seed in 0..3 {
         let run = |off_at: Option<u64>| {
             let sim = SimDisk::new();
-            let (mut rng, mut appended, mut visible, mut now) = (Rng::seeded(seed), BTreeMap::new(), 0, NOW);
+            let (mut rng, mut appended, mut visible, mut now) =
+                (Rng::seeded(seed), BTreeMap::new(), 0, NOW);
             sim.power_off_at(off_at.unwrap_or(u64::MAX));
             for round in 0..4 {
                 let done = live(&sim, &mut rng, &mut appended, &mut visible, &mut now);
-                assert!(done.is_ok() || sim.is_off(), "seed {seed} off at {off_at:?} round {round}: {done:?}");
+                assert!(
+                    done.is_ok() || sim.is_off(),
+                    "seed {seed} off at {off_at:?} round {round}: {done:?}"
+                );
                 if done.is_err() || round > 1 {
                     sim.power_cut(seed ^ off_at.unwrap_or(7) << 4 ^ round);
                 } else {

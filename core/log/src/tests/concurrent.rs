@@ -18,7 +18,8 @@ fn appends_from_many_threads_keep_every_record_once_and_in_order() {
     let f = Fixture::real();
     let dir = f.open();
     let config = LogConfig { segment_bytes: 20_000, ..LogConfig::default() };
-    let partitions: Vec<_> = (0..4).map(|i| dir.partition("t", i, ID, config.clone()).unwrap()).collect();
+    let partitions: Vec<_> =
+        (0..4).map(|i| dir.partition("t", i, ID, config.clone()).unwrap()).collect();
     let done = AtomicBool::new(false);
     std::thread::scope(|s| {
         let guard = Done(&done);
@@ -100,10 +101,16 @@ fn readers_go_on_while_segments_are_compacted_and_deleted() {
                         let Ok(records) = try_scan_from(p, from, 1_000 * (n + 1)) else { continue };
                         assert!(records.windows(2).all(|w| w[0].0 < w[1].0));
                         for r in &records {
-                            assert_eq!(r.2.as_ref().unwrap().split(' ').next().unwrap(), r.0.to_string(), "a record stays at its offset");
+                            assert_eq!(
+                                r.2.as_ref().unwrap().split(' ').next().unwrap(),
+                                r.0.to_string(),
+                                "a record stays at its offset"
+                            );
                         }
                         let last = newest.load(Ordering::Relaxed);
-                        assert!(last == 0 || records.last().is_none_or(|r| r.0 <= p.log_end_offset()));
+                        assert!(
+                            last == 0 || records.last().is_none_or(|r| r.0 <= p.log_end_offset())
+                        );
                         passes += 1;
                     }
                 })
@@ -117,8 +124,14 @@ fn readers_go_on_while_segments_are_compacted_and_deleted() {
             }
         });
         for i in 0..1_500i64 {
-            let (k, v) = (format!("key {}", i % 37), format!("{i} {}", "v".repeat((i % 90) as usize)));
-            let a = p.append(&mut batch_of(BuilderOptions::default(), NOW, &[(Some(&k), Some(&v))]), info()).unwrap();
+            let (k, v) =
+                (format!("key {}", i % 37), format!("{i} {}", "v".repeat((i % 90) as usize)));
+            let a = p
+                .append(
+                    &mut batch_of(BuilderOptions::default(), NOW, &[(Some(&k), Some(&v))]),
+                    info(),
+                )
+                .unwrap();
             assert_eq!(a.base_offset, i);
             newest.store(i, Ordering::Relaxed);
             if i % 100 == 0 {

@@ -1,5 +1,6 @@
-//! Power cuts at every step of everything that writes, on the simulated disk. What was visible under class `fsync` is there
-//! afterwards, what is served is a prefix of what was appended, and the log goes on from there.
+//! Power cuts at every step of everything that writes, on the simulated disk. What was visible
+//! under class `fsync` is there afterwards, what is served is a prefix of what was appended, and
+//! the log goes on from there.
 
 use super::util::*;
 use crate::sim::SimDisk;
@@ -11,7 +12,13 @@ use wellhead_base::env::Rng;
 use wellhead_record::BuilderOptions;
 
 fn config(durability: Durability) -> LogConfig {
-    LogConfig { segment_bytes: 2_500, index_interval_bytes: 300, durability, retention_ms: -1, ..LogConfig::default() }
+    LogConfig {
+        segment_bytes: 2_500,
+        index_interval_bytes: 300,
+        durability,
+        retention_ms: -1,
+        ..LogConfig::default()
+    }
 }
 
 /// What a run of the workload has done so far.
@@ -31,12 +38,23 @@ struct Model {
 
 /// Without the journal (which has tests of its own): what the segments' own syncs keep.
 fn fixture(sim: &SimDisk) -> Fixture {
-    let options = LogDirOptions { commit: CommitMode::Manual, open_files_max: 3, journal_bytes: 0, ..LogDirOptions::default() };
+    let options = LogDirOptions {
+        commit: CommitMode::Manual,
+        open_files_max: 3,
+        journal_bytes: 0,
+        ..LogDirOptions::default()
+    };
     Fixture::on(sim.disk(), PathBuf::from("/data"), options, None)
 }
 
 /// One seeded life of a data directory: until its steps are done or the machine stops.
-fn live(sim: &SimDisk, rng: &mut Rng, m: &mut Model, durability: Durability, steps: usize) -> Result<(), LogError> {
+fn live(
+    sim: &SimDisk,
+    rng: &mut Rng,
+    m: &mut Model,
+    durability: Durability,
+    steps: usize,
+) -> Result<(), LogError> {
     let f = fixture(sim);
     let mut dir = f.try_open()?;
     let mut p = dir.partition("t", 0, ID, config(durability))?;
@@ -58,7 +76,9 @@ fn live(sim: &SimDisk, rng: &mut Rng, m: &mut Model, durability: Durability, ste
                 for (i, v) in values.iter().enumerate() {
                     m.appended.insert(end + i as i64, v.clone());
                 }
-                let a = p.append(&mut sequenced(1, 0, m.sequence, &refs), info()).map_err(|e| LogError::Invalid(e.message.into()))?;
+                let a = p
+                    .append(&mut sequenced(1, 0, m.sequence, &refs), info())
+                    .map_err(|e| LogError::Invalid(e.message.into()))?;
                 assert_eq!((a.base_offset, a.duplicate), (end, false));
                 m.sequence += n;
             }
@@ -68,7 +88,8 @@ fn live(sim: &SimDisk, rng: &mut Rng, m: &mut Model, durability: Durability, ste
             15 => dir.checkpoint()?,
             16 => {
                 let o = p.offsets()?;
-                let to = o.log_start + rng.below((o.high_watermark - o.log_start) as u64 / 4 + 1) as i64;
+                let to =
+                    o.log_start + rng.below((o.high_watermark - o.log_start) as u64 / 4 + 1) as i64;
                 m.start_asked = m.start_asked.max(to);
                 m.start_done = p.delete_records(to)?;
             }
@@ -98,7 +119,12 @@ fn live(sim: &SimDisk, rng: &mut Rng, m: &mut Model, durability: Durability, ste
 fn check(p: &Arc<PartitionLog>, m: &mut Model) -> Result<(), LogError> {
     let o = p.offsets()?;
     assert_eq!(o.high_watermark, o.log_end, "after an open everything there is visible");
-    assert!(o.log_end >= m.visible, "visible up to {}, and the log ends at {}", m.visible, o.log_end);
+    assert!(
+        o.log_end >= m.visible,
+        "visible up to {}, and the log ends at {}",
+        m.visible,
+        o.log_end
+    );
     assert!(
         o.log_start >= m.start_done && o.log_start <= m.start_asked.max(m.start_done),
         "log start {} is not in {}..={}",
@@ -106,8 +132,13 @@ fn check(p: &Arc<PartitionLog>, m: &mut Model) -> Result<(), LogError> {
         m.start_done,
         m.start_asked
     );
-    let got = try_scan_from(p, o.log_start, 3_000).map_err(|e| LogError::Invalid(e.to_string().into()))?;
-    let want: Vec<Record> = m.appended.range(o.log_start..o.log_end).map(|(o, v)| (*o, None, Some(v.clone()))).collect();
+    let got = try_scan_from(p, o.log_start, 3_000)
+        .map_err(|e| LogError::Invalid(e.to_string().into()))?;
+    let want: Vec<Record> = m
+        .appended
+        .range(o.log_start..o.log_end)
+        .map(|(o, v)| (*o, None, Some(v.clone())))
+        .collect();
     assert_eq!(got, want);
     assert_eq!(want.len() as i64, o.log_end - o.log_start);
     m.appended.retain(|&offset, _| offset < o.log_end);
@@ -144,7 +175,10 @@ fn run(seed: u64, durability: Durability, off_at: Option<u64>) -> u64 {
             sim.power_off_at(sim.changes() + more);
         }
         done = live(&sim, &mut rng, &mut m, durability, 10);
-        assert!(done.is_ok() || sim.is_off(), "seed {seed} off at {off_at:?} round {round}: {done:?}");
+        assert!(
+            done.is_ok() || sim.is_off(),
+            "seed {seed} off at {off_at:?} round {round}: {done:?}"
+        );
     }
     changes
 }
@@ -176,9 +210,11 @@ fn a_killed_process_loses_nothing_that_was_appended() {
         let mut rng = Rng::seeded(seed);
         let mut m = Model::default();
         for _ in 0..5 {
-            live(&sim, &mut rng, &mut m, Durability::PageCache, 15).unwrap_or_else(|e| panic!("seed {seed}: {e}"));
+            live(&sim, &mut rng, &mut m, Durability::PageCache, 15)
+                .unwrap_or_else(|e| panic!("seed {seed}: {e}"));
             sim.kill();
-            m.visible = *m.appended.keys().last().map_or(&0, |k| k) + i64::from(!m.appended.is_empty());
+            m.visible =
+                *m.appended.keys().last().map_or(&0, |k| k) + i64::from(!m.appended.is_empty());
         }
     }
 }
@@ -203,13 +239,26 @@ fn a_log_that_ends_below_its_recovery_point_serves_what_is_there() {
         let dir = f.open();
         let p = log(&dir, LogConfig::default());
         assert_eq!(scan(&p).last().unwrap().0, if round == 0 { 8 } else { 9 + round });
-        assert_eq!(dir.findings().len(), usize::from(round == 0), "it is said once: {:?}", dir.findings());
-        assert_eq!(p.append(&mut batch(&["x"]), info()).unwrap().base_offset, 10 + round, "the offset of what is lost is not used again");
+        assert_eq!(
+            dir.findings().len(),
+            usize::from(round == 0),
+            "it is said once: {:?}",
+            dir.findings()
+        );
+        assert_eq!(
+            p.append(&mut batch(&["x"]), info()).unwrap().base_offset,
+            10 + round,
+            "the offset of what is lost is not used again"
+        );
         p.flush().unwrap();
         drop((p, dir));
         sim.power_cut(round as u64);
     }
-    let kept = sim.files().into_iter().find(|p| p.to_string_lossy().contains(".log.damaged-")).expect("what was cut off is kept");
+    let kept = sim
+        .files()
+        .into_iter()
+        .find(|p| p.to_string_lossy().contains(".log.damaged-"))
+        .expect("what was cut off is kept");
     assert!(!sim.content(&kept).unwrap().is_empty());
 }
 
@@ -266,7 +315,11 @@ fn recovery_reads_only_what_lies_past_the_recovery_point() {
     for t in ["a", "b"] {
         let p = dir.partition(t, 0, ID, LogConfig::default()).unwrap();
         for i in 0..50 {
-            p.append(&mut batch_of(BuilderOptions::default(), NOW + i, &[(None, Some(&big))]), info()).unwrap();
+            p.append(
+                &mut batch_of(BuilderOptions::default(), NOW + i, &[(None, Some(&big))]),
+                info(),
+            )
+            .unwrap();
         }
         p.flush().unwrap();
         if t == "a" {
@@ -296,7 +349,11 @@ fn a_close_does_not_wait_for_a_long_recovery_and_the_next_open_goes_on_with_it()
         for t in topics {
             let p = dir.partition(t, 0, ID, LogConfig::default()).unwrap();
             for i in 0..30 {
-                p.append(&mut batch_of(BuilderOptions::default(), from + i, &[(None, Some(&big))]), info()).unwrap();
+                p.append(
+                    &mut batch_of(BuilderOptions::default(), from + i, &[(None, Some(&big))]),
+                    info(),
+                )
+                .unwrap();
             }
             p.flush().unwrap();
         }
@@ -311,9 +368,13 @@ fn a_close_does_not_wait_for_a_long_recovery_and_the_next_open_goes_on_with_it()
     dir.close().unwrap();
     assert!(sim.reads(".log") - before < 5, "nothing that was not used is read");
     drop(dir);
-    assert!(f.try_open().is_ok_and(|d| !d.was_clean()), "what was not looked at is not called clean");
+    assert!(
+        f.try_open().is_ok_and(|d| !d.was_clean()),
+        "what was not looked at is not called clean"
+    );
 
-    // The one that was recovered is not read again; the others are, and then the directory is clean.
+    // The one that was recovered is not read again; the others are, and then the directory is
+    // clean.
     f.options.recover_at_close_ms = 500;
     let dir = f.open();
     for (t, records) in [("a", 30), ("b", 60), ("c", 30)] {

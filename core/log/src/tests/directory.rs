@@ -1,8 +1,8 @@
 //! What directories go through: copies, losses, damage, other users' files, leftovers of tools.
 //!
-//! One table: what was done to a data directory, and what is still true of it. For each kind nothing is
-//! removed, nothing that is missing passes for empty, the other topic goes on, and `inspect` says beforehand
-//! what opening it will say, without changing a byte.
+//! One table: what was done to a data directory, and what is still true of it. For each kind
+//! nothing is removed, nothing that is missing passes for empty, the other topic goes on, and
+//! `inspect` says beforehand what opening it will say, without changing a byte.
 
 use super::util::*;
 use crate::sim::{Access, SimDisk};
@@ -18,10 +18,16 @@ const DIR: &str = "/data";
 const COPY: &str = "/backup";
 
 fn config() -> LogConfig {
-    LogConfig { segment_bytes: 900, index_interval_bytes: 200, retention_ms: -1, ..LogConfig::default() }
+    LogConfig {
+        segment_bytes: 900,
+        index_interval_bytes: 200,
+        retention_ms: -1,
+        ..LogConfig::default()
+    }
 }
 fn fixture(sim: &SimDisk) -> Fixture {
-    let options = LogDirOptions { commit: CommitMode::Manual, journal_bytes: 0, ..LogDirOptions::default() };
+    let options =
+        LogDirOptions { commit: CommitMode::Manual, journal_bytes: 0, ..LogDirOptions::default() };
     Fixture::on(sim.disk(), PathBuf::from(DIR), options, None)
 }
 fn value(i: usize) -> String {
@@ -74,7 +80,10 @@ fn filled(clean: bool) -> SimDisk {
 }
 
 fn logs(sim: &SimDisk) -> Vec<PathBuf> {
-    let logs = sim.files().into_iter().filter(|p| p.starts_with("/data/t-0") && p.extension().is_some_and(|e| e == "log"));
+    let logs = sim
+        .files()
+        .into_iter()
+        .filter(|p| p.starts_with("/data/t-0") && p.extension().is_some_and(|e| e == "log"));
     logs.collect()
 }
 fn of_log(path: &Path, suffix: &str) -> PathBuf {
@@ -108,7 +117,13 @@ struct Kind {
     /// There is a way past it, which costs no more records than this.
     past: Option<usize>,
 }
-const fn kind(name: &'static str, done: fn(&SimDisk), left: Left, told: &'static str, past: Option<usize>) -> Kind {
+const fn kind(
+    name: &'static str,
+    done: fn(&SimDisk),
+    left: Left,
+    told: &'static str,
+    past: Option<usize>,
+) -> Kind {
     Kind { name, done, left, told, past }
 }
 
@@ -123,7 +138,13 @@ fn flip(sim: &SimDisk, path: &Path, at: usize) {
 
 const KINDS: &[Kind] = &[
     kind("nothing", |_| {}, Left::All, "", None),
-    kind("a copy of an earlier time", restore_copy, Left::UpTo(COPIED), "the records from offset 25 to 39 are missing", None),
+    kind(
+        "a copy of an earlier time",
+        restore_copy,
+        Left::UpTo(COPIED),
+        "the records from offset 25 to 39 are missing",
+        None,
+    ),
     kind(
         "a copy that ends in the middle of a batch",
         |sim| {
@@ -135,7 +156,13 @@ const KINDS: &[Kind] = &[
         "the records from offset 24 to 39 are missing",
         None,
     ),
-    kind("a lost folder", |sim| sim.remove_dir_all(Path::new("/data/t-0")).unwrap(), Left::OutOfService, "the folder is not there", Some(RECORDS)),
+    kind(
+        "a lost folder",
+        |sim| sim.remove_dir_all(Path::new("/data/t-0")).unwrap(),
+        Left::OutOfService,
+        "the folder is not there",
+        Some(RECORDS),
+    ),
     kind(
         "a file in the folder's place",
         |sim| {
@@ -148,7 +175,12 @@ const KINDS: &[Kind] = &[
     ),
     kind(
         "a folder without its files",
-        |sim| sim.files().iter().filter(|p| p.starts_with("/data/t-0")).for_each(|p| sim.remove_file(p).unwrap()),
+        |sim| {
+            sim.files()
+                .iter()
+                .filter(|p| p.starts_with("/data/t-0"))
+                .for_each(|p| sim.remove_file(p).unwrap());
+        },
         Left::OutOfService,
         "it has no segments",
         Some(RECORDS),
@@ -160,15 +192,56 @@ const KINDS: &[Kind] = &[
         "its first files are missing, with the records from offset 0 to",
         None,
     ),
-    kind("a lost segment", |sim| sim.remove_file(&logs(sim)[2]).unwrap(), Left::StopsInTheMiddle, "are missing, and readers stop there", Some(7)),
-    kind("a flipped bit in a record", |sim| flip(sim, &logs(sim)[1], 100), Left::StopsInTheMiddle, "is damaged at position 0", Some(1)),
-    kind("a flipped bit in a length", |sim| flip(sim, &logs(sim)[1], 9), Left::StopsInTheMiddle, "is damaged at position 0", Some(1)),
-    kind("a flipped bit in an index", |sim| flip(sim, &of_log(&logs(sim)[1], "index"), 3), Left::All, "", None),
-    kind("a flipped bit in a time index", |sim| flip(sim, &of_log(&logs(sim)[1], "timeindex"), 3), Left::All, "", None),
-    kind("a flipped bit in the epochs", |sim| flip(sim, Path::new("/data/t-0/leader-epoch-checkpoint"), 4), Left::All, "", None),
+    kind(
+        "a lost segment",
+        |sim| sim.remove_file(&logs(sim)[2]).unwrap(),
+        Left::StopsInTheMiddle,
+        "are missing, and readers stop there",
+        Some(7),
+    ),
+    kind(
+        "a flipped bit in a record",
+        |sim| flip(sim, &logs(sim)[1], 100),
+        Left::StopsInTheMiddle,
+        "is damaged at position 0",
+        Some(1),
+    ),
+    kind(
+        "a flipped bit in a length",
+        |sim| flip(sim, &logs(sim)[1], 9),
+        Left::StopsInTheMiddle,
+        "is damaged at position 0",
+        Some(1),
+    ),
+    kind(
+        "a flipped bit in an index",
+        |sim| flip(sim, &of_log(&logs(sim)[1], "index"), 3),
+        Left::All,
+        "",
+        None,
+    ),
+    kind(
+        "a flipped bit in a time index",
+        |sim| flip(sim, &of_log(&logs(sim)[1], "timeindex"), 3),
+        Left::All,
+        "",
+        None,
+    ),
+    kind(
+        "a flipped bit in the epochs",
+        |sim| flip(sim, Path::new("/data/t-0/leader-epoch-checkpoint"), 4),
+        Left::All,
+        "",
+        None,
+    ),
     kind(
         "a flipped bit in every snapshot",
-        |sim| sim.files().iter().filter(|p| p.extension().is_some_and(|e| e == "snapshot")).for_each(|p| flip(sim, p, 5)),
+        |sim| {
+            sim.files()
+                .iter()
+                .filter(|p| p.extension().is_some_and(|e| e == "snapshot"))
+                .for_each(|p| flip(sim, p, 5));
+        },
         Left::All,
         "",
         None,
@@ -199,15 +272,38 @@ const KINDS: &[Kind] = &[
         "",
         None,
     ),
-    kind("a closed segment that may only be read", |sim| sim.set_access(&logs(sim)[1], Access::Reading), Left::All, "", None),
-    kind("the newest segment may only be read", |sim| sim.set_access(&logs(sim).pop().unwrap(), Access::Reading), Left::All, "", None),
-    kind("a segment of another user", |sim| sim.set_access(&logs(sim)[1], Access::Nothing), Left::OutOfService, "permission denied", None),
+    kind(
+        "a closed segment that may only be read",
+        |sim| sim.set_access(&logs(sim)[1], Access::Reading),
+        Left::All,
+        "",
+        None,
+    ),
+    kind(
+        "the newest segment may only be read",
+        |sim| sim.set_access(&logs(sim).pop().unwrap(), Access::Reading),
+        Left::All,
+        "",
+        None,
+    ),
+    kind(
+        "a segment of another user",
+        |sim| sim.set_access(&logs(sim)[1], Access::Nothing),
+        Left::OutOfService,
+        "permission denied",
+        None,
+    ),
     kind(
         "leftovers of tools",
         |sim| {
-            for name in
-                [".DS_Store", "notes.tmp", "t-0/.DS_Store", "t-0/notes.tmp", "t-0/._00000000000000000000.log", "t-0/00000000000000000000 (copy).log"]
-            {
+            for name in [
+                ".DS_Store",
+                "notes.tmp",
+                "t-0/.DS_Store",
+                "t-0/notes.tmp",
+                "t-0/._00000000000000000000.log",
+                "t-0/00000000000000000000 (copy).log",
+            ] {
                 write(sim, &Path::new(DIR).join(name), b"x");
             }
             for name in ["lost+found", "t-0.bak", "t-0 (copy)", "notes-delete", "t-0/lost+found"] {
@@ -218,7 +314,13 @@ const KINDS: &[Kind] = &[
         "",
         None,
     ),
-    kind("Kafka's empty checkpoint of the cleaner", |sim| write(sim, Path::new("/data/cleaner-offset-checkpoint"), b""), Left::All, "", None),
+    kind(
+        "Kafka's empty checkpoint of the cleaner",
+        |sim| write(sim, Path::new("/data/cleaner-offset-checkpoint"), b""),
+        Left::All,
+        "",
+        None,
+    ),
 ];
 
 /// What a reader gets from the log's start on, and why it stops if it does.
@@ -260,7 +362,10 @@ fn check(kind: &Kind, clean: bool) {
     // After an unclean stop retention may have been there.
     let quiet = kind.told.is_empty() || (kind.left == Left::FromSecondSegment && !clean);
     assert!(quiet || told.iter().any(|t| t.contains(kind.told)), "{story}: {told:?}");
-    assert!(found.iter().all(|f| f.partition.as_ref().is_some_and(|p| p.0 == "t")), "{story}: {told:?}");
+    assert!(
+        found.iter().all(|f| f.partition.as_ref().is_some_and(|p| p.0 == "t")),
+        "{story}: {told:?}"
+    );
     assert_eq!(found.is_empty(), quiet, "{story}: {told:?}");
     assert_eq!(found.iter().any(|f| f.passable), kind.past.is_some(), "{story}: {found:?}");
 
@@ -275,15 +380,24 @@ fn check(kind: &Kind, clean: bool) {
             let offset = p.append(&mut batch(&["next"]), info()).unwrap().base_offset;
             assert!(offset >= next, "{story}: no offset is given out twice, {offset}");
         }
-        Left::FromSecondSegment => assert_eq!(read_all(&p), (records(second..RECORDS), None), "{story}"),
+        Left::FromSecondSegment => {
+            assert_eq!(read_all(&p), (records(second..RECORDS), None), "{story}");
+        }
         Left::OutOfService => {
             for _ in 0..2 {
-                assert!(p.offsets().is_err() && p.append(&mut batch(&["next"]), info()).is_err(), "{story}");
+                assert!(
+                    p.offsets().is_err() && p.append(&mut batch(&["next"]), info()).is_err(),
+                    "{story}"
+                );
             }
         }
         Left::StopsInTheMiddle => {
             let (read, why) = read_all(&p);
-            assert!(why.is_some() && read.len() < RECORDS && read == records(0..read.len()), "{story}: {why:?}, {} read", read.len());
+            assert!(
+                why.is_some() && read.len() < RECORDS && read == records(0..read.len()),
+                "{story}: {why:?}, {} read",
+                read.len()
+            );
         }
     }
     let other = open_log(&dir, "other");
@@ -294,21 +408,32 @@ fn check(kind: &Kind, clean: bool) {
     drop((p, other, dir));
     sim.kill();
     let after = sim.files();
-    let ours = |p: &&PathBuf| p.extension().is_none_or(|e| e != "snapshot") && !p.ends_with(".kafka_cleanshutdown");
+    let ours = |p: &&PathBuf| {
+        p.extension().is_none_or(|e| e != "snapshot") && !p.ends_with(".kafka_cleanshutdown")
+    };
     let removed: Vec<_> = before.iter().filter(ours).filter(|p| !after.contains(p)).collect();
     assert!(removed.is_empty(), "{story}: {removed:?}");
 
     let Some(lost_max) = kind.past else { return };
     let clock = || Arc::new(ManualClock::at(NOW));
-    let cost = cost_of_going_past(Path::new(DIR), sim.disk(), clock(), "t", 0).unwrap_or_else(|e| panic!("{story}: {e}"));
-    let passed = go_past(Path::new(DIR), sim.disk(), clock(), "t", 0).unwrap_or_else(|e| panic!("{story}: {e}"));
+    let cost = cost_of_going_past(Path::new(DIR), sim.disk(), clock(), "t", 0)
+        .unwrap_or_else(|e| panic!("{story}: {e}"));
+    let passed = go_past(Path::new(DIR), sim.disk(), clock(), "t", 0)
+        .unwrap_or_else(|e| panic!("{story}: {e}"));
     assert_eq!(cost, passed, "{story}: what it costs was told before");
     let lost: i64 = passed.iter().map(|p| p.next - p.first).sum();
     assert!(lost > 0 && lost <= lost_max as i64, "{story}: {passed:?}");
-    assert!(inspect(Path::new(DIR), sim.disk(), true).is_empty(), "{story}: {:?}", inspect(Path::new(DIR), sim.disk(), true));
+    assert!(
+        inspect(Path::new(DIR), sim.disk(), true).is_empty(),
+        "{story}: {:?}",
+        inspect(Path::new(DIR), sim.disk(), true)
+    );
     let dir = f.open();
     let p = open_log(&dir, "t");
-    let kept: Vec<Record> = records(0..RECORDS).into_iter().filter(|r| !passed.iter().any(|p| (p.first..p.next).contains(&r.0))).collect();
+    let kept: Vec<Record> = records(0..RECORDS)
+        .into_iter()
+        .filter(|r| !passed.iter().any(|p| (p.first..p.next).contains(&r.0)))
+        .collect();
     assert_eq!(read_all(&p), (kept, None), "{story}");
     assert_eq!(p.append(&mut batch(&["next"]), info()).unwrap().base_offset, next, "{story}");
     for p in passed.iter().filter_map(|p| p.kept.as_ref()) {
@@ -325,7 +450,8 @@ fn what_directories_go_through() {
     }
 }
 
-/// The server put records aside whose topic it did not know, and removed them when the next thing of that name was put aside.
+/// The server put records aside whose topic it did not know, and removed them when the next thing
+/// of that name was put aside.
 #[test]
 fn what_was_put_aside_stays() {
     let sim = SimDisk::new();
@@ -340,7 +466,11 @@ fn what_was_put_aside_stays() {
         dir.close().unwrap();
     }
     let names = listing(&*f.disk, &f.path);
-    assert_eq!(names.iter().filter(|n| n.starts_with("t-0.070707") && n.ends_with("-stray")).count(), 2, "{names:?}");
+    assert_eq!(
+        names.iter().filter(|n| n.starts_with("t-0.070707") && n.ends_with("-stray")).count(),
+        2,
+        "{names:?}"
+    );
 }
 
 /// Deleting a topic synced partition by partition, and every other change of topics waited for it.
@@ -353,7 +483,10 @@ fn a_topic_is_deleted_with_a_few_syncs() {
         f.options.journal_bytes = journal_bytes;
         let dir = f.open();
         for i in 0..N as i32 {
-            dir.partition("wide", i, ID, config()).unwrap().append(&mut batch(&["x"]), info()).unwrap();
+            dir.partition("wide", i, ID, config())
+                .unwrap()
+                .append(&mut batch(&["x"]), info())
+                .unwrap();
         }
         let other = open_log(&dir, "other");
         other.append(&mut batch(&["kept"]), info()).unwrap();
@@ -363,7 +496,9 @@ fn a_topic_is_deleted_with_a_few_syncs() {
         let before = syncs();
         dir.delete(&[("wide".into(), ID, N + 5)]).unwrap();
         assert!(syncs() - before < 20, "{} syncs", syncs() - before);
-        assert!(dir.partition("wide", 3, ID, config()).unwrap().offsets().is_ok_and(|o| o.log_end == 0));
+        assert!(
+            dir.partition("wide", 3, ID, config()).unwrap().offsets().is_ok_and(|o| o.log_end == 0)
+        );
         drop((other, dir));
         sim.power_cut(3);
         let dir = f.open();
@@ -382,15 +517,21 @@ fn a_deletion_takes_its_own_topic_alone() {
     let dir = f.open();
     dir.delete(&[("t".into(), wellhead_base::TopicId([9; 16]), 1)]).unwrap();
     let names = listing(&*f.disk, &f.path);
-    let aside = names.iter().find(|n| n.starts_with("t-0.") && n.ends_with("-stray")).unwrap_or_else(|| panic!("{names:?}"));
+    let aside = names
+        .iter()
+        .find(|n| n.starts_with("t-0.") && n.ends_with("-stray"))
+        .unwrap_or_else(|| panic!("{names:?}"));
     assert!(listing(&*f.disk, &f.path.join(aside)).iter().any(|n| n.ends_with(".log")));
 }
 
-/// Many partitions are synced by a sync of their whole file system, which does not reach one on another disk.
+/// Many partitions are synced by a sync of their whole file system, which does not reach one on
+/// another disk.
 #[test]
 fn what_lies_on_another_disk_is_synced_there() {
     const N: i32 = 40;
-    for (clean, cut) in [true, false].into_iter().flat_map(|clean| (0..8).map(move |cut| (clean, cut))) {
+    for (clean, cut) in
+        [true, false].into_iter().flat_map(|clean| (0..8).map(move |cut| (clean, cut)))
+    {
         let sim = SimDisk::new();
         let mut f = fixture(&sim);
         f.options.journal_bytes = 1 << 20;
@@ -398,7 +539,11 @@ fn what_lies_on_another_disk_is_synced_there() {
             let dir = f.open();
             for i in 0..N {
                 let p = dir.partition("wide", i, ID, config()).unwrap();
-                assert_eq!(values(&p).len(), life, "partition {i}, life {life}, clean: {clean}, cut {cut}");
+                assert_eq!(
+                    values(&p).len(),
+                    life,
+                    "partition {i}, life {life}, clean: {clean}, cut {cut}"
+                );
                 p.append(&mut batch(&["x"]), info()).unwrap();
             }
             dir.commit_now().unwrap();
@@ -451,8 +596,14 @@ fn a_full_disk_is_told_at_once_and_is_over_by_itself() {
     sim.set_chaos(filled, 1);
     let e = p.append(&mut batch(&["b"]), info()).unwrap_err();
     assert!(!e.code.retriable() && e.message.contains("full") && e.message.contains("t-0"), "{e}");
-    let e = p.append(&mut batch(&["b"]), AppendInfo { origin: Origin::Coordinator, ..info() }).unwrap_err();
-    assert_eq!(e.code, wellhead_base::Code::KAFKA_STORAGE_ERROR, "coordinators have Kafka's answer for it");
+    let e = p
+        .append(&mut batch(&["b"]), AppendInfo { origin: Origin::Coordinator, ..info() })
+        .unwrap_err();
+    assert_eq!(
+        e.code,
+        wellhead_base::Code::KAFKA_STORAGE_ERROR,
+        "coordinators have Kafka's answer for it"
+    );
     assert!(dir.full().is_some() && dir.offline().is_none());
     sim.set_chaos(sim::Chaos::default(), 1);
     f.clock.advance(2_000);
@@ -496,7 +647,9 @@ mod linked {
                 dir.close().unwrap();
             }
         }
-        assert!(f.disk.is_link(&f.path.join("t-0")) && elsewhere.join("partition.metadata").exists());
+        assert!(
+            f.disk.is_link(&f.path.join("t-0")) && elsewhere.join("partition.metadata").exists()
+        );
     }
 
     #[test]
@@ -509,7 +662,12 @@ mod linked {
             let dir = f.open();
             open_log(&dir, "t").delete().unwrap();
             assert!(!f.disk.exists(&f.path.join("t-0")));
-            let left: Vec<_> = fs::read_dir(&elsewhere).into_iter().flatten().flatten().map(|e| e.file_name()).collect();
+            let left: Vec<_> = fs::read_dir(&elsewhere)
+                .into_iter()
+                .flatten()
+                .flatten()
+                .map(|e| e.file_name())
+                .collect();
             assert_eq!(left, if with_more { vec!["notes.txt"] } else { vec![] });
             assert_eq!(elsewhere.exists(), with_more);
         }

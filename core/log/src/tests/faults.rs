@@ -9,7 +9,12 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use wellhead_base::Code;
 
 fn fixture(sim: &SimDisk, commit: CommitMode) -> Fixture {
-    Fixture::on(sim.disk(), PathBuf::from("/data"), LogDirOptions { commit, ..LogDirOptions::default() }, None)
+    Fixture::on(
+        sim.disk(),
+        PathBuf::from("/data"),
+        LogDirOptions { commit, ..LogDirOptions::default() },
+        None,
+    )
 }
 
 #[test]
@@ -23,7 +28,11 @@ fn a_full_disk_refuses_and_goes_on() {
         p.flush().unwrap();
         sim.inject(Op::Write, 1, fault);
         let e = p.append(&mut batch(&["b"]), info()).unwrap_err();
-        assert_eq!(e.code, Code::POLICY_VIOLATION, "who produces does not try until the time is over");
+        assert_eq!(
+            e.code,
+            Code::POLICY_VIOLATION,
+            "who produces does not try until the time is over"
+        );
         assert!(p.failed().is_none());
         assert_eq!(p.offsets().unwrap().log_end, 1);
         assert_eq!(p.append(&mut batch(&["c"]), info()).unwrap().base_offset, 1);
@@ -42,7 +51,8 @@ fn a_full_disk_when_a_partition_or_segment_is_made() {
             let sim = SimDisk::new();
             let f = fixture(&sim, CommitMode::Manual);
             let dir = f.open();
-            let config = LogConfig { segment_bytes: 200, index_interval_bytes: 1, ..LogConfig::default() };
+            let config =
+                LogConfig { segment_bytes: 200, index_interval_bytes: 1, ..LogConfig::default() };
             let p = log(&dir, config.clone());
             sim.inject(op, nth, Fault::Enospc);
             let mut want = Vec::new();
@@ -91,7 +101,10 @@ fn a_failed_sync_takes_the_directory_offline_and_acknowledges_nothing() {
         let syncs = sim.changes();
         for log in [&p, &q] {
             assert!(log.failed().is_some());
-            assert_eq!(log.append(&mut batch(&["c"]), info()).unwrap_err().code, Code::KAFKA_STORAGE_ERROR);
+            assert_eq!(
+                log.append(&mut batch(&["c"]), info()).unwrap_err().code,
+                Code::KAFKA_STORAGE_ERROR
+            );
         }
         assert!(p.flush().is_err() && dir.checkpoint().is_err() && dir.commit_now().is_err());
         assert_eq!(sim.changes(), syncs, "nothing is written or synced any more");
@@ -144,7 +157,8 @@ fn ten_thousand_partitions_open_without_reading_a_log() {
     let dir = f.open();
     assert!(dir.was_clean());
     assert_eq!(dir.partitions_on_disk().len(), N as usize);
-    let all: Vec<_> = (0..N).map(|i| dir.partition("many", i, ID, LogConfig::default()).unwrap()).collect();
+    let all: Vec<_> =
+        (0..N).map(|i| dir.partition("many", i, ID, LogConfig::default()).unwrap()).collect();
     assert_eq!((sim.reads(".log"), sim.reads("index")), before);
     assert_eq!(all[7777].offsets().unwrap().log_end, 1);
     assert_eq!(values(&all[7777]), ["x"]);

@@ -6,8 +6,9 @@ use std::fs;
 use wellhead_base::env::Rng;
 use wellhead_record::{BatchRef, Batches, BuilderOptions};
 
-/// What DumpLogSegments verifies: each offset index entry is the last offset of the batch that begins at its position; each time
-/// index entry is the max timestamp of the batch with that last offset, rising.
+/// What DumpLogSegments verifies: each offset index entry is the last offset of the batch that
+/// begins at its position; each time index entry is the max timestamp of the batch with that last
+/// offset, rising.
 fn verify_segment(f: &Fixture, base: i64) -> (usize, usize) {
     let name = |suffix: &str| f.file(&format!("{base:020}.{suffix}"));
     let log = fs::read(name("log")).unwrap();
@@ -29,7 +30,13 @@ fn verify_segment(f: &Fixture, base: i64) -> (usize, usize) {
         assert!(ts > last.0 && offset > last.1, "both columns rise");
         let b = batches.iter().find(|b| b.last_offset() == offset).unwrap();
         assert_eq!(b.max_timestamp(), ts);
-        assert!(batches.iter().take_while(|b| b.base_offset() <= offset).all(|b| b.max_timestamp() <= ts), "nothing before it is newer");
+        assert!(
+            batches
+                .iter()
+                .take_while(|b| b.base_offset() <= offset)
+                .all(|b| b.max_timestamp() <= ts),
+            "nothing before it is newer"
+        );
         last = (ts, offset);
     }
     if let Some(newest) = batches.iter().map(BatchRef::max_timestamp).max() {
@@ -64,18 +71,26 @@ fn kafkas_dump_tool_would_accept_every_index() {
             let bytes = slice.to_bytes().unwrap();
             let mut all = Batches::new(&bytes);
             let first = all.next().unwrap().unwrap();
-            assert!(first.base_offset() <= from && first.last_offset() >= from && first.base_offset() == slice.base_offset);
+            assert!(
+                first.base_offset() <= from
+                    && first.last_offset() >= from
+                    && first.base_offset() == slice.base_offset
+            );
             assert!(all.by_ref().all(|b| b.unwrap().verify_crc().is_ok()) && all.rest().is_empty());
             assert!(bytes.len() <= max || all.consumed() == first.len());
         }
         dir.close().unwrap();
         drop((p, dir));
-        let bases: Vec<i64> = listing(&*f.disk, &f.path.join("t-0")).iter().filter_map(|n| n.strip_suffix(".log")?.parse().ok()).collect();
+        let bases: Vec<i64> = listing(&*f.disk, &f.path.join("t-0"))
+            .iter()
+            .filter_map(|n| n.strip_suffix(".log")?.parse().ok())
+            .collect();
         assert!(bases.len() > 3);
         let counts: Vec<_> = bases.iter().map(|&b| verify_segment(&f, b)).collect();
         assert!(counts[..counts.len() - 1].iter().all(|c| c.0 > 10), "{counts:?}");
         // Recovery makes the same indexes again.
-        let before: Vec<_> = bases.iter().map(|b| fs::read(f.file(&format!("{b:020}.index"))).unwrap()).collect();
+        let before: Vec<_> =
+            bases.iter().map(|b| fs::read(f.file(&format!("{b:020}.index"))).unwrap()).collect();
         for b in &bases {
             for suffix in ["index", "timeindex"] {
                 fs::remove_file(f.file(&format!("{b:020}.{suffix}"))).unwrap();
@@ -99,13 +114,20 @@ fn a_closed_directory_has_kafkas_files() {
     let f = Fixture::real();
     let dir = f.open();
     let p = log(&dir, LogConfig::default());
-    p.append(&mut sequenced(7, 2, 0, &["a", "b", "c"]), AppendInfo { leader_epoch: 4, ..info() }).unwrap();
+    p.append(&mut sequenced(7, 2, 0, &["a", "b", "c"]), AppendInfo { leader_epoch: 4, ..info() })
+        .unwrap();
     p.flush().unwrap();
     p.delete_records(2).unwrap();
     dir.close().unwrap();
     assert_eq!(
         listing(&*f.disk, &f.path),
-        [".kafka_cleanshutdown", ".lock", "log-start-offset-checkpoint", "recovery-point-offset-checkpoint", "t-0"]
+        [
+            ".kafka_cleanshutdown",
+            ".lock",
+            "log-start-offset-checkpoint",
+            "recovery-point-offset-checkpoint",
+            "t-0"
+        ]
     );
     assert_eq!(
         listing(&*f.disk, &f.path.join("t-0")),

@@ -1,4 +1,5 @@
-//! Bugs that the seeded simulation (tests/sim) or a second reading found, each told again in a few steps.
+//! Bugs that the seeded simulation (tests/sim) or a second reading found, each told again in a few
+//! steps.
 
 use super::util::*;
 use crate::batch::Header;
@@ -13,14 +14,29 @@ use wellhead_record::BuilderOptions;
 const OTHER: TopicId = TopicId([9; 16]);
 
 fn config() -> LogConfig {
-    LogConfig { segment_bytes: 600, index_interval_bytes: 100, retention_ms: -1, ..LogConfig::default() }
+    LogConfig {
+        segment_bytes: 600,
+        index_interval_bytes: 100,
+        retention_ms: -1,
+        ..LogConfig::default()
+    }
 }
 fn fixture(sim: &SimDisk) -> Fixture {
-    Fixture::on(sim.disk(), PathBuf::from("/data"), LogDirOptions { commit: CommitMode::Manual, ..LogDirOptions::default() }, None)
+    Fixture::on(
+        sim.disk(),
+        PathBuf::from("/data"),
+        LogDirOptions { commit: CommitMode::Manual, ..LogDirOptions::default() },
+        None,
+    )
 }
 /// Without the journal, which would put back what a test takes away.
 fn without_journal(sim: &SimDisk) -> Fixture {
-    Fixture::on(sim.disk(), PathBuf::from("/data"), LogDirOptions { commit: CommitMode::Manual, journal_bytes: 0, ..LogDirOptions::default() }, None)
+    Fixture::on(
+        sim.disk(),
+        PathBuf::from("/data"),
+        LogDirOptions { commit: CommitMode::Manual, journal_bytes: 0, ..LogDirOptions::default() },
+        None,
+    )
 }
 fn append(p: &PartitionLog, value: &str) -> Result<Appended, AppendError> {
     p.append(&mut batch(&[value]), info())
@@ -33,8 +49,8 @@ fn cuts() -> impl Iterator<Item = u64> {
     0..40
 }
 
-/// The refused batch had made a new segment, which then stood empty behind a log that went on in the segment before it. The next
-/// recovery took its base offset for the log's end.
+/// The refused batch had made a new segment, which then stood empty behind a log that went on in
+/// the segment before it. The next recovery took its base offset for the log's end.
 #[test]
 fn a_refused_batch_that_rolled_leaves_no_segment_in_the_way() {
     for cut in cuts() {
@@ -56,8 +72,9 @@ fn a_refused_batch_that_rolled_leaves_no_segment_in_the_way() {
     }
 }
 
-/// Half of the refused batch was in the file, cut off but not durably. With a later segment behind it recovery took it for the place
-/// where the log ended and dropped what had been acknowledged since.
+/// Half of the refused batch was in the file, cut off but not durably. With a later segment behind
+/// it recovery took it for the place where the log ended and dropped what had been acknowledged
+/// since.
 #[test]
 fn the_beginning_of_a_refused_batch_costs_nothing_behind_it() {
     for cut in cuts() {
@@ -80,7 +97,8 @@ fn the_beginning_of_a_refused_batch_costs_nothing_behind_it() {
     }
 }
 
-/// `load_all` opened the files of a topic that had been deleted; the topic made anew under its name could not be used.
+/// `load_all` opened the files of a topic that had been deleted; the topic made anew under its name
+/// could not be used.
 #[test]
 fn the_files_of_a_deleted_topic_make_way() {
     let sim = SimDisk::new();
@@ -102,7 +120,8 @@ fn the_files_of_a_deleted_topic_make_way() {
     assert_eq!(values(&f.open().partition("t", 0, OTHER, config()).unwrap()), ["new"]);
 }
 
-/// The directory of a deleted topic could not be removed; the topic made anew under its name found the old segments at the next start.
+/// The directory of a deleted topic could not be removed; the topic made anew under its name found
+/// the old segments at the next start.
 #[test]
 fn a_directory_that_was_not_removed_is_not_taken_over() {
     let sim = SimDisk::new();
@@ -123,8 +142,9 @@ fn a_directory_that_was_not_removed_is_not_taken_over() {
     assert_eq!(values(&f.open().partition("t", 0, OTHER, config()).unwrap()), ["new"]);
 }
 
-/// The process died before the first commit of a partition. The next one made its records durable and not its topic id, which a power
-/// cut then took; the directory was somebody else's from then on.
+/// The process died before the first commit of a partition. The next one made its records durable
+/// and not its topic id, which a power cut then took; the directory was somebody else's from then
+/// on.
 #[test]
 fn the_topic_id_is_as_durable_as_the_records() {
     for cut in cuts() {
@@ -139,12 +159,16 @@ fn the_topic_id_is_as_durable_as_the_records() {
         drop(dir);
         sim.power_cut(cut);
         let dir = f.open();
-        assert_eq!(dir.partition("t", 0, OTHER, config()).unwrap().offsets().unwrap().log_end, 0, "cut {cut}");
+        assert_eq!(
+            dir.partition("t", 0, OTHER, config()).unwrap().offsets().unwrap().log_end,
+            0,
+            "cut {cut}"
+        );
     }
 }
 
-/// The process died between making a partition's directory and writing its topic id; `load_all` then opened it for nobody, and the id
-/// was never written.
+/// The process died between making a partition's directory and writing its topic id; `load_all`
+/// then opened it for nobody, and the id was never written.
 #[test]
 fn the_topic_id_is_written_even_when_the_maker_of_the_directory_died() {
     for changes in 1..8 {
@@ -164,11 +188,16 @@ fn the_topic_id_is_written_even_when_the_maker_of_the_directory_died() {
         sim.power_cut(changes);
         let dir = f.open();
         assert!(dir.load_all(1).is_empty());
-        assert_eq!(dir.partition("t", 0, OTHER, config()).unwrap().offsets().unwrap().log_end, 0, "after {changes} changes");
+        assert_eq!(
+            dir.partition("t", 0, OTHER, config()).unwrap().offsets().unwrap().log_end,
+            0,
+            "after {changes} changes"
+        );
     }
 }
 
-/// The log start moved in memory, its note on the disk failed, and the second attempt found that nothing was left to do.
+/// The log start moved in memory, its note on the disk failed, and the second attempt found that
+/// nothing was left to do.
 #[test]
 fn delete_records_that_failed_is_done_by_the_next_attempt() {
     let sim = SimDisk::new();
@@ -187,7 +216,8 @@ fn delete_records_that_failed_is_done_by_the_next_attempt() {
     assert_eq!(log(&f.open(), config()).offsets().unwrap().log_start, 2);
 }
 
-/// Retention had moved the log start, durably or not; DeleteRecords up to there, and checkpoints, relied on it.
+/// Retention had moved the log start, durably or not; DeleteRecords up to there, and checkpoints,
+/// relied on it.
 #[test]
 fn deleted_records_do_not_come_back_with_segments_that_a_power_cut_brings_back() {
     for (cut, deleted_first) in cuts().flat_map(|c| [(c, false), (c, true)]) {
@@ -215,7 +245,8 @@ fn deleted_records_do_not_come_back_with_segments_that_a_power_cut_brings_back()
     }
 }
 
-/// A segment's file could not be removed, later ones were: the hole looked like lost records to the next recovery.
+/// A segment's file could not be removed, later ones were: the hole looked like lost records to the
+/// next recovery.
 #[test]
 fn a_segment_that_cannot_be_removed_leaves_no_hole() {
     let sim = SimDisk::new();
@@ -237,8 +268,8 @@ fn a_segment_that_cannot_be_removed_leaves_no_hole() {
     assert_eq!(log(&f.open(), config()).offsets().unwrap().log_end, end);
 }
 
-/// A sync failed, the process was started again on the same running machine, and its recovery's sync said "durable" of pages that the
-/// kernel held for clean.
+/// A sync failed, the process was started again on the same running machine, and its recovery's
+/// sync said "durable" of pages that the kernel held for clean.
 #[test]
 fn after_a_failed_sync_a_new_process_writes_again_what_it_makes_visible() {
     let sim = SimDisk::new();
@@ -262,10 +293,14 @@ fn after_a_failed_sync_a_new_process_writes_again_what_it_makes_visible() {
     }
     let dir = f.open();
     dir.close().unwrap();
-    assert!(!sim.disk().exists(Path::new("/data/.wellhead-sync-failed")), "a clean end takes the mark away");
+    assert!(
+        !sim.disk().exists(Path::new("/data/.wellhead-sync-failed")),
+        "a clean end takes the mark away"
+    );
 }
 
-/// A snapshot named only the last batch of a producer, so that one sent again after a restart was out of order.
+/// A snapshot named only the last batch of a producer, so that one sent again after a restart was
+/// out of order.
 #[test]
 fn every_remembered_batch_is_remembered_after_a_restart() {
     let sim = SimDisk::new();
@@ -287,21 +322,31 @@ fn every_remembered_batch_is_remembered_after_a_restart() {
     }
 }
 
-/// The batches of a producer were compacted or deleted, and the snapshots that knew them were not durable.
+/// The batches of a producer were compacted or deleted, and the snapshots that knew them were not
+/// durable.
 #[test]
 fn producers_survive_what_takes_their_batches_away() {
     for (cut, compact) in cuts().flat_map(|c| [(c, false), (c, true)]) {
         let sim = SimDisk::new();
         let f = fixture(&sim);
         let config = if compact {
-            LogConfig { cleanup: Cleanup { delete: false, compact: true }, min_cleanable_dirty_ratio: 0.0, ..config() }
+            LogConfig {
+                cleanup: Cleanup { delete: false, compact: true },
+                min_cleanable_dirty_ratio: 0.0,
+                ..config()
+            }
         } else {
             LogConfig { retention_bytes: 700, ..config() }
         };
         let dir = f.open();
         let p = log(&dir, config.clone());
         let batch = |i: i32| {
-            let options = BuilderOptions { producer_id: 1, producer_epoch: 0, base_sequence: i, ..BuilderOptions::default() };
+            let options = BuilderOptions {
+                producer_id: 1,
+                producer_epoch: 0,
+                base_sequence: i,
+                ..BuilderOptions::default()
+            };
             batch_of(options, NOW, &[(Some("k"), Some(&big()))])
         };
         for i in 0..6 {
@@ -326,7 +371,8 @@ fn producers_survive_what_takes_their_batches_away() {
     }
 }
 
-/// The process died between making its data directory and syncing the name of it; the next one found it there and synced nothing.
+/// The process died between making its data directory and syncing the name of it; the next one
+/// found it there and synced nothing.
 #[test]
 fn a_data_directory_is_durable_even_when_its_maker_died() {
     let sim = SimDisk::new();
@@ -344,7 +390,8 @@ fn a_data_directory_is_durable_even_when_its_maker_died() {
     }
 }
 
-/// A power cut took the end of the time index and left the offset index whole: the times of what lay between were not looked at.
+/// A power cut took the end of the time index and left the offset index whole: the times of what
+/// lay between were not looked at.
 #[test]
 fn a_time_index_that_lost_its_end_hides_no_record() {
     for sealed in [false, true] {
@@ -355,7 +402,11 @@ fn a_time_index_that_lost_its_end_hides_no_record() {
         let p = log(&dir, config.clone());
         let count = if sealed { 8 } else { 4 };
         for i in 0..count {
-            p.append(&mut batch_of(BuilderOptions::default(), NOW + i * 10, &[(None, Some(&big()))]), info()).unwrap();
+            p.append(
+                &mut batch_of(BuilderOptions::default(), NOW + i * 10, &[(None, Some(&big()))]),
+                info(),
+            )
+            .unwrap();
         }
         dir.commit_now().unwrap();
         dir.checkpoint().unwrap();
@@ -406,8 +457,8 @@ fn segment(f: &Fixture, base: i64) -> PathBuf {
     f.path.join("t-0").join(segment_file_name(base, "log"))
 }
 
-/// The segment in which the recovery point lies had lost its records, others followed. Recovery first removed those that followed, and
-/// then said that something was missing.
+/// The segment in which the recovery point lies had lost its records, others followed. Recovery
+/// first removed those that followed, and then said that something was missing.
 #[test]
 fn a_segment_that_lost_durable_records_takes_no_others_with_it() {
     for keep in [0, 1, 100] {
@@ -435,11 +486,15 @@ fn a_segment_that_lost_durable_records_takes_no_others_with_it() {
             sim.kill();
         }
         let after = sim.files();
-        assert!(before.iter().all(|p| after.contains(p) || !p.to_string_lossy().ends_with(".log")), "{before:?} {after:?}");
+        assert!(
+            before.iter().all(|p| after.contains(p) || !p.to_string_lossy().ends_with(".log")),
+            "{before:?} {after:?}"
+        );
     }
 }
 
-/// A closed segment that had lost its end, or everything, was passed over: who read in sequence got the records behind it and no word.
+/// A closed segment that had lost its end, or everything, was passed over: who read in sequence got
+/// the records behind it and no word.
 #[test]
 fn records_that_are_missing_between_segments_are_told() {
     for (which, batches) in [(1, 0), (1, 1), (3, 0), (0, 1)] {
@@ -464,7 +519,8 @@ fn records_that_are_missing_between_segments_are_told() {
             let dir = f.open();
             let p = log(&dir, config());
             let end = bases[which] + batches as i64;
-            // In one go and from each offset on its own, with what is known of earlier reads and without.
+            // In one go and from each offset on its own, with what is known of earlier reads and
+            // without.
             for max_bytes in [1, 1 << 20] {
                 let mut next = 0;
                 let e = loop {
@@ -477,13 +533,18 @@ fn records_that_are_missing_between_segments_are_told() {
                 assert!(matches!(&e, ReadError::Log(LogError::Corrupt { .. })), "{e}");
             }
             let from = bases[which + 1];
-            assert_eq!(try_scan_from(&p, from, 1 << 20).unwrap().first().unwrap().0, from, "what is behind it can be read");
+            assert_eq!(
+                try_scan_from(&p, from, 1 << 20).unwrap().first().unwrap().0,
+                from,
+                "what is behind it can be read"
+            );
         }
     }
 }
 
-/// Of a segment's last sector one to three bytes were in it, and a power cut took them; a later segment was there. Recovery took that for
-/// damage of something whole and put the partition out of service.
+/// Of a segment's last sector one to three bytes were in it, and a power cut took them; a later
+/// segment was there. Recovery took that for damage of something whole and put the partition out of
+/// service.
 #[test]
 fn a_tear_of_the_last_bytes_before_another_segment_is_a_tear() {
     let mut seen = std::collections::BTreeSet::new();
@@ -525,8 +586,9 @@ fn a_tear_of_the_last_bytes_before_another_segment_is_a_tear() {
     assert!((2..=3).all(|over| seen.contains(&(over, true))), "{seen:?}");
 }
 
-/// Of the batch behind a sector that was never written the first bytes may be in it: the upper ones of its offset, zeros anyhow. The
-/// sector then did not count as one that reads as zeros, and recovery put the partition out of service.
+/// Of the batch behind a sector that was never written the first bytes may be in it: the upper ones
+/// of its offset, zeros anyhow. The sector then did not count as one that reads as zeros, and
+/// recovery put the partition out of service.
 #[test]
 fn a_tear_that_takes_the_zeros_of_the_next_batch_is_a_tear() {
     let config = LogConfig { segment_bytes: 10_000, ..config() };
@@ -550,9 +612,14 @@ fn a_tear_that_takes_the_zeros_of_the_next_batch_is_a_tear() {
         let dir = f.open();
         let p = log(&dir, config.clone());
         p.load().unwrap_or_else(|e| panic!("{len}: {e}"));
-        assert_eq!(p.syncer().view().end.offset, 0, "{len}: what is torn and what is behind it are cut off");
+        assert_eq!(
+            p.syncer().view().end.offset,
+            0,
+            "{len}: what is torn and what is behind it are cut off"
+        );
         seen.insert(within);
-        // A sector in which something is left was written: a record ends with the number of its headers, a zero, and before it is the value.
+        // A sector in which something is left was written: a record ends with the number of its
+        // headers, a zero, and before it is the value.
         let sim = SimDisk::new();
         let f = without_journal(&sim);
         let dir = f.open();
@@ -568,7 +635,8 @@ fn a_tear_that_takes_the_zeros_of_the_next_batch_is_a_tear() {
     assert_eq!(seen.len(), 7, "{seen:?}");
 }
 
-/// A directory that was dropped with something uncommitted stayed in memory: its queue held the partitions, and they held it.
+/// A directory that was dropped with something uncommitted stayed in memory: its queue held the
+/// partitions, and they held it.
 #[test]
 fn a_dropped_directory_leaves_nothing_in_memory() {
     for commit in [false, true] {
@@ -586,14 +654,20 @@ fn a_dropped_directory_leaves_nothing_in_memory() {
     }
 }
 
-/// Producers were forgotten by the times of their records: one that wrote old events was unknown after each start and each round of
-/// retention, and a batch that it sent again stood in the log twice.
+/// Producers were forgotten by the times of their records: one that wrote old events was unknown
+/// after each start and each round of retention, and a batch that it sent again stood in the log
+/// twice.
 #[test]
 fn who_writes_old_events_is_not_forgotten() {
     let sim = SimDisk::new();
     let f = fixture(&sim);
     let old = |sequence: i32| {
-        let options = BuilderOptions { producer_id: 7, producer_epoch: 0, base_sequence: sequence, ..BuilderOptions::default() };
+        let options = BuilderOptions {
+            producer_id: 7,
+            producer_epoch: 0,
+            base_sequence: sequence,
+            ..BuilderOptions::default()
+        };
         batch_of(options, 1_000, &[(None, Some("of 1970"))])
     };
     let config = LogConfig { retention_ms: -1, ..config() };

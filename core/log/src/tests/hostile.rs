@@ -1,5 +1,5 @@
-//! Files that say nonsense. Derived ones (indexes, snapshots, epochs) are made again and every answer stays the same; the log itself
-//! is never believed where it is not whole.
+//! Files that say nonsense. Derived ones (indexes, snapshots, epochs) are made again and every
+//! answer stays the same; the log itself is never believed where it is not whole.
 
 use super::util::*;
 use crate::*;
@@ -40,7 +40,10 @@ fn answers(p: &PartitionLog) -> Vec<String> {
         out.push(format!("{:?}", p.offset_for_leader_epoch(e).unwrap()));
     }
     let producers = p.active_producers().unwrap();
-    out.push(format!("{:?}", producers.iter().map(|a| (a.producer_id, a.last_sequence)).collect::<Vec<_>>()));
+    out.push(format!(
+        "{:?}",
+        producers.iter().map(|a| (a.producer_id, a.last_sequence)).collect::<Vec<_>>()
+    ));
     out
 }
 
@@ -59,11 +62,15 @@ fn damaged_derived_files_change_no_answer() {
     let seed = 11;
     for kind in kinds {
         for clean in [true, false] {
-            for (name, damage) in damages.iter().chain(&[("missing", (|_, _| ()) as fn(&mut Vec<u8>, &mut Rng))]) {
+            for (name, damage) in
+                damages.iter().chain(&[("missing", (|_, _| ()) as fn(&mut Vec<u8>, &mut Rng))])
+            {
                 let mut rng = Rng::seeded(seed);
                 let (f, want) = filled();
                 let mut touched = 0;
-                for file in listing(&*f.disk, &f.path.join("t-0")).into_iter().filter(|n| n.ends_with(kind)) {
+                for file in
+                    listing(&*f.disk, &f.path.join("t-0")).into_iter().filter(|n| n.ends_with(kind))
+                {
                     let path = f.file(&file);
                     touched += 1;
                     if *name == "missing" {
@@ -82,7 +89,10 @@ fn damaged_derived_files_change_no_answer() {
                 let p = log(&dir, config());
                 assert_eq!(answers(&p), want, "{kind} {name}, clean {clean}, seed {seed}");
                 // And it goes on.
-                assert_eq!(p.append(&mut sequenced(3, 0, 60, &["next"]), info()).unwrap().base_offset, 60);
+                assert_eq!(
+                    p.append(&mut sequenced(3, 0, 60, &["next"]), info()).unwrap().base_offset,
+                    60
+                );
                 wait_visible(&p, 61);
                 dir.close().unwrap();
             }
@@ -92,8 +102,19 @@ fn damaged_derived_files_change_no_answer() {
 
 #[test]
 fn damaged_checkpoints_of_the_directory_do_no_harm() {
-    for name in ["recovery-point-offset-checkpoint", "log-start-offset-checkpoint", "cleaner-offset-checkpoint"] {
-        for content in [&b""[..], b"0\n99999999999\n", b"\xff\xfe\x00", b"0\n1\nt 0 -5\n", b"7\n1\nt 0 5\n", b"0\n1\n../../x 0 5\n"] {
+    for name in [
+        "recovery-point-offset-checkpoint",
+        "log-start-offset-checkpoint",
+        "cleaner-offset-checkpoint",
+    ] {
+        for content in [
+            &b""[..],
+            b"0\n99999999999\n",
+            b"\xff\xfe\x00",
+            b"0\n1\nt 0 -5\n",
+            b"7\n1\nt 0 5\n",
+            b"0\n1\n../../x 0 5\n",
+        ] {
             for clean in [true, false] {
                 let (f, want) = filled();
                 fs::write(f.path.join(name), content).unwrap();
@@ -131,7 +152,10 @@ fn garbage_in_place_of_a_log_is_never_served() {
     for seed in 0..30 {
         let mut rng = Rng::seeded(seed);
         let (f, _) = filled();
-        let logs: Vec<_> = listing(&*f.disk, &f.path.join("t-0")).into_iter().filter(|n| n.ends_with(".log")).collect();
+        let logs: Vec<_> = listing(&*f.disk, &f.path.join("t-0"))
+            .into_iter()
+            .filter(|n| n.ends_with(".log"))
+            .collect();
         let path = f.file(&logs[rng.below(logs.len() as u64) as usize]);
         let mut bytes = fs::read(&path).unwrap();
         let at = rng.below(bytes.len() as u64) as usize;
@@ -152,7 +176,14 @@ fn garbage_in_place_of_a_log_is_never_served() {
                 // `scan` checks each batch's CRC.
                 let got = scan(&p);
                 assert_eq!(got.len() as i64, o.log_end, "seed {seed}");
-                assert!(got.iter().all(|r| r.2.as_ref().unwrap().starts_with(&format!("value {} ", r.0))), "seed {seed}");
+                assert!(
+                    got.iter().all(|r| r
+                        .2
+                        .as_ref()
+                        .unwrap()
+                        .starts_with(&format!("value {} ", r.0))),
+                    "seed {seed}"
+                );
             }
         }
     }

@@ -1,5 +1,6 @@
-//! The commit journal: many partitions, every operation that changes segments under it, a ring that comes round often, and the power
-//! going at every step. And what the journal's files say when they are damaged.
+//! The commit journal: many partitions, every operation that changes segments under it, a ring that
+//! comes round often, and the power going at every step. And what the journal's files say when they
+//! are damaged.
 
 use super::util::*;
 use crate::journal::{FILES, PAGE, cheaper};
@@ -69,13 +70,21 @@ fn live(sim: &SimDisk, rng: &mut Rng, models: &mut [Model], steps: usize) -> Res
         match rng.below(40) {
             0..=17 => {
                 m.payload += 1;
-                let (key, value) = (format!("k{}", rng.below(4)), format!("{}-{}", m.payload, "z".repeat(rng.below(400) as usize)));
+                let (key, value) = (
+                    format!("k{}", rng.below(4)),
+                    format!("{}-{}", m.payload, "z".repeat(rng.below(400) as usize)),
+                );
                 let end = p.offsets()?.log_end;
                 // Noted first: when the machine stops under the write, the record may be there.
                 m.appended.insert(end, (key.clone(), value.clone()));
                 m.gone = false;
-                let mut b = batch_of(wellhead_record::BuilderOptions::default(), NOW, &[(Some(&key), Some(&value))]);
-                let a = p.append(&mut b, info()).map_err(|e| LogError::Invalid(e.message.into()))?;
+                let mut b = batch_of(
+                    wellhead_record::BuilderOptions::default(),
+                    NOW,
+                    &[(Some(&key), Some(&value))],
+                );
+                let a =
+                    p.append(&mut b, info()).map_err(|e| LogError::Invalid(e.message.into()))?;
                 assert_eq!(a.base_offset, end);
             }
             18..=28 => {
@@ -85,7 +94,8 @@ fn live(sim: &SimDisk, rng: &mut Rng, models: &mut [Model], steps: usize) -> Res
             30 => p.flush()?,
             31 | 32 if i != COMPACTS => {
                 let o = p.offsets()?;
-                let to = o.log_start + rng.below((o.high_watermark - o.log_start) as u64 / 2 + 1) as i64;
+                let to =
+                    o.log_start + rng.below((o.high_watermark - o.log_start) as u64 / 2 + 1) as i64;
                 m.start_asked = m.start_asked.max(to);
                 m.start_done = p.delete_records(to)?;
             }
@@ -115,7 +125,10 @@ fn live(sim: &SimDisk, rng: &mut Rng, models: &mut [Model], steps: usize) -> Res
                 dir.close()?;
                 drop((p, dir));
                 for name in FILES {
-                    assert!(sim.content(&f.path.join(name)).is_none(), "a clean stop leaves no journal");
+                    assert!(
+                        sim.content(&f.path.join(name)).is_none(),
+                        "a clean stop leaves no journal"
+                    );
                 }
                 dir = f.try_open()?;
                 check(&dir, models)?;
@@ -138,7 +151,12 @@ fn check(dir: &LogDir, models: &mut [Model]) -> Result<(), LogError> {
         let p = open(dir, i, m)?;
         let o = p.offsets()?;
         assert_eq!(o.high_watermark, o.log_end, "after an open everything there is visible");
-        assert!(o.log_end >= m.visible, "partition {i}: visible up to {}, and the log ends at {}", m.visible, o.log_end);
+        assert!(
+            o.log_end >= m.visible,
+            "partition {i}: visible up to {}, and the log ends at {}",
+            m.visible,
+            o.log_end
+        );
         assert!(
             o.log_start >= m.start_done && o.log_start <= m.start_asked.max(m.start_done),
             "partition {i}: log start {} is not in {}..={}",
@@ -146,13 +164,22 @@ fn check(dir: &LogDir, models: &mut [Model]) -> Result<(), LogError> {
             m.start_done,
             m.start_asked
         );
-        let got = try_scan_from(&p, o.log_start, 3_000).map_err(|e| LogError::Invalid(e.to_string().into()))?;
-        let want: BTreeMap<i64, (String, String)> = m.appended.range(o.log_start..o.log_end).map(|(o, r)| (*o, r.clone())).collect();
-        let got: BTreeMap<i64, (String, String)> = got.into_iter().map(|r| (r.0, (r.1.unwrap(), r.2.unwrap()))).collect();
+        let got = try_scan_from(&p, o.log_start, 3_000)
+            .map_err(|e| LogError::Invalid(e.to_string().into()))?;
+        let want: BTreeMap<i64, (String, String)> =
+            m.appended.range(o.log_start..o.log_end).map(|(o, r)| (*o, r.clone())).collect();
+        let got: BTreeMap<i64, (String, String)> =
+            got.into_iter().map(|r| (r.0, (r.1.unwrap(), r.2.unwrap()))).collect();
         if i == COMPACTS {
-            assert!(got.iter().all(|g| want.get(g.0) == Some(g.1)), "partition {i} serves what was not appended");
+            assert!(
+                got.iter().all(|g| want.get(g.0) == Some(g.1)),
+                "partition {i} serves what was not appended"
+            );
             let last: BTreeMap<&String, i64> = want.iter().map(|(o, r)| (&r.0, *o)).collect();
-            assert!(last.values().all(|o| got.contains_key(o)), "partition {i} lost the last value of a key");
+            assert!(
+                last.values().all(|o| got.contains_key(o)),
+                "partition {i} lost the last value of a key"
+            );
         } else {
             assert_eq!(got, want, "partition {i}");
         }
@@ -194,7 +221,10 @@ fn run(seed: u64, steps: usize, off_at: Option<u64>) -> u64 {
             sim.power_off_at(sim.changes() + more);
         }
         done = live(&sim, &mut rng, &mut models, 15);
-        assert!(done.is_ok() || sim.is_off(), "seed {seed} off at {off_at:?} round {round}: {done:?}");
+        assert!(
+            done.is_ok() || sim.is_off(),
+            "seed {seed} off at {off_at:?} round {round}: {done:?}"
+        );
     }
     changes
 }
@@ -211,7 +241,8 @@ fn a_power_cut_at_every_step_loses_nothing_that_was_visible() {
 #[test]
 fn a_power_cut_somewhere_in_many_lives_loses_nothing_that_was_visible() {
     // WELLHEAD_SEEDS=20000 for a long run.
-    let seeds: u64 = std::env::var("WELLHEAD_SEEDS").ok().and_then(|n| n.parse().ok()).unwrap_or(60);
+    let seeds: u64 =
+        std::env::var("WELLHEAD_SEEDS").ok().and_then(|n| n.parse().ok()).unwrap_or(60);
     for seed in 1_000..1_000 + seeds {
         let changes = run(seed, 200, None);
         let mut rng = Rng::seeded(seed);
@@ -223,7 +254,8 @@ fn a_power_cut_somewhere_in_many_lives_loses_nothing_that_was_visible() {
 
 /// Appends one record to each of some partitions and commits them as one group.
 fn group(dir: &LogDir, n: i32, value: &str) -> Vec<Arc<PartitionLog>> {
-    let all: Vec<_> = (0..n).map(|i| dir.partition("p", i, ID, LogConfig::default()).unwrap()).collect();
+    let all: Vec<_> =
+        (0..n).map(|i| dir.partition("p", i, ID, LogConfig::default()).unwrap()).collect();
     for p in &all {
         p.append(&mut batch(&[value]), info()).unwrap();
     }
@@ -235,7 +267,10 @@ fn group(dir: &LogDir, n: i32, value: &str) -> Vec<Arc<PartitionLog>> {
 #[test]
 fn one_sync_makes_many_partitions_durable() {
     let sim = SimDisk::new();
-    let f = fixture(&sim, LogDirOptions { journal_bytes: 64 << 20, journal_partitions_max: 1_000, ..options() });
+    let f = fixture(
+        &sim,
+        LogDirOptions { journal_bytes: 64 << 20, journal_partitions_max: 1_000, ..options() },
+    );
     let dir = f.open();
     group(&dir, 1, "the journal's file is made");
     let before = sim.count(Op::Sync) + sim.count(Op::SyncDir);
@@ -245,13 +280,22 @@ fn one_sync_makes_many_partitions_durable() {
     sim.power_cut(3);
     let dir = f.open();
     for i in 0..100 {
-        assert_eq!(values(&dir.partition("p", i, ID, LogConfig::default()).unwrap()).last().unwrap(), "x");
+        assert_eq!(
+            values(&dir.partition("p", i, ID, LogConfig::default()).unwrap()).last().unwrap(),
+            "x"
+        );
     }
 }
 
 #[test]
 fn the_rule_takes_the_cheaper_way() {
-    for (files, bytes, journal) in [(1, 100, false), (2, 2_000, true), (4, 100_000, true), (4, 1_000_000, false), (1_000, 1_000_000, true)] {
+    for (files, bytes, journal) in [
+        (1, 100, false),
+        (2, 2_000, true),
+        (4, 100_000, true),
+        (4, 1_000_000, false),
+        (1_000, 1_000_000, true),
+    ] {
         assert_eq!(cheaper(files, bytes), journal, "{files} files, {bytes} bytes");
     }
 }
@@ -259,7 +303,10 @@ fn the_rule_takes_the_cheaper_way() {
 /// A directory with a journal of three groups, and the machine stopped.
 fn stopped() -> (SimDisk, Fixture) {
     let sim = SimDisk::new();
-    let f = fixture(&sim, LogDirOptions { journal_bytes: 64 << 20, journal_partitions_max: 1_000, ..options() });
+    let f = fixture(
+        &sim,
+        LogDirOptions { journal_bytes: 64 << 20, journal_partitions_max: 1_000, ..options() },
+    );
     let dir = f.open();
     for v in ["one", "two", "three"] {
         group(&dir, 3, v);
@@ -275,7 +322,14 @@ fn a_damaged_group_with_others_behind_it_is_an_error_and_a_torn_last_one_is_the_
     let path = f.path.join(FILES[0]);
     let whole = sim.content(&path).unwrap();
     assert_eq!(whole.len(), 4 * PAGE, "a header and three groups");
-    for (at, opens) in [(PAGE + 40, false), (2 * PAGE + 40, false), (PAGE, false), (3 * PAGE + 40, true), (3, false), (9, false)] {
+    for (at, opens) in [
+        (PAGE + 40, false),
+        (2 * PAGE + 40, false),
+        (PAGE, false),
+        (3 * PAGE + 40, true),
+        (3, false),
+        (9, false),
+    ] {
         sim.damage(&path, |b| {
             b.clone_from(&whole);
             b[at] ^= 1;
@@ -283,7 +337,9 @@ fn a_damaged_group_with_others_behind_it_is_an_error_and_a_torn_last_one_is_the_
         let opened = f.try_open();
         if opens {
             let dir = opened.unwrap();
-            let all: Vec<_> = (0..3).map(|i| values(&dir.partition("p", i, ID, LogConfig::default()).unwrap())).collect();
+            let all: Vec<_> = (0..3)
+                .map(|i| values(&dir.partition("p", i, ID, LogConfig::default()).unwrap()))
+                .collect();
             assert!(all.iter().all(|v| v[..2] == ["one", "two"]), "{all:?}");
         } else {
             let e = opened.map(drop).unwrap_err();
@@ -349,7 +405,8 @@ fn a_full_disk_makes_the_segments_be_synced_instead() {
             let sim = SimDisk::new();
             let f = fixture(&sim, LogDirOptions { journal_bytes: 64 << 20, ..options() });
             let dir = f.open();
-            let all: Vec<_> = (0..5).map(|i| dir.partition("p", i, ID, LogConfig::default()).unwrap()).collect();
+            let all: Vec<_> =
+                (0..5).map(|i| dir.partition("p", i, ID, LogConfig::default()).unwrap()).collect();
             for p in &all {
                 p.append(&mut batch(&["x"]), info()).unwrap();
             }
@@ -364,7 +421,11 @@ fn a_full_disk_makes_the_segments_be_synced_instead() {
             let dir = f.open();
             assert_eq!(dir.partitions_on_disk().len(), 4);
             for i in 0..4 {
-                assert_eq!(values(&dir.partition("p", i, ID, LogConfig::default()).unwrap()), ["x"], "{op:?} {nth}");
+                assert_eq!(
+                    values(&dir.partition("p", i, ID, LogConfig::default()).unwrap()),
+                    ["x"],
+                    "{op:?} {nth}"
+                );
             }
         }
     }
@@ -390,12 +451,16 @@ fn a_segment_that_others_shortened_puts_its_partition_out_of_service_and_no_othe
     assert_eq!(values(&dir.partition("p", 0, ID, LogConfig::default()).unwrap()).len(), 5);
 }
 
-/// A killed process leaves directories whose names are in memory only. The replay found them there, synced what lies in them and
-/// emptied the journal, and a power cut took them (seed 1629 of the simulation).
+/// A killed process leaves directories whose names are in memory only. The replay found them there,
+/// synced what lies in them and emptied the journal, and a power cut took them (seed 1629 of the
+/// simulation).
 #[test]
 fn directories_that_a_replay_finds_in_memory_are_made_durable() {
     let sim = SimDisk::new();
-    let f = fixture(&sim, LogDirOptions { journal_bytes: 64 << 20, journal_partitions_max: 1_000, ..options() });
+    let f = fixture(
+        &sim,
+        LogDirOptions { journal_bytes: 64 << 20, journal_partitions_max: 1_000, ..options() },
+    );
     group(&f.open(), 3, "one");
     sim.kill();
     drop(f.open());
@@ -406,11 +471,15 @@ fn directories_that_a_replay_finds_in_memory_are_made_durable() {
     }
 }
 
-/// A ring that was emptied because no void found room went on behind its old groups, which the next start took for damage.
+/// A ring that was emptied because no void found room went on behind its old groups, which the next
+/// start took for damage.
 #[test]
 fn a_ring_that_was_emptied_begins_at_the_start_of_its_file() {
     let sim = SimDisk::new();
-    let f = fixture(&sim, LogDirOptions { journal_bytes: 64 << 20, journal_partitions_max: 1_000, ..options() });
+    let f = fixture(
+        &sim,
+        LogDirOptions { journal_bytes: 64 << 20, journal_partitions_max: 1_000, ..options() },
+    );
     let dir = f.open();
     let all = group(&dir, 3, "one");
     sim.inject(Op::Write, 1, Fault::Enospc);
@@ -425,17 +494,22 @@ fn a_ring_that_was_emptied_begins_at_the_start_of_its_file() {
     }
 }
 
-/// A full disk refused what fills the last page of a group: the group was whole, and nobody knew. The segments were synced instead, the
-/// partition was deleted without a void, and a replay brought it back.
+/// A full disk refused what fills the last page of a group: the group was whole, and nobody knew.
+/// The segments were synced instead, the partition was deleted without a void, and a replay brought
+/// it back.
 #[test]
 fn a_group_that_was_refused_is_not_replayed() {
     // The group has two pages.
     for bytes in [0, 31, 400, PAGE, 7_000, 2 * PAGE - 1] {
         let sim = SimDisk::new();
-        let f = fixture(&sim, LogDirOptions { journal_bytes: 64 << 20, journal_partitions_max: 1_000, ..options() });
+        let f = fixture(
+            &sim,
+            LogDirOptions { journal_bytes: 64 << 20, journal_partitions_max: 1_000, ..options() },
+        );
         let dir = f.open();
         group(&dir, 3, "one");
-        let all: Vec<_> = (3..6).map(|i| dir.partition("p", i, ID, LogConfig::default()).unwrap()).collect();
+        let all: Vec<_> =
+            (3..6).map(|i| dir.partition("p", i, ID, LogConfig::default()).unwrap()).collect();
         for p in &all {
             p.append(&mut batch(&[&"x".repeat(2_000)]), info()).unwrap();
         }
@@ -451,12 +525,15 @@ fn a_group_that_was_refused_is_not_replayed() {
     }
 }
 
-/// A commit thread once used the pauses between the groups of a busy producer to sync what had waited for a second, and the next group
-/// waited for it.
+/// A commit thread once used the pauses between the groups of a busy producer to sync what had
+/// waited for a second, and the next group waited for it.
 #[test]
 fn partitions_are_synced_in_their_own_place_when_nobody_has_written_for_a_while() {
     let sim = SimDisk::new();
-    let f = fixture(&sim, LogDirOptions { journal_bytes: 64 << 20, journal_partitions_max: 1_000, ..options() });
+    let f = fixture(
+        &sim,
+        LogDirOptions { journal_bytes: 64 << 20, journal_partitions_max: 1_000, ..options() },
+    );
     let dir = f.open();
     let idle = || {
         let mut journal = dir.shared().journal.lock();

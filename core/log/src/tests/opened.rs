@@ -1,5 +1,5 @@
-//! Batches as strange clients send them, and damaged ones that lie on the disk: what is taken can be read, and what cannot be read is told
-//! and gone round.
+//! Batches as strange clients send them, and damaged ones that lie on the disk: what is taken can
+//! be read, and what cannot be read is told and gone round.
 
 use super::util::*;
 use crate::*;
@@ -17,7 +17,11 @@ fn with(mut batch: Vec<u8>, at: usize, value: &[u8]) -> Vec<u8> {
 }
 /// A batch whose producer left the greatest time at -1, as many did for years.
 fn without_max(ts: i64, value: &str) -> Vec<u8> {
-    with(batch_of(BuilderOptions::default(), ts, &[(None, Some(value))]), 35, &(-1i64).to_be_bytes())
+    with(
+        batch_of(BuilderOptions::default(), ts, &[(None, Some(value))]),
+        35,
+        &(-1i64).to_be_bytes(),
+    )
 }
 fn stored(p: &PartitionLog, offset: i64) -> (i64, i16) {
     let bytes = p.read(offset, 1, ReadUpTo::LogEnd, true).unwrap().to_bytes().unwrap();
@@ -42,9 +46,12 @@ fn retention_counts_from_the_records_whatever_the_header_says() {
     assert_eq!(p.retain(NOW + 14_001).unwrap().segments_deleted, 1);
 
     // Records without any time are as old as their segment's last write.
-    let p = dir.partition("timeless", 0, ID, LogConfig { retention_ms: 8_000, ..LogConfig::default() }).unwrap();
+    let p = dir
+        .partition("timeless", 0, ID, LogConfig { retention_ms: 8_000, ..LogConfig::default() })
+        .unwrap();
     for now in [NOW, NOW + 6_000] {
-        p.append(&mut batch_of(BuilderOptions::default(), -1, &[(None, Some("x"))]), at(now)).unwrap();
+        p.append(&mut batch_of(BuilderOptions::default(), -1, &[(None, Some("x"))]), at(now))
+            .unwrap();
     }
     p.flush().unwrap();
     assert_eq!(p.retain(NOW + 10_000).unwrap().segments_deleted, 0);
@@ -55,9 +62,21 @@ fn retention_counts_from_the_records_whatever_the_header_says() {
 fn one_record_of_the_future_keeps_its_partition_and_is_told() {
     let f = Fixture::real();
     let dir = f.open();
-    let p = log(&dir, LogConfig { retention_ms: 1_000, segment_bytes: 200, timestamp_after_max_ms: i64::MAX, ..LogConfig::default() });
+    let p = log(
+        &dir,
+        LogConfig {
+            retention_ms: 1_000,
+            segment_bytes: 200,
+            timestamp_after_max_ms: i64::MAX,
+            ..LogConfig::default()
+        },
+    );
     for ts in [NOW, NOW + 365 * DAY, NOW, NOW] {
-        p.append(&mut batch_of(BuilderOptions::default(), ts, &[(None, Some(&"x".repeat(100)))]), info()).unwrap();
+        p.append(
+            &mut batch_of(BuilderOptions::default(), ts, &[(None, Some(&"x".repeat(100)))]),
+            info(),
+        )
+        .unwrap();
     }
     p.flush().unwrap();
     assert_eq!(p.retain(NOW + 5_000).unwrap().segments_deleted, 1);
@@ -73,14 +92,30 @@ fn what_is_written_anew_keeps_to_the_topics_limit() {
     let f = Fixture::real_manual();
     let dir = f.open();
     let text = "y".repeat(3_000);
-    let p = log(&dir, LogConfig { max_message_bytes: 2_000, compression: Compression::Uncompressed, ..LogConfig::default() });
+    let p = log(
+        &dir,
+        LogConfig {
+            max_message_bytes: 2_000,
+            compression: Compression::Uncompressed,
+            ..LogConfig::default()
+        },
+    );
     let e = p.append(&mut compressed(Codec::Gzip, &[&text]), info()).unwrap_err();
     assert_eq!(e.code, Code::MSG_SIZE_TOO_LARGE);
-    assert!(e.message.contains("max.message.bytes is 2000") && e.message.contains("compression.type"), "{e}");
+    assert!(
+        e.message.contains("max.message.bytes is 2000") && e.message.contains("compression.type"),
+        "{e}"
+    );
     // Bytes that no codec makes smaller grow.
-    let noise: String = (0..1_900u32).map(|i| char::from(33 + (i.wrapping_mul(2_654_435_761) >> 16) as u8 % 90)).collect();
+    let noise: String = (0..1_900u32)
+        .map(|i| char::from(33 + (i.wrapping_mul(2_654_435_761) >> 16) as u8 % 90))
+        .collect();
     let one = batch(&[&noise]);
-    p.set_config(LogConfig { max_message_bytes: one.len() as u64, compression: Compression::Snappy, ..LogConfig::default() });
+    p.set_config(LogConfig {
+        max_message_bytes: one.len() as u64,
+        compression: Compression::Snappy,
+        ..LogConfig::default()
+    });
     let done = p.append(&mut one.clone(), info());
     assert!(done.is_ok() || done.unwrap_err().message.contains("written anew"));
 }
@@ -112,11 +147,16 @@ fn a_broken_record_is_refused_with_its_place() {
     assert_eq!(stored(&p, 0), (NOW + 2, 0));
 }
 
-/// Five batches of one record in one closed segment and some behind it, on a disk where nobody looked for a while; `spoil` changes the
-/// segment's bytes, given where each batch begins.
-fn found(config: &LogConfig, spoil: impl Fn(&mut [u8], &[usize])) -> (Fixture, LogDir, Arc<PartitionLog>) {
+/// Five batches of one record in one closed segment and some behind it, on a disk where nobody
+/// looked for a while; `spoil` changes the segment's bytes, given where each batch begins.
+fn found(
+    config: &LogConfig,
+    spoil: impl Fn(&mut [u8], &[usize]),
+) -> (Fixture, LogDir, Arc<PartitionLog>) {
     let f = Fixture::real();
-    let one = |i: i64| batch_of(BuilderOptions::default(), NOW + i, &[(Some("k"), Some(&format!("value {i}")))]);
+    let one = |i: i64| {
+        batch_of(BuilderOptions::default(), NOW + i, &[(Some("k"), Some(&format!("value {i}")))])
+    };
     let config = LogConfig { segment_bytes: one(0).len() as u64 * 5, ..config.clone() };
     let dir = f.open();
     let p = log(&dir, config.clone());
@@ -148,10 +188,18 @@ fn a_bit_that_flipped_on_the_disk_is_not_served() {
         // What stands before it, in one read; then the damage, by name; then what is behind it.
         let before = p.read(0, 1 << 20, ReadUpTo::HighWatermark, true).unwrap();
         let bytes = before.to_bytes().unwrap();
-        assert_eq!(Batches::new(&bytes).map(|b| b.unwrap().last_offset()).collect::<Vec<_>>(), [0, 1]);
+        assert_eq!(
+            Batches::new(&bytes).map(|b| b.unwrap().last_offset()).collect::<Vec<_>>(),
+            [0, 1]
+        );
         let e = p.read(2, 1 << 20, ReadUpTo::HighWatermark, true).unwrap_err();
         let text = e.to_string();
-        assert!(text.contains("t-0/") && text.contains("offset 2 cannot be read") && text.contains("offset 3 is behind it"), "{text}");
+        assert!(
+            text.contains("t-0/")
+                && text.contains("offset 2 cannot be read")
+                && text.contains("offset 3 is behind it"),
+            "{text}"
+        );
         assert_eq!(scan_from(&p, 3, 1 << 20).len(), 4);
     }
     // By time the first record that can be read is found.
@@ -168,7 +216,11 @@ fn what_cannot_be_read_does_not_stop_retention_or_compaction() {
     p.retain(NOW + 10_000).unwrap();
     assert_eq!(p.log_start_offset(), 7);
 
-    let compact = LogConfig { cleanup: Cleanup { delete: false, compact: true }, min_cleanable_dirty_ratio: 0.0, ..LogConfig::default() };
+    let compact = LogConfig {
+        cleanup: Cleanup { delete: false, compact: true },
+        min_cleanable_dirty_ratio: 0.0,
+        ..LogConfig::default()
+    };
     let (_f, _dir, p) = found(&compact, flip);
     let done = p.compact(NOW).unwrap();
     // Of five records under one key the last stays, and the one that nobody can read.
@@ -188,11 +240,24 @@ fn records_without_a_key_are_counted_when_compaction_takes_them() {
     let dir = f.open();
     let p = log(&dir, LogConfig { segment_bytes: 400, ..LogConfig::default() });
     for i in 0..20 {
-        p.append(&mut batch_of(BuilderOptions::default(), NOW, &[(None, Some(&"x".repeat(50))), (Some(&i.to_string()), Some("v"))]), info()).unwrap();
+        p.append(
+            &mut batch_of(
+                BuilderOptions::default(),
+                NOW,
+                &[(None, Some(&"x".repeat(50))), (Some(&i.to_string()), Some("v"))],
+            ),
+            info(),
+        )
+        .unwrap();
     }
     p.flush().unwrap();
     let compact = Cleanup { delete: false, compact: true };
-    p.set_config(LogConfig { segment_bytes: 400, cleanup: compact, min_cleanable_dirty_ratio: 0.0, ..LogConfig::default() });
+    p.set_config(LogConfig {
+        segment_bytes: 400,
+        cleanup: compact,
+        min_cleanable_dirty_ratio: 0.0,
+        ..LogConfig::default()
+    });
     let done = p.compact(NOW).unwrap();
     assert!(done.keyless_removed > 10 && done.keyless_removed == done.records_removed, "{done:?}");
 }

@@ -1,4 +1,5 @@
-//! A log as one of several replicas: its cap, the fence, beginnings of epochs, beginning anew, what a checkpoint notes of the watermark.
+//! A log as one of several replicas: its cap, the fence, beginnings of epochs, beginning anew, what
+//! a checkpoint notes of the watermark.
 
 use super::util::*;
 use crate::sim::SimDisk;
@@ -12,9 +13,14 @@ use wellhead_record::{BatchBuilder, BuilderOptions, NO_HEADERS};
 
 /// A leader's batch of records named after their offsets.
 fn led(base_offset: i64, records: i64, leader_epoch: i32) -> Vec<u8> {
-    let mut b = BatchBuilder::new(BuilderOptions { base_offset, leader_epoch, ..BuilderOptions::default() });
+    let mut b = BatchBuilder::new(BuilderOptions {
+        base_offset,
+        leader_epoch,
+        ..BuilderOptions::default()
+    });
     for offset in base_offset..base_offset + records {
-        b.append(NOW, None, Some(format!("{offset} of {leader_epoch}").as_bytes()), NO_HEADERS).unwrap();
+        b.append(NOW, None, Some(format!("{offset} of {leader_epoch}").as_bytes()), NO_HEADERS)
+            .unwrap();
     }
     b.finish().unwrap()
 }
@@ -23,7 +29,8 @@ fn offsets(p: &PartitionLog) -> (i64, i64, i64) {
     (o.log_start, o.high_watermark, o.log_end)
 }
 fn in_memory(sim: &SimDisk) -> Fixture {
-    let options = LogDirOptions { commit: CommitMode::Manual, replicated: true, ..LogDirOptions::default() };
+    let options =
+        LogDirOptions { commit: CommitMode::Manual, replicated: true, ..LogDirOptions::default() };
     Fixture::on(sim.disk(), PathBuf::from("/data"), options, None)
 }
 
@@ -33,7 +40,15 @@ fn readers_see_what_the_cap_allows() {
         let f = Fixture::real_manual();
         let dir = f.open();
         // About 20 batches a segment.
-        let p = log(&dir, LogConfig { durability, segment_bytes: 1_500, index_interval_bytes: 200, ..LogConfig::default() });
+        let p = log(
+            &dir,
+            LogConfig {
+                durability,
+                segment_bytes: 1_500,
+                index_interval_bytes: 200,
+                ..LogConfig::default()
+            },
+        );
         let called = Arc::new(AtomicUsize::new(0));
         let calls = called.clone();
         p.set_on_advance(Arc::new(move || {
@@ -85,7 +100,8 @@ fn who_led_before_the_last_election_has_no_say() {
     let f = Fixture::real_manual();
     let dir = f.open();
     let p = log(&dir, LogConfig::default());
-    let as_leader = |epoch| p.append(&mut batch(&["x"]), AppendInfo { leader_epoch: epoch, ..info() });
+    let as_leader =
+        |epoch| p.append(&mut batch(&["x"]), AppendInfo { leader_epoch: epoch, ..info() });
     assert_eq!(as_leader(3).unwrap().leader_epoch, 3);
     p.fence(5).unwrap();
     p.fence(4).unwrap();
@@ -94,7 +110,11 @@ fn who_led_before_the_last_election_has_no_say() {
     assert_eq!(p.cut(0, 4).unwrap_err().code, Code::NOT_LEADER_FOR_PARTITION);
     assert_eq!(p.begin_at(7, 4).unwrap_err().code, Code::NOT_LEADER_FOR_PARTITION);
     assert_eq!(p.offsets().unwrap().log_end, 1);
-    assert_eq!(p.follow(&mut led(1, 2, 4), 5).unwrap().last_offset, 2, "an earlier epoch's records from the leader of now");
+    assert_eq!(
+        p.follow(&mut led(1, 2, 4), 5).unwrap().last_offset,
+        2,
+        "an earlier epoch's records from the leader of now"
+    );
     assert_eq!(as_leader(5).unwrap().base_offset, 3);
 }
 
@@ -146,13 +166,25 @@ fn a_follower_begins_anew_where_its_leaders_log_starts() {
         dir.commit_now().unwrap();
         p.cap(written).unwrap();
         p.begin_at(1_000, 2).unwrap();
-        assert_eq!((offsets(&p), p.ends().unwrap()), ((1_000, 1_000, 1_000), Ends { appended: 1_000, durable: 1_000 }));
-        assert_eq!((p.latest_epoch(), p.read(1_000, 100, ReadUpTo::LogEnd, true).unwrap().len()), (None, 0));
+        assert_eq!(
+            (offsets(&p), p.ends().unwrap()),
+            ((1_000, 1_000, 1_000), Ends { appended: 1_000, durable: 1_000 })
+        );
+        assert_eq!(
+            (p.latest_epoch(), p.read(1_000, 100, ReadUpTo::LogEnd, true).unwrap().len()),
+            (None, 0)
+        );
         p.follow(&mut led(1_000, 3, 2), 2).unwrap();
         p.follow(&mut led(1_003, 1, 2), 2).unwrap();
         dir.commit_now().unwrap();
         p.cap(1_003).unwrap();
-        assert_eq!((offsets(&p), values(&p)), ((1_000, 1_003, 1_004), ["1000 of 2", "1001 of 2", "1002 of 2"].map(String::from).to_vec()));
+        assert_eq!(
+            (offsets(&p), values(&p)),
+            (
+                (1_000, 1_003, 1_004),
+                ["1000 of 2", "1001 of 2", "1002 of 2"].map(String::from).to_vec()
+            )
+        );
         p.raise_start(1_002).unwrap();
         assert_eq!(offsets(&p).0, 1_002);
         p.raise_start(5_000).unwrap();
@@ -193,10 +225,20 @@ struct Told {
 fn follow(sim: &SimDisk, rng: &mut Rng, m: &mut Told, steps: usize) -> Result<(), AppendError> {
     let f = in_memory(sim);
     let dir = f.try_open()?;
-    let p = dir.partition("t", 0, ID, LogConfig { segment_bytes: 700, index_interval_bytes: 100, retention_ms: -1, ..LogConfig::default() })?;
+    let p = dir.partition(
+        "t",
+        0,
+        ID,
+        LogConfig {
+            segment_bytes: 700,
+            index_interval_bytes: 100,
+            retention_ms: -1,
+            ..LogConfig::default()
+        },
+    )?;
     let o = p.offsets()?;
-    // The follower's first question after a restart: the log has all that it said it holds. Behind that may be what was there before a cut;
-    // its epoch tells the leader so.
+    // The follower's first question after a restart: the log has all that it said it holds. Behind
+    // that may be what was there before a cut; its epoch tells the leader so.
     assert!(o.log_end >= m.held, "it said that it holds {}, and ends at {}", m.held, o.log_end);
     assert!(o.log_end == o.log_start || o.log_start >= m.first, "{o:?} from {}", m.first);
     for offset in o.log_start..m.held {
@@ -266,7 +308,8 @@ fn a_power_cut_at_every_step_leaves_a_follower_what_it_said_it_holds() {
             }
             for round in 0..2 {
                 sim.power_cut(seed << 32 | at << 4 | round);
-                follow(&sim, &mut rng, &mut m, 10).unwrap_or_else(|e| panic!("seed {seed} off at {at}, round {round}: {e}"));
+                follow(&sim, &mut rng, &mut m, 10)
+                    .unwrap_or_else(|e| panic!("seed {seed} off at {at}, round {round}: {e}"));
             }
             at += 1;
         }

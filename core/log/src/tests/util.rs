@@ -16,7 +16,11 @@ pub(super) fn info() -> AppendInfo {
 }
 
 /// A batch of records with these keys and values, one millisecond apart from `ts`.
-pub(super) fn batch_of(options: BuilderOptions, ts: i64, records: &[(Option<&str>, Option<&str>)]) -> Vec<u8> {
+pub(super) fn batch_of(
+    options: BuilderOptions,
+    ts: i64,
+    records: &[(Option<&str>, Option<&str>)],
+) -> Vec<u8> {
     let mut b = BatchBuilder::new(options);
     for (i, (k, v)) in records.iter().enumerate() {
         b.append(ts + i as i64, k.map(str::as_bytes), v.map(str::as_bytes), NO_HEADERS).unwrap();
@@ -30,7 +34,12 @@ pub(super) fn batch(values: &[&str]) -> Vec<u8> {
 /// A batch of an idempotent producer.
 pub(super) fn sequenced(producer: i64, epoch: i16, sequence: i32, values: &[&str]) -> Vec<u8> {
     let records: Vec<_> = values.iter().map(|v| (None, Some(*v))).collect();
-    let options = BuilderOptions { producer_id: producer, producer_epoch: epoch, base_sequence: sequence, ..BuilderOptions::default() };
+    let options = BuilderOptions {
+        producer_id: producer,
+        producer_epoch: epoch,
+        base_sequence: sequence,
+        ..BuilderOptions::default()
+    };
     batch_of(options, NOW, &records)
 }
 pub(super) fn compressed(codec: Codec, values: &[&str]) -> Vec<u8> {
@@ -56,14 +65,24 @@ impl Fixture {
         f.options.commit = CommitMode::Manual;
         f
     }
-    pub fn on(disk: Arc<dyn Disk>, path: PathBuf, options: LogDirOptions, dir: Option<tempfile::TempDir>) -> Self {
+    pub fn on(
+        disk: Arc<dyn Disk>,
+        path: PathBuf,
+        options: LogDirOptions,
+        dir: Option<tempfile::TempDir>,
+    ) -> Self {
         Self { disk, clock: Arc::new(ManualClock::at(NOW)), path, options, _dir: dir }
     }
     pub fn open(&self) -> LogDir {
         self.try_open().unwrap()
     }
     pub fn try_open(&self) -> Result<LogDir, LogError> {
-        LogDir::open(&self.path, self.disk.clone(), self.clock.clone() as Arc<dyn Clock>, self.options.clone())
+        LogDir::open(
+            &self.path,
+            self.disk.clone(),
+            self.clock.clone() as Arc<dyn Clock>,
+            self.options.clone(),
+        )
     }
     pub fn file(&self, name: &str) -> PathBuf {
         self.path.join("t-0").join(name)
@@ -90,7 +109,11 @@ pub(super) fn scan_from(p: &PartitionLog, from: i64, max_bytes: usize) -> Vec<Re
 }
 /// Offset, key and value.
 pub(super) type Record = (i64, Option<String>, Option<String>);
-pub(super) fn try_scan_from(p: &PartitionLog, from: i64, max_bytes: usize) -> Result<Vec<Record>, ReadError> {
+pub(super) fn try_scan_from(
+    p: &PartitionLog,
+    from: i64,
+    max_bytes: usize,
+) -> Result<Vec<Record>, ReadError> {
     let mut out = Vec::new();
     let mut next = from;
     loop {
@@ -127,7 +150,8 @@ pub(super) fn values(p: &PartitionLog) -> Vec<String> {
 
 /// The files of a directory, sorted.
 pub(super) fn listing(disk: &dyn Disk, dir: &Path) -> Vec<String> {
-    let mut names: Vec<_> = disk.read_dir(dir).unwrap().into_iter().map(|e| e.0.to_str().unwrap().to_owned()).collect();
+    let mut names: Vec<_> =
+        disk.read_dir(dir).unwrap().into_iter().map(|e| e.0.to_str().unwrap().to_owned()).collect();
     names.sort();
     names
 }
