@@ -1,27 +1,32 @@
-//! Compaction by key, by Kafka's rules: of each key the last record stays, a tombstone stays for `delete.retention.ms` after the first
-//! compaction that met it (its batch then carries that delete horizon), offsets never change, and the last batch of an idempotent
-//! producer stays as an empty one so that its sequence is not lost.
+//! Compaction by key, by Kafka's rules: of each key the last record stays, a tombstone stays for
+//! `delete.retention.ms` after the first compaction that met it (its batch then carries that delete
+//! horizon), offsets never change, and the last batch of an idempotent producer stays as an empty
+//! one so that its sequence is not lost.
 //!
-//! Sealed, visible, durable segments only. A group of them becomes one new file: written as `.log.cleaned`, synced, renamed to
-//! `.log.swap` (from here on it counts), then put in the place of the old ones. A crash before that leaves the old segments, one after
-//! it is finished by the next load ([`crate::load`]). The recovery point is on disk first, so that no recovery scans a compacted
-//! segment. The map of keys has a bound; what does not fit waits for the next run.
+//! Sealed, visible, durable segments only. A group of them becomes one new file: written as
+//! `.log.cleaned`, synced, renamed to `.log.swap` (from here on it counts), then put in the place
+//! of the old ones. A crash before that leaves the old segments, one after it is finished by the
+//! next load ([`crate::state::load`]). The recovery point is on disk first, so that no recovery
+//! scans a compacted segment. The map of keys has a bound; what does not fit waits for the next
+//! run.
 
+use super::PartitionLog;
 use crate::append::options_of;
-use crate::batch::{Header, HeaderScan, ScanStop};
+use crate::batch::{CrcScan, Header, HeaderScan, ScanStop};
 use crate::config::LogConfig;
 use crate::error::LogError;
-use crate::load::install_swap;
-use crate::partition::{LogPos, PartitionLog, View};
-use crate::recover::CrcScan;
+use crate::folder::Folder;
 use crate::segment::{IndexEntries, Segment, Times, file_name};
+use crate::state::load::install_swap;
 use std::collections::HashMap;
 use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
 use wellhead_base::bugs::{self, Bug};
 use wellhead_base::env::{DiskFile, OpenMode};
 use wellhead_base::limits::DECOMPRESSED_BATCH_BYTES_MAX;
-use wellhead_record::{BatchBuilder, BatchError, BatchRef, BuilderOptions, Codec, set_max_timestamp};
+use wellhead_record::{
+    BatchBuilder, BatchError, BatchRef, BuilderOptions, Codec, set_max_timestamp,
+};
 
 /// What a compaction run did.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -42,8 +47,8 @@ const ENTRY_BYTES: usize = 64;
 /// Output is written in pieces of about this size.
 const WRITE_BYTES: usize = 1 << 20;
 
-/// Of each key the last offset. Keys are known by 128 bits of two keyed hashes: equal ones by accident do not happen, and whoever
-/// picks the keys does not know the hashes'.
+/// Of each key the last offset. Keys are known by 128 bits of two keyed hashes: equal ones by
+/// accident do not happen, and whoever picks the keys does not know the hashes'.
 struct KeyMap {
     hashers: [RandomState; 2],
     last: HashMap<u128, i64>,
@@ -69,7 +74,8 @@ struct Plan {
 }
 
 impl PartitionLog {
-    /// Compacts the log if its policy asks for it and it is due. Takes long; for a background thread.
+    /// Compacts the log if its policy asks for it and it is due. Takes long; for a background
+    /// thread.
     pub fn compact(&self, now_ms: i64) -> Result<Compacted, LogError> {
         let config = self.config();
         if !config.cleanup.compact {
@@ -84,27 +90,33 @@ impl PartitionLog {
         let Some(plan) = self.plan(&config, now_ms)? else { return Ok(Compacted::default()) };
         self.flush_to(plan.end)?;
         self.take_durable_snapshot()?;
-        self.shared.checkpoint()?;
+        self.dir.checkpoint()?;
         let map = self.map_keys(&plan)?;
         let producers: HashMap<i64, i64> = {
             let log = self.log()?;
-            log.producers.list().iter().filter_map(|a| Some((a.producer_id, log.producers.last_offset(a.producer_id)?))).collect()
+            log.producers()
+                .list()
+                .iter()
+                .filter_map(|a| Some((a.producer_id, log.producers().last_offset(a.producer_id)?)))
+                .collect()
         };
         let mut done = Compacted { ran: true, more: map.end < plan.end, ..Compacted::default() };
-        let segments: Vec<_> = plan.cleanable.iter().filter(|s| s.base < map.end).cloned().collect();
+        let segments: Vec<_> =
+            plan.cleanable.iter().filter(|s| s.base < map.end).cloned().collect();
         for group in groups(&segments, &config) {
             match self.clean_group(group, &map, &producers, &config, now_ms, &mut done) {
                 Ok(removed) => done.records_removed += removed,
-                // Told when it was found. The segments stay as they are, and the others are compacted.
-                Err(LogError::Corrupt { .. }) if self.writable().is_ok() => {}
+                // Told when it was found. The segments stay as they are, and the others are
+                // compacted.
+                Err(LogError::Corrupt { .. }) if self.folder.writable().is_ok() => {}
                 Err(e) => return Err(e),
             }
         }
-        self.shared.set_cleaner_point(self.topic(), self.partition(), map.end)?;
+        self.folder.store.points.set_cleaner_point(self.topic(), self.partition(), map.end)?;
         if done.keyless_removed > 0 {
             tracing::warn!(
-                "{}-{}: compaction removed {} records that have no key; cleanup.policy=compact keeps the last record of each key, and theirs \
-                 were written before it was set",
+                "{}-{}: compaction removed {} records that have no key; cleanup.policy=compact \
+                 keeps the last record of each key, and theirs were written before it was set",
                 self.topic(),
                 self.partition(),
                 done.keyless_removed,
@@ -119,15 +131,14 @@ impl PartitionLog {
             return Ok(());
         }
         let mut log = self.log()?;
-        let Some(active) = self.view.read().segments.last().cloned() else { return Ok(()) };
-        let first = active.times(&*self.shared.disk, config.index_interval_bytes, false)?.first;
+        let Some(active) = self.syncer.view().segments.last().cloned() else { return Ok(()) };
+        let first =
+            active.times(&*self.folder.store.disk, config.index_interval_bytes, false)?.first;
         let since = if first >= 0 { first } else { active.created_ms };
         if active.size() > 0 && now_ms.saturating_sub(since) > config.max_compaction_lag_ms {
-            let end = log.end;
-            let list = self.roll(&mut log, end, now_ms)?;
-            self.view.write().segments = list;
+            log.roll_now(&self.syncer, now_ms)?;
             drop(log);
-            self.request_sync(true);
+            self.syncer.request_sync(true);
         }
         Ok(())
     }
@@ -135,8 +146,9 @@ impl PartitionLog {
     /// None: nothing is due.
     fn plan(&self, config: &LogConfig, now_ms: i64) -> Result<Option<Plan>, LogError> {
         let view = self.snapshot_view()?;
-        let (disk, interval) = (&*self.shared.disk, config.index_interval_bytes);
-        let mut first_dirty = self.shared.cleaner_point(self.topic(), self.partition());
+        let (disk, interval) = (&*self.folder.store.disk, config.index_interval_bytes);
+        let mut first_dirty =
+            self.folder.store.points.cleaner_point(self.topic(), self.partition());
         if first_dirty < view.log_start || first_dirty > view.end.offset {
             first_dirty = view.log_start;
         }
@@ -149,12 +161,13 @@ impl PartitionLog {
                 Ok(times) => times,
                 // It is left as it is when its turn comes, and the others are compacted.
                 Err(e @ LogError::Corrupt { .. }) => {
-                    drop(self.damaged_in(s, e));
+                    drop(self.folder.damaged_in(s, e));
                     Times::NONE
                 }
                 Err(e) => return Err(e),
             };
-            let young = config.min_compaction_lag_ms > 0 && times.max.0 > now_ms.saturating_sub(config.min_compaction_lag_ms);
+            let young = config.min_compaction_lag_ms > 0
+                && times.max.0 > now_ms.saturating_sub(config.min_compaction_lag_ms);
             if next > view.hw.offset || young {
                 break;
             }
@@ -162,29 +175,38 @@ impl PartitionLog {
                 clean += s.size();
             } else {
                 dirty += s.size();
-                overdue |=
-                    config.max_compaction_lag_ms != i64::MAX && times.first >= 0 && now_ms.saturating_sub(times.first) > config.max_compaction_lag_ms;
+                overdue |= config.max_compaction_lag_ms != i64::MAX
+                    && times.first >= 0
+                    && now_ms.saturating_sub(times.first) > config.max_compaction_lag_ms;
             }
             plan.cleanable.push(s.clone());
             plan.end = next;
         }
-        let due = dirty > 0 && (overdue || dirty as f64 / (clean + dirty) as f64 > config.min_cleanable_dirty_ratio);
+        let due = dirty > 0
+            && (overdue
+                || dirty as f64 / (clean + dirty) as f64 > config.min_cleanable_dirty_ratio);
         Ok(due.then_some(plan))
     }
 
     /// Reads the keys of what was not compacted yet.
     fn map_keys(&self, plan: &Plan) -> Result<KeyMap, LogError> {
-        let max = (self.shared.options.dedupe_buffer_bytes / ENTRY_BYTES).max(1_000);
-        let mut map = KeyMap { hashers: [RandomState::new(), RandomState::new()], last: HashMap::new(), max, end: plan.first_dirty };
+        let max = (self.folder.store.options.dedupe_buffer_bytes / ENTRY_BYTES).max(1_000);
+        let mut map = KeyMap {
+            hashers: [RandomState::new(), RandomState::new()],
+            last: HashMap::new(),
+            max,
+            end: plan.first_dirty,
+        };
         let (mut scratch, mut keys) = (Vec::new(), Vec::new());
         for s in &plan.cleanable {
             let file = s.log.open()?;
-            let mut batches = Checked::new(self, s, &*file);
+            let mut batches = Checked::new(&self.folder, s, &*file);
             loop {
                 let (pos, h) = match batches.next() {
                     Ok(Some(found)) => found,
                     Ok(None) => break,
-                    // The keys behind the damage are not known, so that none of their older records goes.
+                    // The keys behind the damage are not known, so that none of their older records
+                    // goes.
                     Err(LogError::Corrupt { .. }) => break,
                     Err(e) => return Err(e),
                 };
@@ -196,18 +218,25 @@ impl PartitionLog {
                     map.end = h.base_offset.max(map.end);
                     return Ok(map);
                 }
-                // All of its keys or none: a batch that nobody can read to its end must not take older records with it.
+                // All of its keys or none: a batch that nobody can read to its end must not take
+                // older records with it.
                 keys.clear();
-                let read = batch.records(&mut scratch, DECOMPRESSED_BATCH_BYTES_MAX).and_then(|mut records| {
-                    records.try_for_each(|r| {
-                        let r = r?;
-                        keys.extend(r.key.filter(|_| r.offset >= plan.first_dirty).map(|key| (map.hash(key), r.offset)));
-                        Ok(())
-                    })
-                });
+                let read = batch.records(&mut scratch, DECOMPRESSED_BATCH_BYTES_MAX).and_then(
+                    |mut records| {
+                        records.try_for_each(|r| {
+                            let r = r?;
+                            keys.extend(
+                                r.key
+                                    .filter(|_| r.offset >= plan.first_dirty)
+                                    .map(|key| (map.hash(key), r.offset)),
+                            );
+                            Ok(())
+                        })
+                    },
+                );
                 match read {
                     Ok(()) => map.last.extend(keys.drain(..)),
-                    Err(e) => drop(self.damaged_at(h.base_offset, bad_batch(s, pos, e))),
+                    Err(e) => drop(self.folder.damaged_at(h.base_offset, bad_batch(s, pos, e))),
                 }
                 map.end = h.next_offset();
             }
@@ -226,28 +255,41 @@ impl PartitionLog {
         now_ms: i64,
         done: &mut Compacted,
     ) -> Result<u64, LogError> {
-        let disk = &*self.shared.disk;
+        let disk = &*self.folder.store.disk;
         let base = group[0].base;
         let path = self.path().join(file_name(base, "log.cleaned"));
         let io = |e| LogError::io("writing", &path, e);
         let file = disk.open(&path, OpenMode::Create).map_err(io)?;
         file.set_len(0).map_err(io)?;
-        let mut out = Output { file: &*file, at: 0, buf: Vec::new(), entries: IndexEntries::new(config.index_interval_bytes) };
+        let mut out = Output {
+            file: &*file,
+            at: 0,
+            buf: Vec::new(),
+            entries: IndexEntries::new(config.index_interval_bytes),
+        };
         let (mut removed, mut changed) = (0, false);
         let mut scratch = Vec::new();
         for s in group {
             let input = s.log.open()?;
-            let mut batches = Checked::new(self, s, &*input);
+            let mut batches = Checked::new(&self.folder, s, &*input);
             while let Some((pos, h)) = batches.next()? {
                 let Some(batch) = batches.whole(pos, &h) else {
                     out.put(&batches.raw(pos, &h)?);
                     continue;
                 };
                 let mut keyless = 0;
-                let cleaned = clean_batch(&batch, map, producers, now_ms, config.delete_retention_ms, &mut scratch, &mut keyless);
+                let cleaned = clean_batch(
+                    &batch,
+                    map,
+                    producers,
+                    now_ms,
+                    config.delete_retention_ms,
+                    &mut scratch,
+                    &mut keyless,
+                );
                 let cleaned = cleaned.unwrap_or_else(|e| {
                     // It stays as it is, for whoever can make something of it.
-                    drop(self.damaged_at(h.base_offset, bad_batch(s, pos, e)));
+                    drop(self.folder.damaged_at(h.base_offset, bad_batch(s, pos, e)));
                     keyless = 0;
                     Cleaned::Same
                 });
@@ -276,19 +318,28 @@ impl PartitionLog {
             return Ok(0);
         }
         entries.seal();
-        file.sync_data().map_err(|e| self.shared.go_offline(&LogError::io("syncing", &path, e)))?;
+        file.sync_data()
+            .map_err(|e| self.folder.store.go_offline(&LogError::io("syncing", &path, e)))?;
         drop(file);
         self.swap(group, entries, now_ms)?;
         Ok(removed)
     }
 
     /// Puts `<base>.log.cleaned` in the place of the group.
-    fn swap(&self, group: &[Arc<Segment>], entries: IndexEntries, now_ms: i64) -> Result<(), LogError> {
-        let disk = &*self.shared.disk;
+    fn swap(
+        &self,
+        group: &[Arc<Segment>],
+        entries: IndexEntries,
+        now_ms: i64,
+    ) -> Result<(), LogError> {
+        let disk = &*self.folder.store.disk;
         let base = group[0].base;
         let log = self.log()?;
         self.settle(true)?;
-        let (from, to) = (self.path().join(file_name(base, "log.cleaned")), self.path().join(file_name(base, "log.swap")));
+        let (from, to) = (
+            self.path().join(file_name(base, "log.cleaned")),
+            self.path().join(file_name(base, "log.swap")),
+        );
         if bugs::on(Bug::SwapOutOfOrder) {
             for s in group {
                 s.retire();
@@ -296,33 +347,22 @@ impl PartitionLog {
             }
         }
         disk.rename(&from, &to).map_err(|e| LogError::io("renaming", &from, e))?;
-        disk.sync_dir(self.path()).map_err(|e| self.shared.go_offline(&LogError::io("syncing", self.path(), e)))?;
+        disk.sync_dir(self.path())
+            .map_err(|e| self.folder.store.go_offline(&LogError::io("syncing", self.path(), e)))?;
         for s in group {
             s.retire();
         }
         let replaced: Vec<i64> = group[1..].iter().map(|s| s.base).collect();
-        let segment = install_swap(self, base, &replaced)
-            .and_then(|()| Segment::existing(&self.shared.pool, self.path(), base, now_ms))
+        let segment = install_swap(&self.folder, base, &replaced)
+            .and_then(|()| Segment::existing(&self.folder.store.pool, self.path(), base, now_ms))
             // Between old and new there is no going on; the next start finishes it.
-            .map_err(|e| self.fail(e))?;
+            .map_err(|e| self.folder.fail(e))?;
         segment.adopt(disk, entries);
-        if self.shared.options.maps {
+        if self.folder.store.options.maps {
             segment.index.map_sealed();
             segment.time.map_sealed();
         }
-        let mut view = self.view.write();
-        let View { segments, hw, end, .. } = &mut *view;
-        let at = segments.iter().position(|s| Arc::ptr_eq(s, &group[0])).expect("nobody else takes segments out while cleaning");
-        let mut list = Vec::clone(segments);
-        list.splice(at..at + group.len(), [Arc::new(segment)]);
-        // A mark at the end of the last old one is the beginning of the segment after it.
-        for mark in [hw, end] {
-            if group.iter().any(|s| s.base == mark.segment) {
-                *mark = LogPos { offset: mark.offset, segment: list[at + 1].base, pos: 0 };
-            }
-        }
-        *segments = Arc::new(list);
-        drop(view);
+        self.syncer.swap(group, segment);
         drop(log);
         Ok(())
     }
@@ -335,10 +375,15 @@ fn groups<'s>(segments: &'s [Arc<Segment>], config: &LogConfig) -> Vec<&'s [Arc<
     for i in 1..=segments.len() {
         let fits = i < segments.len() && {
             let run = &segments[from..=i];
-            // The end of the run's last segment is not known here; its base and a whole segment's offsets are far enough away.
+            // The end of the run's last segment is not known here; its base and a whole segment's
+            // offsets are far enough away.
             run.iter().map(|s| s.size()).sum::<u64>() <= config.segment_bytes
-                && run.iter().map(|s| s.index.len().unwrap_or(usize::MAX / 1024)).sum::<usize>() as u64 * 12 <= config.segment_index_bytes
-                && segments.get(i + 1).map_or(segments[i].base, |n| n.base) - segments[from].base <= i64::from(i32::MAX) / 2
+                && run.iter().map(|s| s.index.len().unwrap_or(usize::MAX / 1024)).sum::<usize>()
+                    as u64
+                    * 12
+                    <= config.segment_index_bytes
+                && segments.get(i + 1).map_or(segments[i].base, |n| n.base) - segments[from].base
+                    <= i64::from(i32::MAX) / 2
         };
         if !fits {
             out.push(&segments[from..i]);
@@ -348,9 +393,10 @@ fn groups<'s>(segments: &'s [Arc<Segment>], config: &LogConfig) -> Vec<&'s [Arc<
     out
 }
 
-/// The batches of a segment with their checksums looked at. One that is damaged between sound headers is told and passed by.
+/// The batches of a segment with their checksums looked at. One that is damaged between sound
+/// headers is told and passed by.
 struct Checked<'a> {
-    log: &'a PartitionLog,
+    folder: &'a Folder,
     segment: &'a Segment,
     file: &'a dyn DiskFile,
     scan: CrcScan<'a>,
@@ -358,11 +404,12 @@ struct Checked<'a> {
     damaged: Option<u64>,
 }
 impl<'a> Checked<'a> {
-    fn new(log: &'a PartitionLog, segment: &'a Segment, file: &'a dyn DiskFile) -> Self {
-        Self { log, segment, file, scan: CrcScan::new(file, 0, segment.size()), damaged: None }
+    fn new(folder: &'a Folder, segment: &'a Segment, file: &'a dyn DiskFile) -> Self {
+        Self { folder, segment, file, scan: CrcScan::new(file, 0, segment.size()), damaged: None }
     }
 
-    /// The next batch, damaged or not. An error of the kind `Corrupt` when nobody can tell where the one after it begins.
+    /// The next batch, damaged or not. An error of the kind `Corrupt` when nobody can tell where
+    /// the one after it begins.
     fn next(&mut self) -> Result<Option<(u64, Header)>, LogError> {
         self.damaged = None;
         let s = self.segment;
@@ -374,11 +421,17 @@ impl<'a> Checked<'a> {
         let mut headers = HeaderScan::new(self.file, pos, s.size(), s.base);
         let found = headers.next();
         let (Ok(Some((_, h))), Ok(_)) = (found, headers.next()) else {
-            let e = LogError::corrupt(s.log.path(), format!("no batch begins at position {pos}, where one must"));
-            return Err(self.log.damaged_in(s, e));
+            let e = LogError::corrupt(
+                s.log.path(),
+                format!("no batch begins at position {pos}, where one must"),
+            );
+            return Err(self.folder.damaged_in(s, e));
         };
-        let e = LogError::corrupt(s.log.path(), format!("the checksum of the batch at position {pos} is wrong"));
-        drop(self.log.damaged_at(h.base_offset, e));
+        let e = LogError::corrupt(
+            s.log.path(),
+            format!("the checksum of the batch at position {pos} is wrong"),
+        );
+        drop(self.folder.damaged_at(h.base_offset, e));
         self.scan = CrcScan::new(self.file, pos + h.len, s.size());
         self.damaged = Some(pos);
         Ok(Some((pos, h)))
@@ -390,7 +443,9 @@ impl<'a> Checked<'a> {
     /// The bytes of a damaged one.
     fn raw(&self, pos: u64, h: &Header) -> Result<Vec<u8>, LogError> {
         let mut bytes = vec![0; h.len as usize];
-        self.file.read_exact_at(&mut bytes, pos).map_err(|e| LogError::io("reading", self.segment.log.path(), e))?;
+        self.file
+            .read_exact_at(&mut bytes, pos)
+            .map_err(|e| LogError::io("reading", self.segment.log.path(), e))?;
         Ok(bytes)
     }
 }
@@ -440,8 +495,13 @@ fn clean_batch(
     let keep = |key: Option<&[u8]>, has_value: bool, offset: i64| {
         offset >= map.end
             || key.is_some_and(|k| {
-                let newest =
-                    |last| if bugs::on(Bug::CompactionDropsNewest) && offset == batch.last_offset() { offset > last } else { offset >= last };
+                let newest = |last| {
+                    if bugs::on(Bug::CompactionDropsNewest) && offset == batch.last_offset() {
+                        offset > last
+                    } else {
+                        offset >= last
+                    }
+                };
                 map.last(k).is_none_or(newest) && (has_value || !expired)
             })
     };
@@ -457,10 +517,12 @@ fn clean_batch(
     let set_horizon = tombstones && horizon.is_none();
     if kept == batch.record_count() as u64 && !set_horizon {
         // Also an empty batch that an earlier run left: it goes once its producer has gone on.
-        let needed = batch.record_count() > 0 || producers.get(&batch.producer_id()) == Some(&batch.last_offset());
+        let needed = batch.record_count() > 0
+            || producers.get(&batch.producer_id()) == Some(&batch.last_offset());
         return Ok(if needed { Cleaned::Same } else { Cleaned::Gone });
     }
-    let last_of_producer = batch.producer_id() >= 0 && producers.get(&batch.producer_id()) == Some(&batch.last_offset());
+    let last_of_producer = batch.producer_id() >= 0
+        && producers.get(&batch.producer_id()) == Some(&batch.last_offset());
     if kept == 0 && !last_of_producer {
         return Ok(Cleaned::Gone);
     }

@@ -1,0 +1,195 @@
+//! What leaves the log at its beginning: retention by time and size, and DeleteRecords. Segments
+//! leave whole; the log start moves in between. Only what is visible leaves.
+
+use super::PartitionLog;
+use crate::config::LogConfig;
+use crate::error::LogError;
+use crate::state::Log;
+use parking_lot::MappedMutexGuard;
+use std::ops::Range;
+use wellhead_base::bugs::{self, Bug};
+
+/// Clocks differ; a record that is dated ahead by more than this is worth a word.
+const AHEAD_MS: i64 = 3_600_000;
+
+/// What a retention run removed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct Retained {
+    pub segments_deleted: usize,
+    pub bytes_deleted: u64,
+}
+
+impl PartitionLog {
+    /// Drops segments past `retention.ms` and `retention.bytes` and forgets expired producers; does
+    /// nothing on a partition that was never used, or whose configuration keeps everything and that
+    /// nobody uses. For a background thread.
+    pub fn retain(&self, now_ms: i64) -> Result<Retained, LogError> {
+        let config = self.config();
+        let by_policy =
+            config.cleanup.delete && (config.retention_ms >= 0 || config.retention_bytes >= 0);
+        if !self.is_loaded() && !by_policy {
+            return Ok(Retained::default());
+        }
+        let _cleaning = self.cleaning.lock();
+        if let Some(e) = self.failed() {
+            return Err(e);
+        }
+        let mut log = self.log()?;
+        log.expire_producers(now_ms, config.producer_id_expiration_ms);
+        let view = self.syncer.view().clone();
+        let disk = &*self.folder.store.disk;
+        let mut total: u64 = view.segments.iter().map(|s| s.size()).sum();
+        let mut drop_count = 0;
+        for (i, s) in view.segments.iter().enumerate() {
+            let sealed = i + 1 < view.segments.len();
+            let next = view.segments.get(i + 1).map_or(log.end(), |n| n.base);
+            if next > view.hw.offset || s.size() == 0 && !sealed {
+                break;
+            }
+            let below_start = next <= view.log_start && sealed;
+            let max = match s.times(disk, config.index_interval_bytes, sealed) {
+                Ok(times) => times.max.0,
+                // What cannot be read has no time either, and must not keep everything behind it.
+                Err(e @ LogError::Corrupt { .. }) => {
+                    drop(self.folder.damaged_in(s, e));
+                    -1
+                }
+                Err(e) => return Err(e),
+            };
+            let newest = if max >= 0 { max } else { s.written_ms() };
+            let by_time = config.cleanup.delete && config.retention_ms >= 0;
+            let old = by_time && now_ms.saturating_sub(newest) > config.retention_ms;
+            let excess = config.cleanup.delete
+                && config.retention_bytes >= 0
+                && total - s.size() >= config.retention_bytes as u64;
+            if !(below_start || old || excess) {
+                if by_time && newest.saturating_sub(now_ms) > AHEAD_MS && self.told.first(s.base) {
+                    self.say_ahead(newest, now_ms, s.base..next, &config);
+                }
+                break;
+            }
+            total -= s.size();
+            drop_count += 1;
+        }
+        if drop_count == 0 {
+            return Ok(Retained::default());
+        }
+        let end_before = log.end();
+        drop(log);
+        self.keep_producers();
+        let mut log = self.log()?;
+        // Nothing but an append can have come between, to the active segment or one behind it.
+        if drop_count == view.segments.len() && log.end() != end_before {
+            drop_count -= 1;
+            if drop_count == 0 {
+                return Ok(Retained::default());
+            }
+        }
+        if drop_count == self.syncer.view().segments.len() {
+            // Everything is old: what comes next needs a segment to go to.
+            log.roll_now(&self.syncer, now_ms)?;
+        }
+        self.drop_segments(log, drop_count)
+    }
+
+    /// A record dated ahead keeps its segment and all behind it, as in Kafka: who dates records
+    /// ahead may want them until then.
+    fn say_ahead(&self, newest: i64, now_ms: i64, offsets: Range<i64>, config: &LogConfig) {
+        let days = |ms: i64| ms as f64 / 86_400_000.0;
+        tracing::warn!(
+            "{}-{}: a record among the offsets {} to {} is dated {:.1} days ahead (timestamp \
+             {newest}), and retention.ms deletes neither it nor anything behind it for {:.1} days. \
+             To free the disk sooner set retention.bytes, or delete the records before offset {}; \
+             message.timestamp.after.max.ms, now {}, refuses such records (said once)",
+            self.topic(),
+            self.partition(),
+            offsets.start,
+            offsets.end - 1,
+            days(newest.saturating_sub(now_ms)),
+            days(newest.saturating_sub(now_ms).saturating_add(config.retention_ms)),
+            offsets.end,
+            config.timestamp_after_max_ms,
+        );
+    }
+
+    /// Moves the log start to `before` (-1: the high watermark) durably, and drops whole segments
+    /// below. Returns the new log start.
+    pub fn delete_records(&self, before: i64) -> Result<i64, LogError> {
+        let _cleaning = self.cleaning.lock();
+        if let Some(e) = self.failed() {
+            return Err(e);
+        }
+        // The log start never lies above what a power cut leaves.
+        self.flush_to(self.offsets()?.high_watermark)?;
+        let log = self.log()?;
+        let view = self.syncer.view().clone();
+        let before = if before == -1 { view.hw.offset } else { before };
+        if before < 0 || before > view.hw.offset {
+            return Err(LogError::OutOfRange {
+                offset: before,
+                log_start: view.log_start,
+                log_end: view.hw.offset,
+            });
+        }
+        if before <= view.log_start {
+            // Retention may have moved it here, and that its segments are gone may not be durable
+            // yet.
+            if self.folder.store.points.log_start(self.topic(), self.partition()) < before {
+                self.folder.store.points.set_log_start(self.topic(), self.partition(), before)?;
+            }
+            return Ok(view.log_start);
+        }
+        // On disk before the answer: records that somebody was told are gone must not come back.
+        // And before readers see it: if it cannot be written, the next attempt must not find it
+        // done.
+        if !bugs::on(Bug::LogStartNotKept) {
+            self.folder.store.points.set_log_start(self.topic(), self.partition(), before)?;
+        }
+        self.syncer.set_log_start(before);
+        let whole = view.segments.windows(2).take_while(|w| w[1].base <= before).count();
+        drop(log);
+        if whole > 0 {
+            self.keep_producers();
+        }
+        self.drop_segments(self.log()?, whole)?;
+        Ok(before)
+    }
+
+    /// Batches are about to go from which the state of producers could be replayed, so it is made
+    /// durable. On a full disk they go nevertheless: that makes room.
+    fn keep_producers(&self) {
+        if self.log().is_ok_and(|log| !log.producers().is_empty())
+            && let Err(e) = self.take_durable_snapshot()
+        {
+            tracing::warn!("the producers of {} are not kept durably: {e}", self.path().display());
+        }
+    }
+
+    /// Takes the first `count` segments out of the log; their files go once the lock is free. Files
+    /// that cannot be removed are tried again before others go, oldest first: a hole among the
+    /// segments would look like lost records to the next recovery.
+    fn drop_segments(
+        &self,
+        mut log: MappedMutexGuard<'_, Log>,
+        count: usize,
+    ) -> Result<Retained, LogError> {
+        if count > 0 {
+            self.settle(true)?;
+        }
+        let dropped = log.drop_first(&self.syncer, count)?;
+        drop(log);
+        let mut done = Retained::default();
+        for (i, s) in dropped.iter().enumerate() {
+            if let Err(e) = s.remove_files(&*self.folder.store.disk) {
+                self.log()?.keep_leftovers(&dropped[i..]);
+                return Err(e);
+            }
+            done.segments_deleted += 1;
+            done.bytes_deleted += s.size();
+        }
+        if done.segments_deleted > 0 {
+            self.syncer.request_sync(true);
+        }
+        Ok(done)
+    }
+}
