@@ -2,10 +2,11 @@
 //! Owns: the order of start and stop, the listeners. Does not own: what is served (`node`, `api`).
 
 use crate::admin;
+use crate::blocking::Blocking;
 use crate::cluster::{Sockets, Spot, join};
 use crate::config::{Config, Listener};
 use crate::node::{Node, NodeService};
-use crate::open::{Blocking, Env};
+use crate::open::Env;
 use crate::registry;
 use crate::security::owner::{self, Access, Certificate};
 use parking_lot::Mutex;

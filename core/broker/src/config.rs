@@ -5,9 +5,9 @@
 use crate::cluster::kafka::{self, KafkaNodes};
 pub use crate::listeners::Listener;
 use crate::listeners::{self, Protocol, Texts};
-use crate::replication::throttle::{Side, Throttles};
 use crate::security::rights::Authorizer;
 use crate::security::{self, Door, certificates};
+use crate::throttle::{Side, Throttles};
 use parking_lot::RwLock;
 use std::net::{IpAddr, ToSocketAddrs};
 use std::path::PathBuf;

@@ -10,14 +10,13 @@
 
 use crate::config::Config;
 use crate::identity::{FORMAT_KEY, Identity, MEMBER_FORMAT, new_id};
-use crate::open::open_error;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use wellhead_base::env::{Clock, Disk, Rng};
 use wellhead_base::meter::Durations;
-use wellhead_base::{Error, Result, TopicId};
+use wellhead_base::{Code, Error, Result, TopicId};
 use wellhead_log::{LogConfig, LogDir, LogDirOptions, LogError, PartitionLog, glance};
 use wellhead_state::image::{Image, METADATA_TOPIC, Partition};
 
@@ -463,4 +462,26 @@ fn twice(topic: &str, partition: i32, one: &Path, other: &Path) -> Error {
         one.display(),
         other.display()
     ))
+}
+
+/// Why a data directory cannot be opened, for the person who asked for it.
+pub(crate) fn open_error(dir: &Path, e: &LogError) -> Error {
+    let dir = dir.display();
+    match e {
+        LogError::Locked(_) => Error::new(
+            Code::CONFLICT,
+            format!("the data directory {dir} is in use by another broker (this process or another one); close that one or choose another directory"),
+        ),
+        LogError::Io { source, what, path } => {
+            // These words alone are for what another directory would help against.
+            let (cannot, hint) = match source.kind() {
+                std::io::ErrorKind::PermissionDenied | std::io::ErrorKind::ReadOnlyFilesystem => ("open", ": it must be writable"),
+                std::io::ErrorKind::NotADirectory | std::io::ErrorKind::AlreadyExists => ("open", ": it is not a directory"),
+                std::io::ErrorKind::StorageFull => ("use", ": the disk is full"),
+                _ => ("use", ""),
+            };
+            Error::new(Code::FS, format!("cannot {cannot} the data directory {dir}{hint} ({what} {}: {source})", path.display()))
+        }
+        _ => Error::new(Code::FS, format!("cannot use the data directory {dir}: {e}")),
+    }
 }

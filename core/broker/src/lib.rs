@@ -4,6 +4,7 @@
 mod admin;
 pub mod api;
 mod background;
+mod blocking;
 mod broker;
 pub mod care;
 pub mod cluster;
@@ -26,10 +27,13 @@ pub mod replicas;
 mod replication;
 mod security;
 pub mod sessions;
+mod throttle;
+mod waiters;
 
+pub use blocking::Blocking;
 pub use broker::Broker;
 pub use identity::DATA_FORMAT;
 pub use node::Node;
-pub use open::{Blocking, Env};
+pub use open::Env;
 pub use security::owner::{Access as OwnerAccess, Certificate};
 pub use wellhead_log::raise_open_files_limit;

@@ -4,9 +4,8 @@
 //! to, and a directory that is refused has not been changed by a byte.
 
 use crate::config::Config;
-use crate::dirs::{Dirs, Places};
+use crate::dirs::{Dirs, Places, open_error};
 use crate::metadata::{self, Bounds, Replayed, refused};
-use crate::open::open_error;
 use std::path::Path;
 use std::sync::Arc;
 use tracing::dispatcher::{Dispatch, with_default};

@@ -1,6 +1,7 @@
 //! One node: everything a handler needs. Owns: the metadata, the open partitions, producer ids, fetch sessions, the coordinator; the
 //! commands that change the metadata with what follows from them. Does not own: listeners and the order of start and stop (`broker`).
 
+use crate::blocking::Blocking;
 use crate::cluster::hello::Me;
 use crate::cluster::{Cluster, Dial, Spot, ask};
 use crate::config::{Config, log_config};
@@ -10,13 +11,13 @@ use crate::identity::new_id;
 use crate::metadata::{Applied, Metadata};
 use crate::meters::{Metered, Meters, metered};
 use crate::newcomers::Newcomers;
-use crate::open::Blocking;
-use crate::partitions::{Partition, Partitions, Waiters};
+use crate::partitions::{Partition, Partitions};
 use crate::remarks::remarks;
 use crate::security::logins::Logins;
 use crate::security::quotas::{Quotas, Taken};
 use crate::security::rights::operator;
 use crate::sessions::Sessions;
+use crate::waiters::Waiters;
 use bytes::BytesMut;
 use parking_lot::Mutex;
 use std::collections::HashMap;

@@ -4,6 +4,8 @@
 //! The seeded simulation opens the same node on another [`Env`]: a disk in memory, a clock and a runtime that stand still until they
 //! are told to move, commits and blocking work in line.
 
+pub use crate::blocking::Blocking;
+
 use crate::background;
 use crate::cluster::{Cluster, Dial, Spot};
 use crate::config::Config;
@@ -15,8 +17,8 @@ use std::path::Path;
 use std::sync::Arc;
 use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
+use wellhead_base::Result;
 use wellhead_base::env::{Clock, Disk, Rng};
-use wellhead_base::{Code, Error, Result};
 use wellhead_log::{CommitMode, LogDirOptions, LogError};
 
 /// At an orderly end the metadata log is snapshotted when it has grown by this much, so that the next start reads little.
@@ -34,32 +36,6 @@ pub struct Env {
     pub open_files: u64,
     /// How it reaches other nodes.
     pub dial: Arc<dyn Dial>,
-}
-
-/// Where work that blocks on the disk runs.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Blocking {
-    /// On threads of the runtime's that may block.
-    Threads,
-    /// As a task among the others: with a runtime of one thread everything then happens in an order that repeats.
-    Inline,
-}
-
-impl Blocking {
-    /// Runs `f`, which blocks, where it may. It goes on when the handle is dropped.
-    pub fn spawn<T: Send + 'static>(self, runtime: &Handle, f: impl FnOnce() -> T + Send + 'static) -> JoinHandle<T> {
-        match self {
-            Blocking::Threads => runtime.spawn_blocking(f),
-            Blocking::Inline => runtime.spawn(async move { f() }),
-        }
-    }
-    /// Runs `f`, which blocks, here; the runtime is told, so that the other tasks of this worker go on elsewhere.
-    pub fn in_place<T>(self, f: impl FnOnce() -> T) -> T {
-        match self {
-            Blocking::Threads => tokio::task::block_in_place(f),
-            Blocking::Inline => f(),
-        }
-    }
 }
 
 /// How many partitions may wait for their own sync: each keeps up to three files open, and a third of what the process may have
@@ -168,27 +144,5 @@ fn options(config: &Config) -> LogDirOptions {
         maps: false,
         journal_bytes: config.int("wellhead.journal.bytes").max(0) as u64,
         ..LogDirOptions::default()
-    }
-}
-
-/// Why a data directory cannot be opened, for the person who asked for it.
-pub(crate) fn open_error(dir: &Path, e: &LogError) -> Error {
-    let dir = dir.display();
-    match e {
-        LogError::Locked(_) => Error::new(
-            Code::CONFLICT,
-            format!("the data directory {dir} is in use by another broker (this process or another one); close that one or choose another directory"),
-        ),
-        LogError::Io { source, what, path } => {
-            // These words alone are for what another directory would help against.
-            let (cannot, hint) = match source.kind() {
-                std::io::ErrorKind::PermissionDenied | std::io::ErrorKind::ReadOnlyFilesystem => ("open", ": it must be writable"),
-                std::io::ErrorKind::NotADirectory | std::io::ErrorKind::AlreadyExists => ("open", ": it is not a directory"),
-                std::io::ErrorKind::StorageFull => ("use", ": the disk is full"),
-                _ => ("use", ""),
-            };
-            Error::new(Code::FS, format!("cannot {cannot} the data directory {dir}{hint} ({what} {}: {source})", path.display()))
-        }
-        _ => Error::new(Code::FS, format!("cannot use the data directory {dir}: {e}")),
     }
 }

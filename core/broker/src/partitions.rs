@@ -1,75 +1,23 @@
-//! The node's partitions as handlers use them: a log and those who wait for it. Owns: the registry of open partitions, waking.
+//! The node's partitions as handlers use them: a log and those who wait for it. Owns: the registry of open partitions, when their waiters are woken.
 //! Does not own: what exists (the metadata image), the bytes (`log`).
 //!
 //! Invariant: a waiter registers first and looks second, and the log advances first and wakes second, so no advance is missed.
 
-use crate::open::Blocking;
+pub use crate::waiters::{Wait, Waiters};
+
+use crate::blocking::Blocking;
 use crate::replicas::{Followers, Seat, Standing};
-use parking_lot::{Mutex, RwLock};
+use parking_lot::RwLock;
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
-use tokio::sync::Notify;
 use tokio::time::Instant;
 use wellhead_base::env::Clock;
 use wellhead_base::limits::SETTLE_MS_MAX;
 use wellhead_base::meter::Counter;
 use wellhead_base::{Code, TopicId};
 use wellhead_log::{AppendError, AppendInfo, Appended, LogError, Origin, PartitionLog};
-
-/// Who is to be woken when something moved.
-#[derive(Debug, Default)]
-pub struct Waiters {
-    list: Mutex<Vec<Arc<Notify>>>,
-}
-
-impl Waiters {
-    pub fn wake(&self) {
-        for n in self.list.lock().iter() {
-            n.notify_one();
-        }
-    }
-    fn add(&self, n: &Arc<Notify>) {
-        self.list.lock().push(n.clone());
-    }
-    fn remove(&self, n: &Arc<Notify>) {
-        let mut list = self.list.lock();
-        if let Some(at) = list.iter().position(|x| Arc::ptr_eq(x, n)) {
-            list.swap_remove(at);
-        }
-    }
-}
-
-/// One request's wait for any of several things. It is woken at least once for each advance since it registered; dropping it takes
-/// it from every list.
-#[derive(Debug, Default)]
-pub struct Wait {
-    notify: Arc<Notify>,
-    on: Vec<Arc<Waiters>>,
-}
-
-impl Wait {
-    pub fn new() -> Wait {
-        Wait::default()
-    }
-    pub fn on(&mut self, waiters: &Arc<Waiters>) {
-        waiters.add(&self.notify);
-        self.on.push(waiters.clone());
-    }
-    /// Until woken, or `deadline`: false.
-    pub async fn woken(&self, deadline: Instant) -> bool {
-        tokio::time::timeout_at(deadline, self.notify.notified()).await.is_ok()
-    }
-}
-
-impl Drop for Wait {
-    fn drop(&mut self) {
-        for w in &self.on {
-            w.remove(&self.notify);
-        }
-    }
-}
 
 /// One partition.
 pub struct Partition {
@@ -258,33 +206,5 @@ impl Partitions {
     /// The open partitions with their topic's id and number.
     pub fn all(&self) -> Vec<(TopicId, i32, Arc<Partition>)> {
         self.open.read().iter().map(|((t, p), x)| (*t, *p, x.clone())).collect()
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[tokio::test(start_paused = true)]
-    async fn a_wait_is_woken_by_any_of_its_lists_and_leaves_them_when_dropped() {
-        let lists: Vec<Arc<Waiters>> = (0..3).map(|_| Arc::default()).collect();
-        let soon = || Instant::now() + Duration::from_millis(10);
-        for woken in &lists {
-            let mut wait = Wait::new();
-            for l in &lists {
-                wait.on(l);
-            }
-            assert!(!wait.woken(soon()).await);
-            woken.wake();
-            woken.wake();
-            assert!(wait.woken(soon()).await);
-            assert!(!wait.woken(soon()).await, "several wakes before it looks are one");
-            // A wake between registering and waiting is kept.
-            woken.wake();
-            tokio::task::yield_now().await;
-            assert!(wait.woken(soon()).await);
-            drop(wait);
-            assert!(lists.iter().all(|l| l.list.lock().is_empty()));
-        }
     }
 }

@@ -12,12 +12,13 @@
 use super::offset_for_leader_epoch::end_of;
 use super::{Body, Node, RequestContext, check_leader_epoch};
 use crate::cluster::kafka;
-use crate::partitions::{Partition, Wait};
+use crate::partitions::Partition;
 use crate::replicas::Elsewhere;
-use crate::replication::throttle::{self, Side};
 use crate::security::quotas::Taken;
 use crate::security::rights::Rights;
 use crate::sessions::{Asked, EPOCH_FINAL, Entry, Granted, TopicKey};
+use crate::throttle::{self, Side};
+use crate::waiters::Wait;
 use bytes::{Bytes, BytesMut};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -332,7 +333,8 @@ fn read_one(node: &Node, e: &mut Entry, limits: &Limits, left: i64, min_one: boo
         };
         if let Some(rack) = limits.rack.as_deref().filter(|_| standing.leads() && !follower) {
             let place = (&*e.topic.name, e.topic.id, e.partition);
-            if let Some(nearer) = node.nearer(&handle, place, rack, e.fetch_offset) {
+            let nearer = handle.nearer(&node.metadata.image(), place, rack, e.fetch_offset);
+            if let Some(nearer) = nearer {
                 return without(e, Header { nearer, ..where_it_is(Code::NO_ERROR) });
             }
         }
@@ -489,7 +491,11 @@ fn encode(
         w.topic(&run[0].topic.name, run[0].topic.id, run.len())?;
         for f in run {
             let h = &f.header;
-            let elsewhere = if Elsewhere::told_with(h.code) { node.elsewhere(&context.peer, &f.topic.name, f.topic.id, h.partition) } else { None };
+            let elsewhere = if Elsewhere::told_with(h.code) {
+                Elsewhere::of(&node.metadata.image(), &context.peer, &f.topic.name, f.topic.id, h.partition)
+            } else {
+                None
+            };
             let header = FetchPartitionHeader {
                 partition: h.partition,
                 error_code: h.code.get(),

@@ -133,7 +133,7 @@ fn find_leaders(node: &Node, context: &RequestContext, topics: &mut [Topic]) {
     }
     for topic in topics {
         for p in topic.partitions.iter_mut().filter(|p| p.outcome.as_ref().is_err_and(|e| Elsewhere::told_with(e.code))) {
-            p.elsewhere = node.elsewhere(&context.peer, &topic.name, topic.id, p.index);
+            p.elsewhere = Elsewhere::of(&node.metadata.image(), &context.peer, &topic.name, topic.id, p.index);
         }
     }
 }

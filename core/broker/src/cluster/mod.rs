@@ -32,8 +32,8 @@ mod voters;
 pub use dial::{Dial, Sockets};
 pub use join::Spot;
 
+use crate::blocking::Blocking;
 use crate::node::Node;
-use crate::open::Blocking;
 use crate::replication::Replication;
 use controller::Lead;
 use kafka::observer::Observer;

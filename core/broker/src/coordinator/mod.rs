@@ -23,7 +23,7 @@ mod shard;
 mod tests;
 
 use crate::node::Node;
-use crate::partitions::{Wait, Waiters};
+use crate::waiters::{Wait, Waiters};
 use parking_lot::Mutex;
 use shard::{Op, Shard};
 use std::collections::BTreeMap;

@@ -5,7 +5,8 @@
 //! whether this node still leads.
 
 use super::{Answered, EMBEDDED_HOST, Inner, LOAD_WAIT_MS, load};
-use crate::partitions::{Partition, Wait};
+use crate::partitions::Partition;
+use crate::waiters::Wait;
 use parking_lot::Mutex;
 use std::cmp::Reverse;
 use std::collections::{BinaryHeap, HashMap, VecDeque};

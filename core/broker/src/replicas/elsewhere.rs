@@ -1,8 +1,8 @@
 //! Who leads a partition instead of this node, for clients that ask the wrong one.
 
-use crate::node::Node;
 use wellhead_base::{Code, TopicId};
 use wellhead_net::Peer;
+use wellhead_state::image::Image;
 
 /// A partition's leader, and where this client finds it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -19,12 +19,9 @@ impl Elsewhere {
     pub fn told_with(code: Code) -> bool {
         matches!(code, Code::NOT_LEADER_FOR_PARTITION | Code::FENCED_LEADER_EPOCH)
     }
-}
 
-impl Node {
     /// None while nobody leads it, as far as this node knows. The topic goes by its name where the id is zero.
-    pub(crate) fn elsewhere(&self, peer: &Peer, name: &str, id: TopicId, partition: i32) -> Option<Elsewhere> {
-        let image = self.metadata.image();
+    pub(crate) fn of(image: &Image, peer: &Peer, name: &str, id: TopicId, partition: i32) -> Option<Elsewhere> {
         let topic = if id.is_zero() { image.topic(name) } else { image.topic_by_id(id) }?;
         let state = topic.partitions.get(usize::try_from(partition).ok()?)?;
         let broker = image.node(state.leader)?;

@@ -1,8 +1,8 @@
 //! Readers of a replica that is nearer to them than the leader (KIP-392): which one the leader names, and up to where a follower serves.
 
 use super::Partition;
-use crate::node::Node;
 use wellhead_base::{Code, TopicId};
+use wellhead_state::image::Image;
 use wellhead_state::replica::Replica;
 
 impl Partition {
@@ -21,13 +21,10 @@ impl Partition {
             _ => None,
         }
     }
-}
 
-impl Node {
     /// The replica in the reader's rack that it is to go on with; None: it stays with this node, which leads the partition. The topic goes by
     /// its name where the id is zero.
-    pub(crate) fn nearer(&self, partition: &Partition, (name, id, number): (&str, TopicId, i32), rack: &str, offset: i64) -> Option<i32> {
-        let image = self.metadata.image();
+    pub(crate) fn nearer(&self, image: &Image, (name, id, number): (&str, TopicId, i32), rack: &str, offset: i64) -> Option<i32> {
         let topic = if id.is_zero() { image.topic(name) } else { image.topic_by_id(id) }?;
         let state = topic.partitions.get(usize::try_from(number).ok()?)?;
         let near = |b: &i32| image.node(*b).is_some_and(|n| n.active() && n.rack.as_deref() == Some(rack));
@@ -35,6 +32,6 @@ impl Node {
             return None;
         }
         let among: Vec<i32> = state.replicas.iter().copied().filter(near).collect();
-        if among.is_empty() { None } else { partition.serves(&among, offset) }
+        if among.is_empty() { None } else { self.serves(&among, offset) }
     }
 }

@@ -4,7 +4,7 @@
 //! Owns: who is told of a partition's appends and watermarks, and what each session has not looked at since. Does not own: sessions
 //! (`sessions`), what is said (`api::fetch`).
 
-use crate::partitions::Waiters;
+use crate::waiters::Waiters;
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
 use std::sync::{Arc, Weak};

@@ -4,7 +4,7 @@
 //! everybody's records durable. `following` is held over those, and the hook does not take it.
 
 use super::news::Followers;
-use crate::partitions::Waiters;
+use crate::waiters::Waiters;
 use parking_lot::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::sync::{Arc, Weak};

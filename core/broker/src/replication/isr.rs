@@ -2,7 +2,7 @@
 //! is under way. Does not own: which ISR it is (`state::replica`). What the controller agreed to comes back by the metadata log.
 
 use super::{Key, Rim};
-use crate::partitions::{Wait, Waiters};
+use crate::waiters::{Wait, Waiters};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -2,7 +2,7 @@
 
 use super::fetcher::Fetcher;
 use super::{Key, Rim};
-use crate::partitions::Waiters;
+use crate::waiters::Waiters;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
