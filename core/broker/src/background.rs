@@ -1,17 +1,22 @@
-//! What a node does by itself: retention, compaction, recovery after an unclean stop. Owns: when. Does not own: what (`log`).
+//! What a node does by itself: retention, compaction, recovery after an unclean stop, a look at the files of keys. Owns: when. Does not own: what (`log`, `security`).
 //! One task each; the work itself runs on a thread that may block, one partition after the other, so that it never takes more than
 //! one core from the clients.
 
 use crate::config::{int_now, log_config, millis_now, text_now};
+use crate::login::owner;
 use crate::node::Node;
+use crate::security::Door;
 use std::collections::HashSet;
-use std::sync::Arc;
+use std::path::Path;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::task::JoinHandle;
 use wellhead_log::{LogConfig, PartitionLog};
 use wellhead_quorum::QUORUM_TOPIC;
 use wellhead_state::image::METADATA_TOPIC;
 
+/// Files with keys and certificates are looked at so often.
+const KEYS_LOOK: Duration = Duration::from_secs(10);
 /// Starts the tasks. They end when they are aborted.
 pub fn start(node: &Arc<Node>) -> Vec<JoinHandle<()>> {
     let every = |period: fn(&Node) -> Duration, work: fn(&Node)| {
@@ -26,7 +31,7 @@ pub fn start(node: &Arc<Node>) -> Vec<JoinHandle<()>> {
             }
         })
     };
-    let mut tasks = vec![every(retention_period, retain), node.runtime.spawn(crate::security::keep_fresh(Arc::downgrade(node)))];
+    let mut tasks = vec![every(retention_period, retain), node.runtime.spawn(keep_fresh(Arc::downgrade(node)))];
     if node.config.bool("log.cleaner.enable") {
         tasks.push(node.runtime.spawn(compactions(node.clone())));
     }
@@ -155,6 +160,29 @@ fn compact(node: &Node, log: &PartitionLog) -> (u64, bool) {
             tracing::warn!(topic = log.topic(), partition = log.partition(), "compaction failed: {e}");
             (0, false)
         }
+    }
+}
+
+/// Looks after files of keys and certificates that change, until the node is gone.
+async fn keep_fresh(node: Weak<Node>) {
+    loop {
+        tokio::time::sleep(KEYS_LOOK).await;
+        let Some(node) = node.upgrade() else { return };
+        if !node.config.doors.iter().any(Door::has_keys) {
+            return;
+        }
+        let looking = node.clone();
+        let _ = node
+            .spawn_blocking(move || {
+                looking.config.renew_certificates(&looking.metadata.image());
+                owner::tell(Path::new(looking.home()), &looking);
+                for (door, listener) in looking.config.doors.iter().zip(&looking.config.listeners) {
+                    if let Some(b) = &door.bearer {
+                        b.renew(&listener.text);
+                    }
+                }
+            })
+            .await;
     }
 }
 

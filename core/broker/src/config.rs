@@ -2,11 +2,11 @@
 //! property's value comes from (topic, broker, default) and its reading into a `LogConfig`. Does not own: the property table (base),
 //! dynamic configs (the metadata image).
 
-use crate::cluster::kafka::{self, KafkaNodes};
 pub use crate::listeners::Listener;
 use crate::listeners::{self, Protocol, Texts};
+use crate::security::kafka_nodes::{self, KafkaNodes};
 use crate::security::rights::Authorizer;
-use crate::security::{self, Door, certificates};
+use crate::security::{self, Door};
 use crate::throttle::{Side, Throttles};
 use parking_lot::RwLock;
 use std::net::{IpAddr, ToSocketAddrs};
@@ -25,8 +25,8 @@ pub struct Config {
     pub node_id: i32,
     /// The cluster that an empty directory belongs to from now on, once one of its nodes has agreed.
     pub joins: Option<String>,
-    /// Where the metadata end with which it goes on without Apache Kafka's controllers.
-    pub takes_over: Option<kafka::takeover::End>,
+    /// Where the metadata end with which it goes on without Apache Kafka's controllers: the offset of the next record, and an epoch.
+    pub takes_over: Option<(i64, i32)>,
     /// Nodes of the cluster to join.
     pub join: Vec<Address>,
     /// Apache Kafka's brokers that may take part.
@@ -150,8 +150,8 @@ impl Config {
             joins: None,
             takes_over: None,
             join,
-            kafka_controllers: Address::parse_list(&read.text(kafka::CONTROLLERS))?,
-            kafka: KafkaNodes::read(&read.text(kafka::PROPERTY), read.int("node.id") as i32)?,
+            kafka_controllers: Address::parse_list(&read.text(kafka_nodes::CONTROLLERS))?,
+            kafka: KafkaNodes::read(&read.text(kafka_nodes::PROPERTY), read.int("node.id") as i32)?,
             auto_create_topics: read.bool("auto.create.topics.enable"),
             delete_topics: read.bool("delete.topic.enable"),
             fetch_max_bytes: read.int("fetch.max.bytes") as i32,
@@ -193,10 +193,14 @@ impl Config {
             Ok(new) => *self.admission.write() = Arc::new(new),
             Err(e) => tracing::warn!("the bounds of connections stay as they were: {e}"),
         }
-        certificates::renew(self, image);
+        self.renew_certificates(image);
         for side in [Side::Leader, Side::Follower] {
             self.throttles.set(side, int_now(self, image, side.rate()));
         }
+    }
+    /// Takes on keys and certificates whose files have changed, and others that the metadata name.
+    pub(crate) fn renew_certificates(&self, image: &Image) {
+        security::renew(&self.doors, &self.listeners, image.broker_configs(Some(self.node_id)));
     }
 
     /// The value of a whole-number property; -1 where it has none. `name` must be in the table.

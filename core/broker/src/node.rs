@@ -467,6 +467,11 @@ impl Node {
 }
 
 impl Node {
+    /// Notes what a client has taken of this node; see [`Quotas::took`].
+    pub(crate) fn took(&self, peer: &Peer, client: &str, what: Taken, amount: f64) -> i32 {
+        self.quotas.took(&self.metadata, &*self.clock, peer, client, what, amount)
+    }
+
     /// Takes note of what a connection asks for, while connections are new.
     pub(crate) fn saw_request(&self, connection: u64, client_id: &str, api: ApiKey) {
         if api != ApiKey::ApiVersions && !self.any_newcomers.load(Ordering::Relaxed) {

@@ -10,10 +10,10 @@
 
 use crate::config::Listener;
 use crate::http::{self, Door, with_type};
+use crate::login::web;
 use crate::node::Node;
 use crate::partitions::Partition;
 use crate::security::rights::Rights;
-use crate::security::web;
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full, LengthLimitError, Limited};
 use hyper::header::{CONTENT_TYPE, HeaderValue, WWW_AUTHENTICATE};

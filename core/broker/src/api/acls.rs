@@ -22,7 +22,7 @@ const MATCH: i8 = 2;
 
 /// Whether the client may ask at all.
 fn allowed(node: &Node, context: &RequestContext, operation: Operation) -> Result<(), Error> {
-    if node.knows_nobody() {
+    if node.config.authorizer.knows_nobody(&node.metadata, &node.config.doors) {
         let why = "No Authorizer is configured: nobody says who he is here. A listener with logins or certificates (SASL_SSL), or \
                    authorizer.class.name, changes that.";
         return Err(Error::new(Code::SECURITY_DISABLED, why));

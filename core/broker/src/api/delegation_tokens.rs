@@ -2,7 +2,7 @@
 //! one: it lets others in as him for a while.
 
 use super::{Body, Node, RequestContext};
-use crate::security::tokens;
+use crate::login::tokens;
 use std::sync::Arc;
 use wellhead_auth::Principal;
 use wellhead_auth::acl::{Kind, Operation};

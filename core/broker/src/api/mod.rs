@@ -60,6 +60,8 @@ mod transactions;
 mod unregister_broker;
 mod update_features;
 
+pub use crate::security::rights::Need;
+
 use crate::cluster::forward;
 use crate::coordinator::EMBEDDED_HOST;
 use crate::node::Node;
@@ -105,9 +107,6 @@ pub struct Row {
     pub needs: &'static [Need],
     handler: Handler,
 }
-
-/// An operation on a kind of resource.
-pub type Need = (Operation, Kind);
 
 const fn any(key: ApiKey, needs: &'static [Need], handler: Handler) -> Row {
     Row { key, who: Who::Anybody, at: At::Here, needs, handler }
@@ -222,7 +221,7 @@ impl RequestContext {
     /// What this client may do, of what its API needs.
     pub fn rights(&self, node: &Node) -> Rights {
         let needs = ApiKey::from_i16(self.header.api_key).and_then(row).map_or(NOTHING, |r| r.needs);
-        node.rights(&self.peer, needs)
+        node.config.authorizer.rights(&node.metadata, &self.peer, needs)
     }
     /// The answer to this request.
     pub fn answer<M: Message>(&self, response: &M) -> Answer {

@@ -4,7 +4,7 @@
 
 use super::alter_configs::may_alter;
 use super::{Body, Node, RequestContext, Row, decide, handle};
-use crate::security::certificates;
+use crate::security;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use wellhead_base::Code;
@@ -58,7 +58,7 @@ impl Own {
         let node = node.clone();
         Answer::Alone(Box::pin(async move {
             let trying = node.clone();
-            let tried = node.spawn_blocking(move || certificates::try_out(&trying.config, &settings)).await;
+            let tried = node.spawn_blocking(move || security::try_out(&trying.config.doors, &trying.config.listeners, &settings)).await;
             let Err(why) = tried.unwrap_or_else(|e| Err(e.to_string())) else { return decide(&node, row, context, body) };
             let message = format!("Nothing was changed, as broker {} cannot use it: {why}", node.node_id());
             let refused = |(resource_type, resource_name)| AlterConfigsResourceResponse {

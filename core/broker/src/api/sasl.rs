@@ -1,11 +1,12 @@
-//! SaslHandshake and SaslAuthenticate: how users log in (`security::logins`), and how nodes of a cluster
+//! SaslHandshake and SaslAuthenticate: how users log in (`login`), and how nodes of a cluster
 //! know each other (`cluster::hello`). Where a listener asks for no logins its clients are answered as
 //! Kafka's broker without SASL does it.
 
 use super::{Body, Node, RequestContext};
 use crate::cluster::hello::{self, MECHANISM, Me};
+use crate::login::{self, Heard};
 use crate::security::Door;
-use crate::security::logins::{self, Heard};
+use crate::security::logins::address;
 use crate::security::rights::operator;
 use bytes::{Bytes, BytesMut};
 use std::sync::Arc;
@@ -114,7 +115,7 @@ pub(super) fn raw(node: &Arc<Node>, peer: &Arc<Peer>, words: BytesMut) -> Answer
 /// What to say to a user's words, and how long his login is good. Err: what he is told, and the log.
 async fn log_in(node: &Arc<Node>, peer: &Arc<Peer>, words: &[u8]) -> Result<(Vec<u8>, Option<i64>), (String, String)> {
     let Some(door) = door(node, peer) else { return Err((String::new(), "there are no logins on this listener".into())) };
-    let (told, why) = match logins::hear(node, door, peer, words).await {
+    let (told, why) = match login::hear(node, door, peer, words).await {
         Heard::Say(say) => return Ok((say, None)),
         Heard::In { say, who, good_ms } => {
             let before = peer.principal();
@@ -129,7 +130,7 @@ async fn log_in(node: &Arc<Node>, peer: &Arc<Peer>, words: &[u8]) -> Result<(Vec
         }
         Heard::Out { told, why } => (told, why),
     };
-    logins::failed(node, logins::address(peer)).await;
+    login::failed(node, address(peer)).await;
     Err((told, format!("it was not let in: {why}")))
 }
 

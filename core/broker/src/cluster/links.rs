@@ -4,18 +4,18 @@
 //! - One connection for each node and lane. Whoever needs it while it is being made waits for the same
 //!   attempt, within his own time; the attempt goes on when he leaves.
 //! - Nothing but the handshake is sent before both sides have proven the secret, and the other one to be
-//!   the node that is meant. Only brokers of Apache Kafka, which an operator has named (`kafka`), are
+//!   the node that is meant. Only brokers of Apache Kafka, which an operator has named (`security::kafka_nodes`), are
 //!   believed without it.
 //! - `Refused` is said only when every address of the node refused: others take it as proof that its
 //!   process has ended. Silence is `Lost`.
 
 use super::dial::{Dial, Sockets};
 use super::hello::{self, Me, Proven};
-use super::kafka::KafkaNodes;
 use super::secret::{Secret, Token};
 use super::secret_file;
 use crate::api::node::{KEY, Kind};
 use crate::node::Node;
+use crate::security::kafka_nodes::KafkaNodes;
 use bytes::{Bytes, BytesMut};
 use parking_lot::Mutex;
 use std::collections::HashMap;

@@ -2,8 +2,7 @@
 //! that change and others that AlterConfigs names while the node runs. Does not own: who comes in
 //! (`mod`), TLS itself (`net::tls`).
 
-use super::{Named, modified, read_file};
-use crate::config::Config;
+use super::files::{Named, modified, read_file};
 use crate::listeners::Listener;
 use parking_lot::RwLock;
 use std::collections::BTreeMap;
@@ -12,7 +11,6 @@ use std::time::SystemTime;
 use wellhead_auth::Secret;
 use wellhead_base::props::broker::live_of_listener;
 use wellhead_net::tls::{self, Choice, ClientAuth, ServerSettings};
-use wellhead_state::image::Image;
 
 /// What says which keys and certificates a listener has, and how it speaks TLS.
 const NAMES: [&str; 11] = [
@@ -135,7 +133,7 @@ impl Encryption {
     }
 
     /// Takes on files that have changed, and others than before. What cannot be read leaves everything as it was.
-    fn renew(&self, listener: &str, live: Given) {
+    pub fn renew(&self, listener: &str, live: Given) {
         let all = together(&self.given, &live);
         let files = times(&all);
         if let now = self.now.read()
@@ -159,39 +157,18 @@ impl Encryption {
             }
         }
     }
+
+    /// What would be wrong with the certificate's time, or the error of what cannot be read.
+    pub fn try_out(&self, live: &Given) -> Named<Option<String>> {
+        server(&together(&self.given, live)).map(|(_, _, concern)| concern)
+    }
 }
 
 /// What was set for this listener while the node runs.
-fn live(settings: Option<&BTreeMap<String, String>>, listener: &Listener) -> Given {
+pub(super) fn live(settings: Option<&BTreeMap<String, String>>, listener: &Listener) -> Given {
     let of_it = |(name, value): (&String, &String)| {
         let (of, property) = live_of_listener(name)?;
         (listener.name.as_ref() == Some(&of) && !value.is_empty()).then(|| (property.name, Secret(value.clone())))
     };
     settings.into_iter().flatten().filter_map(of_it).collect()
-}
-
-/// Takes on what has changed at all listeners.
-pub(crate) fn renew(config: &Config, image: &Image) {
-    for (door, listener) in config.doors.iter().zip(&config.listeners) {
-        if let Some(tls) = &door.tls {
-            tls.renew(&listener.text, live(image.broker_configs(Some(config.node_id)), listener));
-        }
-    }
-}
-
-/// Whether the listeners could use what these settings of the node name.
-pub(crate) fn try_out(config: &Config, settings: &BTreeMap<String, String>) -> Result<(), String> {
-    let has_tls = |name: &str| config.doors.iter().zip(&config.listeners).any(|(d, l)| d.tls.is_some() && l.name.as_deref() == Some(name));
-    if let Some((name, _)) = settings.keys().filter_map(|name| live_of_listener(name)).find(|(l, _)| !has_tls(l)) {
-        return Err(format!("there is no listener {name} with TLS"));
-    }
-    for (door, listener) in config.doors.iter().zip(&config.listeners) {
-        if let Some(tls) = &door.tls {
-            let tried = server(&together(&tls.given, &live(Some(settings), listener)));
-            if let Some(why) = tried.map_err(|(name, why)| format!("{}: {name}: {why}", listener.text))?.2 {
-                return Err(format!("{}: {why}", listener.text));
-            }
-        }
-    }
-    Ok(())
 }

@@ -1,33 +1,26 @@
-//! Who may come in by each listener, and as whom: TLS, logins, the names of users. Owns: what the
-//! properties say of it (`listener.name.NAME.*` before the others). Does not own: keys and certificates
-//! (`certificates`), the words of a login (`auth`, `api::sasl`), what users may do
-//! (`rights`).
+//! Who may come in by each listener, as whom, and what he may do. Owns: what the properties say of a listener (`listener.name.NAME.*`
+//! before the others), its keys and certificates, the logins that are under way, rights and quotas. Does not own: how a login goes
+//! (`login`, `api::sasl`).
+//!
+//! The configuration and the node keep these parts, so none of them knows either: each is given the metadata or the clock that it needs.
 
-pub(crate) mod certificates;
+mod certificates;
+mod files;
+pub mod kafka_nodes;
 pub mod logins;
-pub mod owner;
 mod provider;
 pub mod quotas;
 pub mod rights;
-pub(crate) mod tokens;
-pub(crate) mod web;
 
 use crate::listeners::Listener;
-use certificates::Encryption;
+use certificates::{Encryption, live};
 use provider::Bearer;
 use std::collections::BTreeMap;
-use std::path::Path;
-use std::time::{Duration, SystemTime};
 use wellhead_auth::rules::Rules;
 use wellhead_auth::{Secret, jaas};
 use wellhead_base::props::broker;
 use wellhead_base::{Error, Result};
 use wellhead_net::tls;
-
-/// Files with keys and certificates are looked at so often.
-const LOOK: Duration = Duration::from_secs(10);
-/// A file of keys is never larger.
-const FILE_BYTES_MAX: u64 = 16 << 20;
 
 /// What was set, for all listeners and for single ones.
 #[derive(Debug, Default, Clone)]
@@ -62,21 +55,6 @@ pub struct Door {
     pub reauth_ms: i64,
     pub bearer: Option<Bearer>,
     tls: Option<Encryption>,
-}
-
-/// Reads a file of keys or certificates; the error names it.
-pub(crate) fn read_file(path: &Path) -> Result<Vec<u8>, String> {
-    let named = |e: String| format!("{}: {e}", path.display());
-    let len = std::fs::metadata(path).map_err(|e| named(e.to_string()))?.len();
-    if len > FILE_BYTES_MAX {
-        return Err(named(format!("it has {len} bytes, and no file of keys has more than {FILE_BYTES_MAX}")));
-    }
-    std::fs::read(path).map_err(|e| named(e.to_string()))
-}
-
-/// When a file was written last; None: nobody can tell.
-fn modified(path: &Path) -> Option<SystemTime> {
-    std::fs::metadata(path).and_then(|m| m.modified()).ok()
 }
 
 /// Reads what the properties say of one listener. `text` gives the value of a property for all.
@@ -125,8 +103,6 @@ pub fn read(listener: &Listener, texts: &Texts, text: &dyn Fn(&'static str) -> S
     Ok(door)
 }
 
-type Named<T> = std::result::Result<T, (&'static str, String)>;
-
 impl Door {
     pub fn tls(&self) -> Option<tls::Server> {
         self.tls.as_ref().map(Encryption::server)
@@ -139,27 +115,34 @@ impl Door {
     pub fn knows_its_guests(&self) -> bool {
         self.sasl || self.tls.as_ref().is_some_and(|t| t.asks)
     }
+    /// Whether it has keys or certificates, which may change while the node runs.
+    pub(crate) fn has_keys(&self) -> bool {
+        self.tls.is_some() || self.bearer.is_some()
+    }
 }
 
-/// Looks after files that change, until the node is gone.
-pub(crate) async fn keep_fresh(node: std::sync::Weak<crate::node::Node>) {
-    loop {
-        tokio::time::sleep(LOOK).await;
-        let Some(node) = node.upgrade() else { return };
-        if node.config.doors.iter().all(|d| d.tls.is_none() && d.bearer.is_none()) {
-            return;
+/// Takes on the certificates that have changed at all listeners. `settings` are those of the node that were set while it runs.
+pub(crate) fn renew(doors: &[Door], listeners: &[Listener], settings: Option<&BTreeMap<String, String>>) {
+    for (door, listener) in doors.iter().zip(listeners) {
+        if let Some(tls) = &door.tls {
+            tls.renew(&listener.text, live(settings, listener));
         }
-        let looking = node.clone();
-        let _ = node
-            .spawn_blocking(move || {
-                certificates::renew(&looking.config, &looking.metadata.image());
-                owner::tell(Path::new(looking.home()), &looking);
-                for (door, listener) in looking.config.doors.iter().zip(&looking.config.listeners) {
-                    if let Some(b) = &door.bearer {
-                        b.renew(&listener.text);
-                    }
-                }
-            })
-            .await;
     }
+}
+
+/// Whether the listeners could use the certificates that these settings of the node name.
+pub(crate) fn try_out(doors: &[Door], listeners: &[Listener], settings: &BTreeMap<String, String>) -> Result<(), String> {
+    let has_tls = |name: &str| doors.iter().zip(listeners).any(|(d, l)| d.tls.is_some() && l.name.as_deref() == Some(name));
+    if let Some((name, _)) = settings.keys().filter_map(|name| broker::live_of_listener(name)).find(|(l, _)| !has_tls(l)) {
+        return Err(format!("there is no listener {name} with TLS"));
+    }
+    for (door, listener) in doors.iter().zip(listeners) {
+        if let Some(tls) = &door.tls {
+            let tried = tls.try_out(&live(Some(settings), listener));
+            if let Some(why) = tried.map_err(|(name, why)| format!("{}: {name}: {why}", listener.text))? {
+                return Err(format!("{}: {why}", listener.text));
+            }
+        }
+    }
+    Ok(())
 }

@@ -1,7 +1,7 @@
 //! The identity provider whose tokens a listener takes. Owns: its keys, from a file or from its address,
 //! and when they are read again. Does not own: what is asked of a token (`auth::jwt`).
 
-use super::{Named, modified, read_file};
+use super::files::{Named, modified, read_file};
 use parking_lot::{Mutex, RwLock};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -84,7 +84,7 @@ impl Bearer {
     }
 
     /// Takes on keys that have changed. What cannot be read leaves everything as it was. Waits.
-    pub(super) fn renew(&self, listener: &str) {
+    pub(crate) fn renew(&self, listener: &str) {
         let read = match &self.from {
             From::File(path, time) => {
                 let now = modified(path);

@@ -3,9 +3,10 @@
 //! is, and until then no further request of that connection is begun.
 
 use super::rights::is_operator;
-use crate::node::Node;
+use crate::metadata::Metadata;
 use parking_lot::Mutex;
 use std::collections::HashMap;
+use wellhead_base::env::Clock;
 use wellhead_net::{Endpoint, Peer};
 
 /// Who shares an allowance; more are forgotten when they owe nothing.
@@ -68,13 +69,11 @@ impl Quotas {
         }
         all.entry(share).or_insert(Bucket { left: per_second, at_ms: now_ms }).take(amount, per_second, now_ms)
     }
-}
 
-impl Node {
     /// Notes what a client has taken, and holds him back if that is too much: the milliseconds to tell
     /// him. Costs one atomic load where there are no quotas.
-    pub(crate) fn took(&self, peer: &Peer, client: &str, what: Taken, amount: f64) -> i32 {
-        if !self.metadata.limited() {
+    pub(crate) fn took(&self, metadata: &Metadata, clock: &dyn Clock, peer: &Peer, client: &str, what: Taken, amount: f64) -> i32 {
+        if !metadata.limited() {
             return 0;
         }
         let who = peer.principal();
@@ -84,16 +83,16 @@ impl Node {
         let found = match (what, &peer.remote) {
             (Taken::Connected, Endpoint::Tcp(at)) => {
                 let ip = at.ip().to_string();
-                self.metadata.image().quota_of_address(&ip).map(|rate| (vec![Some(ip)], rate))
+                metadata.image().quota_of_address(&ip).map(|rate| (vec![Some(ip)], rate))
             }
             (Taken::Connected, Endpoint::Embedded(_)) => None,
-            _ => self.metadata.image().quota_of(what.name(), who.name(), client),
+            _ => metadata.image().quota_of(what.name(), who.name(), client),
         };
         let Some((shared, rate)) = found else { return 0 };
         // A hundred percent is one processor.
         let per_second = if what == Taken::Worked { rate * 10_000.0 } else { rate };
-        let now_ms = self.clock.mono_ms();
-        let ms = self.quotas.take((what, shared), amount, per_second, now_ms);
+        let now_ms = clock.mono_ms();
+        let ms = self.take((what, shared), amount, per_second, now_ms);
         if ms > 0 {
             peer.hold_until(now_ms.saturating_add(ms));
         }

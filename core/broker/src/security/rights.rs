@@ -6,8 +6,7 @@
 //! guarded is guarded here. The program that opened this broker, other nodes, and whoever has the
 //! cluster's token may do everything.
 
-use crate::api::Need;
-use crate::node::Node;
+use crate::metadata::Metadata;
 use crate::security::Door;
 use crate::security::logins::address;
 use std::collections::HashSet;
@@ -17,6 +16,9 @@ use wellhead_auth::Principal;
 use wellhead_auth::acl::{Acls, CLUSTER, Kind, Operation};
 use wellhead_base::{Code, Error, Result};
 use wellhead_net::Peer;
+
+/// An operation on a kind of resource.
+pub type Need = (Operation, Kind);
 
 /// The kind of principal that nobody can log in as.
 const OPERATOR: &str = "Operator";
@@ -51,6 +53,28 @@ impl Authorizer {
         }
         Ok(Authorizer { always: !class.is_empty(), super_users: all, unguarded })
     }
+
+    /// Of who sent a request.
+    pub(crate) fn rights(&self, metadata: &Metadata, peer: &Peer, needs: &'static [Need]) -> Rights {
+        // Next to nothing where nobody is restricted.
+        if self.always || metadata.guarded() {
+            return self.rights_of(metadata, peer.principal(), address(peer), needs);
+        }
+        Rights::all()
+    }
+    /// Without an address it is somebody in this process.
+    pub(crate) fn rights_of(&self, metadata: &Metadata, who: Principal, from: Option<IpAddr>, needs: &'static [Need]) -> Rights {
+        let free = !self.always && !metadata.guarded() || is_operator(&who) || self.super_users.contains(who.as_str());
+        let Some(host) = from.filter(|_| !free).map(|ip| ip.to_string()) else { return Rights::all() };
+        let acls = metadata.image().acls().clone();
+        Rights(Some(Arc::new(Limited { who, host, acls, unguarded: self.unguarded, needs })))
+    }
+
+    /// Why access control entries would mean nothing here: nobody says who he is.
+    pub(crate) fn knows_nobody(&self, metadata: &Metadata, doors: &[Door]) -> bool {
+        let known = doors.iter().any(Door::knows_its_guests);
+        !known && !self.always && !metadata.guarded()
+    }
 }
 
 /// What one client may do now.
@@ -65,32 +89,6 @@ struct Limited {
     unguarded: bool,
     /// What may be asked.
     needs: &'static [Need],
-}
-
-impl Node {
-    /// Of who sent a request.
-    pub(crate) fn rights(&self, peer: &Peer, needs: &'static [Need]) -> Rights {
-        // Next to nothing where nobody is restricted.
-        if self.config.authorizer.always || self.metadata.guarded() {
-            return self.rights_of(peer.principal(), address(peer), needs);
-        }
-        Rights::all()
-    }
-    /// Without an address it is somebody in this process.
-    pub(crate) fn rights_of(&self, who: Principal, from: Option<IpAddr>, needs: &'static [Need]) -> Rights {
-        let authorizer = &self.config.authorizer;
-        let free = !authorizer.always && !self.metadata.guarded() || is_operator(&who) || authorizer.super_users.contains(who.as_str());
-        let Some(host) = from.filter(|_| !free).map(|ip| ip.to_string()) else { return Rights::all() };
-        let acls = self.metadata.image().acls().clone();
-        Rights(Some(Arc::new(Limited { who, host, acls, unguarded: authorizer.unguarded, needs })))
-    }
-
-    /// Why access control entries would mean nothing here: nobody says who he is.
-    pub(crate) fn knows_nobody(&self) -> bool {
-        let config = &self.config;
-        let known = config.doors.iter().any(Door::knows_its_guests);
-        !known && !config.authorizer.always && !self.metadata.guarded()
-    }
 }
 
 impl Limited {

@@ -1,76 +1,18 @@
-//! Apache Kafka's own brokers as members of this cluster. Owns: which connections may speak for them, and what they alone ask for.
-//! Does not own: the rules that hold for every broker (`state::controller`), what replicas say to each other (`replication`).
-//!
-//! They cannot prove to have the cluster's token. So an operator names each of them with the address that it connects from
-//! (`wellhead.kafka.nodes`), and a connection from there is believed, for that id alone. Nobody is named by default. Whoever speaks for
-//! them may not vote and gets no token: a voter's messages and joins ask for the proof itself (`api::node`).
+//! Apache Kafka's own brokers as members of this cluster. Owns: this node as a broker under their controllers, and how it takes over from them.
+//! Does not own: which connections may speak for them (`security::kafka_nodes`), the rules that hold for every broker (`state::controller`), what replicas say to each other (`replication`).
 
 pub(crate) mod joins;
 pub(crate) mod log;
 pub(crate) mod observer;
 pub(crate) mod takeover;
 
+pub use crate::security::kafka_nodes::{CONTROLLERS, KafkaNodes, PROPERTY};
+
 use crate::node::Node;
-use std::net::{IpAddr, ToSocketAddrs};
-use wellhead_base::{Error, Result};
-use wellhead_net::{Endpoint, Peer};
+use wellhead_net::Peer;
 
-/// The property that names them.
-pub const PROPERTY: &str = "wellhead.kafka.nodes";
-/// The property that makes this node a broker under Apache Kafka's controllers.
-pub const CONTROLLERS: &str = "wellhead.kafka.controllers";
-/// The property by which it ends that.
+/// The property by which this node ends being a broker under Apache Kafka's controllers.
 pub const TAKEOVER: &str = "wellhead.kafka.takeover";
-
-/// Apache Kafka's brokers, each with the addresses that it may connect from.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct KafkaNodes(Vec<(i32, Vec<IpAddr>)>);
-
-impl KafkaNodes {
-    /// Reads `ID@HOST`, comma-separated. A host counts with each address that it has. `me` is this node's id.
-    pub fn read(text: &str, me: i32) -> Result<KafkaNodes> {
-        let mut nodes: Vec<(i32, Vec<IpAddr>)> = Vec::new();
-        for entry in text.split(',').map(str::trim).filter(|e| !e.is_empty()) {
-            let bad = |why: &str| Error::invalid_arg(format!("Invalid value \"{entry}\" for configuration property \"{PROPERTY}\": {why}"));
-            let (id, host) =
-                entry.split_once('@').ok_or_else(|| bad("expected ID@HOST, the node.id of an Apache Kafka and where it connects from"))?;
-            let id = id.trim().parse::<i32>().ok().filter(|id| *id >= 0).ok_or_else(|| bad("expected a node.id before the @"))?;
-            if id == me {
-                return Err(bad("this is the node.id of this very node"));
-            }
-            if nodes.iter().any(|(known, _)| *known == id) {
-                return Err(bad("this node.id is there twice"));
-            }
-            let host = host.trim();
-            let host = host.strip_prefix('[').and_then(|h| h.strip_suffix(']')).unwrap_or(host);
-            let found = (host, 0).to_socket_addrs().map_err(|e| bad(&format!("the host \"{host}\" is not known ({e})")))?;
-            let addresses: Vec<IpAddr> = found.map(|a| a.ip().to_canonical()).collect();
-            if addresses.is_empty() || addresses.iter().any(IpAddr::is_unspecified) {
-                return Err(bad("expected the address of one machine"));
-            }
-            nodes.push((id, addresses));
-        }
-        Ok(KafkaNodes(nodes))
-    }
-
-    /// Whether this id is one of theirs.
-    pub fn has(&self, id: i32) -> bool {
-        self.0.iter().any(|(known, _)| *known == id)
-    }
-
-    /// Whether a connection that has proven nothing may speak for this broker.
-    fn may_speak(&self, peer: &Peer, id: i32) -> bool {
-        self.at(peer).any(|known| known == id)
-    }
-    /// Those that connect from where this connection comes from.
-    fn at(&self, peer: &Peer) -> impl Iterator<Item = i32> + '_ {
-        let ip = match &peer.remote {
-            Endpoint::Tcp(a) => Some(a.ip().to_canonical()),
-            Endpoint::Embedded(_) => None,
-        };
-        self.0.iter().filter(move |(_, addresses)| ip.is_some_and(|ip| addresses.contains(&ip))).map(|(id, _)| *id)
-    }
-}
 
 impl Node {
     /// Whether the other side is the node of this id: it has proven it, or it is one of Apache Kafka's at its address.
@@ -83,44 +25,5 @@ impl Node {
     /// Whether the other side may ask what is for nodes alone.
     pub(crate) fn is_a_node(&self, peer: &Peer) -> bool {
         peer.node.get().is_some() || self.config.kafka.at(peer).next().is_some()
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn peer(remote: &str) -> Peer {
-        Peer::new(1, Endpoint::Tcp(remote.parse().unwrap()), Endpoint::Tcp("10.0.0.1:9092".parse().unwrap()), 0)
-    }
-
-    #[test]
-    fn a_connection_speaks_for_those_that_are_named_with_its_address() {
-        let nodes = KafkaNodes::read("4@10.0.0.4, 5@10.0.0.4,6@[fe80::6]", 1).unwrap();
-        for (from, ids) in [("10.0.0.4:5000", vec![4, 5]), ("[::ffff:10.0.0.4]:1", vec![4, 5]), ("[fe80::6]:1", vec![6]), ("10.0.0.5:5000", vec![])] {
-            let may: Vec<i32> = (0..10).filter(|id| nodes.may_speak(&peer(from), *id)).collect();
-            assert_eq!(may, ids, "{from}");
-        }
-        assert!(nodes.has(6) && !nodes.has(1));
-        let nobody = KafkaNodes::read("", 1).unwrap();
-        assert!(nobody.at(&peer("127.0.0.1:1")).next().is_none());
-        let embedded = Peer::new(1, Endpoint::Embedded("x".into()), Endpoint::Embedded("x".into()), 0);
-        assert!(nodes.at(&embedded).next().is_none());
-    }
-
-    #[test]
-    fn mistakes_are_named() {
-        for (text, why) in [
-            ("10.0.0.4", "ID@HOST"),
-            ("x@10.0.0.4", "node.id before"),
-            ("-1@10.0.0.4", "node.id before"),
-            ("1@10.0.0.4", "this very node"),
-            ("4@10.0.0.4,4@10.0.0.5", "twice"),
-            ("4@0.0.0.0", "one machine"),
-            ("4@no.such.host.invalid", "not known"),
-        ] {
-            let e = KafkaNodes::read(text, 1).unwrap_err();
-            assert!(e.message().contains(PROPERTY) && e.message().contains(why), "{text}: {e}");
-        }
     }
 }

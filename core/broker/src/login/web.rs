@@ -1,11 +1,10 @@
 //! Who asks by HTTP, and the certificate that he is shown: users log in there with the passwords that
 //! they have for Kafka's protocol, by HTTP's Basic. Does not own: what is answered (`registry`, `admin`).
 
-use super::logins;
-use super::rights::Rights;
-use crate::api::Need;
 use crate::listeners::Listener;
 use crate::node::Node;
+use crate::security::Door;
+use crate::security::rights::{Need, Rights};
 use hyper::Request;
 use hyper::header::AUTHORIZATION;
 use std::net::{IpAddr, SocketAddr};
@@ -23,7 +22,7 @@ impl Node {
     /// That of the first listener with TLS; None where this one speaks plain HTTP.
     pub(crate) fn certificate_of(self: &Arc<Self>, listener: &Listener) -> Option<Shown> {
         let node = self.clone();
-        listener.protocol.tls.then(|| -> Shown { Box::new(move || node.config.doors.iter().find_map(super::Door::tls)) })
+        listener.protocol.tls.then(|| -> Shown { Box::new(move || node.config.doors.iter().find_map(Door::tls)) })
     }
 }
 
@@ -36,6 +35,6 @@ pub(crate) async fn let_in<B>(node: &Arc<Node>, request: &Request<B>, guarded: b
     let said = request.headers().get(AUTHORIZATION).ok_or("log in with a user of this node, by HTTP's Basic authentication")?;
     let from: Option<IpAddr> = request.extensions().get::<SocketAddr>().map(SocketAddr::ip);
     let words = said.to_str().ok().and_then(basic::read);
-    let who = logins::by_basic(node, from, words).await.ok_or("the name or the password is wrong")?;
-    Ok(node.rights_of(who, from, NEEDS))
+    let who = super::by_basic(node, from, words).await.ok_or("the name or the password is wrong")?;
+    Ok(node.config.authorizer.rights_of(&node.metadata, who, from, NEEDS))
 }

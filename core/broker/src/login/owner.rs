@@ -4,6 +4,7 @@
 use crate::cluster::join;
 use crate::cluster::secret::{Secret, read};
 use crate::node::Node;
+use crate::security::Door;
 use serde::{Deserialize, Serialize};
 use std::fs::{self, OpenOptions};
 use std::io::{self, Write};
@@ -43,7 +44,7 @@ pub(crate) fn tell(dir: &Path, node: &Node) {
     let spots = node.spots();
     let protocol = |id: i16| ["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"].get(usize::try_from(id).unwrap_or(0)).copied().unwrap_or("PLAINTEXT");
     let reach = spots.first().filter(|s| s.protocol != 0).map(|s| {
-        let der = node.config.doors.first().and_then(super::Door::certificate);
+        let der = node.config.doors.first().and_then(Door::certificate);
         let certificate = der.map(|der| format!("-----BEGIN CERTIFICATE-----\n{}\n-----END CERTIFICATE-----\n", data_encoding::BASE64.encode(&der)));
         Reach { protocol: protocol(s.protocol).to_owned(), host: s.host.clone(), port: s.port, certificate }
     });
