@@ -2,37 +2,31 @@
 //! commands that change the metadata with what follows from them. Does not own: listeners and the order of start and stop (`broker`).
 
 use crate::blocking::Blocking;
-use crate::cluster::hello::Me;
 use crate::cluster::{Cluster, Dial, Spot, ask};
 use crate::config::{Config, log_config};
 use crate::coordinator::Coordinator;
 use crate::dirs::{Dirs, Noted};
 use crate::identity::new_id;
 use crate::metadata::{Applied, Metadata};
-use crate::meters::{Metered, Meters, metered};
+use crate::meters::{Metered, Meters};
 use crate::newcomers::Newcomers;
 use crate::partitions::{Partition, Partitions};
 use crate::remarks::remarks;
 use crate::security::logins::Logins;
 use crate::security::quotas::{Quotas, Taken};
-use crate::security::rights::operator;
 use crate::sessions::Sessions;
 use crate::waiters::Waiters;
-use bytes::BytesMut;
 use parking_lot::Mutex;
 use std::collections::HashMap;
-use std::future::Future;
-use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
-use wellhead_auth::Principal;
 use wellhead_base::env::{Clock, Rng};
 use wellhead_base::{Code, Error, Result, TopicId};
 use wellhead_log::LogConfig;
-use wellhead_net::{Admission, Answer, Endpoint, Peer, Service, tls};
+use wellhead_net::{Endpoint, Peer};
 use wellhead_state::image::{
     self, CreateTopics, CreatedTopic, Decision, DeleteTopic, DeletedTopic, Image, NewTopic, PartitionChange, Record, Resource, Topic,
 };
@@ -496,47 +490,5 @@ impl Metered for Node {
     }
 }
 
-/// The node as the server calls it.
+/// The node as the server calls it; `api::service` makes it a `Service`.
 pub struct NodeService(pub Arc<Node>);
-
-impl Service for NodeService {
-    fn call(&self, peer: &Arc<Peer>, request: BytesMut) -> Answer {
-        // The key is the frame's first two bytes; dispatch looks whether it is one.
-        let key = request.first_chunk().map_or(-1, |b| i16::from_be_bytes(*b));
-        let begun_us = self.0.clock.mono_us();
-        metered(&self.0, key, begun_us, crate::api::dispatch(&self.0, peer, request))
-    }
-    fn tls(&self, listener: usize) -> Option<tls::Server> {
-        self.0.config.doors.get(listener)?.tls()
-    }
-    fn tls_of_nodes(&self) -> Pin<Box<dyn Future<Output = Option<tls::Server>> + Send>> {
-        let node = self.0.clone();
-        Box::pin(async move { Me::of(&node).await.ok()??.tls().ok().map(|t| t.server) })
-    }
-    fn connected(&self, peer: &Peer) {
-        let door = match &peer.local {
-            Endpoint::Embedded(_) => return peer.is(operator()),
-            Endpoint::Tcp(_) => self.0.config.doors.get(peer.listener),
-        };
-        match (door, &peer.subject) {
-            (Some(door), _) if door.sasl => peer.must_log_in(),
-            (Some(door), Some(subject)) => peer.is(Principal::user(&door.rules.apply(subject))),
-            _ => {}
-        }
-        self.0.took(peer, "", Taken::Connected, 1.0);
-    }
-    fn disconnected(&self, peer: &Peer) {
-        self.0.logins.forget(peer);
-        // Also a killed process closes its connections at once.
-        if let (Some(id), Some(cluster)) = (peer.node.get().copied(), self.0.cluster().cloned()) {
-            cluster.missed(id);
-            self.0.runtime.spawn(async move { cluster.look_after(id).await });
-        }
-    }
-    fn admission(&self) -> Option<Arc<Admission>> {
-        Some(self.0.config.admission())
-    }
-    fn refuse_large(&self, peer: &Arc<Peer>, head: &[u8], bytes: usize, max: usize) -> Answer {
-        crate::api::refuse_large(peer, head, bytes, max)
-    }
-}

@@ -1,7 +1,9 @@
 //! DescribeAcls, CreateAcls, DeleteAcls. Where nobody says who he is, entries about users would mean
 //! nothing: then this node says that it has no authorizer, as a Kafka without one does.
 
-use super::{Body, Node, RequestContext, code_and_message, wire_code, words};
+use super::codes::{code_and_message, wire_code, words};
+use super::request::{Body, RequestContext};
+use crate::node::Node;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use wellhead_auth::acl::{Acl, Filter, Kind, Operation, Pattern, Patterns, Permission};

@@ -1,8 +1,10 @@
 //! AllocateProducerIds: a broker gets the next block of producer ids, which it gives out one by one.
 //! Answered by the controller, for nodes alone.
 
-use super::{Body, Node, RequestContext, wire_code};
+use super::codes::wire_code;
+use super::request::{Body, RequestContext};
 use crate::cluster::Cluster;
+use crate::node::Node;
 use std::sync::Arc;
 use wellhead_base::{Error, Result};
 use wellhead_net::Answer;

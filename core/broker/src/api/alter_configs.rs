@@ -1,6 +1,8 @@
 //! AlterConfigs: replaces all that was set on a topic or a broker.
 
-use super::{Body, Node, RequestContext, code_and_message, words};
+use super::codes::{code_and_message, words};
+use super::request::{Body, RequestContext};
+use crate::node::Node;
 use crate::security::rights::Rights;
 use std::sync::Arc;
 use wellhead_auth::acl::Operation;

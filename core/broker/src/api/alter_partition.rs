@@ -1,8 +1,10 @@
 //! AlterPartition: the leader of partitions asks for other ISRs. Answered by the controller, for
 //! nodes alone.
 
-use super::{Body, Node, RequestContext, wire_code};
+use super::codes::wire_code;
+use super::request::{Body, RequestContext};
 use crate::cluster::Cluster;
+use crate::node::Node;
 use std::sync::Arc;
 use wellhead_base::{Error, Result, TopicId};
 use wellhead_net::Answer;

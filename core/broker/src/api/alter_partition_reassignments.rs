@@ -1,7 +1,9 @@
 //! AlterPartitionReassignments: partitions get other replicas. With one node a partition can only be
 //! assigned to what holds it; in a cluster the controller begins the move.
 
-use super::{Body, Node, RequestContext, code_and_message, wire_code, words};
+use super::codes::{code_and_message, wire_code, words};
+use super::request::{Body, RequestContext};
+use crate::node::Node;
 use std::sync::Arc;
 use wellhead_auth::acl::Operation;
 use wellhead_base::{Error, Result};

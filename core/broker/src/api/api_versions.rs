@@ -1,7 +1,9 @@
 //! ApiVersions: what is served. A client sends it first, perhaps in a version that is not known here; it is answered in the oldest
 //! form then, which every client reads.
 
-use super::{Body, Node, RequestContext, TABLE, Who};
+use super::request::{Body, RequestContext};
+use super::{TABLE, Who};
+use crate::node::Node;
 use std::sync::Arc;
 use wellhead_base::Code;
 use wellhead_net::{Answer, Frame};

@@ -1,8 +1,10 @@
 //! BrokerHeartbeat: a broker lives, has read the metadata log up to here, and may want to stop.
 //! Answered by the controller, for nodes alone.
 
-use super::{Body, Node, RequestContext, wire_code};
+use super::codes::wire_code;
+use super::request::{Body, RequestContext};
 use crate::cluster::Cluster;
+use crate::node::Node;
 use std::sync::Arc;
 use wellhead_base::{Error, Result};
 use wellhead_net::Answer;

@@ -1,8 +1,10 @@
 //! BrokerRegistration: a node takes part as a broker. Answered by the controller, for nodes alone;
 //! the answer has no room for words, so that the reason of a refusal is in the controller's log.
 
-use super::{Body, Node, RequestContext, wire_code};
+use super::codes::wire_code;
+use super::request::{Body, RequestContext};
 use crate::cluster::Cluster;
+use crate::node::Node;
 use std::sync::Arc;
 use wellhead_base::{Code, Error, Result};
 use wellhead_net::Answer;

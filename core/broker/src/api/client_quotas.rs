@@ -1,6 +1,8 @@
 //! DescribeClientQuotas and AlterClientQuotas: what clients may take of each node (`security::quotas`).
 
-use super::{Body, Node, RequestContext, code_and_message, words};
+use super::codes::{code_and_message, words};
+use super::request::{Body, RequestContext};
+use crate::node::Node;
 use std::collections::HashSet;
 use std::sync::Arc;
 use wellhead_auth::acl::Operation;

@@ -1,6 +1,8 @@
 //! CreatePartitions: more partitions for topics that exist.
 
-use super::{Body, Node, RequestContext, code_and_message, wire_code, words};
+use super::codes::{code_and_message, wire_code, words};
+use super::request::{Body, RequestContext};
+use crate::node::Node;
 use crate::security::quotas::Taken;
 use std::collections::HashMap;
 use std::sync::Arc;

@@ -1,7 +1,9 @@
 //! CreateTopics.
 
-use super::{Body, Node, RequestContext, code_and_message, wire_code};
+use super::codes::{code_and_message, wire_code};
+use super::request::{Body, RequestContext};
 use crate::config::{Source, topic_synonyms};
+use crate::node::Node;
 use crate::security::quotas::Taken;
 use crate::security::rights::Rights;
 use std::sync::Arc;

@@ -1,8 +1,9 @@
 //! The four calls for delegation tokens. Whoever has said who he is, and not by such a token, may have
 //! one: it lets others in as him for a while.
 
-use super::{Body, Node, RequestContext};
+use super::request::{Body, RequestContext};
 use crate::login::tokens;
+use crate::node::Node;
 use std::sync::Arc;
 use wellhead_auth::Principal;
 use wellhead_auth::acl::{Kind, Operation};

@@ -1,6 +1,6 @@
 //! DeleteGroups: empty groups with their offsets; answered when that is durable.
 
-use super::{Body, RequestContext};
+use super::request::{Body, RequestContext};
 use crate::node::Node;
 use std::collections::HashSet;
 use std::sync::Arc;

@@ -1,6 +1,7 @@
 //! DeleteRecords: moves the start of partitions forward, up to what is visible or becomes so while it waits.
 
-use super::{Body, Node, RequestContext};
+use super::request::{Body, RequestContext};
+use crate::node::Node;
 use crate::partitions::Unsettled;
 use crate::security::rights::Rights;
 use std::collections::HashSet;

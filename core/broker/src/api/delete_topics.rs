@@ -1,6 +1,8 @@
 //! DeleteTopics, by name or by id.
 
-use super::{Body, Node, RequestContext, code_and_message, wire_code};
+use super::codes::{code_and_message, wire_code};
+use super::request::{Body, RequestContext};
+use crate::node::Node;
 use crate::security::quotas::Taken;
 use std::collections::HashMap;
 use std::sync::Arc;

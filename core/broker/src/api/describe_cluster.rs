@@ -1,7 +1,9 @@
 //! DescribeCluster: the nodes and the cluster's id.
 
 use super::brokers::{Brokers, Told};
-use super::{Body, Node, RequestContext, operations};
+use super::operations;
+use super::request::{Body, RequestContext};
+use crate::node::Node;
 use std::sync::Arc;
 use wellhead_auth::acl::{CLUSTER, Kind};
 use wellhead_base::Code;

@@ -1,7 +1,9 @@
 //! DescribeConfigs: every config of a topic or of this node, where its value comes from and what it means.
 
-use super::{Body, Node, RequestContext, words};
+use super::codes::words;
+use super::request::{Body, RequestContext};
 use crate::config::{Source, Synonym, broker_synonyms, topic_synonyms, type_id};
+use crate::node::Node;
 use std::sync::Arc;
 use tracing::{Level, enabled};
 use wellhead_auth::acl::Operation;

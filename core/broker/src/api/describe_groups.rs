@@ -1,6 +1,7 @@
 //! DescribeGroups: state, protocol, members and their assignments.
 
-use super::{Body, RequestContext, operations};
+use super::operations;
+use super::request::{Body, RequestContext};
 use crate::node::Node;
 use std::sync::Arc;
 use wellhead_auth::acl::{Kind, Operation};

@@ -1,7 +1,8 @@
 //! DescribeLogDirs: the data directories and the sizes of the replicas in them.
 
-use super::{Body, Node, RequestContext};
+use super::request::{Body, RequestContext};
 use crate::dirs::DataDir;
+use crate::node::Node;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use wellhead_auth::acl::Operation;

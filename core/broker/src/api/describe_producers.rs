@@ -1,6 +1,8 @@
 //! DescribeProducers: the idempotent producers that a partition remembers.
 
-use super::{Body, Node, RequestContext, words};
+use super::codes::words;
+use super::request::{Body, RequestContext};
+use crate::node::Node;
 use std::sync::Arc;
 use wellhead_auth::acl::Operation;
 use wellhead_base::Code;

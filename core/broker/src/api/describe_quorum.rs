@@ -1,8 +1,10 @@
 //! DescribeQuorum: the metadata log, its leader and its voters. A node that is alone is all of them;
 //! in a cluster the leader answers, who knows how far the others are.
 
-use super::{Body, Node, RequestContext, words};
+use super::codes::words;
+use super::request::{Body, RequestContext};
 use crate::cluster::links::unmarked;
+use crate::node::Node;
 use std::sync::Arc;
 use wellhead_auth::acl::Operation;
 use wellhead_base::Code;

@@ -1,7 +1,9 @@
 //! DescribeTopicPartitions: topics page by page, in the order of their names, with a cursor to go on from.
 
 use super::brokers::Brokers;
-use super::{Body, Node, RequestContext, operations};
+use super::operations;
+use super::request::{Body, RequestContext};
+use crate::node::Node;
 use std::sync::Arc;
 use wellhead_auth::acl::{Kind, Operation};
 use wellhead_base::ids::topic_name_valid;

@@ -1,8 +1,10 @@
 //! ElectLeaders. A node that is alone leads every partition already, so that no election is needed
 //! anywhere; in a cluster the controller holds it.
 
-use super::{Body, Node, RequestContext, wire_code};
+use super::codes::wire_code;
+use super::request::{Body, RequestContext};
 use crate::cluster::Cluster;
+use crate::node::Node;
 use std::sync::Arc;
 use wellhead_auth::acl::Operation;
 use wellhead_base::{Code, Error, Result};

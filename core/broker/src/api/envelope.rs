@@ -4,7 +4,8 @@
 //! To Kafka's response a field is added that Kafka's readers pass over: how far the metadata log had come,
 //! so that the other node can wait until it knows what it confirms.
 
-use super::{Body, Node, RequestContext};
+use super::request::{Body, RequestContext};
+use crate::node::Node;
 use crate::security::rights::is_operator;
 use bytes::{Bytes, BytesMut};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -22,7 +23,7 @@ const KEY: i16 = ApiKey::Envelope as i16;
 
 /// What came of a request that was passed on.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Passed {
+pub(super) enum Passed {
     /// The client's answer, and how far the quorum's log had come by then.
     Answered { response: Bytes, decided: Option<u64> },
     /// Another node is the controller by now.
@@ -32,7 +33,7 @@ pub(crate) enum Passed {
 }
 
 /// Wraps a client's frame.
-pub(crate) fn request(client: &Peer, frame: Bytes) -> EnvelopeRequest {
+pub(super) fn request(client: &Peer, frame: Bytes) -> EnvelopeRequest {
     let address = match &client.remote {
         Endpoint::Tcp(SocketAddr::V4(a)) => a.ip().octets().to_vec(),
         Endpoint::Tcp(SocketAddr::V6(a)) => a.ip().octets().to_vec(),
@@ -130,7 +131,7 @@ fn write(id: i32, passed: &Passed) -> Result<Bytes, EncodeError> {
 }
 
 /// Reads the response, header and all.
-pub(crate) fn read(frame: &Bytes) -> Result<Passed, DecodeError> {
+pub(super) fn read(frame: &Bytes) -> Result<Passed, DecodeError> {
     let mut r = Reader::new(frame);
     decode_response_header(&mut r, KEY, 0)?;
     let (response, code, mut decided) = (r.opt_bytes(true, true)?, Code(r.i16()?), None);

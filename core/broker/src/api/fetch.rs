@@ -9,9 +9,11 @@
 //! A follower's fetch says first of all what it holds, which may move the watermark; it then reads to the log's end. The watermark alone is
 //! news for it, too, which waits a moment for records to go with.
 
+use super::codes::check_leader_epoch;
+use super::metadata_log;
 use super::offset_for_leader_epoch::end_of;
-use super::{Body, Node, RequestContext, check_leader_epoch};
-use crate::cluster::kafka;
+use super::request::{Body, RequestContext};
+use crate::node::Node;
 use crate::partitions::Partition;
 use crate::replicas::Elsewhere;
 use crate::security::quotas::Taken;
@@ -108,7 +110,7 @@ pub(super) fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> R
     if limits.follower.is_some() && view.topics().any(|t| t.id == TopicId::METADATA) {
         // Our own nodes have it from the quorum.
         let request = Body::of(frame.freeze(), start).decode(&context)?;
-        return Ok(kafka::log::fetch(node, context, request));
+        return Ok(metadata_log::fetch(node, context, request));
     }
     let by_id = context.version() >= 13;
     let key = |name: &str, id: TopicId| TopicKey { name: name.into(), id };

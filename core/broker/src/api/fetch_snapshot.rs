@@ -1,7 +1,8 @@
 //! FetchSnapshot: a broker of Apache Kafka that is far behind gets the metadata as a whole. For nodes alone.
 
-use super::{Body, Node, RequestContext};
-use crate::cluster::kafka::log;
+use super::metadata_log;
+use super::request::{Body, RequestContext};
+use crate::node::Node;
 use std::sync::Arc;
 use wellhead_base::Code;
 use wellhead_net::Answer;
@@ -13,5 +14,5 @@ pub(super) fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> R
     if !node.speaks_for(&context.peer, request.replica_id) {
         return Ok(context.answer(&FetchSnapshotResponse { error_code: Code::CLUSTER_AUTHORIZATION_FAILED.get(), ..Default::default() }));
     }
-    Ok(log::fetch_snapshot(node, context, request))
+    Ok(metadata_log::fetch_snapshot(node, context, request))
 }

@@ -2,7 +2,7 @@
 //! is this node the answer waits until the partition is loaded, so that the requests that follow are served at once.
 
 use super::brokers::{Brokers, Told};
-use super::{Body, RequestContext};
+use super::request::{Body, RequestContext};
 use crate::coordinator::{Answered, partition_of};
 use crate::node::Node;
 use std::sync::Arc;

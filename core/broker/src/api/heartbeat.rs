@@ -1,6 +1,6 @@
 //! Heartbeat: a member lives, and hears of a rebalance.
 
-use super::{Body, RequestContext};
+use super::request::{Body, RequestContext};
 use crate::node::Node;
 use std::sync::Arc;
 use wellhead_auth::acl::Operation;

@@ -1,8 +1,10 @@
 //! IncrementalAlterConfigs: sets, deletes, appends to or subtracts from single configs.
 
 use super::alter_configs::{may_alter, outcome};
+use super::codes::code_and_message;
 use super::describe_configs::check_broker;
-use super::{Body, Node, RequestContext, code_and_message};
+use super::request::{Body, RequestContext};
+use crate::node::Node;
 use std::sync::Arc;
 use wellhead_base::{Code, Error, loggers};
 use wellhead_net::Answer;

@@ -1,7 +1,9 @@
 //! InitProducerId: a producer id that nobody had before, for idempotent producers. Ids come in durable blocks, so that a restart
 //! gives none out twice. Transactions are not served yet, and a transactional id is refused in a way that clients do not repeat.
 
-use super::{Body, Node, RequestContext, wire_code};
+use super::codes::wire_code;
+use super::request::{Body, RequestContext};
+use crate::node::Node;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use wellhead_auth::acl::Operation;

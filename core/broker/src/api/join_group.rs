@@ -1,6 +1,7 @@
 //! JoinGroup: the answer comes when the generation is complete.
 
-use super::{Body, RequestContext, limits};
+use super::limits;
+use super::request::{Body, RequestContext};
 use crate::node::Node;
 use std::sync::Arc;
 use wellhead_auth::acl::Operation;

@@ -1,6 +1,6 @@
 //! LeaveGroup: one member (before version 3) or several.
 
-use super::{Body, RequestContext};
+use super::request::{Body, RequestContext};
 use crate::node::Node;
 use std::sync::Arc;
 use wellhead_auth::acl::Operation;

@@ -1,7 +1,7 @@
 //! Refusals by a limit whose answer has room for a code and not for words: the log names the limit,
 //! its value and who met it. One line a minute for each limit, with the number of those in between.
 
-use super::Node;
+use crate::node::Node;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 
 const SILENCE_MS: i64 = 60_000;

@@ -1,6 +1,7 @@
 //! ListConfigResources: what may have configs.
 
-use super::{Body, Node, RequestContext};
+use super::request::{Body, RequestContext};
+use crate::node::Node;
 use std::sync::Arc;
 use wellhead_auth::acl::Operation;
 use wellhead_base::Code;

@@ -1,6 +1,6 @@
 //! ListGroups: all groups, or those in given states or of given types.
 
-use super::{Body, RequestContext};
+use super::request::{Body, RequestContext};
 use crate::node::Node;
 use std::sync::Arc;
 use wellhead_auth::acl::Operation;

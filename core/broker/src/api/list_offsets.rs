@@ -1,7 +1,9 @@
 //! ListOffsets: an offset for a time, or for one of the special times. It waits for what is appended and not durable yet, so that a
 //! producer with acks=1 is not told an end before its own record.
 
-use super::{Body, Node, RequestContext, check_leader_epoch};
+use super::codes::check_leader_epoch;
+use super::request::{Body, RequestContext};
+use crate::node::Node;
 use crate::partitions::{Partition, Unsettled};
 use crate::security::rights::Rights;
 use std::collections::HashSet;

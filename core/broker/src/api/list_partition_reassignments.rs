@@ -1,6 +1,8 @@
 //! ListPartitionReassignments: the moves under way. With one node there never is one.
 
-use super::{Body, Node, RequestContext, words};
+use super::codes::words;
+use super::request::{Body, RequestContext};
+use crate::node::Node;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use wellhead_auth::acl::Operation;

@@ -2,7 +2,10 @@
 //! and the node allow it, so that one request is enough.
 
 use super::brokers::Brokers;
-use super::{Body, Node, RequestContext, operations, wire_code};
+use super::codes::wire_code;
+use super::operations;
+use super::request::{Body, RequestContext};
+use crate::node::Node;
 use std::collections::HashSet;
 use std::sync::Arc;
 use wellhead_auth::acl::{CLUSTER, Kind, Operation};

@@ -1,10 +1,13 @@
-//! Kafka's APIs, one file each (calls for one thing that there is not share theirs), and the one table that says which are served. Owns: reading a request's header, dispatch, the
-//! form of answers. Does not own: what the bytes mean (`wire`), frames (`net`).
+//! Kafka's APIs, one file each (calls for one thing that there is not share theirs), and the one table that says which are served. Owns: reading a request's header, dispatch.
+//! Does not own: the form of requests and answers (`request`), what the bytes mean (`wire`), frames (`net`).
 //!
 //! Invariants: what ApiVersions advertises is this table with Kafka 4.3.1's version ranges, so an API is advertised when it has a
 //! handler and not before; what is for nodes alone to them alone. Each API names the rights that it asks for, and asks for no others
 //! (`RequestContext::rights`). Where clients log in, nothing else is served before. A request that cannot be read, and one between nodes from somebody who has
 //! not proven to be one, closes its connection with a log line.
+//!
+//! This is the top of the crate: the server calls it (`service`), and no other module names it. Handlers come back to the table for their rights, and three of
+//! them for more: `api_versions` tells it, `envelope` and `own_settings` dispatch anew.
 
 mod acls;
 mod allocate_producer_ids;
@@ -17,6 +20,7 @@ mod broker_heartbeat;
 mod broker_registration;
 mod brokers;
 mod client_quotas;
+mod codes;
 mod create_partitions;
 mod create_topics;
 mod delegation_tokens;
@@ -31,10 +35,11 @@ mod describe_producers;
 mod describe_quorum;
 mod describe_topic_partitions;
 mod elect_leaders;
-pub(crate) mod envelope;
+mod envelope;
 mod fetch;
 mod fetch_snapshot;
 mod find_coordinator;
+mod forward;
 mod heartbeat;
 mod incremental_alter_configs;
 mod init_producer_id;
@@ -46,39 +51,37 @@ mod list_groups;
 mod list_offsets;
 mod list_partition_reassignments;
 mod metadata;
-pub(crate) mod node;
+mod metadata_log;
+mod node;
 mod offset_commit;
 mod offset_delete;
 mod offset_fetch;
 mod offset_for_leader_epoch;
+mod operations;
 mod own_settings;
 mod produce;
+mod request;
 mod sasl;
 mod scram_users;
+mod service;
 mod sync_group;
 mod transactions;
 mod unregister_broker;
 mod update_features;
 
 pub use crate::security::rights::Need;
+pub use request::{Body, Handler, RequestContext};
 
-use crate::cluster::forward;
-use crate::coordinator::EMBEDDED_HOST;
+use crate::cluster::links;
 use crate::node::Node;
 use crate::security::quotas::Taken;
 use crate::security::rights::Rights;
-use bytes::{Bytes, BytesMut};
-use std::future::Future;
+use bytes::BytesMut;
 use std::sync::Arc;
 use std::time::Duration;
 use wellhead_auth::acl::{Kind, Operation};
-use wellhead_base::{Code, Error};
-use wellhead_net::{Answer, Frame, Peer};
-use wellhead_wire::headers::encode_response;
-use wellhead_wire::{Api, ApiKey, DecodeError, Message, Reader, Request, RequestHeader};
-
-/// Answers one request. What must be ordered by arrival is done before it returns; what waits goes into `RequestContext::later`.
-pub type Handler = fn(&Arc<Node>, RequestContext, Body) -> Result<Answer, DecodeError>;
+use wellhead_net::{Answer, Peer};
+use wellhead_wire::{Api, ApiKey, Reader, RequestHeader};
 
 /// Who may ask.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -198,79 +201,11 @@ fn row(key: ApiKey) -> Option<&'static Row> {
     TABLE.binary_search_by_key(&(key as i16), |r| r.key as i16).ok().map(|i| &TABLE[i])
 }
 
-/// A request's header and its connection.
-#[derive(Debug, Clone)]
-pub struct RequestContext {
-    pub header: RequestHeader,
-    pub peer: Arc<Peer>,
-}
-
 impl RequestContext {
-    pub fn version(&self) -> i16 {
-        self.header.api_version
-    }
-    /// The name that the client gave itself; "" when it gave none.
-    pub fn client_id(&self) -> &str {
-        self.header.client_id.as_deref().unwrap_or("")
-    }
-    /// The client's address as Kafka prints it in group descriptions: `/127.0.0.1`.
-    pub fn client_host(&self) -> String {
-        // By TCP, too: such a member ends with this broker, whatever way it came.
-        if self.peer.in_this_process() { EMBEDDED_HOST.to_owned() } else { format!("/{}", self.peer.host()) }
-    }
     /// What this client may do, of what its API needs.
     pub fn rights(&self, node: &Node) -> Rights {
         let needs = ApiKey::from_i16(self.header.api_key).and_then(row).map_or(NOTHING, |r| r.needs);
         node.config.authorizer.rights(&node.metadata, &self.peer, needs)
-    }
-    /// The answer to this request.
-    pub fn answer<M: Message>(&self, response: &M) -> Answer {
-        match encode_response(response, self.header.api_version, self.header.correlation_id) {
-            Ok(bytes) => Answer::Now(Frame::from(bytes)),
-            Err(e) => {
-                let api = ApiKey::from_i16(self.header.api_key).map_or("?", ApiKey::name);
-                tracing::error!(api, version = self.header.api_version, "a response cannot be encoded: {e}");
-                Answer::Close(format!("the response of {api} v{} cannot be encoded: {e}", self.header.api_version).into())
-            }
-        }
-    }
-    /// Answers when `response` is there. The future is polled only once earlier answers of the connection were sent.
-    pub fn later<M: Message + 'static>(self, response: impl Future<Output = M> + Send + 'static) -> Answer {
-        Answer::Later(Box::pin(self.when(response)))
-    }
-    /// As `later`, for what changes topics, groups or settings: a client that asks for more without waiting for the answer gets it
-    /// as it is afterwards, as from Kafka.
-    pub fn alone<M: Message + 'static>(self, response: impl Future<Output = M> + Send + 'static) -> Answer {
-        Answer::Alone(Box::pin(self.when(response)))
-    }
-    async fn when<M: Message>(self, response: impl Future<Output = M>) -> Answer {
-        let response = response.await;
-        self.answer(&response)
-    }
-}
-
-/// A request's body, not read yet.
-pub struct Body {
-    frame: BytesMut,
-    start: usize,
-}
-
-impl Body {
-    /// Reads it as `R`; `bytes` fields share the frame.
-    pub fn decode<R: Request>(self, context: &RequestContext) -> Result<R, DecodeError> {
-        let bytes: Bytes = self.frame.freeze().slice(self.start..);
-        R::decode(&mut Reader::new(&bytes).of_request(), context.header.api_version)
-    }
-    /// The whole frame, and where the body begins in it.
-    fn into_parts(self) -> (BytesMut, usize) {
-        (self.frame, self.start)
-    }
-    /// The same, to be shared.
-    pub(crate) fn frozen(self) -> (Bytes, usize) {
-        (self.frame.freeze(), self.start)
-    }
-    pub(crate) fn of(frame: Bytes, start: usize) -> Body {
-        Body { frame: frame.try_into_mut().unwrap_or_else(|shared| BytesMut::from(&shared[..])), start }
     }
 }
 
@@ -289,7 +224,7 @@ pub fn dispatch(node: &Arc<Node>, peer: &Arc<Peer>, frame: BytesMut) -> Answer {
     let (key, version) = (context.header.api_key, context.version());
     let Some(api) = Api::find(key) else {
         return match key {
-            node::KEY => node::handle(node, context, frame.freeze().slice(start..)),
+            links::KEY => node::handle(node, context, frame.freeze().slice(start..)),
             _ => Answer::Close(format!("a request of the unknown API {key}").into()),
         };
     };
@@ -392,42 +327,6 @@ pub fn refuse_large(peer: &Arc<Peer>, head: &[u8], bytes: usize, max: usize) -> 
         produce::refuse_large(&context, &mut reader, &why)
     });
     answer.unwrap_or_else(|| Answer::Close(why.into()))
-}
-
-/// What Kafka's brokers say of an error by itself; the client's words begin with whose error it is.
-pub(crate) fn words(code: Code) -> String {
-    let text = code.description();
-    format!("{}.", text.strip_prefix("Broker: ").unwrap_or(text))
-}
-
-/// An error as most responses carry it: code and message.
-fn code_and_message(result: &Result<(), Error>) -> (i16, Option<String>) {
-    match result {
-        Ok(()) => (0, None),
-        Err(e) => (wire_code(e).get(), Some(e.message().to_owned())),
-    }
-}
-
-/// The code that goes on the wire: a local code has no meaning to the peer.
-fn wire_code(e: &Error) -> Code {
-    if e.code.is_local() { Code::UNKNOWN } else { e.code }
-}
-
-/// Kafka's answer to `current_leader_epoch` of a request against our leader epoch.
-fn check_leader_epoch(asked: i32, ours: i32) -> Result<(), Code> {
-    match asked {
-        a if a < 0 || a == ours => Ok(()),
-        a if a < ours => Err(Code::FENCED_LEADER_EPOCH),
-        _ => Err(Code::UNKNOWN_LEADER_EPOCH),
-    }
-}
-
-/// Bit sets of the operations that a client may do when nothing restricts it (`AclEntry.supportedOperations`).
-mod operations {
-    pub const TOPIC: i32 = 1 << 3 | 1 << 4 | 1 << 5 | 1 << 6 | 1 << 7 | 1 << 8 | 1 << 10 | 1 << 11;
-    pub const CLUSTER: i32 = 1 << 5 | 1 << 7 | 1 << 8 | 1 << 9 | 1 << 10 | 1 << 11 | 1 << 12;
-    /// The field when the client did not ask.
-    pub const NOT_ASKED: i32 = i32::MIN;
 }
 
 #[cfg(test)]

@@ -2,25 +2,14 @@
 //! join. One key far outside of Kafka's, which ApiVersions never names. A request has the header that
 //! every reader gives an unknown key; its version says of which kind it is, and the rest is the message.
 
-use super::{Node, RequestContext};
+use super::request::RequestContext;
+use crate::cluster::links::Kind;
+use crate::node::Node;
 use bytes::{Bytes, BytesMut};
 use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 use wellhead_net::{Answer, Frame, Part};
-
-/// The key: "WH".
-pub const KEY: i16 = 0x5748;
-
-/// Which message it is, as the request's version.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[repr(i16)]
-pub enum Kind {
-    /// A voter's, for `Quorum::receive`.
-    Voter = 0,
-    /// From who knows the secret and is no node yet, for `Node::join`.
-    Join = 1,
-}
 
 /// Answers it, or closes the connection of who may not ask.
 pub(super) fn handle(node: &Arc<Node>, context: RequestContext, message: Bytes) -> Answer {

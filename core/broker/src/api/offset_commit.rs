@@ -1,6 +1,7 @@
 //! OffsetCommit: answered when the offsets are durable.
 
-use super::{Body, RequestContext, limits};
+use super::limits;
+use super::request::{Body, RequestContext};
 use crate::node::Node;
 use std::sync::Arc;
 use wellhead_auth::acl::Operation;

@@ -1,6 +1,6 @@
 //! OffsetDelete: forgets committed offsets of topics that the group does not read.
 
-use super::{Body, RequestContext};
+use super::request::{Body, RequestContext};
 use crate::node::Node;
 use std::sync::Arc;
 use tokio::sync::oneshot;

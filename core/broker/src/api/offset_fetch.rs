@@ -1,6 +1,6 @@
 //! OffsetFetch: the durable committed offsets of one group (before version 8) or several, of named partitions or of all.
 
-use super::{Body, RequestContext};
+use super::request::{Body, RequestContext};
 use crate::coordinator::Answered;
 use crate::node::Node;
 use crate::security::rights::Rights;

@@ -1,6 +1,8 @@
 //! OffsetForLeaderEpoch: where a leader epoch ends, for a client that checks whether its position was truncated away.
 
-use super::{Body, Node, RequestContext, check_leader_epoch};
+use super::codes::check_leader_epoch;
+use super::request::{Body, RequestContext};
+use crate::node::Node;
 use crate::partitions::Partition;
 use std::sync::Arc;
 use wellhead_auth::acl::Operation;

@@ -3,7 +3,9 @@
 //! own: the settings themselves (`incremental_alter_configs`), which are the controller's.
 
 use super::alter_configs::may_alter;
-use super::{Body, Node, RequestContext, Row, decide, handle};
+use super::request::{Body, RequestContext};
+use super::{Row, decide, handle};
+use crate::node::Node;
 use crate::security;
 use std::collections::BTreeMap;
 use std::sync::Arc;

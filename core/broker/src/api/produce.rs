@@ -1,7 +1,8 @@
 //! Produce: appends batches and answers when they are as durable as the client asked. The append happens when the request arrives,
 //! in the frame's own memory; only the wait for durability is left for later.
 
-use super::{Body, Node, RequestContext};
+use super::request::{Body, RequestContext};
+use crate::node::Node;
 use crate::partitions::Partition;
 use crate::replicas::Elsewhere;
 use crate::security::quotas::Taken;

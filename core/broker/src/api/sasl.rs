@@ -2,9 +2,10 @@
 //! know each other (`cluster::hello`). Where a listener asks for no logins its clients are answered as
 //! Kafka's broker without SASL does it.
 
-use super::{Body, Node, RequestContext};
+use super::request::{Body, RequestContext};
 use crate::cluster::hello::{self, MECHANISM, Me};
 use crate::login::{self, Heard};
+use crate::node::Node;
 use crate::security::Door;
 use crate::security::logins::address;
 use crate::security::rights::operator;

@@ -1,7 +1,9 @@
 //! DescribeUserScramCredentials and AlterUserScramCredentials: users with passwords. No answer has more
 //! of a password than how often it was hashed.
 
-use super::{Body, Node, RequestContext, code_and_message, words};
+use super::codes::{code_and_message, words};
+use super::request::{Body, RequestContext};
+use crate::node::Node;
 use std::collections::{BTreeMap, HashSet, btree_map};
 use std::sync::Arc;
 use wellhead_auth::acl::Operation;

@@ -1,6 +1,6 @@
 //! SyncGroup: the leader brings the assignment, the others wait for it.
 
-use super::{Body, RequestContext};
+use super::request::{Body, RequestContext};
 use crate::node::Node;
 use std::sync::Arc;
 use wellhead_auth::acl::Operation;

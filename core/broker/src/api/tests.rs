@@ -10,13 +10,5 @@ fn the_table_is_sorted_so_that_the_search_finds_every_row() {
         assert!(r.who == Who::Nodes || r.key.api().broker, "{} belongs to a broker's listener", r.key);
         assert!(r.who == Who::Anybody || r.at == At::Here, "a node asks the controller itself, which says where it is: {}", r.key);
     }
-    assert!(Api::find(node::KEY).is_none(), "Kafka has an API of this key now");
-}
-
-#[test]
-fn leader_epochs_are_checked_as_kafka_does() {
-    assert_eq!(check_leader_epoch(-1, 5), Ok(()));
-    assert_eq!(check_leader_epoch(5, 5), Ok(()));
-    assert_eq!(check_leader_epoch(4, 5), Err(Code::FENCED_LEADER_EPOCH));
-    assert_eq!(check_leader_epoch(6, 5), Err(Code::UNKNOWN_LEADER_EPOCH));
+    assert!(Api::find(links::KEY).is_none(), "Kafka has an API of this key now");
 }

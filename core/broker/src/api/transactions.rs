@@ -1,7 +1,8 @@
 //! ListTransactions and DescribeTransactions: transactions are not served, so that there are none
 //! to list and none to describe.
 
-use super::{Body, Node, RequestContext};
+use super::request::{Body, RequestContext};
+use crate::node::Node;
 use std::sync::Arc;
 use wellhead_auth::acl::{Kind, Operation};
 use wellhead_base::Code;

@@ -1,7 +1,9 @@
 //! UnregisterBroker: takes a broker that is gone out of a cluster. A node that is alone is the whole
 //! cluster and cannot go out of it.
 
-use super::{Body, Node, RequestContext, code_and_message, words};
+use super::codes::{code_and_message, words};
+use super::request::{Body, RequestContext};
+use crate::node::Node;
 use std::sync::Arc;
 use wellhead_auth::acl::Operation;
 use wellhead_base::{Code, Error, Result};

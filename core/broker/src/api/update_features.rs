@@ -1,6 +1,8 @@
 //! UpdateFeatures: `metadata.version` of a directory that an older Kafka wrote can be raised to ours; everything else is refused.
 
-use super::{Body, Node, RequestContext, code_and_message, words};
+use super::codes::{code_and_message, words};
+use super::request::{Body, RequestContext};
+use crate::node::Node;
 use std::sync::Arc;
 use wellhead_auth::acl::Operation;
 use wellhead_net::Answer;

@@ -346,7 +346,7 @@ impl Node {
     }
 
     /// The first join: what this node has becomes the cluster's.
-    pub(super) async fn become_first(self: &Arc<Self>, peer: &Peer) -> Result<Arc<Cluster>> {
+    pub(crate) async fn become_first(self: &Arc<Self>, peer: &Peer) -> Result<Arc<Cluster>> {
         if self.metadata.log_state().is_ok_and(|l| l.log_end == 0) {
             // A directory without any metadata would be taken for one that waits to be let in.
             self.command(|image, _| image.allocate_producer_ids()).await??;

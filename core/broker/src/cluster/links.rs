@@ -13,7 +13,6 @@ use super::dial::{Dial, Sockets};
 use super::hello::{self, Me, Proven};
 use super::secret::{Secret, Token};
 use super::secret_file;
-use crate::api::node::{KEY, Kind};
 use crate::node::Node;
 use crate::security::kafka_nodes::KafkaNodes;
 use bytes::{Bytes, BytesMut};
@@ -44,6 +43,19 @@ const SILENCE_MAX: Duration = Duration::from_secs(3);
 const FOUND_WITHIN: Duration = Duration::from_secs(3);
 /// The first node begins the cluster's quorum before it answers.
 const JOIN_WITHIN: Duration = Duration::from_secs(30);
+
+/// The key of what nodes say to each other and Kafka has no API for (`api::node`): "WH".
+pub(crate) const KEY: i16 = 0x5748;
+
+/// Which message it is, as the request's version.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[repr(i16)]
+pub(crate) enum Kind {
+    /// A voter's, for `Quorum::receive`.
+    Voter = 0,
+    /// From who knows the secret and is no node yet, for `Node::join`.
+    Join = 1,
+}
 
 /// A node and where it can be reached, the best first.
 #[derive(Debug, Clone, PartialEq, Eq)]

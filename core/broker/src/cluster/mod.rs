@@ -12,7 +12,6 @@
 pub(crate) mod ask;
 pub mod controller;
 mod dial;
-pub(crate) mod forward;
 pub mod hello;
 pub mod internal;
 pub(crate) mod join;

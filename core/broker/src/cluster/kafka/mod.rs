@@ -2,7 +2,6 @@
 //! Does not own: which connections may speak for them (`security::kafka_nodes`), the rules that hold for every broker (`state::controller`), what replicas say to each other (`replication`).
 
 pub(crate) mod joins;
-pub(crate) mod log;
 pub(crate) mod observer;
 pub(crate) mod takeover;
 

@@ -1,14 +1,14 @@
 //! Requests of clients that only the controller can decide, and that reached another node: they are
 //! passed on in Kafka's Envelope, and the controller's answer goes back as it is. Owns: where to, how
-//! often, how long. Does not own: which requests (`api::TABLE`), the other side (`api::envelope`).
+//! often, how long. Does not own: which requests (`TABLE`), the other side (`envelope`).
 //!
 //! As with Kafka's brokers a request may be decided twice when the connection to the controller ends
 //! before the answer: a topic that was just made exists already.
 
-use super::Cluster;
-use super::links::{Lane, Place};
-use crate::api::envelope::{self, Passed};
-use crate::api::{Body, Handler, RequestContext};
+use super::envelope::{self, Passed};
+use super::request::{Body, Handler, RequestContext};
+use crate::cluster::Cluster;
+use crate::cluster::links::{Lane, Place};
 use crate::node::Node;
 use bytes::Bytes;
 use std::sync::Arc;
@@ -31,7 +31,7 @@ const SEEN_WITHIN: Duration = Duration::from_secs(1);
 
 /// Has the controller answer. While there is none this node's own handler says so, in its API's form:
 /// NOT_CONTROLLER, upon which clients ask again.
-pub(crate) fn pass(node: &Arc<Node>, cluster: &Arc<Cluster>, context: RequestContext, body: Body, handler: Handler) -> Answer {
+pub(super) fn pass(node: &Arc<Node>, cluster: &Arc<Cluster>, context: RequestContext, body: Body, handler: Handler) -> Answer {
     let (node, cluster) = (node.clone(), cluster.clone());
     Answer::Alone(Box::pin(async move {
         let (frame, start) = body.frozen();

@@ -4,7 +4,7 @@
 //! What is in that log is committed, so that an observer never has to take anything back. Only the leader serves it, and only while a
 //! majority answers it: an observer of one that is cut off would else stay with it and hear nothing new.
 
-use crate::api::RequestContext;
+use super::request::RequestContext;
 use crate::cluster::Cluster;
 use crate::node::Node;
 use bytes::Bytes;
@@ -32,7 +32,7 @@ const WAIT_MAX: Duration = Duration::from_secs(1);
 const BYTES_MAX: i32 = 8 * 1024 * 1024;
 
 /// Answers a Fetch of the metadata log. Who asks speaks for a broker.
-pub(crate) fn fetch(node: &Arc<Node>, context: RequestContext, request: FetchRequest) -> Answer {
+pub(super) fn fetch(node: &Arc<Node>, context: RequestContext, request: FetchRequest) -> Answer {
     let (node, peer, version) = (node.clone(), context.peer.clone(), context.version());
     context.later(async move {
         let failed = |code: Code| FetchResponse { error_code: code.get(), ..FetchResponse::default() };
@@ -167,7 +167,7 @@ async fn look(node: &Node, cluster: &Cluster, asked: &FetchPartition, bytes_max:
 }
 
 /// Answers a FetchSnapshot: one piece of the newest snapshot. Who asks speaks for a broker.
-pub(crate) fn fetch_snapshot(node: &Arc<Node>, context: RequestContext, request: FetchSnapshotRequest) -> Answer {
+pub(super) fn fetch_snapshot(node: &Arc<Node>, context: RequestContext, request: FetchSnapshotRequest) -> Answer {
     let (node, version) = (node.clone(), context.version());
     context.later(async move {
         match piece(&node, &request).await {

@@ -1,0 +1,44 @@
+//! Errors as responses carry them.
+
+use wellhead_base::{Code, Error};
+
+/// What Kafka's brokers say of an error by itself; the client's words begin with whose error it is.
+pub(super) fn words(code: Code) -> String {
+    let text = code.description();
+    format!("{}.", text.strip_prefix("Broker: ").unwrap_or(text))
+}
+
+/// An error as most responses carry it: code and message.
+pub(super) fn code_and_message(result: &Result<(), Error>) -> (i16, Option<String>) {
+    match result {
+        Ok(()) => (0, None),
+        Err(e) => (wire_code(e).get(), Some(e.message().to_owned())),
+    }
+}
+
+/// The code that goes on the wire: a local code has no meaning to the peer.
+pub(super) fn wire_code(e: &Error) -> Code {
+    if e.code.is_local() { Code::UNKNOWN } else { e.code }
+}
+
+/// Kafka's answer to `current_leader_epoch` of a request against our leader epoch.
+pub(super) fn check_leader_epoch(asked: i32, ours: i32) -> Result<(), Code> {
+    match asked {
+        a if a < 0 || a == ours => Ok(()),
+        a if a < ours => Err(Code::FENCED_LEADER_EPOCH),
+        _ => Err(Code::UNKNOWN_LEADER_EPOCH),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn leader_epochs_are_checked_as_kafka_does() {
+        assert_eq!(check_leader_epoch(-1, 5), Ok(()));
+        assert_eq!(check_leader_epoch(5, 5), Ok(()));
+        assert_eq!(check_leader_epoch(4, 5), Err(Code::FENCED_LEADER_EPOCH));
+        assert_eq!(check_leader_epoch(6, 5), Err(Code::UNKNOWN_LEADER_EPOCH));
+    }
+}
