@@ -22,34 +22,32 @@ mod shard;
 #[cfg(test)]
 mod tests;
 
+pub use shard::Answered;
+pub(crate) use shard::EMBEDDED_HOST;
+
 use crate::node::Node;
-use crate::waiters::{Wait, Waiters};
+use crate::waiters::Wait;
 use parking_lot::Mutex;
-use shard::{Op, Shard};
+use shard::{Op, Shard, Shared};
 use std::collections::BTreeMap;
 use std::future::Future;
-use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 use wellhead_base::env::Rng;
-use wellhead_base::{Code, Result};
+use wellhead_base::Code;
 use wellhead_record::Codec;
 use wellhead_state::group::{Effects, GroupConfig, Groups, Now, Reply, Token};
 use wellhead_state::image::OFFSETS_TOPIC;
 
-/// A request does not wait longer for its partition to load: the client is told to ask again.
-const LOAD_WAIT_MS: i64 = 2_000;
 /// Threads that load partitions when the node starts.
 const LOAD_THREADS: usize = 4;
 /// How long `stop` waits for appends that are under way.
 const STOP_WAIT: Duration = Duration::from_secs(5);
 /// The driver looks at least this often, so that a shard that is stuck in loading is noticed.
 const DRIVE_AT_LEAST_MS: i64 = 60_000;
-
-/// What is answered to a request: by the machine, or why it could not be asked.
-pub type Answered<T> = Result<T, Code>;
 
 /// Kafka's place of a group: `abs(javaHash(group)) % partitions`.
 pub fn partition_of(group: &str, partitions: i32) -> i32 {
@@ -64,10 +62,6 @@ pub struct Coordinator {
     inner: Arc<Inner>,
 }
 
-/// What shards share.
-/// How the log of the groups names the host of members that share the broker's process.
-pub(crate) const EMBEDDED_HOST: &str = "/embedded";
-
 pub(crate) struct Inner {
     node: Weak<Node>,
     config: OnceLock<Config>,
@@ -76,13 +70,8 @@ pub(crate) struct Inner {
     /// Operations that wait for the offsets topic to be made, in order of arrival; None when nobody makes it.
     creating: Mutex<Option<Vec<(String, Op)>>>,
     token_next: AtomicU64,
-    /// When the driver wakes next; monotonic milliseconds.
-    wake_at: AtomicI64,
-    /// Wakes the driver: an append became durable, a timer is nearer than it knows.
-    poke: Arc<Waiters>,
+    shared: Shared,
     stopping: AtomicBool,
-    /// The process that had the directory open before this one has ended, and its members with it.
-    outlived: AtomicBool,
     /// Turns that the driver took, for a test that it sleeps between them.
     #[cfg(test)]
     turns: AtomicU64,
@@ -111,10 +100,8 @@ impl Coordinator {
                 shards: Mutex::default(),
                 creating: Mutex::new(None),
                 token_next: AtomicU64::new(1),
-                wake_at: AtomicI64::new(i64::MAX),
-                poke: Arc::default(),
+                shared: Shared::new(),
                 stopping: AtomicBool::new(false),
-                outlived: AtomicBool::new(false),
                 #[cfg(test)]
                 turns: AtomicU64::new(0),
             }),
@@ -124,7 +111,7 @@ impl Coordinator {
     /// Called before `start` by who knows that no client which shared a process with an earlier broker of this directory is alive: their
     /// groups do not wait for them.
     pub fn outlives_its_clients(&self) {
-        self.inner.outlived.store(true, Ordering::Release);
+        self.inner.shared.outlived.store(true, Ordering::Release);
     }
 
     /// Called when the node is ready, on the runtime: loads what is on disk in the background and starts the driver.
@@ -134,15 +121,15 @@ impl Coordinator {
         node.runtime.spawn(drive(Arc::downgrade(&self.inner), node.clock.mono_ms()));
         if node.member() {
             // What this node leads it is told when it takes part again; the image may be of before. The groups are of many processes.
-            self.inner.outlived.store(false, Ordering::Release);
+            self.inner.shared.outlived.store(false, Ordering::Release);
             return;
         }
         // All of them are there before the first request, so that a list of groups waits for every one.
         let on_disk = node.dirs.partitions_on_disk().into_iter().filter(|(t, _)| t == OFFSETS_TOPIC);
-        let shards: Vec<_> = on_disk.filter_map(|(_, p)| inner.shard(node, p).ok()).filter(|s| s.begin_load(&inner)).collect();
+        let shards: Vec<_> = on_disk.filter_map(|(_, p)| inner.shard(node, p).ok()).filter(|s| s.begin_load(&inner.shared)).collect();
         for some in shards.chunks(shards.len().div_ceil(LOAD_THREADS).max(1)) {
             let (inner, some, bytes) = (inner.clone(), some.to_vec(), inner.config(node).load_bytes);
-            node.spawn_blocking(move || some.iter().for_each(|shard| shard.load(&inner, bytes)));
+            node.spawn_blocking(move || some.iter().for_each(|shard| shard.load(&inner.shared, bytes)));
         }
     }
 
@@ -151,7 +138,7 @@ impl Coordinator {
     pub fn led(&self, partition: i32) {
         let Some(node) = self.inner.node.upgrade().filter(|_| !self.inner.stopping.load(Ordering::SeqCst)) else { return };
         // The members that its log has may share their process with a broker that lives.
-        self.inner.outlived.store(false, Ordering::Release);
+        self.inner.shared.outlived.store(false, Ordering::Release);
         if let Ok(shard) = self.inner.shard(&node, partition) {
             self.inner.load(&node, &shard);
         }
@@ -162,7 +149,7 @@ impl Coordinator {
     pub fn left(&self, partition: i32) {
         let mut shards = self.inner.shards.lock();
         if let Some(shard) = shards.remove(&partition) {
-            shard.abandon(&self.inner, Code::NOT_COORDINATOR);
+            shard.abandon(&self.inner.shared, Code::NOT_COORDINATOR);
             shard.close();
         }
     }
@@ -173,7 +160,7 @@ impl Coordinator {
         self.inner.stopping.store(true, Ordering::SeqCst);
         self.inner.creating.lock().take();
         for shard in self.inner.all() {
-            shard.abandon(&self.inner, Code::COORDINATOR_NOT_AVAILABLE);
+            shard.abandon(&self.inner.shared, Code::COORDINATOR_NOT_AVAILABLE);
         }
     }
 
@@ -183,16 +170,16 @@ impl Coordinator {
         let shards = self.inner.all();
         let deadline = Instant::now() + STOP_WAIT;
         for shard in shards {
-            while !shard.is_idle(&self.inner) {
+            while !shard.is_idle(&self.inner.shared) {
                 let mut wait = Wait::new();
                 shard.wait_on(&mut wait);
-                if shard.is_idle(&self.inner) || !wait.woken(deadline).await {
+                if shard.is_idle(&self.inner.shared) || !wait.woken(deadline).await {
                     break;
                 }
             }
             shard.close();
         }
-        self.inner.poke.wake();
+        self.inner.shared.poke.wake();
     }
 
     /// Topics were deleted: their committed offsets go.
@@ -201,7 +188,7 @@ impl Coordinator {
         if names.iter().any(|n| n == OFFSETS_TOPIC) {
             self.inner.shards.lock().clear();
             for shard in shards {
-                shard.abandon(&self.inner, Code::NOT_COORDINATOR);
+                shard.abandon(&self.inner.shared, Code::NOT_COORDINATOR);
                 shard.close();
             }
             return;
@@ -209,7 +196,7 @@ impl Coordinator {
         for shard in shards {
             let names = names.to_vec();
             shard.submit(
-                &self.inner,
+                &self.inner.shared,
                 Box::new(move |r| {
                     if let Ok(ready) = r {
                         let names: Vec<&str> = names.iter().map(String::as_str).collect();
@@ -264,7 +251,7 @@ impl Coordinator {
             .into_iter()
             .map(|shard| {
                 let (sender, receiver) = oneshot::channel();
-                shard.submit(&self.inner, read_op(sender, f.clone()));
+                shard.submit(&self.inner.shared, read_op(sender, f.clone()));
                 receiver
             })
             .collect();
@@ -354,7 +341,7 @@ impl Inner {
                 None => {
                     // Under the lock, so that it appends nothing behind what the new one reads.
                     if let Some(old) = shards.insert(partition, new.clone()) {
-                        old.abandon(self, Code::NOT_COORDINATOR);
+                        old.abandon(&self.shared, Code::NOT_COORDINATOR);
                         old.close();
                     }
                     new
@@ -362,7 +349,7 @@ impl Inner {
             }
         };
         // The driver registers with the new shard's log.
-        self.poke.wake();
+        self.shared.poke.wake();
         Ok(shard)
     }
 
@@ -399,7 +386,7 @@ impl Inner {
         match self.shard(node, partition_of(group, partitions)) {
             Ok(shard) => {
                 self.load(node, &shard);
-                shard.submit(self, op);
+                shard.submit(&self.shared, op);
             }
             Err(code) => op(Err(code)),
         }
@@ -407,9 +394,9 @@ impl Inner {
 
     /// Has it loaded in the background, unless it is or was.
     fn load(self: &Arc<Self>, node: &Arc<Node>, shard: &Arc<Shard>) {
-        if shard.begin_load(self) {
+        if shard.begin_load(&self.shared) {
             let (inner, shard, bytes) = (self.clone(), shard.clone(), self.config(node).load_bytes);
-            node.spawn_blocking(move || shard.load(&inner, bytes));
+            node.spawn_blocking(move || shard.load(&inner.shared, bytes));
         }
     }
 
@@ -434,13 +421,6 @@ impl Inner {
             }
         }
     }
-
-    /// A timer is due at `at`; the driver is woken when that is earlier than it knows.
-    fn wake_by(&self, at: i64) {
-        if self.wake_at.fetch_min(at, Ordering::SeqCst) > at {
-            self.poke.wake();
-        }
-    }
 }
 
 /// Completes appends, fires timers and expires offsets until the node is gone or stops.
@@ -454,19 +434,19 @@ async fn drive(inner: Weak<Inner>, started_ms: i64) {
             let Some(inner) = inner.upgrade() else { return };
             let Some(node) = inner.node.upgrade() else { return };
             if std::mem::take(&mut first) {
-                wait.on(&inner.poke);
+                wait.on(&inner.shared.poke);
             }
             #[cfg(test)]
             inner.turns.fetch_add(1, Ordering::Relaxed);
             let interval = inner.config(&node).expiry_interval_ms;
             let now = node.clock.mono_ms();
             let expire_at = expire_at.get_or_insert(started_ms + interval);
-            inner.wake_at.store(i64::MAX, Ordering::SeqCst);
+            inner.shared.wake_at.store(i64::MAX, Ordering::SeqCst);
             let shards = inner.all();
             if !shards.iter().map(Arc::as_ptr).eq(known.iter().map(Weak::as_ptr)) {
                 // Register with every log anew; a wake that comes between is not lost, as everything is looked at below.
                 let mut again = Wait::new();
-                again.on(&inner.poke);
+                again.on(&inner.shared.poke);
                 for s in &shards {
                     s.wait_on(&mut again);
                 }
@@ -477,13 +457,13 @@ async fn drive(inner: Weak<Inner>, started_ms: i64) {
             if due {
                 *expire_at = now + interval;
             }
-            let next = shards.iter().filter_map(|shard| shard.drive(&inner, due)).min().unwrap_or(i64::MAX);
+            let next = shards.iter().filter_map(|shard| shard.drive(&inner.shared, due)).min().unwrap_or(i64::MAX);
             if inner.stopping.load(Ordering::SeqCst) && shards.iter().all(|s| s.is_closed()) {
                 return;
             }
             let at = next.min(*expire_at).min(now + DRIVE_AT_LEAST_MS);
             // A timer that was set since is nearer than this only if it says so, or has already poked.
-            let at = at.min(inner.wake_at.fetch_min(at, Ordering::SeqCst));
+            let at = at.min(inner.shared.wake_at.fetch_min(at, Ordering::SeqCst));
             Instant::now() + Duration::from_millis((at - node.clock.mono_ms()).max(0) as u64)
         };
         wait.woken(deadline).await;

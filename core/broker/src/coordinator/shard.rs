@@ -4,14 +4,14 @@
 //! Invariant: what another leader appended is never taken for what was appended here. So whoever looks at the watermark asks afterwards
 //! whether this node still leads.
 
-use super::{Answered, EMBEDDED_HOST, Inner, LOAD_WAIT_MS, load};
+use super::load;
 use crate::partitions::Partition;
-use crate::waiters::Wait;
+use crate::waiters::{Wait, Waiters};
 use parking_lot::Mutex;
 use std::cmp::Reverse;
 use std::collections::{BinaryHeap, HashMap, VecDeque};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use tokio::sync::oneshot;
 use wellhead_base::Code;
 use wellhead_base::bugs::{self, Bug};
@@ -19,6 +19,37 @@ use wellhead_base::env::{Clock, Rng};
 use wellhead_log::Origin;
 use wellhead_record::{BatchBuilder, BuilderOptions, Codec, NO_HEADERS};
 use wellhead_state::group::{Append, Effects, GroupConfig, Groups, Now, Reply, Stored, Token};
+
+/// A request does not wait longer for its partition to load: the client is told to ask again.
+pub(super) const LOAD_WAIT_MS: i64 = 2_000;
+/// How the log of the groups names the host of members that share the broker's process.
+pub(crate) const EMBEDDED_HOST: &str = "/embedded";
+
+/// What is answered to a request: by the machine, or why it could not be asked.
+pub type Answered<T> = Result<T, Code>;
+
+/// What all shards share with their driver.
+pub(super) struct Shared {
+    /// When the driver wakes next; monotonic milliseconds.
+    pub wake_at: AtomicI64,
+    /// Wakes the driver: an append became durable, a timer is nearer than it knows.
+    pub poke: Arc<Waiters>,
+    /// The process that had the directory open before this one has ended, and its members with it.
+    pub outlived: AtomicBool,
+}
+
+impl Shared {
+    pub(super) fn new() -> Self {
+        Self { wake_at: AtomicI64::new(i64::MAX), poke: Arc::default(), outlived: AtomicBool::new(false) }
+    }
+
+    /// A timer is due at `at`; the driver is woken when that is earlier than it knows.
+    fn wake_by(&self, at: i64) {
+        if self.wake_at.fetch_min(at, Ordering::SeqCst) > at {
+            self.poke.wake();
+        }
+    }
+}
 
 /// One operation: on the loaded shard, or told why there is none. Called exactly once.
 pub(super) type Op = Box<dyn FnOnce(Answered<&mut Ready>) + Send>;
@@ -112,13 +143,13 @@ impl Ready {
             }
         }
     }
-    fn arm(&mut self, group: &Arc<str>, inner: &Inner) {
+    fn arm(&mut self, group: &Arc<str>, shared: &Shared) {
         let Some(at) = self.groups.wake_at(group) else { return };
         let armed = self.armed.entry(group.clone()).or_insert(i64::MAX);
         if at < *armed {
             *armed = at;
             self.timers.push(Reverse((at, group.clone())));
-            inner.wake_by(at);
+            shared.wake_by(at);
         }
     }
 }
@@ -155,19 +186,19 @@ impl Shard {
     }
 
     /// True when the caller must now call `load`.
-    pub(super) fn begin_load(&self, inner: &Inner) -> bool {
+    pub(super) fn begin_load(&self, shared: &Shared) -> bool {
         let mut state = self.state.lock();
         if matches!(state.load, Load::Cold) {
             let now = self.clock.mono_ms();
             state.load = Load::Loading(Loading { since_ms: now, waiting: Vec::new(), read: None });
-            inner.wake_by(now + LOAD_WAIT_MS);
+            shared.wake_by(now + LOAD_WAIT_MS);
             return true;
         }
         false
     }
 
     /// Runs `op` now, or when the load is done.
-    pub(super) fn submit(&self, inner: &Inner, op: Op) {
+    pub(super) fn submit(&self, shared: &Shared, op: Op) {
         let mut state = self.state.lock();
         match &mut state.load {
             Load::Loading(_) | Load::Loaded if !self.leads() => {
@@ -177,7 +208,7 @@ impl Shard {
             Load::Loaded => {
                 state.ready.now = self.now();
                 op(Ok(&mut state.ready));
-                self.carry_out(inner, &mut state.ready);
+                self.carry_out(shared, &mut state.ready);
             }
             Load::Loading(l) if self.clock.mono_ms() - l.since_ms >= LOAD_WAIT_MS => {
                 drop(state);
@@ -192,7 +223,7 @@ impl Shard {
     }
 
     /// Reads the partition's log from its start; those who waited run once all of it is visible. Blocks on the disk.
-    pub(super) fn load(&self, inner: &Inner, bytes_at_once: usize) {
+    pub(super) fn load(&self, shared: &Shared, bytes_at_once: usize) {
         let loaded = load::read(&self.partition.log, self.config.clone(), self.now(), bytes_at_once);
         let mut state = self.state.lock();
         // Else it was closed meanwhile.
@@ -209,13 +240,13 @@ impl Shard {
             }
             Ok(read) => {
                 loading.read = Some(read);
-                self.begin(inner, &mut state);
+                self.begin(shared, &mut state);
             }
         }
     }
 
     /// Begins to serve what was read, once all of it is visible.
-    fn begin(&self, inner: &Inner, state: &mut State) {
+    fn begin(&self, shared: &Shared, state: &mut State) {
         let Load::Loading(loading) = &mut state.load else { return };
         let high_watermark = self.partition.log.high_watermark();
         if loading.read.as_ref().is_none_or(|(_, end)| high_watermark < *end) || !self.leads() {
@@ -229,20 +260,20 @@ impl Shard {
         ready.now = self.now();
         ready.with_groups(|groups, now, _, fx| {
             groups.loaded(now, fx);
-            if inner.outlived.load(Ordering::Acquire) {
+            if shared.outlived.load(Ordering::Acquire) {
                 groups.bury(EMBEDDED_HOST, now, fx);
             }
         });
         ready.touched = ready.groups.iter().map(|g| g.id.clone()).collect();
-        self.carry_out(inner, ready);
+        self.carry_out(shared, ready);
         for op in waiting {
             op(Ok(&mut *ready));
-            self.carry_out(inner, ready);
+            self.carry_out(shared, ready);
         }
     }
 
     /// Carries out what an operation caused: replies go out, records go to the log, timers are set.
-    fn carry_out(&self, inner: &Inner, ready: &mut Ready) {
+    fn carry_out(&self, shared: &Shared, ready: &mut Ready) {
         loop {
             ready.send_replies();
             let appends = std::mem::take(&mut ready.fx.appends);
@@ -254,7 +285,7 @@ impl Shard {
             self.complete(ready);
         }
         for group in std::mem::take(&mut ready.touched) {
-            ready.arm(&group, inner);
+            ready.arm(&group, shared);
         }
     }
 
@@ -302,9 +333,9 @@ impl Shard {
 
     /// The driver's turn: appends, timers that are due, and with `expire` old offsets. Returns when the next turn is due, in
     /// monotonic milliseconds.
-    pub(super) fn drive(&self, inner: &Inner, expire: bool) -> Option<i64> {
+    pub(super) fn drive(&self, shared: &Shared, expire: bool) -> Option<i64> {
         let mut state = self.state.lock();
-        self.begin(inner, &mut state);
+        self.begin(shared, &mut state);
         if let Load::Loading(loading) = &mut state.load {
             let due = loading.since_ms + LOAD_WAIT_MS;
             if due <= self.clock.mono_ms() {
@@ -326,7 +357,7 @@ impl Shard {
         if expire {
             ready.with_groups(|groups, now, _, fx| groups.expire(now, fx));
         }
-        self.carry_out(inner, ready);
+        self.carry_out(shared, ready);
         while let Some(Reverse((at, _))) = ready.timers.peek() {
             if *at > ready.now.mono_ms {
                 return Some(*at);
@@ -336,14 +367,14 @@ impl Shard {
                 ready.armed.remove(&group);
                 ready.with_groups(|groups, now, _, fx| groups.on_time(now, &group, fx));
                 ready.touched.push(group);
-                self.carry_out(inner, ready);
+                self.carry_out(shared, ready);
             }
         }
         None
     }
 
     /// Answers everyone who waits for others; appends that are under way still complete.
-    pub(super) fn abandon(&self, inner: &Inner, code: Code) {
+    pub(super) fn abandon(&self, shared: &Shared, code: Code) {
         let mut state = self.state.lock();
         if let Load::Loading(loading) = &mut state.load {
             let waiting = std::mem::take(&mut loading.waiting);
@@ -356,12 +387,12 @@ impl Shard {
             let ready = &mut state.ready;
             ready.now = self.now();
             ready.with_groups(|groups, _, _, fx| groups.abandon(code, fx));
-            self.carry_out(inner, ready);
+            self.carry_out(shared, ready);
         }
     }
 
     /// No append is under way. Completes what has become durable.
-    pub(super) fn is_idle(&self, inner: &Inner) -> bool {
+    pub(super) fn is_idle(&self, shared: &Shared) -> bool {
         let mut state = self.state.lock();
         if !matches!(state.load, Load::Loaded) {
             return true;
@@ -369,7 +400,7 @@ impl Shard {
         let ready = &mut state.ready;
         ready.now = self.now();
         self.complete(ready);
-        self.carry_out(inner, ready);
+        self.carry_out(shared, ready);
         ready.appended.is_empty()
     }
 
