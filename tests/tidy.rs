@@ -82,6 +82,60 @@ fn bad_arrows(room: &str, manifest: &str, allowed: &[&str]) -> Vec<String> {
         .collect()
 }
 
+/// The modules of the broker from the ground up. Each names only those before it, and those of its
+/// own row: a circle, for which their headers give the reason.
+const BROKER_FLOORS: &[&str] = &[
+    "blocking",
+    "waiters",
+    "identity",
+    "listeners",
+    "meters",
+    "newcomers",
+    "remarks",
+    "throttle",
+    "partitions replicas",
+    "sessions",
+    "metadata",
+    "security",
+    "config",
+    "http",
+    "dirs",
+    "look",
+    "care",
+    "node cluster replication coordinator",
+    "login",
+    "background",
+    "open",
+    "admin",
+    "registry",
+    "broker",
+    "api", // the server calls it, and no module
+    "lib",
+];
+
+fn floor_offences(path: &str, text: &str) -> Vec<String> {
+    // Of the module that a path begins with.
+    let floor = |path: &str| {
+        let name = path.split(|c: char| !c.is_alphanumeric() && c != '_').next()?;
+        BROKER_FLOORS.iter().position(|row| row.split(' ').any(|m| m == name))
+    };
+    let Some(own) = floor(path.trim_start_matches("core/broker/src/")) else {
+        return vec![format!("{path}: its module has no row in BROKER_FLOORS")];
+    };
+    if path.ends_with("/tests.rs") {
+        return Vec::new();
+    }
+    let code = text.split("#[cfg(test)]\nmod tests {").next().unwrap_or("");
+    let mut out = Vec::new();
+    for (i, line) in code.lines().enumerate() {
+        let mut named = line.split("//").next().unwrap_or("").split("crate::").skip(1);
+        if named.any(|path| floor(path).is_none_or(|f| f > own)) {
+            out.push(format!("{path}:{}: names what is not below it in BROKER_FLOORS", i + 1));
+        }
+    }
+    out
+}
+
 /// Files in which `unsafe` may stand, by the end of their path: the one map, the calls at a fork, a signal, and a fuzz target that calls what C calls.
 const FENCES: &[&str] = &["core/log/src/map.rs", "core/net/src/fork.rs", "core/net/src/hung_up.rs", "tests/fuzz/fuzz_targets/c_abi_sequence.rs"];
 /// Folders of which every file may (the extern "C" border itself).
@@ -248,6 +302,11 @@ fn arrows_run_only_upward() {
 }
 
 #[test]
+fn the_broker_keeps_its_floors() {
+    check(floor_offences, &["core/broker/src"]);
+}
+
+#[test]
 fn unsafe_stays_in_its_fences() {
     check(unsafe_offences, ALL);
 }
@@ -354,6 +413,10 @@ fn rules_can_fail() {
     assert_eq!(feature_offences("Cargo.toml", "default-members = [\n \"tests/sim\"]").len(), 1);
     assert_eq!(bad_arrows("core/base", "[dependencies]\nwellhead-log.workspace = true\n", &[]).len(), 1);
     assert!(bad_arrows("core/base", "[dev-dependencies]\nwellhead-log.workspace = true\n", &[]).is_empty());
+    let floors = |file: &str, text| floor_offences(&format!("core/broker/src/{file}"), text).len();
+    assert_eq!(floors("cluster/links.rs", "use crate::api::Body;\nuse crate::node::Node;"), 1);
+    assert_eq!(floors("security/mod.rs", "use crate::node::Node;\nuse crate::Node;"), 2);
+    assert_eq!(floors("new.rs", ""), 1);
     assert_eq!(unsafe_offences("core/log/src/x.rs", "fn a() { unsafe { b() } }").len(), 1);
     assert_eq!(unsafe_offences("core/log/src/map.rs", "fn a() { unsafe { b() } }").len(), 1);
     assert!(unsafe_offences("core/log/src/map.rs", "// SAFETY: fine\nfn a() { unsafe { b() } }").is_empty());

@@ -1,5 +1,8 @@
 //! One node: everything a handler needs. Owns: the metadata, the open partitions, producer ids, fetch sessions, the coordinator; the
 //! commands that change the metadata with what follows from them. Does not own: listeners and the order of start and stop (`broker`).
+//!
+//! It is one circle with `cluster`, `replication` and `coordinator`, on purpose: the node keeps them and sends its commands and deletions
+//! through them, and their tasks open its partitions and run its commands. They hold it weakly. Its other parts do not know it.
 
 use crate::blocking::Blocking;
 use crate::cluster::{Cluster, Dial, Spot, ask};

@@ -2,6 +2,9 @@
 //! Does not own: what exists (the metadata image), the bytes (`log`).
 //!
 //! Invariant: a waiter registers first and looks second, and the log advances first and wakes second, so no advance is missed.
+//!
+//! `Partition` is one type in two modules, which therefore name each other: what requests do with it is here, what it does as one of several
+//! replicas is in `replicas`.
 
 pub use crate::waiters::{Wait, Waiters};
 

@@ -6,8 +6,8 @@
 //! (`RequestContext::rights`). Where clients log in, nothing else is served before. A request that cannot be read, and one between nodes from somebody who has
 //! not proven to be one, closes its connection with a log line.
 //!
-//! This is the top of the crate: the server calls it (`service`), and no other module names it. Handlers come back to the table for their rights, and three of
-//! them for more: `api_versions` tells it, `envelope` and `own_settings` dispatch anew.
+//! This is the top of the crate: the server calls it (`service`), and no other module names it. Handlers come back to the table for their rights, and three files
+//! for more: `api_versions` tells it, `envelope` and `own_settings` dispatch anew.
 
 mod acls;
 mod allocate_producer_ids;

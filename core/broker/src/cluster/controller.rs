@@ -134,7 +134,7 @@ impl Cluster {
     }
 
     /// For what only nodes may ask: the cluster, if the other side has proven to be the node that it
-    /// speaks for, or may speak for an Apache Kafka (`kafka`).
+    /// speaks for, or may speak for an Apache Kafka (`security::kafka_nodes`).
     pub fn for_node(node: &Node, peer: &Peer, id: i32) -> Result<Arc<Self>> {
         let no = |why: String| Err(Error::new(Code::CLUSTER_AUTHORIZATION_FAILED, why));
         match (node.cluster(), peer.node.get()) {

@@ -8,6 +8,9 @@
 //! How a member begins: a node that is alone and has the cluster's secret becomes the first one when
 //! another asks to join it ([`join`]); its directory stays as it is, and from then on the quorum keeps
 //! its metadata. Every other one begins with an empty directory.
+//!
+//! It knows the whole node, which keeps it: a member applies the metadata, gives partitions their roles, and tells the coordinator and
+//! `replication` what this node leads. A narrower interface would be the node once more.
 
 pub(crate) mod ask;
 pub mod controller;

@@ -15,6 +15,9 @@
 //! Invariants: no answer that depends on a record is given before the record is durable; nothing is appended after `stop`; a
 //! request is always answered, if only with an error, because dropping an operation answers it; a partition's earlier shard is closed
 //! before its next one reads the log.
+//!
+//! It holds the node that keeps it, weakly: a group's first request makes the offsets topic, which is a command of the whole node, and opens
+//! its partition. A shard knows neither.
 
 mod load;
 mod shard;

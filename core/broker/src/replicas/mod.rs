@@ -2,6 +2,8 @@
 //! what the machine is told of the log, what the log is told of the watermark. Does not own: who leads
 //! (`cluster`), the requests between leader and follower (`replication`, `api::fetch`).
 //!
+//! These are methods of `partitions::Partition`, which keeps the machine in its `Seat`.
+//!
 //! Times are the node's monotonic clock's, in milliseconds.
 
 mod elsewhere;

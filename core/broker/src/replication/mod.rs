@@ -4,6 +4,8 @@
 //!
 //! The way of a record: the leader appends it, which ends the wait of the follower's Fetch; leader and follower sync at the same time; the
 //! follower's next Fetch asks from behind it, and that is the acknowledgement.
+//!
+//! The cluster keeps it and says what to follow, and it needs the cluster's links, epoch and controller in turn.
 
 mod asking;
 mod fetcher;
