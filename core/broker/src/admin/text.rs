@@ -1,7 +1,7 @@
 //! The page in OpenMetrics' text format, by Prometheus' own encoder. Owns: names, units, help and labels. Names follow Prometheus'
 //! rules: base units (seconds, bytes), `_total` behind counters.
 
-use super::page::{Page, PartitionFigures};
+use super::page::{Lag, Page, PartitionFigures};
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeLabelValue, EncodeMetric, LabelValueEncoder, MetricEncoder, text::encode};
 use prometheus_client::metrics::MetricType;
@@ -214,11 +214,11 @@ impl Page {
         let members = self.groups.iter().map(|g| (vec![("group", &*g.name), ("state", g.state)], Value::Gauge(g.members as i64))).collect();
         Family { name: "wellhead_group_members", help: "Members of the group", unit: None, rows: members }.write(encoder)?;
         let lags: Vec<_> = self.groups.iter().flat_map(|g| g.lags.iter().map(move |l| (&*g.name, l, l.partition.to_string()))).collect();
-        let labels = |(group, lag, partition): &(&'_ str, &'_ super::page::Lag, String)| -> Vec<(&'static str, String)> {
+        let labels = |(group, lag, partition): &(&str, &Lag, String)| {
             vec![("group", (*group).to_owned()), ("topic", lag.topic.to_string()), ("partition", partition.clone())]
         };
         let owned: Vec<Vec<(&'static str, String)>> = lags.iter().map(labels).collect();
-        let rows = |of: fn(&super::page::Lag) -> Value| -> Vec<(Labels<'_>, Value)> {
+        let rows = |of: fn(&Lag) -> Value| -> Vec<(Labels<'_>, Value)> {
             owned.iter().zip(&lags).map(|(l, (_, lag, _))| (l.iter().map(|(k, v)| (*k, v.as_str())).collect(), of(lag))).collect()
         };
         Family {
@@ -256,7 +256,7 @@ impl Page {
 
 #[cfg(test)]
 mod tests {
-    use super::super::page::{GroupFigures, Lag};
+    use super::super::page::GroupFigures;
     use super::*;
 
     #[test]

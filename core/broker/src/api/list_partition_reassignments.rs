@@ -9,9 +9,11 @@ use wellhead_auth::acl::Operation;
 use wellhead_net::Answer;
 use wellhead_state::image::{Image, Topic};
 use wellhead_wire::DecodeError;
-use wellhead_wire::messages::list_partition_reassignments_request::ListPartitionReassignmentsTopics as Asked;
+use wellhead_wire::messages::list_partition_reassignments_request as request;
 use wellhead_wire::messages::list_partition_reassignments_response::{OngoingPartitionReassignment, OngoingTopicReassignment};
 use wellhead_wire::messages::{ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse};
+
+type Asked = request::ListPartitionReassignmentsTopics;
 
 pub(super) fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> Result<Answer, DecodeError> {
     let request: ListPartitionReassignmentsRequest = body.decode(&context)?;

@@ -3,8 +3,8 @@
 //!
 //! ```text
 //! asks    SaslHandshake     WELLHEAD-NODE
-//! asks    SaslAuthenticate  hello: its nonce, node, directory, cluster    -> the other side's
-//! asks    SaslAuthenticate  proof: the same again, with its proof         -> the other side's proof
+//! asks    SaslAuthenticate  hello: its nonce, node, directory, cluster  -> the other side's
+//! asks    SaslAuthenticate  proof: the same again, with its proof       -> the other side's proof
 //! ```
 //!
 //! Owns: what is in these messages, and the sentence for whoever is refused. Does not own: the proof

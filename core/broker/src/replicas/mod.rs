@@ -159,7 +159,7 @@ impl Partition {
     }
     /// Whether another replica could lead as well as this one does.
     pub fn others_in_sync(&self) -> bool {
-        matches!(&self.seat.state.lock().replica, Replica::Leader(leader) if leader.role().isr.len() > 1)
+        matches!(&self.seat.state.lock().replica, Replica::Leader(l) if l.role().isr.len() > 1)
     }
     /// The ISR to ask the controller for, if it should be another.
     pub fn propose(&self, now_ms: i64, lag_ms: i64) -> Option<Proposal> {

@@ -151,14 +151,16 @@ mod tests {
         x: "3IvJRJC2dHCM09mn4FDVxnCM7qO-t-Ytb0v8699be3o",
         y: "iMws74cWVB2t8EVPSqqZQ1k1mfx8GSXYk2sm9sTFRFE",
         head: "eyJhbGciOiJFUzI1NiIsImtpZCI6Im9sZCJ9",
-        signature: "55JaDXycDR4AHbtS_zm-boX45cqp2ReGriUlDbsHc6v3tBt11LsKtDvypmQMP3ItW00md_FWd5nTofPTC8dTCQ",
+        signature: "55JaDXycDR4AHbtS_zm-boX45cqp2ReGriUlDbsHc6v\
+                    3tBt11LsKtDvypmQMP3ItW00md_FWd5nTofPTC8dTCQ",
     };
     const NEW: Key = Key {
         id: "new",
         x: "BIv-Hs350gaj4cFne4suFh3YbDZBQyT8hB2G_85D-2g",
         y: "DAZLHDEw3O00u_SA2VD6y4L5y5loFDY1VJVXDnwXY2Q",
         head: "eyJhbGciOiJFUzI1NiIsImtpZCI6Im5ldyJ9",
-        signature: "2KL6YHzTFeuDlT_W1Yk4kXsw-pHujwmt5uG1L7wGMVwVvirOsbsWwgdzlbLq0JmgG2VdfVL-WfEW6XUPVKfrgw",
+        signature: "2KL6YHzTFeuDlT_W1Yk4kXsw-pHujwmt5uG1L7wGMVw\
+                    VvirOsbsWwgdzlbLq0JmgG2VdfVL-WfEW6XUPVKfrgw",
     };
 
     #[test]

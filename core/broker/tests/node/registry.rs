@@ -81,7 +81,7 @@ fn what_was_answered_is_in_the_topic_and_there_after_a_restart() {
     let level = r#"{"compatibility":"FULL"}"#;
     assert_eq!(ask(&node.registry(), "PUT /config/t-value", JSON, level), (200, level.into()));
     assert_eq!(ask(&node.registry(), "DELETE /subjects/t-value", "", ""), (200, "[1]".into()));
-    let version = r#"{"subject":"t-value","version":1,"id":1,"schemaType":"AVRO","schema":"\"string\"","deleted":false}"#;
+    let version = concat!(r#"{"subject":"t-value","version":1,"id":1,"schemaType":"AVRO","#, r#""schema":"\"string\"","deleted":false}"#);
     let want = [
         (r#"{"keytype":"SCHEMA","subject":"t-value","version":1,"magic":1}"#, version),
         (r#"{"keytype":"CONFIG","subject":"t-value","magic":0}"#, r#"{"subject":"t-value","compatibilityLevel":"FULL"}"#),
