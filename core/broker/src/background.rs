@@ -1,6 +1,7 @@
-//! What a node does by itself: retention, compaction, recovery after an unclean stop, a look at the files of keys. Owns: when. Does not own: what (`log`, `security`).
-//! One task each; the work itself runs on a thread that may block, one partition after the other, so that it never takes more than
-//! one core from the clients.
+//! What a node does by itself: retention, compaction, recovery after an unclean stop, a look at the
+//! files of keys. Owns: when. Does not own: what (`log`, `security`). One task each; the work
+//! itself runs on a thread that may block, one partition after the other, so that it never takes
+//! more than one core from the clients.
 
 use crate::config::{int_now, log_config, millis_now, text_now};
 use crate::login::owner;
@@ -26,12 +27,14 @@ pub fn start(node: &Arc<Node>) -> Vec<JoinHandle<()>> {
             loop {
                 tokio::time::sleep(period(&node).max(Duration::from_millis(10))).await;
                 let blocking = node.clone();
-                // A failed join is a panic in one partition's work, which the next round may get past.
+                // A failed join is a panic in one partition's work, which the next round may get
+                // past.
                 let _ = node.spawn_blocking(move || work(&blocking)).await;
             }
         })
     };
-    let mut tasks = vec![every(retention_period, retain), node.runtime.spawn(keep_fresh(Arc::downgrade(node)))];
+    let mut tasks =
+        vec![every(retention_period, retain), node.runtime.spawn(keep_fresh(Arc::downgrade(node)))];
     if node.config.bool("log.cleaner.enable") {
         tasks.push(node.runtime.spawn(compactions(node.clone())));
     }
@@ -47,7 +50,11 @@ pub fn start(node: &Arc<Node>) -> Vec<JoinHandle<()>> {
     }
     if !node.dirs.was_clean() {
         node.set_recovering(true);
-        let (blocking, threads) = (node.clone(), int_now(&node.config, &node.metadata.image(), "num.recovery.threads.per.data.dir").max(1) as usize);
+        let (blocking, threads) = (
+            node.clone(),
+            int_now(&node.config, &node.metadata.image(), "num.recovery.threads.per.data.dir")
+                .max(1) as usize,
+        );
         tasks.push(node.spawn_blocking(move || {
             for (topic, partition, e) in blocking.dirs.load_all(threads) {
                 tracing::error!(topic, partition, "a partition is out of service: {e}");
@@ -59,19 +66,31 @@ pub fn start(node: &Arc<Node>) -> Vec<JoinHandle<()>> {
 }
 
 fn retention_period(node: &Node) -> Duration {
-    node.config.millis("log.retention.check.interval.ms").min(node.config.millis("producer.id.expiration.check.interval.ms"))
+    node.config
+        .millis("log.retention.check.interval.ms")
+        .min(node.config.millis("producer.id.expiration.check.interval.ms"))
 }
 
 fn compaction_period(node: &Node) -> Duration {
     millis_now(&node.config, &node.metadata.image(), "log.cleaner.backoff.ms")
 }
 
-/// Directories of partitions that no topic has: left by a deletion that a crash cut short, or the metadata is not theirs. They are
-/// kept, since the second case would lose data.
+/// Directories of partitions that no topic has: left by a deletion that a crash cut short, or the
+/// metadata is not theirs. They are kept, since the second case would lose data.
 fn say_strays(node: &Node) {
     let image = node.metadata.image();
-    let known = |topic: &str, partition: i32| topic == METADATA_TOPIC || topic == QUORUM_TOPIC || image.partition(topic, partition).is_some();
-    let strays: Vec<String> = node.dirs.partitions_on_disk().into_iter().filter(|(t, p)| !known(t, *p)).map(|(t, p)| format!("{t}-{p}")).collect();
+    let known = |topic: &str, partition: i32| {
+        topic == METADATA_TOPIC
+            || topic == QUORUM_TOPIC
+            || image.partition(topic, partition).is_some()
+    };
+    let strays: Vec<String> = node
+        .dirs
+        .partitions_on_disk()
+        .into_iter()
+        .filter(|(t, p)| !known(t, *p))
+        .map(|(t, p)| format!("{t}-{p}"))
+        .collect();
     if !strays.is_empty() {
         tracing::warn!(
             directories = strays.len(),
@@ -81,18 +100,26 @@ fn say_strays(node: &Node) {
     }
 }
 
-/// The logs of the partitions whose topic's config is wanted. What was never written has no directory and needs no work, nor the
-/// memory of an open partition.
+/// The logs of the partitions whose topic's config is wanted. What was never written has no
+/// directory and needs no work, nor the memory of an open partition.
 fn logs(node: &Node, wanted: impl Fn(&LogConfig) -> bool) -> Vec<Arc<PartitionLog>> {
     let topics: HashSet<Arc<str>> = {
         let image = node.metadata.image();
-        image.topics().filter(|t| wanted(&log_config(&node.config, &image, Some(t)))).map(|t| t.name.clone()).collect()
+        image
+            .topics()
+            .filter(|t| wanted(&log_config(&node.config, &image, Some(t))))
+            .map(|t| t.name.clone())
+            .collect()
     };
     if topics.is_empty() {
         return Vec::new();
     }
     let on_disk = node.dirs.partitions_on_disk();
-    on_disk.iter().filter(|(t, _)| topics.contains(t.as_str())).filter_map(|(t, p)| Some(node.partition(t, *p).ok()?.log.clone())).collect()
+    on_disk
+        .iter()
+        .filter(|(t, _)| topics.contains(t.as_str()))
+        .filter_map(|(t, p)| Some(node.partition(t, *p).ok()?.log.clone()))
+        .collect()
 }
 
 fn retain(node: &Node) {
@@ -111,7 +138,11 @@ fn retain(node: &Node) {
                 );
             }
             Ok(_) => {}
-            Err(e) => tracing::warn!(topic = log.topic(), partition = log.partition(), "retention failed: {e}"),
+            Err(e) => tracing::warn!(
+                topic = log.topic(),
+                partition = log.partition(),
+                "retention failed: {e}"
+            ),
         }
     }
 }
@@ -122,14 +153,22 @@ async fn compactions(node: Arc<Node>) {
     loop {
         tokio::time::sleep(compaction_period(&node).max(Duration::from_millis(10))).await;
         let finding = node.clone();
-        for log in node.spawn_blocking(move || logs(&finding, |config| config.cleanup.compact)).await.unwrap_or_default() {
+        for log in node
+            .spawn_blocking(move || logs(&finding, |config| config.cleanup.compact))
+            .await
+            .unwrap_or_default()
+        {
             let mut more = true;
             while more && !node.stopping() {
                 let (working, log) = (node.clone(), log.clone());
                 // A failed join is a panic in one partition's work; the others go on.
                 let done = node.spawn_blocking(move || compact(&working, &log)).await;
                 let (bytes, left) = done.unwrap_or((0, false));
-                let rate = text_now(&node.config, &node.metadata.image(), "log.cleaner.io.max.bytes.per.second");
+                let rate = text_now(
+                    &node.config,
+                    &node.metadata.image(),
+                    "log.cleaner.io.max.bytes.per.second",
+                );
                 let pause = pause(bytes, rate.parse().unwrap_or(f64::MAX));
                 if !pause.is_zero() {
                     tokio::time::sleep(pause).await;
@@ -152,12 +191,22 @@ fn compact(node: &Node, log: &PartitionLog) -> (u64, bool) {
         Ok(done) => {
             if done.ran {
                 let (before, after) = (done.bytes_before, done.bytes_after);
-                tracing::info!(topic = log.topic(), partition = log.partition(), before, after, "compacted");
+                tracing::info!(
+                    topic = log.topic(),
+                    partition = log.partition(),
+                    before,
+                    after,
+                    "compacted"
+                );
             }
             (done.bytes_before + done.bytes_after, done.more)
         }
         Err(e) => {
-            tracing::warn!(topic = log.topic(), partition = log.partition(), "compaction failed: {e}");
+            tracing::warn!(
+                topic = log.topic(),
+                partition = log.partition(),
+                "compaction failed: {e}"
+            );
             (0, false)
         }
     }

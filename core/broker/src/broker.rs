@@ -1,5 +1,6 @@
-//! A broker in this process: opens a data directory, serves it in process and, where asked, on TCP, and closes it in order.
-//! Owns: the order of start and stop, the listeners. Does not own: what is served (`node`, `api`).
+//! A broker in this process: opens a data directory, serves it in process and, where asked, on TCP,
+//! and closes it in order. Owns: the order of start and stop, the listeners. Does not own: what is
+//! served (`node`, `api`).
 
 use crate::admin;
 use crate::blocking::Blocking;
@@ -60,14 +61,22 @@ impl Running {
     }
 }
 
-/// Ends the broker when its node cannot go on, and then tells why: a port that refuses is what the others go by.
-async fn end_when_failed(node: Weak<Node>, running: Weak<Mutex<Option<Running>>>, tell: watch::Sender<Option<Error>>) {
+/// Ends the broker when its node cannot go on, and then tells why: a port that refuses is what the
+/// others go by.
+async fn end_when_failed(
+    node: Weak<Node>,
+    running: Weak<Mutex<Option<Running>>>,
+    tell: watch::Sender<Option<Error>>,
+) {
     let Some(mut failure) = node.upgrade().map(|n| n.failure()) else { return };
     // An error says that the node is gone.
     if failure.wait_for(Option::is_some).await.is_err() {
         return;
     }
-    let Some((node, running)) = node.upgrade().zip(running.upgrade().and_then(|r| r.lock().take())) else { return };
+    let Some((node, running)) = node.upgrade().zip(running.upgrade().and_then(|r| r.lock().take()))
+    else {
+        return;
+    };
     if let Err(e) = running.end(&node, FAILED_GRACE).await {
         tracing::warn!("the data directories were not closed cleanly: {e}");
     }
@@ -75,15 +84,19 @@ async fn end_when_failed(node: Weak<Node>, running: Weak<Mutex<Option<Running>>>
 }
 
 impl Broker {
-    /// Opens `dir` (made if needed) with Kafka's broker properties and serves it: in this process under `embedded:<dir>`, and on the
-    /// addresses of `listeners`. Blocks until clients are served, which takes milliseconds after a clean close.
+    /// Opens `dir` (made if needed) with Kafka's broker properties and serves it: in this process
+    /// under `embedded:<dir>`, and on the addresses of `listeners`. Blocks until clients are
+    /// served, which takes milliseconds after a clean close.
     pub fn open(dir: &Path, properties: &[(String, String)]) -> Result<Broker> {
         let config = Config::read(properties.iter().map(|(k, v)| (k, v)))?;
         Self::open_with(dir, config)
     }
 
     /// `open` for whatever names a directory, and for `wellhead_base::Properties`.
-    pub fn start<K: AsRef<str>, V: AsRef<str>>(dir: impl AsRef<Path>, properties: impl IntoIterator<Item = (K, V)>) -> Result<Broker> {
+    pub fn start<K: AsRef<str>, V: AsRef<str>>(
+        dir: impl AsRef<Path>,
+        properties: impl IntoIterator<Item = (K, V)>,
+    ) -> Result<Broker> {
         Self::open_with(dir.as_ref(), Config::read(properties)?)
     }
 
@@ -103,7 +116,11 @@ impl Broker {
         };
         let node = Node::open(dir, config, env)?;
         node.dirs.all().iter().for_each(|d| warn_if_writable_by_others(&d.path));
-        let server = Server::new(Arc::new(NodeService(node.clone())), server_options(&node.config), runtime.clone());
+        let server = Server::new(
+            Arc::new(NodeService(node.clone())),
+            server_options(&node.config),
+            runtime.clone(),
+        );
         let opened = (|| {
             let name = canonical(dir);
             server.listen_in_process(in_process::listen(&name)?);
@@ -116,15 +133,27 @@ impl Broker {
             let (here, home) = (node.clone(), name.clone());
             wait(&runtime, async move { here.listens(&home, spots).await })?;
             owner::tell(dir, &node);
-            let admin = node.config.admin.as_ref().map(|l| admin::listen(&node, l, server.watch_connections())).transpose()?;
-            let registries = node.config.registry.iter().map(|l| registry::listen(&node, l)).collect::<Result<Vec<_>>>()?;
+            let admin = node
+                .config
+                .admin
+                .as_ref()
+                .map(|l| admin::listen(&node, l, server.watch_connections()))
+                .transpose()?;
+            let registries = node
+                .config
+                .registry
+                .iter()
+                .map(|l| registry::listen(&node, l))
+                .collect::<Result<Vec<_>>>()?;
             Ok((name, listening, admin, registries))
         })();
         let (name, listening, admin, registries) = match opened {
             Ok(parts) => parts,
             Err(e) => {
-                // Leave everything as it was found: the names and ports that were to be had, and the directory.
-                let (closing, stop) = (node.clone(), async move { server.stop(Duration::ZERO).await });
+                // Leave everything as it was found: the names and ports that were to be had, and
+                // the directory.
+                let (closing, stop) =
+                    (node.clone(), async move { server.stop(Duration::ZERO).await });
                 let _ = wait(&runtime, async move {
                     stop.await;
                     if let Some(cluster) = closing.cluster() {
@@ -149,45 +178,50 @@ impl Broker {
         // It ends with the node, which it does not own.
         let (tell, failed) = watch::channel(None);
         runtime.spawn(end_when_failed(Arc::downgrade(&node), Arc::downgrade(&running), tell));
-        let broker = Broker { node, name, listening, admin, registry, running, failed, born: Birth::now() };
+        let broker =
+            Broker { node, name, listening, admin, registry, running, failed, born: Birth::now() };
         if broker.node.config.joins.is_some() {
             broker.join(&runtime);
         }
         Ok(broker)
     }
 
-    /// A new node is there once the others count on it: topics can have replicas on it, and it knows
-    /// them when it starts again. Where that takes longer it goes on trying, and says why.
+    /// A new node is there once the others count on it: topics can have replicas on it, and it
+    /// knows them when it starts again. Where that takes longer it goes on trying, and says why.
     fn join(&self, runtime: &Handle) {
         let node = self.node.clone();
         let there = async move {
-            while node.cluster().is_some_and(|c| !c.takes_part()) && node.failure().borrow().is_none() {
+            while node.cluster().is_some_and(|c| !c.takes_part())
+                && node.failure().borrow().is_none()
+            {
                 tokio::time::sleep(Duration::from_millis(10)).await;
             }
         };
         let _ = wait(runtime, async move { Ok(tokio::time::timeout(JOINED_WITHIN, there).await) });
     }
 
-    /// Looks at data directories and leaves them as they are: the error with which [`Self::open`] would refuse them with these properties,
-    /// or what it would warn of, a sentence each. One that is not there yet is fine; one that a broker has open is an error.
+    /// Looks at data directories and leaves them as they are: the error with which [`Self::open`]
+    /// would refuse them with these properties, or what it would warn of, a sentence each. One that
+    /// is not there yet is fine; one that a broker has open is an error.
     pub fn inspect(dir: &Path, properties: &[(String, String)]) -> Result<Vec<String>> {
         let config = Config::read(properties.iter().map(|(k, v)| (k, v)))?;
         let clock: Arc<dyn Clock> = Arc::new(SystemClock::default());
         Node::inspect(dir, &config, &real_disk(), &clock, Rng::seeded(seed()?))
     }
 
-    /// The token with which other nodes join the node that has its data in `dir`, whether it runs or not. Made once; whoever has it
-    /// can join the cluster and read everything in it.
+    /// The token with which other nodes join the node that has its data in `dir`, whether it runs
+    /// or not. Made once; whoever has it can join the cluster and read everything in it.
     pub fn cluster_token(dir: &Path) -> Result<String> {
         join::token(dir)
     }
 
-    /// Name and password by which the owner of a data directory logs in at its node where clients have to
-    /// (SCRAM or PLAIN), and may do everything.
+    /// Name and password by which the owner of a data directory logs in at its node where clients
+    /// have to (SCRAM or PLAIN), and may do everything.
     pub fn owner_login(dir: &Path) -> Result<(String, String)> {
         owner::login(dir)
     }
-    /// What a client's configuration takes to reach the node in `dir` as its owner; None where it asks for nothing.
+    /// What a client's configuration takes to reach the node in `dir` as its owner; None where it
+    /// asks for nothing.
     pub fn owner_access(dir: &Path) -> Result<Option<Access>> {
         owner::access(dir)
     }
@@ -196,9 +230,12 @@ impl Broker {
         owner::certificate(dir, names)
     }
 
-    /// What a client's configuration takes as `bootstrap.servers`: the first TCP address, or the embedded name.
+    /// What a client's configuration takes as `bootstrap.servers`: the first TCP address, or the
+    /// embedded name.
     pub fn bootstrap_servers(&self) -> String {
-        self.listening.first().map_or_else(|| self.embedded_address(), |a| reachable(*a).to_string())
+        self.listening
+            .first()
+            .map_or_else(|| self.embedded_address(), |a| reachable(*a).to_string())
     }
     /// The address for clients in this process, also when the broker listens on TCP.
     pub fn embedded_address(&self) -> String {
@@ -212,7 +249,8 @@ impl Broker {
     pub fn admin_addr(&self) -> Option<SocketAddr> {
         self.admin
     }
-    /// What a client's configuration takes as `schema.registry.url`, if `registry.listeners` says that schemas are kept here.
+    /// What a client's configuration takes as `schema.registry.url`, if `registry.listeners` says
+    /// that schemas are kept here.
     pub fn registry_url(&self) -> Option<String> {
         let scheme = if self.node.config.registry.first()?.protocol.tls { "https" } else { "http" };
         self.registry.map(|a| format!("{scheme}://{}", reachable(a)))
@@ -221,8 +259,8 @@ impl Broker {
     pub fn cluster_id(&self) -> String {
         self.node.metadata.image().cluster_id().to_owned()
     }
-    /// Why the broker has ended by itself, if it has: a member of a cluster cannot go on when the disk with its part of the metadata
-    /// fails. Other nodes take over then.
+    /// Why the broker has ended by itself, if it has: a member of a cluster cannot go on when the
+    /// disk with its part of the metadata fails. Other nodes take over then.
     pub fn failure(&self) -> Option<Error> {
         self.failed.borrow().clone()
     }
@@ -240,8 +278,9 @@ impl Broker {
         &self.node
     }
 
-    /// Stops accepting, answers what is under way, makes everything durable and unlocks the directory. Blocks, seconds at most.
-    /// Closing twice is fine. An error says that the end was not clean: nothing acknowledged is lost, and the next open recovers.
+    /// Stops accepting, answers what is under way, makes everything durable and unlocks the
+    /// directory. Blocks, seconds at most. Closing twice is fine. An error says that the end was
+    /// not clean: nothing acknowledged is lost, and the next open recovers.
     pub fn close(&self) -> Result<()> {
         let Some(running) = self.running.lock().take() else { return Ok(()) };
         if born_here(self.born).is_err() {
@@ -254,7 +293,9 @@ impl Broker {
         self.node.runtime.spawn(async move {
             let _ = done.send(running.end(&node, CLOSE_GRACE).await);
         });
-        let closed = wait.recv().map_err(|_| Error::new(Code::FAIL, "the runtime ended before the broker was closed"))?;
+        let closed = wait.recv().map_err(|_| {
+            Error::new(Code::FAIL, "the runtime ended before the broker was closed")
+        })?;
         closed.map_err(|e| Error::new(Code::FS, format!("the broker was not closed cleanly: {e}")))
     }
 }
@@ -269,12 +310,18 @@ impl Drop for Broker {
 
 impl std::fmt::Debug for Broker {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Broker").field("dir", &self.name).field("listening", &self.listening).finish_non_exhaustive()
+        f.debug_struct("Broker")
+            .field("dir", &self.name)
+            .field("listening", &self.listening)
+            .finish_non_exhaustive()
     }
 }
 
 /// Runs `work` on the runtime and blocks until it is done.
-fn wait<T: Send + 'static>(runtime: &Handle, work: impl Future<Output = Result<T>> + Send + 'static) -> Result<T> {
+fn wait<T: Send + 'static>(
+    runtime: &Handle,
+    work: impl Future<Output = Result<T>> + Send + 'static,
+) -> Result<T> {
     let (done, wait) = std::sync::mpsc::sync_channel(1);
     runtime.spawn(async move {
         let _ = done.send(work.await);
@@ -284,18 +331,21 @@ fn wait<T: Send + 'static>(runtime: &Handle, work: impl Future<Output = Result<T
 
 fn seed() -> Result<u64> {
     let mut b = [0; 8];
-    getrandom::fill(&mut b).map_err(|e| Error::new(Code::FAIL, format!("the operating system gives no random bytes: {e}")))?;
+    getrandom::fill(&mut b).map_err(|e| {
+        Error::new(Code::FAIL, format!("the operating system gives no random bytes: {e}"))
+    })?;
     Ok(u64::from_le_bytes(b))
 }
 
-/// Whether this process opens the directory for the first time. Whoever shared a process with the broker that had it before has ended with
-/// that process, since the directory was locked.
+/// Whether this process opens the directory for the first time. Whoever shared a process with the
+/// broker that had it before has ended with that process, since the directory was locked.
 fn opened_first(name: &str) -> bool {
     static OPENED: PerProcess<Mutex<HashSet<String>>> = PerProcess::new();
     OPENED.get_or_init(Mutex::default).lock().insert(name.to_owned())
 }
 
-/// The directory's name for `embedded:` addresses: absolute and without links, so that one directory has one name.
+/// The directory's name for `embedded:` addresses: absolute and without links, so that one
+/// directory has one name.
 fn canonical(dir: &Path) -> String {
     dir.canonicalize().unwrap_or_else(|_| PathBuf::from(dir)).to_string_lossy().into_owned()
 }
@@ -306,10 +356,16 @@ fn server_options(config: &Config) -> ServerOptions {
     ServerOptions {
         request_bytes_max: config.int("socket.request.max.bytes").max(1) as usize,
         // Neither -1 nor 0 is a bound.
-        buffered_bytes_max: usize::try_from(config.int("queued.max.request.bytes")).ok().filter(|n| *n > 0).unwrap_or(usize::MAX >> 16),
+        buffered_bytes_max: usize::try_from(config.int("queued.max.request.bytes"))
+            .ok()
+            .filter(|n| *n > 0)
+            .unwrap_or(usize::MAX >> 16),
         idle: u64::try_from(config.int("connections.max.idle.ms")).ok().map(Duration::from_millis),
         half_frame: config.millis("wellhead.partial.request.ms"),
-        connections_max: connections_fitting(config.admission().connections_max, usize::try_from(open_files_limit()).unwrap_or(usize::MAX)),
+        connections_max: connections_fitting(
+            config.admission().connections_max,
+            usize::try_from(open_files_limit()).unwrap_or(usize::MAX),
+        ),
         backlog: positive("socket.listen.backlog.size").unwrap_or(default.backlog),
         send_buffer: positive("socket.send.buffer.bytes"),
         receive_buffer: positive("socket.receive.buffer.bytes"),
@@ -317,31 +373,45 @@ fn server_options(config: &Config) -> ServerOptions {
     }
 }
 
-/// Whoever may write into the data directory may take away and change what is in it, behind the broker's back.
+/// Whoever may write into the data directory may take away and change what is in it, behind the
+/// broker's back.
 fn warn_if_writable_by_others(dir: &Path) {
     const OTHERS_WRITE: u32 = 0o002;
-    let mode = std::fs::metadata(dir).map_or(0, |m| std::os::unix::fs::PermissionsExt::mode(&m.permissions()));
+    let mode = std::fs::metadata(dir)
+        .map_or(0, |m| std::os::unix::fs::PermissionsExt::mode(&m.permissions()));
     if mode & OTHERS_WRITE != 0 {
-        tracing::warn!(mode = format!("{:o}", mode & 0o7777), "every user of this machine may write into the data directory {}", dir.display());
+        tracing::warn!(
+            mode = format!("{:o}", mode & 0o7777),
+            "every user of this machine may write into the data directory {}",
+            dir.display()
+        );
     }
 }
 
-/// Connections must leave descriptors to the logs: a log that cannot open its next segment stops its partition, a refused
-/// connection is tried again. So they get at most a third of what the process may open.
+/// Connections must leave descriptors to the logs: a log that cannot open its next segment stops
+/// its partition, a refused connection is tried again. So they get at most a third of what the
+/// process may open.
 fn connections_fitting(wanted: usize, open_files: usize) -> usize {
     let fitting = (open_files / 3).max(1);
     if wanted > fitting {
-        tracing::info!(max_connections = wanted, open_files, "this process may open too few files for max.connections: {fitting} are accepted");
+        tracing::info!(
+            max_connections = wanted,
+            open_files,
+            "this process may open too few files for max.connections: {fitting} are accepted"
+        );
     }
     fitting
 }
 
-/// A port that somebody has is the commonest reason not to start: it is told before the data directory is recovered for nothing.
+/// A port that somebody has is the commonest reason not to start: it is told before the data
+/// directory is recovered for nothing.
 fn ports_free(config: &Config) -> Result<()> {
     for l in &config.listeners {
         for address in l.addresses.iter().filter(|a| a.port() != 0) {
             match TcpListener::bind(address) {
-                Err(e) if e.kind() == std::io::ErrorKind::AddrInUse => return Err(listen_error(&l.text, &e)),
+                Err(e) if e.kind() == std::io::ErrorKind::AddrInUse => {
+                    return Err(listen_error(&l.text, &e));
+                }
                 // Whatever else is wrong with it, the listener itself says.
                 _ => {}
             }
@@ -350,7 +420,8 @@ fn ports_free(config: &Config) -> Result<()> {
     Ok(())
 }
 
-/// Binds every address of the listener's host: `localhost` is often two. The first must work; the others are a courtesy.
+/// Binds every address of the listener's host: `localhost` is often two. The first must work; the
+/// others are a courtesy.
 fn listen(server: &Server, number: usize, listener: &Listener) -> Result<Vec<SocketAddr>> {
     let mut bound: Vec<SocketAddr> = Vec::new();
     let mut first_error = None;
@@ -370,8 +441,11 @@ fn listen(server: &Server, number: usize, listener: &Listener) -> Result<Vec<Soc
     }
     match first_error {
         Some(e) if bound.is_empty() => Err(listen_error(&listener.text, &e)),
-        // In use on one of the addresses: a client that tries that one first would reach somebody else.
-        Some(e) if e.kind() == std::io::ErrorKind::AddrInUse => Err(listen_error(&listener.text, &e)),
+        // In use on one of the addresses: a client that tries that one first would reach somebody
+        // else.
+        Some(e) if e.kind() == std::io::ErrorKind::AddrInUse => {
+            Err(listen_error(&listener.text, &e))
+        }
         _ => Ok(bound),
     }
 }
@@ -380,14 +454,19 @@ fn listen_error(text: &str, e: &std::io::Error) -> Error {
     match e.kind() {
         std::io::ErrorKind::AddrInUse => Error::new(
             Code::CONFLICT,
-            format!("cannot listen on {text}: the port is in use, perhaps by another broker; stop that one or choose another port"),
+            format!(
+                "cannot listen on {text}: the port is in use, perhaps by another broker; stop that \
+                 one or choose another port"
+            ),
         ),
-        std::io::ErrorKind::PermissionDenied => {
-            Error::new(Code::INVALID_ARG, format!("cannot listen on {text}: not permitted; ports below 1024 need privileges"))
-        }
-        std::io::ErrorKind::AddrNotAvailable => {
-            Error::new(Code::INVALID_ARG, format!("cannot listen on {text}: this machine does not have that address"))
-        }
+        std::io::ErrorKind::PermissionDenied => Error::new(
+            Code::INVALID_ARG,
+            format!("cannot listen on {text}: not permitted; ports below 1024 need privileges"),
+        ),
+        std::io::ErrorKind::AddrNotAvailable => Error::new(
+            Code::INVALID_ARG,
+            format!("cannot listen on {text}: this machine does not have that address"),
+        ),
         _ => Error::new(Code::INVALID_ARG, format!("cannot listen on {text}: {e}")),
     }
 }
@@ -395,8 +474,12 @@ fn listen_error(text: &str, e: &std::io::Error) -> Error {
 /// An address that a client on this machine can connect to.
 fn reachable(a: SocketAddr) -> SocketAddr {
     match a {
-        SocketAddr::V4(v4) if v4.ip().is_unspecified() => SocketAddr::from(([127, 0, 0, 1], a.port())),
-        SocketAddr::V6(v6) if v6.ip().is_unspecified() => SocketAddr::from((std::net::Ipv6Addr::LOCALHOST, a.port())),
+        SocketAddr::V4(v4) if v4.ip().is_unspecified() => {
+            SocketAddr::from(([127, 0, 0, 1], a.port()))
+        }
+        SocketAddr::V6(v6) if v6.ip().is_unspecified() => {
+            SocketAddr::from((std::net::Ipv6Addr::LOCALHOST, a.port()))
+        }
         _ => a,
     }
 }

@@ -1,7 +1,8 @@
-//! What ails the data directories of a node that is down, and the way past it. For whoever keeps a node.
+//! What ails the data directories of a node that is down, and the way past it. For whoever keeps a
+//! node.
 //!
-//! Owns: that all of a node's directories are asked. Does not own: what is damaged and what it costs to go on (`log`), what a start
-//! refuses (`Broker::inspect`).
+//! Owns: that all of a node's directories are asked. Does not own: what is damaged and what it
+//! costs to go on (`log`), what a start refuses (`Broker::inspect`).
 
 use crate::config::Config;
 use crate::dirs::Places;
@@ -14,30 +15,45 @@ use wellhead_log::{cost_of_going_past, go_past, inspect, real_disk};
 
 /// The directories that a node opens when it is given `dir` and these properties.
 pub fn directories(dir: &Path, properties: &[(String, String)]) -> Result<Vec<PathBuf>> {
-    let Places { mut dirs, metadata } = Places::new(dir, &Config::read(properties.iter().map(|(k, v)| (k, v)))?);
+    let Places { mut dirs, metadata } =
+        Places::new(dir, &Config::read(properties.iter().map(|(k, v)| (k, v)))?);
     if !dirs.contains(&metadata) {
         dirs.push(metadata);
     }
     Ok(dirs)
 }
 
-/// What is wrong with a directory, the worst first; nothing when it is whole. Changes nothing. With `every_record` all of it is read,
-/// which alone finds a flipped bit in what was closed cleanly. Blocks on the disk.
+/// What is wrong with a directory, the worst first; nothing when it is whole. Changes nothing. With
+/// `every_record` all of it is read, which alone finds a flipped bit in what was closed cleanly.
+/// Blocks on the disk.
 pub fn findings(dir: &Path, every_record: bool) -> Vec<Finding> {
     inspect(dir, real_disk(), every_record)
 }
 
-/// Gives up what cannot be read of one partition, so that all else of it is served: the answer names the offsets. The damaged bytes are
-/// kept beside the log. Without `execute` nothing is changed, and the answer is what would be given up. Blocks on the disk; fails while
-/// a broker has the directory open.
-pub fn give_up(dirs: &[PathBuf], topic: &str, partition: i32, execute: bool) -> Result<Vec<Passed>> {
+/// Gives up what cannot be read of one partition, so that all else of it is served: the answer
+/// names the offsets. The damaged bytes are kept beside the log. Without `execute` nothing is
+/// changed, and the answer is what would be given up. Blocks on the disk; fails while a broker has
+/// the directory open.
+pub fn give_up(
+    dirs: &[PathBuf],
+    topic: &str,
+    partition: i32,
+    execute: bool,
+) -> Result<Vec<Passed>> {
     let name = format!("{topic}-{partition}");
     // A partition whose folder is lost is known by the checkpoints of the directory that had it.
     let has = |dir: &&PathBuf| dir.join(&name).exists();
-    let known = |dir: &&PathBuf| findings(dir, false).iter().any(|f| f.partition.as_ref().is_some_and(|(t, p)| t == topic && *p == partition));
+    let known = |dir: &&PathBuf| {
+        findings(dir, false)
+            .iter()
+            .any(|f| f.partition.as_ref().is_some_and(|(t, p)| t == topic && *p == partition))
+    };
     let Some(dir) = dirs.iter().find(has).or_else(|| dirs.iter().find(known)) else {
         let dirs: Vec<_> = dirs.iter().map(|d| d.display().to_string()).collect();
-        return Err(Error::invalid_arg(format!("there is no partition {name} in {}", dirs.join(", "))));
+        return Err(Error::invalid_arg(format!(
+            "there is no partition {name} in {}",
+            dirs.join(", ")
+        )));
     };
     let clock = Arc::new(SystemClock::default());
     let past = if execute { go_past } else { cost_of_going_past };

@@ -1,6 +1,7 @@
-//! A node's configuration: Kafka's broker properties, checked, and what follows from them for each topic. Owns: where a topic
-//! property's value comes from (topic, broker, default) and its reading into a `LogConfig`. Does not own: the property table (base),
-//! dynamic configs (the metadata image).
+//! A node's configuration: Kafka's broker properties, checked, and what follows from them for each
+//! topic. Owns: where a topic property's value comes from (topic, broker, default) and its reading
+//! into a `LogConfig`. Does not own: the property table (base), dynamic configs (the metadata
+//! image).
 
 pub use crate::listeners::Listener;
 use crate::listeners::{self, Protocol, Texts};
@@ -23,9 +24,11 @@ use wellhead_state::image::{Image, Topic};
 pub struct Config {
     properties: Properties,
     pub node_id: i32,
-    /// The cluster that an empty directory belongs to from now on, once one of its nodes has agreed.
+    /// The cluster that an empty directory belongs to from now on, once one of its nodes has
+    /// agreed.
     pub joins: Option<String>,
-    /// Where the metadata end with which it goes on without Apache Kafka's controllers: the offset of the next record, and an epoch.
+    /// Where the metadata end with which it goes on without Apache Kafka's controllers: the offset
+    /// of the next record, and an epoch.
     pub takes_over: Option<(i64, i32)>,
     /// Nodes of the cluster to join.
     pub join: Vec<Address>,
@@ -43,7 +46,8 @@ pub struct Config {
     /// Who may come in by each of them, in the same order.
     pub doors: Vec<Door>,
     pub authorizer: Authorizer,
-    /// `log.dirs`, else `log.dir`. The directory that a broker is opened with goes before them, unless it is one of them.
+    /// `log.dirs`, else `log.dir`. The directory that a broker is opened with goes before them,
+    /// unless it is one of them.
     pub log_dirs: Vec<PathBuf>,
     /// `metadata.log.dir`.
     pub metadata_log_dir: Option<PathBuf>,
@@ -61,9 +65,11 @@ pub struct Config {
 const POLICIES: [&str; 2] = ["create.topic.policy.class.name", "alter.config.policy.class.name"];
 
 impl Config {
-    /// Reads Kafka's broker properties. An unknown or wrong one is an error. What Kafka knows and nothing here depends on is said in the
-    /// log, in one line.
-    pub fn read<K: AsRef<str>, V: AsRef<str>>(pairs: impl IntoIterator<Item = (K, V)>) -> Result<Config> {
+    /// Reads Kafka's broker properties. An unknown or wrong one is an error. What Kafka knows and
+    /// nothing here depends on is said in the log, in one line.
+    pub fn read<K: AsRef<str>, V: AsRef<str>>(
+        pairs: impl IntoIterator<Item = (K, V)>,
+    ) -> Result<Config> {
         let (mut kept, mut idle) = (Vec::new(), std::collections::BTreeSet::new());
         let mut of_listeners = security::Texts::default();
         for (name, value) in pairs {
@@ -105,37 +111,55 @@ impl Config {
         };
         if read.text("process.roles") == "controller" {
             return Err(Error::invalid_arg(
-                "process.roles=controller asks for a node without clients; this node is its own controller, so leave that one out and start its broker",
+                "process.roles=controller asks for a node without clients; this node is its own \
+                 controller, so leave that one out and start its broker",
             ));
         }
         if !read.text("config.providers").is_empty() {
             return Err(Error::invalid_arg(
-                "config.providers is for a file of properties (wellhead serve --config FILE); here, give the values themselves",
+                "config.providers is for a file of properties (wellhead serve --config FILE); \
+                 here, give the values themselves",
             ));
         }
         let given = |name: &str| Some(read.text(name)).filter(|t| !t.is_empty());
         let admission = admission(|name| read.text(name))?;
         let listeners = listeners::read(&texts)?;
-        let doors: Vec<Door> = listeners.iter().map(|l| security::read(l, of_listeners, &|name| read.text(name))).collect::<Result<_>>()?;
+        let doors: Vec<Door> = listeners
+            .iter()
+            .map(|l| security::read(l, of_listeners, &|name| read.text(name)))
+            .collect::<Result<_>>()?;
         let by_http = |name: &'static str, usual: Protocol| -> Result<Vec<Listener>> {
             let text = read.text(name);
-            let all: Vec<Listener> =
-                text.split(',').map(str::trim).filter(|l| !l.is_empty()).map(|l| Listener::of_http(name, l, usual)).collect::<Result<_>>()?;
+            let all: Vec<Listener> = text
+                .split(',')
+                .map(str::trim)
+                .filter(|l| !l.is_empty())
+                .map(|l| Listener::of_http(name, l, usual))
+                .collect::<Result<_>>()?;
             if all.iter().any(|l| l.protocol.tls) && doors.iter().all(|d| d.tls().is_none()) {
-                let why = format!("{name}={text}: https shows the certificate of a listener with TLS, and there is none (wellhead serve --tls)");
+                let why = format!(
+                    "{name}={text}: https shows the certificate of a listener with TLS, and there \
+                     is none (wellhead serve --tls)"
+                );
                 return Err(Error::invalid_arg(why));
             }
             Ok(all)
         };
         // What counts for those who write records counts for those who write schemas.
-        let guarded = Protocol { tls: listeners.iter().any(|l| l.protocol.tls), sasl: listeners.iter().any(|l| l.protocol.sasl) };
+        let guarded = Protocol {
+            tls: listeners.iter().any(|l| l.protocol.tls),
+            sasl: listeners.iter().any(|l| l.protocol.sasl),
+        };
         let registry = by_http("registry.listeners", guarded)?;
         let mut admin = by_http("wellhead.admin.listener", Protocol::default())?;
         if admin.len() > 1 {
             return Err(Error::invalid_arg("wellhead.admin.listener takes one address"));
         }
-        let authorizer =
-            Authorizer::read(&read.text("authorizer.class.name"), &read.text("super.users"), read.bool("allow.everyone.if.no.acl.found"))?;
+        let authorizer = Authorizer::read(
+            &read.text("authorizer.class.name"),
+            &read.text("super.users"),
+            read.bool("allow.everyone.if.no.acl.found"),
+        )?;
         let mut join = Address::parse_list(&read.text("wellhead.join"))?;
         if listeners.first().is_some_and(|l| l.protocol.tls) {
             // The nodes of a cluster speak alike.
@@ -160,7 +184,9 @@ impl Config {
             listeners,
             doors,
             authorizer,
-            log_dirs: given("log.dirs").or_else(|| given("log.dir")).map_or_else(Vec::new, |dirs| dirs.split(',').map(PathBuf::from).collect()),
+            log_dirs: given("log.dirs")
+                .or_else(|| given("log.dir"))
+                .map_or_else(Vec::new, |dirs| dirs.split(',').map(PathBuf::from).collect()),
             metadata_log_dir: given("metadata.log.dir").map(PathBuf::from),
             admin: admin.pop(),
             registry,
@@ -174,7 +200,9 @@ impl Config {
     fn say_what_is_idle(&self, names: &[String]) {
         for policy in POLICIES {
             if let Some(class) = self.given(policy) {
-                tracing::warn!("{policy}: {class} is Java and is not run here, so nothing is refused by it");
+                tracing::warn!(
+                    "{policy}: {class} is Java and is not run here, so nothing is refused by it"
+                );
             }
         }
         if !names.is_empty() {
@@ -242,33 +270,55 @@ impl Reading<'_> {
 /// The bounds of connections, from the texts of their properties.
 fn admission(text: impl Fn(&str) -> String) -> Result<Admission> {
     let number = |name: &str| text(name).parse::<usize>().unwrap_or(usize::MAX);
-    let (per_ip_max, per_ip_overrides) = (number("max.connections.per.ip"), connections_per_ip(&text("max.connections.per.ip.overrides"))?);
+    let (per_ip_max, per_ip_overrides) = (
+        number("max.connections.per.ip"),
+        connections_per_ip(&text("max.connections.per.ip.overrides"))?,
+    );
     if per_ip_max == 0 && per_ip_overrides.is_empty() {
-        return Err(Error::invalid_arg("max.connections.per.ip=0 lets nobody connect unless max.connections.per.ip.overrides names who may"));
+        return Err(Error::invalid_arg(
+            "max.connections.per.ip=0 lets nobody connect unless max.connections.per.ip.overrides \
+             names who may",
+        ));
     }
     let per_second = u32::try_from(number("max.connection.creation.rate")).unwrap_or(u32::MAX);
-    Ok(Admission { connections_max: number("max.connections"), per_ip_max, per_ip_overrides, per_second })
+    Ok(Admission {
+        connections_max: number("max.connections"),
+        per_ip_max,
+        per_ip_overrides,
+        per_second,
+    })
 }
 
-/// Reads `ADDRESS:NUMBER` or `HOST:NUMBER`, comma-separated. An IPv6 address may stand in brackets or not; a host counts with each
-/// address that it has.
+/// Reads `ADDRESS:NUMBER` or `HOST:NUMBER`, comma-separated. An IPv6 address may stand in brackets
+/// or not; a host counts with each address that it has.
 fn connections_per_ip(text: &str) -> Result<Vec<(IpAddr, usize)>> {
     let mut out = Vec::new();
     for entry in text.split(',').filter(|e| !e.is_empty()) {
         let bad = |why: &str| {
-            Error::invalid_arg(format!("Invalid value \"{entry}\" for configuration property \"max.connections.per.ip.overrides\": {why}"))
+            Error::invalid_arg(format!(
+                "Invalid value \"{entry}\" for configuration property \
+                 \"max.connections.per.ip.overrides\": {why}"
+            ))
         };
-        let (host, number) = entry.rsplit_once(':').ok_or_else(|| bad("expected ADDRESS:NUMBER"))?;
-        let number = number.trim().parse::<u32>().map_err(|_| bad("expected a number of connections behind the last colon"))? as usize;
+        let (host, number) =
+            entry.rsplit_once(':').ok_or_else(|| bad("expected ADDRESS:NUMBER"))?;
+        let number = number
+            .trim()
+            .parse::<u32>()
+            .map_err(|_| bad("expected a number of connections behind the last colon"))?
+            as usize;
         let host = host.trim();
         let host = host.strip_prefix('[').and_then(|h| h.strip_suffix(']')).unwrap_or(host);
-        let addresses = (host, 0).to_socket_addrs().map_err(|e| bad(&format!("the host \"{host}\" is not known ({e})")))?;
+        let addresses = (host, 0)
+            .to_socket_addrs()
+            .map_err(|e| bad(&format!("the host \"{host}\" is not known ({e})")))?;
         out.extend(addresses.map(|a| (a.ip().to_canonical(), number)));
     }
     Ok(out)
 }
 
-/// Where a config's value comes from; the numbers are Kafka's (`DescribeConfigsResponse.ConfigSource`).
+/// Where a config's value comes from; the numbers are Kafka's
+/// (`DescribeConfigsResponse.ConfigSource`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(i8)]
 pub enum Source {
@@ -279,8 +329,8 @@ pub enum Source {
     Default = 5,
 }
 
-/// One place that gives a value: the property's name there, what it says there, the place, and what that means for the property
-/// that was asked about, whose unit may be another.
+/// One place that gives a value: the property's name there, what it says there, the place, and what
+/// that means for the property that was asked about, whose unit may be another.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Synonym {
     pub name: &'static str,
@@ -296,19 +346,26 @@ impl Synonym {
 }
 
 /// Every place that gives a topic property a value, the strongest first; the last is its default.
-pub fn topic_synonyms(config: &Config, image: &Image, topic: Option<&Topic>, p: &'static Property) -> Vec<Synonym> {
+pub fn topic_synonyms(
+    config: &Config,
+    image: &Image,
+    topic: Option<&Topic>,
+    p: &'static Property,
+) -> Vec<Synonym> {
     let mut out = Vec::new();
     if let Some(value) = topic.and_then(|t| t.configs.get(p.name)) {
         out.push(Synonym::new(p.name, value, Source::Topic));
     }
     for (name, factor) in topic::broker_synonyms(p.name) {
-        let row = props::find(broker::TABLE, name).expect("a test of base holds that synonyms are broker properties");
+        let row = props::find(broker::TABLE, name)
+            .expect("a test of base holds that synonyms are broker properties");
         for mut s in broker_synonyms(config, image, row) {
             s.value = scaled(&s.text, *factor);
             out.push(s);
         }
     }
-    // Every dynamic one goes before every static one, whatever their units, and the default of the broker comes last.
+    // Every dynamic one goes before every static one, whatever their units, and the default of the
+    // broker comes last.
     out.sort_by_key(|s| s.source as i8);
     if out.last().is_none_or(|s| s.source != Source::Default) {
         out.push(Synonym::new(p.name, p.default, Source::Default));
@@ -316,7 +373,8 @@ pub fn topic_synonyms(config: &Config, image: &Image, topic: Option<&Topic>, p: 
     out
 }
 
-/// Every place that gives a broker property a value, the strongest first; the last is its default where it has one.
+/// Every place that gives a broker property a value, the strongest first; the last is its default
+/// where it has one.
 pub fn broker_synonyms(config: &Config, image: &Image, p: &'static Property) -> Vec<Synonym> {
     let mut out = Vec::new();
     if let Some(value) = image.broker_configs(Some(config.node_id)).and_then(|c| c.get(p.name)) {
@@ -334,7 +392,8 @@ pub fn broker_synonyms(config: &Config, image: &Image, p: &'static Property) -> 
     out
 }
 
-/// The text of a broker property that may be changed while the node runs, as it is at the moment. `name` must be in the table.
+/// The text of a broker property that may be changed while the node runs, as it is at the moment.
+/// `name` must be in the table.
 pub fn text_now(config: &Config, image: &Image, name: &str) -> String {
     let property = broker::find(name).expect("it is in the table");
     broker_synonyms(config, image, property).into_iter().next().map(|s| s.value).unwrap_or_default()
@@ -362,7 +421,11 @@ fn scaled(value: &str, factor: i64) -> String {
 pub fn log_config(config: &Config, image: &Image, topic: Option<&Topic>) -> LogConfig {
     let text = |name: &str| -> String {
         let row = props::find(topic::TABLE, name).expect("named below, and a test reads them all");
-        topic_synonyms(config, image, topic, row).into_iter().next().map(|s| s.value).unwrap_or_default()
+        topic_synonyms(config, image, topic, row)
+            .into_iter()
+            .next()
+            .map(|s| s.value)
+            .unwrap_or_default()
     };
     let default = LogConfig::default();
     let int = |name: &str| text(name).parse::<i64>().unwrap_or(-1);
@@ -377,8 +440,13 @@ pub fn log_config(config: &Config, image: &Image, topic: Option<&Topic>) -> LogC
         max_message_bytes: int("max.message.bytes").max(0) as u64,
         retention_bytes: int("retention.bytes"),
         retention_ms: int("retention.ms"),
-        cleanup: Cleanup { delete: policy.split(',').any(|p| p.trim() == "delete"), compact: policy.split(',').any(|p| p.trim() == "compact") },
-        min_cleanable_dirty_ratio: text("min.cleanable.dirty.ratio").parse().unwrap_or(default.min_cleanable_dirty_ratio),
+        cleanup: Cleanup {
+            delete: policy.split(',').any(|p| p.trim() == "delete"),
+            compact: policy.split(',').any(|p| p.trim() == "compact"),
+        },
+        min_cleanable_dirty_ratio: text("min.cleanable.dirty.ratio")
+            .parse()
+            .unwrap_or(default.min_cleanable_dirty_ratio),
         min_compaction_lag_ms: int("min.compaction.lag.ms").max(0),
         max_compaction_lag_ms: int("max.compaction.lag.ms").max(1),
         delete_retention_ms: int("delete.retention.ms").max(0),
@@ -394,7 +462,11 @@ pub fn log_config(config: &Config, image: &Image, topic: Option<&Topic>) -> LogC
         timestamp_before_max_ms: int("message.timestamp.before.max.ms").max(0),
         timestamp_after_max_ms: int("message.timestamp.after.max.ms").max(0),
         producer_id_expiration_ms: int_now(config, image, "producer.id.expiration.ms"),
-        durability: if text("wellhead.durability") == "page-cache" { Durability::PageCache } else { Durability::Fsync },
+        durability: if text("wellhead.durability") == "page-cache" {
+            Durability::PageCache
+        } else {
+            Durability::Fsync
+        },
         flush_messages: int("flush.messages").max(1),
         flush_ms: int("flush.ms").max(0),
     }
@@ -405,7 +477,11 @@ pub fn type_id(p: &Property) -> i8 {
     match p.kind {
         Kind::Bool => 1,
         Kind::Str | Kind::OneOf(_) | Kind::Host => 2,
-        Kind::Int(lo, hi) | Kind::IntOr(_, lo, hi) if lo >= i64::from(i32::MIN) && hi <= i64::from(i32::MAX) => 3,
+        Kind::Int(lo, hi) | Kind::IntOr(_, lo, hi)
+            if lo >= i64::from(i32::MIN) && hi <= i64::from(i32::MAX) =>
+        {
+            3
+        }
         Kind::Int(..) | Kind::IntOr(..) => 5,
         Kind::Float(..) => 6,
         Kind::List | Kind::ListOf(_) | Kind::Replicas => 7,
@@ -413,7 +489,8 @@ pub fn type_id(p: &Property) -> i8 {
     }
 }
 
-/// The error of an operation on the data directory, with Kafka's code turned into what a caller of this process knows.
+/// The error of an operation on the data directory, with Kafka's code turned into what a caller of
+/// this process knows.
 pub fn local(code: Code, message: String) -> Error {
     Error::fatal(code, message)
 }
@@ -424,7 +501,12 @@ mod tests {
     use wellhead_state::image::{AlterConfig, AlterOp, AlterResource, Resource, Settings};
 
     fn image() -> Image {
-        Image::new(Settings { cluster_id: "c".into(), node_id: 1, default_partitions: 1, default_replication_factor: 1 })
+        Image::new(Settings {
+            cluster_id: "c".into(),
+            node_id: 1,
+            default_partitions: 1,
+            default_replication_factor: 1,
+        })
     }
 
     #[test]
@@ -436,41 +518,67 @@ mod tests {
 
     #[test]
     fn a_brokers_hours_become_a_topics_milliseconds_and_finer_units_go_first() {
-        let read = |pairs: &[(&str, &str)]| log_config(&Config::read(pairs.iter().copied()).unwrap(), &image(), None).retention_ms;
+        let read = |pairs: &[(&str, &str)]| {
+            log_config(&Config::read(pairs.iter().copied()).unwrap(), &image(), None).retention_ms
+        };
         assert_eq!(read(&[("log.retention.hours", "2")]), 7_200_000);
         assert_eq!(read(&[("log.retention.hours", "2"), ("log.retention.minutes", "3")]), 180_000);
         assert_eq!(read(&[("log.retention.hours", "2"), ("log.retention.ms", "-1")]), -1);
         assert_eq!(read(&[("log.retention.hours", "-1")]), -1);
     }
 
-    /// What a topic's config comes from is named as the broker's property and in its unit; what it means is in the topic's.
+    /// What a topic's config comes from is named as the broker's property and in its unit; what it
+    /// means is in the topic's.
     #[test]
     fn synonyms_of_a_topics_config_are_the_brokers_properties() {
         let given = |pairs: &[(&str, &str)], name: &str| {
             let row = props::find(topic::TABLE, name).unwrap();
-            let all = topic_synonyms(&Config::read(pairs.iter().copied()).unwrap(), &image(), None, row);
+            let all =
+                topic_synonyms(&Config::read(pairs.iter().copied()).unwrap(), &image(), None, row);
             all.into_iter().map(|s| (s.name, s.text, s.source, s.value)).collect::<Vec<_>>()
         };
-        let row = |name, text: &str, source, value: &str| (name, text.to_owned(), source, value.to_owned());
+        let row = |name, text: &str, source, value: &str| {
+            (name, text.to_owned(), source, value.to_owned())
+        };
         let hours = row("log.retention.hours", "168", Source::Default, "604800000");
         assert_eq!(given(&[], "retention.ms"), std::slice::from_ref(&hours));
         assert_eq!(
             given(&[("log.retention.minutes", "3"), ("log.retention.ms", "5")], "retention.ms"),
-            [row("log.retention.ms", "5", Source::StaticBroker, "5"), row("log.retention.minutes", "3", Source::StaticBroker, "180000"), hours]
+            [
+                row("log.retention.ms", "5", Source::StaticBroker, "5"),
+                row("log.retention.minutes", "3", Source::StaticBroker, "180000"),
+                hours
+            ]
         );
-        assert_eq!(given(&[], "max.message.bytes"), [row("message.max.bytes", "1048588", Source::Default, "1048588")]);
-        assert_eq!(given(&[], "leader.replication.throttled.replicas"), [row("leader.replication.throttled.replicas", "", Source::Default, "")]);
+        assert_eq!(
+            given(&[], "max.message.bytes"),
+            [row("message.max.bytes", "1048588", Source::Default, "1048588")]
+        );
+        assert_eq!(
+            given(&[], "leader.replication.throttled.replicas"),
+            [row("leader.replication.throttled.replicas", "", Source::Default, "")]
+        );
     }
 
     #[test]
     fn addresses_may_have_their_own_bound_of_connections() {
-        let read = |text: &str| Config::read([("max.connections.per.ip.overrides", text)]).map(|c| c.admission().per_ip_overrides.clone());
+        let read = |text: &str| {
+            Config::read([("max.connections.per.ip.overrides", text)])
+                .map(|c| c.admission().per_ip_overrides.clone())
+        };
         let ip = |s: &str| s.parse::<IpAddr>().unwrap();
-        assert_eq!(read("127.0.0.1:7, [::1]:2,fe80::1:3").unwrap(), [(ip("127.0.0.1"), 7), (ip("::1"), 2), (ip("fe80::1"), 3)]);
+        assert_eq!(
+            read("127.0.0.1:7, [::1]:2,fe80::1:3").unwrap(),
+            [(ip("127.0.0.1"), 7), (ip("::1"), 2), (ip("fe80::1"), 3)]
+        );
         assert!(read("localhost:5").unwrap().iter().all(|(a, n)| a.is_loopback() && *n == 5));
         for bad in ["127.0.0.1", "127.0.0.1:many", "127.0.0.1:-1", "no.such.host.invalid:1"] {
             let e = read(bad).unwrap_err();
-            assert!(e.message().contains("max.connections.per.ip.overrides") && e.message().contains(bad), "{e}");
+            assert!(
+                e.message().contains("max.connections.per.ip.overrides")
+                    && e.message().contains(bad),
+                "{e}"
+            );
         }
     }
 
@@ -485,7 +593,10 @@ mod tests {
                 op: if value.is_some() { AlterOp::Set } else { AlterOp::Delete },
                 value: value.map(str::to_owned),
             }];
-            let decision = image.incremental_alter_configs(&[AlterResource { resource: Resource::Broker(broker.into()), configs }], false);
+            let decision = image.incremental_alter_configs(
+                &[AlterResource { resource: Resource::Broker(broker.into()), configs }],
+                false,
+            );
             assert!(decision.response[0].result.is_ok(), "{:?}", decision.response);
             decision.records.iter().for_each(|r| image.replay(r).unwrap());
             millis_now(&config, &image, "log.cleaner.backoff.ms").as_millis()
@@ -498,7 +609,9 @@ mod tests {
 
     #[test]
     fn mistakes_are_named_and_what_kafka_knows_is_let_through() {
-        let error = |k: &str, v: &str| Config::read([(k, v)]).err().map(|e| e.message().to_owned()).unwrap_or_default();
+        let error = |k: &str, v: &str| {
+            Config::read([(k, v)]).err().map(|e| e.message().to_owned()).unwrap_or_default()
+        };
         assert!(error("num.partition", "3").contains("num.partitions"));
         assert!(error("num.partitions", "many").contains("num.partitions"));
         assert!(error("listeners", "SSL://:9093").contains("wellhead serve --tls"));
@@ -507,8 +620,12 @@ mod tests {
         assert!(error("super.users", "ann").contains("User:NAME"));
         assert_eq!(error("zookeeper.connect", "localhost:2181"), "");
         assert_eq!(error("num.network.threads", "3"), "");
-        let c = Config::read([("listeners", "PLAINTEXT://127.0.0.1:0"), ("advertised.listeners", "PLAINTEXT://[::1]:19092"), ("broker.id", "7")])
-            .unwrap();
+        let c = Config::read([
+            ("listeners", "PLAINTEXT://127.0.0.1:0"),
+            ("advertised.listeners", "PLAINTEXT://[::1]:19092"),
+            ("broker.id", "7"),
+        ])
+        .unwrap();
         let told: Vec<_> = c.listeners.iter().map(|l| l.endpoint(l.addresses[0])).collect();
         assert_eq!((c.node_id, told), (7, vec![("::1".into(), 19092)]));
     }

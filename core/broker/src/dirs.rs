@@ -1,12 +1,15 @@
-//! The data directories of a node, as one. Owns: which of them has a partition, where a new one goes, what is out of service because its
-//! directory is. Does not own: what is in a directory (`log`), whose it is (`identity`).
+//! The data directories of a node, as one. Owns: which of them has a partition, where a new one
+//! goes, what is out of service because its directory is. Does not own: what is in a directory
+//! (`log`), whose it is (`identity`).
 //!
-//! A partition is where its files are. Before it has any it belongs where the metadata say, as Kafka's `PartitionRecord.directories`, and
-//! where they say nothing, in the first directory; a node with several notes it for each partition. So a directory that is missing takes
-//! its own partitions out of service, and none of them is taken for new.
+//! A partition is where its files are. Before it has any it belongs where the metadata say, as
+//! Kafka's `PartitionRecord.directories`, and where they say nothing, in the first directory; a
+//! node with several notes it for each partition. So a directory that is missing takes its own
+//! partitions out of service, and none of them is taken for new.
 //!
-//! In a cluster the others have what a directory loses, and a replica that nothing hangs on begins anew in another one. So new replicas go
-//! to the directories in turn, and the controller is told where they are (`cluster::places`).
+//! In a cluster the others have what a directory loses, and a replica that nothing hangs on begins
+//! anew in another one. So new replicas go to the directories in turn, and the controller is told
+//! where they are (`cluster::places`).
 
 use crate::config::Config;
 use crate::identity::{FORMAT_KEY, Identity, MEMBER_FORMAT, new_id};
@@ -63,7 +66,10 @@ pub struct Noted {
 
 impl Noted {
     pub fn of(p: &Partition, node: i32) -> Noted {
-        Noted { directory: p.directory_of(node), fresh: p.partition_epoch == 0 || !p.counts_on(node) }
+        Noted {
+            directory: p.directory_of(node),
+            fresh: p.partition_epoch == 0 || !p.counts_on(node),
+        }
     }
 }
 
@@ -86,7 +92,8 @@ pub struct Dirs {
     member: bool,
     /// It became a member since it was opened.
     joined: AtomicBool,
-    /// Directories that Kafka's broker had and that are not here: what is found nowhere may be in one of them.
+    /// Directories that Kafka's broker had and that are not here: what is found nowhere may be in
+    /// one of them.
     elsewhere: bool,
 }
 
@@ -98,9 +105,10 @@ impl DataDir {
 }
 
 impl Dirs {
-    /// Opens them all: locks, checkpoints, identities. One that cannot be opened is kept with its error, unless it is the one with the
-    /// metadata. An error says why the node must not start on these directories. `joins` is the cluster that new ones belong to from now
-    /// on. Blocks on the disk.
+    /// Opens them all: locks, checkpoints, identities. One that cannot be opened is kept with its
+    /// error, unless it is the one with the metadata. An error says why the node must not start on
+    /// these directories. `joins` is the cluster that new ones belong to from now on. Blocks on the
+    /// disk.
     pub fn open(
         places: &Places,
         disk: &Arc<dyn Disk>,
@@ -111,7 +119,8 @@ impl Dirs {
         rng: &mut Rng,
     ) -> Result<Dirs> {
         let mut known = Vec::new();
-        // All of them before the first is opened: one that is another cluster's must not cost the others a recovery.
+        // All of them before the first is opened: one that is another cluster's must not cost the
+        // others a recovery.
         for (path, _) in places.all() {
             known.push(match glance::meta_properties(&**disk, path) {
                 Ok(meta) => Ok((Identity::read(path, &meta, node_id)?, meta)),
@@ -120,11 +129,14 @@ impl Dirs {
         }
         let mut cluster: Option<(&Path, &String)> = None;
         let mut ids: HashMap<TopicId, &Path> = HashMap::new();
-        for ((path, _), (identity, _)) in places.all().zip(&known).filter_map(|(p, k)| Some((p, k.as_ref().ok()?))) {
+        for ((path, _), (identity, _)) in
+            places.all().zip(&known).filter_map(|(p, k)| Some((p, k.as_ref().ok()?)))
+        {
             match (cluster, &identity.cluster) {
                 (Some((other, theirs)), Some(ours)) if theirs != ours => {
                     return Err(Error::invalid_arg(format!(
-                        "the data directories {} and {} belong to two clusters ({theirs} and {ours}): leave one of them out of log.dirs",
+                        "the data directories {} and {} belong to two clusters ({theirs} and \
+                         {ours}): leave one of them out of log.dirs",
                         other.display(),
                         path.display()
                     )));
@@ -134,14 +146,17 @@ impl Dirs {
             }
             if let Some(other) = identity.directory.and_then(|id| ids.insert(id, path)) {
                 return Err(Error::invalid_arg(format!(
-                    "the data directories {} and {} have one directory.id: one is a copy of the other, or both are the same directory; leave one of \
-                     them out of log.dirs",
+                    "the data directories {} and {} have one directory.id: one is a copy of the \
+                     other, or both are the same directory; leave one of them out of log.dirs",
                     other.display(),
                     path.display()
                 )));
             }
         }
-        let cluster_id = cluster.map_or_else(|| joins.map_or_else(|| new_id(rng).to_string(), str::to_owned), |c| c.1.clone());
+        let cluster_id = cluster.map_or_else(
+            || joins.map_or_else(|| new_id(rng).to_string(), str::to_owned),
+            |c| c.1.clone(),
+        );
         let member = joins.is_some() || known.iter().flatten().any(|(identity, _)| identity.member);
         let options = LogDirOptions { replicated: member, ..options.clone() };
         let mut all: Vec<DataDir> = Vec::new();
@@ -163,7 +178,14 @@ impl Dirs {
             }
             all.push(DataDir { path: path.clone(), id, takes_partitions, log });
         }
-        let mut dirs = Dirs { all, metadata: 0, cluster_id, member, joined: AtomicBool::new(false), elsewhere: false };
+        let mut dirs = Dirs {
+            all,
+            metadata: 0,
+            cluster_id,
+            member,
+            joined: AtomicBool::new(false),
+            elsewhere: false,
+        };
         match dirs.find_metadata(places) {
             Ok(at) => dirs.metadata = at,
             Err(e) => {
@@ -176,8 +198,11 @@ impl Dirs {
 
     /// The directory that has the metadata, or is to have them in a new cluster.
     fn find_metadata(&self, places: &Places) -> Result<usize> {
-        let named = self.all.iter().position(|d| d.path == places.metadata).expect("it is one of them");
-        let with: Vec<usize> = (0..self.all.len()).filter(|i| self.all[*i].log.as_ref().is_ok_and(|l| l.has(METADATA_TOPIC, 0))).collect();
+        let named =
+            self.all.iter().position(|d| d.path == places.metadata).expect("it is one of them");
+        let with: Vec<usize> = (0..self.all.len())
+            .filter(|i| self.all[*i].log.as_ref().is_ok_and(|l| l.has(METADATA_TOPIC, 0)))
+            .collect();
         match with[..] {
             [] => match self.all.iter().find_map(|d| Some((d, d.log.as_ref().err()?))) {
                 // They may be where nobody can look.
@@ -189,21 +214,29 @@ impl Dirs {
                     return Err(open_error(&self.all[named].path, e));
                 }
                 if one != named {
-                    tracing::warn!("the cluster's metadata stay in {}, where they are", self.all[one].path.display());
+                    tracing::warn!(
+                        "the cluster's metadata stay in {}, where they are",
+                        self.all[one].path.display()
+                    );
                 }
                 Ok(one)
             }
-            [one, other, ..] => Err(twice(METADATA_TOPIC, 0, &self.all[one].path, &self.all[other].path)),
+            [one, other, ..] => {
+                Err(twice(METADATA_TOPIC, 0, &self.all[one].path, &self.all[other].path))
+            }
         }
     }
 
-    /// Looks whether each partition is in one directory only. Gives those that lie beside the ones of the topics that there are: a deleted
-    /// topic's, which a directory brought back that was away.
+    /// Looks whether each partition is in one directory only. Gives those that lie beside the ones
+    /// of the topics that there are: a deleted topic's, which a directory brought back that was
+    /// away.
     pub fn leftovers(&self, disk: &dyn Disk, image: &Image) -> Result<Vec<(LogDir, String, i32)>> {
         let mut places: BTreeMap<(String, i32), Vec<(&Path, &LogDir)>> = BTreeMap::new();
         if self.online().count() > 1 {
             for (path, log) in self.online() {
-                log.partitions_on_disk().into_iter().for_each(|p| places.entry(p).or_default().push((path, log)));
+                log.partitions_on_disk()
+                    .into_iter()
+                    .for_each(|p| places.entry(p).or_default().push((path, log)));
             }
         }
         let mut leftovers = Vec::new();
@@ -212,7 +245,9 @@ impl Dirs {
             let mut ours: Vec<&Path> = Vec::new();
             for (path, log) in at {
                 match glance::topic_id(disk, &path.join(format!("{topic}-{partition}")))? {
-                    Some(other) if other != id => leftovers.push((log.clone(), topic.clone(), partition)),
+                    Some(other) if other != id => {
+                        leftovers.push((log.clone(), topic.clone(), partition));
+                    }
                     _ => ours.push(path),
                 }
             }
@@ -276,14 +311,24 @@ impl Dirs {
     pub fn home(&self, topic: &str, partition: i32, noted: Noted) -> Result<&DataDir, LogError> {
         let has = |d: &&DataDir| d.log.as_ref().is_ok_and(|l| l.has(topic, partition));
         // The one that is noted goes first: a disk that was away may bring an older copy back.
-        if let Some(dir) = self.all.iter().filter(|d| d.id == noted.directory).find(has).or_else(|| self.all.iter().find(has)) {
+        if let Some(dir) = self
+            .all
+            .iter()
+            .filter(|d| d.id == noted.directory)
+            .find(has)
+            .or_else(|| self.all.iter().find(has))
+        {
             return Ok(dir);
         }
         let away = |why: String| Err(LogError::Offline(why.into()));
         if !noted.directory.is_zero() {
             return match self.all.iter().find(|d| d.id == noted.directory) {
                 Some(dir) if dir.log.is_ok() => Ok(dir),
-                _ => away(format!("it lies in the directory with the id {}, which is not among log.dirs or cannot be opened", noted.directory)),
+                _ => away(format!(
+                    "it lies in the directory with the id {}, which is not among log.dirs or \
+                     cannot be opened",
+                    noted.directory
+                )),
             };
         }
         if (self.member || self.joined.load(Ordering::Acquire)) && self.several() {
@@ -293,21 +338,30 @@ impl Dirs {
             return away("it lies in a directory of Kafka's that is not among log.dirs".to_owned());
         }
         match self.all.iter().find(|d| d.takes_partitions) {
-            Some(DataDir { log: Err(e), path, .. }) => away(format!("{} cannot be opened: {e}", path.display())),
+            Some(DataDir { log: Err(e), path, .. }) => {
+                away(format!("{} cannot be opened: {e}", path.display()))
+            }
             Some(dir) => Ok(dir),
             None => away("there is no directory for partitions".to_owned()),
         }
     }
 
-    /// Where a replica goes that has no files, on a member with several directories: always to the same one, as long as they are the same.
+    /// Where a replica goes that has no files, on a member with several directories: always to the
+    /// same one, as long as they are the same.
     fn in_turn(&self, topic: &str, partition: i32, fresh: bool) -> Result<&DataDir, LogError> {
         if !fresh && let Some(failed) = self.all.iter().find(|d| !d.in_service()) {
-            return Err(LogError::Offline(format!("it may lie in {}, which is out of service", failed.path.display()).into()));
+            return Err(LogError::Offline(
+                format!("it may lie in {}, which is out of service", failed.path.display()).into(),
+            ));
         }
-        let takes: Vec<&DataDir> = self.all.iter().filter(|d| d.takes_partitions && d.in_service()).collect();
-        let first = topic.bytes().fold(0usize, |sum, b| sum.wrapping_mul(31).wrapping_add(usize::from(b)));
-        let at = first.wrapping_add(usize::try_from(partition).unwrap_or(0)).checked_rem(takes.len());
-        at.map(|at| takes[at]).ok_or_else(|| LogError::Offline("no directory for partitions is in service".into()))
+        let takes: Vec<&DataDir> =
+            self.all.iter().filter(|d| d.takes_partitions && d.in_service()).collect();
+        let first =
+            topic.bytes().fold(0usize, |sum, b| sum.wrapping_mul(31).wrapping_add(usize::from(b)));
+        let at =
+            first.wrapping_add(usize::try_from(partition).unwrap_or(0)).checked_rem(takes.len());
+        at.map(|at| takes[at])
+            .ok_or_else(|| LogError::Offline("no directory for partitions is in service".into()))
     }
 
     /// The id of the directory in which this log is.
@@ -316,7 +370,14 @@ impl Dirs {
     }
 
     /// The log of a partition, in the directory that has it or is to have it.
-    pub fn partition(&self, topic: &str, partition: i32, id: TopicId, noted: Noted, config: LogConfig) -> Result<Arc<PartitionLog>, LogError> {
+    pub fn partition(
+        &self,
+        topic: &str,
+        partition: i32,
+        id: TopicId,
+        noted: Noted,
+        config: LogConfig,
+    ) -> Result<Arc<PartitionLog>, LogError> {
         match &self.home(topic, partition, noted)?.log {
             Ok(log) => log.partition(topic, partition, id, config),
             Err(e) => Err(e.clone()),
@@ -326,21 +387,31 @@ impl Dirs {
     /// The partitions of `image` whose directory is not here: how many, and the first with why.
     pub fn out_of_service(&self, image: &Image) -> Option<String> {
         let me = image.settings().node_id;
-        let partitions = image.topics().flat_map(|t| t.partitions.iter().enumerate().map(move |(i, p)| (&t.name, i as i32, Noted::of(p, me))));
-        let mut lost = partitions.filter_map(|(topic, i, noted)| Some((topic, i, self.home(topic, i, noted).err()?)));
+        let partitions = image.topics().flat_map(|t| {
+            t.partitions.iter().enumerate().map(move |(i, p)| (&t.name, i as i32, Noted::of(p, me)))
+        });
+        let mut lost = partitions
+            .filter_map(|(topic, i, noted)| Some((topic, i, self.home(topic, i, noted).err()?)));
         let (topic, i, why) = lost.next()?;
         let more = lost.count();
         let why = match why {
             LogError::Offline(why) => why.to_string(),
             other => other.to_string(),
         };
-        let others = if more == 0 { String::new() } else { format!(" and {more} more partition(s)") };
+        let others =
+            if more == 0 { String::new() } else { format!(" and {more} more partition(s)") };
         Some(format!("{topic}-{i}{others} are out of service until the directory is back: {why}"))
     }
 
-    /// Where new partitions go, one after the other: each to the directory that has the fewest, as with Kafka.
+    /// Where new partitions go, one after the other: each to the directory that has the fewest, as
+    /// with Kafka.
     pub fn place(&self, image: &Image, count: usize) -> Vec<TopicId> {
-        let mut dirs: Vec<(usize, TopicId)> = self.all.iter().filter(|d| d.takes_partitions && d.in_service()).map(|d| (0, d.id)).collect();
+        let mut dirs: Vec<(usize, TopicId)> = self
+            .all
+            .iter()
+            .filter(|d| d.takes_partitions && d.in_service())
+            .map(|d| (0, d.id))
+            .collect();
         // What is noted nowhere is in the first, as a rule.
         let first = self.all.iter().find(|d| d.takes_partitions).map_or(TopicId::ZERO, |d| d.id);
         for p in image.topics().flat_map(|t| &t.partitions) {
@@ -362,13 +433,19 @@ impl Dirs {
     pub fn clear(&self, partitions: &[(String, i32)]) -> Result<(), LogError> {
         self.online().try_for_each(|(_, log)| log.clear(partitions))
     }
-    /// The partitions that lie here and of which `wanted`, given topic, number and the topic's id, says that they are not to. Of those
-    /// whose files tell no id nothing is said.
-    pub fn unwanted(&self, disk: &dyn Disk, wanted: impl Fn(&str, i32, TopicId) -> bool) -> Vec<(String, i32)> {
+    /// The partitions that lie here and of which `wanted`, given topic, number and the topic's id,
+    /// says that they are not to. Of those whose files tell no id nothing is said.
+    pub fn unwanted(
+        &self,
+        disk: &dyn Disk,
+        wanted: impl Fn(&str, i32, TopicId) -> bool,
+    ) -> Vec<(String, i32)> {
         let mut out = Vec::new();
         for (path, log) in self.online() {
             for (topic, partition) in log.partitions_on_disk() {
-                let id = glance::topic_id(disk, &path.join(format!("{topic}-{partition}"))).ok().flatten();
+                let id = glance::topic_id(disk, &path.join(format!("{topic}-{partition}")))
+                    .ok()
+                    .flatten();
                 if id.is_some_and(|id| !id.is_zero() && !wanted(&topic, partition, id)) {
                     out.push((topic, partition));
                 }
@@ -377,11 +454,16 @@ impl Dirs {
         out
     }
     /// Puts aside what bears these partitions' names and is not their topics'.
-    pub fn clear_others(&self, disk: &dyn Disk, partitions: &[(String, i32, TopicId)]) -> Result<(), LogError> {
+    pub fn clear_others(
+        &self,
+        disk: &dyn Disk,
+        partitions: &[(String, i32, TopicId)],
+    ) -> Result<(), LogError> {
         self.online().try_for_each(|(path, log)| {
             let mut others = Vec::new();
             for (topic, partition, id) in partitions.iter().filter(|(t, p, _)| log.has(t, *p)) {
-                let ours = glance::topic_id(disk, &path.join(format!("{topic}-{partition}")))?.is_some_and(|found| found == *id);
+                let ours = glance::topic_id(disk, &path.join(format!("{topic}-{partition}")))?
+                    .is_some_and(|found| found == *id);
                 if !ours {
                     others.push((topic.clone(), *partition));
                 }
@@ -389,7 +471,8 @@ impl Dirs {
             if others.is_empty() { Ok(()) } else { log.clear(&others) }
         })
     }
-    /// Deletes topics (name, id and number of partitions) from each directory; see `LogDir::delete`.
+    /// Deletes topics (name, id and number of partitions) from each directory; see
+    /// `LogDir::delete`.
     pub fn delete(&self, topics: &[(Arc<str>, TopicId, usize)]) -> Result<(), LogError> {
         self.online().map(|(_, log)| log.delete(topics)).fold(Ok(()), Result::and)
     }
@@ -401,14 +484,17 @@ impl Dirs {
     pub fn was_clean(&self) -> bool {
         self.online().all(|(_, log)| log.was_clean())
     }
-    /// Recovers what was not closed cleanly, on `threads` threads for each directory. Returns the partitions that failed.
+    /// Recovers what was not closed cleanly, on `threads` threads for each directory. Returns the
+    /// partitions that failed.
     pub fn load_all(&self, threads: usize) -> Vec<(String, i32, LogError)> {
-        let unclean: Vec<&LogDir> = self.online().map(|(_, log)| log).filter(|l| !l.was_clean()).collect();
+        let unclean: Vec<&LogDir> =
+            self.online().map(|(_, log)| log).filter(|l| !l.was_clean()).collect();
         if let [one] = unclean[..] {
             return one.load_all(threads);
         }
         std::thread::scope(|scope| {
-            let loading: Vec<_> = unclean.iter().map(|log| scope.spawn(move || log.load_all(threads))).collect();
+            let loading: Vec<_> =
+                unclean.iter().map(|log| scope.spawn(move || log.load_all(threads))).collect();
             loading.into_iter().flat_map(|l| l.join().unwrap_or_default()).collect()
         })
     }
@@ -458,7 +544,8 @@ fn close_all(dirs: &[DataDir]) {
 
 fn twice(topic: &str, partition: i32, one: &Path, other: &Path) -> Error {
     Error::invalid_arg(format!(
-        "the partition {topic}-{partition} lies in two data directories, {} and {}: move the one that is not to be served out of them",
+        "the partition {topic}-{partition} lies in two data directories, {} and {}: move the one \
+         that is not to be served out of them",
         one.display(),
         other.display()
     ))
@@ -470,17 +557,30 @@ pub(crate) fn open_error(dir: &Path, e: &LogError) -> Error {
     match e {
         LogError::Locked(_) => Error::new(
             Code::CONFLICT,
-            format!("the data directory {dir} is in use by another broker (this process or another one); close that one or choose another directory"),
+            format!(
+                "the data directory {dir} is in use by another broker (this process or another \
+                 one); close that one or choose another directory"
+            ),
         ),
         LogError::Io { source, what, path } => {
             // These words alone are for what another directory would help against.
             let (cannot, hint) = match source.kind() {
-                std::io::ErrorKind::PermissionDenied | std::io::ErrorKind::ReadOnlyFilesystem => ("open", ": it must be writable"),
-                std::io::ErrorKind::NotADirectory | std::io::ErrorKind::AlreadyExists => ("open", ": it is not a directory"),
+                std::io::ErrorKind::PermissionDenied | std::io::ErrorKind::ReadOnlyFilesystem => {
+                    ("open", ": it must be writable")
+                }
+                std::io::ErrorKind::NotADirectory | std::io::ErrorKind::AlreadyExists => {
+                    ("open", ": it is not a directory")
+                }
                 std::io::ErrorKind::StorageFull => ("use", ": the disk is full"),
                 _ => ("use", ""),
             };
-            Error::new(Code::FS, format!("cannot {cannot} the data directory {dir}{hint} ({what} {}: {source})", path.display()))
+            Error::new(
+                Code::FS,
+                format!(
+                    "cannot {cannot} the data directory {dir}{hint} ({what} {}: {source})",
+                    path.display()
+                ),
+            )
         }
         _ => Error::new(Code::FS, format!("cannot use the data directory {dir}: {e}")),
     }

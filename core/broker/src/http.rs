@@ -9,7 +9,9 @@ use crate::config::Listener;
 use bytes::Bytes;
 use http_body_util::Full;
 use hyper::header::{CONTENT_TYPE, HOST, HeaderValue};
-use hyper::{Request, Response, StatusCode, body::Incoming, server::conn::http1, service::service_fn};
+use hyper::{
+    Request, Response, StatusCode, body::Incoming, server::conn::http1, service::service_fn,
+};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use std::convert::Infallible;
 use std::future::Future;
@@ -51,17 +53,18 @@ pub struct Door {
 
 /// Binds the listener's first address and answers on it until the task is aborted, its connections
 /// with it.
-pub fn listen(runtime: &Handle, listener: &Listener, door: Door) -> Result<(SocketAddr, JoinHandle<()>)> {
-    let address = listener.addresses.first().copied().ok_or_else(|| Error::invalid_arg(format!("{} has no address", listener.text)))?;
+pub fn listen(
+    runtime: &Handle,
+    listener: &Listener,
+    door: Door,
+) -> Result<(SocketAddr, JoinHandle<()>)> {
+    let address = listener
+        .addresses
+        .first()
+        .copied()
+        .ok_or_else(|| Error::invalid_arg(format!("{} has no address", listener.text)))?;
     let failed = |e: std::io::Error| {
-        Error::new(
-            Code::FAIL,
-            format!(
-                "cannot listen on {address} \
-     for {}: {e}",
-                door.what
-            ),
-        )
+        Error::new(Code::FAIL, format!("cannot listen on {address} for {}: {e}", door.what))
     };
     let std_listener = std::net::TcpListener::bind(address).map_err(failed)?;
     std_listener.set_nonblocking(true).map_err(failed)?;
@@ -102,7 +105,9 @@ impl<S: AsyncRead + AsyncWrite + Send + Unpin> Socket for S {}
 
 async fn greet(door: &Arc<Door>, stream: TcpStream, from: SocketAddr) {
     let on_loopback = stream.local_addr().is_ok_and(|a| a.ip().is_loopback());
-    let Some(tls) = &door.tls else { return serve(door, Box::new(stream), from, on_loopback).await };
+    let Some(tls) = &door.tls else {
+        return serve(door, Box::new(stream), from, on_loopback).await;
+    };
     let Some(tls) = tls() else { return };
     match tokio::time::timeout(door.head, tls::accept(&tls, stream)).await {
         Ok(Ok(stream)) => serve(door, Box::new(stream), from, on_loopback).await,
@@ -118,15 +123,10 @@ async fn serve(door: &Arc<Door>, stream: Box<dyn Socket>, from: SocketAddr, on_l
         let foreign = on_loopback && !request.headers().get(HOST).is_none_or(is_this_machine);
         let answer: Answering = if foreign {
             let why = "This listens on this machine's own address; ask for it by localhost or its \
-             number.\n";
-            Box::pin(async move {
-                with_type(
-                    StatusCode::FORBIDDEN,
-                    why,
-                    "text/plain; \
-             charset=utf-8",
-                )
-            })
+                       number.\n";
+            Box::pin(
+                async move { with_type(StatusCode::FORBIDDEN, why, "text/plain; charset=utf-8") },
+            )
         } else {
             (of.answer)(request)
         };
@@ -143,7 +143,11 @@ async fn serve(door: &Arc<Door>, stream: Box<dyn Socket>, from: SocketAddr, on_l
     }
 }
 
-pub fn with_type(status: StatusCode, text: impl Into<Bytes>, kind: &'static str) -> Response<Full<Bytes>> {
+pub fn with_type(
+    status: StatusCode,
+    text: impl Into<Bytes>,
+    kind: &'static str,
+) -> Response<Full<Bytes>> {
     let mut response = Response::new(Full::new(text.into()));
     *response.status_mut() = status;
     response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(kind));
@@ -154,8 +158,12 @@ pub fn with_type(status: StatusCode, text: impl Into<Bytes>, kind: &'static str)
 fn is_this_machine(host: &HeaderValue) -> bool {
     let Ok(host) = host.to_str() else { return false };
     host.parse::<SocketAddr>().is_ok() || {
-        let name = host.rsplit_once(':').filter(|(_, port)| port.bytes().all(|b| b.is_ascii_digit())).map_or(host, |(name, _)| name);
-        let bare = !name.is_empty() && name.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'-' || b == b'_');
+        let name = host
+            .rsplit_once(':')
+            .filter(|(_, port)| port.bytes().all(|b| b.is_ascii_digit()))
+            .map_or(host, |(name, _)| name);
+        let bare = !name.is_empty()
+            && name.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'-' || b == b'_');
         bare || name.trim_start_matches('[').trim_end_matches(']').parse::<IpAddr>().is_ok()
     }
 }

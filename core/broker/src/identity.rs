@@ -1,20 +1,22 @@
-//! Whose a data directory is and in which format it is written: `meta.properties`. Owns: the format's number and where it stands, the ids
-//! of cluster, node and directory. Does not own: the file itself (`log`), what else is in the directory.
+//! Whose a data directory is and in which format it is written: `meta.properties`. Owns: the
+//! format's number and where it stands, the ids of cluster, node and directory. Does not own: the
+//! file itself (`log`), what else is in the directory.
 
 use std::collections::BTreeMap;
 use std::path::Path;
 use wellhead_base::env::Rng;
 use wellhead_base::{Error, Result, TopicId};
 
-/// The format of data directories that this version writes for a node that is alone. CONTRIBUTING.md
-/// says when and how it is raised.
+/// The format of data directories that this version writes for a node that is alone.
+/// CONTRIBUTING.md says when and how it is raised.
 pub const DATA_FORMAT: u32 = 1;
 
 /// The format of a cluster's member: its metadata are kept by a quorum, and a version that does not
 /// know that would serve them as its own. A later one is refused.
 pub const MEMBER_FORMAT: u32 = 2;
 
-/// Where the number stands. Kafka does not read this key, and a directory without it is of format 1, as Kafka's are.
+/// Where the number stands. Kafka does not read this key, and a directory without it is of format
+/// 1, as Kafka's are.
 pub const FORMAT_KEY: &str = "wellhead.format";
 
 /// The versions of the file that Kafka has: 0 was ZooKeeper's time.
@@ -36,42 +38,67 @@ pub struct Identity {
 pub fn data_format(dir: &Path, meta: &BTreeMap<String, String>) -> Result<u32> {
     let refused = |what: &str| {
         let dir = dir.display();
-        Error::invalid_arg(format!("the data directory {dir} has {what}: open it with the version of Wellhead that wrote it, or a later one"))
+        Error::invalid_arg(format!(
+            "the data directory {dir} has {what}: open it with the version of Wellhead that wrote \
+             it, or a later one"
+        ))
     };
     let Some(text) = meta.get(FORMAT_KEY) else { return Ok(1) };
     match text.parse::<u32>() {
         Ok(format @ 1..=MEMBER_FORMAT) => Ok(format),
-        _ => Err(refused(&format!("the format {text:?}, and this version ({}) knows none later than {MEMBER_FORMAT}", env!("CARGO_PKG_VERSION")))),
+        _ => Err(refused(&format!(
+            "the format {text:?}, and this version ({}) knows none later than {MEMBER_FORMAT}",
+            env!("CARGO_PKG_VERSION")
+        ))),
     }
 }
 
 impl Identity {
-    /// Reads the properties of the directory `dir`. The error says why this version, or this node, must not open it.
+    /// Reads the properties of the directory `dir`. The error says why this version, or this node,
+    /// must not open it.
     pub fn read(dir: &Path, meta: &BTreeMap<String, String>, node_id: i32) -> Result<Identity> {
         let member = data_format(dir, meta)? == MEMBER_FORMAT;
         let get = |key: &str| meta.get(key).filter(|v| !v.is_empty());
-        let refused = |what: String| Err(Error::invalid_arg(format!("the data directory {} {what}", dir.display())));
+        let refused = |what: String| {
+            Err(Error::invalid_arg(format!("the data directory {} {what}", dir.display())))
+        };
         let version = get("version").map_or("0", String::as_str);
         if !FILE_VERSIONS.contains(&version) {
-            return refused(format!("has a meta.properties of version {version:?}, which a later Apache Kafka wrote; versions 0 and 1 are known"));
+            return refused(format!(
+                "has a meta.properties of version {version:?}, which a later Apache Kafka wrote; \
+                 versions 0 and 1 are known"
+            ));
         }
         let node = get("node.id").or_else(|| get("broker.id"));
         if let Some(stored) = node
             && *stored != node_id.to_string()
         {
-            return refused(format!("belongs to node {stored}, not to node {node_id}; set node.id={stored} or choose another directory"));
+            return refused(format!(
+                "belongs to node {stored}, not to node {node_id}; set node.id={stored} or choose \
+                 another directory"
+            ));
         }
         // One that is none is made anew.
         let directory = get("directory.id").and_then(|text| TopicId::parse(text));
         let zookeepers = !meta.is_empty() && !meta.contains_key("node.id");
-        Ok(Identity { cluster: get("cluster.id").cloned(), node: node.map(|_| node_id), directory, zookeepers, member })
+        Ok(Identity {
+            cluster: get("cluster.id").cloned(),
+            node: node.map(|_| node_id),
+            directory,
+            zookeepers,
+            member,
+        })
     }
 
     /// The properties with what was missing; None when nothing was.
     pub fn complete(&self, meta: &BTreeMap<String, String>) -> Option<BTreeMap<String, String>> {
-        let whole = self.cluster.is_some() && self.node.is_some() && self.directory.is_some() && !self.zookeepers;
+        let whole = self.cluster.is_some()
+            && self.node.is_some()
+            && self.directory.is_some()
+            && !self.zookeepers;
         let mut new = meta.clone();
-        let mut set = |key: &str, value: Option<String>| value.map(|v| new.insert(key.to_owned(), v));
+        let mut set =
+            |key: &str, value: Option<String>| value.map(|v| new.insert(key.to_owned(), v));
         set("version", Some("1".to_owned()));
         set("cluster.id", self.cluster.clone());
         set("node.id", self.node.map(|n| n.to_string()));

@@ -1,8 +1,10 @@
-//! The shell of a node: it owns the node's partitions, metadata and coordinators and answers Kafka's APIs. Decisions are made in
-//! `state` and `log`; this crate brings the time, the threads and the sockets.
+//! The shell of a node: it owns the node's partitions, metadata and coordinators and answers
+//! Kafka's APIs. Decisions are made in `state` and `log`; this crate brings the time, the threads
+//! and the sockets.
 //!
-//! From the top down: `api` answers requests; `broker` opens a node and listens; `admin` and `registry` answer HTTP; `open`, `background` and
-//! `login` work on the whole node; `node`, `cluster`, `replication` and `coordinator` are the node itself; the rest are its parts, which do
+//! From the top down: `api` answers requests; `broker` opens a node and listens; `admin` and
+//! `registry` answer HTTP; `open`, `background` and `login` work on the whole node; `node`,
+//! `cluster`, `replication` and `coordinator` are the node itself; the rest are its parts, which do
 //! not know it. A module names none above it (`tests/tidy.rs`).
 
 mod admin;

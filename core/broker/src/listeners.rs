@@ -62,7 +62,15 @@ impl Listener {
             None => usual.tls,
             Some("HTTP" | "PLAINTEXT") => false,
             Some("HTTPS") => true,
-            Some(name) => return Err(bad(property, text, &format!("{name} is for the listeners of Kafka's protocol; here it is http or https"))),
+            Some(name) => {
+                return Err(bad(
+                    property,
+                    text,
+                    &format!(
+                        "{name} is for the listeners of Kafka's protocol; here it is http or https"
+                    ),
+                ));
+            }
         };
         entry.open(Protocol { tls, ..usual }, None)
     }
@@ -90,12 +98,16 @@ pub fn read(texts: &Texts) -> Result<Vec<Listener>> {
     let controllers: Vec<String> = items(&texts.controllers).map(str::to_ascii_uppercase).collect();
     let entries = |property: &str, text: &str| -> Result<Vec<Entry>> {
         let all: Result<Vec<Entry>> = items(text).map(|t| Entry::read(property, t)).collect();
-        Ok(all?.into_iter().filter(|e| e.name.as_ref().is_none_or(|n| !controllers.contains(n))).collect())
+        Ok(all?
+            .into_iter()
+            .filter(|e| e.name.as_ref().is_none_or(|n| !controllers.contains(n)))
+            .collect())
     };
     let listeners = entries("listeners", &texts.listeners)?;
     let advertised = entries("advertised.listeners", &texts.advertised)?;
     if listeners.is_empty() && items(&texts.listeners).next().is_some() {
-        let why = "controller.listener.names has all of them, so that no client could connect; add one for clients";
+        let why = "controller.listener.names has all of them, so that no client could connect; add \
+                   one for clients";
         return Err(bad("listeners", &texts.listeners, why));
     }
     let protocols = protocols(&texts.protocols)?;
@@ -110,7 +122,11 @@ pub fn read(texts: &Texts) -> Result<Vec<Listener>> {
             a.name.as_deref().map_or(Ok(()), |n| known("advertised.listeners", &a.text, n))?;
         }
         if !texts.inter_broker.is_empty() {
-            known("inter.broker.listener.name", &texts.inter_broker, &texts.inter_broker.trim().to_ascii_uppercase())?;
+            known(
+                "inter.broker.listener.name",
+                &texts.inter_broker,
+                &texts.inter_broker.trim().to_ascii_uppercase(),
+            )?;
         }
     }
     let mut seen: BTreeMap<Option<String>, usize> = BTreeMap::new();
@@ -119,7 +135,10 @@ pub fn read(texts: &Texts) -> Result<Vec<Listener>> {
         .map(|l| {
             let nth = seen.entry(l.name.clone()).or_default();
             // Two of one name, which Kafka refuses, take what is advertised under it one by one.
-            let told: Vec<&Entry> = advertised.iter().filter(|a| l.name.is_none() || a.name.is_none() || a.name == l.name).collect();
+            let told: Vec<&Entry> = advertised
+                .iter()
+                .filter(|a| l.name.is_none() || a.name.is_none() || a.name == l.name)
+                .collect();
             let told = told.get(*nth).or(told.first()).map(|a| a.advertised());
             *nth += 1;
             let protocol = speaks(&l, &protocols)?;
@@ -133,19 +152,25 @@ fn items(list: &str) -> impl Iterator<Item = &str> {
 }
 
 fn bad(property: &str, text: &str, why: &str) -> Error {
-    Error::invalid_arg(format!("Invalid value \"{text}\" for configuration property \"{property}\": {why}"))
+    Error::invalid_arg(format!(
+        "Invalid value \"{text}\" for configuration property \"{property}\": {why}"
+    ))
 }
 
 /// Which protocol each name stands for. A protocol's own name stands for it unless the map says
 /// otherwise.
 fn protocols(map: &str) -> Result<BTreeMap<String, Protocol>> {
     let names = Protocol::ALL.map(|(name, _)| name);
-    let mut out: BTreeMap<String, Protocol> = Protocol::ALL.into_iter().map(|(name, p)| (name.to_owned(), p)).collect();
+    let mut out: BTreeMap<String, Protocol> =
+        Protocol::ALL.into_iter().map(|(name, p)| (name.to_owned(), p)).collect();
     for pair in items(map) {
         let refused = |why: &str| bad("listener.security.protocol.map", pair, why);
-        let (name, protocol) = pair.rsplit_once(':').ok_or_else(|| refused("expected NAME:PROTOCOL"))?;
+        let (name, protocol) =
+            pair.rsplit_once(':').ok_or_else(|| refused("expected NAME:PROTOCOL"))?;
         let protocol = Protocol::find(&protocol.trim().to_ascii_uppercase());
-        let protocol = protocol.ok_or_else(|| refused(&format!("expected one of {} behind the colon", names.join(", "))))?;
+        let protocol = protocol.ok_or_else(|| {
+            refused(&format!("expected one of {} behind the colon", names.join(", ")))
+        })?;
         out.insert(name.trim().to_ascii_uppercase(), protocol);
     }
     Ok(out)
@@ -153,7 +178,12 @@ fn protocols(map: &str) -> Result<BTreeMap<String, Protocol>> {
 
 fn speaks(l: &Entry, protocols: &BTreeMap<String, Protocol>) -> Result<Protocol> {
     let Some(name) = l.name.as_deref() else { return Ok(Protocol::default()) };
-    let why = || format!("nothing says what {name} speaks; add {name}:PLAINTEXT, or another protocol, to listener.security.protocol.map");
+    let why = || {
+        format!(
+            "nothing says what {name} speaks; add {name}:PLAINTEXT, or another protocol, to \
+             listener.security.protocol.map"
+        )
+    };
     protocols.get(name).copied().ok_or_else(|| bad("listeners", &l.text, &why()))
 }
 
@@ -172,9 +202,12 @@ impl Entry {
             Some((name, rest)) => (Some(name.to_ascii_uppercase()), rest),
             None => (None, text),
         };
-        let (host, port) = rest.rsplit_once(':').ok_or_else(|| bad(property, text, "expected HOST:PORT"))?;
+        let (host, port) =
+            rest.rsplit_once(':').ok_or_else(|| bad(property, text, "expected HOST:PORT"))?;
         let host = host.strip_prefix('[').and_then(|h| h.strip_suffix(']')).unwrap_or(host);
-        let port = port.parse::<u16>().map_err(|_| bad(property, text, "expected a port from 0 to 65535"))?;
+        let port = port
+            .parse::<u16>()
+            .map_err(|_| bad(property, text, "expected a port from 0 to 65535"))?;
         Ok(Entry { text: text.to_owned(), name, host: host.to_owned(), port })
     }
 
@@ -190,9 +223,11 @@ impl Entry {
         let Entry { text, host, port, name } = self;
         // Kafka reads no host as every interface.
         let host = if host.is_empty() { "0.0.0.0" } else { &host };
-        let resolved = (host, port)
-            .to_socket_addrs()
-            .map_err(|e| Error::invalid_arg(format!("cannot listen on {text}: the host \"{host}\" is not known ({e})")))?;
+        let resolved = (host, port).to_socket_addrs().map_err(|e| {
+            Error::invalid_arg(format!(
+                "cannot listen on {text}: the host \"{host}\" is not known ({e})"
+            ))
+        })?;
         let mut addresses: Vec<SocketAddr> = Vec::new();
         for a in resolved {
             if !addresses.contains(&a) {
@@ -200,7 +235,9 @@ impl Entry {
             }
         }
         if addresses.is_empty() {
-            return Err(Error::invalid_arg(format!("cannot listen on {text}: the host \"{host}\" has no address")));
+            return Err(Error::invalid_arg(format!(
+                "cannot listen on {text}: the host \"{host}\" has no address"
+            )));
         }
         Ok(Listener { text, name, protocol, addresses, advertised })
     }
@@ -223,7 +260,11 @@ mod tests {
     /// What the clients of each listener are told when they connect to 10.0.0.1:7.
     fn told(texts: &Texts) -> Result<Vec<String>> {
         let local = "10.0.0.1:7".parse().unwrap();
-        Ok(read(texts)?.iter().map(|l| l.endpoint(local)).map(|(host, port)| format!("{host} {port}")).collect())
+        Ok(read(texts)?
+            .iter()
+            .map(|l| l.endpoint(local))
+            .map(|(host, port)| format!("{host} {port}"))
+            .collect())
     }
 
     #[test]
@@ -231,29 +272,55 @@ mod tests {
         let map = "controller:plaintext,Internal:PLAINTEXT,EXTERNAL:PLAINTEXT";
         let two = "INTERNAL://127.0.0.1:1,external://127.0.0.1:2,CONTROLLER://127.0.0.1:3";
         for (listeners, advertised, map, want) in [
-            (two, "EXTERNAL://kafka.example:9094,INTERNAL://broker:9092,CONTROLLER://c:1", map, &["broker 9092", "kafka.example 9094"][..]),
+            (
+                two,
+                "EXTERNAL://kafka.example:9094,INTERNAL://broker:9092,CONTROLLER://c:1",
+                map,
+                &["broker 9092", "kafka.example 9094"][..],
+            ),
             (two, "EXTERNAL://[::1]:9094", map, &["10.0.0.1 7", "::1 9094"]),
             // Nowhere to connect to, and a port that nobody knows yet.
             (two, "INTERNAL://:0,EXTERNAL://0.0.0.0:5", map, &["10.0.0.1 7", "10.0.0.1 5"]),
             ("127.0.0.1:1,127.0.0.1:2", "h:5", "", &["h 5", "h 5"]),
             ("127.0.0.1:1", "EXTERNAL://h:5", "", &["h 5"]),
-            ("PLAINTEXT://127.0.0.1:1,PLAINTEXT://127.0.0.1:2", "PLAINTEXT://a:1,PLAINTEXT://b:2", "", &["a 1", "b 2"]),
+            (
+                "PLAINTEXT://127.0.0.1:1,PLAINTEXT://127.0.0.1:2",
+                "PLAINTEXT://a:1,PLAINTEXT://b:2",
+                "",
+                &["a 1", "b 2"],
+            ),
             ("127.0.0.1:1", "", "", &["10.0.0.1 7"]),
             ("", "h:5", "", &[]),
         ] {
-            assert_eq!(told(&texts(listeners, advertised, map)).unwrap(), want, "{listeners} as {advertised}");
+            assert_eq!(
+                told(&texts(listeners, advertised, map)).unwrap(),
+                want,
+                "{listeners} as {advertised}"
+            );
         }
     }
 
     #[test]
     fn a_listener_speaks_what_its_name_stands_for() {
         let map = "EXTERNAL:sasl_ssl,SSL:PLAINTEXT";
-        let all = read(&texts("EXTERNAL://127.0.0.1:1,SSL://127.0.0.1:2,SASL_PLAINTEXT://127.0.0.1:3,127.0.0.1:4", "", map)).unwrap();
-        let ids: Vec<_> = all.iter().map(|l| (l.name.as_deref().unwrap_or_default(), l.protocol.id())).collect();
+        let all = read(&texts(
+            "EXTERNAL://127.0.0.1:1,SSL://127.0.0.1:2,SASL_PLAINTEXT://127.0.0.1:3,127.0.0.1:4",
+            "",
+            map,
+        ))
+        .unwrap();
+        let ids: Vec<_> =
+            all.iter().map(|l| (l.name.as_deref().unwrap_or_default(), l.protocol.id())).collect();
         assert_eq!(ids, [("EXTERNAL", 3), ("SSL", 0), ("SASL_PLAINTEXT", 2), ("", 0)]);
         let guarded = Protocol { tls: true, sasl: true };
-        for (text, tls) in [("127.0.0.1:1", true), ("http://127.0.0.1:1", false), ("HTTPS://127.0.0.1:1", true)] {
-            assert_eq!(Listener::of_http("registry.listeners", text, guarded).unwrap().protocol, Protocol { tls, sasl: true }, "{text}");
+        for (text, tls) in
+            [("127.0.0.1:1", true), ("http://127.0.0.1:1", false), ("HTTPS://127.0.0.1:1", true)]
+        {
+            assert_eq!(
+                Listener::of_http("registry.listeners", text, guarded).unwrap().protocol,
+                Protocol { tls, sasl: true },
+                "{text}"
+            );
         }
         assert!(Listener::of_http("registry.listeners", "SSL://127.0.0.1:1", guarded).is_err());
     }
@@ -264,7 +331,12 @@ mod tests {
             ("EXTERNAL://:1", "", "", "add EXTERNAL:PLAINTEXT"),
             ("PLAINTEXT://:1", "", "EXTERNAL:TLS", "SASL_SSL behind the colon"),
             ("PLAINTEXT://:1", "", "EXTERNAL", "NAME:PROTOCOL"),
-            ("PLAINTEXT://:1", "EXTERNAL://h:1", "", "no listener EXTERNAL; listeners has PLAINTEXT"),
+            (
+                "PLAINTEXT://:1",
+                "EXTERNAL://h:1",
+                "",
+                "no listener EXTERNAL; listeners has PLAINTEXT",
+            ),
             ("CONTROLLER://:1", "", "", "no client could connect"),
             ("nonsense", "", "", "HOST:PORT"),
             ("h:70000", "", "", "65535"),
@@ -272,7 +344,8 @@ mod tests {
             let said = read(&texts(listeners, advertised, map)).unwrap_err().to_string();
             assert!(said.contains(part), "{listeners}: {said}");
         }
-        let wrong = Texts { inter_broker: "INTERNAL".into(), ..texts("PLAINTEXT://127.0.0.1:1", "", "") };
+        let wrong =
+            Texts { inter_broker: "INTERNAL".into(), ..texts("PLAINTEXT://127.0.0.1:1", "", "") };
         assert!(read(&wrong).unwrap_err().message().contains("inter.broker.listener.name"));
     }
 }

@@ -1,7 +1,9 @@
-//! What a node finds in its data directories before it opens them: what it would refuse, and what it has to say. Owns: those decisions.
+//! What a node finds in its data directories before it opens them: what it would refuse, and what
+//! it has to say. Owns: those decisions.
 //!
-//! Everything happens on an [`Overlay`], with the code that opens the directories in earnest, so that it sees what a recovery will come
-//! to, and a directory that is refused has not been changed by a byte.
+//! Everything happens on an [`Overlay`], with the code that opens the directories in earnest, so
+//! that it sees what a recovery will come to, and a directory that is refused has not been changed
+//! by a byte.
 
 use crate::config::Config;
 use crate::dirs::{Dirs, Places, open_error};
@@ -22,8 +24,16 @@ pub struct Found {
     pub nameless: Option<String>,
 }
 
-/// Looks at the directories and leaves them as they are. The error is the one with which the node does not start. Blocks on the disk.
-pub fn look(places: &Places, config: &Config, disk: &Arc<dyn Disk>, clock: &Arc<dyn Clock>, options: &LogDirOptions, rng: &mut Rng) -> Result<Found> {
+/// Looks at the directories and leaves them as they are. The error is the one with which the node
+/// does not start. Blocks on the disk.
+pub fn look(
+    places: &Places,
+    config: &Config,
+    disk: &Arc<dyn Disk>,
+    clock: &Arc<dyn Clock>,
+    options: &LogDirOptions,
+    rng: &mut Rng,
+) -> Result<Found> {
     // Whoever has one open would change it meanwhile. Held until this is over.
     let mut locks = Vec::new();
     for lock in places.all().map(|(dir, _)| dir.join(".lock")).filter(|lock| disk.exists(lock)) {
@@ -37,10 +47,19 @@ pub fn look(places: &Places, config: &Config, disk: &Arc<dyn Disk>, clock: &Arc<
         }
     }
     let shadow: Arc<dyn Disk> = Overlay::of(disk.clone());
-    let options = LogDirOptions { commit: CommitMode::Manual, recover_at_close_ms: 0, ..options.clone() };
+    let options =
+        LogDirOptions { commit: CommitMode::Manual, recover_at_close_ms: 0, ..options.clone() };
     // The open in earnest says the same again.
     with_default(&Dispatch::none(), || {
-        let mut dirs = Dirs::open(places, &shadow, clock, &options, config.node_id, config.joins.as_deref(), rng)?;
+        let mut dirs = Dirs::open(
+            places,
+            &shadow,
+            clock,
+            &options,
+            config.node_id,
+            config.joins.as_deref(),
+            rng,
+        )?;
         if dirs.of_member() {
             // What the metadata are the quorum says, once it is open.
             let metadata = Replayed::unknown(Image::new(settings(config, &dirs)));
@@ -48,7 +67,8 @@ pub fn look(places: &Places, config: &Config, disk: &Arc<dyn Disk>, clock: &Arc<
         }
         has_metadata(&dirs, &**disk)?;
         let (log_dir, _) = dirs.metadata();
-        let metadata = metadata::replay(log_dir, &*shadow, settings(config, &dirs), bounds(config))?;
+        let metadata =
+            metadata::replay(log_dir, &*shadow, settings(config, &dirs), bounds(config))?;
         if metadata.is_empty() {
             is_new(&dirs, log_dir, &**disk)?;
         }
@@ -57,7 +77,8 @@ pub fn look(places: &Places, config: &Config, disk: &Arc<dyn Disk>, clock: &Arc<
         }
         dirs.leftovers(&*shadow, &metadata.image)?;
         dirs.expect(&metadata.directories);
-        let (out_of_service, nameless) = (out_of_service(&dirs, &metadata.image), nameless(places, &dirs, &**disk));
+        let (out_of_service, nameless) =
+            (out_of_service(&dirs, &metadata.image), nameless(places, &dirs, &**disk));
         Ok(Found { metadata, out_of_service, nameless })
     })
 }
@@ -81,7 +102,9 @@ pub fn bounds(config: &Config) -> Bounds {
 /// What is out of service from the start, a sentence each.
 pub fn out_of_service(dirs: &Dirs, image: &Image) -> Vec<String> {
     let failed = dirs.all().iter().filter_map(|d| Some((d, d.log.as_ref().err()?)));
-    let mut said: Vec<String> = failed.map(|(d, e)| format!("the data directory {} is out of service: {e}", d.path.display())).collect();
+    let mut said: Vec<String> = failed
+        .map(|(d, e)| format!("the data directory {} is out of service: {e}", d.path.display()))
+        .collect();
     said.extend(dirs.out_of_service(image));
     said
 }
@@ -95,16 +118,25 @@ fn has_metadata(dirs: &Dirs, disk: &dyn Disk) -> Result<()> {
     is_new(dirs, log_dir, disk)?;
     // Where the folders are gone too, the recovery points still know what was there.
     match log_dir.partitions_missing().first() {
-        Some((topic, partition)) => Err(without_metadata(log_dir.path(), &format!("its recovery points name {topic}-{partition}"), disk)),
+        Some((topic, partition)) => Err(without_metadata(
+            log_dir.path(),
+            &format!("its recovery points name {topic}-{partition}"),
+            disk,
+        )),
         None => Ok(()),
     }
 }
 
 fn is_new(dirs: &Dirs, log_dir: &LogDir, disk: &dyn Disk) -> Result<()> {
-    let partitions: Vec<_> = dirs.partitions_on_disk().into_iter().filter(|(topic, _)| topic != METADATA_TOPIC).collect();
+    let partitions: Vec<_> = dirs
+        .partitions_on_disk()
+        .into_iter()
+        .filter(|(topic, _)| topic != METADATA_TOPIC)
+        .collect();
     match partitions.first() {
         Some((topic, partition)) => {
-            let what = format!("there are {} partition(s), {topic}-{partition} first", partitions.len());
+            let what =
+                format!("there are {} partition(s), {topic}-{partition} first", partitions.len());
             Err(without_metadata(log_dir.path(), &what, disk))
         }
         None => Ok(()),
@@ -112,17 +144,25 @@ fn is_new(dirs: &Dirs, log_dir: &LogDir, disk: &dyn Disk) -> Result<()> {
 }
 
 fn without_metadata(dir: &Path, what: &str, disk: &dyn Disk) -> Error {
-    let zookeepers = glance::meta_properties(disk, dir).is_ok_and(|m| m.contains_key("broker.id") && !m.contains_key("node.id"));
+    let zookeepers = glance::meta_properties(disk, dir)
+        .is_ok_and(|m| m.contains_key("broker.id") && !m.contains_key("node.id"));
     let way = if zookeepers {
-        "An Apache Kafka that kept them in ZooKeeper has to be migrated to KRaft first, or its topics copied by a client"
+        "An Apache Kafka that kept them in ZooKeeper has to be migrated to KRaft first, or its \
+         topics copied by a client"
     } else {
         "Bring it back from the same backup, or name the directory that has it as metadata.log.dir"
     };
-    refused(dir, &format!("{what}, and the cluster's metadata, {METADATA_TOPIC}-0, are missing, without which nobody knows the topics. {way}"))
+    refused(
+        dir,
+        &format!(
+            "{what}, and the cluster's metadata, {METADATA_TOPIC}-0, are missing, without which \
+             nobody knows the topics. {way}"
+        ),
+    )
 }
 
-/// Kafka notes aborted transactions beside the log, and where an open one began; a reader of committed records needs both, and nobody here
-/// would tell it yet.
+/// Kafka notes aborted transactions beside the log, and where an open one began; a reader of
+/// committed records needs both, and nobody here would tell it yet.
 fn no_transactions(dirs: &Dirs, disk: &dyn Disk) -> Result<()> {
     for dir in dirs.all() {
         let Ok(log) = &dir.log else { continue };
@@ -130,10 +170,13 @@ fn no_transactions(dirs: &Dirs, disk: &dyn Disk) -> Result<()> {
             let name = format!("{topic}-{partition}");
             let why = match glance::transactions(disk, &dir.path.join(&name))? {
                 Transactions::None => continue,
-                Transactions::Aborted => format!("{name} holds aborted transactions, which are not supported yet"),
+                Transactions::Aborted => {
+                    format!("{name} holds aborted transactions, which are not supported yet")
+                }
                 Transactions::Open { producer_id, first_offset } => format!(
-                    "{name} holds a transaction without an end, of producer {producer_id} from offset {first_offset} on, and transactions are not \
-                     supported yet. Start Apache Kafka on it once more, let the transaction be committed, and stop it"
+                    "{name} holds a transaction without an end, of producer {producer_id} from \
+                     offset {first_offset} on, and transactions are not supported yet. Start \
+                     Apache Kafka on it once more, let the transaction be committed, and stop it"
                 ),
             };
             return Err(refused(&dir.path, &why));
@@ -142,12 +185,19 @@ fn no_transactions(dirs: &Dirs, disk: &dyn Disk) -> Result<()> {
     Ok(())
 }
 
-/// A directory that was in use and has lost its `meta.properties`: what is in it is served, under a new id.
+/// A directory that was in use and has lost its `meta.properties`: what is in it is served, under a
+/// new id.
 fn nameless(places: &Places, dirs: &Dirs, disk: &dyn Disk) -> Option<String> {
-    let known = |dir: &Path| glance::meta_properties(disk, dir).is_ok_and(|m| m.contains_key("cluster.id"));
-    if dirs.partitions_on_disk().is_empty() || places.dirs.iter().chain([&places.metadata]).any(|d| known(d)) {
+    let known =
+        |dir: &Path| glance::meta_properties(disk, dir).is_ok_and(|m| m.contains_key("cluster.id"));
+    if dirs.partitions_on_disk().is_empty()
+        || places.dirs.iter().chain([&places.metadata]).any(|d| known(d))
+    {
         return None;
     }
     let dir = places.metadata.display();
-    Some(format!("{dir} has lost its meta.properties, and with it the cluster's id: clients see a new cluster.id, with the same topics"))
+    Some(format!(
+        "{dir} has lost its meta.properties, and with it the cluster's id: clients see a new \
+         cluster.id, with the same topics"
+    ))
 }

@@ -1,9 +1,11 @@
-//! The metadata log: what the cluster is made of, durably. Owns: the log `__cluster_metadata-0`, its snapshots, the image that its
-//! records make. Does not own: what a command does (`state::image`).
+//! The metadata log: what the cluster is made of, durably. Owns: the log `__cluster_metadata-0`,
+//! its snapshots, the image that its records make. Does not own: what a command does
+//! (`state::image`).
 //!
-//! Invariants: commands run one at a time; a command's records are one batch, appended and synced before the image changes and the
-//! client hears of it; the image is what a replay of snapshot and log would make. A snapshot is complete or not there: it is
-//! written beside, synced, renamed. The log below a snapshot is dropped after the snapshot is durable.
+//! Invariants: commands run one at a time; a command's records are one batch, appended and synced
+//! before the image changes and the client hears of it; the image is what a replay of snapshot and
+//! log would make. A snapshot is complete or not there: it is written beside, synced, renamed. The
+//! log below a snapshot is dropped after the snapshot is durable.
 
 use crate::partitions::Partition;
 use parking_lot::{Mutex, RwLock, RwLockReadGuard};
@@ -20,7 +22,9 @@ use wellhead_base::limits::METADATA_SNAPSHOT_BYTES_MAX;
 use wellhead_base::{Code, Error, Result, TopicId};
 use wellhead_log::{Cleanup, LogConfig, LogDir, Origin, PartitionLog, ReadUpTo};
 use wellhead_record::{BatchBuilder, BatchRef, Batches, BuilderOptions, NO_HEADERS};
-use wellhead_state::image::{Decision, Image, METADATA_TOPIC, Record, Replay, Settings, encode_records};
+use wellhead_state::image::{
+    Decision, Image, METADATA_TOPIC, Record, Replay, Settings, encode_records,
+};
 
 /// A command that is not durable after this long is worth a log line.
 const COMMAND_WAIT: Duration = Duration::from_secs(30);
@@ -28,8 +32,8 @@ const COMMAND_WAIT: Duration = Duration::from_secs(30);
 const REPLAY_BYTES: usize = 4 << 20;
 /// What a metadata batch may hold when it is read back.
 const BATCH_BYTES_MAX: usize = 256 << 20;
-/// Kafka's types of control records (`ControlRecordType`). The header's value is a version and the time of the last record in it (0:
-/// not told), the footer's a version.
+/// Kafka's types of control records (`ControlRecordType`). The header's value is a version and the
+/// time of the last record in it (0: not told), the footer's a version.
 const SNAPSHOT_HEADER: i16 = 3;
 const SNAPSHOT_FOOTER: i16 = 4;
 /// Records in one batch of a snapshot.
@@ -43,7 +47,8 @@ pub struct Metadata {
     disk: Arc<dyn Disk>,
     dir: PathBuf,
     rng: Mutex<Rng>,
-    /// Held by the command that runs: it decides, appends, waits, replays. Bytes appended since the last snapshot.
+    /// Held by the command that runs: it decides, appends, waits, replays. Bytes appended since the
+    /// last snapshot.
     running: tokio::sync::Mutex<u64>,
     snapshot_bytes: u64,
     applied: AtomicI64,
@@ -117,7 +122,12 @@ fn open_log(log_dir: &LogDir, bounds: Bounds) -> Result<Arc<PartitionLog>> {
 }
 
 /// Reads the newest snapshot and replays the log after it. Blocks on the disk.
-pub fn replay(log_dir: &LogDir, disk: &dyn Disk, settings: Settings, bounds: Bounds) -> Result<Replayed> {
+pub fn replay(
+    log_dir: &LogDir,
+    disk: &dyn Disk,
+    settings: Settings,
+    bounds: Bounds,
+) -> Result<Replayed> {
     let log = open_log(log_dir, bounds)?;
     let dir = log_dir.path().join(format!("{METADATA_TOPIC}-0"));
     let mut replay = Replay::new(Image::new(settings));
@@ -132,20 +142,31 @@ pub fn replay(log_dir: &LogDir, disk: &dyn Disk, settings: Settings, bounds: Bou
     }
     let offsets = log.offsets().map_err(|e| unreadable(&dir, &e.to_string()))?;
     if next < offsets.log_start {
-        return Err(unreadable(&dir, &format!("the log begins at {} and the snapshot ends at {next}", offsets.log_start)));
+        return Err(unreadable(
+            &dir,
+            &format!("the log begins at {} and the snapshot ends at {next}", offsets.log_start),
+        ));
     }
     if next > offsets.log_end {
-        return Err(unreadable(&dir, &format!("the snapshot ends at {next} and the log at {}", offsets.log_end)));
+        return Err(unreadable(
+            &dir,
+            &format!("the snapshot ends at {next} and the log at {}", offsets.log_end),
+        ));
     }
     let span = (next, offsets.log_start, offsets.log_end);
     let mut replayed = 0;
     while next < offsets.log_end {
-        let slice = log.read(next, REPLAY_BYTES, ReadUpTo::LogEnd, true).map_err(|e| unreadable(&dir, &e.to_string()))?;
+        let slice = log
+            .read(next, REPLAY_BYTES, ReadUpTo::LogEnd, true)
+            .map_err(|e| unreadable(&dir, &e.to_string()))?;
         let bytes = slice.to_bytes()?;
         if replay_batches(&bytes, next, &mut replay).map_err(|e| unreadable(&dir, &e))? == 0 {
             return Err(unreadable(&dir, &format!("nothing can be read at offset {next}")));
         }
-        next = Batches::new(&bytes).filter_map(std::result::Result::ok).last().map_or(next, |b| b.last_offset() + 1);
+        next = Batches::new(&bytes)
+            .filter_map(std::result::Result::ok)
+            .last()
+            .map_or(next, |b| b.last_offset() + 1);
         replayed += bytes.len() as u64;
     }
     let (kafkas, directories) = (replay.kafkas(), replay.directories().clone());
@@ -154,11 +175,20 @@ pub fn replay(log_dir: &LogDir, disk: &dyn Disk, settings: Settings, bounds: Bou
 }
 
 impl Metadata {
-    /// Opens the log that `seen` was read from; if it is not the same any more it is read again. Blocks on the disk.
-    pub fn open(log_dir: &LogDir, disk: Arc<dyn Disk>, clock: Arc<dyn Clock>, seen: Replayed, bounds: Bounds, rng: Rng) -> Result<Metadata> {
+    /// Opens the log that `seen` was read from; if it is not the same any more it is read again.
+    /// Blocks on the disk.
+    pub fn open(
+        log_dir: &LogDir,
+        disk: Arc<dyn Disk>,
+        clock: Arc<dyn Clock>,
+        seen: Replayed,
+        bounds: Bounds,
+        rng: Rng,
+    ) -> Result<Metadata> {
         let log = open_log(log_dir, bounds)?;
         let dir = log_dir.path().join(format!("{METADATA_TOPIC}-0"));
-        let (offsets, snapshot) = (log.offsets()?, newest_snapshot(&*disk, &dir)?.map_or(0, |s| s.0));
+        let (offsets, snapshot) =
+            (log.offsets()?, newest_snapshot(&*disk, &dir)?.map_or(0, |s| s.0));
         let seen = if seen.span == (snapshot, offsets.log_start, offsets.log_end) {
             seen
         } else {
@@ -194,14 +224,31 @@ impl Metadata {
         })
     }
 
-    /// The metadata of a cluster's member: the quorum fills them ([`Self::install`], [`Self::apply`]).
-    pub fn of_member(log_dir: &LogDir, disk: Arc<dyn Disk>, clock: Arc<dyn Clock>, image: Image, bounds: Bounds, rng: Rng) -> Result<Metadata> {
-        Self::over(open_log(log_dir, bounds)?, log_dir, disk, clock, Replayed::unknown(image), bounds, rng)
+    /// The metadata of a cluster's member: the quorum fills them ([`Self::install`],
+    /// [`Self::apply`]).
+    pub fn of_member(
+        log_dir: &LogDir,
+        disk: Arc<dyn Disk>,
+        clock: Arc<dyn Clock>,
+        image: Image,
+        bounds: Bounds,
+        rng: Rng,
+    ) -> Result<Metadata> {
+        Self::over(
+            open_log(log_dir, bounds)?,
+            log_dir,
+            disk,
+            clock,
+            Replayed::unknown(image),
+            bounds,
+            rng,
+        )
     }
 
     /// The image as it is now. Hold it shortly and never across an await: commands wait for it.
     pub fn image(&self) -> RwLockReadGuard<'_, Image> {
-        // Who has it may call what looks at it again. A change that waits goes first else, and both wait for ever.
+        // Who has it may call what looks at it again. A change that waits goes first else, and both
+        // wait for ever.
         self.image.read_recursive()
     }
 
@@ -244,13 +291,16 @@ impl Metadata {
         self.applied.store(offset, Ordering::Release);
     }
 
-    /// Replays records that are durable. An error says that they do not fit, after which the image is of no use.
+    /// Replays records that are durable. An error says that they do not fit, after which the image
+    /// is of no use.
     pub fn apply(&self, records: Vec<Record>) -> std::result::Result<Applied, String> {
         let mut image = self.image.write();
         let removed = records
             .iter()
             .filter_map(|r| match r {
-                Record::RemoveTopic { id } => image.topic_by_id(*id).map(|t| (t.name.clone(), *id, t.partitions.len())),
+                Record::RemoveTopic { id } => {
+                    image.topic_by_id(*id).map(|t| (t.name.clone(), *id, t.partitions.len()))
+                }
                 _ => None,
             })
             .collect();
@@ -265,7 +315,11 @@ impl Metadata {
     /// The log as those who replicate it would see it.
     pub fn log_state(&self) -> std::result::Result<LogState, Code> {
         let offsets = self.partition.log.offsets().map_err(|e| e.code())?;
-        Ok(LogState { leader_epoch: self.partition.leader_epoch, log_end: offsets.log_end, high_watermark: self.partition.log.high_watermark() })
+        Ok(LogState {
+            leader_epoch: self.partition.leader_epoch,
+            log_end: offsets.log_end,
+            high_watermark: self.partition.log.high_watermark(),
+        })
     }
 
     /// The offset of the last durable record, 0 before the first.
@@ -273,9 +327,10 @@ impl Metadata {
         (self.partition.log.high_watermark() - 1).max(0)
     }
 
-    /// Runs one command: decides on the image, lets `before` make way for what was decided, makes its records durable, replays them, calls `applied`, waits for the work that it
-    /// may return (the next command waits too), and gives the response. Must run to its end: run it as a task of its own, which a
-    /// caller that goes away does not cancel.
+    /// Runs one command: decides on the image, lets `before` make way for what was decided, makes
+    /// its records durable, replays them, calls `applied`, waits for the work that it may return
+    /// (the next command waits too), and gives the response. Must run to its end: run it as a task
+    /// of its own, which a caller that goes away does not cancel.
     pub async fn execute<R>(
         &self,
         turn: Turn<'_>,
@@ -288,7 +343,8 @@ impl Metadata {
         if records.is_empty() {
             return Ok(response);
         }
-        // Commands run one after the other, so that nothing changes between this look at the image and the records.
+        // Commands run one after the other, so that nothing changes between this look at the image
+        // and the records.
         before(&self.image.read(), &mut records)?;
         if let Some(first) = self.image.read().first_record() {
             records.insert(0, first);
@@ -298,8 +354,8 @@ impl Metadata {
         if !bugs::on(Bug::MetadataBeforeDurable) {
             self.durable(appended.last_offset).await?;
         }
-        // Decided on this very image: a record that does not fit it is a defect of ours. Going on would serve an image that a restart
-        // would not give.
+        // Decided on this very image: a record that does not fit it is a defect of ours. Going on
+        // would serve an image that a restart would not give.
         let done = self.apply(records).map_err(|e| {
             tracing::error!("a metadata record does not fit the image it was decided on: {e}");
             Error::new(Code::UNKNOWN, e)
@@ -317,18 +373,28 @@ impl Metadata {
         Ok(response)
     }
 
-    /// Waits until `offset` is durable, however long: the image must not fall behind records that may yet become durable.
+    /// Waits until `offset` is durable, however long: the image must not fall behind records that
+    /// may yet become durable.
     async fn durable(&self, offset: i64) -> Result<()> {
         loop {
             match self.partition.visible(offset, Instant::now() + COMMAND_WAIT).await {
                 Ok(()) => return Ok(()),
-                Err(Code::REQUEST_TIMED_OUT) => tracing::warn!("the disk has not made a metadata command durable for {} s", COMMAND_WAIT.as_secs()),
-                Err(c) => return Err(Error::new(c, "the metadata log could not be written; the broker's log says why")),
+                Err(Code::REQUEST_TIMED_OUT) => tracing::warn!(
+                    "the disk has not made a metadata command durable for {} s",
+                    COMMAND_WAIT.as_secs()
+                ),
+                Err(c) => {
+                    return Err(Error::new(
+                        c,
+                        "the metadata log could not be written; the broker's log says why",
+                    ));
+                }
             }
         }
     }
 
-    /// Writes a snapshot when the log has grown by at least `bytes` since the last one. For the orderly end.
+    /// Writes a snapshot when the log has grown by at least `bytes` since the last one. For the
+    /// orderly end.
     pub async fn snapshot_if_grown(&self, bytes: u64) {
         let mut since_snapshot = self.running.lock().await;
         if *since_snapshot >= bytes && self.partition.log.failed().is_none() {
@@ -353,11 +419,13 @@ impl Metadata {
         Ok(bytes)
     }
 
-    /// Writes the image as the snapshot that ends before `offset`, and drops what it replaces. The caller holds `running`.
+    /// Writes the image as the snapshot that ends before `offset`, and drops what it replaces. The
+    /// caller holds `running`.
     fn write_snapshot(&self, offset: i64) -> Result<()> {
         let io = |e: std::io::Error| Error::new(Code::KAFKA_STORAGE_ERROR, e.to_string());
         let bytes = self.snapshot()?;
-        let path = self.dir.join(format!("{offset:020}-{:010}.checkpoint", self.partition.leader_epoch));
+        let path =
+            self.dir.join(format!("{offset:020}-{:010}.checkpoint", self.partition.leader_epoch));
         let part = path.with_extension("checkpoint.part");
         let file = self.disk.open(&part, OpenMode::Create).map_err(io)?;
         file.set_len(0).map_err(io)?;
@@ -370,14 +438,18 @@ impl Metadata {
                 self.disk.remove_file(&old).map_err(io)?;
             }
         }
-        // The last record stays: a log without records has no leader epoch, and Kafka opens it only when it begins at its end.
+        // The last record stays: a log without records has no leader epoch, and Kafka opens it only
+        // when it begins at its end.
         self.partition.log.delete_records((offset - 1).max(0))?;
         Ok(())
     }
 }
 
 fn unreadable(path: &Path, why: &str) -> Error {
-    Error::new(Code::KAFKA_STORAGE_ERROR, format!("the cluster metadata in {} cannot be read: {why}", path.display()))
+    Error::new(
+        Code::KAFKA_STORAGE_ERROR,
+        format!("the cluster metadata in {} cannot be read: {why}", path.display()),
+    )
 }
 
 /// Why a directory that can be read is not served.
@@ -387,22 +459,36 @@ pub fn refused(dir: &Path, why: &str) -> Error {
 
 /// One batch of metadata records.
 pub(crate) fn encode_batch(records: &[Record], base_offset: i64, now_ms: i64) -> Result<Vec<u8>> {
-    let mut builder = BatchBuilder::new(BuilderOptions { base_offset, leader_epoch: 0, ..BuilderOptions::default() });
+    let mut builder = BatchBuilder::new(BuilderOptions {
+        base_offset,
+        leader_epoch: 0,
+        ..BuilderOptions::default()
+    });
     for value in encode_records(records) {
         builder.append(now_ms, None, Some(&value), NO_HEADERS)?;
     }
     Ok(builder.finish()?)
 }
 
-/// A batch with one control record: its type, and as its value version 0 of Kafka's record with the fields that are 0.
+/// A batch with one control record: its type, and as its value version 0 of Kafka's record with the
+/// fields that are 0.
 fn control_batch(kind: i16, value: &[u8], base_offset: i64, now_ms: i64) -> Result<Vec<u8>> {
-    let mut builder = BatchBuilder::new(BuilderOptions { base_offset, leader_epoch: 0, control: true, ..BuilderOptions::default() });
+    let mut builder = BatchBuilder::new(BuilderOptions {
+        base_offset,
+        leader_epoch: 0,
+        control: true,
+        ..BuilderOptions::default()
+    });
     builder.append(now_ms, Some(&[0, 0, 0, kind as u8]), Some(value), NO_HEADERS)?;
     Ok(builder.finish()?)
 }
 
 /// Replays the records from offset `from` on of the batches in `bytes`; bytes used.
-pub(crate) fn replay_batches(bytes: &[u8], from: i64, replay: &mut Replay) -> std::result::Result<usize, String> {
+pub(crate) fn replay_batches(
+    bytes: &[u8],
+    from: i64,
+    replay: &mut Replay,
+) -> std::result::Result<usize, String> {
     let mut batches = Batches::new(bytes);
     let mut scratch = Vec::new();
     for batch in &mut batches {
@@ -453,7 +539,9 @@ fn read_file(disk: &dyn Disk, path: &Path) -> std::io::Result<Vec<u8>> {
     let file = disk.open(path, OpenMode::Read)?;
     let len = file.len()?;
     if len > METADATA_SNAPSHOT_BYTES_MAX {
-        return Err(std::io::Error::other(format!("it has {len} bytes, and at most {METADATA_SNAPSHOT_BYTES_MAX} make sense")));
+        return Err(std::io::Error::other(format!(
+            "it has {len} bytes, and at most {METADATA_SNAPSHOT_BYTES_MAX} make sense"
+        )));
     }
     let mut bytes = vec![0; len as usize];
     file.read_exact_at(&mut bytes, 0)?;

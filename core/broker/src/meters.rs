@@ -1,4 +1,5 @@
-//! What was asked of a node and how long its answers took. Owns: the measuring of a request. Does not own: names on a page (`admin`).
+//! What was asked of a node and how long its answers took. Owns: the measuring of a request. Does
+//! not own: names on a page (`admin`).
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -11,8 +12,8 @@ use wellhead_wire::ApiKey;
 /// APIs by key, up to the largest that Kafka has.
 const KEYS: usize = 96;
 
-/// Of each API, from a request's arrival until its answer is ready to be sent. What waits by its client's wish (a fetch for records, a
-/// join for other members) waits in there too.
+/// Of each API, from a request's arrival until its answer is ready to be sent. What waits by its
+/// client's wish (a fetch for records, a join for other members) waits in there too.
 #[derive(Debug)]
 pub struct Meters {
     by_api: Box<[Histogram]>,
@@ -21,14 +22,21 @@ pub struct Meters {
 }
 impl Default for Meters {
     fn default() -> Self {
-        Meters { by_api: (0..KEYS).map(|_| Histogram::default()).collect(), logins_failed: AtomicU64::new(0) }
+        Meters {
+            by_api: (0..KEYS).map(|_| Histogram::default()).collect(),
+            logins_failed: AtomicU64::new(0),
+        }
     }
 }
 
 impl Meters {
     /// The APIs that were asked for.
     pub fn read(&self) -> Vec<(ApiKey, Durations)> {
-        let each = self.by_api.iter().enumerate().filter_map(|(key, h)| Some((ApiKey::from_i16(key as i16)?, h.read())));
+        let each = self
+            .by_api
+            .iter()
+            .enumerate()
+            .filter_map(|(key, h)| Some((ApiKey::from_i16(key as i16)?, h.read())));
         each.filter(|(_, d)| d.count > 0).collect()
     }
     pub(crate) fn note(&self, key: i16, us: i64) {

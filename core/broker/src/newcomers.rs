@@ -1,19 +1,21 @@
 //! Connections that have just come and have not shown yet what they are for.
 //!
-//! Owns: which connections said no more than hello (ApiVersions, Metadata, FindCoordinator) within the last moment, whether or not
-//! they are still open, and the guess from their number whether several clients are starting at once. Does not own: what is done
-//! about it (a new group waits for company, see `state::group`).
+//! Owns: which connections said no more than hello (ApiVersions, Metadata, FindCoordinator) within
+//! the last moment, whether or not they are still open, and the guess from their number whether
+//! several clients are starting at once. Does not own: what is done about it (a new group waits for
+//! company, see `state::group`).
 //!
-//! A client looks around on one or two connections before it joins a group on another one: the bootstrap connection, which some
-//! close and open anew once they know the broker's id, and the broker's. So up to [`OWN_CONNECTIONS`] of them are the joiner's own,
-//! and more are somebody else's. A connection that shows that it is a producer's or an admin's takes one of its client's with it.
-//! Nothing here is exact, and nothing depends on it but a wait of milliseconds.
+//! A client looks around on one or two connections before it joins a group on another one: the
+//! bootstrap connection, which some close and open anew once they know the broker's id, and the
+//! broker's. So up to [`OWN_CONNECTIONS`] of them are the joiner's own, and more are somebody
+//! else's. A connection that shows that it is a producer's or an admin's takes one of its client's
+//! with it. Nothing here is exact, and nothing depends on it but a wait of milliseconds.
 
 use std::collections::VecDeque;
 use wellhead_wire::ApiKey;
 
-/// A newcomer counts for this long; librdkafka, the slowest to make up its mind, takes 50 to 120 ms from its hello to its join on a
-/// quiet machine.
+/// A newcomer counts for this long; librdkafka, the slowest to make up its mind, takes 50 to 120 ms
+/// from its hello to its join on a quiet machine.
 const FRESH_MS: i64 = 1_000;
 /// Connections on which one client may be looking around besides the one it joins on.
 const OWN_CONNECTIONS: usize = 2;
@@ -44,7 +46,9 @@ impl Newcomers {
         match api {
             ApiKey::ApiVersions => {
                 self.forget_old(now_ms);
-                if self.fresh.len() < REMEMBERED_MAX && !self.fresh.iter().any(|f| f.connection == connection) {
+                if self.fresh.len() < REMEMBERED_MAX
+                    && !self.fresh.iter().any(|f| f.connection == connection)
+                {
                     let client_id = client_id.chars().take(CLIENT_ID_BYTES).collect();
                     self.fresh.push_back(Fresh { connection, client_id, since_ms: now_ms });
                 }
@@ -60,7 +64,8 @@ impl Newcomers {
         let Some(at) = self.fresh.iter().position(|f| f.connection == connection) else { return };
         let Some(known) = self.fresh.remove(at) else { return };
         if api != ApiKey::JoinGroup
-            && let Some(bootstrap) = self.fresh.iter().take(at).position(|f| f.client_id == known.client_id)
+            && let Some(bootstrap) =
+                self.fresh.iter().take(at).position(|f| f.client_id == known.client_id)
         {
             self.fresh.remove(bootstrap);
         }
@@ -99,15 +104,29 @@ mod tests {
     #[test]
     fn one_client_is_no_company_for_itself() {
         use ApiKey::{ApiVersions, FindCoordinator, JoinGroup, Metadata};
-        let mut n =
-            after(&[(1, ApiVersions), (1, Metadata), (2, ApiVersions), (2, Metadata), (2, FindCoordinator), (3, ApiVersions), (3, JoinGroup)]);
+        let mut n = after(&[
+            (1, ApiVersions),
+            (1, Metadata),
+            (2, ApiVersions),
+            (2, Metadata),
+            (2, FindCoordinator),
+            (3, ApiVersions),
+            (3, JoinGroup),
+        ]);
         assert!(!n.company(10));
     }
 
     #[test]
     fn others_who_look_around_are_company_for_a_moment() {
         use ApiKey::{ApiVersions, Fetch, JoinGroup, Metadata, Produce};
-        let hello = [(1, ApiVersions), (2, ApiVersions), (3, ApiVersions), (3, JoinGroup), (4, ApiVersions), (4, Metadata)];
+        let hello = [
+            (1, ApiVersions),
+            (2, ApiVersions),
+            (3, ApiVersions),
+            (3, JoinGroup),
+            (4, ApiVersions),
+            (4, Metadata),
+        ];
         assert!(after(&hello).company(10));
         assert!(!after(&hello).company(1_100), "they are not new any more");
         for known in [Produce, Fetch] {
@@ -120,7 +139,8 @@ mod tests {
     #[test]
     fn a_producer_is_no_company_and_neither_is_its_bootstrap_connection() {
         use ApiKey::{ApiVersions, JoinGroup, Metadata, Produce};
-        let producer = [(1, ApiVersions), (1, Metadata), (2, ApiVersions), (2, Metadata), (2, Produce)];
+        let producer =
+            [(1, ApiVersions), (1, Metadata), (2, ApiVersions), (2, Metadata), (2, Produce)];
         let consumer = [(3, ApiVersions), (4, ApiVersions), (5, ApiVersions), (5, JoinGroup)];
         assert!(!after(&[&producer[..], &consumer].concat()).company(20));
         // Another consumer is, also beside a producer.

@@ -1,8 +1,10 @@
-//! One node: everything a handler needs. Owns: the metadata, the open partitions, producer ids, fetch sessions, the coordinator; the
-//! commands that change the metadata with what follows from them. Does not own: listeners and the order of start and stop (`broker`).
+//! One node: everything a handler needs. Owns: the metadata, the open partitions, producer ids,
+//! fetch sessions, the coordinator; the commands that change the metadata with what follows from
+//! them. Does not own: listeners and the order of start and stop (`broker`).
 //!
-//! It is one circle with `cluster`, `replication` and `coordinator`, on purpose: the node keeps them and sends its commands and deletions
-//! through them, and their tasks open its partitions and run its commands. They hold it weakly. Its other parts do not know it.
+//! It is one circle with `cluster`, `replication` and `coordinator`, on purpose: the node keeps
+//! them and sends its commands and deletions through them, and their tasks open its partitions and
+//! run its commands. They hold it weakly. Its other parts do not know it.
 
 use crate::blocking::Blocking;
 use crate::cluster::{Cluster, Dial, Spot, ask};
@@ -31,7 +33,8 @@ use wellhead_base::{Code, Error, Result, TopicId};
 use wellhead_log::LogConfig;
 use wellhead_net::{Endpoint, Peer};
 use wellhead_state::image::{
-    self, CreateTopics, CreatedTopic, Decision, DeleteTopic, DeletedTopic, Image, NewTopic, PartitionChange, Record, Resource, Topic,
+    self, CreateTopics, CreatedTopic, Decision, DeleteTopic, DeletedTopic, Image, NewTopic,
+    PartitionChange, Record, Resource, Topic,
 };
 use wellhead_wire::ApiKey;
 
@@ -99,7 +102,9 @@ impl Node {
         let incarnation = new_id(&mut parts.rng);
         parts.config.changed(&parts.metadata.image());
         Arc::new_cyclic(|weak| Node {
-            sessions: Mutex::new(Sessions::new(parts.config.int("max.incremental.fetch.session.cache.slots").max(0) as usize)),
+            sessions: Mutex::new(Sessions::new(
+                parts.config.int("max.incremental.fetch.session.cache.slots").max(0) as usize,
+            )),
             started_ms: parts.clock.mono_ms(),
             directory_id: parts.dirs.metadata().1,
             config: parts.config,
@@ -177,8 +182,8 @@ impl Node {
         self.config.node_id
     }
 
-    /// Where a client of this connection finds this node: what its listener advertises, else the address it connected to. In process the
-    /// host is the embedded name and the port 0.
+    /// Where a client of this connection finds this node: what its listener advertises, else the
+    /// address it connected to. In process the host is the embedded name and the port 0.
     pub fn endpoint(&self, peer: &Peer) -> (String, i32) {
         match (&peer.local, self.config.listeners.get(peer.listener)) {
             (Endpoint::Embedded(name), _) => (name.to_string(), 0),
@@ -188,7 +193,10 @@ impl Node {
     }
 
     /// Runs `f`, which blocks on the disk, where it may.
-    pub fn spawn_blocking<T: Send + 'static>(&self, f: impl FnOnce() -> T + Send + 'static) -> JoinHandle<T> {
+    pub fn spawn_blocking<T: Send + 'static>(
+        &self,
+        f: impl FnOnce() -> T + Send + 'static,
+    ) -> JoinHandle<T> {
         self.blocking.spawn(&self.runtime, f)
     }
 
@@ -218,7 +226,8 @@ impl Node {
         self.metadata.image().topic(name).cloned()
     }
 
-    /// A partition by its topic's name. Opens its log on first use; touches no file of one never written.
+    /// A partition by its topic's name. Opens its log on first use; touches no file of one never
+    /// written.
     pub fn partition(&self, topic: &str, partition: i32) -> Result<Arc<Partition>, Code> {
         let found = {
             let image = self.metadata.image();
@@ -243,8 +252,8 @@ impl Node {
         Ok(found)
     }
 
-    /// After an unclean stop a partition's first use recovers it, here and with no lock held. After a clean one that is a matter of
-    /// microseconds and happens where it is needed.
+    /// After an unclean stop a partition's first use recovers it, here and with no lock held. After
+    /// a clean one that is a matter of microseconds and happens where it is needed.
     fn recovered(&self, partition: &Partition) {
         if !self.dirs.was_clean() {
             partition.recover(self.blocking);
@@ -252,9 +261,25 @@ impl Node {
     }
 
     /// A partition of a topic of `image`, which the caller still holds.
-    fn partition_of(&self, image: &Image, topic: &Topic, partition: i32) -> Result<Arc<Partition>, Code> {
-        let state = usize::try_from(partition).ok().and_then(|p| topic.partitions.get(p)).ok_or(Code::UNKNOWN_TOPIC_OR_PART)?;
-        let open = || self.dirs.partition(&topic.name, partition, topic.id, Noted::of(state, self.config.node_id), self.log_config(image, topic));
+    fn partition_of(
+        &self,
+        image: &Image,
+        topic: &Topic,
+        partition: i32,
+    ) -> Result<Arc<Partition>, Code> {
+        let state = usize::try_from(partition)
+            .ok()
+            .and_then(|p| topic.partitions.get(p))
+            .ok_or(Code::UNKNOWN_TOPIC_OR_PART)?;
+        let open = || {
+            self.dirs.partition(
+                &topic.name,
+                partition,
+                topic.id,
+                Noted::of(state, self.config.node_id),
+                self.log_config(image, topic),
+            )
+        };
         let found = if let Some(found) = self.partitions.get(topic.id, partition) {
             Ok(found)
         } else if self.member() {
@@ -276,36 +301,53 @@ impl Node {
         log_config(&self.config, image, Some(topic))
     }
 
-    /// Runs a command on the metadata, durably, and what follows from it: configs of open logs, files of deleted topics. Goes on
-    /// when the caller goes away.
-    pub async fn command<R: Send + 'static>(self: &Arc<Self>, decide: impl FnOnce(&Image, &mut Rng) -> Decision<R> + Send + 'static) -> Result<R> {
+    /// Runs a command on the metadata, durably, and what follows from it: configs of open logs,
+    /// files of deleted topics. Goes on when the caller goes away.
+    pub async fn command<R: Send + 'static>(
+        self: &Arc<Self>,
+        decide: impl FnOnce(&Image, &mut Rng) -> Decision<R> + Send + 'static,
+    ) -> Result<R> {
         let node = self.clone();
         let task = self.runtime.spawn(async move {
             if node.starting() {
                 return Err(Error::new(Code::NOT_CONTROLLER, "this node is still starting"));
             }
             // It may become a member while others have their turn.
-            let turn = if node.cluster().is_none() { Some(node.metadata.turn().await) } else { None };
+            let turn =
+                if node.cluster().is_none() { Some(node.metadata.turn().await) } else { None };
             if let Some(cluster) = node.cluster() {
                 drop(turn);
                 return cluster.decide(|_, _, image, rng| decide(image, rng)).await;
             }
-            let Some(turn) = turn else { return Err(Error::new(Code::UNKNOWN, "no member, and no turn")) };
+            let Some(turn) = turn else {
+                return Err(Error::new(Code::UNKNOWN, "no member, and no turn"));
+            };
             let (applied, before) = (node.clone(), node.clone());
-            node.metadata.execute(turn, decide, move |image, records| before.make_way(image, records), move |a| applied.applied(a)).await
+            node.metadata
+                .execute(
+                    turn,
+                    decide,
+                    move |image, records| before.make_way(image, records),
+                    move |a| applied.applied(a),
+                )
+                .await
         });
         task.await.unwrap_or_else(|_| Err(Error::new(Code::UNKNOWN, "the broker is stopping")))
     }
 
-    /// Puts aside whatever lies where partitions are about to be made. It is nobody's: what a deletion left that a power cut interrupted.
-    /// It may have lost its topic id, and then it would pass for the new topic's own once the topic exists. Where there are several
-    /// directories each new partition gets one.
+    /// Puts aside whatever lies where partitions are about to be made. It is nobody's: what a
+    /// deletion left that a power cut interrupted. It may have lost its topic id, and then it would
+    /// pass for the new topic's own once the topic exists. Where there are several directories each
+    /// new partition gets one.
     fn make_way(&self, image: &Image, records: &mut [Record]) -> Result<()> {
         let mut names: HashMap<TopicId, String> = HashMap::new();
         let mut new: Vec<(String, i32)> = Vec::new();
         let mut places = Vec::new();
         if self.dirs.several() {
-            places = self.dirs.place(image, records.iter().filter(|r| matches!(r, Record::Partition { .. })).count());
+            places = self.dirs.place(
+                image,
+                records.iter().filter(|r| matches!(r, Record::Partition { .. })).count(),
+            );
         }
         let mut places = places.into_iter();
         for r in records {
@@ -317,18 +359,25 @@ impl Node {
                     if let Some(directory) = places.next() {
                         state.directories = [directory].into();
                     }
-                    let name = names.get(topic).cloned().or_else(|| image.topic_by_id(*topic).map(|t| t.name.to_string()));
+                    let name = names
+                        .get(topic)
+                        .cloned()
+                        .or_else(|| image.topic_by_id(*topic).map(|t| t.name.to_string()));
                     new.extend(name.map(|n| (n, *partition)));
                 }
                 _ => {}
             }
         }
         let clear = || self.dirs.clear(&new);
-        if new.is_empty() { Ok(()) } else { self.blocking.in_place(clear).map_err(|e| Error::new(e.code(), e.to_string())) }
+        if new.is_empty() {
+            Ok(())
+        } else {
+            self.blocking.in_place(clear).map_err(|e| Error::new(e.code(), e.to_string()))
+        }
     }
 
-    /// What follows from a command. The work that it returns is over before the next command, so that a topic made again under a
-    /// name that was just deleted does not meet the old one's logs.
+    /// What follows from a command. The work that it returns is over before the next command, so
+    /// that a topic made again under a name that was just deleted does not meet the old one's logs.
     fn applied(self: &Arc<Self>, applied: Applied) -> Option<JoinHandle<()>> {
         self.settings_changed(&applied);
         if applied.removed.is_empty() {
@@ -368,15 +417,19 @@ impl Node {
             }
         }
         if !applied.removed.is_empty() {
-            let names: Vec<String> = applied.removed.iter().map(|(n, _, _)| n.to_string()).collect();
+            let names: Vec<String> =
+                applied.removed.iter().map(|(n, _, _)| n.to_string()).collect();
             self.coordinator.topics_deleted(&names);
         }
     }
 
     /// Removes the files of deleted topics. Blocks on the disk.
     pub(crate) fn delete_files(&self, removed: &[(Arc<str>, TopicId, usize)]) {
-        let all = removed.iter().flat_map(|(_, id, partitions)| (0..*partitions as i32).map(|p| (*id, p)));
-        let open: Vec<Arc<Partition>> = all.filter_map(|(id, p)| self.partitions.remove(id, p)).collect();
+        let all = removed
+            .iter()
+            .flat_map(|(_, id, partitions)| (0..*partitions as i32).map(|p| (*id, p)));
+        let open: Vec<Arc<Partition>> =
+            all.filter_map(|(id, p)| self.partitions.remove(id, p)).collect();
         if let Err(e) = self.dirs.delete(removed) {
             tracing::warn!(topics = removed.len(), "files of deleted topics stay: {e}");
         }
@@ -385,8 +438,8 @@ impl Node {
         }
     }
 
-    /// Makes the topics of these names that do not exist, as Kafka does when a client asks for one; those that are internal with
-    /// their own partitions and configs. One result per distinct name.
+    /// Makes the topics of these names that do not exist, as Kafka does when a client asks for one;
+    /// those that are internal with their own partitions and configs. One result per distinct name.
     pub async fn create_missing(self: &Arc<Self>, names: Vec<String>) -> Result<Vec<CreatedTopic>> {
         let topics = names.into_iter().map(|name| self.new_topic(name)).collect();
         match self.cluster() {
@@ -397,7 +450,13 @@ impl Node {
 
     fn new_topic(&self, name: String) -> NewTopic {
         if name != image::OFFSETS_TOPIC {
-            return NewTopic { name, num_partitions: -1, replication_factor: -1, assignments: Vec::new(), configs: Vec::new() };
+            return NewTopic {
+                name,
+                num_partitions: -1,
+                replication_factor: -1,
+                assignments: Vec::new(),
+                configs: Vec::new(),
+            };
         }
         let config = |k: &str, v: String| (k.to_owned(), Some(v));
         NewTopic {
@@ -413,16 +472,22 @@ impl Node {
         }
     }
 
-    pub async fn create_topics(self: &Arc<Self>, command: CreateTopics) -> Result<Vec<CreatedTopic>> {
+    pub async fn create_topics(
+        self: &Arc<Self>,
+        command: CreateTopics,
+    ) -> Result<Vec<CreatedTopic>> {
         self.command(move |image, rng| image.create_topics(&command, rng)).await
     }
 
-    pub async fn delete_topics(self: &Arc<Self>, topics: Vec<DeleteTopic>) -> Result<Vec<DeletedTopic>> {
+    pub async fn delete_topics(
+        self: &Arc<Self>,
+        topics: Vec<DeleteTopic>,
+    ) -> Result<Vec<DeletedTopic>> {
         self.command(move |image, _| image.delete_topics(&topics)).await
     }
 
-    /// Notes in the metadata where each partition lies, or is to lie, if they say otherwise: partitions of a time with one directory, or
-    /// moved by hand.
+    /// Notes in the metadata where each partition lies, or is to lie, if they say otherwise:
+    /// partitions of a time with one directory, or moved by hand.
     pub(crate) async fn note_places(self: &Arc<Self>) -> Result<()> {
         let node = self.clone();
         self.command(move |image, _| {
@@ -431,11 +496,21 @@ impl Node {
                 let home = node.dirs.home(&topic.name, i as i32, noted).ok()?;
                 let change = |directory| {
                     let directories = Some(vec![directory]);
-                    Record::PartitionChange(PartitionChange { topic: topic.id, partition: i as i32, directories, ..PartitionChange::default() })
+                    Record::PartitionChange(PartitionChange {
+                        topic: topic.id,
+                        partition: i as i32,
+                        directories,
+                        ..PartitionChange::default()
+                    })
                 };
                 (home.id != noted.directory).then(|| change(home.id))
             };
-            let records = image.topics().flat_map(|t| t.partitions.iter().enumerate().filter_map(|p| place(t, p)).collect::<Vec<_>>()).collect();
+            let records = image
+                .topics()
+                .flat_map(|t| {
+                    t.partitions.iter().enumerate().filter_map(|p| place(t, p)).collect::<Vec<_>>()
+                })
+                .collect();
             Decision { records, response: () }
         })
         .await

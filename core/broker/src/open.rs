@@ -1,8 +1,9 @@
-//! How a node comes up and goes down: what it gets from outside, the order in which its parts open and close. Owns: that order.
-//! Does not own: what is refused (`look`), listeners (`broker`), and what runs between (`node`).
+//! How a node comes up and goes down: what it gets from outside, the order in which its parts open
+//! and close. Owns: that order. Does not own: what is refused (`look`), listeners (`broker`), and
+//! what runs between (`node`).
 //!
-//! The seeded simulation opens the same node on another [`Env`]: a disk in memory, a clock and a runtime that stand still until they
-//! are told to move, commits and blocking work in line.
+//! The seeded simulation opens the same node on another [`Env`]: a disk in memory, a clock and a
+//! runtime that stand still until they are told to move, commits and blocking work in line.
 
 pub use crate::blocking::Blocking;
 
@@ -21,7 +22,8 @@ use wellhead_base::Result;
 use wellhead_base::env::{Clock, Disk, Rng};
 use wellhead_log::{CommitMode, LogDirOptions, LogError};
 
-/// At an orderly end the metadata log is snapshotted when it has grown by this much, so that the next start reads little.
+/// At an orderly end the metadata log is snapshotted when it has grown by this much, so that the
+/// next start reads little.
 const SNAPSHOT_AT_CLOSE_BYTES: u64 = 256 * 1024;
 
 /// What a node gets from outside.
@@ -38,15 +40,16 @@ pub struct Env {
     pub dial: Arc<dyn Dial>,
 }
 
-/// How many partitions may wait for their own sync: each keeps up to three files open, and a third of what the process may have
-/// open is theirs.
+/// How many partitions may wait for their own sync: each keeps up to three files open, and a third
+/// of what the process may have open is theirs.
 fn journal_partitions(open_files: u64) -> usize {
     (open_files / 9).clamp(20, 4_000) as usize
 }
 
 impl Node {
-    /// Opens `dir` (made if needed), and all of `log.dirs` where it is one of them: locks, checkpoints, identity, metadata. Nothing runs
-    /// yet. A directory that is refused is left as it was found. Blocks on the disk.
+    /// Opens `dir` (made if needed), and all of `log.dirs` where it is one of them: locks,
+    /// checkpoints, identity, metadata. Nothing runs yet. A directory that is refused is left as it
+    /// was found. Blocks on the disk.
     pub fn open(dir: &Path, config: Config, env: Env) -> Result<Arc<Node>> {
         let Env { disk, clock, mut rng, runtime, blocking, commit, open_files, dial } = env;
         let places = Places::new(dir, &config);
@@ -61,18 +64,43 @@ impl Node {
             ..options(&config)
         };
         let found = look(&places, &config, &disk, &clock, &options, &mut rng.clone())?;
-        let mut dirs = Dirs::open(&places, &disk, &clock, &options, config.node_id, config.joins.as_deref(), &mut rng)?;
+        let mut dirs = Dirs::open(
+            &places,
+            &disk,
+            &clock,
+            &options,
+            config.node_id,
+            config.joins.as_deref(),
+            &mut rng,
+        )?;
         dirs.expect(&found.metadata.directories);
         let opened = (|| {
             if dirs.of_member() {
                 let seed = Rng::seeded(rng.next_u64());
-                return Metadata::of_member(dirs.metadata().0, disk, clock.clone(), found.metadata.image, bounds(&config), seed);
+                return Metadata::of_member(
+                    dirs.metadata().0,
+                    disk,
+                    clock.clone(),
+                    found.metadata.image,
+                    bounds(&config),
+                    seed,
+                );
             }
             for (log, topic, partition) in dirs.leftovers(&*disk, &found.metadata.image)? {
-                tracing::warn!("{} has {topic}-{partition} of a topic that was deleted; it is put aside", log.path().display());
+                tracing::warn!(
+                    "{} has {topic}-{partition} of a topic that was deleted; it is put aside",
+                    log.path().display()
+                );
                 log.clear(&[(topic, partition)])?;
             }
-            Metadata::open(dirs.metadata().0, disk, clock.clone(), found.metadata, bounds(&config), Rng::seeded(rng.next_u64()))
+            Metadata::open(
+                dirs.metadata().0,
+                disk,
+                clock.clone(),
+                found.metadata,
+                bounds(&config),
+                Rng::seeded(rng.next_u64()),
+            )
         })();
         match opened {
             Ok(metadata) => {
@@ -91,20 +119,29 @@ impl Node {
         }
     }
 
-    /// What [`Self::open`] would say of these directories, which stay as they are: the error that it would fail with, or what it would warn
-    /// of, a sentence each. Blocks on the disk.
-    pub fn inspect(dir: &Path, config: &Config, disk: &Arc<dyn Disk>, clock: &Arc<dyn Clock>, mut rng: Rng) -> Result<Vec<String>> {
-        let found = look(&Places::new(dir, config), config, disk, clock, &options(config), &mut rng)?;
+    /// What [`Self::open`] would say of these directories, which stay as they are: the error that
+    /// it would fail with, or what it would warn of, a sentence each. Blocks on the disk.
+    pub fn inspect(
+        dir: &Path,
+        config: &Config,
+        disk: &Arc<dyn Disk>,
+        clock: &Arc<dyn Clock>,
+        mut rng: Rng,
+    ) -> Result<Vec<String>> {
+        let found =
+            look(&Places::new(dir, config), config, disk, clock, &options(config), &mut rng)?;
         Ok(found.out_of_service.into_iter().chain(found.nameless).collect())
     }
 
-    /// The node can be reached: in its own process by the name `home`, by others at `spots`. A member opens its part of the cluster now.
+    /// The node can be reached: in its own process by the name `home`, by others at `spots`. A
+    /// member opens its part of the cluster now.
     pub async fn listens(self: &Arc<Self>, home: &str, spots: Vec<Spot>) -> Result<()> {
         self.found_at(home, spots);
         if self.member() { Cluster::resume(self.clone()).await } else { Ok(()) }
     }
 
-    /// Starts what the node does by itself. Requests are answered from here on. The tasks end by `close`.
+    /// Starts what the node does by itself. Requests are answered from here on. The tasks end by
+    /// `close`.
     pub fn start(self: &Arc<Self>) -> Vec<JoinHandle<()>> {
         {
             let _context = self.runtime.enter();
@@ -117,14 +154,16 @@ impl Node {
         tasks
     }
 
-    /// Before the orderly end, while clients are still served: other nodes take over what this one leads.
+    /// Before the orderly end, while clients are still served: other nodes take over what this one
+    /// leads.
     pub async fn hand_over(&self) {
         if let Some(cluster) = self.cluster() {
             cluster.hand_over().await;
         }
     }
 
-    /// The orderly end, after `begin_stop` and when no request is under way any more: everything durable, the directory unlocked.
+    /// The orderly end, after `begin_stop` and when no request is under way any more: everything
+    /// durable, the directory unlocked.
     pub async fn close(self: &Arc<Self>, tasks: &[JoinHandle<()>]) -> Result<(), LogError> {
         tasks.iter().for_each(JoinHandle::abort);
         self.coordinator.stop().await;
@@ -140,7 +179,8 @@ impl Node {
 
 fn options(config: &Config) -> LogDirOptions {
     LogDirOptions {
-        // In a program of its own an I/O error on a map may end the process; in somebody else's it must not.
+        // In a program of its own an I/O error on a map may end the process; in somebody else's it
+        // must not.
         maps: false,
         journal_bytes: config.int("wellhead.journal.bytes").max(0) as u64,
         ..LogDirOptions::default()

@@ -1,10 +1,12 @@
-//! The node's partitions as handlers use them: a log and those who wait for it. Owns: the registry of open partitions, when their waiters are woken.
-//! Does not own: what exists (the metadata image), the bytes (`log`).
+//! The node's partitions as handlers use them: a log and those who wait for it. Owns: the registry
+//! of open partitions, when their waiters are woken. Does not own: what exists (the metadata
+//! image), the bytes (`log`).
 //!
-//! Invariant: a waiter registers first and looks second, and the log advances first and wakes second, so no advance is missed.
+//! Invariant: a waiter registers first and looks second, and the log advances first and wakes
+//! second, so no advance is missed.
 //!
-//! `Partition` is one type in two modules, which therefore name each other: what requests do with it is here, what it does as one of several
-//! replicas is in `replicas`.
+//! `Partition` is one type in two modules, which therefore name each other: what requests do with
+//! it is here, what it does as one of several replicas is in `replicas`.
 
 pub use crate::waiters::{Wait, Waiters};
 
@@ -25,7 +27,8 @@ use wellhead_log::{AppendError, AppendInfo, Appended, LogError, Origin, Partitio
 /// One partition.
 pub struct Partition {
     pub log: Arc<PartitionLog>,
-    /// What the metadata said when it was opened, and for as long as nobody assigns it; see [`Partition::standing`].
+    /// What the metadata said when it was opened, and for as long as nobody assigns it; see
+    /// [`Partition::standing`].
     pub leader_epoch: i32,
     /// Woken when what is visible moved, or who leads.
     pub waiters: Arc<Waiters>,
@@ -58,8 +61,9 @@ impl Partition {
         }
     }
 
-    /// Reads the log's files where that may take long, which is after an unclean stop: the runtime is told, so that the other
-    /// tasks of this worker go on elsewhere. A failure is kept by the log and answered by whatever is asked of it next.
+    /// Reads the log's files where that may take long, which is after an unclean stop: the runtime
+    /// is told, so that the other tasks of this worker go on elsewhere. A failure is kept by the
+    /// log and answered by whatever is asked of it next.
     pub fn recover(&self, blocking: Blocking) {
         if !self.loaded.load(Ordering::Acquire) {
             let _ = blocking.in_place(|| self.log.load());
@@ -67,28 +71,40 @@ impl Partition {
         }
     }
 
-    /// Appends batches in place; see `PartitionLog::append`. Takes microseconds and does not wait for durability.
-    pub fn append(&self, batches: &mut [u8], origin: Origin, clock: &dyn Clock) -> Result<Appended, AppendError> {
+    /// Appends batches in place; see `PartitionLog::append`. Takes microseconds and does not wait
+    /// for durability.
+    pub fn append(
+        &self,
+        batches: &mut [u8],
+        origin: Origin,
+        clock: &dyn Clock,
+    ) -> Result<Appended, AppendError> {
         let standing = self.standing();
         if !standing.leads() {
             let message = "this node does not lead the partition".to_owned();
-            return Err(AppendError { code: Code::NOT_LEADER_FOR_PARTITION, message, record_errors: Vec::new() });
+            return Err(AppendError {
+                code: Code::NOT_LEADER_FOR_PARTITION,
+                message,
+                record_errors: Vec::new(),
+            });
         }
-        let info = AppendInfo { leader_epoch: standing.leader_epoch(), origin, now_ms: clock.wall_ms() };
+        let info =
+            AppendInfo { leader_epoch: standing.leader_epoch(), origin, now_ms: clock.wall_ms() };
         let appended = self.log.append(batches, info).map_err(|e| {
             // Another replica leads in a moment (`cluster::room`): the producer is to ask again.
             let passes = e.is_full() && self.others_in_sync();
             if passes { AppendError { code: Code::KAFKA_STORAGE_ERROR, ..e } } else { e }
         })?;
         if !appended.duplicate {
-            self.records_in.add((appended.last_offset + 1).saturating_sub(appended.base_offset).max(0) as u64);
+            self.records_in
+                .add((appended.last_offset + 1).saturating_sub(appended.base_offset).max(0) as u64);
             self.bytes_in.add(batches.len() as u64);
         }
         Ok(appended)
     }
 
-    /// Whether the record at `offset`, written in this leader epoch, is visible here and so on every replica that may lead; None while it
-    /// may still become so.
+    /// Whether the record at `offset`, written in this leader epoch, is visible here and so on
+    /// every replica that may lead; None while it may still become so.
     pub fn acknowledged(&self, offset: i64, leader_epoch: i32) -> Option<Result<(), Code>> {
         let visible = self.log.high_watermark() > offset;
         // After it: another leadership is known here before the log changes for it.
@@ -97,7 +113,8 @@ impl Partition {
             Err(Code::NOT_LEADER_FOR_PARTITION)
         } else if visible {
             // Another leader may have put another record there meanwhile.
-            let same = standing.leader_epoch() == leader_epoch || self.log.epoch_of(offset) == leader_epoch;
+            let same = standing.leader_epoch() == leader_epoch
+                || self.log.epoch_of(offset) == leader_epoch;
             if same { Ok(()) } else { Err(Code::NOT_LEADER_FOR_PARTITION) }
         } else if let Some(e) = self.log.failed() {
             Err(e.code())
@@ -113,7 +130,12 @@ impl Partition {
         self.visible_of(offset, self.standing().leader_epoch(), deadline).await
     }
     /// The same of a record that was written in this leader epoch.
-    pub async fn visible_of(&self, offset: i64, leader_epoch: i32, deadline: Instant) -> Result<(), Code> {
+    pub async fn visible_of(
+        &self,
+        offset: i64,
+        leader_epoch: i32,
+        deadline: Instant,
+    ) -> Result<(), Code> {
         if let Some(done) = self.acknowledged(offset, leader_epoch) {
             return done;
         }
@@ -146,8 +168,9 @@ impl Unsettled {
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
-    /// Waits until all of it is visible, or cannot become so, or `SETTLE_MS_MAX` passed. A producer with acks=1 is answered at its
-    /// append; who then asks where the log ends is told an end that has the record, as by a Kafka broker without followers.
+    /// Waits until all of it is visible, or cannot become so, or `SETTLE_MS_MAX` passed. A producer
+    /// with acks=1 is answered at its append; who then asks where the log ends is told an end that
+    /// has the record, as by a Kafka broker without followers.
     pub async fn settle(self) {
         let deadline = Instant::now() + Duration::from_millis(SETTLE_MS_MAX);
         for (partition, last) in self.0 {
@@ -166,8 +189,8 @@ impl Partitions {
     pub fn get(&self, topic: TopicId, partition: i32) -> Option<Arc<Partition>> {
         self.open.read().get(&(topic, partition)).cloned()
     }
-    /// The partition, opened with `open` if it was not. The caller holds the metadata image, in which the topic exists, so that a
-    /// deletion of the topic comes wholly before or wholly after.
+    /// The partition, opened with `open` if it was not. The caller holds the metadata image, in
+    /// which the topic exists, so that a deletion of the topic comes wholly before or wholly after.
     pub fn get_or_open(
         &self,
         topic: TopicId,
@@ -177,7 +200,8 @@ impl Partitions {
     ) -> Result<Arc<Partition>, LogError> {
         self.get_or_make(topic, partition, || Ok(Partition::new(open()?, leader_epoch)))
     }
-    /// The same in a cluster: this node leads it once [`Partition::assign`] has said so, and not before.
+    /// The same in a cluster: this node leads it once [`Partition::assign`] has said so, and not
+    /// before.
     pub fn get_or_open_idle(
         &self,
         topic: TopicId,
@@ -191,7 +215,12 @@ impl Partitions {
             Ok(p)
         })
     }
-    fn get_or_make(&self, topic: TopicId, partition: i32, make: impl FnOnce() -> Result<Partition, LogError>) -> Result<Arc<Partition>, LogError> {
+    fn get_or_make(
+        &self,
+        topic: TopicId,
+        partition: i32,
+        make: impl FnOnce() -> Result<Partition, LogError>,
+    ) -> Result<Arc<Partition>, LogError> {
         if let Some(p) = self.get(topic, partition) {
             return Ok(p);
         }

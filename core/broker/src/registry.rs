@@ -70,15 +70,18 @@ struct Followed {
 
 /// Answers on the listener until the task is aborted.
 pub fn listen(node: &Arc<Node>, listener: &Listener) -> Result<(SocketAddr, JoinHandle<()>)> {
-    let registry =
-        Arc::new(Registry { node: node.clone(), followed: RwLock::default(), turn: tokio::sync::Mutex::new(()), guarded: listener.protocol.sasl });
+    let registry = Arc::new(Registry {
+        node: node.clone(),
+        followed: RwLock::default(),
+        turn: tokio::sync::Mutex::new(()),
+        guarded: listener.protocol.sasl,
+    });
     let answer = move |request: Request<Incoming>| -> http::Answering {
         let registry = registry.clone();
         Box::pin(async move { registry.answer(request).await })
     };
     let door = Door {
-        what: "the schema \
-     registry",
+        what: "the schema registry",
         connections_max: CONNECTIONS_MAX,
         head: HEAD,
         connection: CONNECTION,
@@ -102,8 +105,15 @@ fn response(answer: Answer) -> Response<Full<Bytes>> {
 
 /// Whether a body is one of a client: a web page of elsewhere can send others without being asked.
 fn is_json(request: &Request<Incoming>) -> bool {
-    let given = request.headers().get(CONTENT_TYPE).and_then(|t| t.to_str().ok()).unwrap_or("").to_ascii_lowercase();
-    given.is_empty() && request.method() != Method::POST || given.contains("json") || given.starts_with("application/octet-stream")
+    let given = request
+        .headers()
+        .get(CONTENT_TYPE)
+        .and_then(|t| t.to_str().ok())
+        .unwrap_or("")
+        .to_ascii_lowercase();
+    given.is_empty() && request.method() != Method::POST
+        || given.contains("json")
+        || given.starts_with("application/octet-stream")
 }
 
 impl Registry {
@@ -112,7 +122,10 @@ impl Registry {
             Ok(rights) => rights,
             Err(why) => {
                 let mut response = response(refused(401, why));
-                response.headers_mut().insert(WWW_AUTHENTICATE, HeaderValue::from_static("Basic realm=\"schema registry\", charset=\"UTF-8\""));
+                response.headers_mut().insert(
+                    WWW_AUTHENTICATE,
+                    HeaderValue::from_static("Basic realm=\"schema registry\", charset=\"UTF-8\""),
+                );
                 return response;
             }
         };
@@ -121,53 +134,60 @@ impl Registry {
         if matches!(*request.method(), Method::POST | Method::PUT) && !is_json(&request) {
             return response(refused(
                 415,
-                format!(
-                    "HTTP 415 Unsupported Media Type: send \
-             Content-Type: {JSON}"
-                ),
+                format!("HTTP 415 Unsupported Media Type: send Content-Type: {JSON}"),
             ));
         }
-        let body = match tokio::time::timeout(BODY, Limited::new(request.into_body(), BODY_BYTES_MAX).collect()).await {
+        let body = match tokio::time::timeout(
+            BODY,
+            Limited::new(request.into_body(), BODY_BYTES_MAX).collect(),
+        )
+        .await
+        {
             Ok(Ok(body)) => body.to_bytes(),
             Ok(Err(e)) if e.is::<LengthLimitError>() => {
                 return response(refused(
                     413,
-                    format!(
-                        "a request's body has at most \
-                 {BODY_BYTES_MAX} bytes"
-                    ),
+                    format!("a request's body has at most {BODY_BYTES_MAX} bytes"),
                 ));
             }
             Ok(Err(_)) | Err(_) => {
                 return response(refused(
                     408,
-                    format!(
-                        "the request's body did \
-             not come within {} s",
-                        BODY.as_secs()
-                    ),
+                    format!("the request's body did not come within {} s", BODY.as_secs()),
                 ));
             }
         };
         // What was begun is brought to its end, whether or not the client waits for it.
         let runtime = self.node.runtime.clone();
-        let answered = runtime.spawn(async move { self.serve(&method, &target, &body, &rights).await }).await;
+        let answered =
+            runtime.spawn(async move { self.serve(&method, &target, &body, &rights).await }).await;
         response(answered.unwrap_or_else(|_| {
-            failed(
-                "the node is stopping, or the request broke \
-         it; its log says which",
-            )
+            failed("the node is stopping, or the request broke it; its log says which")
         }))
     }
 
-    async fn serve(self: Arc<Self>, method: &str, target: &str, body: &Bytes, rights: &Rights) -> Answer {
+    async fn serve(
+        self: Arc<Self>,
+        method: &str,
+        target: &str,
+        body: &Bytes,
+        rights: &Rights,
+    ) -> Answer {
         let may = |operation: Operation| rights.topic(operation, TOPIC).is_ok();
         if !may(Operation::Read) && !may(Operation::Write) {
-            return refused(403, format!("no right to read the topic {TOPIC}, where the schemas are"));
+            return refused(
+                403,
+                format!("no right to read the topic {TOPIC}, where the schemas are"),
+            );
         }
         let decision = match self.decide(method, target, body).await {
             Ok(decision) if decision.records.is_empty() => return decision.answer,
-            Ok(_) if !may(Operation::Write) => return refused(403, format!("no right to write to the topic {TOPIC}, where the schemas are")),
+            Ok(_) if !may(Operation::Write) => {
+                return refused(
+                    403,
+                    format!("no right to write to the topic {TOPIC}, where the schemas are"),
+                );
+            }
             Ok(_) => {
                 // Something is to be changed: decided again when nobody else changes anything.
                 let _turn = self.turn.lock().await;
@@ -183,19 +203,23 @@ impl Registry {
 
     /// What the request comes to, now that everything visible was read. Reading schemas may take
     /// long, so it runs where blocking is allowed.
-    async fn decide(self: &Arc<Self>, method: &str, target: &str, body: &Bytes) -> Result<Decision, Answer> {
-        let (registry, method, target, body) = (self.clone(), method.to_owned(), target.to_owned(), body.clone());
+    async fn decide(
+        self: &Arc<Self>,
+        method: &str,
+        target: &str,
+        body: &Bytes,
+    ) -> Result<Decision, Answer> {
+        let (registry, method, target, body) =
+            (self.clone(), method.to_owned(), target.to_owned(), body.clone());
         let decided = self.node.spawn_blocking(move || {
             registry.follow()?;
             let cluster = registry.node.metadata.image().cluster_id().to_owned();
-            let request = wellhead_registry::Request { method: &method, target: &target, body: &body };
+            let request =
+                wellhead_registry::Request { method: &method, target: &target, body: &body };
             Ok(registry.followed.read().state.decide(request, &cluster))
         });
         decided.await.unwrap_or_else(|_| {
-            Err(failed(
-                "the node is stopping, or the request broke \
-         it; its log says which",
-            ))
+            Err(failed("the node is stopping, or the request broke it; its log says which"))
         })
     }
 
@@ -210,12 +234,13 @@ impl Registry {
             Ok(()) => {}
             Err(Code::REQUEST_TIMED_OUT) => {
                 return Err(failed(format!(
-                    "the change did not become durable within {} s; it may \
-                 still",
+                    "the change did not become durable within {} s; it may still",
                     DURABLE.as_secs()
                 )));
             }
-            Err(code) => return Err(failed(format!("the topic {TOPIC} cannot be written: {code}"))),
+            Err(code) => {
+                return Err(failed(format!("the topic {TOPIC} cannot be written: {code}")));
+            }
         }
         let registry = self.clone();
         let followed = self.node.spawn_blocking(move || registry.follow()).await;
@@ -235,18 +260,22 @@ impl Registry {
                 && (bytes == 0 || bytes < BATCH_BYTES)
             {
                 let value = record.value.as_ref().map(String::as_bytes);
-                builder.append(now, Some(record.key.as_bytes()), value, NO_HEADERS).map_err(|e| broken(e.to_string()))?;
+                builder
+                    .append(now, Some(record.key.as_bytes()), value, NO_HEADERS)
+                    .map_err(|e| broken(e.to_string()))?;
                 bytes += record.key.len() + value.map_or(0, <[u8]>::len);
                 rest = after;
             }
             let mut batch = builder.finish().map_err(|e| broken(e.to_string()))?;
-            let appended = partition.append(&mut batch, Origin::Client, &*self.node.clock).map_err(|e| match e.code {
-                Code::MSG_SIZE_TOO_LARGE => Answer::from(too_large(format!(
-                    "the schema does not fit into the topic \
-                     {TOPIC}: {e}; its max.message.bytes can be set"
-                ))),
-                _ => broken(e.to_string()),
-            })?;
+            let appended = partition
+                .append(&mut batch, Origin::Client, &*self.node.clock)
+                .map_err(|e| match e.code {
+                    Code::MSG_SIZE_TOO_LARGE => Answer::from(too_large(format!(
+                        "the schema does not fit into the topic {TOPIC}: {e}; its \
+                         max.message.bytes can be set"
+                    ))),
+                    _ => broken(e.to_string()),
+                })?;
             last = appended.last_offset;
         }
         Ok(last)
@@ -262,21 +291,25 @@ impl Registry {
                 assignments: Vec::new(),
                 configs: vec![("cleanup.policy".to_owned(), Some("compact".to_owned()))],
             };
-            let made = self.node.create_topics(CreateTopics { topics: vec![topic], validate_only: false }).await;
+            let made = self
+                .node
+                .create_topics(CreateTopics { topics: vec![topic], validate_only: false })
+                .await;
             let why = match made.map(|mut m| m.pop()) {
-                Ok(created) => created.and_then(|c| c.result.err()).filter(|e| e.code != Code::TOPIC_ALREADY_EXISTS).map(|e| e.to_string()),
+                Ok(created) => created
+                    .and_then(|c| c.result.err())
+                    .filter(|e| e.code != Code::TOPIC_ALREADY_EXISTS)
+                    .map(|e| e.to_string()),
                 Err(e) => Some(e.to_string()),
             };
             if let Some(why) = why {
                 return Err(failed(format!("the topic {TOPIC} cannot be made: {why}")));
             }
         }
-        let partition = self.node.partition(TOPIC, 0).map_err(|code| {
-            failed(format!(
-                "the topic \
-         {TOPIC} cannot be opened: {code}"
-            ))
-        })?;
+        let partition = self
+            .node
+            .partition(TOPIC, 0)
+            .map_err(|code| failed(format!("the topic {TOPIC} cannot be opened: {code}")))?;
         if partition.log.config().cleanup.delete {
             return Err(failed(format!(
                 "the topic {TOPIC} deletes old records, and schemas with them; set its \
@@ -296,19 +329,16 @@ impl Registry {
         };
         if topic.partitions.len() != 1 {
             let why = "their order says which schema is the newest, and only one partition has an \
-             order";
+                       order";
             return Err(failed(format!(
-                "the topic {TOPIC} has {} partitions: \
-             {why}",
+                "the topic {TOPIC} has {} partitions: {why}",
                 topic.partitions.len()
             )));
         }
-        let partition = self.node.partition(TOPIC, 0).map_err(|code| {
-            failed(format!(
-                "the topic \
-         {TOPIC} cannot be read: {code}"
-            ))
-        })?;
+        let partition = self
+            .node
+            .partition(TOPIC, 0)
+            .map_err(|code| failed(format!("the topic {TOPIC} cannot be read: {code}")))?;
         let end = partition.log.high_watermark();
         {
             let followed = self.followed.read();
@@ -332,8 +362,8 @@ impl Followed {
     fn read(&mut self, partition: &Partition, end: i64) -> Result<(), String> {
         let broken = |offset: i64, why: &dyn std::fmt::Display| {
             format!(
-                "the topic {TOPIC} cannot be read at offset {offset}: {why}; restore it, or \
-             delete its records up to there if they may go"
+                "the topic {TOPIC} cannot be read at offset {offset}: {why}; restore it, or delete \
+                 its records up to there if they may go"
             )
         };
         let start = partition.log.offsets().map_err(|e| broken(self.next, &e))?.log_start;
@@ -341,24 +371,32 @@ impl Followed {
         let mut scratch = Vec::new();
         while self.next < end {
             let before = self.next;
-            let slice = partition.log.read(before, READ_BYTES, ReadUpTo::HighWatermark, true).map_err(|e| broken(before, &e))?;
+            let slice = partition
+                .log
+                .read(before, READ_BYTES, ReadUpTo::HighWatermark, true)
+                .map_err(|e| broken(before, &e))?;
             let bytes = slice.to_bytes().map_err(|e| broken(before, &e))?;
             for batch in Batches::new(&bytes) {
                 let batch = batch.map_err(|e| broken(self.next, &e))?;
                 batch.verify_crc().map_err(|e| broken(batch.base_offset(), &e))?;
                 if !batch.is_control() {
-                    let records = batch.records(&mut scratch, DECOMPRESSED_BATCH_BYTES_MAX).map_err(|e| broken(batch.base_offset(), &e))?;
+                    let records = batch
+                        .records(&mut scratch, DECOMPRESSED_BATCH_BYTES_MAX)
+                        .map_err(|e| broken(batch.base_offset(), &e))?;
                     for record in records {
                         let record = record.map_err(|e| broken(batch.base_offset(), &e))?;
                         if record.offset < self.next {
                             continue;
                         }
-                        let taken = self.state.replay(record.key.unwrap_or_default(), record.value, record.timestamp);
+                        let taken = self.state.replay(
+                            record.key.unwrap_or_default(),
+                            record.value,
+                            record.timestamp,
+                        );
                         if let Err(why) = taken {
                             tracing::warn!(
                                 offset = record.offset,
-                                "a record of {TOPIC} is left \
-                             out: {why}"
+                                "a record of {TOPIC} is left out: {why}"
                             );
                         }
                     }

@@ -19,7 +19,9 @@ pub fn remarks(records: &[Record]) -> Vec<String> {
         if row.is_some_and(|p| !p.effect && p.default != value) {
             idle.entry(owner).or_default().insert(name);
         }
-        if matches!(name.as_str(), "retention.ms" | "retention.bytes" | "log.retention.bytes") && value == "0" {
+        if matches!(name.as_str(), "retention.ms" | "retention.bytes" | "log.retention.bytes")
+            && value == "0"
+        {
             emptied.insert((name, owner));
         }
     }
@@ -33,7 +35,11 @@ pub fn remarks(records: &[Record]) -> Vec<String> {
         };
         let what = if all.len() == 1 { "setting" } else { "settings" };
         let has = if all.len() == 1 { "has" } else { "have" };
-        out.push(format!("{} {what} {whose} {has} no effect here: {}", all.len(), all.into_iter().collect::<Vec<_>>().join(", ")));
+        out.push(format!(
+            "{} {what} {whose} {has} no effect here: {}",
+            all.len(),
+            all.into_iter().collect::<Vec<_>>().join(", ")
+        ));
     }
     if let Some((name, topic)) = emptied.first() {
         let whose = match (topic.is_empty(), emptied.len()) {
@@ -41,7 +47,10 @@ pub fn remarks(records: &[Record]) -> Vec<String> {
             (false, 1) => format!("topic {topic}"),
             (false, topics) => format!("topic {topic} and {} more", topics - 1),
         };
-        out.push(format!("{name}=0 deletes all records of {whose} at the next check of retention, new ones too; -1 keeps them"));
+        out.push(format!(
+            "{name}=0 deletes all records of {whose} at the next check of retention, new ones too; \
+             -1 keeps them"
+        ));
     }
     out
 }
@@ -51,24 +60,48 @@ mod tests {
     use super::*;
 
     fn set(topic: &str, name: &str, value: &str) -> Record {
-        Record::Config { resource: Resource::Topic(topic.into()), name: name.into(), value: Some(value.into()) }
+        Record::Config {
+            resource: Resource::Topic(topic.into()),
+            name: name.into(),
+            value: Some(value.into()),
+        }
     }
 
     #[test]
     fn what_has_no_effect_and_what_empties_a_topic_is_said_once() {
-        let quiet = [set("t", "retention.ms", "1000"), set("t", "preallocate", "false"), set("t", "cleanup.policy", "compact")];
+        let quiet = [
+            set("t", "retention.ms", "1000"),
+            set("t", "preallocate", "false"),
+            set("t", "cleanup.policy", "compact"),
+        ];
         assert_eq!(remarks(&quiet), Vec::<String>::new());
         let one = [set("t", "file.delete.delay.ms", "5"), set("t", "retention.ms", "0")];
         assert_eq!(
             remarks(&one),
             [
                 "1 setting of topic t has no effect here: file.delete.delay.ms",
-                "retention.ms=0 deletes all records of topic t at the next check of retention, new ones too; -1 keeps them"
+                "retention.ms=0 deletes all records of topic t at the next check of retention, new \
+                 ones too; -1 keeps them"
             ]
         );
-        let many = [set("a", "file.delete.delay.ms", "5"), set("b", "preallocate", "true"), set("b", "file.delete.delay.ms", "5")];
-        assert_eq!(remarks(&many), ["2 settings of topic a and 1 more have no effect here: file.delete.delay.ms, preallocate"]);
-        let broker = [Record::Config { resource: Resource::Broker("1".into()), name: "num.io.threads".into(), value: Some("9".into()) }];
-        assert_eq!(remarks(&broker), ["1 setting of this broker has no effect here: num.io.threads"]);
+        let many = [
+            set("a", "file.delete.delay.ms", "5"),
+            set("b", "preallocate", "true"),
+            set("b", "file.delete.delay.ms", "5"),
+        ];
+        assert_eq!(
+            remarks(&many),
+            ["2 settings of topic a and 1 more have no effect here: file.delete.delay.ms, \
+              preallocate"]
+        );
+        let broker = [Record::Config {
+            resource: Resource::Broker("1".into()),
+            name: "num.io.threads".into(),
+            value: Some("9".into()),
+        }];
+        assert_eq!(
+            remarks(&broker),
+            ["1 setting of this broker has no effect here: num.io.threads"]
+        );
     }
 }

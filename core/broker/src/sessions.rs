@@ -1,12 +1,14 @@
-//! Fetch sessions (KIP-227): what a consumer fetches is remembered, so that a request names only changes and a response only news.
-//! Owns: the cache of sessions, their ids and epochs, the order in which their partitions are read. Does not own: reading
-//! (`api/fetch`). Pure: time and randomness come in.
+//! Fetch sessions (KIP-227): what a consumer fetches is remembered, so that a request names only
+//! changes and a response only news. Owns: the cache of sessions, their ids and epochs, the order
+//! in which their partitions are read. Does not own: reading (`api/fetch`). Pure: time and
+//! randomness come in.
 //!
-//! Invariants: a session's id is never 0; its epoch goes 0 (asked for), 1, 2 ... `i32::MAX`, 1; a request with another epoch than
-//! the next one changes nothing. A partition that had records goes to the end, so that a full response does not starve the others.
+//! Invariants: a session's id is never 0; its epoch goes 0 (asked for), 1, 2 ... `i32::MAX`, 1; a
+//! request with another epoch than the next one changes nothing. A partition that had records goes
+//! to the end, so that a full response does not starve the others.
 //!
-//! A follower's session may have thousands of partitions, and each append ends its wait: it looks at those alone that moved, that its request
-//! named, or that it was not told all of.
+//! A follower's session may have thousands of partitions, and each append ends its wait: it looks
+//! at those alone that moved, that its request named, or that it was not told all of.
 
 use crate::partitions::Partition;
 use crate::replicas::News;
@@ -17,16 +19,19 @@ use wellhead_base::env::Rng;
 use wellhead_base::{Code, TopicId};
 use wellhead_state::replica::Fetched;
 
-/// A session unused for this long may make room for a new one, in milliseconds (`min.incremental.fetch.session.eviction.ms`).
+/// A session unused for this long may make room for a new one, in milliseconds
+/// (`min.incremental.fetch.session.eviction.ms`).
 const EVICTION_MS: i64 = 120_000;
-/// So often those partitions of a follower's session count as asked for again that were refused: their roles may have come meanwhile.
+/// So often those partitions of a follower's session count as asked for again that were refused:
+/// their roles may have come meanwhile.
 const HEAR_REFUSED_MS: i64 = 500;
 /// The epoch of a request that asks for a session.
 pub const EPOCH_INITIAL: i32 = 0;
 /// The epoch of a request that wants none.
 pub const EPOCH_FINAL: i32 = -1;
 
-/// A topic as a session knows it: by name up to version 12 (id zero), by id from 13 on (name empty).
+/// A topic as a session knows it: by name up to version 12 (id zero), by id from 13 on (name
+/// empty).
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct TopicKey {
     pub name: Arc<str>,
@@ -52,15 +57,21 @@ pub struct Entry {
     /// What the last response said; -1 before, and after an error.
     pub high_watermark: i64,
     pub log_start: i64,
-    /// The partition once it was found. Not an owner: a session outlives its consumer, and the files of a topic that was deleted
-    /// meanwhile must not.
+    /// The partition once it was found. Not an owner: a session outlives its consumer, and the
+    /// files of a topic that was deleted meanwhile must not.
     pub handle: Weak<Partition>,
     /// Whether there was such a partition.
     pub found: bool,
 }
 
 impl Entry {
-    pub fn new(topic: TopicKey, partition: i32, fetch_offset: i64, bytes_max: i32, current_leader_epoch: i32) -> Entry {
+    pub fn new(
+        topic: TopicKey,
+        partition: i32,
+        fetch_offset: i64,
+        bytes_max: i32,
+        current_leader_epoch: i32,
+    ) -> Entry {
         Entry {
             topic,
             partition,
@@ -79,7 +90,8 @@ impl Entry {
     }
 }
 
-/// The partitions of one fetch, in the order in which they are read; also of a fetch without a session.
+/// The partitions of one fetch, in the order in which they are read; also of a fetch without a
+/// session.
 #[derive(Default)]
 pub struct Session {
     by_turn: BTreeMap<u64, Entry>,
@@ -103,7 +115,8 @@ pub struct Session {
 }
 
 impl Session {
-    /// The epoch of the next request: a request that waits and finds another one is not the newest any more.
+    /// The epoch of the next request: a request that waits and finds another one is not the newest
+    /// any more.
     pub fn epoch(&self) -> i32 {
         self.epoch
     }
@@ -152,8 +165,8 @@ impl Session {
         }
     }
 
-    /// The places of those that a follower's request speaks of. Every `all_ms` these are all of them: those that it does not name stand
-    /// where they stood, which keeps them in sync.
+    /// The places of those that a follower's request speaks of. Every `all_ms` these are all of
+    /// them: those that it does not name stand where they stood, which keeps them in sync.
     pub fn to_hear(&mut self, now_ms: i64, all_ms: i64) -> Vec<u64> {
         let mut places = std::mem::take(&mut self.named);
         if now_ms - self.heard_all_ms >= all_ms {
@@ -162,7 +175,12 @@ impl Session {
         }
         if now_ms - self.heard_refused_ms >= HEAR_REFUSED_MS {
             self.heard_refused_ms = now_ms;
-            places.extend(self.by_turn.iter().filter(|(_, e)| e.heard != Ok(Fetched::Matches)).map(|(place, _)| *place));
+            places.extend(
+                self.by_turn
+                    .iter()
+                    .filter(|(_, e)| e.heard != Ok(Fetched::Matches))
+                    .map(|(place, _)| *place),
+            );
         }
         places
     }
@@ -206,7 +224,8 @@ impl Session {
     }
 }
 
-/// A session that requests share; the lock is held while a response is put together and never across a wait.
+/// A session that requests share; the lock is held while a response is put together and never
+/// across a wait.
 pub type Shared = Arc<Mutex<Session>>;
 
 /// What a request asks of the sessions.
@@ -268,7 +287,9 @@ impl Sessions {
             let id = if wanted { self.keep(&session, asked.of_node, now_ms, rng) } else { 0 };
             return Ok(Granted { session, id, epoch: 1, incremental: false });
         }
-        let Some(cached) = self.cached.get_mut(&asked.session_id) else { return Err(Code::FETCH_SESSION_ID_NOT_FOUND) };
+        let Some(cached) = self.cached.get_mut(&asked.session_id) else {
+            return Err(Code::FETCH_SESSION_ID_NOT_FOUND);
+        };
         let shared = cached.session.clone();
         let mut session = shared.lock();
         if session.epoch != asked.epoch {
@@ -297,9 +318,16 @@ impl Sessions {
     /// Gives the session a place and an id; 0 when there is no room.
     fn keep(&mut self, session: &Shared, of_node: bool, now_ms: i64, rng: &mut Rng) -> i32 {
         if self.cached.len() >= self.max {
-            let oldest = self.cached.iter().filter(|(_, c)| !c.of_node).min_by_key(|(_, c)| c.used_ms).map(|(id, c)| (*id, c.used_ms));
+            let oldest = self
+                .cached
+                .iter()
+                .filter(|(_, c)| !c.of_node)
+                .min_by_key(|(_, c)| c.used_ms)
+                .map(|(id, c)| (*id, c.used_ms));
             match oldest {
-                Some((id, used_ms)) if of_node || now_ms - used_ms >= EVICTION_MS => self.cached.remove(&id),
+                Some((id, used_ms)) if of_node || now_ms - used_ms >= EVICTION_MS => {
+                    self.cached.remove(&id)
+                }
                 None if of_node => None,
                 _ => return 0,
             };
@@ -322,7 +350,12 @@ mod tests {
     fn key(n: &str) -> TopicKey {
         TopicKey { name: n.into(), id: TopicId::ZERO }
     }
-    fn ask(session_id: i32, epoch: i32, entries: &[(&str, i32)], forgotten: &[(&str, i32)]) -> Asked {
+    fn ask(
+        session_id: i32,
+        epoch: i32,
+        entries: &[(&str, i32)],
+        forgotten: &[(&str, i32)],
+    ) -> Asked {
         Asked {
             session_id,
             epoch,
@@ -346,11 +379,24 @@ mod tests {
         assert_eq!(order(&next), [("a".into(), 0), ("b".into(), 0), ("c".into(), 0)]);
         next.session.lock().to_end(&key("a"), 0);
         assert_eq!(order(&next), [("b".into(), 0), ("c".into(), 0), ("a".into(), 0)]);
-        assert_eq!(s.request(ask(full.id, 1, &[], &[]), 0, &mut rng).err(), Some(Code::INVALID_FETCH_SESSION_EPOCH));
-        assert_eq!(s.request(ask(full.id ^ 1, 2, &[], &[]), 0, &mut rng).err(), Some(Code::FETCH_SESSION_ID_NOT_FOUND));
-        assert_eq!(s.request(Asked { by_id: true, ..ask(full.id, 2, &[], &[]) }, 0, &mut rng).err(), Some(Code::FETCH_SESSION_TOPIC_ID_ERROR));
-        assert!(s.request(ask(full.id, 2, &[], &[]), 0, &mut rng).is_ok(), "what was refused changed nothing");
-        let emptied = s.request(ask(full.id, 3, &[], &[("a", 0), ("b", 0), ("c", 0)]), 0, &mut rng).unwrap();
+        assert_eq!(
+            s.request(ask(full.id, 1, &[], &[]), 0, &mut rng).err(),
+            Some(Code::INVALID_FETCH_SESSION_EPOCH)
+        );
+        assert_eq!(
+            s.request(ask(full.id ^ 1, 2, &[], &[]), 0, &mut rng).err(),
+            Some(Code::FETCH_SESSION_ID_NOT_FOUND)
+        );
+        assert_eq!(
+            s.request(Asked { by_id: true, ..ask(full.id, 2, &[], &[]) }, 0, &mut rng).err(),
+            Some(Code::FETCH_SESSION_TOPIC_ID_ERROR)
+        );
+        assert!(
+            s.request(ask(full.id, 2, &[], &[]), 0, &mut rng).is_ok(),
+            "what was refused changed nothing"
+        );
+        let emptied =
+            s.request(ask(full.id, 3, &[], &[("a", 0), ("b", 0), ("c", 0)]), 0, &mut rng).unwrap();
         assert_eq!((emptied.id, s.len()), (0, 0));
     }
 
@@ -381,22 +427,37 @@ mod tests {
         let (mut s, mut rng) = (Sessions::new(1), Rng::seeded(4));
         assert!(s.request(ask(0, 0, &[("a", 0)], &[]), 0, &mut rng).unwrap().id > 0);
         let of_node = |asked: Asked| Asked { of_node: true, ..asked };
-        let full = s.request(of_node(ask(0, 0, &[("a", 0), ("a", 1), ("b", 0)], &[])), 0, &mut rng).unwrap();
+        let full = s
+            .request(of_node(ask(0, 0, &[("a", 0), ("a", 1), ("b", 0)], &[])), 0, &mut rng)
+            .unwrap();
         assert!(full.id > 0, "a consumer makes room");
         {
             let mut session = full.session.lock();
-            assert_eq!((session.to_hear(0, 4_000), session.to_hear(1, 4_000)), (vec![0, 1, 2], vec![]));
+            assert_eq!(
+                (session.to_hear(0, 4_000), session.to_hear(1, 4_000)),
+                (vec![0, 1, 2], vec![])
+            );
             session.entry(1).unwrap().heard = Err(Code::NOT_LEADER_FOR_PARTITION);
-            assert_eq!((session.to_hear(HEAR_REFUSED_MS, 4_000), session.to_hear(HEAR_REFUSED_MS + 1, 4_000)), (vec![1], vec![]));
+            assert_eq!(
+                (
+                    session.to_hear(HEAR_REFUSED_MS, 4_000),
+                    session.to_hear(HEAR_REFUSED_MS + 1, 4_000)
+                ),
+                (vec![1], vec![])
+            );
             assert_eq!(session.to_hear(4_000, 4_000), [0, 1, 2]);
             session.go_on_at(1);
             assert_eq!(session.owed(), [1, 2, 0]);
             (0..3).for_each(|place| session.settle(place));
         }
-        let next = s.request(of_node(ask(full.id, 1, &[("a", 1)], &[("b", 0)])), 600, &mut rng).unwrap();
+        let next =
+            s.request(of_node(ask(full.id, 1, &[("a", 1)], &[("b", 0)])), 600, &mut rng).unwrap();
         let mut session = next.session.lock();
         assert_eq!((session.owed(), session.to_hear(4_001, 4_000)), (vec![1], vec![1]));
-        assert!(full.epoch != session.epoch() && next.epoch == session.epoch(), "who still waits for the first sees that there is another");
+        assert!(
+            full.epoch != session.epoch() && next.epoch == session.epoch(),
+            "who still waits for the first sees that there is another"
+        );
     }
 
     #[test]
@@ -404,12 +465,22 @@ mod tests {
         let (mut s, mut rng) = (Sessions::new(2), Rng::seeded(3));
         let a = s.request(ask(0, 0, &[("a", 0)], &[]), 0, &mut rng).unwrap();
         let b = s.request(ask(0, 0, &[("a", 0)], &[]), 5, &mut rng).unwrap();
-        assert_eq!(s.request(ask(0, 0, &[("a", 0)], &[]), EVICTION_MS - 1, &mut rng).unwrap().id, 0);
+        assert_eq!(
+            s.request(ask(0, 0, &[("a", 0)], &[]), EVICTION_MS - 1, &mut rng).unwrap().id,
+            0
+        );
         let c = s.request(ask(0, 0, &[("a", 0)], &[]), EVICTION_MS, &mut rng).unwrap();
         assert!(c.id > 0 && c.id != a.id && c.id != b.id);
-        assert_eq!(s.request(ask(a.id, 1, &[], &[]), 0, &mut rng).err(), Some(Code::FETCH_SESSION_ID_NOT_FOUND));
+        assert_eq!(
+            s.request(ask(a.id, 1, &[], &[]), 0, &mut rng).err(),
+            Some(Code::FETCH_SESSION_ID_NOT_FOUND)
+        );
         assert_eq!(s.request(ask(b.id, EPOCH_FINAL, &[("a", 0)], &[]), 0, &mut rng).unwrap().id, 0);
         assert_eq!(s.len(), 1, "a final request ends its session");
-        assert_eq!(s.request(ask(0, 0, &[], &[]), 0, &mut rng).unwrap().id, 0, "nothing to read needs no session");
+        assert_eq!(
+            s.request(ask(0, 0, &[], &[]), 0, &mut rng).unwrap().id,
+            0,
+            "nothing to read needs no session"
+        );
     }
 }

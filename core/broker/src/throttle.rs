@@ -1,5 +1,7 @@
-//! How fast replicas are filled that are being moved: `leader.` and `follower.replication.throttled.rate` for the replicas that a topic's
-//! `*.replication.throttled.replicas` name. Kafka's tool that moves partitions sets and removes them.
+//! How fast replicas are filled that are being moved: `leader.` and
+//! `follower.replication.throttled.rate` for the replicas that a topic's
+//! `*.replication.throttled.replicas` name. Kafka's tool that moves partitions sets and removes
+//! them.
 //!
 //! Invariant: a replica in sync is never held back, since producers and readers wait for it.
 
@@ -35,7 +37,8 @@ impl Side {
     }
 }
 
-/// What may pass: up to the bytes of a second at once. A batch goes whole, and what it takes too much is waited for afterwards.
+/// What may pass: up to the bytes of a second at once. A batch goes whole, and what it takes too
+/// much is waited for afterwards.
 #[derive(Debug)]
 struct Quota {
     /// Bytes in a second.
@@ -114,9 +117,17 @@ impl Throttles {
 }
 
 /// Whether the replica that `follower` fills counts here, on node `me`.
-pub fn counts(image: &Image, side: Side, (topic, partition): (TopicId, i32), me: i32, follower: i32) -> bool {
+pub fn counts(
+    image: &Image,
+    side: Side,
+    (topic, partition): (TopicId, i32),
+    me: i32,
+    follower: i32,
+) -> bool {
     let Some(topic) = image.topic_by_id(topic) else { return false };
-    let Some(p) = usize::try_from(partition).ok().and_then(|i| topic.partitions.get(i)) else { return false };
+    let Some(p) = usize::try_from(partition).ok().and_then(|i| topic.partitions.get(i)) else {
+        return false;
+    };
     let pair = format!("{partition}:{me}");
     let named = |list: &String| list == "*" || list.split(',').any(|one| one == pair);
     !p.isr.contains(&follower) && topic.configs.get(side.replicas()).is_some_and(named)

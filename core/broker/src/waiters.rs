@@ -1,7 +1,8 @@
-//! Waiting for any of several things to move: logs, sessions, the stop of the node. Owns: who waits, and waking them. Does not own: what
-//! they wait for.
+//! Waiting for any of several things to move: logs, sessions, the stop of the node. Owns: who
+//! waits, and waking them. Does not own: what they wait for.
 //!
-//! Invariant: a waiter registers first and looks second, and what moves advances first and wakes second, so no advance is missed.
+//! Invariant: a waiter registers first and looks second, and what moves advances first and wakes
+//! second, so no advance is missed.
 
 use parking_lot::Mutex;
 use std::sync::Arc;
@@ -31,8 +32,8 @@ impl Waiters {
     }
 }
 
-/// One request's wait for any of several things. It is woken at least once for each advance since it registered; dropping it takes
-/// it from every list.
+/// One request's wait for any of several things. It is woken at least once for each advance since
+/// it registered; dropping it takes it from every list.
 #[derive(Debug, Default)]
 pub struct Wait {
     notify: Arc<Notify>,

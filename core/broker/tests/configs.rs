@@ -1,5 +1,5 @@
-//! Settings of a running node, over its sockets: what is described, what may be changed and what that
-//! does, which address each listener's clients are told.
+//! Settings of a running node, over its sockets: what is described, what may be changed and what
+//! that does, which address each listener's clients are told.
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -15,7 +15,8 @@ const BROKER: i8 = 4;
 const BROKER_LOGGER: i8 = 8;
 
 fn open(dir: &std::path::Path, properties: &[(&str, &str)]) -> Broker {
-    let properties: Vec<(String, String)> = properties.iter().map(|(k, v)| ((*k).to_owned(), (*v).to_owned())).collect();
+    let properties: Vec<(String, String)> =
+        properties.iter().map(|(k, v)| ((*k).to_owned(), (*v).to_owned())).collect();
     Broker::open(dir, &properties).expect("opening")
 }
 
@@ -35,25 +36,57 @@ impl Client {
         self.0.read_exact(&mut length).ok()?;
         let mut frame = vec![0; u32::from_be_bytes(length) as usize];
         self.0.read_exact(&mut frame).ok()?;
-        Some(decode_response::<R::Response>(&frame.into(), version).expect("a response that can be read").1)
+        Some(
+            decode_response::<R::Response>(&frame.into(), version)
+                .expect("a response that can be read")
+                .1,
+        )
     }
-    fn describe(&mut self, resource_type: i8, name: &str, keys: Option<&[&str]>) -> Vec<(String, Option<String>, bool)> {
+    fn describe(
+        &mut self,
+        resource_type: i8,
+        name: &str,
+        keys: Option<&[&str]>,
+    ) -> Vec<(String, Option<String>, bool)> {
         let configuration_keys = keys.map(|k| k.iter().map(|k| (*k).to_owned()).collect());
-        let resource = describe_configs_request::DescribeConfigsResource { resource_type, resource_name: name.into(), configuration_keys };
-        let request = DescribeConfigsRequest { resources: vec![resource], include_synonyms: false, include_documentation: false };
+        let resource = describe_configs_request::DescribeConfigsResource {
+            resource_type,
+            resource_name: name.into(),
+            configuration_keys,
+        };
+        let request = DescribeConfigsRequest {
+            resources: vec![resource],
+            include_synonyms: false,
+            include_documentation: false,
+        };
         let result = self.call(4, &request).expect("an answer").results.remove(0);
         assert_eq!(result.error_code, 0, "{:?}", result.error_message);
         result.configs.into_iter().map(|c| (c.name, c.value, c.read_only)).collect()
     }
     /// The error code and message of one change; no value deletes.
-    fn alter(&mut self, resource_type: i8, name: &str, config: &str, value: Option<&str>) -> (Code, String) {
+    fn alter(
+        &mut self,
+        resource_type: i8,
+        name: &str,
+        config: &str,
+        value: Option<&str>,
+    ) -> (Code, String) {
         let change = incremental_alter_configs_request::AlterableConfig {
             name: config.into(),
             config_operation: i8::from(value.is_none()),
             value: value.map(str::to_owned),
         };
-        let resource = incremental_alter_configs_request::AlterConfigsResource { resource_type, resource_name: name.into(), configs: vec![change] };
-        let response = self.call(1, &IncrementalAlterConfigsRequest { resources: vec![resource], validate_only: false }).expect("an answer");
+        let resource = incremental_alter_configs_request::AlterConfigsResource {
+            resource_type,
+            resource_name: name.into(),
+            configs: vec![change],
+        };
+        let response = self
+            .call(
+                1,
+                &IncrementalAlterConfigsRequest { resources: vec![resource], validate_only: false },
+            )
+            .expect("an answer");
         assert_eq!(response.responses.len(), 1);
         let r = &response.responses[0];
         assert_eq!((r.resource_type, r.resource_name.as_str()), (resource_type, name));
@@ -72,7 +105,10 @@ fn a_list_without_keys_asks_for_all() {
     assert!(all.len() > 300);
     assert_eq!(c.describe(BROKER, "1", Some(&[])), all);
     // Also what has no effect here, as it was set.
-    assert_eq!(c.describe(BROKER, "1", Some(&["num.io.threads"])), [("num.io.threads".into(), Some("9".into()), false)]);
+    assert_eq!(
+        c.describe(BROKER, "1", Some(&["num.io.threads"])),
+        [("num.io.threads".into(), Some("9".into()), false)]
+    );
     let levels = c.describe(BROKER_LOGGER, "1", Some(&[]));
     assert_eq!((levels.len(), levels[0].0.as_str()), (7, "root"));
     assert!(levels.iter().all(|(_, level, _)| level.is_some()));
@@ -87,7 +123,13 @@ fn what_kafka_changes_live_changes_here() {
     let broker = open(dir.path(), &[("listeners", "127.0.0.1:0")]);
     let address = broker.listen_addrs()[0];
     let mut c = Client::new(address);
-    let live = ["compression.zstd.level", "producer.id.expiration.ms", "log.cleaner.threads", "num.io.threads", "max.connections"];
+    let live = [
+        "compression.zstd.level",
+        "producer.id.expiration.ms",
+        "log.cleaner.threads",
+        "num.io.threads",
+        "max.connections",
+    ];
     for name in live {
         assert_eq!(c.alter(BROKER, "", name, Some("5")), DONE, "{name}");
     }
@@ -97,10 +139,14 @@ fn what_kafka_changes_live_changes_here() {
     assert_eq!(c.alter(BROKER, "1", "max.connections.per.ip", None), DONE);
     assert!(Client::new(address).call(0, &api).is_some());
     // What stays as it was at the start, and what means nothing.
-    for (name, value) in [("num.partitions", "3"), ("listeners", "h:1"), ("ssl.keystore.location", "/k")] {
+    for (name, value) in
+        [("num.partitions", "3"), ("listeners", "h:1"), ("ssl.keystore.location", "/k")]
+    {
         assert_eq!(c.alter(BROKER, "1", name, Some(value)).0, Code::INVALID_REQUEST, "{name}");
     }
-    for (name, value) in [("log.retention.ms", "0"), ("log.cleanup.policy", "detele"), ("no.such.thing", "1")] {
+    for (name, value) in
+        [("log.retention.ms", "0"), ("log.cleanup.policy", "detele"), ("no.such.thing", "1")]
+    {
         assert_eq!(c.alter(BROKER, "1", name, Some(value)).0, Code::INVALID_CONFIG, "{name}");
     }
     broker.close().unwrap();
@@ -108,7 +154,10 @@ fn what_kafka_changes_live_changes_here() {
     // What was set lives on in the metadata.
     let broker = open(dir.path(), &[("listeners", "127.0.0.1:0")]);
     let mut c = Client::new(broker.listen_addrs()[0]);
-    assert_eq!(c.describe(BROKER, "1", Some(&["max.connections"])), [("max.connections".into(), Some("5".into()), false)]);
+    assert_eq!(
+        c.describe(BROKER, "1", Some(&["max.connections"])),
+        [("max.connections".into(), Some("5".into()), false)]
+    );
 }
 
 #[test]
@@ -116,8 +165,18 @@ fn a_topics_settings_are_checked_and_unknown_ones_can_go() {
     let dir = tempfile::tempdir().unwrap();
     let broker = open(dir.path(), &[("listeners", "127.0.0.1:0")]);
     let mut c = Client::new(broker.listen_addrs()[0]);
-    let topic = create_topics_request::CreatableTopic { name: "t".into(), num_partitions: 1, replication_factor: 1, ..Default::default() };
-    let made = c.call(7, &CreateTopicsRequest { topics: vec![topic], timeout_ms: 1000, validate_only: false }).unwrap();
+    let topic = create_topics_request::CreatableTopic {
+        name: "t".into(),
+        num_partitions: 1,
+        replication_factor: 1,
+        ..Default::default()
+    };
+    let made = c
+        .call(
+            7,
+            &CreateTopicsRequest { topics: vec![topic], timeout_ms: 1000, validate_only: false },
+        )
+        .unwrap();
     assert_eq!(made.topics[0].error_code, 0);
     assert_eq!(c.alter(TOPIC, "t", "no.such.thing", None), DONE);
     for (name, value) in [
@@ -139,12 +198,17 @@ fn each_listener_tells_its_own_address() {
     let properties = [
         ("listeners", "INTERNAL://127.0.0.1:0,EXTERNAL://127.0.0.1:0,CONTROLLER://127.0.0.1:0"),
         ("advertised.listeners", "EXTERNAL://kafka.example:9094,INTERNAL://broker:0"),
-        ("listener.security.protocol.map", "CONTROLLER:PLAINTEXT,INTERNAL:PLAINTEXT,EXTERNAL:PLAINTEXT"),
+        (
+            "listener.security.protocol.map",
+            "CONTROLLER:PLAINTEXT,INTERNAL:PLAINTEXT,EXTERNAL:PLAINTEXT",
+        ),
         ("controller.listener.names", "CONTROLLER"),
         ("inter.broker.listener.name", "INTERNAL"),
     ];
     let broker = open(dir.path(), &properties);
-    let [internal, external] = *broker.listen_addrs() else { panic!("two listeners: {:?}", broker.listen_addrs()) };
+    let [internal, external] = *broker.listen_addrs() else {
+        panic!("two listeners: {:?}", broker.listen_addrs())
+    };
     let told = |address| {
         let response = Client::new(address).call(12, &MetadataRequest::default()).unwrap();
         (response.brokers[0].host.clone(), response.brokers[0].port)

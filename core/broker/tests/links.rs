@@ -1,4 +1,5 @@
-//! Nodes that know each other, and strangers that claim to: over real sockets, with Kafka's messages.
+//! Nodes that know each other, and strangers that claim to: over real sockets, with Kafka's
+//! messages.
 
 use bytes::Bytes;
 use std::net::{SocketAddr, TcpListener};
@@ -18,7 +19,8 @@ use wellhead_wire::{ApiKey, Request, Writer};
 const SOON: Duration = Duration::from_secs(20);
 
 fn open(dir: &Path, listener: &str) -> Broker {
-    Broker::start(dir, [("node.id", "5"), ("listeners", &format!("PLAINTEXT://{listener}"))]).expect("opening")
+    Broker::start(dir, [("node.id", "5"), ("listeners", &format!("PLAINTEXT://{listener}"))])
+        .expect("opening")
 }
 
 /// A broker with a secret, and how another node of its cluster makes itself known.
@@ -38,7 +40,10 @@ fn place(at: SocketAddr) -> Place {
 }
 
 async fn topics(links: &Links, to: &Place, within: Duration) -> Result<usize, LinkError> {
-    links.ask(to, Lane::Control, &MetadataRequest::default(), 12, within).await.map(|r| r.topics.len())
+    links
+        .ask(to, Lane::Control, &MetadataRequest::default(), 12, within)
+        .await
+        .map(|r| r.topics.len())
 }
 
 fn asked(broker: &Broker, api: ApiKey) -> u64 {
@@ -88,7 +93,11 @@ async fn futures_all<F: Future>(all: Vec<F>) -> Vec<F::Output> {
                 *done = Some(output);
             }
         }
-        if waiting.iter().all(|(_, done)| done.is_some()) { std::task::Poll::Ready(()) } else { std::task::Poll::Pending }
+        if waiting.iter().all(|(_, done)| done.is_some()) {
+            std::task::Poll::Ready(())
+        } else {
+            std::task::Poll::Pending
+        }
     })
     .await;
     waiting.into_iter().filter_map(|(_, done)| done).collect()
@@ -101,13 +110,23 @@ fn who_is_silent_is_lost_and_not_refused() {
     runtime().unwrap().block_on(async {
         let links = Links::of(me);
         let began = Instant::now();
-        let e = topics(&links, &place(silent.local_addr().unwrap()), Duration::from_millis(50)).await.unwrap_err();
-        assert!(matches!(&e, LinkError::Lost(why) if why.contains("50 ms")) && began.elapsed() < Duration::from_secs(3), "{e:?}");
+        let e = topics(&links, &place(silent.local_addr().unwrap()), Duration::from_millis(50))
+            .await
+            .unwrap_err();
+        assert!(
+            matches!(&e, LinkError::Lost(why) if why.contains("50 ms"))
+                && began.elapsed() < Duration::from_secs(3),
+            "{e:?}"
+        );
         // One of its addresses refuses, the other one is silent: nobody has proven to be dead.
         let refusing = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
-        let both = Place { node: 6, addresses: vec![tcp(refusing), tcp(silent.local_addr().unwrap())] };
+        let both =
+            Place { node: 6, addresses: vec![tcp(refusing), tcp(silent.local_addr().unwrap())] };
         assert!(matches!(topics(&links, &both, SOON).await, Err(LinkError::Lost(_))));
-        assert!(matches!(topics(&links, &Place { node: 8, addresses: vec![tcp(refusing)] }, SOON).await, Err(LinkError::Refused(_))));
+        assert!(matches!(
+            topics(&links, &Place { node: 8, addresses: vec![tcp(refusing)] }, SOON).await,
+            Err(LinkError::Refused(_))
+        ));
     });
 }
 
@@ -129,7 +148,11 @@ fn each_stranger_gets_a_sentence_that_says_what_to_do() {
             let e = topics(&Links::of(me.clone()), &to, SOON).await.unwrap_err();
             assert!(matches!(&e, LinkError::Stranger(why) if why.contains(want)), "{want}: {e:?}");
         }
-        assert_eq!(topics(&Links::of(me), &place(at), SOON).await, Ok(0), "and the others are served");
+        assert_eq!(
+            topics(&Links::of(me), &place(at), SOON).await,
+            Ok(0),
+            "and the others are served"
+        );
     });
 }
 
@@ -138,10 +161,16 @@ fn a_token_is_enough_to_ask_and_not_to_be_a_node() {
     let (_dir, broker, me) = first();
     let at = broker.listen_addrs()[0];
     runtime().unwrap().block_on(async {
-        let token = Token::parse(&Token { secret: me.secret, cluster: me.cluster.clone() }.to_string()).unwrap();
+        let token =
+            Token::parse(&Token { secret: me.secret, cluster: me.cluster.clone() }.to_string())
+                .unwrap();
         let wrong = Token { secret: Secret::new([1; 32]), cluster: me.cluster };
-        let join = |token: Token| async move { Links::of_newcomer(&token).join(&[tcp(at)], Bytes::from_static(b"{}")).await };
-        assert!(matches!(join(wrong).await, Err(LinkError::Stranger(why)) if why.contains("token")));
+        let join = |token: Token| async move {
+            Links::of_newcomer(&token).join(&[tcp(at)], Bytes::from_static(b"{}")).await
+        };
+        assert!(
+            matches!(join(wrong).await, Err(LinkError::Stranger(why)) if why.contains("token"))
+        );
         let answer = join(token).await;
         assert!(!matches!(answer, Err(LinkError::Stranger(_))), "{answer:?}");
     });
@@ -180,15 +209,26 @@ fn no_stranger_can_use_what_is_between_nodes() {
         let fetch = FetchRequest { replica_id: 1, ..FetchRequest::default() };
         let answer = client.call(vec![encode_request(&fetch, 11, 1, None).unwrap()]).await;
         let refused = answer.is_err()
-            || decode_response::<FetchResponse>(&answer.unwrap(), 11).unwrap().1.error_code == Code::CLUSTER_AUTHORIZATION_FAILED.get();
+            || decode_response::<FetchResponse>(&answer.unwrap(), 11).unwrap().1.error_code
+                == Code::CLUSTER_AUTHORIZATION_FAILED.get();
         assert!(refused);
         assert_eq!(broker.node().metadata.offset(), before, "nothing was done");
 
         let client = as_client(at).await;
-        let answer = client.call(vec![encode_request(&ApiVersionsRequest::default(), 0, 1, None).unwrap()]).await.unwrap();
+        let answer = client
+            .call(vec![encode_request(&ApiVersionsRequest::default(), 0, 1, None).unwrap()])
+            .await
+            .unwrap();
         let versions = decode_response::<ApiVersionsResponse>(&answer, 0).unwrap().1;
         let told: Vec<i16> = versions.api_keys.iter().map(|a| a.api_key).collect();
-        assert_eq!(told, TABLE.iter().filter(|r| r.who == Who::Anybody).map(|r| r.key as i16).collect::<Vec<_>>());
+        assert_eq!(
+            told,
+            TABLE
+                .iter()
+                .filter(|r| r.who == Who::Anybody)
+                .map(|r| r.key as i16)
+                .collect::<Vec<_>>()
+        );
         assert!(!told.contains(&(ApiKey::Envelope as i16)));
     });
 }
@@ -200,21 +240,58 @@ fn clients_that_want_sasl_are_answered_as_by_a_kafka_without_it() {
     runtime().unwrap().block_on(async {
         let client = as_client(at).await;
         for (id, mechanism) in ["PLAIN", "SCRAM-SHA-256", "GSSAPI", ""].into_iter().enumerate() {
-            let request = encode_request(&SaslHandshakeRequest { mechanism: mechanism.into() }, 1, id as i32, None).unwrap();
-            let answer = decode_response::<SaslHandshakeResponse>(&client.call(vec![request]).await.unwrap(), 1).unwrap().1;
-            assert_eq!((answer.error_code, answer.mechanisms.len()), (Code::ILLEGAL_SASL_STATE.get(), 0), "{mechanism}");
+            let request = encode_request(
+                &SaslHandshakeRequest { mechanism: mechanism.into() },
+                1,
+                id as i32,
+                None,
+            )
+            .unwrap();
+            let answer = decode_response::<SaslHandshakeResponse>(
+                &client.call(vec![request]).await.unwrap(),
+                1,
+            )
+            .unwrap()
+            .1;
+            assert_eq!(
+                (answer.error_code, answer.mechanisms.len()),
+                (Code::ILLEGAL_SASL_STATE.get(), 0),
+                "{mechanism}"
+            );
         }
         let authenticate = |id, bytes: &'static [u8]| {
-            let request = encode_request(&SaslAuthenticateRequest { auth_bytes: Bytes::from_static(bytes) }, 2, id, None).unwrap();
+            let request = encode_request(
+                &SaslAuthenticateRequest { auth_bytes: Bytes::from_static(bytes) },
+                2,
+                id,
+                None,
+            )
+            .unwrap();
             let answer = client.call(vec![request]);
-            async { decode_response::<SaslAuthenticateResponse>(&answer.await.unwrap(), 2).unwrap().1 }
+            async {
+                decode_response::<SaslAuthenticateResponse>(&answer.await.unwrap(), 2).unwrap().1
+            }
         };
-        assert_eq!(authenticate(10, b"\0user\0password").await.error_code, Code::ILLEGAL_SASL_STATE.get());
+        assert_eq!(
+            authenticate(10, b"\0user\0password").await.error_code,
+            Code::ILLEGAL_SASL_STATE.get()
+        );
 
         // One try for each connection, with nonsense too.
-        let request = encode_request(&SaslHandshakeRequest { mechanism: MECHANISM.into() }, 1, 11, None).unwrap();
-        assert_eq!(decode_response::<SaslHandshakeResponse>(&client.call(vec![request]).await.unwrap(), 1).unwrap().1.error_code, 0);
-        assert_eq!(authenticate(12, b"\x01nonsense").await.error_code, Code::SASL_AUTHENTICATION_FAILED.get());
+        let request =
+            encode_request(&SaslHandshakeRequest { mechanism: MECHANISM.into() }, 1, 11, None)
+                .unwrap();
+        assert_eq!(
+            decode_response::<SaslHandshakeResponse>(&client.call(vec![request]).await.unwrap(), 1)
+                .unwrap()
+                .1
+                .error_code,
+            0
+        );
+        assert_eq!(
+            authenticate(12, b"\x01nonsense").await.error_code,
+            Code::SASL_AUTHENTICATION_FAILED.get()
+        );
         tokio::time::timeout(SOON, client.ended()).await.expect("the connection is closed");
         assert_eq!(topics(&Links::of(me), &place(at), SOON).await, Ok(0));
     });
@@ -224,21 +301,36 @@ fn clients_that_want_sasl_are_answered_as_by_a_kafka_without_it() {
 fn member(dir: &Path, id: i32, listener: &str, first: Option<(&str, &str)>) -> Broker {
     let id = id.to_string();
     let mut properties = vec![("node.id", id.as_str()), ("listeners", listener)];
-    properties.extend(first.into_iter().flat_map(|(at, token)| [("wellhead.join", at), ("wellhead.cluster.token", token)]));
+    properties.extend(
+        first
+            .into_iter()
+            .flat_map(|(at, token)| [("wellhead.join", at), ("wellhead.cluster.token", token)]),
+    );
     Broker::start(dir, properties).expect("a node")
 }
 
 async fn create(client: &Connection, id: i32, name: &str, timeout_ms: i32) -> (i32, Code) {
-    let topic = create_topics_request::CreatableTopic { name: name.into(), num_partitions: 3, replication_factor: 1, ..Default::default() };
+    let topic = create_topics_request::CreatableTopic {
+        name: name.into(),
+        num_partitions: 3,
+        replication_factor: 1,
+        ..Default::default()
+    };
     let request = CreateTopicsRequest { topics: vec![topic], timeout_ms, validate_only: false };
-    let answer = client.call(vec![encode_request(&request, 7, id, Some("admin")).unwrap()]).await.unwrap();
+    let answer =
+        client.call(vec![encode_request(&request, 7, id, Some("admin")).unwrap()]).await.unwrap();
     let (id, answer) = decode_response::<CreateTopicsResponse>(&answer, 7).unwrap();
     (id, Code(answer.topics[0].error_code))
 }
 
 async fn knows(client: &Connection, id: i32, name: &str) -> bool {
-    let topic = metadata_request::MetadataRequestTopic { name: Some(name.into()), ..Default::default() };
-    let request = MetadataRequest { topics: Some(vec![topic]), allow_auto_topic_creation: false, ..Default::default() };
+    let topic =
+        metadata_request::MetadataRequestTopic { name: Some(name.into()), ..Default::default() };
+    let request = MetadataRequest {
+        topics: Some(vec![topic]),
+        allow_auto_topic_creation: false,
+        ..Default::default()
+    };
     let answer = client.call(vec![encode_request(&request, 9, id, None).unwrap()]).await.unwrap();
     decode_response::<MetadataResponse>(&answer, 9).unwrap().1.topics[0].error_code == 0
 }
@@ -247,9 +339,12 @@ async fn knows(client: &Connection, id: i32, name: &str) -> bool {
 fn any_node_makes_a_topic_and_knows_it_when_it_says_so() {
     let dirs: Vec<_> = (0..3).map(|_| tempfile::tempdir().expect("a directory")).collect();
     let first = member(dirs[0].path(), 1, "127.0.0.1:0", None);
-    let (at, token) = (first.listen_addrs()[0].to_string(), Broker::cluster_token(dirs[0].path()).unwrap());
+    let (at, token) =
+        (first.listen_addrs()[0].to_string(), Broker::cluster_token(dirs[0].path()).unwrap());
     let mut nodes = vec![first];
-    nodes.extend((1..3).map(|i| member(dirs[i].path(), i as i32 + 1, "127.0.0.1:0", Some((&at, &token)))));
+    nodes.extend(
+        (1..3).map(|i| member(dirs[i].path(), i as i32 + 1, "127.0.0.1:0", Some((&at, &token)))),
+    );
     runtime().unwrap().block_on(async {
         for (i, node) in nodes.iter().enumerate() {
             let client = as_client(node.listen_addrs()[0]).await;
@@ -260,7 +355,10 @@ fn any_node_makes_a_topic_and_knows_it_when_it_says_so() {
                 let (answered, code) = create(&client, id, &name, 10_000).await;
                 assert_eq!(answered, id, "the client's own correlation id");
                 if code.is_ok() {
-                    assert!(knows(&client, 7, &name).await, "node {i} says that it made {name}, and does not know it");
+                    assert!(
+                        knows(&client, 7, &name).await,
+                        "node {i} says that it made {name}, and does not know it"
+                    );
                     break;
                 }
                 assert!(code.retriable() && began.elapsed() < SOON, "{code}");
@@ -268,7 +366,10 @@ fn any_node_makes_a_topic_and_knows_it_when_it_says_so() {
             }
         }
         let passed_on = nodes.iter().map(|n| asked(n, ApiKey::Envelope)).sum::<u64>();
-        assert!(passed_on >= 2, "{passed_on} requests were passed on, and one node of three is the controller");
+        assert!(
+            passed_on >= 2,
+            "{passed_on} requests were passed on, and one node of three is the controller"
+        );
     });
     for node in nodes.drain(..).rev() {
         node.close().expect("a clean end");
@@ -276,16 +377,31 @@ fn any_node_makes_a_topic_and_knows_it_when_it_says_so() {
 }
 
 async fn call<R: Request>(client: &Connection, id: i32, request: &R, version: i16) -> R::Response {
-    let answer = client.call(vec![encode_request(request, version, id, None).unwrap()]).await.unwrap();
+    let answer =
+        client.call(vec![encode_request(request, version, id, None).unwrap()]).await.unwrap();
     decode_response::<R::Response>(&answer, version).unwrap().1
 }
 
 /// What a broker of Apache Kafka's asks first of all, from this epoch and offset on.
-fn metadata_from(replica_id: i32, current_leader_epoch: i32, fetch_offset: i64, last_fetched_epoch: i32) -> FetchRequest {
-    let partition = fetch_request::FetchPartition { current_leader_epoch, fetch_offset, last_fetched_epoch, ..Default::default() };
+fn metadata_from(
+    replica_id: i32,
+    current_leader_epoch: i32,
+    fetch_offset: i64,
+    last_fetched_epoch: i32,
+) -> FetchRequest {
+    let partition = fetch_request::FetchPartition {
+        current_leader_epoch,
+        fetch_offset,
+        last_fetched_epoch,
+        ..Default::default()
+    };
     FetchRequest {
         replica_state: fetch_request::ReplicaState { replica_id, replica_epoch: -1 },
-        topics: vec![fetch_request::FetchTopic { topic_id: TopicId::METADATA, partitions: vec![partition], ..Default::default() }],
+        topics: vec![fetch_request::FetchTopic {
+            topic_id: TopicId::METADATA,
+            partitions: vec![partition],
+            ..Default::default()
+        }],
         ..FetchRequest::default()
     }
 }
@@ -294,7 +410,11 @@ fn metadata_from(replica_id: i32, current_leader_epoch: i32, fetch_offset: i64, 
 fn a_named_address_speaks_for_its_broker_of_apache_kafkas_and_for_nobody_else() {
     let dir = tempfile::tempdir().expect("a directory");
     secret::make(dir.path()).expect("a secret");
-    let properties = [("node.id", "5"), ("listeners", "127.0.0.1:0"), ("wellhead.kafka.nodes", "101@127.0.0.1,102@127.0.0.2")];
+    let properties = [
+        ("node.id", "5"),
+        ("listeners", "127.0.0.1:0"),
+        ("wellhead.kafka.nodes", "101@127.0.0.1,102@127.0.0.2"),
+    ];
     let broker = Broker::start(dir.path(), properties).expect("opening");
     runtime().unwrap().block_on(async {
         let client = as_client(broker.listen_addrs()[0]).await;
@@ -309,12 +429,18 @@ fn a_named_address_speaks_for_its_broker_of_apache_kafkas_and_for_nobody_else() 
             if let Some(p) = told.responses.first().map(|t| &t.partitions[0]) {
                 epoch = p.current_leader.leader_epoch;
                 if p.error_code == 0 {
-                    assert_eq!((p.current_leader.leader_id, told.node_endpoints[0].node_id), (5, 5));
+                    assert_eq!(
+                        (p.current_leader.leader_id, told.node_endpoints[0].node_id),
+                        (5, 5)
+                    );
                     break p.clone();
                 }
             }
         };
-        let snapshot_id = fetch_snapshot_request::SnapshotId { end_offset: found.snapshot_id.end_offset, epoch: found.snapshot_id.epoch };
+        let snapshot_id = fetch_snapshot_request::SnapshotId {
+            end_offset: found.snapshot_id.end_offset,
+            epoch: found.snapshot_id.epoch,
+        };
         assert!(snapshot_id.end_offset > 0, "{found:?}");
         let mut bytes = Vec::new();
         loop {
@@ -324,8 +450,22 @@ fn a_named_address_speaks_for_its_broker_of_apache_kafkas_and_for_nobody_else() 
                 position: bytes.len() as i64,
                 ..Default::default()
             };
-            let topics = vec![fetch_snapshot_request::TopicSnapshot { name: "__cluster_metadata".into(), partitions: vec![partition] }];
-            let told = call(&client, 3, &FetchSnapshotRequest { replica_id: 101, max_bytes: 100, topics, ..Default::default() }, 1).await;
+            let topics = vec![fetch_snapshot_request::TopicSnapshot {
+                name: "__cluster_metadata".into(),
+                partitions: vec![partition],
+            }];
+            let told = call(
+                &client,
+                3,
+                &FetchSnapshotRequest {
+                    replica_id: 101,
+                    max_bytes: 100,
+                    topics,
+                    ..Default::default()
+                },
+                1,
+            )
+            .await;
             let piece = &told.topics[0].partitions[0];
             assert_eq!((piece.error_code, piece.position), (0, bytes.len() as i64));
             bytes.extend_from_slice(&piece.unaligned_records);
@@ -333,7 +473,9 @@ fn a_named_address_speaks_for_its_broker_of_apache_kafkas_and_for_nobody_else() 
                 break;
             }
         }
-        let whole = wellhead_record::Batches::new(&bytes).map(|b| b.expect("whole batches").len()).sum::<usize>();
+        let whole = wellhead_record::Batches::new(&bytes)
+            .map(|b| b.expect("whole batches").len())
+            .sum::<usize>();
         assert_eq!(whole, bytes.len());
 
         let register = |broker_id: i32, directories: u8| BrokerRegistrationRequest {

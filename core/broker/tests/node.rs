@@ -1,4 +1,5 @@
-//! One node from outside: through the in-process transport and through a raw socket, with Kafka's messages.
+//! One node from outside: through the in-process transport and through a raw socket, with Kafka's
+//! messages.
 
 #[path = "node/answers.rs"]
 mod answers;
@@ -39,7 +40,9 @@ impl Node {
     }
     fn client(&self) -> Client {
         let broker = self.broker.as_ref().expect("running");
-        let Ok(Address::Embedded(name)) = Address::parse(&broker.embedded_address()) else { panic!("an embedded address") };
+        let Ok(Address::Embedded(name)) = Address::parse(&broker.embedded_address()) else {
+            panic!("an embedded address")
+        };
         Client { end: in_process::connect(&name).expect("connecting"), next: 0 }
     }
     fn socket(&self) -> Socket {
@@ -51,7 +54,8 @@ impl Node {
 }
 
 fn open(dir: &std::path::Path, properties: &[(&str, &str)]) -> Broker {
-    let properties: Vec<(String, String)> = properties.iter().map(|(k, v)| ((*k).to_owned(), (*v).to_owned())).collect();
+    let properties: Vec<(String, String)> =
+        properties.iter().map(|(k, v)| ((*k).to_owned(), (*v).to_owned())).collect();
     Broker::open(dir, &properties).expect("opening")
 }
 
@@ -67,7 +71,13 @@ impl Client {
         self.end.requests.blocking_send(frame).expect("sending");
     }
     fn receive<R: Request>(&mut self, version: i16) -> R::Response {
-        let frame = self.end.responses.blocking_recv().expect("a response").into_bytes().expect("its bytes");
+        let frame = self
+            .end
+            .responses
+            .blocking_recv()
+            .expect("a response")
+            .into_bytes()
+            .expect("its bytes");
         decode_response::<R::Response>(&frame, version).expect("a response that can be read").1
     }
     fn call<R: Request>(&mut self, version: i16, request: &R) -> R::Response {
@@ -75,8 +85,13 @@ impl Client {
         self.receive::<R>(version)
     }
     fn create(&mut self, name: &str, partitions: i32, configs: &[(&str, &str)]) -> TopicId {
-        let configs =
-            configs.iter().map(|(k, v)| create_topics_request::CreatableTopicConfig { name: (*k).into(), value: Some((*v).into()) }).collect();
+        let configs = configs
+            .iter()
+            .map(|(k, v)| create_topics_request::CreatableTopicConfig {
+                name: (*k).into(),
+                value: Some((*v).into()),
+            })
+            .collect();
         let topic = create_topics_request::CreatableTopic {
             name: name.into(),
             num_partitions: partitions,
@@ -84,14 +99,33 @@ impl Client {
             configs,
             ..Default::default()
         };
-        let r = self.call(7, &CreateTopicsRequest { topics: vec![topic], timeout_ms: 1000, validate_only: false });
-        // aiokafka's tests found a message of "" here: the schema's default, while Kafka sends null.
+        let r = self.call(
+            7,
+            &CreateTopicsRequest { topics: vec![topic], timeout_ms: 1000, validate_only: false },
+        );
+        // aiokafka's tests found a message of "" here: the schema's default, while Kafka sends
+        // null.
         let t = &r.topics[0];
-        assert_eq!((t.error_code, t.num_partitions, t.error_message.as_deref()), (0, partitions, None));
+        assert_eq!(
+            (t.error_code, t.num_partitions, t.error_message.as_deref()),
+            (0, partitions, None)
+        );
         r.topics[0].topic_id
     }
-    fn produce(&mut self, topic: &str, partition: i32, values: &[&str]) -> produce_response::PartitionProduceResponse {
-        self.produce_with(9, topic, TopicId::ZERO, partition, -1, batch(values, BuilderOptions::default()))
+    fn produce(
+        &mut self,
+        topic: &str,
+        partition: i32,
+        values: &[&str],
+    ) -> produce_response::PartitionProduceResponse {
+        self.produce_with(
+            9,
+            topic,
+            TopicId::ZERO,
+            partition,
+            -1,
+            batch(values, BuilderOptions::default()),
+        )
     }
     fn produce_with(
         &mut self,
@@ -113,9 +147,19 @@ impl Client {
         records(p.records.as_ref())
     }
     fn offset(&mut self, topic: &str, timestamp: i64) -> (i16, i64, i64) {
-        let partition = list_offsets_request::ListOffsetsPartition { partition_index: 0, current_leader_epoch: -1, timestamp };
-        let topics = vec![list_offsets_request::ListOffsetsTopic { name: topic.into(), partitions: vec![partition] }];
-        let r = self.call(11, &ListOffsetsRequest { replica_id: -1, isolation_level: 0, topics, timeout_ms: 0 });
+        let partition = list_offsets_request::ListOffsetsPartition {
+            partition_index: 0,
+            current_leader_epoch: -1,
+            timestamp,
+        };
+        let topics = vec![list_offsets_request::ListOffsetsTopic {
+            name: topic.into(),
+            partitions: vec![partition],
+        }];
+        let r = self.call(
+            11,
+            &ListOffsetsRequest { replica_id: -1, isolation_level: 0, topics, timeout_ms: 0 },
+        );
         let p = &r.topics[0].partitions[0];
         (p.error_code, p.offset, p.timestamp)
     }
@@ -141,23 +185,41 @@ fn records(bytes: Option<&Bytes>) -> Vec<(i64, String)> {
         b.verify_crc().expect("its checksum");
         for r in b.records(&mut scratch, 1 << 20).expect("records") {
             let r = r.expect("a record");
-            out.push((r.offset, String::from_utf8(r.value.unwrap_or_default().to_vec()).expect("text")));
+            out.push((
+                r.offset,
+                String::from_utf8(r.value.unwrap_or_default().to_vec()).expect("text"),
+            ));
         }
     }
     out
 }
 
-fn produce_request(topic: &str, topic_id: TopicId, index: i32, acks: i16, records: Vec<u8>) -> ProduceRequest {
-    let partition_data = vec![produce_request::PartitionProduceData { index, records: Some(records.into()) }];
+fn produce_request(
+    topic: &str,
+    topic_id: TopicId,
+    index: i32,
+    acks: i16,
+    records: Vec<u8>,
+) -> ProduceRequest {
+    let partition_data =
+        vec![produce_request::PartitionProduceData { index, records: Some(records.into()) }];
     ProduceRequest {
         transactional_id: None,
         acks,
         timeout_ms: 10_000,
-        topic_data: vec![produce_request::TopicProduceData { name: topic.into(), topic_id, partition_data }],
+        topic_data: vec![produce_request::TopicProduceData {
+            name: topic.into(),
+            topic_id,
+            partition_data,
+        }],
     }
 }
 
-fn fetch_request(session_id: i32, session_epoch: i32, partitions: &[(&str, i32, i64)]) -> FetchRequest {
+fn fetch_request(
+    session_id: i32,
+    session_epoch: i32,
+    partitions: &[(&str, i32, i64)],
+) -> FetchRequest {
     let topics = partitions
         .iter()
         .map(|(topic, partition, fetch_offset)| fetch_request::FetchTopic {
@@ -171,7 +233,15 @@ fn fetch_request(session_id: i32, session_epoch: i32, partitions: &[(&str, i32, 
             ..Default::default()
         })
         .collect();
-    FetchRequest { max_wait_ms: 0, min_bytes: 1, max_bytes: 1 << 20, session_id, session_epoch, topics, ..Default::default() }
+    FetchRequest {
+        max_wait_ms: 0,
+        min_bytes: 1,
+        max_bytes: 1 << 20,
+        session_id,
+        session_epoch,
+        topics,
+        ..Default::default()
+    }
 }
 
 /// A client with a socket and nothing else.
@@ -200,8 +270,12 @@ fn records_come_back_in_order_and_survive_a_restart() {
     let id = c.create("t", 2, &[]);
     assert_eq!(c.produce("t", 0, &["a", "b"]).base_offset, 0);
     assert_eq!(c.produce("t", 0, &["c"]).base_offset, 2);
-    assert_eq!(c.produce_with(13, "", id, 1, 1, batch(&["x"], BuilderOptions::default())).base_offset, 0);
-    let want: Vec<(i64, String)> = ["a", "b", "c"].iter().zip(0..).map(|(v, i)| (i, (*v).to_owned())).collect();
+    assert_eq!(
+        c.produce_with(13, "", id, 1, 1, batch(&["x"], BuilderOptions::default())).base_offset,
+        0
+    );
+    let want: Vec<(i64, String)> =
+        ["a", "b", "c"].iter().zip(0..).map(|(v, i)| (i, (*v).to_owned())).collect();
     assert_eq!(c.fetch("t", 0, 0), want);
     assert_eq!(c.fetch("t", 0, 2), want[2..]);
     let cluster = c.call(1, &DescribeClusterRequest::default()).cluster_id;
@@ -216,26 +290,50 @@ fn records_come_back_in_order_and_survive_a_restart() {
     assert_eq!((metadata.topics.len(), metadata.topics[0].topic_id), (1, id));
 }
 
-/// sarama's functional tests found it: acks=1 was answered at the append, and ListOffsets or DeleteRecords right behind it did not know
-/// of the record, as its sync was still under way. All three are sent before any is answered.
+/// sarama's functional tests found it: acks=1 was answered at the append, and ListOffsets or
+/// DeleteRecords right behind it did not know of the record, as its sync was still under way. All
+/// three are sent before any is answered.
 #[test]
 fn an_acks_1_record_is_known_to_what_asks_behind_it() {
     let node = Node::start(&[]);
     let mut c = node.client();
     c.create("t", 1, &[]);
     let latest = |timestamp| {
-        let partition = list_offsets_request::ListOffsetsPartition { partition_index: 0, current_leader_epoch: -1, timestamp };
-        let topics = vec![list_offsets_request::ListOffsetsTopic { name: "t".into(), partitions: vec![partition] }];
+        let partition = list_offsets_request::ListOffsetsPartition {
+            partition_index: 0,
+            current_leader_epoch: -1,
+            timestamp,
+        };
+        let topics = vec![list_offsets_request::ListOffsetsTopic {
+            name: "t".into(),
+            partitions: vec![partition],
+        }];
         ListOffsetsRequest { replica_id: -1, isolation_level: 0, topics, timeout_ms: 0 }
     };
     for i in 0..50 {
-        c.send(9, &produce_request("t", TopicId::ZERO, 0, 1, batch_at(1000 + i, &["a"], BuilderOptions::default())));
+        c.send(
+            9,
+            &produce_request(
+                "t",
+                TopicId::ZERO,
+                0,
+                1,
+                batch_at(1000 + i, &["a"], BuilderOptions::default()),
+            ),
+        );
         c.send(11, &latest(-1));
         c.send(11, &latest(1000 + i));
-        let partitions = vec![delete_records_request::DeleteRecordsPartition { partition_index: 0, offset: i + 1 }];
-        let topics = vec![delete_records_request::DeleteRecordsTopic { name: "t".into(), partitions }];
+        let partitions = vec![delete_records_request::DeleteRecordsPartition {
+            partition_index: 0,
+            offset: i + 1,
+        }];
+        let topics =
+            vec![delete_records_request::DeleteRecordsTopic { name: "t".into(), partitions }];
         c.send(2, &DeleteRecordsRequest { topics, timeout_ms: 10_000 });
-        assert_eq!(c.receive::<ProduceRequest>(9).responses[0].partition_responses[0].base_offset, i);
+        assert_eq!(
+            c.receive::<ProduceRequest>(9).responses[0].partition_responses[0].base_offset,
+            i
+        );
         assert_eq!(c.receive::<ListOffsetsRequest>(11).topics[0].partitions[0].offset, i + 1);
         assert_eq!(c.receive::<ListOffsetsRequest>(11).topics[0].partitions[0].offset, i);
         let deleted = &c.receive::<DeleteRecordsRequest>(2).topics[0].partitions[0];
@@ -279,12 +377,24 @@ fn an_idempotent_producer_is_deduplicated_also_after_a_restart() {
     let second = c.call(5, &InitProducerIdRequest { transactional_id: None, ..Default::default() });
     assert_eq!((first.error_code, first.producer_epoch), (0, 0));
     assert_ne!(first.producer_id, second.producer_id);
-    let refused = c.call(5, &InitProducerIdRequest { transactional_id: Some("x".into()), ..Default::default() });
+    let refused = c.call(
+        5,
+        &InitProducerIdRequest { transactional_id: Some("x".into()), ..Default::default() },
+    );
     assert_eq!(Code(refused.error_code), Code::TRANSACTIONAL_ID_AUTHORIZATION_FAILED);
     // A producer is forgotten by the age of its records, as in Kafka: these are new.
     let now = wellhead_base::env::Clock::wall_ms(&wellhead_base::env::SystemClock::default());
     let of = |sequence, values: &[&str]| {
-        batch_at(now, values, BuilderOptions { producer_id: first.producer_id, producer_epoch: 0, base_sequence: sequence, ..Default::default() })
+        batch_at(
+            now,
+            values,
+            BuilderOptions {
+                producer_id: first.producer_id,
+                producer_epoch: 0,
+                base_sequence: sequence,
+                ..Default::default()
+            },
+        )
     };
     assert_eq!(c.produce_with(9, "t", TopicId::ZERO, 0, -1, of(0, &["a", "b"])).base_offset, 0);
     assert_eq!(c.produce_with(9, "t", TopicId::ZERO, 0, -1, of(0, &["a", "b"])).base_offset, 0);
@@ -293,13 +403,22 @@ fn an_idempotent_producer_is_deduplicated_also_after_a_restart() {
     let mut c = node.client();
     assert_eq!(c.produce_with(9, "t", TopicId::ZERO, 0, -1, of(0, &["a", "b"])).base_offset, 0);
     assert_eq!(c.produce_with(9, "t", TopicId::ZERO, 0, -1, of(2, &["c"])).base_offset, 2);
-    assert_eq!(Code(c.produce_with(9, "t", TopicId::ZERO, 0, -1, of(9, &["z"])).error_code), Code::OUT_OF_ORDER_SEQUENCE_NUMBER);
+    assert_eq!(
+        Code(c.produce_with(9, "t", TopicId::ZERO, 0, -1, of(9, &["z"])).error_code),
+        Code::OUT_OF_ORDER_SEQUENCE_NUMBER
+    );
     let third = c.call(5, &InitProducerIdRequest { transactional_id: None, ..Default::default() });
     assert!(third.producer_id > second.producer_id, "no id is given out twice");
-    let topics = vec![describe_producers_request::TopicRequest { name: "t".into(), partition_indexes: vec![0] }];
+    let topics = vec![describe_producers_request::TopicRequest {
+        name: "t".into(),
+        partition_indexes: vec![0],
+    }];
     let described = c.call(0, &DescribeProducersRequest { topics });
     let p = &described.topics[0].partitions[0];
-    assert_eq!((p.error_code, p.active_producers.len(), p.active_producers[0].last_sequence), (0, 1, 2));
+    assert_eq!(
+        (p.error_code, p.active_producers.len(), p.active_producers[0].last_sequence),
+        (0, 1, 2)
+    );
 }
 
 #[test]
@@ -319,7 +438,13 @@ fn a_waiting_fetch_is_woken_by_the_append_and_not_by_its_deadline() {
     let begun = Instant::now();
     let r = reader.call(12, &request);
     assert!(begun.elapsed() >= Duration::from_millis(29));
-    assert_eq!((r.responses[0].partitions[0].high_watermark, records(r.responses[0].partitions[0].records.as_ref()).len()), (1, 0));
+    assert_eq!(
+        (
+            r.responses[0].partitions[0].high_watermark,
+            records(r.responses[0].partitions[0].records.as_ref()).len()
+        ),
+        (1, 0)
+    );
 }
 
 #[test]
@@ -329,14 +454,24 @@ fn fetch_sessions_answer_with_news_only() {
     c.create("t", 3, &[]);
     c.produce("t", 0, &["a"]);
     let full = c.call(12, &fetch_request(0, 0, &[("t", 0, 0), ("t", 1, 0), ("t", 2, 0)]));
-    assert_eq!((full.error_code, full.responses.iter().map(|t| t.partitions.len()).sum::<usize>()), (0, 3));
+    assert_eq!(
+        (full.error_code, full.responses.iter().map(|t| t.partitions.len()).sum::<usize>()),
+        (0, 3)
+    );
     let id = full.session_id;
     assert!(id > 0);
     let none = c.call(12, &fetch_request(id, 1, &[("t", 0, 1)]));
     assert_eq!((none.session_id, none.responses.len()), (id, 0));
     c.produce("t", 2, &["b"]);
     let news = c.call(12, &fetch_request(id, 2, &[]));
-    assert_eq!((news.responses.len(), news.responses[0].partitions.len(), news.responses[0].partitions[0].partition_index), (1, 1, 2));
+    assert_eq!(
+        (
+            news.responses.len(),
+            news.responses[0].partitions.len(),
+            news.responses[0].partitions[0].partition_index
+        ),
+        (1, 1, 2)
+    );
     let stale = c.call(12, &fetch_request(id, 2, &[]));
     assert_eq!(Code(stale.error_code), Code::INVALID_FETCH_SESSION_EPOCH);
     let unknown = c.call(12, &fetch_request(id ^ 1, 3, &[]));
@@ -354,7 +489,10 @@ fn fetch_errors_and_limits() {
     c.produce("t", 1, &[&large]);
     let code = |r: &FetchResponse| Code(r.responses[0].partitions[0].error_code);
     assert_eq!(code(&c.call(12, &fetch_request(0, -1, &[("t", 0, 3)]))), Code::OFFSET_OUT_OF_RANGE);
-    assert_eq!(code(&c.call(12, &fetch_request(0, -1, &[("t", 7, 0)]))), Code::UNKNOWN_TOPIC_OR_PART);
+    assert_eq!(
+        code(&c.call(12, &fetch_request(0, -1, &[("t", 7, 0)]))),
+        Code::UNKNOWN_TOPIC_OR_PART
+    );
     let mut epoch = fetch_request(0, -1, &[("t", 0, 0)]);
     epoch.topics[0].partitions[0].current_leader_epoch = 3;
     assert_eq!(code(&c.call(12, &epoch)), Code::UNKNOWN_LEADER_EPOCH);
@@ -362,7 +500,12 @@ fn fetch_errors_and_limits() {
     let mut small = fetch_request(0, -1, &[("t", 0, 0), ("t", 1, 0)]);
     small.max_bytes = 100;
     let r = c.call(12, &small);
-    let got: Vec<usize> = r.responses.iter().flat_map(|t| &t.partitions).map(|p| records(p.records.as_ref()).len()).collect();
+    let got: Vec<usize> = r
+        .responses
+        .iter()
+        .flat_map(|t| &t.partitions)
+        .map(|p| records(p.records.as_ref()).len())
+        .collect();
     assert_eq!(got, [1, 0]);
     let mut replica = fetch_request(0, -1, &[("t", 0, 0)]);
     replica.replica_id = 2;
@@ -393,11 +536,16 @@ fn special_times_of_list_offsets() {
 fn a_host_name_is_listened_on_at_all_its_addresses() {
     let node = Node::start(&[("listeners", "localhost:0")]);
     let addresses = node.broker.as_ref().unwrap().listen_addrs().to_vec();
-    assert!(addresses.iter().all(|a| a.ip().is_loopback() && a.port() == addresses[0].port()), "{addresses:?}");
+    assert!(
+        addresses.iter().all(|a| a.ip().is_loopback() && a.port() == addresses[0].port()),
+        "{addresses:?}"
+    );
     for a in addresses {
         let mut s = Socket(TcpStream::connect(a).unwrap());
         s.send(&encode_request(&DescribeClusterRequest::default(), 1, 1, None).unwrap());
-        let r = decode_response::<DescribeClusterResponse>(&s.receive().expect("an answer"), 1).unwrap().1;
+        let r = decode_response::<DescribeClusterResponse>(&s.receive().expect("an answer"), 1)
+            .unwrap()
+            .1;
         assert_eq!(
             (r.brokers[0].host.clone(), r.brokers[0].port),
             (a.ip().to_string(), i32::from(a.port())),
@@ -434,7 +582,8 @@ fn a_second_broker_on_the_directory_or_port_is_told_why_not() {
     assert!(e.message().contains("in use"), "{e}");
     let port = node.broker.as_ref().unwrap().listen_addrs()[0].to_string();
     let other = tempfile::tempdir().unwrap();
-    let e = Broker::open(other.path(), &[("listeners".into(), port.clone())]).expect_err("the port is taken");
+    let e = Broker::open(other.path(), &[("listeners".into(), port.clone())])
+        .expect_err("the port is taken");
     assert!(e.message().contains(&port) && e.message().contains("in use"), "{e}");
     // And the directory and the name were left in order, at once.
     Broker::open(other.path(), &[]).expect("opening").close().expect("closing");
@@ -447,7 +596,10 @@ fn a_closed_broker_has_given_up_its_name_and_port() {
     let port = node.broker.as_ref().unwrap().listen_addrs()[0].to_string();
     for round in 0..50 {
         node.broker.take().unwrap().close().expect("closing");
-        node.broker = Some(Broker::open(node.dir.path(), &[("listeners".into(), port.clone())]).unwrap_or_else(|e| panic!("round {round}: {e}")));
+        node.broker = Some(
+            Broker::open(node.dir.path(), &[("listeners".into(), port.clone())])
+                .unwrap_or_else(|e| panic!("round {round}: {e}")),
+        );
     }
 }
 
@@ -460,34 +612,65 @@ fn unknown_versions_and_apis_are_answered_as_kafka_does() {
     let answer = s.receive().expect("an answer");
     let (id, r) = decode_response::<ApiVersionsResponse>(&answer, 0).expect("version 0");
     assert_eq!((id, Code(r.error_code)), (7, Code::UNSUPPORTED_VERSION));
-    let advertised: Vec<_> = r.api_keys.iter().map(|a| (a.api_key, a.min_version, a.max_version)).collect();
+    let advertised: Vec<_> =
+        r.api_keys.iter().map(|a| (a.api_key, a.min_version, a.max_version)).collect();
     assert!(advertised.contains(&(0, 0, 13)) && advertised.contains(&(1, 4, 18)));
     // The connection goes on, until something that is not known at all.
-    s.send(&encode_request(&ApiVersionsRequest { client_software_name: "x".into(), client_software_version: "1".into() }, 3, 8, None).unwrap());
-    assert_eq!(s.receive().map(|f| decode_response::<ApiVersionsResponse>(&f, 3).unwrap().1.error_code), Some(0));
-    for bad in [[0, 99, 0, 0, 0, 0, 0, 1, 255, 255], [0, 3, 0, 99, 0, 0, 0, 1, 255, 255], [0, 0, 0, 1, 0, 0, 0, 1, 255, 255]] {
+    s.send(
+        &encode_request(
+            &ApiVersionsRequest {
+                client_software_name: "x".into(),
+                client_software_version: "1".into(),
+            },
+            3,
+            8,
+            None,
+        )
+        .unwrap(),
+    );
+    assert_eq!(
+        s.receive().map(|f| decode_response::<ApiVersionsResponse>(&f, 3).unwrap().1.error_code),
+        Some(0)
+    );
+    for bad in [
+        [0, 99, 0, 0, 0, 0, 0, 1, 255, 255],
+        [0, 3, 0, 99, 0, 0, 0, 1, 255, 255],
+        [0, 0, 0, 1, 0, 0, 0, 1, 255, 255],
+    ] {
         let mut s = node.socket();
         s.send(&bad);
         assert!(s.receive().is_none(), "{bad:?}");
     }
 }
 
-/// Kafka's golden requests, and the same with bytes changed: each is answered or its connection closed, and the node lives.
+/// Kafka's golden requests, and the same with bytes changed: each is answered or its connection
+/// closed, and the node lives.
 #[test]
 fn golden_requests_whole_and_damaged_never_hurt_the_node() {
-    let folder = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/vectors/wire/protocol");
+    let folder =
+        std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/vectors/wire/protocol");
     let node = Node::start(&[("listeners", "127.0.0.1:0"), ("auto.create.topics.enable", "false")]);
     let seed = 5;
     println!("seed {seed}");
     let mut rng = wellhead_base::env::Rng::seeded(seed);
-    let served: Vec<ApiKey> = wellhead_broker::api::TABLE.iter().filter(|r| r.who == Who::Anybody).map(|r| r.key).collect();
+    let served: Vec<ApiKey> = wellhead_broker::api::TABLE
+        .iter()
+        .filter(|r| r.who == Who::Anybody)
+        .map(|r| r.key)
+        .collect();
     let mut tried = 0;
     for api in APIS.iter().filter(|a| served.contains(&a.key)) {
         // These wait for others, or for records.
-        let slow = matches!(api.key, ApiKey::Fetch | ApiKey::JoinGroup | ApiKey::SyncGroup | ApiKey::Produce);
-        let text = std::fs::read_to_string(folder.join(format!("{}Request.jsonl", api.name))).expect("vectors");
+        let slow = matches!(
+            api.key,
+            ApiKey::Fetch | ApiKey::JoinGroup | ApiKey::SyncGroup | ApiKey::Produce
+        );
+        let text = std::fs::read_to_string(folder.join(format!("{}Request.jsonl", api.name)))
+            .expect("vectors");
         for line in text.lines() {
-            let Some((version, hex)) = version_and_hex(line) else { panic!("a vector without version or hex: {line}") };
+            let Some((version, hex)) = version_and_hex(line) else {
+                panic!("a vector without version or hex: {line}")
+            };
             if !api.serves(version) {
                 continue;
             }
@@ -498,7 +681,9 @@ fn golden_requests_whole_and_damaged_never_hurt_the_node() {
             if version >= api.request_flexible {
                 head.push(0);
             }
-            let body: Vec<u8> = (0..hex.len() / 2).map(|i| u8::from_str_radix(&hex[2 * i..2 * i + 2], 16).expect("hex")).collect();
+            let body: Vec<u8> = (0..hex.len() / 2)
+                .map(|i| u8::from_str_radix(&hex[2 * i..2 * i + 2], 16).expect("hex"))
+                .collect();
             for damage in 0..4 {
                 let mut frame = [&head[..], &body].concat();
                 if damage > 0 && !body.is_empty() {
@@ -513,7 +698,9 @@ fn golden_requests_whole_and_damaged_never_hurt_the_node() {
                 s.send(&frame);
                 let answer = s.receive();
                 if damage == 0 && !slow {
-                    let answer = answer.unwrap_or_else(|| panic!("{} v{version} was not answered: {hex}", api.name));
+                    let answer = answer.unwrap_or_else(|| {
+                        panic!("{} v{version} was not answered: {hex}", api.name)
+                    });
                     assert_eq!(answer[..4], 4242i32.to_be_bytes(), "{} v{version}", api.name);
                 }
             }

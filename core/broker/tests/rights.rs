@@ -7,9 +7,11 @@ use wellhead_wire::headers::encode_request_header;
 use wellhead_wire::{ApiKey, Writer};
 
 /// What a client says before it has logged in.
-const BEFORE_LOGIN: [ApiKey; 3] = [ApiKey::SaslHandshake, ApiKey::ApiVersions, ApiKey::SaslAuthenticate];
+const BEFORE_LOGIN: [ApiKey; 3] =
+    [ApiKey::SaslHandshake, ApiKey::ApiVersions, ApiKey::SaslAuthenticate];
 /// What asks for a token that one has, or names the nodes of the cluster.
-const NO_RIGHT: [ApiKey; 3] = [ApiKey::RenewDelegationToken, ApiKey::ExpireDelegationToken, ApiKey::DescribeCluster];
+const NO_RIGHT: [ApiKey; 3] =
+    [ApiKey::RenewDelegationToken, ApiKey::ExpireDelegationToken, ApiKey::DescribeCluster];
 
 #[test]
 fn what_needs_no_right_stands_here() {
@@ -23,14 +25,19 @@ fn what_needs_no_right_stands_here() {
 #[test]
 fn who_has_not_logged_in_gets_no_answer() {
     let dir = tempfile::tempdir().expect("a directory");
-    let broker = Broker::start(dir.path(), [("listeners", "SASL_PLAINTEXT://127.0.0.1:0")]).expect("a broker");
+    let broker = Broker::start(dir.path(), [("listeners", "SASL_PLAINTEXT://127.0.0.1:0")])
+        .expect("a broker");
     let at = broker.listen_addrs()[0];
     runtime().expect("a runtime").block_on(async {
         for row in TABLE.iter().filter(|r| !BEFORE_LOGIN.contains(&r.key)) {
             let (host, port) = (at.ip().to_string(), at.port());
-            let stranger = Connection::connect(&Address::Tcp { host, port }, &ConnectOptions::default()).await.expect("connecting");
+            let stranger =
+                Connection::connect(&Address::Tcp { host, port }, &ConnectOptions::default())
+                    .await
+                    .expect("connecting");
             let mut w = Writer::new();
-            encode_request_header(&mut w, row.key as i16, row.key.api().max, 1, Some("stranger")).expect("a header");
+            encode_request_header(&mut w, row.key as i16, row.key.api().max, 1, Some("stranger"))
+                .expect("a header");
             let said = stranger.call(vec![w.into_bytes()]).await;
             assert!(matches!(said, Err(NetError::Closed)), "{:?}: {said:?}", row.key);
         }

@@ -1,8 +1,10 @@
-//! What an operator's tools ask over HTTP: `/metrics` in the OpenMetrics text format that Prometheus reads, `/healthz`, `/readyz`.
+//! What an operator's tools ask over HTTP: `/metrics` in the OpenMetrics text format that
+//! Prometheus reads, `/healthz`, `/readyz`.
 //!
 //! Owns: the paths. Does not own: connections (`http`), what the page says (`page`, `text`).
 //!
-//! Nothing can be changed through it, and nothing secret is on its pages; names of topics and groups are.
+//! Nothing can be changed through it, and nothing secret is on its pages; names of topics and
+//! groups are.
 
 mod page;
 mod text;
@@ -23,23 +25,40 @@ use wellhead_base::Result;
 
 /// Connections at once; more wait to be accepted.
 const CONNECTIONS_MAX: usize = 32;
-/// A request's head must come within this, and a connection ends after `CONNECTION` whatever it does.
+/// A request's head must come within this, and a connection ends after `CONNECTION` whatever it
+/// does.
 const HEAD: Duration = Duration::from_secs(10);
 const CONNECTION: Duration = Duration::from_secs(300);
 
-/// Binds the listener's first address and answers on it until the task is aborted, its connections with it.
-pub fn listen(node: &Arc<Node>, listener: &Listener, connections: watch::Receiver<usize>) -> Result<(SocketAddr, JoinHandle<()>)> {
+/// Binds the listener's first address and answers on it until the task is aborted, its connections
+/// with it.
+pub fn listen(
+    node: &Arc<Node>,
+    listener: &Listener,
+    connections: watch::Receiver<usize>,
+) -> Result<(SocketAddr, JoinHandle<()>)> {
     let of = node.clone();
     let answer = move |request: Request<Incoming>| -> http::Answering {
         let (node, connections) = (of.clone(), *connections.borrow());
         Box::pin(async move { answer(&node, &request, connections).await })
     };
     let tls = node.certificate_of(listener);
-    let door = Door { what: "/metrics", connections_max: CONNECTIONS_MAX, head: HEAD, connection: CONNECTION, tls, answer: Box::new(answer) };
+    let door = Door {
+        what: "/metrics",
+        connections_max: CONNECTIONS_MAX,
+        head: HEAD,
+        connection: CONNECTION,
+        tls,
+        answer: Box::new(answer),
+    };
     http::listen(&node.runtime, listener, door)
 }
 
-async fn answer(node: &Arc<Node>, request: &Request<Incoming>, connections: usize) -> Response<Full<Bytes>> {
+async fn answer(
+    node: &Arc<Node>,
+    request: &Request<Incoming>,
+    connections: usize,
+) -> Response<Full<Bytes>> {
     if request.method() != Method::GET && request.method() != Method::HEAD {
         let mut response = plain(StatusCode::METHOD_NOT_ALLOWED, "Only GET is answered here.\n");
         response.headers_mut().insert(ALLOW, HeaderValue::from_static("GET, HEAD"));
@@ -47,16 +66,26 @@ async fn answer(node: &Arc<Node>, request: &Request<Incoming>, connections: usiz
     }
     match request.uri().path() {
         "/metrics" => {
-            let by_topic = request.uri().query().is_some_and(|q| q.split('&').any(|p| p == "by=topic"));
+            let by_topic =
+                request.uri().query().is_some_and(|q| q.split('&').any(|p| p == "by=topic"));
             let page = page::gather(node, connections, by_topic).await;
             match text::write(page) {
-                Ok(text) => with_type(StatusCode::OK, text, "application/openmetrics-text; version=1.0.0; charset=utf-8"),
-                Err(_) => plain(StatusCode::INTERNAL_SERVER_ERROR, "The page could not be written.\n"),
+                Ok(text) => with_type(
+                    StatusCode::OK,
+                    text,
+                    "application/openmetrics-text; version=1.0.0; charset=utf-8",
+                ),
+                Err(_) => {
+                    plain(StatusCode::INTERNAL_SERVER_ERROR, "The page could not be written.\n")
+                }
             }
         }
         "/healthz" => state(health(node)),
         "/readyz" => state(health(node).and_then(|()| ready(node))),
-        "/" => plain(StatusCode::OK, "Wellhead. /metrics (?by=topic leaves the partitions out), /healthz, /readyz\n"),
+        "/" => plain(
+            StatusCode::OK,
+            "Wellhead. /metrics (?by=topic leaves the partitions out), /healthz, /readyz\n",
+        ),
         _ => plain(StatusCode::NOT_FOUND, "There are /metrics, /healthz and /readyz.\n"),
     }
 }
@@ -78,7 +107,9 @@ fn ready(node: &Node) -> Result<(), String> {
         return Err(full);
     }
     if node.recovering() {
-        return Err("partitions are still being recovered after an unclean stop; those that are asked for come first".into());
+        return Err("partitions are still being recovered after an unclean stop; those that are \
+                    asked for come first"
+            .into());
     }
     Ok(())
 }

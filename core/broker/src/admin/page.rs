@@ -1,4 +1,5 @@
-//! What a node is like at one moment, as plain values. Owns: where each figure comes from. Does not own: how it is written (`text`).
+//! What a node is like at one moment, as plain values. Owns: where each figure comes from. Does not
+//! own: how it is written (`text`).
 
 use crate::node::Node;
 use crate::partitions::Partition;
@@ -20,8 +21,8 @@ pub struct Page {
     pub commits: Durations,
     pub online: bool,
     pub recovering: bool,
-    /// Bytes of the data directory's file system, and how many of them may be used; None where it does not say. Of several, the one with
-    /// the least room.
+    /// Bytes of the data directory's file system, and how many of them may be used; None where it
+    /// does not say. Of several, the one with the least room.
     pub disk: Option<(u64, u64)>,
     pub topics: Vec<TopicFigures>,
     pub groups: Vec<GroupFigures>,
@@ -64,7 +65,8 @@ pub struct Lag {
     pub topic: Arc<str>,
     pub partition: i32,
     pub records: i64,
-    /// The age of the batch that has the first record not read yet, by its earliest record; 0 where all is read.
+    /// The age of the batch that has the first record not read yet, by its earliest record; 0 where
+    /// all is read.
     pub seconds: f64,
 }
 
@@ -76,7 +78,8 @@ pub struct Process {
     pub open_files: Option<u64>,
 }
 
-/// Reads all of it. Partitions that were not used since the start are opened for it; what blocks on the disk runs where it may.
+/// Reads all of it. Partitions that were not used since the start are opened for it; what blocks on
+/// the disk runs where it may.
 pub async fn gather(node: &Arc<Node>, connections: usize, by_topic: bool) -> Page {
     let groups = node.coordinator.read_all(|groups, _| groups_of(groups)).await.unwrap_or_default();
     let of = node.clone();
@@ -85,7 +88,12 @@ pub async fn gather(node: &Arc<Node>, connections: usize, by_topic: bool) -> Pag
         let topics: Vec<TopicFigures> = image.topics().map(|t| topic(&of, t)).collect();
         drop(image);
         let groups = groups.into_iter().flatten().map(|g| lags(&of, g)).collect();
-        (topics, groups, process(), of.dirs.all().iter().filter_map(|d| disk(&d.path)).min_by_key(|d| d.1))
+        (
+            topics,
+            groups,
+            process(),
+            of.dirs.all().iter().filter_map(|d| disk(&d.path)).min_by_key(|d| d.1),
+        )
     });
     let (topics, groups, process, disk) = gathered.await.unwrap_or_default();
     Page {
@@ -108,11 +116,20 @@ fn topic(node: &Node, topic: &Topic) -> TopicFigures {
     let mut durability = "";
     let mut partitions = Vec::with_capacity(topic.partitions.len());
     for partition in 0..topic.partitions.len() as i32 {
-        if node.member() && topic.partitions.get(partition as usize).is_none_or(|p| !p.replicas.contains(&node.node_id())) {
+        if node.member()
+            && topic
+                .partitions
+                .get(partition as usize)
+                .is_none_or(|p| !p.replicas.contains(&node.node_id()))
+        {
             continue;
         }
         let Ok(p) = node.partition(&topic.name, partition) else {
-            partitions.push(PartitionFigures { partition, offline: true, ..PartitionFigures::default() });
+            partitions.push(PartitionFigures {
+                partition,
+                offline: true,
+                ..PartitionFigures::default()
+            });
             continue;
         };
         durability = match p.log.config().durability {
@@ -166,13 +183,17 @@ fn lags(node: &Node, group: GroupRead) -> GroupFigures {
     let now_ms = node.clock.wall_ms();
     let mut found: HashMap<(Arc<str>, i32), Option<Arc<Partition>>> = HashMap::new();
     let lags = group.offsets.into_iter().filter_map(|(topic, partition, offset)| {
-        let p = found.entry((topic.clone(), partition)).or_insert_with(|| node.partition(&topic, partition).ok()).clone()?;
+        let p = found
+            .entry((topic.clone(), partition))
+            .or_insert_with(|| node.partition(&topic, partition).ok())
+            .clone()?;
         let o = p.log.offsets().ok()?;
         // A committed offset may lie before the log's start, which is where its readers go on.
         let next = offset.max(o.log_start);
         let records = (o.high_watermark - next).max(0);
         let age = |t: i64| now_ms.saturating_sub(t).max(0) as f64 / 1000.0;
-        let seconds = if records == 0 { 0.0 } else { p.log.time_at(next).ok().flatten().map_or(0.0, age) };
+        let seconds =
+            if records == 0 { 0.0 } else { p.log.time_at(next).ok().flatten().map_or(0.0, age) };
         Some(Lag { topic, partition, records, seconds })
     });
     let lags = lags.collect();
@@ -192,8 +213,24 @@ fn process() -> Process {
         // The name in brackets may have anything in it.
         let fields: Vec<&str> = stat.rsplit_once(')')?.1.split_whitespace().collect();
         let ticks = |i: usize| fields.get(i)?.parse::<u64>().ok();
-        Some((ticks(11)? + ticks(12)?) as f64 / rustix::param::clock_ticks_per_second().max(1) as f64)
+        Some(
+            (ticks(11)? + ticks(12)?) as f64
+                / rustix::param::clock_ticks_per_second().max(1) as f64,
+        )
     };
-    let resident = || Some(read("statm")?.split_whitespace().nth(1)?.parse::<u64>().ok()?.saturating_mul(rustix::param::page_size() as u64));
-    Process { resident_bytes: resident(), cpu_seconds: cpu(), open_files: std::fs::read_dir("/proc/self/fd").ok().map(|d| d.count() as u64) }
+    let resident = || {
+        Some(
+            read("statm")?
+                .split_whitespace()
+                .nth(1)?
+                .parse::<u64>()
+                .ok()?
+                .saturating_mul(rustix::param::page_size() as u64),
+        )
+    };
+    Process {
+        resident_bytes: resident(),
+        cpu_seconds: cpu(),
+        open_files: std::fs::read_dir("/proc/self/fd").ok().map(|d| d.count() as u64),
+    }
 }

@@ -1,5 +1,5 @@
-//! DescribeAcls, CreateAcls, DeleteAcls. Where nobody says who he is, entries about users would mean
-//! nothing: then this node says that it has no authorizer, as a Kafka without one does.
+//! DescribeAcls, CreateAcls, DeleteAcls. Where nobody says who he is, entries about users would
+//! mean nothing: then this node says that it has no authorizer, as a Kafka without one does.
 
 use super::codes::{code_and_message, wire_code, words};
 use super::request::{Body, RequestContext};
@@ -12,10 +12,13 @@ use wellhead_net::Answer;
 use wellhead_wire::DecodeError;
 use wellhead_wire::messages::create_acls_request::AclCreation;
 use wellhead_wire::messages::create_acls_response::AclCreationResult;
-use wellhead_wire::messages::delete_acls_response::{DeleteAclsFilterResult, DeleteAclsMatchingAcl};
+use wellhead_wire::messages::delete_acls_response::{
+    DeleteAclsFilterResult, DeleteAclsMatchingAcl,
+};
 use wellhead_wire::messages::describe_acls_response::{AclDescription, DescribeAclsResource};
 use wellhead_wire::messages::{
-    CreateAclsRequest, CreateAclsResponse, DeleteAclsRequest, DeleteAclsResponse, DescribeAclsRequest, DescribeAclsResponse,
+    CreateAclsRequest, CreateAclsResponse, DeleteAclsRequest, DeleteAclsResponse,
+    DescribeAclsRequest, DescribeAclsResponse,
 };
 
 /// Kafka's number of "any" in a filter, and of a pattern that speaks of the filter's name.
@@ -25,8 +28,8 @@ const MATCH: i8 = 2;
 /// Whether the client may ask at all.
 fn allowed(node: &Node, context: &RequestContext, operation: Operation) -> Result<(), Error> {
     if node.config.authorizer.knows_nobody(&node.metadata, &node.config.doors) {
-        let why = "No Authorizer is configured: nobody says who he is here. A listener with logins or certificates (SASL_SSL), or \
-                   authorizer.class.name, changes that.";
+        let why = "No Authorizer is configured: nobody says who he is here. A listener with logins \
+                   or certificates (SASL_SSL), or authorizer.class.name, changes that.";
         return Err(Error::new(Code::SECURITY_DISABLED, why));
     }
     context.rights(node).cluster(operation).map_err(|code| Error::new(code, words(code)))
@@ -36,7 +39,9 @@ fn allowed(node: &Node, context: &RequestContext, operation: Operation) -> Resul
 fn one<T>(id: i8, of: impl Fn(i8) -> Option<T>, what: &str) -> Result<Option<T>, Error> {
     match id {
         ANY => Ok(None),
-        id => of(id).map(Some).ok_or_else(|| Error::new(Code::INVALID_REQUEST, format!("The filter has an unknown {what}: {id}"))),
+        id => of(id).map(Some).ok_or_else(|| {
+            Error::new(Code::INVALID_REQUEST, format!("The filter has an unknown {what}: {id}"))
+        }),
     }
 }
 
@@ -65,18 +70,35 @@ fn filter(
     })
 }
 
-pub(super) fn describe(node: &Arc<Node>, context: RequestContext, body: Body) -> Result<Answer, DecodeError> {
+pub(super) fn describe(
+    node: &Arc<Node>,
+    context: RequestContext,
+    body: Body,
+) -> Result<Answer, DecodeError> {
     let r: DescribeAclsRequest = body.decode(&context)?;
     // Before version 1 there were literal names alone.
-    let pattern = if context.version() == 0 { Pattern::Literal as i8 } else { r.pattern_type_filter };
+    let pattern =
+        if context.version() == 0 { Pattern::Literal as i8 } else { r.pattern_type_filter };
     let wanted = allowed(node, &context, Operation::Describe).and_then(|()| {
-        filter(r.resource_type_filter, r.resource_name_filter, pattern, r.principal_filter, r.host_filter, r.operation, r.permission_type)
+        filter(
+            r.resource_type_filter,
+            r.resource_name_filter,
+            pattern,
+            r.principal_filter,
+            r.host_filter,
+            r.operation,
+            r.permission_type,
+        )
     });
     let wanted = match wanted {
         Ok(wanted) => wanted,
         Err(e) => {
             let (error_code, error_message) = code_and_message(&Err(e));
-            return Ok(context.answer(&DescribeAclsResponse { error_code, error_message, ..DescribeAclsResponse::default() }));
+            return Ok(context.answer(&DescribeAclsResponse {
+                error_code,
+                error_message,
+                ..DescribeAclsResponse::default()
+            }));
         }
     };
     let mut resources: BTreeMap<(Kind, String, Pattern), Vec<AclDescription>> = BTreeMap::new();
@@ -89,17 +111,23 @@ pub(super) fn describe(node: &Arc<Node>, context: RequestContext, body: Body) ->
         };
         resources.entry((a.kind, a.name.clone(), a.pattern)).or_default().push(told);
     }
-    let resources = resources.into_iter().map(|((kind, resource_name, pattern), acls)| DescribeAclsResource {
-        resource_type: kind as i8,
-        resource_name,
-        pattern_type: pattern as i8,
-        acls,
-    });
-    Ok(context.answer(&DescribeAclsResponse { error_message: None, resources: resources.collect(), ..DescribeAclsResponse::default() }))
+    let resources =
+        resources.into_iter().map(|((kind, resource_name, pattern), acls)| DescribeAclsResource {
+            resource_type: kind as i8,
+            resource_name,
+            pattern_type: pattern as i8,
+            acls,
+        });
+    Ok(context.answer(&DescribeAclsResponse {
+        error_message: None,
+        resources: resources.collect(),
+        ..DescribeAclsResponse::default()
+    }))
 }
 
 fn wanted(c: AclCreation, version: i16) -> Result<Acl, Error> {
-    let bad = |what: &str, id: i8| Error::new(Code::INVALID_REQUEST, format!("Invalid {what} {id}"));
+    let bad =
+        |what: &str, id: i8| Error::new(Code::INVALID_REQUEST, format!("Invalid {what} {id}"));
     let pattern = if version == 0 { Pattern::Literal as i8 } else { c.resource_pattern_type };
     Ok(Acl {
         kind: Kind::of_id(c.resource_type).ok_or_else(|| bad("resourceType", c.resource_type))?,
@@ -108,11 +136,16 @@ fn wanted(c: AclCreation, version: i16) -> Result<Acl, Error> {
         principal: c.principal,
         host: c.host,
         operation: Operation::of_id(c.operation).ok_or_else(|| bad("operation", c.operation))?,
-        permission: Permission::of_id(c.permission_type).ok_or_else(|| bad("permissionType", c.permission_type))?,
+        permission: Permission::of_id(c.permission_type)
+            .ok_or_else(|| bad("permissionType", c.permission_type))?,
     })
 }
 
-pub(super) fn create(node: &Arc<Node>, context: RequestContext, body: Body) -> Result<Answer, DecodeError> {
+pub(super) fn create(
+    node: &Arc<Node>,
+    context: RequestContext,
+    body: Body,
+) -> Result<Answer, DecodeError> {
     let request: CreateAclsRequest = body.decode(&context)?;
     let result = |r: &Result<(), Error>| {
         let (error_code, error_message) = code_and_message(r);
@@ -134,7 +167,11 @@ pub(super) fn create(node: &Arc<Node>, context: RequestContext, body: Body) -> R
     }))
 }
 
-pub(super) fn delete(node: &Arc<Node>, context: RequestContext, body: Body) -> Result<Answer, DecodeError> {
+pub(super) fn delete(
+    node: &Arc<Node>,
+    context: RequestContext,
+    body: Body,
+) -> Result<Answer, DecodeError> {
     let request: DeleteAclsRequest = body.decode(&context)?;
     let refused = |e: &Error| DeleteAclsFilterResult {
         error_code: wire_code(e).get(),
@@ -151,7 +188,15 @@ pub(super) fn delete(node: &Arc<Node>, context: RequestContext, body: Body) -> R
         .into_iter()
         .map(|f| {
             let pattern = if literal { Pattern::Literal as i8 } else { f.pattern_type_filter };
-            filter(f.resource_type_filter, f.resource_name_filter, pattern, f.principal_filter, f.host_filter, f.operation, f.permission_type)
+            filter(
+                f.resource_type_filter,
+                f.resource_name_filter,
+                pattern,
+                f.principal_filter,
+                f.host_filter,
+                f.operation,
+                f.permission_type,
+            )
         })
         .collect();
     let node = node.clone();

@@ -1,5 +1,5 @@
-//! AllocateProducerIds: a broker gets the next block of producer ids, which it gives out one by one.
-//! Answered by the controller, for nodes alone.
+//! AllocateProducerIds: a broker gets the next block of producer ids, which it gives out one by
+//! one. Answered by the controller, for nodes alone.
 
 use super::codes::wire_code;
 use super::request::{Body, RequestContext};
@@ -11,7 +11,11 @@ use wellhead_net::Answer;
 use wellhead_wire::DecodeError;
 use wellhead_wire::messages::{AllocateProducerIdsRequest, AllocateProducerIdsResponse};
 
-pub(super) fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> Result<Answer, DecodeError> {
+pub(super) fn handle(
+    node: &Arc<Node>,
+    context: RequestContext,
+    body: Body,
+) -> Result<Answer, DecodeError> {
     let request: AllocateProducerIdsRequest = body.decode(&context)?;
     let sender = (request.broker_id, request.broker_epoch);
     let cluster = match Cluster::for_node(node, &context.peer, sender.0) {
@@ -19,16 +23,24 @@ pub(super) fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> R
         Err(e) => return Ok(context.answer(&response(Err(e)))),
     };
     Ok(context.later(async move {
-        let done = cluster.decide(move |controller, _, image, _| controller.allocate_producer_ids(image, sender)).await;
+        let done = cluster
+            .decide(move |controller, _, image, _| controller.allocate_producer_ids(image, sender))
+            .await;
         response(done.and_then(|r| r))
     }))
 }
 
 fn response(done: Result<(i64, i64), Error>) -> AllocateProducerIdsResponse {
     match done {
-        Ok((producer_id_start, len)) => {
-            AllocateProducerIdsResponse { throttle_time_ms: 0, error_code: 0, producer_id_start, producer_id_len: len as i32 }
-        }
-        Err(e) => AllocateProducerIdsResponse { error_code: wire_code(&e).get(), ..AllocateProducerIdsResponse::default() },
+        Ok((producer_id_start, len)) => AllocateProducerIdsResponse {
+            throttle_time_ms: 0,
+            error_code: 0,
+            producer_id_start,
+            producer_id_len: len as i32,
+        },
+        Err(e) => AllocateProducerIdsResponse {
+            error_code: wire_code(&e).get(),
+            ..AllocateProducerIdsResponse::default()
+        },
     }
 }

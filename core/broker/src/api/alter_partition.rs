@@ -10,14 +10,20 @@ use wellhead_base::{Error, Result, TopicId};
 use wellhead_net::Answer;
 use wellhead_state::controller::{AlterPartition, Altered};
 use wellhead_wire::DecodeError;
-use wellhead_wire::messages::alter_partition_request::{PartitionData as Asked, TopicData as AskedTopic};
+use wellhead_wire::messages::alter_partition_request::{
+    PartitionData as Asked, TopicData as AskedTopic,
+};
 use wellhead_wire::messages::alter_partition_response::{PartitionData, TopicData};
 use wellhead_wire::messages::{AlterPartitionRequest, AlterPartitionResponse};
 
 /// From this version on the members come with their broker epochs.
 const VERSION_WITH_EPOCHS: i16 = 3;
 
-pub(super) fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> Result<Answer, DecodeError> {
+pub(super) fn handle(
+    node: &Arc<Node>,
+    context: RequestContext,
+    body: Body,
+) -> Result<Answer, DecodeError> {
     let request: AlterPartitionRequest = body.decode(&context)?;
     let sender = (request.broker_id, request.broker_epoch);
     let cluster = match Cluster::for_node(node, &context.peer, sender.0) {
@@ -25,9 +31,17 @@ pub(super) fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> R
         Err(e) => return Ok(context.answer(&refused(&e))),
     };
     let with_epochs = context.version() >= VERSION_WITH_EPOCHS;
-    let asked = request.topics.iter().flat_map(|t| t.partitions.iter().map(|p| asked(t.topic_id, p, with_epochs))).collect::<Vec<_>>();
+    let asked = request
+        .topics
+        .iter()
+        .flat_map(|t| t.partitions.iter().map(|p| asked(t.topic_id, p, with_epochs)))
+        .collect::<Vec<_>>();
     Ok(context.later(async move {
-        let done = cluster.decide(move |controller, _, image, _| controller.alter_partitions(image, sender, &asked)).await;
+        let done = cluster
+            .decide(move |controller, _, image, _| {
+                controller.alter_partitions(image, sender, &asked)
+            })
+            .await;
         match done.and_then(|r| r) {
             Ok(results) => response(&request.topics, results),
             Err(e) => refused(&e),
@@ -42,17 +56,33 @@ fn asked(topic: TopicId, p: &Asked, with_epochs: bool) -> AlterPartition {
         p.new_isr.iter().map(|b| (*b, -1)).collect()
     };
     let recovering = p.leader_recovery_state == 1;
-    AlterPartition { topic, partition: p.partition_index, leader_epoch: p.leader_epoch, partition_epoch: p.partition_epoch, isr, recovering }
+    AlterPartition {
+        topic,
+        partition: p.partition_index,
+        leader_epoch: p.leader_epoch,
+        partition_epoch: p.partition_epoch,
+        isr,
+        recovering,
+    }
 }
 
 /// `results` are those of the request's partitions, in order.
 fn response(topics: &[AskedTopic], results: Vec<Result<Altered, Error>>) -> AlterPartitionResponse {
     let mut results = results.into_iter();
     let of = |t: &AskedTopic| {
-        let partitions = t.partitions.iter().zip(results.by_ref()).map(|(p, r)| answer(p.partition_index, r)).collect();
+        let partitions = t
+            .partitions
+            .iter()
+            .zip(results.by_ref())
+            .map(|(p, r)| answer(p.partition_index, r))
+            .collect();
         TopicData { topic_id: t.topic_id, partitions }
     };
-    AlterPartitionResponse { throttle_time_ms: 0, error_code: 0, topics: topics.iter().map(of).collect() }
+    AlterPartitionResponse {
+        throttle_time_ms: 0,
+        error_code: 0,
+        topics: topics.iter().map(of).collect(),
+    }
 }
 
 fn refused(e: &Error) -> AlterPartitionResponse {
@@ -70,6 +100,10 @@ fn answer(partition_index: i32, result: Result<Altered, Error>) -> PartitionData
             leader_recovery_state: i8::from(a.recovering),
             partition_epoch: a.partition_epoch,
         },
-        Err(e) => PartitionData { partition_index, error_code: wire_code(&e).get(), ..PartitionData::default() },
+        Err(e) => PartitionData {
+            partition_index,
+            error_code: wire_code(&e).get(),
+            ..PartitionData::default()
+        },
     }
 }

@@ -1,5 +1,5 @@
-//! AlterPartitionReassignments: partitions get other replicas. With one node a partition can only be
-//! assigned to what holds it; in a cluster the controller begins the move.
+//! AlterPartitionReassignments: partitions get other replicas. With one node a partition can only
+//! be assigned to what holds it; in a cluster the controller begins the move.
 
 use super::codes::{code_and_message, wire_code, words};
 use super::request::{Body, RequestContext};
@@ -10,11 +10,21 @@ use wellhead_base::{Error, Result};
 use wellhead_net::Answer;
 use wellhead_state::controller::Move;
 use wellhead_wire::DecodeError;
-use wellhead_wire::messages::alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
-use wellhead_wire::messages::alter_partition_reassignments_response::{ReassignablePartitionResponse, ReassignableTopicResponse};
-use wellhead_wire::messages::{AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse};
+use wellhead_wire::messages::alter_partition_reassignments_request::{
+    ReassignablePartition, ReassignableTopic,
+};
+use wellhead_wire::messages::alter_partition_reassignments_response::{
+    ReassignablePartitionResponse, ReassignableTopicResponse,
+};
+use wellhead_wire::messages::{
+    AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse,
+};
 
-pub(super) fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> Result<Answer, DecodeError> {
+pub(super) fn handle(
+    node: &Arc<Node>,
+    context: RequestContext,
+    body: Body,
+) -> Result<Answer, DecodeError> {
     let request: AlterPartitionReassignmentsRequest = body.decode(&context)?;
     let factor_may_change = request.allow_replication_factor_change;
     if let Err(code) = context.rights(node).cluster(Operation::Alter) {
@@ -27,13 +37,21 @@ pub(super) fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> R
     }
     let Some(cluster) = node.cluster().cloned() else {
         let image = node.metadata.image();
-        let results = moves(&request.topics).iter().map(|m| image.reassign(&m.topic, m.partition, m.replicas.as_deref())).collect();
+        let results = moves(&request.topics)
+            .iter()
+            .map(|m| image.reassign(&m.topic, m.partition, m.replicas.as_deref()))
+            .collect();
         drop(image);
         return Ok(context.answer(&response(request, results)));
     };
     Ok(context.alone(async move {
         let moves = moves(&request.topics);
-        match cluster.decide(move |controller, _, image, _| controller.reassign(image, &moves, !factor_may_change)).await {
+        match cluster
+            .decide(move |controller, _, image, _| {
+                controller.reassign(image, &moves, !factor_may_change)
+            })
+            .await
+        {
             Ok(results) => response(request, results),
             Err(e) => AlterPartitionReassignmentsResponse {
                 allow_replication_factor_change: factor_may_change,
@@ -47,18 +65,29 @@ pub(super) fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> R
 
 fn moves(topics: &[ReassignableTopic]) -> Vec<Move> {
     let of = |t: &ReassignableTopic| {
-        let one = |p: &ReassignablePartition| Move { topic: t.name.clone(), partition: p.partition_index, replicas: p.replicas.clone() };
+        let one = |p: &ReassignablePartition| Move {
+            topic: t.name.clone(),
+            partition: p.partition_index,
+            replicas: p.replicas.clone(),
+        };
         t.partitions.iter().map(one).collect::<Vec<_>>()
     };
     topics.iter().flat_map(of).collect()
 }
 
 /// `results` are those of the request's partitions, in order.
-fn response(request: AlterPartitionReassignmentsRequest, results: Vec<Result<(), Error>>) -> AlterPartitionReassignmentsResponse {
+fn response(
+    request: AlterPartitionReassignmentsRequest,
+    results: Vec<Result<(), Error>>,
+) -> AlterPartitionReassignmentsResponse {
     let mut results = results.iter();
     let mut one = |(p, result): (&ReassignablePartition, &Result<(), Error>)| {
         let (error_code, error_message) = code_and_message(result);
-        ReassignablePartitionResponse { partition_index: p.partition_index, error_code, error_message }
+        ReassignablePartitionResponse {
+            partition_index: p.partition_index,
+            error_code,
+            error_message,
+        }
     };
     let of = |t: ReassignableTopic| {
         let partitions = t.partitions.iter().zip(results.by_ref()).map(&mut one).collect();

@@ -1,5 +1,5 @@
-//! ApiVersions: what is served. A client sends it first, perhaps in a version that is not known here; it is answered in the oldest
-//! form then, which every client reads.
+//! ApiVersions: what is served. A client sends it first, perhaps in a version that is not known
+//! here; it is answered in the oldest form then, which every client reads.
 
 use super::request::{Body, RequestContext};
 use super::{TABLE, Who};
@@ -9,28 +9,53 @@ use wellhead_base::Code;
 use wellhead_net::{Answer, Frame};
 use wellhead_wire::DecodeError;
 use wellhead_wire::headers::encode_response;
-use wellhead_wire::messages::api_versions_response::{ApiVersion, FinalizedFeatureKey, SupportedFeatureKey};
+use wellhead_wire::messages::api_versions_response::{
+    ApiVersion, FinalizedFeatureKey, SupportedFeatureKey,
+};
 use wellhead_wire::messages::{ApiVersionsRequest, ApiVersionsResponse};
 
-pub(super) fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> Result<Answer, DecodeError> {
+pub(super) fn handle(
+    node: &Arc<Node>,
+    context: RequestContext,
+    body: Body,
+) -> Result<Answer, DecodeError> {
     let request: ApiVersionsRequest = body.decode(&context)?;
-    let valid = context.version() < 3 || name_valid(&request.client_software_name) && name_valid(&request.client_software_version);
+    let valid = context.version() < 3
+        || name_valid(&request.client_software_name)
+            && name_valid(&request.client_software_version);
     let code = if valid { Code::NO_ERROR } else { Code::INVALID_REQUEST };
-    tracing::debug!(peer = %context.peer, client = context.client_id(), software = request.client_software_name, version = request.client_software_version, "client");
+    tracing::debug!(
+        peer = %context.peer,
+        client = context.client_id(),
+        software = request.client_software_name,
+        version = request.client_software_version,
+        "client"
+    );
     let mut response = response(code, node.is_a_node(&context.peer));
     if code.is_ok() {
         if let Some(cluster) = node.cluster() {
             cluster.met(context.peer.id);
         }
         // "librdkafka", or "confluent-kafka-python" in version "2.16.1-rdkafka-2.16.0".
-        if [&request.client_software_name, &request.client_software_version].iter().any(|said| said.contains("rdkafka")) {
+        if [&request.client_software_name, &request.client_software_version]
+            .iter()
+            .any(|said| said.contains("rdkafka"))
+        {
             let _ = context.peer.librdkafka.set(());
         }
         let features = node.metadata.image().features();
         response.finalized_features_epoch = node.metadata.offset();
         for f in features {
-            response.supported_features.push(SupportedFeatureKey { name: f.name.into(), min_version: f.min, max_version: f.max });
-            response.finalized_features.push(FinalizedFeatureKey { name: f.name.into(), max_version_level: f.level, min_version_level: f.level });
+            response.supported_features.push(SupportedFeatureKey {
+                name: f.name.into(),
+                min_version: f.min,
+                max_version: f.max,
+            });
+            response.finalized_features.push(FinalizedFeatureKey {
+                name: f.name.into(),
+                max_version_level: f.level,
+                min_version_level: f.level,
+            });
         }
     }
     Ok(context.answer(&response))
@@ -38,7 +63,11 @@ pub(super) fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> R
 
 /// The answer to a version that is not known.
 pub(super) fn unsupported(context: RequestContext) -> Answer {
-    match encode_response(&response(Code::UNSUPPORTED_VERSION, false), 0, context.header.correlation_id) {
+    match encode_response(
+        &response(Code::UNSUPPORTED_VERSION, false),
+        0,
+        context.header.correlation_id,
+    ) {
         Ok(bytes) => Answer::Now(Frame::from(bytes)),
         Err(e) => Answer::Close(format!("ApiVersions cannot be answered: {e}").into()),
     }
@@ -51,17 +80,24 @@ fn response(code: Code, to_a_node: bool) -> ApiVersionsResponse {
         .filter(|row| row.who == Who::Anybody || to_a_node)
         .map(|row| {
             let api = row.key.api();
-            ApiVersion { api_key: row.key as i16, min_version: api.advertised_min(), max_version: api.max }
+            ApiVersion {
+                api_key: row.key as i16,
+                min_version: api.advertised_min(),
+                max_version: api.max,
+            }
         })
         .collect();
     ApiVersionsResponse { error_code: code.get(), api_keys, ..ApiVersionsResponse::default() }
 }
 
-/// Kafka's rule for a client's software name and version: letters, digits, `-` and `.`, beginning and ending with a letter or digit.
+/// Kafka's rule for a client's software name and version: letters, digits, `-` and `.`, beginning
+/// and ending with a letter or digit.
 fn name_valid(s: &str) -> bool {
     let b = s.as_bytes();
     let word = |c: &u8| c.is_ascii_alphanumeric();
-    b.first().is_some_and(word) && b.last().is_some_and(word) && b.iter().all(|c| word(c) || matches!(c, b'-' | b'.'))
+    b.first().is_some_and(word)
+        && b.last().is_some_and(word)
+        && b.iter().all(|c| word(c) || matches!(c, b'-' | b'.'))
 }
 
 #[cfg(test)]

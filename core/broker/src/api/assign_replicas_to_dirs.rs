@@ -11,10 +11,16 @@ use wellhead_net::Answer;
 use wellhead_state::controller::Placed;
 use wellhead_wire::DecodeError;
 use wellhead_wire::messages::assign_replicas_to_dirs_request::DirectoryData as Asked;
-use wellhead_wire::messages::assign_replicas_to_dirs_response::{DirectoryData, PartitionData, TopicData};
+use wellhead_wire::messages::assign_replicas_to_dirs_response::{
+    DirectoryData, PartitionData, TopicData,
+};
 use wellhead_wire::messages::{AssignReplicasToDirsRequest, AssignReplicasToDirsResponse};
 
-pub(super) fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> Result<Answer, DecodeError> {
+pub(super) fn handle(
+    node: &Arc<Node>,
+    context: RequestContext,
+    body: Body,
+) -> Result<Answer, DecodeError> {
     let request: AssignReplicasToDirsRequest = body.decode(&context)?;
     let sender = (request.broker_id, request.broker_epoch);
     let cluster = match Cluster::for_node(node, &context.peer, sender.0) {
@@ -23,11 +29,18 @@ pub(super) fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> R
     };
     let of = |d: &Asked| {
         let one = |topic, partition, directory| Placed { topic, partition, directory };
-        d.topics.iter().flat_map(|t| t.partitions.iter().map(|p| one(t.topic_id, p.partition_index, d.id))).collect::<Vec<_>>()
+        d.topics
+            .iter()
+            .flat_map(|t| t.partitions.iter().map(|p| one(t.topic_id, p.partition_index, d.id)))
+            .collect::<Vec<_>>()
     };
     let placed: Vec<Placed> = request.directories.iter().flat_map(of).collect();
     Ok(context.later(async move {
-        let done = cluster.decide(move |controller, _, image, _| controller.assign_directories(image, sender, &placed)).await;
+        let done = cluster
+            .decide(move |controller, _, image, _| {
+                controller.assign_directories(image, sender, &placed)
+            })
+            .await;
         match done.and_then(|r| r) {
             Ok(results) => response(&request.directories, results),
             Err(e) => refused(&e),
@@ -43,7 +56,12 @@ fn response(asked: &[Asked], results: Vec<Result<(), Error>>) -> AssignReplicasT
         let mut topics = Vec::with_capacity(d.topics.len());
         for t in &d.topics {
             let partitions = t.partitions.iter().zip(codes.by_ref());
-            let partitions = partitions.map(|(p, error_code)| PartitionData { partition_index: p.partition_index, error_code }).collect();
+            let partitions = partitions
+                .map(|(p, error_code)| PartitionData {
+                    partition_index: p.partition_index,
+                    error_code,
+                })
+                .collect();
             topics.push(TopicData { topic_id: t.topic_id, partitions });
         }
         directories.push(DirectoryData { id: d.id, topics });
@@ -52,5 +70,8 @@ fn response(asked: &[Asked], results: Vec<Result<(), Error>>) -> AssignReplicasT
 }
 
 fn refused(e: &Error) -> AssignReplicasToDirsResponse {
-    AssignReplicasToDirsResponse { error_code: wire_code(e).get(), ..AssignReplicasToDirsResponse::default() }
+    AssignReplicasToDirsResponse {
+        error_code: wire_code(e).get(),
+        ..AssignReplicasToDirsResponse::default()
+    }
 }

@@ -12,7 +12,11 @@ use wellhead_state::controller::{Heartbeat, Standing};
 use wellhead_wire::DecodeError;
 use wellhead_wire::messages::{BrokerHeartbeatRequest, BrokerHeartbeatResponse};
 
-pub(super) fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> Result<Answer, DecodeError> {
+pub(super) fn handle(
+    node: &Arc<Node>,
+    context: RequestContext,
+    body: Body,
+) -> Result<Answer, DecodeError> {
     let request: BrokerHeartbeatRequest = body.decode(&context)?;
     let cluster = match Cluster::for_node(node, &context.peer, request.broker_id) {
         Ok(cluster) => cluster,
@@ -27,16 +31,25 @@ pub(super) fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> R
     };
     let failed = request.offline_log_dirs;
     Ok(context.later(async move {
-        let done = cluster.decide(move |controller, at, image, _| controller.heartbeat(at, image, beat, &failed)).await;
+        let done = cluster
+            .decide(move |controller, at, image, _| controller.heartbeat(at, image, beat, &failed))
+            .await;
         response(done.and_then(|r| r))
     }))
 }
 
 fn response(done: Result<Standing, Error>) -> BrokerHeartbeatResponse {
     match done {
-        Ok(s) => {
-            BrokerHeartbeatResponse { throttle_time_ms: 0, error_code: 0, is_caught_up: s.caught_up, is_fenced: s.fenced, should_shut_down: s.stop }
-        }
-        Err(e) => BrokerHeartbeatResponse { error_code: wire_code(&e).get(), ..BrokerHeartbeatResponse::default() },
+        Ok(s) => BrokerHeartbeatResponse {
+            throttle_time_ms: 0,
+            error_code: 0,
+            is_caught_up: s.caught_up,
+            is_fenced: s.fenced,
+            should_shut_down: s.stop,
+        },
+        Err(e) => BrokerHeartbeatResponse {
+            error_code: wire_code(&e).get(),
+            ..BrokerHeartbeatResponse::default()
+        },
     }
 }

@@ -13,7 +13,11 @@ use wellhead_state::image::{Decision, Endpoint, Levels};
 use wellhead_wire::DecodeError;
 use wellhead_wire::messages::{BrokerRegistrationRequest, BrokerRegistrationResponse};
 
-pub(super) fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> Result<Answer, DecodeError> {
+pub(super) fn handle(
+    node: &Arc<Node>,
+    context: RequestContext,
+    body: Body,
+) -> Result<Answer, DecodeError> {
     let request: BrokerRegistrationRequest = body.decode(&context)?;
     let id = request.broker_id;
     let cluster = match Cluster::for_node(node, &context.peer, id) {
@@ -42,16 +46,31 @@ pub(super) fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> R
     }))
 }
 
-/// An Apache Kafka with several directories was never tried here: nobody knows whether its replicas would be told apart.
+/// An Apache Kafka with several directories was never tried here: nobody knows whether its replicas
+/// would be told apart.
 fn too_many_directories(new: &Register) -> Option<Error> {
     let n = new.directories.len();
-    let why = || format!("it has {n} data directories, and a broker of Apache Kafka takes part with one: let its log.dirs name one");
+    let why = || {
+        format!(
+            "it has {n} data directories, and a broker of Apache Kafka takes part with one: let \
+             its log.dirs name one"
+        )
+    };
     (n != 1).then(|| Error::new(Code::INVALID_REGISTRATION, why()))
 }
 
 fn registration(r: BrokerRegistrationRequest) -> Register {
-    let endpoints = r.listeners.into_iter().map(|l| Endpoint { listener: l.name, host: l.host, port: l.port, protocol: l.security_protocol });
-    let features = r.features.into_iter().map(|f| Levels { feature: f.name, min: f.min_supported_version, max: f.max_supported_version });
+    let endpoints = r.listeners.into_iter().map(|l| Endpoint {
+        listener: l.name,
+        host: l.host,
+        port: l.port,
+        protocol: l.security_protocol,
+    });
+    let features = r.features.into_iter().map(|f| Levels {
+        feature: f.name,
+        min: f.min_supported_version,
+        max: f.max_supported_version,
+    });
     Register {
         cluster_id: r.cluster_id,
         id: r.broker_id,
@@ -66,7 +85,13 @@ fn registration(r: BrokerRegistrationRequest) -> Register {
 
 fn response(done: Result<i64, Error>) -> BrokerRegistrationResponse {
     match done {
-        Ok(broker_epoch) => BrokerRegistrationResponse { broker_epoch, ..BrokerRegistrationResponse::default() },
-        Err(e) => BrokerRegistrationResponse { error_code: wire_code(&e).get(), broker_epoch: -1, throttle_time_ms: 0 },
+        Ok(broker_epoch) => {
+            BrokerRegistrationResponse { broker_epoch, ..BrokerRegistrationResponse::default() }
+        }
+        Err(e) => BrokerRegistrationResponse {
+            error_code: wire_code(&e).get(),
+            broker_epoch: -1,
+            throttle_time_ms: 0,
+        },
     }
 }

@@ -1,8 +1,9 @@
 //! The brokers of a cluster as the clients of one listener are told of them: who takes part and
-//! where, who leads, which replicas are out of reach. Shared by all APIs that tell where things are.
+//! where, who leads, which replicas are out of reach. Shared by all APIs that tell where things
+//! are.
 //!
-//! Who is fenced is left out, and who lacks the client's listener, as by Kafka. A node that is alone
-//! has nobody registered and tells of itself.
+//! Who is fenced is left out, and who lacks the client's listener, as by Kafka. A node that is
+//! alone has nobody registered and tells of itself.
 
 use crate::node::Node;
 use wellhead_base::Code;
@@ -39,20 +40,36 @@ impl Brokers {
     /// As `peer` is told now.
     pub fn seen(node: &Node, image: &Image, peer: &Peer) -> Brokers {
         let me = node.node_id();
-        // A member that has just been started knows nothing yet. It names nobody, and clients ask again.
+        // A member that has just been started knows nothing yet. It names nobody, and clients ask
+        // again.
         let knows = !node.member() || image.topics().len() > 0;
         if image.alone() && knows {
             let (host, port) = node.endpoint(peer);
-            let myself = Told { id: me, host, port, rack: node.config.rack.clone(), fenced: false, left_lately: false };
+            let myself = Told {
+                id: me,
+                host,
+                port,
+                rack: node.config.rack.clone(),
+                fenced: false,
+                left_lately: false,
+            };
             return Brokers { listening: vec![myself], deaf: Vec::new(), controller: me };
         }
         let listener = node.config.listeners.get(peer.listener).map(|l| &*l.text);
-        let listener = listener.and_then(|text| text.split_once("://")).map(|(name, _)| name.to_ascii_uppercase());
+        let listener = listener
+            .and_then(|text| text.split_once("://"))
+            .map(|(name, _)| name.to_ascii_uppercase());
         let mut seen = Brokers { listening: Vec::new(), deaf: Vec::new(), controller: -1 };
-        let left = node.cluster().filter(|_| peer.librdkafka.get().is_some()).map(|c| c.left_lately(peer.id)).unwrap_or_default();
+        let left = node
+            .cluster()
+            .filter(|_| peer.librdkafka.get().is_some())
+            .map(|c| c.left_lately(peer.id))
+            .unwrap_or_default();
         for broker in image.nodes() {
             let place = match &peer.local {
-                Endpoint::Embedded(name) if broker.id == me => Some((Address::Embedded(name.to_string()).to_string(), 0)),
+                Endpoint::Embedded(name) if broker.id == me => {
+                    Some((Address::Embedded(name.to_string()).to_string(), 0))
+                }
                 _ => endpoint(broker, listener.as_deref()),
             };
             match place.or_else(|| (broker.id == me).then(|| node.endpoint(peer))) {
@@ -69,7 +86,9 @@ impl Brokers {
         }
         // Any broker passes on what is for the controller, so that one whom the client cannot reach
         // is no loss.
-        let leads = node.cluster().map_or(Some(me), |c| c.controller().filter(|_| !c.cut_off()).map(|place| place.node));
+        let leads = node
+            .cluster()
+            .map_or(Some(me), |c| c.controller().filter(|_| !c.cut_off()).map(|place| place.node));
         seen.controller = leads.map_or(-1, |id| if seen.broker(id).is_some() { id } else { me });
         seen
     }
@@ -108,7 +127,8 @@ impl Brokers {
 
 /// Where a broker's listener of this name is; without a name, of the one that most have.
 fn endpoint(broker: &image::Broker, listener: Option<&str>) -> Option<(String, i32)> {
-    let named = |name: &str| broker.endpoints.iter().find(|e| e.listener.eq_ignore_ascii_case(name));
+    let named =
+        |name: &str| broker.endpoints.iter().find(|e| e.listener.eq_ignore_ascii_case(name));
     let found = match listener {
         Some(name) => named(name),
         None => named(UNNAMED).or(broker.endpoints.first()),
@@ -124,7 +144,12 @@ mod tests {
     use wellhead_state::image::{Record, Settings};
 
     fn broker(id: i32, listeners: &[(&str, u16)], fenced: bool) -> Record {
-        let endpoint = |(name, port): &(&str, u16)| image::Endpoint { listener: (*name).into(), host: format!("h{id}"), port: *port, protocol: 0 };
+        let endpoint = |(name, port): &(&str, u16)| image::Endpoint {
+            listener: (*name).into(),
+            host: format!("h{id}"),
+            port: *port,
+            protocol: 0,
+        };
         Record::Broker(image::Broker {
             id,
             incarnation: TopicId([id as u8; 16]),
@@ -150,13 +175,25 @@ mod tests {
         let node = open.node();
         let local = || Endpoint::Tcp("127.0.0.1:7".parse().unwrap());
         let by = |listener| Peer::new(1, local(), local(), listener);
-        let embedded = Peer::new(1, Endpoint::Embedded("x".into()), Endpoint::Embedded("a b".into()), 0);
-        let mut image = Image::new(Settings { cluster_id: "c".into(), node_id: 1, default_partitions: 1, default_replication_factor: 1 });
+        let embedded =
+            Peer::new(1, Endpoint::Embedded("x".into()), Endpoint::Embedded("a b".into()), 0);
+        let mut image = Image::new(Settings {
+            cluster_id: "c".into(),
+            node_id: 1,
+            default_partitions: 1,
+            default_replication_factor: 1,
+        });
         let told = |image: &Image, peer: &Peer| {
             let seen = Brokers::seen(node, image, peer);
             let partition = |leader| seen.leader(&Partition { leader, ..Partition::default() });
             let leaders = [1, 2, 3, 4, -1].map(partition);
-            (leaders, seen.offline(&[1, 2, 3, 4]), seen.active().map(|b| format!("{} {}:{}", b.id, b.host, b.port)).collect::<Vec<_>>())
+            (
+                leaders,
+                seen.offline(&[1, 2, 3, 4]),
+                seen.active()
+                    .map(|b| format!("{} {}:{}", b.id, b.host, b.port))
+                    .collect::<Vec<_>>(),
+            )
         };
         // Alone: itself, where the client came.
         let alone = told(&image, &by(0));
@@ -171,8 +208,14 @@ mod tests {
         }
         let (gone, deaf) = (Err(Code::LEADER_NOT_AVAILABLE), Err(Code::LISTENER_NOT_FOUND));
         let text = |list: &[&str]| list.iter().map(|s| (*s).to_owned()).collect::<Vec<_>>();
-        assert_eq!(told(&image, &by(0)), ([Ok(1), Ok(2), Ok(3), gone, gone], vec![4], text(&["1 h1:1", "2 h2:3", "3 h3:5"])));
-        assert_eq!(told(&image, &by(1)), ([Ok(1), Ok(2), deaf, gone, gone], vec![3, 4], text(&["1 h1:2", "2 h2:4"])));
+        assert_eq!(
+            told(&image, &by(0)),
+            ([Ok(1), Ok(2), Ok(3), gone, gone], vec![4], text(&["1 h1:1", "2 h2:3", "3 h3:5"]))
+        );
+        assert_eq!(
+            told(&image, &by(1)),
+            ([Ok(1), Ok(2), deaf, gone, gone], vec![3, 4], text(&["1 h1:2", "2 h2:4"]))
+        );
         assert_eq!(told(&image, &embedded).2[0], "1 embedded:a b:0");
         assert_eq!(Brokers::seen(node, &image, &by(0)).all().count(), 4);
         let _ = Arc::clone(node);

@@ -1,4 +1,5 @@
-//! DescribeClientQuotas and AlterClientQuotas: what clients may take of each node (`security::quotas`).
+//! DescribeClientQuotas and AlterClientQuotas: what clients may take of each node
+//! (`security::quotas`).
 
 use super::codes::{code_and_message, words};
 use super::request::{Body, RequestContext};
@@ -13,7 +14,8 @@ use wellhead_wire::DecodeError;
 use wellhead_wire::messages::describe_client_quotas_request::ComponentData;
 use wellhead_wire::messages::describe_client_quotas_response::{EntityData, EntryData, ValueData};
 use wellhead_wire::messages::{
-    AlterClientQuotasRequest, AlterClientQuotasResponse, DescribeClientQuotasRequest, DescribeClientQuotasResponse, alter_client_quotas_response,
+    AlterClientQuotasRequest, AlterClientQuotasResponse, DescribeClientQuotasRequest,
+    DescribeClientQuotasResponse, alter_client_quotas_response,
 };
 
 /// An entity's types and names.
@@ -24,17 +26,40 @@ const EXACT: i8 = 0;
 const DEFAULT: i8 = 1;
 const ANY: i8 = 2;
 
-pub(super) fn describe(node: &Arc<Node>, context: RequestContext, body: Body) -> Result<Answer, DecodeError> {
+pub(super) fn describe(
+    node: &Arc<Node>,
+    context: RequestContext,
+    body: Body,
+) -> Result<Answer, DecodeError> {
     let request: DescribeClientQuotasRequest = body.decode(&context)?;
-    let allowed = context.rights(node).cluster(Operation::DescribeConfigs).map_err(|code| (code, words(code)));
+    let allowed = context
+        .rights(node)
+        .cluster(Operation::DescribeConfigs)
+        .map_err(|code| (code, words(code)));
     let response = match allowed.and_then(|()| check(&request.components)) {
         Ok(()) => {
             let image = node.metadata.image();
-            let entries = image.quotas().iter().filter(|(e, _)| matches(e, &request)).map(|(e, rates)| EntryData {
-                entity: e.iter().map(|(kind, name)| EntityData { entity_type: kind.clone(), entity_name: name.clone() }).collect(),
-                values: rates.iter().map(|(key, rate)| ValueData { key: key.clone(), value: rate.0 }).collect(),
-            });
-            DescribeClientQuotasResponse { error_message: None, entries: Some(entries.collect()), ..DescribeClientQuotasResponse::default() }
+            let entries =
+                image.quotas().iter().filter(|(e, _)| matches(e, &request)).map(|(e, rates)| {
+                    EntryData {
+                        entity: e
+                            .iter()
+                            .map(|(kind, name)| EntityData {
+                                entity_type: kind.clone(),
+                                entity_name: name.clone(),
+                            })
+                            .collect(),
+                        values: rates
+                            .iter()
+                            .map(|(key, rate)| ValueData { key: key.clone(), value: rate.0 })
+                            .collect(),
+                    }
+                });
+            DescribeClientQuotasResponse {
+                error_message: None,
+                entries: Some(entries.collect()),
+                ..DescribeClientQuotasResponse::default()
+            }
         }
         Err((code, why)) => DescribeClientQuotasResponse {
             error_code: code.get(),
@@ -56,17 +81,34 @@ fn matches(entity: &Entity, asked: &DescribeClientQuotasRequest) -> bool {
     asked.components.iter().all(one) && (!asked.strict || entity.len() == asked.components.len())
 }
 
-pub(super) fn alter(node: &Arc<Node>, context: RequestContext, body: Body) -> Result<Answer, DecodeError> {
+pub(super) fn alter(
+    node: &Arc<Node>,
+    context: RequestContext,
+    body: Body,
+) -> Result<Answer, DecodeError> {
     let request: AlterClientQuotasRequest = body.decode(&context)?;
-    let entities: Vec<Parts> =
-        request.entries.iter().map(|e| e.entity.iter().map(|p| (p.entity_type.clone(), p.entity_name.clone())).collect()).collect();
+    let entities: Vec<Parts> = request
+        .entries
+        .iter()
+        .map(|e| e.entity.iter().map(|p| (p.entity_type.clone(), p.entity_name.clone())).collect())
+        .collect();
     let told = move |results: Vec<Result<(), Error>>| {
         let entry = |(entity, r): (Parts, Result<(), Error>)| {
             let (error_code, error_message) = code_and_message(&r);
-            let part = |(entity_type, entity_name)| alter_client_quotas_response::EntityData { entity_type, entity_name };
-            alter_client_quotas_response::EntryData { error_code, error_message, entity: entity.into_iter().map(part).collect() }
+            let part = |(entity_type, entity_name)| alter_client_quotas_response::EntityData {
+                entity_type,
+                entity_name,
+            };
+            alter_client_quotas_response::EntryData {
+                error_code,
+                error_message,
+                entity: entity.into_iter().map(part).collect(),
+            }
         };
-        AlterClientQuotasResponse { throttle_time_ms: 0, entries: entities.into_iter().zip(results).map(entry).collect() }
+        AlterClientQuotasResponse {
+            throttle_time_ms: 0,
+            entries: entities.into_iter().zip(results).map(entry).collect(),
+        }
     };
     let count = request.entries.len();
     if let Err(code) = context.rights(node).cluster(Operation::AlterConfigs) {
@@ -79,7 +121,15 @@ pub(super) fn alter(node: &Arc<Node>, context: RequestContext, body: Body) -> Re
     let asked: Vec<_> = request
         .entries
         .iter()
-        .map(|e| (e.entity.iter().map(|p| (p.entity_type.clone(), p.entity_name.clone())).collect::<Vec<_>>(), e.ops.iter().map(change).collect()))
+        .map(|e| {
+            (
+                e.entity
+                    .iter()
+                    .map(|p| (p.entity_type.clone(), p.entity_name.clone()))
+                    .collect::<Vec<_>>(),
+                e.ops.iter().map(change).collect(),
+            )
+        })
         .collect();
     let (node, validate_only) = (node.clone(), request.validate_only);
     Ok(context.alone(async move {
@@ -99,12 +149,21 @@ fn check(components: &[ComponentData]) -> Result<(), (Code, String)> {
         match kind {
             "user" | "client-id" | "ip" => {}
             "" => return bad("An entity type is empty.".to_owned()),
-            _ => return Err((Code::UNSUPPORTED_VERSION, format!("There is no entity type '{kind}': user, client-id and ip are known."))),
+            _ => {
+                return Err((
+                    Code::UNSUPPORTED_VERSION,
+                    format!("There is no entity type '{kind}': user, client-id and ip are known."),
+                ));
+            }
         }
         match (c.match_type, &c.r#match) {
             (EXACT, Some(_)) | (DEFAULT | ANY, None) => {}
             (EXACT, None) => return bad(format!("The {kind} to match has no name.")),
-            (DEFAULT | ANY, Some(name)) => return bad(format!("The {kind} is not matched by its name, and yet there is one: '{name}'.")),
+            (DEFAULT | ANY, Some(name)) => {
+                return bad(format!(
+                    "The {kind} is not matched by its name, and yet there is one: '{name}'."
+                ));
+            }
             (other, _) => return bad(format!("There is no match type {other}.")),
         }
         if !types.insert(kind) {

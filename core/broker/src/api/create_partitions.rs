@@ -14,20 +14,31 @@ use wellhead_wire::DecodeError;
 use wellhead_wire::messages::create_partitions_response::CreatePartitionsTopicResult;
 use wellhead_wire::messages::{CreatePartitionsRequest, CreatePartitionsResponse};
 
-pub(super) fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> Result<Answer, DecodeError> {
+pub(super) fn handle(
+    node: &Arc<Node>,
+    context: RequestContext,
+    body: Body,
+) -> Result<Answer, DecodeError> {
     let request: CreatePartitionsRequest = body.decode(&context)?;
     let rights = context.rights(node);
-    let (asked, refused): (Vec<_>, Vec<_>) = request.topics.into_iter().partition(|t| rights.topic(Operation::Alter, &t.name).is_ok());
+    let (asked, refused): (Vec<_>, Vec<_>) =
+        request.topics.into_iter().partition(|t| rights.topic(Operation::Alter, &t.name).is_ok());
     let topics: Vec<GrowTopic> = asked
         .into_iter()
-        .map(|t| GrowTopic { name: t.name, count: t.count, assignments: t.assignments.map(|a| a.into_iter().map(|b| b.broker_ids).collect()) })
+        .map(|t| GrowTopic {
+            name: t.name,
+            count: t.count,
+            assignments: t.assignments.map(|a| a.into_iter().map(|b| b.broker_ids).collect()),
+        })
         .collect();
     let (node, validate_only) = (node.clone(), request.validate_only);
     let (client, peer) = (context.client_id().to_owned(), context.peer.clone());
     Ok(context.alone(async move {
         let names: Vec<String> = topics.iter().map(|t| t.name.clone()).collect();
         let new = new_partitions(&node, &topics);
-        let mut results: Vec<CreatePartitionsTopicResult> = match node.command(move |image, _| image.create_partitions(&topics, validate_only)).await
+        let mut results: Vec<CreatePartitionsTopicResult> = match node
+            .command(move |image, _| image.create_partitions(&topics, validate_only))
+            .await
         {
             Ok(results) => results
                 .into_iter()
@@ -38,13 +49,25 @@ pub(super) fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> R
                 .collect(),
             Err(e) => names
                 .into_iter()
-                .map(|name| CreatePartitionsTopicResult { name, error_code: wire_code(&e).get(), error_message: Some(e.message().to_owned()) })
+                .map(|name| CreatePartitionsTopicResult {
+                    name,
+                    error_code: wire_code(&e).get(),
+                    error_message: Some(e.message().to_owned()),
+                })
                 .collect(),
         };
-        let made: usize = results.iter().filter(|r| r.error_code == 0 && !validate_only).filter_map(|r| new.get(&r.name)).sum();
+        let made: usize = results
+            .iter()
+            .filter(|r| r.error_code == 0 && !validate_only)
+            .filter_map(|r| new.get(&r.name))
+            .sum();
         let throttle_time_ms = node.took(&peer, &client, Taken::Changed, made as f64);
         let code = Code::TOPIC_AUTHORIZATION_FAILED;
-        let refusal = |name| CreatePartitionsTopicResult { name, error_code: code.get(), error_message: Some(words(code)) };
+        let refusal = |name| CreatePartitionsTopicResult {
+            name,
+            error_code: code.get(),
+            error_message: Some(words(code)),
+        };
         results.extend(refused.into_iter().map(|t| refusal(t.name)));
         CreatePartitionsResponse { throttle_time_ms, results }
     }))
@@ -54,5 +77,10 @@ pub(super) fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> R
 fn new_partitions(node: &Node, topics: &[GrowTopic]) -> HashMap<String, usize> {
     let image = node.metadata.image();
     let has = |name: &str| image.topic(name).map_or(0, |t| t.partitions.len());
-    topics.iter().map(|t| (t.name.clone(), usize::try_from(t.count).unwrap_or(0).saturating_sub(has(&t.name)))).collect()
+    topics
+        .iter()
+        .map(|t| {
+            (t.name.clone(), usize::try_from(t.count).unwrap_or(0).saturating_sub(has(&t.name)))
+        })
+        .collect()
 }

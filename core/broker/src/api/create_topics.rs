@@ -13,21 +13,34 @@ use wellhead_base::{Code, TopicId};
 use wellhead_net::Answer;
 use wellhead_state::image::{CreateTopics, NewTopic, Topic, TopicCreated};
 use wellhead_wire::DecodeError;
-use wellhead_wire::messages::create_topics_response::{CreatableTopicConfigs, CreatableTopicResult};
+use wellhead_wire::messages::create_topics_response::{
+    CreatableTopicConfigs, CreatableTopicResult,
+};
 use wellhead_wire::messages::{CreateTopicsRequest, CreateTopicsResponse};
 
-pub(super) fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> Result<Answer, DecodeError> {
+pub(super) fn handle(
+    node: &Arc<Node>,
+    context: RequestContext,
+    body: Body,
+) -> Result<Answer, DecodeError> {
     let request: CreateTopicsRequest = body.decode(&context)?;
     let rights = context.rights(node);
     let everything = rights.cluster(Operation::Create).is_ok();
-    let (asked, refused): (Vec<_>, Vec<_>) = request.topics.into_iter().partition(|t| everything || rights.topic(Operation::Create, &t.name).is_ok());
+    let (asked, refused): (Vec<_>, Vec<_>) = request
+        .topics
+        .into_iter()
+        .partition(|t| everything || rights.topic(Operation::Create, &t.name).is_ok());
     let topics: Vec<NewTopic> = asked
         .into_iter()
         .map(|t| NewTopic {
             name: t.name,
             num_partitions: t.num_partitions,
             replication_factor: t.replication_factor,
-            assignments: t.assignments.into_iter().map(|a| (a.partition_index, a.broker_ids)).collect(),
+            assignments: t
+                .assignments
+                .into_iter()
+                .map(|a| (a.partition_index, a.broker_ids))
+                .collect(),
             configs: t.configs.into_iter().map(|c| (c.name, c.value)).collect(),
         })
         .collect();
@@ -43,10 +56,12 @@ pub(super) fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> R
             configs: Some(Vec::new()),
             ..CreatableTopicResult::default()
         };
-        let mut results: Vec<CreatableTopicResult> = refused.into_iter().map(|t| refusal(t.name)).collect();
+        let mut results: Vec<CreatableTopicResult> =
+            refused.into_iter().map(|t| refusal(t.name)).collect();
         match node.create_topics(CreateTopics { topics, validate_only }).await {
             Ok(made) => results.extend(made.into_iter().map(|t| {
-                let (error_code, error_message) = code_and_message(&t.result.as_ref().map(|_| ()).map_err(Clone::clone));
+                let (error_code, error_message) =
+                    code_and_message(&t.result.as_ref().map(|_| ()).map_err(Clone::clone));
                 match t.result {
                     Ok(made) => CreatableTopicResult {
                         topic_config_error_code: hidden(&rights, &t.name).get(),
@@ -54,13 +69,19 @@ pub(super) fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> R
                         error_message,
                         num_partitions: made.num_partitions,
                         replication_factor: made.replication_factor,
-                        configs: hidden(&rights, &t.name).is_ok().then(|| configs(&node, &t.name, &made)),
+                        configs: hidden(&rights, &t.name)
+                            .is_ok()
+                            .then(|| configs(&node, &t.name, &made)),
                         name: t.name,
                         ..CreatableTopicResult::default()
                     },
-                    Err(_) => {
-                        CreatableTopicResult { name: t.name, error_code, error_message, configs: Some(Vec::new()), ..CreatableTopicResult::default() }
-                    }
+                    Err(_) => CreatableTopicResult {
+                        name: t.name,
+                        error_code,
+                        error_message,
+                        configs: Some(Vec::new()),
+                        ..CreatableTopicResult::default()
+                    },
                 }
             })),
             Err(e) => results.extend(names.into_iter().map(|name| CreatableTopicResult {
@@ -70,7 +91,11 @@ pub(super) fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> R
                 ..CreatableTopicResult::default()
             })),
         }
-        let made: i32 = results.iter().filter(|r| r.error_code == 0 && !validate_only).map(|r| r.num_partitions.max(0)).sum();
+        let made: i32 = results
+            .iter()
+            .filter(|r| r.error_code == 0 && !validate_only)
+            .map(|r| r.num_partitions.max(0))
+            .sum();
         let throttle_time_ms = node.took(&peer, &client, Taken::Changed, f64::from(made));
         CreateTopicsResponse { throttle_time_ms, topics: results }
     }))
@@ -83,7 +108,12 @@ fn hidden(rights: &Rights, name: &str) -> Code {
 
 /// Every config of the new topic, as it is in effect.
 fn configs(node: &Node, name: &str, made: &TopicCreated) -> Vec<CreatableTopicConfigs> {
-    let as_topic = Topic { name: name.into(), id: TopicId::ZERO, partitions: Vec::new(), configs: made.configs.clone() };
+    let as_topic = Topic {
+        name: name.into(),
+        id: TopicId::ZERO,
+        partitions: Vec::new(),
+        configs: made.configs.clone(),
+    };
     let image = node.metadata.image();
     topic::TABLE
         .iter()

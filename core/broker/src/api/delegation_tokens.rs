@@ -1,5 +1,5 @@
-//! The four calls for delegation tokens. Whoever has said who he is, and not by such a token, may have
-//! one: it lets others in as him for a while.
+//! The four calls for delegation tokens. Whoever has said who he is, and not by such a token, may
+//! have one: it lets others in as him for a while.
 
 use super::request::{Body, RequestContext};
 use crate::login::tokens;
@@ -12,10 +12,13 @@ use wellhead_base::Code;
 use wellhead_net::Answer;
 use wellhead_state::image::{NewToken, OfToken};
 use wellhead_wire::DecodeError;
-use wellhead_wire::messages::describe_delegation_token_response::{DescribedDelegationToken, DescribedDelegationTokenRenewer};
+use wellhead_wire::messages::describe_delegation_token_response::{
+    DescribedDelegationToken, DescribedDelegationTokenRenewer,
+};
 use wellhead_wire::messages::{
-    CreateDelegationTokenRequest, CreateDelegationTokenResponse, DescribeDelegationTokenRequest, DescribeDelegationTokenResponse,
-    ExpireDelegationTokenRequest, ExpireDelegationTokenResponse, RenewDelegationTokenRequest, RenewDelegationTokenResponse,
+    CreateDelegationTokenRequest, CreateDelegationTokenResponse, DescribeDelegationTokenRequest,
+    DescribeDelegationTokenResponse, ExpireDelegationTokenRequest, ExpireDelegationTokenResponse,
+    RenewDelegationTokenRequest, RenewDelegationTokenResponse,
 };
 
 const RENEWERS_MAX: usize = 100;
@@ -33,15 +36,23 @@ fn parts(principal: &str) -> (String, String) {
     (kind.to_owned(), name.to_owned())
 }
 
-pub(super) fn create(node: &Arc<Node>, context: RequestContext, body: Body) -> Result<Answer, DecodeError> {
+pub(super) fn create(
+    node: &Arc<Node>,
+    context: RequestContext,
+    body: Body,
+) -> Result<Answer, DecodeError> {
     let request: CreateDelegationTokenRequest = body.decode(&context)?;
     let requester = context.peer.principal();
-    let owner = match (request.owner_principal_type, request.owner_principal_name.filter(|n| !n.is_empty())) {
+    let owner = match (
+        request.owner_principal_type,
+        request.owner_principal_name.filter(|n| !n.is_empty()),
+    ) {
         (kind, Some(name)) => Principal::of(kind.as_deref().unwrap_or("User"), &name),
         (_, None) => requester.clone(),
     };
     let rights = context.rights(node);
-    let renewers: Vec<_> = request.renewers.iter().map(|r| (r.principal_type.as_str(), &r.principal_name)).collect();
+    let renewers: Vec<_> =
+        request.renewers.iter().map(|r| (r.principal_type.as_str(), &r.principal_name)).collect();
     let checked = asker(&context).and_then(|_| {
         if owner != requester && !rights.may(Operation::CreateTokens, Kind::User, owner.as_str()) {
             return Err(Code::DELEGATION_TOKEN_AUTHORIZATION_FAILED);
@@ -70,7 +81,9 @@ pub(super) fn create(node: &Arc<Node>, context: RequestContext, body: Body) -> R
         ..CreateDelegationTokenResponse::default()
     };
     if let Err(code) = checked {
-        return Ok(context.answer(&CreateDelegationTokenResponse { error_code: code.get(), ..empty }));
+        return Ok(
+            context.answer(&CreateDelegationTokenResponse { error_code: code.get(), ..empty })
+        );
     }
     let node = node.clone();
     Ok(context.alone(async move {
@@ -78,8 +91,12 @@ pub(super) fn create(node: &Arc<Node>, context: RequestContext, body: Body) -> R
             None => Err(Code::DELEGATION_TOKEN_AUTH_DISABLED),
             Some(secret) => {
                 let (lives, now_ms) = (tokens::lifetimes(&node), node.clock.wall_ms());
-                let made = node.command(move |image, rng| image.create_token(new, lives, now_ms, rng)).await;
-                made.map_err(|e| e.code).and_then(|r| r).map(|(id, token)| (token_password(&secret, &id), id, token))
+                let made = node
+                    .command(move |image, rng| image.create_token(new, lives, now_ms, rng))
+                    .await;
+                made.map_err(|e| e.code)
+                    .and_then(|r| r)
+                    .map(|(id, token)| (token_password(&secret, &id), id, token))
             }
         };
         match made {
@@ -97,12 +114,26 @@ pub(super) fn create(node: &Arc<Node>, context: RequestContext, body: Body) -> R
 }
 
 /// Carries out what somebody wants with a token that he has: until when it is good then.
-async fn with(node: &Arc<Node>, who: Result<Principal, Code>, password: Vec<u8>, period_ms: i64, renew: bool) -> Result<i64, Code> {
+async fn with(
+    node: &Arc<Node>,
+    who: Result<Principal, Code>,
+    password: Vec<u8>,
+    period_ms: i64,
+    renew: bool,
+) -> Result<i64, Code> {
     let who = who?.as_str().to_owned();
     let secret = tokens::secret(node).await.ok_or(Code::DELEGATION_TOKEN_AUTH_DISABLED)?;
     let of = OfToken { secret, password, who, period_ms };
     let (lives, now_ms) = (tokens::lifetimes(node), node.clock.wall_ms());
-    let done = node.command(move |image, _| if renew { image.renew_token(&of, lives, now_ms) } else { image.expire_token(&of, now_ms) }).await;
+    let done = node
+        .command(move |image, _| {
+            if renew {
+                image.renew_token(&of, lives, now_ms)
+            } else {
+                image.expire_token(&of, now_ms)
+            }
+        })
+        .await;
     done.map_err(|e| e.code)?
 }
 
@@ -110,36 +141,58 @@ fn outcome(done: Result<i64, Code>) -> (i16, i64) {
     done.map_or_else(|code| (code.get(), -1), |ms| (0, ms))
 }
 
-pub(super) fn renew(node: &Arc<Node>, context: RequestContext, body: Body) -> Result<Answer, DecodeError> {
+pub(super) fn renew(
+    node: &Arc<Node>,
+    context: RequestContext,
+    body: Body,
+) -> Result<Answer, DecodeError> {
     let request: RenewDelegationTokenRequest = body.decode(&context)?;
     let (node, who) = (node.clone(), asker(&context));
     Ok(context.alone(async move {
-        let (error_code, expiry_timestamp_ms) = outcome(with(&node, who, request.hmac.to_vec(), request.renew_period_ms, true).await);
+        let (error_code, expiry_timestamp_ms) =
+            outcome(with(&node, who, request.hmac.to_vec(), request.renew_period_ms, true).await);
         RenewDelegationTokenResponse { error_code, expiry_timestamp_ms, throttle_time_ms: 0 }
     }))
 }
 
-pub(super) fn expire(node: &Arc<Node>, context: RequestContext, body: Body) -> Result<Answer, DecodeError> {
+pub(super) fn expire(
+    node: &Arc<Node>,
+    context: RequestContext,
+    body: Body,
+) -> Result<Answer, DecodeError> {
     let request: ExpireDelegationTokenRequest = body.decode(&context)?;
     let (node, who) = (node.clone(), asker(&context));
     Ok(context.alone(async move {
-        let (error_code, expiry_timestamp_ms) = outcome(with(&node, who, request.hmac.to_vec(), request.expiry_time_period_ms, false).await);
+        let (error_code, expiry_timestamp_ms) = outcome(
+            with(&node, who, request.hmac.to_vec(), request.expiry_time_period_ms, false).await,
+        );
         ExpireDelegationTokenResponse { error_code, expiry_timestamp_ms, throttle_time_ms: 0 }
     }))
 }
 
-pub(super) fn describe(node: &Arc<Node>, context: RequestContext, body: Body) -> Result<Answer, DecodeError> {
+pub(super) fn describe(
+    node: &Arc<Node>,
+    context: RequestContext,
+    body: Body,
+) -> Result<Answer, DecodeError> {
     let request: DescribeDelegationTokenRequest = body.decode(&context)?;
-    let (node, who, rights, tells_requester) = (node.clone(), asker(&context), context.rights(node), context.version() >= 3);
+    let (node, who, rights, tells_requester) =
+        (node.clone(), asker(&context), context.rights(node), context.version() >= 3);
     Ok(context.alone(async move {
-        let refused = |code: Code| DescribeDelegationTokenResponse { error_code: code.get(), ..DescribeDelegationTokenResponse::default() };
+        let refused = |code: Code| DescribeDelegationTokenResponse {
+            error_code: code.get(),
+            ..DescribeDelegationTokenResponse::default()
+        };
         let who = match who {
             Ok(who) => who,
             Err(code) => return refused(code),
         };
-        let Some(secret) = tokens::secret(&node).await else { return refused(Code::DELEGATION_TOKEN_AUTH_DISABLED) };
-        let owners: Option<Vec<String>> =
-            request.owners.map(|all| all.into_iter().map(|o| format!("{}:{}", o.principal_type, o.principal_name)).collect());
+        let Some(secret) = tokens::secret(&node).await else {
+            return refused(Code::DELEGATION_TOKEN_AUTH_DISABLED);
+        };
+        let owners: Option<Vec<String>> = request.owners.map(|all| {
+            all.into_iter().map(|o| format!("{}:{}", o.principal_type, o.principal_name)).collect()
+        });
         let image = node.metadata.image();
         let tokens = image.tokens(node.clock.wall_ms()).filter(|(id, t)| {
             owners.as_ref().is_none_or(|all| all.iter().any(|o| t.is_of(o)))
@@ -148,8 +201,10 @@ pub(super) fn describe(node: &Arc<Node>, context: RequestContext, body: Body) ->
                     || rights.may(Operation::DescribeTokens, Kind::User, &t.owner))
         });
         let described = tokens.map(|(id, t)| {
-            let ((principal_type, principal_name), requester) = (parts(&t.owner), parts(&t.requester));
-            let (token_requester_principal_type, token_requester_principal_name) = if tells_requester { requester } else { Default::default() };
+            let ((principal_type, principal_name), requester) =
+                (parts(&t.owner), parts(&t.requester));
+            let (token_requester_principal_type, token_requester_principal_name) =
+                if tells_requester { requester } else { Default::default() };
             let renewer = |r: &String| {
                 let (principal_type, principal_name) = parts(r);
                 DescribedDelegationTokenRenewer { principal_type, principal_name }
@@ -167,6 +222,9 @@ pub(super) fn describe(node: &Arc<Node>, context: RequestContext, body: Body) ->
                 renewers: t.renewers.iter().map(renewer).collect(),
             }
         });
-        DescribeDelegationTokenResponse { tokens: described.collect(), ..DescribeDelegationTokenResponse::default() }
+        DescribeDelegationTokenResponse {
+            tokens: described.collect(),
+            ..DescribeDelegationTokenResponse::default()
+        }
     }))
 }

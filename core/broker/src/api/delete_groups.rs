@@ -12,7 +12,11 @@ use wellhead_wire::DecodeError;
 use wellhead_wire::messages::delete_groups_response::DeletableGroupResult;
 use wellhead_wire::messages::{DeleteGroupsRequest, DeleteGroupsResponse};
 
-pub fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> Result<Answer, DecodeError> {
+pub fn handle(
+    node: &Arc<Node>,
+    context: RequestContext,
+    body: Body,
+) -> Result<Answer, DecodeError> {
     let request: DeleteGroupsRequest = body.decode(&context)?;
     let rights = context.rights(node);
     let delete = |group_id: String| {
@@ -29,7 +33,8 @@ pub fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> Result<A
         (group_id, Ok(done))
     };
     let mut seen = HashSet::new();
-    let deleted: Vec<_> = request.groups_names.into_iter().filter(|g| seen.insert(g.clone())).map(delete).collect();
+    let deleted: Vec<_> =
+        request.groups_names.into_iter().filter(|g| seen.insert(g.clone())).map(delete).collect();
     Ok(context.alone(async move {
         let mut response = DeleteGroupsResponse::default();
         for (group_id, done) in deleted {

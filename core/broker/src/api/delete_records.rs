@@ -1,4 +1,5 @@
-//! DeleteRecords: moves the start of partitions forward, up to what is visible or becomes so while it waits.
+//! DeleteRecords: moves the start of partitions forward, up to what is visible or becomes so while
+//! it waits.
 
 use super::request::{Body, RequestContext};
 use crate::node::Node;
@@ -11,12 +12,19 @@ use wellhead_base::Code;
 use wellhead_net::Answer;
 use wellhead_state::image::is_internal;
 use wellhead_wire::DecodeError;
-use wellhead_wire::messages::delete_records_response::{DeleteRecordsPartitionResult, DeleteRecordsTopicResult};
+use wellhead_wire::messages::delete_records_response::{
+    DeleteRecordsPartitionResult, DeleteRecordsTopicResult,
+};
 use wellhead_wire::messages::{DeleteRecordsRequest, DeleteRecordsResponse};
 
-pub(super) fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> Result<Answer, DecodeError> {
+pub(super) fn handle(
+    node: &Arc<Node>,
+    context: RequestContext,
+    body: Body,
+) -> Result<Answer, DecodeError> {
     let mut request: DeleteRecordsRequest = body.decode(&context)?;
-    // As Kafka: of a partition that is named twice the last word counts, and a topic without partitions is nothing.
+    // As Kafka: of a partition that is named twice the last word counts, and a topic without
+    // partitions is nothing.
     for t in &mut request.topics {
         let mut seen = HashSet::new();
         t.partitions.reverse();
@@ -36,12 +44,19 @@ pub(super) fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> R
     Ok(context.alone(async move {
         unsettled.settle().await;
         let blocking = node.clone();
-        let topics = node.spawn_blocking(move || delete(&blocking, &request, &rights)).await.unwrap_or_default();
+        let topics = node
+            .spawn_blocking(move || delete(&blocking, &request, &rights))
+            .await
+            .unwrap_or_default();
         DeleteRecordsResponse { throttle_time_ms: 0, topics }
     }))
 }
 
-fn delete(node: &Node, request: &DeleteRecordsRequest, rights: &Rights) -> Vec<DeleteRecordsTopicResult> {
+fn delete(
+    node: &Node,
+    request: &DeleteRecordsRequest,
+    rights: &Rights,
+) -> Vec<DeleteRecordsTopicResult> {
     request
         .topics
         .iter()
@@ -70,7 +85,8 @@ fn delete(node: &Node, request: &DeleteRecordsRequest, rights: &Rights) -> Vec<D
 fn delete_one(node: &Node, topic: &str, partition: i32, offset: i64) -> Result<i64, Code> {
     let partition = node.partition(topic, partition)?;
     partition.leads()?;
-    // As Kafka: a topic that is only compacted keeps its history. One without any clean-up is cleaned by hand.
+    // As Kafka: a topic that is only compacted keeps its history. One without any clean-up is
+    // cleaned by hand.
     let cleanup = partition.log.config().cleanup;
     if cleanup.compact && !cleanup.delete {
         return Err(Code::POLICY_VIOLATION);

@@ -14,16 +14,31 @@ use wellhead_wire::DecodeError;
 use wellhead_wire::messages::delete_topics_response::DeletableTopicResult;
 use wellhead_wire::messages::{DeleteTopicsRequest, DeleteTopicsResponse};
 
-pub(super) fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> Result<Answer, DecodeError> {
+pub(super) fn handle(
+    node: &Arc<Node>,
+    context: RequestContext,
+    body: Body,
+) -> Result<Answer, DecodeError> {
     let request: DeleteTopicsRequest = body.decode(&context)?;
     let topics: Vec<DeleteTopic> = if context.version() >= 6 {
         request.topics.into_iter().map(|t| DeleteTopic { name: t.name, id: t.topic_id }).collect()
     } else {
-        request.topic_names.into_iter().map(|n| DeleteTopic { name: Some(n), id: TopicId::ZERO }).collect()
+        request
+            .topic_names
+            .into_iter()
+            .map(|n| DeleteTopic { name: Some(n), id: TopicId::ZERO })
+            .collect()
     };
     if !node.config.delete_topics {
-        let code = if context.version() < 3 { Code::INVALID_REQUEST } else { Code::TOPIC_DELETION_DISABLED };
-        let responses = topics.into_iter().map(|t| result(t.name, t.id, code, "Topic deletion is disabled.")).collect();
+        let code = if context.version() < 3 {
+            Code::INVALID_REQUEST
+        } else {
+            Code::TOPIC_DELETION_DISABLED
+        };
+        let responses = topics
+            .into_iter()
+            .map(|t| result(t.name, t.id, code, "Topic deletion is disabled."))
+            .collect();
         return Ok(context.answer(&DeleteTopicsResponse { throttle_time_ms: 0, responses }));
     }
     // Who may not know of a topic hears nothing of its name.
@@ -32,11 +47,15 @@ pub(super) fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> R
     let topics: Vec<DeleteTopic> = {
         let image = node.metadata.image();
         let allowed = |t: &DeleteTopic| {
-            let name = t.name.clone().or_else(|| image.topic_by_id(t.id).map(|t| t.name.to_string()));
+            let name =
+                t.name.clone().or_else(|| image.topic_by_id(t.id).map(|t| t.name.to_string()));
             let Some(name) = name else { return true };
             let outcome = rights.topic(Operation::Delete, &name);
             if let Err(code) = outcome {
-                let told = t.name.clone().or_else(|| rights.topic(Operation::Describe, &name).ok().map(|()| name));
+                let told = t
+                    .name
+                    .clone()
+                    .or_else(|| rights.topic(Operation::Describe, &name).ok().map(|()| name));
                 refused.push(result(told, t.id, code, "Topic authorization failed."));
             }
             outcome.is_ok()
@@ -60,9 +79,16 @@ pub(super) fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> R
                     DeletableTopicResult { name, topic_id: t.id, error_code, error_message }
                 })
                 .collect(),
-            Err(e) => asked.into_iter().map(|t| result(t.name, t.id, wire_code(&e), e.message())).collect(),
+            Err(e) => asked
+                .into_iter()
+                .map(|t| result(t.name, t.id, wire_code(&e), e.message()))
+                .collect(),
         };
-        let gone: usize = responses.iter().filter(|r| r.error_code == 0).filter_map(|r| sizes.get(&r.topic_id)).sum();
+        let gone: usize = responses
+            .iter()
+            .filter(|r| r.error_code == 0)
+            .filter_map(|r| sizes.get(&r.topic_id))
+            .sum();
         let throttle_time_ms = node.took(&peer, &client, Taken::Changed, gone as f64);
         responses.extend(refused);
         DeleteTopicsResponse { throttle_time_ms, responses }
@@ -72,10 +98,22 @@ pub(super) fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> R
 /// How many partitions these topics have.
 fn sizes(node: &Node, topics: &[DeleteTopic]) -> HashMap<TopicId, usize> {
     let image = node.metadata.image();
-    let known = topics.iter().filter_map(|t| t.name.as_deref().map_or_else(|| image.topic_by_id(t.id), |name| image.topic(name)));
+    let known = topics.iter().filter_map(|t| {
+        t.name.as_deref().map_or_else(|| image.topic_by_id(t.id), |name| image.topic(name))
+    });
     known.map(|t| (t.id, t.partitions.len())).collect()
 }
 
-fn result(name: Option<String>, topic_id: TopicId, code: Code, message: &str) -> DeletableTopicResult {
-    DeletableTopicResult { name, topic_id, error_code: code.get(), error_message: Some(message.to_owned()) }
+fn result(
+    name: Option<String>,
+    topic_id: TopicId,
+    code: Code,
+    message: &str,
+) -> DeletableTopicResult {
+    DeletableTopicResult {
+        name,
+        topic_id,
+        error_code: code.get(),
+        error_message: Some(message.to_owned()),
+    }
 }

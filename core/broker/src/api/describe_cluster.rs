@@ -15,11 +15,19 @@ use wellhead_wire::messages::{DescribeClusterRequest, DescribeClusterResponse};
 /// The endpoint type of brokers; controllers are 2.
 const BROKERS: i8 = 1;
 
-pub(super) fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> Result<Answer, DecodeError> {
+pub(super) fn handle(
+    node: &Arc<Node>,
+    context: RequestContext,
+    body: Body,
+) -> Result<Answer, DecodeError> {
     let request: DescribeClusterRequest = body.decode(&context)?;
     if request.endpoint_type != BROKERS {
         let (code, message) = match request.endpoint_type {
-            2 => (Code::MISMATCHED_ENDPOINT_TYPE, "The request was sent to an endpoint of type BROKER, but we wanted an endpoint of type CONTROLLER"),
+            2 => (
+                Code::MISMATCHED_ENDPOINT_TYPE,
+                "The request was sent to an endpoint of type BROKER, but we wanted an endpoint of \
+                 type CONTROLLER",
+            ),
             _ => (Code::UNSUPPORTED_ENDPOINT_TYPE, "Unsupported endpoint type"),
         };
         return Ok(context.answer(&DescribeClusterResponse {
@@ -30,11 +38,21 @@ pub(super) fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> R
     }
     let image = node.metadata.image();
     let brokers = Brokers::seen(node, &image, &context.peer);
-    let broker = |b: Told| DescribeClusterBroker { broker_id: b.id, host: b.host, port: b.port, rack: b.rack, is_fenced: b.fenced };
+    let broker = |b: Told| DescribeClusterBroker {
+        broker_id: b.id,
+        host: b.host,
+        port: b.port,
+        rack: b.rack,
+        is_fenced: b.fenced,
+    };
     let response = DescribeClusterResponse {
         cluster_id: image.cluster_id().to_owned(),
         controller_id: brokers.controller,
-        brokers: if request.include_fenced_brokers { brokers.all().map(broker).collect() } else { brokers.active().map(broker).collect() },
+        brokers: if request.include_fenced_brokers {
+            brokers.all().map(broker).collect()
+        } else {
+            brokers.active().map(broker).collect()
+        },
         cluster_authorized_operations: if request.include_cluster_authorized_operations {
             context.rights(node).operations(Kind::Cluster, CLUSTER, operations::CLUSTER)
         } else {

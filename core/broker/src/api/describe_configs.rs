@@ -1,4 +1,5 @@
-//! DescribeConfigs: every config of a topic or of this node, where its value comes from and what it means.
+//! DescribeConfigs: every config of a topic or of this node, where its value comes from and what it
+//! means.
 
 use super::codes::words;
 use super::request::{Body, RequestContext};
@@ -12,7 +13,9 @@ use wellhead_base::props::{Kind, Property, broker, topic};
 use wellhead_base::{Code, Error};
 use wellhead_net::Answer;
 use wellhead_wire::DecodeError;
-use wellhead_wire::messages::describe_configs_response::{DescribeConfigsResourceResult, DescribeConfigsResult, DescribeConfigsSynonym};
+use wellhead_wire::messages::describe_configs_response::{
+    DescribeConfigsResourceResult, DescribeConfigsResult, DescribeConfigsSynonym,
+};
 use wellhead_wire::messages::{DescribeConfigsRequest, DescribeConfigsResponse};
 
 const TOPIC: i8 = 2;
@@ -21,35 +24,59 @@ const BROKER_LOGGER: i8 = 8;
 const CLIENT_METRICS: i8 = 16;
 const GROUP: i8 = 32;
 
-pub(super) fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> Result<Answer, DecodeError> {
+pub(super) fn handle(
+    node: &Arc<Node>,
+    context: RequestContext,
+    body: Body,
+) -> Result<Answer, DecodeError> {
     let request: DescribeConfigsRequest = body.decode(&context)?;
-    let form = Form { synonyms: request.include_synonyms, documentation: request.include_documentation };
+    let form =
+        Form { synonyms: request.include_synonyms, documentation: request.include_documentation };
     let rights = context.rights(node);
     let results = request
         .resources
         .into_iter()
         .map(|r| {
             // No keys are all keys, whether the list is missing or empty.
-            let wanted = |name: &str| r.configuration_keys.as_ref().is_none_or(|keys| keys.is_empty() || keys.iter().any(|k| k == name));
+            let wanted = |name: &str| {
+                r.configuration_keys
+                    .as_ref()
+                    .is_none_or(|keys| keys.is_empty() || keys.iter().any(|k| k == name))
+            };
             let allowed = match r.resource_type {
                 TOPIC => rights.topic(Operation::DescribeConfigs, &r.resource_name),
                 GROUP => rights.group(Operation::DescribeConfigs, &r.resource_name),
                 _ => rights.cluster(Operation::DescribeConfigs),
             };
             let configs = match r.resource_type {
-                _ if allowed.is_err() => allowed.map(|()| Vec::new()).map_err(|code| Error::new(code, words(code))),
+                _ if allowed.is_err() => {
+                    allowed.map(|()| Vec::new()).map_err(|code| Error::new(code, words(code)))
+                }
                 TOPIC => of_topic(node, &r.resource_name, wanted, form),
                 BROKER => of_broker(node, &r.resource_name, wanted, form),
-                BROKER_LOGGER => of_loggers(node, &r.resource_name, r.configuration_keys.as_deref().unwrap_or_default()),
+                BROKER_LOGGER => of_loggers(
+                    node,
+                    &r.resource_name,
+                    r.configuration_keys.as_deref().unwrap_or_default(),
+                ),
                 // Known to Kafka and without any config here.
                 CLIENT_METRICS | GROUP => Ok(Vec::new()),
-                other => Err(Error::new(Code::INVALID_REQUEST, format!("Unsupported resource type: {other}"))),
+                other => Err(Error::new(
+                    Code::INVALID_REQUEST,
+                    format!("Unsupported resource type: {other}"),
+                )),
             };
-            let mut out =
-                DescribeConfigsResult { resource_type: r.resource_type, resource_name: r.resource_name, ..DescribeConfigsResult::default() };
+            let mut out = DescribeConfigsResult {
+                resource_type: r.resource_type,
+                resource_name: r.resource_name,
+                ..DescribeConfigsResult::default()
+            };
             match configs {
                 Ok(configs) => out.configs = configs,
-                Err(e) => (out.error_code, out.error_message) = (e.code.get(), Some(e.message().to_owned())),
+                Err(e) => {
+                    (out.error_code, out.error_message) =
+                        (e.code.get(), Some(e.message().to_owned()));
+                }
             }
             out
         })
@@ -69,14 +96,21 @@ type Described = Result<Vec<DescribeConfigsResourceResult>, Error>;
 fn of_topic(node: &Node, name: &str, wanted: impl Fn(&str) -> bool, form: Form) -> Described {
     let image = node.metadata.image();
     let Some(topic) = image.topic(name) else {
-        let code = if wellhead_base::ids::topic_name_valid(name) { Code::UNKNOWN_TOPIC_OR_PART } else { Code::TOPIC_EXCEPTION };
+        let code = if wellhead_base::ids::topic_name_valid(name) {
+            Code::UNKNOWN_TOPIC_OR_PART
+        } else {
+            Code::TOPIC_EXCEPTION
+        };
         return Err(Error::new(code, format!("Topic '{name}' does not exist.")));
     };
-    let describe = |p: &'static Property| described(p, topic_synonyms(&node.config, &image, Some(topic), p), false, form);
+    let describe = |p: &'static Property| {
+        described(p, topic_synonyms(&node.config, &image, Some(topic), p), false, form)
+    };
     Ok(topic::TABLE.iter().filter(|p| wanted(p.name)).map(describe).collect())
 }
 
-/// Every property of a broker, whether it has an effect here or not: tools ask for those that they know from Kafka.
+/// Every property of a broker, whether it has an effect here or not: tools ask for those that they
+/// know from Kafka.
 fn rows() -> impl Iterator<Item = &'static Property> {
     broker::TABLE.iter().chain(broker::UNUSED)
 }
@@ -87,11 +121,16 @@ fn of_broker(node: &Node, name: &str, wanted: impl Fn(&str) -> bool, form: Form)
         // The cluster-wide defaults: only what was set.
         let set = image.broker_configs(None);
         let describe = |p: &'static Property| {
-            let synonyms: Vec<Synonym> =
-                broker_synonyms(&node.config, &image, p).into_iter().filter(|s| s.source == Source::DynamicDefaultBroker).collect();
+            let synonyms: Vec<Synonym> = broker_synonyms(&node.config, &image, p)
+                .into_iter()
+                .filter(|s| s.source == Source::DynamicDefaultBroker)
+                .collect();
             (!synonyms.is_empty()).then(|| described(p, synonyms, false, form))
         };
-        return Ok(rows().filter(|p| set.is_some_and(|s| s.contains_key(p.name)) && wanted(p.name)).filter_map(describe).collect());
+        return Ok(rows()
+            .filter(|p| set.is_some_and(|s| s.contains_key(p.name)) && wanted(p.name))
+            .filter_map(describe)
+            .collect());
     }
     check_broker(node, name)?;
     let describe = |p: &'static Property| {
@@ -99,11 +138,22 @@ fn of_broker(node: &Node, name: &str, wanted: impl Fn(&str) -> bool, form: Form)
         described(p, value, !p.live, form)
     };
     // Keys and certificates of listeners that were set while the node runs.
-    let of_listeners = image.broker_configs(Some(node.config.node_id)).into_iter().flatten().filter_map(|(name, value)| {
-        let (_, p) = broker::live_of_listener(name).filter(|_| wanted(name))?;
-        let set = Synonym { name: p.name, text: value.clone(), source: Source::DynamicBroker, value: value.clone() };
-        Some(DescribeConfigsResourceResult { name: name.clone(), ..described(p, vec![set], false, form) })
-    });
+    let of_listeners =
+        image.broker_configs(Some(node.config.node_id)).into_iter().flatten().filter_map(
+            |(name, value)| {
+                let (_, p) = broker::live_of_listener(name).filter(|_| wanted(name))?;
+                let set = Synonym {
+                    name: p.name,
+                    text: value.clone(),
+                    source: Source::DynamicBroker,
+                    value: value.clone(),
+                };
+                Some(DescribeConfigsResourceResult {
+                    name: name.clone(),
+                    ..described(p, vec![set], false, form)
+                })
+            },
+        );
     Ok(rows().filter(|p| wanted(p.name)).map(describe).chain(of_listeners).collect())
 }
 
@@ -111,7 +161,10 @@ fn of_broker(node: &Node, name: &str, wanted: impl Fn(&str) -> bool, form: Form)
 pub(super) fn check_broker(node: &Node, name: &str) -> Result<(), Error> {
     let why = match name.parse::<i32>() {
         Ok(id) if id == node.node_id() => return Ok(()),
-        Ok(_) => format!("Unexpected broker id, expected {} or empty string, but received {name}", node.node_id()),
+        Ok(_) => format!(
+            "Unexpected broker id, expected {} or empty string, but received {name}",
+            node.node_id()
+        ),
         Err(_) => format!("Broker id must be an integer, but it is: {name}"),
     };
     Err(Error::new(Code::INVALID_REQUEST, why))
@@ -128,7 +181,11 @@ fn of_loggers(node: &Node, broker: &str, keys: &[String]) -> Described {
         config_source: LOGGER,
         ..DescribeConfigsResourceResult::default()
     };
-    Ok(levels().into_iter().filter(|(name, _)| keys.is_empty() || keys.iter().any(|k| k == name)).map(row).collect())
+    Ok(levels()
+        .into_iter()
+        .filter(|(name, _)| keys.is_empty() || keys.iter().any(|k| k == name))
+        .map(row)
+        .collect())
 }
 
 /// The log is asked line by line whether it would take one: that is true under every host.
@@ -162,7 +219,12 @@ fn levels() -> Vec<(&'static str, &'static str)> {
     loggers::NAMES.into_iter().zip(levels).collect()
 }
 
-fn described(p: &'static Property, synonyms: Vec<Synonym>, read_only: bool, form: Form) -> DescribeConfigsResourceResult {
+fn described(
+    p: &'static Property,
+    synonyms: Vec<Synonym>,
+    read_only: bool,
+    form: Form,
+) -> DescribeConfigsResourceResult {
     let is_sensitive = p.kind == Kind::Secret;
     let shown = |value: &str| (!is_sensitive).then(|| value.to_owned());
     let first = synonyms.first();
@@ -173,7 +235,14 @@ fn described(p: &'static Property, synonyms: Vec<Synonym>, read_only: bool, form
         config_source: first.map_or(Source::Default, |s| s.source) as i8,
         is_sensitive,
         synonyms: if form.synonyms {
-            synonyms.iter().map(|s| DescribeConfigsSynonym { name: s.name.to_owned(), value: shown(&s.text), source: s.source as i8 }).collect()
+            synonyms
+                .iter()
+                .map(|s| DescribeConfigsSynonym {
+                    name: s.name.to_owned(),
+                    value: shown(&s.text),
+                    source: s.source as i8,
+                })
+                .collect()
         } else {
             Vec::new()
         },

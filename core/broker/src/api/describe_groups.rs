@@ -10,7 +10,11 @@ use wellhead_state::group::DescribedGroup;
 use wellhead_wire::DecodeError;
 use wellhead_wire::messages::{DescribeGroupsRequest, DescribeGroupsResponse};
 
-pub fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> Result<Answer, DecodeError> {
+pub fn handle(
+    node: &Arc<Node>,
+    context: RequestContext,
+    body: Body,
+) -> Result<Answer, DecodeError> {
     let request: DescribeGroupsRequest = body.decode(&context)?;
     let version = context.version();
     let rights = context.rights(node);
@@ -32,7 +36,9 @@ pub fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> Result<A
             };
             let mut group = match found {
                 Ok(g) => g,
-                Err(code) => DescribedGroup { group_id, error_code: code.get(), ..DescribedGroup::default() },
+                Err(code) => {
+                    DescribedGroup { group_id, error_code: code.get(), ..DescribedGroup::default() }
+                }
             };
             group.authorized_operations = if request.include_authorized_operations {
                 rights.operations(Kind::Group, &group.group_id, group.authorized_operations)

@@ -10,19 +10,30 @@ use wellhead_base::Code;
 use wellhead_net::Answer;
 use wellhead_state::image::Image;
 use wellhead_wire::DecodeError;
-use wellhead_wire::messages::describe_log_dirs_response::{DescribeLogDirsPartition, DescribeLogDirsResult, DescribeLogDirsTopic};
+use wellhead_wire::messages::describe_log_dirs_response::{
+    DescribeLogDirsPartition, DescribeLogDirsResult, DescribeLogDirsTopic,
+};
 use wellhead_wire::messages::{DescribeLogDirsRequest, DescribeLogDirsResponse};
 
-pub(super) fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> Result<Answer, DecodeError> {
+pub(super) fn handle(
+    node: &Arc<Node>,
+    context: RequestContext,
+    body: Body,
+) -> Result<Answer, DecodeError> {
     let request: DescribeLogDirsRequest = body.decode(&context)?;
     if let Err(code) = context.rights(node).cluster(Operation::Describe) {
-        return Ok(context.answer(&DescribeLogDirsResponse { throttle_time_ms: 0, error_code: code.get(), results: Vec::new() }));
+        return Ok(context.answer(&DescribeLogDirsResponse {
+            throttle_time_ms: 0,
+            error_code: code.get(),
+            results: Vec::new(),
+        }));
     }
     let asked = node.clone();
     // Logs that were not used since the start are opened for their size.
     Ok(context.later(async move {
         let node = asked.clone();
-        let results = asked.spawn_blocking(move || describe(&node, &request)).await.unwrap_or_default();
+        let results =
+            asked.spawn_blocking(move || describe(&node, &request)).await.unwrap_or_default();
         DescribeLogDirsResponse { throttle_time_ms: 0, error_code: 0, results }
     }))
 }
@@ -32,16 +43,29 @@ fn describe(node: &Node, request: &DescribeLogDirsRequest) -> Vec<DescribeLogDir
     node.dirs.all().iter().map(|dir| describe_one(node, dir, &wanted)).collect()
 }
 
-fn describe_one(node: &Node, dir: &DataDir, wanted: &BTreeMap<String, Vec<i32>>) -> DescribeLogDirsResult {
+fn describe_one(
+    node: &Node,
+    dir: &DataDir,
+    wanted: &BTreeMap<String, Vec<i32>>,
+) -> DescribeLogDirsResult {
     let log_dir = dir.path.to_string_lossy().into_owned();
     if !dir.log.as_ref().is_ok_and(|log| log.offline().is_none()) {
-        return DescribeLogDirsResult { error_code: Code::KAFKA_STORAGE_ERROR.get(), log_dir, ..DescribeLogDirsResult::default() };
+        return DescribeLogDirsResult {
+            error_code: Code::KAFKA_STORAGE_ERROR.get(),
+            log_dir,
+            ..DescribeLogDirsResult::default()
+        };
     }
     let size = |name: &str, partition_index: i32| {
         let p = node.partition(name, partition_index).ok()?;
         let here = p.log.path().parent() == Some(&*dir.path);
         let partition_size = p.log.size_bytes() as i64;
-        here.then_some(DescribeLogDirsPartition { partition_index, partition_size, offset_lag: 0, is_future_key: false })
+        here.then_some(DescribeLogDirsPartition {
+            partition_index,
+            partition_size,
+            offset_lag: 0,
+            is_future_key: false,
+        })
     };
     let topics = wanted.iter().map(|(name, partitions)| DescribeLogDirsTopic {
         name: name.clone(),
@@ -50,17 +74,27 @@ fn describe_one(node: &Node, dir: &DataDir, wanted: &BTreeMap<String, Vec<i32>>)
     // Where there is one directory a topic without partitions that can be read is named, too.
     let topics = topics.filter(|t| !node.dirs.several() || !t.partitions.is_empty()).collect();
     let (total_bytes, usable_bytes) = space(&dir.path);
-    DescribeLogDirsResult { error_code: 0, log_dir, topics, total_bytes, usable_bytes, ..DescribeLogDirsResult::default() }
+    DescribeLogDirsResult {
+        error_code: 0,
+        log_dir,
+        topics,
+        total_bytes,
+        usable_bytes,
+        ..DescribeLogDirsResult::default()
+    }
 }
 
 /// The partitions that were asked for and have a replica on this node.
 fn wanted(image: &Image, me: i32, request: &DescribeLogDirsRequest) -> BTreeMap<String, Vec<i32>> {
-    let here = |topic: &str, partition: i32| image.partition(topic, partition).is_some_and(|p| p.replicas.contains(&me));
+    let here = |topic: &str, partition: i32| {
+        image.partition(topic, partition).is_some_and(|p| p.replicas.contains(&me))
+    };
     let mut out: BTreeMap<String, Vec<i32>> = BTreeMap::new();
     match &request.topics {
         None => {
             for t in image.topics() {
-                let held = t.partitions.iter().enumerate().filter(|(_, p)| p.replicas.contains(&me));
+                let held =
+                    t.partitions.iter().enumerate().filter(|(_, p)| p.replicas.contains(&me));
                 out.insert(t.name.to_string(), held.map(|(i, _)| i as i32).collect());
             }
         }
@@ -81,7 +115,9 @@ fn wanted(image: &Image, me: i32, request: &DescribeLogDirsRequest) -> BTreeMap<
 fn space(path: &std::path::Path) -> (i64, i64) {
     match rustix::fs::statvfs(path) {
         Ok(s) => {
-            let bytes = |blocks: u64| i64::try_from(u128::from(blocks) * u128::from(s.f_frsize)).unwrap_or(i64::MAX);
+            let bytes = |blocks: u64| {
+                i64::try_from(u128::from(blocks) * u128::from(s.f_frsize)).unwrap_or(i64::MAX)
+            };
             (bytes(s.f_blocks), bytes(s.f_bavail))
         }
         Err(_) => (-1, -1),

@@ -9,10 +9,16 @@ use wellhead_base::Code;
 use wellhead_base::ids::topic_name_valid;
 use wellhead_net::Answer;
 use wellhead_wire::DecodeError;
-use wellhead_wire::messages::describe_producers_response::{PartitionResponse, ProducerState, TopicResponse};
+use wellhead_wire::messages::describe_producers_response::{
+    PartitionResponse, ProducerState, TopicResponse,
+};
 use wellhead_wire::messages::{DescribeProducersRequest, DescribeProducersResponse};
 
-pub(super) fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> Result<Answer, DecodeError> {
+pub(super) fn handle(
+    node: &Arc<Node>,
+    context: RequestContext,
+    body: Body,
+) -> Result<Answer, DecodeError> {
     let request: DescribeProducersRequest = body.decode(&context)?;
     let rights = context.rights(node);
     let topics = request
@@ -23,10 +29,16 @@ pub(super) fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> R
                 .partition_indexes
                 .iter()
                 .map(|&partition_index| {
-                    let valid = if topic_name_valid(&t.name) { rights.topic(Operation::Read, &t.name) } else { Err(Code::TOPIC_EXCEPTION) };
-                    let found =
-                        valid.and_then(|()| node.partition(&t.name, partition_index)).and_then(|p| p.log.active_producers().map_err(|e| e.code()));
-                    let mut out = PartitionResponse { partition_index, ..PartitionResponse::default() };
+                    let valid = if topic_name_valid(&t.name) {
+                        rights.topic(Operation::Read, &t.name)
+                    } else {
+                        Err(Code::TOPIC_EXCEPTION)
+                    };
+                    let found = valid
+                        .and_then(|()| node.partition(&t.name, partition_index))
+                        .and_then(|p| p.log.active_producers().map_err(|e| e.code()));
+                    let mut out =
+                        PartitionResponse { partition_index, ..PartitionResponse::default() };
                     match found {
                         Ok(producers) => {
                             out.active_producers = producers
@@ -41,7 +53,9 @@ pub(super) fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> R
                                 })
                                 .collect();
                         }
-                        Err(code) => (out.error_code, out.error_message) = (code.get(), Some(words(code))),
+                        Err(code) => {
+                            (out.error_code, out.error_message) = (code.get(), Some(words(code)));
+                        }
                     }
                     out
                 })

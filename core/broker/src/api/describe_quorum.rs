@@ -1,5 +1,5 @@
-//! DescribeQuorum: the metadata log, its leader and its voters. A node that is alone is all of them;
-//! in a cluster the leader answers, who knows how far the others are.
+//! DescribeQuorum: the metadata log, its leader and its voters. A node that is alone is all of
+//! them; in a cluster the leader answers, who knows how far the others are.
 
 use super::codes::words;
 use super::request::{Body, RequestContext};
@@ -13,26 +13,41 @@ use wellhead_quorum::{Member, Status};
 use wellhead_state::image::METADATA_TOPIC;
 use wellhead_wire::DecodeError;
 use wellhead_wire::messages::describe_quorum_request::TopicData as Asked;
-use wellhead_wire::messages::describe_quorum_response::{Listener, Node as QuorumNode, PartitionData, ReplicaState, TopicData};
+use wellhead_wire::messages::describe_quorum_response::{
+    Listener, Node as QuorumNode, PartitionData, ReplicaState, TopicData,
+};
 use wellhead_wire::messages::{DescribeQuorumRequest, DescribeQuorumResponse};
 
-/// The version in which voters are told with their directory, their address, and errors with a message.
+/// The version in which voters are told with their directory, their address, and errors with a
+/// message.
 const VERSION_WITH_NODES: i16 = 2;
 
-pub(super) fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> Result<Answer, DecodeError> {
+pub(super) fn handle(
+    node: &Arc<Node>,
+    context: RequestContext,
+    body: Body,
+) -> Result<Answer, DecodeError> {
     let request: DescribeQuorumRequest = body.decode(&context)?;
     if let Err(code) = context.rights(node).cluster(Operation::Describe) {
         let error_message = Some(words(code));
-        return Ok(context.answer(&DescribeQuorumResponse { error_code: code.get(), error_message, ..DescribeQuorumResponse::default() }));
+        return Ok(context.answer(&DescribeQuorumResponse {
+            error_code: code.get(),
+            error_message,
+            ..DescribeQuorumResponse::default()
+        }));
     }
-    let is_the_log = |t: &Asked| t.topic_name == METADATA_TOPIC && matches!(&t.partitions[..], [p] if p.partition_index == 0);
+    let is_the_log = |t: &Asked| {
+        t.topic_name == METADATA_TOPIC && matches!(&t.partitions[..], [p] if p.partition_index == 0)
+    };
     if !matches!(&request.topics[..], [t] if is_the_log(t)) {
         return Ok(context.answer(&unknown(request.topics)));
     }
     let now = node.clock.wall_ms();
     let (mut partition, mut nodes) = match node.cluster() {
         // One that is cut off still thinks that it leads.
-        Some(cluster) => quorum(&Status { leads: cluster.quorum.followed(), ..cluster.quorum.status() }, now),
+        Some(cluster) => {
+            quorum(&Status { leads: cluster.quorum.followed(), ..cluster.quorum.status() }, now)
+        }
         None => alone(node, &context, now),
     };
     if context.version() < VERSION_WITH_NODES {
@@ -50,7 +65,11 @@ pub(super) fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> R
 }
 
 fn alone(node: &Node, context: &RequestContext, now: i64) -> (PartitionData, Vec<QuorumNode>) {
-    let mut partition = PartitionData { error_message: None, leader_id: node.node_id(), ..PartitionData::default() };
+    let mut partition = PartitionData {
+        error_message: None,
+        leader_id: node.node_id(),
+        ..PartitionData::default()
+    };
     match node.metadata.log_state() {
         Ok(log) => {
             let me = ReplicaState {
@@ -61,28 +80,38 @@ fn alone(node: &Node, context: &RequestContext, now: i64) -> (PartitionData, Vec
                 last_fetch_timestamp: now,
                 last_caught_up_timestamp: now,
             };
-            (partition.leader_epoch, partition.high_watermark, partition.current_voters) = (log.leader_epoch, log.high_watermark, vec![me]);
+            (partition.leader_epoch, partition.high_watermark, partition.current_voters) =
+                (log.leader_epoch, log.high_watermark, vec![me]);
         }
         Err(code) => partition.error_code = code.get(),
     }
     let (host, port) = node.endpoint(&context.peer);
-    let listeners = vec![Listener { name: "PLAINTEXT".into(), host, port: u16::try_from(port).unwrap_or(0) }];
+    let listeners =
+        vec![Listener { name: "PLAINTEXT".into(), host, port: u16::try_from(port).unwrap_or(0) }];
     (partition, vec![QuorumNode { node_id: node.node_id(), listeners }])
 }
 
-/// What the quorum's leader says of it. Offsets are those of the voters' own log, which has an entry
-/// for each metadata command and each change of the members.
+/// What the quorum's leader says of it. Offsets are those of the voters' own log, which has an
+/// entry for each metadata command and each change of the members.
 fn quorum(status: &Status, now: i64) -> (PartitionData, Vec<QuorumNode>) {
     let offset = |index: Option<u64>| index.map_or(0, |i| i as i64 + 1);
     let leader = status.leader.as_ref().filter(|_| status.leads);
     let Some(leader) = leader else {
         let code = Code::NOT_LEADER_FOR_PARTITION;
-        let partition = PartitionData { error_code: code.get(), error_message: Some(words(code)), ..PartitionData::default() };
+        let partition = PartitionData {
+            error_code: code.get(),
+            error_message: Some(words(code)),
+            ..PartitionData::default()
+        };
         return (partition, Vec::new());
     };
     let end = offset(status.last);
     let replica = |m: &Member| {
-        let log_end_offset = if m == leader { end } else { offset(status.matched.get(&m.number()).copied().flatten()) };
+        let log_end_offset = if m == leader {
+            end
+        } else {
+            offset(status.matched.get(&m.number()).copied().flatten())
+        };
         // When one that lags had everything is not kept.
         let caught_up = if log_end_offset >= end { now } else { -1 };
         ReplicaState {
@@ -102,8 +131,15 @@ fn quorum(status: &Status, now: i64) -> (PartitionData, Vec<QuorumNode>) {
         observers: status.learners.iter().map(replica).collect(),
         ..PartitionData::default()
     };
-    let listener = |a: &wellhead_quorum::Address| Listener { name: unmarked(&a.listener).to_owned(), host: a.host.clone(), port: a.port };
-    let node = |m: &Member| QuorumNode { node_id: m.node_id, listeners: m.addresses.iter().map(listener).collect() };
+    let listener = |a: &wellhead_quorum::Address| Listener {
+        name: unmarked(&a.listener).to_owned(),
+        host: a.host.clone(),
+        port: a.port,
+    };
+    let node = |m: &Member| QuorumNode {
+        node_id: m.node_id,
+        listeners: m.addresses.iter().map(listener).collect(),
+    };
     (partition, status.voters.iter().chain(&status.learners).map(node).collect())
 }
 
@@ -117,7 +153,10 @@ fn unknown(asked: Vec<Asked>) -> DescribeQuorumResponse {
     };
     let topics = asked
         .into_iter()
-        .map(|t| TopicData { partitions: t.partitions.iter().map(|p| partition(p.partition_index)).collect(), topic_name: t.topic_name })
+        .map(|t| TopicData {
+            partitions: t.partitions.iter().map(|p| partition(p.partition_index)).collect(),
+            topic_name: t.topic_name,
+        })
         .collect();
     DescribeQuorumResponse { error_message: None, topics, ..DescribeQuorumResponse::default() }
 }
@@ -128,7 +167,11 @@ mod tests {
     use wellhead_base::TopicId;
 
     fn member(node_id: i32) -> Member {
-        let address = wellhead_quorum::Address { listener: "PLAINTEXT".into(), host: format!("h{node_id}"), port: 9092 };
+        let address = wellhead_quorum::Address {
+            listener: "PLAINTEXT".into(),
+            host: format!("h{node_id}"),
+            port: 9092,
+        };
         let mut id = [0; 16];
         id[0] = node_id as u8;
         Member { node_id, directory_id: TopicId(id), addresses: vec![address] }
@@ -150,10 +193,20 @@ mod tests {
             failed: None,
         };
         let (p, nodes) = quorum(&status, 5);
-        let ends = |all: &[ReplicaState]| all.iter().map(|r| (r.replica_id, r.log_end_offset, r.last_caught_up_timestamp)).collect::<Vec<_>>();
+        let ends = |all: &[ReplicaState]| {
+            all.iter()
+                .map(|r| (r.replica_id, r.log_end_offset, r.last_caught_up_timestamp))
+                .collect::<Vec<_>>()
+        };
         assert_eq!((p.error_code, p.leader_id, p.leader_epoch, p.high_watermark), (0, 1, 7, 9));
-        assert_eq!((ends(&p.current_voters), ends(&p.observers)), (vec![(1, 10, 5), (2, 10, 5)], vec![(3, 0, -1)]));
-        assert_eq!(nodes.iter().map(|n| n.listeners[0].host.as_str()).collect::<Vec<_>>(), ["h1", "h2", "h3"]);
+        assert_eq!(
+            (ends(&p.current_voters), ends(&p.observers)),
+            (vec![(1, 10, 5), (2, 10, 5)], vec![(3, 0, -1)])
+        );
+        assert_eq!(
+            nodes.iter().map(|n| n.listeners[0].host.as_str()).collect::<Vec<_>>(),
+            ["h1", "h2", "h3"]
+        );
         status.leads = false;
         assert_eq!(Code(quorum(&status, 5).0.error_code), Code::NOT_LEADER_FOR_PARTITION);
     }

@@ -1,4 +1,5 @@
-//! DescribeTopicPartitions: topics page by page, in the order of their names, with a cursor to go on from.
+//! DescribeTopicPartitions: topics page by page, in the order of their names, with a cursor to go
+//! on from.
 
 use super::brokers::Brokers;
 use super::operations;
@@ -19,21 +20,36 @@ use wellhead_wire::messages::{DescribeTopicPartitionsRequest, DescribeTopicParti
 /// Partitions of one response at most (`max.request.partition.size.limit`).
 const PARTITIONS_MAX: i32 = 2000;
 
-pub(super) fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> Result<Answer, DecodeError> {
+pub(super) fn handle(
+    node: &Arc<Node>,
+    context: RequestContext,
+    body: Body,
+) -> Result<Answer, DecodeError> {
     let request: DescribeTopicPartitionsRequest = body.decode(&context)?;
     // A cursor that no response gave out.
     let named = |c: &str| request.topics.is_empty() || request.topics.iter().any(|t| t.name == c);
     if request.cursor.as_ref().is_some_and(|c| c.partition_index < 0 || !named(&c.topic_name)) {
-        let topics = request.topics.iter().map(|t| described(Code::INVALID_REQUEST, &t.name, TopicId::ZERO)).collect();
-        return Ok(context.answer(&DescribeTopicPartitionsResponse { topics, ..DescribeTopicPartitionsResponse::default() }));
+        let topics = request
+            .topics
+            .iter()
+            .map(|t| described(Code::INVALID_REQUEST, &t.name, TopicId::ZERO))
+            .collect();
+        return Ok(context.answer(&DescribeTopicPartitionsResponse {
+            topics,
+            ..DescribeTopicPartitionsResponse::default()
+        }));
     }
     let rights = context.rights(node);
     let may = |name: &str| rights.topic(Operation::Describe, name).is_ok();
     let image = node.metadata.image();
     let brokers = Brokers::seen(node, &image, &context.peer);
-    let (first, first_partition) = request.cursor.as_ref().map_or(("", 0), |c| (c.topic_name.as_str(), c.partition_index.max(0) as usize));
+    let (first, first_partition) = request
+        .cursor
+        .as_ref()
+        .map_or(("", 0), |c| (c.topic_name.as_str(), c.partition_index.max(0) as usize));
     // Which names, from the cursor on, in order; all of them when none is named.
-    let mut names: Vec<&str> = request.topics.iter().map(|t| t.name.as_str()).filter(|n| *n >= first).collect();
+    let mut names: Vec<&str> =
+        request.topics.iter().map(|t| t.name.as_str()).filter(|n| *n >= first).collect();
     names.sort_unstable();
     names.dedup();
     let all = request.topics.is_empty();
@@ -48,7 +64,8 @@ pub(super) fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> R
     for (name, topic) in known {
         let begin = if name == first { first_partition } else { 0 };
         if left == 0 {
-            response.next_cursor = Some(Cursor { topic_name: name.to_owned(), partition_index: begin as i32 });
+            response.next_cursor =
+                Some(Cursor { topic_name: name.to_owned(), partition_index: begin as i32 });
             break;
         }
         if !may(name) {
@@ -56,9 +73,16 @@ pub(super) fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> R
             continue;
         }
         let Some(topic) = topic else {
-            let code = if topic_name_valid(name) { Code::UNKNOWN_TOPIC_OR_PART } else { Code::TOPIC_EXCEPTION };
+            let code = if topic_name_valid(name) {
+                Code::UNKNOWN_TOPIC_OR_PART
+            } else {
+                Code::TOPIC_EXCEPTION
+            };
             let topic_authorized_operations = operations::TOPIC;
-            response.topics.push(DescribeTopicPartitionsResponseTopic { topic_authorized_operations, ..described(code, name, TopicId::ZERO) });
+            response.topics.push(DescribeTopicPartitionsResponseTopic {
+                topic_authorized_operations,
+                ..described(code, name, TopicId::ZERO)
+            });
             continue;
         };
         let begin = begin.min(topic.partitions.len());
@@ -83,7 +107,8 @@ pub(super) fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> R
         out.topic_authorized_operations = rights.operations(Kind::Topic, name, operations::TOPIC);
         response.topics.push(out);
         if end < topic.partitions.len() {
-            response.next_cursor = Some(Cursor { topic_name: name.to_owned(), partition_index: end as i32 });
+            response.next_cursor =
+                Some(Cursor { topic_name: name.to_owned(), partition_index: end as i32 });
             break;
         }
     }

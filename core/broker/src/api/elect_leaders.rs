@@ -15,10 +15,17 @@ use wellhead_wire::messages::elect_leaders_request::TopicPartitions;
 use wellhead_wire::messages::elect_leaders_response::{PartitionResult, ReplicaElectionResult};
 use wellhead_wire::messages::{ElectLeadersRequest, ElectLeadersResponse};
 
-pub(super) fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> Result<Answer, DecodeError> {
+pub(super) fn handle(
+    node: &Arc<Node>,
+    context: RequestContext,
+    body: Body,
+) -> Result<Answer, DecodeError> {
     let request: ElectLeadersRequest = body.decode(&context)?;
     if let Err(code) = context.rights(node).cluster(Operation::Alter) {
-        return Ok(context.answer(&ElectLeadersResponse { error_code: code.get(), ..ElectLeadersResponse::default() }));
+        return Ok(context.answer(&ElectLeadersResponse {
+            error_code: code.get(),
+            ..ElectLeadersResponse::default()
+        }));
     }
     // Version 0 elects preferred leaders only.
     let election = match request.election_type {
@@ -31,36 +38,67 @@ pub(super) fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> R
             let cluster = cluster.clone();
             Ok(context.alone(async move { elect(&cluster, request, election).await }))
         }
-        (election, _) => Ok(context.answer(&none_needed(&node.metadata.image(), request, election.is_some()))),
+        (election, _) => {
+            Ok(context.answer(&none_needed(&node.metadata.image(), request, election.is_some())))
+        }
     }
 }
 
-async fn elect(cluster: &Arc<Cluster>, request: ElectLeadersRequest, election: Election) -> ElectLeadersResponse {
+async fn elect(
+    cluster: &Arc<Cluster>,
+    request: ElectLeadersRequest,
+    election: Election,
+) -> ElectLeadersResponse {
     let done = cluster.decide(move |controller, _, image, _| {
         let all = request.topic_partitions.is_none();
-        let of = |t: &Arc<Topic>| TopicPartitions { topic: t.name.to_string(), partitions: (0..t.partitions.len() as i32).collect() };
+        let of = |t: &Arc<Topic>| TopicPartitions {
+            topic: t.name.to_string(),
+            partitions: (0..t.partitions.len() as i32).collect(),
+        };
         let topics = request.topic_partitions.unwrap_or_else(|| image.topics().map(of).collect());
-        let asked: Vec<(String, i32)> = topics.iter().flat_map(|t| t.partitions.iter().map(|p| (t.topic.clone(), *p))).collect();
+        let asked: Vec<(String, i32)> = topics
+            .iter()
+            .flat_map(|t| t.partitions.iter().map(|p| (t.topic.clone(), *p)))
+            .collect();
         controller.elect(image, &asked, election).map(|results| (topics, results, all))
     });
     let (topics, results, all) = match done.await {
         Ok(done) => done,
-        Err(e) => return ElectLeadersResponse { error_code: wire_code(&e).get(), ..ElectLeadersResponse::default() },
+        Err(e) => {
+            return ElectLeadersResponse {
+                error_code: wire_code(&e).get(),
+                ..ElectLeadersResponse::default()
+            };
+        }
     };
     let mut results = results.into_iter();
     // Where all partitions were asked for, those that have their leader are left out.
     let told = |r: &PartitionResult| !all || r.error_code != Code::ELECTION_NOT_NEEDED.get();
     let of = |t: TopicPartitions| {
-        let partition_result = t.partitions.iter().zip(results.by_ref()).map(|(p, r)| answer(*p, r)).filter(told).collect();
+        let partition_result = t
+            .partitions
+            .iter()
+            .zip(results.by_ref())
+            .map(|(p, r)| answer(*p, r))
+            .filter(told)
+            .collect();
         ReplicaElectionResult { topic: t.topic, partition_result }
     };
-    ElectLeadersResponse { throttle_time_ms: 0, error_code: 0, replica_election_results: topics.into_iter().map(of).collect() }
+    ElectLeadersResponse {
+        throttle_time_ms: 0,
+        error_code: 0,
+        replica_election_results: topics.into_iter().map(of).collect(),
+    }
 }
 
 fn answer(partition_id: i32, result: Result<(), Error>) -> PartitionResult {
     match result {
         Ok(()) => PartitionResult { partition_id, error_code: 0, error_message: None },
-        Err(e) => PartitionResult { partition_id, error_code: wire_code(&e).get(), error_message: Some(e.message().to_owned()) },
+        Err(e) => PartitionResult {
+            partition_id,
+            error_code: wire_code(&e).get(),
+            error_message: Some(e.message().to_owned()),
+        },
     }
 }
 
@@ -68,7 +106,13 @@ fn answer(partition_id: i32, result: Result<(), Error>) -> PartitionResult {
 fn none_needed(image: &Image, request: ElectLeadersRequest, known: bool) -> ElectLeadersResponse {
     let replica_election_results = match request.topic_partitions {
         // All there are: what has its leader is left out, and all have.
-        None if known => image.topics().map(|t| ReplicaElectionResult { topic: t.name.to_string(), partition_result: Vec::new() }).collect(),
+        None if known => image
+            .topics()
+            .map(|t| ReplicaElectionResult {
+                topic: t.name.to_string(),
+                partition_result: Vec::new(),
+            })
+            .collect(),
         None => Vec::new(),
         Some(topics) => topics
             .into_iter()
@@ -77,7 +121,10 @@ fn none_needed(image: &Image, request: ElectLeadersRequest, known: bool) -> Elec
                     if known {
                         return answer(partition, Err(image.elect_leader(&t.topic, partition)));
                     }
-                    let why = format!("There is no election of type {}: 0 is preferred, 1 is unclean.", request.election_type);
+                    let why = format!(
+                        "There is no election of type {}: 0 is preferred, 1 is unclean.",
+                        request.election_type
+                    );
                     answer(partition, Err(Error::new(Code::INVALID_REQUEST, why)))
                 };
                 let partition_result = t.partitions.iter().map(|p| result(*p)).collect();

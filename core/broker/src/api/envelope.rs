@@ -1,8 +1,8 @@
-//! Envelope: a request that a client sent to another node and that only the controller can decide. Its
-//! answer is the client's, header and all.
+//! Envelope: a request that a client sent to another node and that only the controller can decide.
+//! Its answer is the client's, header and all.
 //!
-//! To Kafka's response a field is added that Kafka's readers pass over: how far the metadata log had come,
-//! so that the other node can wait until it knows what it confirms.
+//! To Kafka's response a field is added that Kafka's readers pass over: how far the metadata log
+//! had come, so that the other node can wait until it knows what it confirms.
 
 use super::request::{Body, RequestContext};
 use crate::node::Node;
@@ -40,18 +40,27 @@ pub(super) fn request(client: &Peer, frame: Bytes) -> EnvelopeRequest {
         // Apache Kafka wants one.
         Endpoint::Embedded(_) => Ipv4Addr::LOCALHOST.octets().to_vec(),
     };
-    EnvelopeRequest { request_data: frame, request_principal: principal(&client.principal()), client_host_address: address.into() }
+    EnvelopeRequest {
+        request_data: frame,
+        request_principal: principal(&client.principal()),
+        client_host_address: address.into(),
+    }
 }
 
 /// Who asks, as Apache Kafka's controllers read it.
 fn principal(who: &Principal) -> Option<Bytes> {
-    let told = DefaultPrincipalData { r#type: who.kind().into(), name: who.name().into(), token_authenticated: who.by_token };
+    let told = DefaultPrincipalData {
+        r#type: who.kind().into(),
+        name: who.name().into(),
+        token_authenticated: who.by_token,
+    };
     let mut w = Writer::with_capacity(32);
     w.i16(0);
     told.encode(&mut w, 0).ok().map(|()| w.into_bytes())
 }
 
-/// What another node says of its client. Only one of ours may say that he is the cluster's operator.
+/// What another node says of its client. Only one of ours may say that he is the cluster's
+/// operator.
 fn client_of(said: Option<&Bytes>, by_ours: bool) -> Option<Principal> {
     let mut r = Reader::new(said?);
     let version = r.i16().ok()?;
@@ -61,7 +70,11 @@ fn client_of(said: Option<&Bytes>, by_ours: bool) -> Option<Principal> {
     Some(who).filter(|p| by_ours || !is_operator(p))
 }
 
-pub(super) fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> Result<Answer, DecodeError> {
+pub(super) fn handle(
+    node: &Arc<Node>,
+    context: RequestContext,
+    body: Body,
+) -> Result<Answer, DecodeError> {
     let request: EnvelopeRequest = body.decode(&context)?;
     let id = context.header.correlation_id;
     let Some(cluster) = node.cluster().filter(|c| c.is_controller()).cloned() else {
@@ -90,13 +103,17 @@ pub(super) fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> R
             }
         }
     });
-    Ok(Answer::Later(Box::pin(async move { answer(id, &task.await.unwrap_or(Passed::Refused(Code::UNKNOWN))) })))
+    Ok(Answer::Later(Box::pin(async move {
+        answer(id, &task.await.unwrap_or(Passed::Refused(Code::UNKNOWN)))
+    })))
 }
 
 async fn resolve(mut answer: Answer) -> Result<Bytes, String> {
     loop {
         match answer {
-            Answer::Now(frame) | Answer::Last(frame, _) => return frame.into_bytes().map_err(|e| e.to_string()),
+            Answer::Now(frame) | Answer::Last(frame, _) => {
+                return frame.into_bytes().map_err(|e| e.to_string());
+            }
             Answer::Later(later) | Answer::Alone(later) => answer = later.await,
             Answer::Silent => return Err("it has no answer".into()),
             Answer::Close(why) => return Err(why.into_owned()),

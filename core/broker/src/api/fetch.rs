@@ -1,13 +1,17 @@
-//! Fetch: reads partitions, and waits for an append when there is too little. Records are answered as ranges of segment files and
-//! are not read here, but for short ones, which cost less copied than named.
+//! Fetch: reads partitions, and waits for an append when there is too little. Records are answered
+//! as ranges of segment files and are not read here, but for short ones, which cost less copied
+//! than named.
 //!
-//! The wait: register with every partition, look, sleep until one of them moves or the time is over, look again.
+//! The wait: register with every partition, look, sleep until one of them moves or the time is
+//! over, look again.
 //!
-//! Consumers may ask any replica. The leader names one in their rack, if `replica.selector.class` says so, and a follower shows what is
-//! below the watermark that it knows: who is ahead of that waits, and hears OFFSET_NOT_AVAILABLE in the end.
+//! Consumers may ask any replica. The leader names one in their rack, if `replica.selector.class`
+//! says so, and a follower shows what is below the watermark that it knows: who is ahead of that
+//! waits, and hears OFFSET_NOT_AVAILABLE in the end.
 //!
-//! A follower's fetch says first of all what it holds, which may move the watermark; it then reads to the log's end. The watermark alone is
-//! news for it, too, which waits a moment for records to go with.
+//! A follower's fetch says first of all what it holds, which may move the watermark; it then reads
+//! to the log's end. The watermark alone is news for it, too, which waits a moment for records to
+//! go with.
 
 use super::codes::check_leader_epoch;
 use super::metadata_log;
@@ -38,7 +42,8 @@ use wellhead_wire::{DecodeError, EncodeError, Reader};
 const INLINE_BYTES: u64 = 16 * 1024;
 /// The first version whose consumers know that another replica than the leader may be named.
 const ANY_REPLICA_FROM: i16 = 11;
-/// So often all of a follower's partitions are heard within the time after which one is taken for behind.
+/// So often all of a follower's partitions are heard within the time after which one is taken for
+/// behind.
 const HEARD_IN_LAG: i64 = 3;
 /// A new watermark without records is told to a follower after this time.
 const WATERMARK_WAIT: Duration = Duration::from_millis(5);
@@ -89,7 +94,11 @@ struct Header {
     nearer: i32,
 }
 
-pub(super) fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> Result<Answer, DecodeError> {
+pub(super) fn handle(
+    node: &Arc<Node>,
+    context: RequestContext,
+    body: Body,
+) -> Result<Answer, DecodeError> {
     let (frame, start) = body.into_parts();
     let mut reader = Reader::from_slice(&frame).of_request();
     reader.skip(start)?;
@@ -100,11 +109,17 @@ pub(super) fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> R
         read_committed: view.isolation_level == 1,
         follower: (view.replica_id >= 0).then_some((view.replica_id, view.replica_epoch)),
         any_replica: view.replica_id < 0 && context.version() >= ANY_REPLICA_FROM,
-        rack: Some(view.rack_id).filter(|rack| !rack.is_empty() && node.config.rack_aware).map(Into::into),
+        rack: Some(view.rack_id)
+            .filter(|rack| !rack.is_empty() && node.config.rack_aware)
+            .map(Into::into),
         rights: context.rights(node),
     };
     if view.replica_id >= 0 && !node.speaks_for(&context.peer, view.replica_id) {
-        tracing::warn!(peer = %context.peer, replica = view.replica_id, "a fetch of a replica was refused: who asks has not proven to be that node");
+        tracing::warn!(
+            peer = %context.peer,
+            replica = view.replica_id,
+            "a fetch of a replica was refused: who asks has not proven to be that node"
+        );
         return Ok(answer(node, &context, Code::CLUSTER_AUTHORIZATION_FAILED, 0, &limits, &[]));
     }
     if limits.follower.is_some() && view.topics().any(|t| t.id == TopicId::METADATA) {
@@ -118,8 +133,18 @@ pub(super) fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> R
     for t in view.topics() {
         let topic = key(t.name, t.id);
         for p in t.partitions() {
-            let entry = Entry::new(topic.clone(), p.partition, p.fetch_offset, p.partition_max_bytes, p.current_leader_epoch);
-            entries.push(Entry { last_epoch: p.last_fetched_epoch, held_from: p.log_start_offset, ..entry });
+            let entry = Entry::new(
+                topic.clone(),
+                p.partition,
+                p.fetch_offset,
+                p.partition_max_bytes,
+                p.current_leader_epoch,
+            );
+            entries.push(Entry {
+                last_epoch: p.last_fetched_epoch,
+                held_from: p.log_start_offset,
+                ..entry
+            });
         }
     }
     let mut forgotten = Vec::new();
@@ -128,11 +153,16 @@ pub(super) fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> R
         forgotten.extend(t.partitions().map(|p| (topic.clone(), p)));
     }
     // Before sessions there were none to ask for.
-    let (session_id, epoch) = if context.version() < 7 { (0, EPOCH_FINAL) } else { (view.session_id, view.session_epoch) };
+    let (session_id, epoch) = if context.version() < 7 {
+        (0, EPOCH_FINAL)
+    } else {
+        (view.session_id, view.session_epoch)
+    };
     let deadline = Instant::now() + Duration::from_millis(view.max_wait_ms.max(0) as u64);
     let at_once = view.max_wait_ms <= 0;
     drop(frame);
-    let asked = Asked { session_id, epoch, by_id, of_node: limits.follower.is_some(), entries, forgotten };
+    let asked =
+        Asked { session_id, epoch, by_id, of_node: limits.follower.is_some(), entries, forgotten };
     let granted = node.sessions.lock().request(asked, node.clock.mono_ms(), &mut node.rng.lock());
     let granted = match granted {
         Ok(g) => g,
@@ -154,7 +184,8 @@ pub(super) fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> R
             wait.on(&granted.session.lock().news.waiters);
         } else {
             let mut session = granted.session.lock();
-            let handles: Vec<Arc<Partition>> = session.entries().filter_map(|e| e.handle.upgrade()).collect();
+            let handles: Vec<Arc<Partition>> =
+                session.entries().filter_map(|e| e.handle.upgrade()).collect();
             drop(session);
             for p in &handles {
                 wait.on(&p.waiters);
@@ -162,7 +193,8 @@ pub(super) fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> R
         }
         let mut until = deadline;
         loop {
-            // A follower has more to say than it waits for: its next request is there, and reads what this one would have.
+            // A follower has more to say than it waits for: its next request is there, and reads
+            // what this one would have.
             if limits.follower.is_some() && granted.session.lock().epoch() != granted.epoch {
                 return answer(&node, &context, Code::NO_ERROR, granted.id, &limits, &[]);
             }
@@ -182,22 +214,33 @@ pub(super) fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> R
     })))
 }
 
-/// Whether the response may go out without waiting. `min_bytes` is for a reader at the end, who would fetch single records: where a
-/// limit keeps back what is there already, waiting would bring nothing, and a backlog would take `max_wait_ms` a fetch.
+/// Whether the response may go out without waiting. `min_bytes` is for a reader at the end, who
+/// would fetch single records: where a limit keeps back what is there already, waiting would bring
+/// nothing, and a backlog would take `max_wait_ms` a fetch.
 fn enough(fetched: &[Fetched], limits: &Limits, nothing_asked: bool) -> bool {
     let bytes: i64 = fetched.iter().map(|f| f.len as i64).sum();
-    let at_once = |f: &Fetched| f.more || (f.header.code != Code::NO_ERROR && !f.ahead) || f.header.diverging.is_some() || f.header.nearer >= 0;
+    let at_once = |f: &Fetched| {
+        f.more
+            || (f.header.code != Code::NO_ERROR && !f.ahead)
+            || f.header.diverging.is_some()
+            || f.header.nearer >= 0
+    };
     nothing_asked || bytes >= limits.min_bytes || fetched.iter().any(at_once)
 }
 
-/// What a follower's fetch acknowledges, once for each request: all before the offsets from which it asks.
+/// What a follower's fetch acknowledges, once for each request: all before the offsets from which
+/// it asks.
 fn hear(node: &Node, granted: &Granted, from: i32, broker_epoch: i64) {
     let now_ms = node.clock.mono_ms();
     let mut session = granted.session.lock();
-    for place in session.to_hear(now_ms, (node.config.int("replica.lag.time.max.ms") / HEARD_IN_LAG).max(1)) {
+    for place in
+        session.to_hear(now_ms, (node.config.int("replica.lag.time.max.ms") / HEARD_IN_LAG).max(1))
+    {
         let Some(e) = session.entry(place) else { continue };
-        let (leader_epoch, offset, last_epoch, log_start) = (e.current_leader_epoch, e.fetch_offset, e.last_epoch, e.held_from);
-        let fetch = replica::Fetch { from, broker_epoch, leader_epoch, offset, last_epoch, log_start };
+        let (leader_epoch, offset, last_epoch, log_start) =
+            (e.current_leader_epoch, e.fetch_offset, e.last_epoch, e.held_from);
+        let fetch =
+            replica::Fetch { from, broker_epoch, leader_epoch, offset, last_epoch, log_start };
         let heard = find(node, e).and_then(|p| p.fetched(now_ms, &fetch));
         if std::mem::replace(&mut e.heard, heard) != heard {
             session.owe(place);
@@ -206,7 +249,11 @@ fn hear(node: &Node, granted: &Granted, from: i32, broker_epoch: i64) {
 }
 
 fn look(node: &Node, granted: &Granted, limits: &Limits) -> Vec<Fetched> {
-    if limits.follower.is_some() { read_news(node, granted, limits) } else { read(node, granted, limits) }
+    if limits.follower.is_some() {
+        read_news(node, granted, limits)
+    } else {
+        read(node, granted, limits)
+    }
 }
 
 /// Reads those partitions of a follower's session that have something to say.
@@ -220,11 +267,17 @@ fn read_news(node: &Node, granted: &Granted, limits: &Limits) -> Vec<Fetched> {
             continue;
         };
         let Some(room) = room(node, limits, e) else { continue };
-        let f = read_one(node, e, limits, left.min(room), left == limits.max_bytes || room < i64::MAX);
+        let f =
+            read_one(node, e, limits, left.min(room), left == limits.max_bytes || room < i64::MAX);
         if room < i64::MAX {
             node.config.throttles.spend(Side::Leader, f.len);
         }
-        if f.len == 0 && !f.more && !f.news && f.header.code == Code::NO_ERROR && f.header.diverging.is_none() {
+        if f.len == 0
+            && !f.more
+            && !f.news
+            && f.header.code == Code::NO_ERROR
+            && f.header.diverging.is_none()
+        {
             // Whatever comes later is news again.
             session.settle(place);
             continue;
@@ -239,16 +292,30 @@ fn read_news(node: &Node, granted: &Granted, limits: &Limits) -> Vec<Fetched> {
     out
 }
 
-/// How much of this partition may go to the follower that asks; None: nothing for now, and the partition stays owed.
+/// How much of this partition may go to the follower that asks; None: nothing for now, and the
+/// partition stays owed.
 fn room(node: &Node, limits: &Limits, e: &Entry) -> Option<i64> {
     let throttles = &node.config.throttles;
     let follower = limits.follower.filter(|_| throttles.limits(Side::Leader));
-    let counts = |(id, _): (i32, i64)| throttle::counts(&node.metadata.image(), Side::Leader, (e.topic.id, e.partition), node.node_id(), id);
-    if follower.is_some_and(counts) { throttles.room(Side::Leader, node.clock.mono_ms()).ok() } else { Some(i64::MAX) }
+    let counts = |(id, _): (i32, i64)| {
+        throttle::counts(
+            &node.metadata.image(),
+            Side::Leader,
+            (e.topic.id, e.partition),
+            node.node_id(),
+            id,
+        )
+    };
+    if follower.is_some_and(counts) {
+        throttles.room(Side::Leader, node.clock.mono_ms()).ok()
+    } else {
+        Some(i64::MAX)
+    }
 }
 
-/// Reads every partition of the session once, within the limits. The first batch of the first partition that has one comes whatever
-/// its size, so that no reader stands still before a large batch.
+/// Reads every partition of the session once, within the limits. The first batch of the first
+/// partition that has one comes whatever its size, so that no reader stands still before a large
+/// batch.
 fn read(node: &Node, granted: &Granted, limits: &Limits) -> Vec<Fetched> {
     let mut session = granted.session.lock();
     let mut out = Vec::with_capacity(session.len());
@@ -270,7 +337,11 @@ fn find(node: &Node, e: &mut Entry) -> Result<Arc<Partition>, Code> {
     if let Some(handle) = e.handle.upgrade() {
         return Ok(handle);
     }
-    let found = if e.topic.id.is_zero() { node.partition(&e.topic.name, e.partition) } else { node.partition_by_id(e.topic.id, e.partition) };
+    let found = if e.topic.id.is_zero() {
+        node.partition(&e.topic.name, e.partition)
+    } else {
+        node.partition_by_id(e.topic.id, e.partition)
+    };
     match found {
         Ok(handle) => {
             if let Some((news, place)) = &e.news {
@@ -286,7 +357,14 @@ fn find(node: &Node, e: &mut Entry) -> Result<Arc<Partition>, Code> {
 }
 
 fn read_one(node: &Node, e: &mut Entry, limits: &Limits, left: i64, min_one: bool) -> Fetched {
-    let header = Header { partition: e.partition, code: Code::NO_ERROR, high_watermark: -1, log_start: -1, diverging: None, nearer: -1 };
+    let header = Header {
+        partition: e.partition,
+        code: Code::NO_ERROR,
+        high_watermark: -1,
+        log_start: -1,
+        diverging: None,
+        nearer: -1,
+    };
     let without = |e: &Entry, header: Header| Fetched {
         topic: e.topic.clone(),
         place: 0,
@@ -306,7 +384,8 @@ fn read_one(node: &Node, e: &mut Entry, limits: &Limits, left: i64, min_one: boo
     {
         return failed(e, code);
     }
-    // A handle of a topic that was deleted is found anew once: the name may stand for another topic now.
+    // A handle of a topic that was deleted is found anew once: the name may stand for another topic
+    // now.
     for again in [true, false] {
         let handle = match find(node, e) {
             Ok(h) => h,
@@ -319,11 +398,16 @@ fn read_one(node: &Node, e: &mut Entry, limits: &Limits, left: i64, min_one: boo
             return failed(e, code);
         }
         let standing = handle.standing();
-        let here = if standing.leads() || !limits.any_replica { handle.leads().map(|()| i64::MAX) } else { handle.readable() };
-        let here = match check_leader_epoch(e.current_leader_epoch, standing.leader_epoch()).and(here) {
-            Ok(end) if e.fetch_offset > end => Err(Code::OFFSET_NOT_AVAILABLE),
-            here => here,
+        let here = if standing.leads() || !limits.any_replica {
+            handle.leads().map(|()| i64::MAX)
+        } else {
+            handle.readable()
         };
+        let here =
+            match check_leader_epoch(e.current_leader_epoch, standing.leader_epoch()).and(here) {
+                Ok(end) if e.fetch_offset > end => Err(Code::OFFSET_NOT_AVAILABLE),
+                here => here,
+            };
         if let Err(code) = here {
             return Fetched { ahead: code == Code::OFFSET_NOT_AVAILABLE, ..failed(e, code) };
         }
@@ -331,7 +415,12 @@ fn read_one(node: &Node, e: &mut Entry, limits: &Limits, left: i64, min_one: boo
         // What a follower goes by where it gets no records, and who is sent to another replica.
         let where_it_is = |code: Code| {
             let offsets = handle.log.offsets().ok().filter(|_| follower || code.is_ok());
-            offsets.map_or(Header { code, ..header }, |o| Header { code, high_watermark: o.high_watermark, log_start: o.log_start, ..header })
+            offsets.map_or(Header { code, ..header }, |o| Header {
+                code,
+                high_watermark: o.high_watermark,
+                log_start: o.log_start,
+                ..header
+            })
         };
         if let Some(rack) = limits.rack.as_deref().filter(|_| standing.leads() && !follower) {
             let place = (&*e.topic.name, e.topic.id, e.partition);
@@ -342,13 +431,19 @@ fn read_one(node: &Node, e: &mut Entry, limits: &Limits, left: i64, min_one: boo
         }
         match e.heard {
             _ if !follower => {
-                if let Some(header) = parted(&handle, e).map(|diverging| Header { diverging: Some(diverging), ..where_it_is(Code::NO_ERROR) }) {
+                if let Some(header) = parted(&handle, e).map(|diverging| Header {
+                    diverging: Some(diverging),
+                    ..where_it_is(Code::NO_ERROR)
+                }) {
                     return without(e, header);
                 }
             }
             Ok(replica::Fetched::Matches) => {}
             Ok(replica::Fetched::Diverges(at)) => {
-                return without(e, Header { diverging: Some((at.epoch, at.end)), ..where_it_is(Code::NO_ERROR) });
+                return without(
+                    e,
+                    Header { diverging: Some((at.epoch, at.end)), ..where_it_is(Code::NO_ERROR) },
+                );
             }
             Err(code) => return without(e, where_it_is(code)),
         }
@@ -357,17 +452,39 @@ fn read_one(node: &Node, e: &mut Entry, limits: &Limits, left: i64, min_one: boo
         match handle.log.read(e.fetch_offset, max, up_to, min_one) {
             Ok(slice) => {
                 let (len, more) = (slice.len(), slice.more);
-                let header = Header { high_watermark: slice.high_watermark, log_start: slice.log_start, ..header };
-                let records: Vec<Part> = slice.parts.into_iter().map(|r| Part::File { file: r.file, offset: r.position, len: r.len }).collect();
+                let header = Header {
+                    high_watermark: slice.high_watermark,
+                    log_start: slice.log_start,
+                    ..header
+                };
+                let records: Vec<Part> = slice
+                    .parts
+                    .into_iter()
+                    .map(|r| Part::File { file: r.file, offset: r.position, len: r.len })
+                    .collect();
                 let partition = (len > 0).then_some(handle);
-                let news = follower && (slice.high_watermark, slice.log_start) != (e.high_watermark, e.log_start);
-                return Fetched { topic: e.topic.clone(), place: 0, header, records, len: len as usize, more, news, ahead: false, partition };
+                let news = follower
+                    && (slice.high_watermark, slice.log_start) != (e.high_watermark, e.log_start);
+                return Fetched {
+                    topic: e.topic.clone(),
+                    place: 0,
+                    header,
+                    records,
+                    len: len as usize,
+                    more,
+                    news,
+                    ahead: false,
+                    partition,
+                };
             }
             Err(ReadError::Log(LogError::Gone)) if again => e.handle = Weak::new(),
             Err(ReadError::Log(LogError::Gone)) => break,
-            // Who leads by now may have more, and a reader who hears that its place is out of range begins anew elsewhere.
+            // Who leads by now may have more, and a reader who hears that its place is out of range
+            // begins anew elsewhere.
             Err(ReadError::OffsetOutOfRange { offset, log_end, .. })
-                if !follower && offset > log_end && node.cluster().is_some_and(|c| c.perhaps_replaced()) =>
+                if !follower
+                    && offset > log_end
+                    && node.cluster().is_some_and(|c| c.perhaps_replaced()) =>
             {
                 return failed(e, Code::NOT_LEADER_FOR_PARTITION);
             }
@@ -375,27 +492,41 @@ fn read_one(node: &Node, e: &mut Entry, limits: &Limits, left: i64, min_one: boo
                 if let ReadError::Log(error) = &error {
                     handle.log.report(error);
                 }
-                // Kafka's word for a damaged log: consumers tell their application, where they would wait out a storage error.
+                // Kafka's word for a damaged log: consumers tell their application, where they
+                // would wait out a storage error.
                 let damaged = matches!(error, ReadError::Log(LogError::Corrupt { .. }));
-                return without(e, where_it_is(if damaged { Code::INVALID_MSG } else { error.code() }));
+                return without(
+                    e,
+                    where_it_is(if damaged { Code::INVALID_MSG } else { error.code() }),
+                );
             }
         }
     }
     failed(e, Code::UNKNOWN_TOPIC_OR_PART)
 }
 
-/// Where the log parts from what a consumer has read, which may say the epoch of its last record as a follower does.
+/// Where the log parts from what a consumer has read, which may say the epoch of its last record as
+/// a follower does.
 fn parted(partition: &Partition, e: &Entry) -> Option<(i32, i64)> {
     if e.last_epoch < 0 {
         return None;
     }
     let ours = end_of(partition, e.last_epoch).ok()?;
-    (ours.epoch < e.last_epoch || ours.end_offset < e.fetch_offset).then_some((ours.epoch, ours.end_offset))
+    (ours.epoch < e.last_epoch || ours.end_offset < e.fetch_offset)
+        .then_some((ours.epoch, ours.end_offset))
 }
 
-/// Remembers in the session what the client is told, and answers: everything, or in an incremental response the news.
-/// `waited`: for as long as the reader allowed, so that who is ahead must hear it.
-fn finish(node: &Node, context: &RequestContext, granted: &Granted, limits: &Limits, mut fetched: Vec<Fetched>, waited: bool) -> Answer {
+/// Remembers in the session what the client is told, and answers: everything, or in an incremental
+/// response the news. `waited`: for as long as the reader allowed, so that who is ahead must hear
+/// it.
+fn finish(
+    node: &Node,
+    context: &RequestContext,
+    granted: &Granted,
+    limits: &Limits,
+    mut fetched: Vec<Fetched>,
+    waited: bool,
+) -> Answer {
     if limits.follower.is_some() {
         let mut session = granted.session.lock();
         // What a newer request has looked at since is not for this one to settle.
@@ -411,15 +542,23 @@ fn finish(node: &Node, context: &RequestContext, granted: &Granted, limits: &Lim
         }
     } else if granted.id != 0 {
         let mut session = granted.session.lock();
-        // The entries stand in the order in which they were read, unless the session changed meanwhile.
+        // The entries stand in the order in which they were read, unless the session changed
+        // meanwhile.
         let mut news = Vec::with_capacity(fetched.len());
         let mut at = 0;
         for e in session.entries() {
-            let Some(f) = fetched.get(at).filter(|f| f.header.partition == e.partition && f.topic == e.topic) else { continue };
+            let Some(f) =
+                fetched.get(at).filter(|f| f.header.partition == e.partition && f.topic == e.topic)
+            else {
+                continue;
+            };
             at += 1;
             let h = &f.header;
             let said = h.code != Code::NO_ERROR || h.diverging.is_some() || h.nearer >= 0;
-            let new = f.len > 0 || said || h.high_watermark != e.high_watermark || h.log_start != e.log_start;
+            let new = f.len > 0
+                || said
+                || h.high_watermark != e.high_watermark
+                || h.log_start != e.log_start;
             (e.high_watermark, e.log_start) = (h.high_watermark, h.log_start);
             news.push(new);
         }
@@ -437,10 +576,19 @@ fn finish(node: &Node, context: &RequestContext, granted: &Granted, limits: &Lim
             Ok(bytes) => f.records = vec![Part::Bytes(bytes)],
             Err(e) => {
                 if let Some(p) = &f.partition {
-                    p.log.report(&LogError::Io { what: "reading".into(), path: p.log.path().to_owned(), source: Arc::new(e) });
+                    p.log.report(&LogError::Io {
+                        what: "reading".into(),
+                        path: p.log.path().to_owned(),
+                        source: Arc::new(e),
+                    });
                 }
                 (f.records, f.len) = (Vec::new(), 0);
-                f.header = Header { code: Code::KAFKA_STORAGE_ERROR, high_watermark: -1, log_start: -1, ..f.header };
+                f.header = Header {
+                    code: Code::KAFKA_STORAGE_ERROR,
+                    high_watermark: -1,
+                    log_start: -1,
+                    ..f.header
+                };
             }
         }
     }
@@ -466,12 +614,25 @@ fn inline(parts: &[Part], len: usize) -> std::io::Result<Bytes> {
     Ok(out.freeze())
 }
 
-fn answer(node: &Node, context: &RequestContext, code: Code, session_id: i32, limits: &Limits, fetched: &[Fetched]) -> Answer {
+fn answer(
+    node: &Node,
+    context: &RequestContext,
+    code: Code,
+    session_id: i32,
+    limits: &Limits,
+    fetched: &[Fetched],
+) -> Answer {
     let bytes: usize = fetched.iter().map(|f| f.len).sum();
-    let throttle_ms = if limits.follower.is_some() { 0 } else { node.took(&context.peer, context.client_id(), Taken::Fetched, bytes as f64) };
+    let throttle_ms = if limits.follower.is_some() {
+        0
+    } else {
+        node.took(&context.peer, context.client_id(), Taken::Fetched, bytes as f64)
+    };
     match encode(node, context, code, session_id, (limits.read_committed, throttle_ms), fetched) {
         Ok(parts) => Answer::Now(Frame(parts)),
-        Err(e) => Answer::Close(format!("the response of Fetch v{} cannot be encoded: {e}", context.version()).into()),
+        Err(e) => Answer::Close(
+            format!("the response of Fetch v{} cannot be encoded: {e}", context.version()).into(),
+        ),
     }
 }
 
@@ -483,18 +644,31 @@ fn encode(
     (read_committed, throttle_ms): (bool, i32),
     fetched: &[Fetched],
 ) -> Result<Vec<Part>, EncodeError> {
-    // Kafka makes the answers of partitions that it does not know elsewhere, and with an empty list.
+    // Kafka makes the answers of partitions that it does not know elsewhere, and with an empty
+    // list.
     let unknown = |code: Code| matches!(code, Code::UNKNOWN_TOPIC_OR_PART | Code::UNKNOWN_TOPIC_ID);
     let runs = || fetched.chunk_by(|a, b| a.topic == b.topic);
-    let mut w =
-        FetchResponseWriter::<Part>::new(context.version(), context.header.correlation_id, throttle_ms, code.get(), session_id, runs().count())?;
+    let mut w = FetchResponseWriter::<Part>::new(
+        context.version(),
+        context.header.correlation_id,
+        throttle_ms,
+        code.get(),
+        session_id,
+        runs().count(),
+    )?;
     let mut leaders: Vec<NodeEndpoint> = Vec::new();
     for run in runs() {
         w.topic(&run[0].topic.name, run[0].topic.id, run.len())?;
         for f in run {
             let h = &f.header;
             let elsewhere = if Elsewhere::told_with(h.code) {
-                Elsewhere::of(&node.metadata.image(), &context.peer, &f.topic.name, f.topic.id, h.partition)
+                Elsewhere::of(
+                    &node.metadata.image(),
+                    &context.peer,
+                    &f.topic.name,
+                    f.topic.id,
+                    h.partition,
+                )
             } else {
                 None
             };
@@ -510,8 +684,15 @@ fn encode(
                 preferred_read_replica: h.nearer,
                 current_leader: elsewhere.as_ref().map(|l| (l.leader, l.leader_epoch)),
             };
-            if let Some(l) = elsewhere.filter(|l| leaders.iter().all(|known| known.node_id != l.leader)) {
-                leaders.push(NodeEndpoint { node_id: l.leader, host: l.host, port: l.port, rack: l.rack });
+            if let Some(l) =
+                elsewhere.filter(|l| leaders.iter().all(|known| known.node_id != l.leader))
+            {
+                leaders.push(NodeEndpoint {
+                    node_id: l.leader,
+                    host: l.host,
+                    port: l.port,
+                    rack: l.rack,
+                });
             }
             w.partition(&header, f.len, f.records.iter().cloned())?;
         }

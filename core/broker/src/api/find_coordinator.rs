@@ -1,5 +1,6 @@
-//! FindCoordinator: who has a group is the leader of its partition of the offsets topic, which is made where it is not there. Where that
-//! is this node the answer waits until the partition is loaded, so that the requests that follow are served at once.
+//! FindCoordinator: who has a group is the leader of its partition of the offsets topic, which is
+//! made where it is not there. Where that is this node the answer waits until the partition is
+//! loaded, so that the requests that follow are served at once.
 
 use super::brokers::{Brokers, Told};
 use super::request::{Body, RequestContext};
@@ -19,22 +20,34 @@ const BATCHED_FROM: i16 = 4;
 const GROUP: i8 = 0;
 const TRANSACTION: i8 = 1;
 
-pub fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> Result<Answer, DecodeError> {
+pub fn handle(
+    node: &Arc<Node>,
+    context: RequestContext,
+    body: Body,
+) -> Result<Answer, DecodeError> {
     let request: FindCoordinatorRequest = body.decode(&context)?;
     let version = context.version();
     let keys = if version < BATCHED_FROM { vec![request.key] } else { request.coordinator_keys };
     let rights = context.rights(node);
     let ready: Vec<_> = match request.key_type {
-        GROUP => keys.iter().map(|k| rights.group(Operation::Describe, k).ok().map(|()| node.coordinator.ready(k))).collect(),
+        GROUP => keys
+            .iter()
+            .map(|k| rights.group(Operation::Describe, k).ok().map(|()| node.coordinator.ready(k)))
+            .collect(),
         _ => keys.iter().map(|_| None).collect(),
     };
     let refusal = match request.key_type {
         GROUP => (Code::GROUP_AUTHORIZATION_FAILED, Code::GROUP_AUTHORIZATION_FAILED.description()),
-        TRANSACTION => (Code::TRANSACTIONAL_ID_AUTHORIZATION_FAILED, "Transactions are not served yet."),
+        TRANSACTION => {
+            (Code::TRANSACTIONAL_ID_AUTHORIZATION_FAILED, "Transactions are not served yet.")
+        }
         _ => (Code::INVALID_REQUEST, "Coordinators of this type are not served."),
     };
     if request.key_type == TRANSACTION {
-        tracing::info!(client = context.client_id(), "a client asked for a transaction coordinator; transactions are not served yet");
+        tracing::info!(
+            client = context.client_id(),
+            "a client asked for a transaction coordinator; transactions are not served yet"
+        );
     }
     let (node, peer) = (node.clone(), context.peer.clone());
     Ok(context.later(async move {
@@ -56,13 +69,28 @@ pub fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> Result<A
         let found = |(key, ready): (String, Option<Answered<()>>)| {
             let place = match ready {
                 None => Err((refusal.0, refusal.1)),
-                Some(ready) => place(&image, &brokers, &key, ready).map_err(|code| (code, code.description())),
+                Some(ready) => {
+                    place(&image, &brokers, &key, ready).map_err(|code| (code, code.description()))
+                }
             };
             match place {
-                Ok(b) => Coordinator { key, node_id: b.id, host: b.host.clone(), port: b.port, ..Coordinator::default() },
+                Ok(b) => Coordinator {
+                    key,
+                    node_id: b.id,
+                    host: b.host.clone(),
+                    port: b.port,
+                    ..Coordinator::default()
+                },
                 Err((code, message)) => {
                     let error_message = Some(message.to_owned());
-                    Coordinator { key, node_id: -1, port: -1, error_code: code.get(), error_message, ..Coordinator::default() }
+                    Coordinator {
+                        key,
+                        node_id: -1,
+                        port: -1,
+                        error_code: code.get(),
+                        error_message,
+                        ..Coordinator::default()
+                    }
                 }
             }
         };
@@ -74,7 +102,11 @@ pub fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> Result<A
         FindCoordinatorResponse {
             error_code: c.error_code,
             // Kafka's word where nothing is wrong; some clients print it.
-            error_message: if c.error_code == 0 { Some("NONE".to_owned()) } else { c.error_message },
+            error_message: if c.error_code == 0 {
+                Some("NONE".to_owned())
+            } else {
+                c.error_message
+            },
             node_id: c.node_id,
             host: c.host,
             port: c.port,
@@ -84,7 +116,12 @@ pub fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> Result<A
 }
 
 /// The broker that has the group. `ready` is what this node's own coordinator says.
-fn place<'b>(image: &Image, brokers: &'b Brokers, group: &str, ready: Answered<()>) -> Result<&'b Told, Code> {
+fn place<'b>(
+    image: &Image,
+    brokers: &'b Brokers,
+    group: &str,
+    ready: Answered<()>,
+) -> Result<&'b Told, Code> {
     match ready {
         // A partition that takes long to load has its coordinator here all the same.
         Ok(()) | Err(Code::COORDINATOR_LOAD_IN_PROGRESS | Code::NOT_COORDINATOR) => {}

@@ -1,9 +1,9 @@
 //! Requests of clients that only the controller can decide, and that reached another node: they are
-//! passed on in Kafka's Envelope, and the controller's answer goes back as it is. Owns: where to, how
-//! often, how long. Does not own: which requests (`TABLE`), the other side (`envelope`).
+//! passed on in Kafka's Envelope, and the controller's answer goes back as it is. Owns: where to,
+//! how often, how long. Does not own: which requests (`TABLE`), the other side (`envelope`).
 //!
-//! As with Kafka's brokers a request may be decided twice when the connection to the controller ends
-//! before the answer: a topic that was just made exists already.
+//! As with Kafka's brokers a request may be decided twice when the connection to the controller
+//! ends before the answer: a topic that was just made exists already.
 
 use super::envelope::{self, Passed};
 use super::request::{Body, Handler, RequestContext};
@@ -29,9 +29,15 @@ const PAUSE: Duration = Duration::from_millis(50);
 /// take longer.
 const SEEN_WITHIN: Duration = Duration::from_secs(1);
 
-/// Has the controller answer. While there is none this node's own handler says so, in its API's form:
-/// NOT_CONTROLLER, upon which clients ask again.
-pub(super) fn pass(node: &Arc<Node>, cluster: &Arc<Cluster>, context: RequestContext, body: Body, handler: Handler) -> Answer {
+/// Has the controller answer. While there is none this node's own handler says so, in its API's
+/// form: NOT_CONTROLLER, upon which clients ask again.
+pub(super) fn pass(
+    node: &Arc<Node>,
+    cluster: &Arc<Cluster>,
+    context: RequestContext,
+    body: Body,
+    handler: Handler,
+) -> Answer {
     let (node, cluster) = (node.clone(), cluster.clone());
     Answer::Alone(Box::pin(async move {
         let (frame, start) = body.frozen();
@@ -50,30 +56,49 @@ pub(super) fn pass(node: &Arc<Node>, cluster: &Arc<Cluster>, context: RequestCon
                         return Answer::Now(Frame::from(response));
                     }
                     Ok(Passed::Elsewhere) => {}
-                    Ok(Passed::Refused(why)) => return Answer::Close(format!("the controller cannot read the request: {why}").into()),
-                    Err(why) => tracing::debug!("a request was not passed on to the controller: {why}"),
+                    Ok(Passed::Refused(why)) => {
+                        return Answer::Close(
+                            format!("the controller cannot read the request: {why}").into(),
+                        );
+                    }
+                    Err(why) => {
+                        tracing::debug!("a request was not passed on to the controller: {why}");
+                    }
                 }
             }
-            let own = || own_time(&context, &frame, start).unwrap_or(LEADER_WITHIN).min(LEADER_WITHIN);
+            let own =
+                || own_time(&context, &frame, start).unwrap_or(LEADER_WITHIN).min(LEADER_WITHIN);
             let (now, until) = (Instant::now(), *until.get_or_insert_with(|| began + own()));
             if now >= until {
                 break;
             }
-            if let Ok(Err(_)) = timeout_at(until.min(now + PAUSE), cluster.quorum.changed(&status)).await {
+            if let Ok(Err(_)) =
+                timeout_at(until.min(now + PAUSE), cluster.quorum.changed(&status)).await
+            {
                 // This node hears of no controller any more.
                 break;
             }
         }
         let name = ApiKey::from_i16(context.header.api_key).map_or("?", ApiKey::name);
         let version = context.version();
-        handler(&node, context, Body::of(frame, start))
-            .unwrap_or_else(|e| Answer::Close(format!("a request of {name} v{version} that cannot be read: {e}").into()))
+        handler(&node, context, Body::of(frame, start)).unwrap_or_else(|e| {
+            Answer::Close(format!("a request of {name} v{version} that cannot be read: {e}").into())
+        })
     }))
 }
 
-async fn ask(cluster: &Cluster, leader: &Place, context: &RequestContext, frame: &Bytes) -> Result<Passed, String> {
+async fn ask(
+    cluster: &Cluster,
+    leader: &Place,
+    context: &RequestContext,
+    frame: &Bytes,
+) -> Result<Passed, String> {
     let request = envelope::request(&context.peer, frame.clone());
-    let (answer, _) = cluster.links.ask_frame(leader, Lane::Passed, &request, 0, ANSWER_WITHIN).await.map_err(|e| e.to_string())?;
+    let (answer, _) = cluster
+        .links
+        .ask_frame(leader, Lane::Passed, &request, 0, ANSWER_WITHIN)
+        .await
+        .map_err(|e| e.to_string())?;
     envelope::read(&answer.freeze()).map_err(|e| e.to_string())
 }
 
@@ -96,10 +121,16 @@ fn own_time(context: &RequestContext, frame: &Bytes, start: usize) -> Option<Dur
     let ms = match ApiKey::from_i16(context.header.api_key)? {
         ApiKey::CreateTopics => body().decode::<CreateTopicsRequest>(context).ok()?.timeout_ms,
         ApiKey::DeleteTopics => body().decode::<DeleteTopicsRequest>(context).ok()?.timeout_ms,
-        ApiKey::CreatePartitions => body().decode::<CreatePartitionsRequest>(context).ok()?.timeout_ms,
+        ApiKey::CreatePartitions => {
+            body().decode::<CreatePartitionsRequest>(context).ok()?.timeout_ms
+        }
         ApiKey::ElectLeaders => body().decode::<ElectLeadersRequest>(context).ok()?.timeout_ms,
-        ApiKey::AlterPartitionReassignments => body().decode::<AlterPartitionReassignmentsRequest>(context).ok()?.timeout_ms,
-        ApiKey::ListPartitionReassignments => body().decode::<ListPartitionReassignmentsRequest>(context).ok()?.timeout_ms,
+        ApiKey::AlterPartitionReassignments => {
+            body().decode::<AlterPartitionReassignmentsRequest>(context).ok()?.timeout_ms
+        }
+        ApiKey::ListPartitionReassignments => {
+            body().decode::<ListPartitionReassignmentsRequest>(context).ok()?.timeout_ms
+        }
         ApiKey::UpdateFeatures => body().decode::<UpdateFeaturesRequest>(context).ok()?.timeout_ms,
         _ => return None,
     };

@@ -8,11 +8,18 @@ use wellhead_net::Answer;
 use wellhead_wire::DecodeError;
 use wellhead_wire::messages::{HeartbeatRequest, HeartbeatResponse};
 
-pub fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> Result<Answer, DecodeError> {
+pub fn handle(
+    node: &Arc<Node>,
+    context: RequestContext,
+    body: Body,
+) -> Result<Answer, DecodeError> {
     let request: HeartbeatRequest = body.decode(&context)?;
     let group = request.group_id.clone();
     if let Err(code) = context.rights(node).group(Operation::Read, &group) {
-        return Ok(context.answer(&HeartbeatResponse { error_code: code.get(), ..HeartbeatResponse::default() }));
+        return Ok(context.answer(&HeartbeatResponse {
+            error_code: code.get(),
+            ..HeartbeatResponse::default()
+        }));
     }
     let beat = node.coordinator.read(&group, move |groups, now| groups.heartbeat(now, &request));
     Ok(context.later(async move {

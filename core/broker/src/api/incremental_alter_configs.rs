@@ -16,20 +16,44 @@ use wellhead_wire::messages::{IncrementalAlterConfigsRequest, IncrementalAlterCo
 
 const BROKER_LOGGER: i8 = 8;
 
-pub(super) fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> Result<Answer, DecodeError> {
+pub(super) fn handle(
+    node: &Arc<Node>,
+    context: RequestContext,
+    body: Body,
+) -> Result<Answer, DecodeError> {
     let request: IncrementalAlterConfigsRequest = body.decode(&context)?;
     let rights = context.rights(node);
-    let (allowed, forbidden): (Vec<_>, Vec<_>) =
-        request.resources.into_iter().partition(|r| may_alter(&rights, r.resource_type, &r.resource_name).is_ok());
-    let (of_log, others): (Vec<_>, Vec<_>) = allowed.into_iter().partition(|r| r.resource_type == BROKER_LOGGER);
-    let mut leveled: Vec<_> = of_log.into_iter().map(|r| (BROKER_LOGGER, alter_levels(node, &r, request.validate_only), r.resource_name)).collect();
-    leveled.extend(forbidden.into_iter().map(|r| (r.resource_type, may_alter(&rights, r.resource_type, &r.resource_name), r.resource_name)));
-    let asked: Vec<(i8, String)> = others.iter().map(|r| (r.resource_type, r.resource_name.clone())).collect();
+    let (allowed, forbidden): (Vec<_>, Vec<_>) = request
+        .resources
+        .into_iter()
+        .partition(|r| may_alter(&rights, r.resource_type, &r.resource_name).is_ok());
+    let (of_log, others): (Vec<_>, Vec<_>) =
+        allowed.into_iter().partition(|r| r.resource_type == BROKER_LOGGER);
+    let mut leveled: Vec<_> = of_log
+        .into_iter()
+        .map(|r| (BROKER_LOGGER, alter_levels(node, &r, request.validate_only), r.resource_name))
+        .collect();
+    leveled.extend(forbidden.into_iter().map(|r| {
+        (r.resource_type, may_alter(&rights, r.resource_type, &r.resource_name), r.resource_name)
+    }));
+    let asked: Vec<(i8, String)> =
+        others.iter().map(|r| (r.resource_type, r.resource_name.clone())).collect();
     let (mut resources, mut refused) = (Vec::new(), Vec::new());
     for r in others {
-        let Some(resource) = Resource::from_type(r.resource_type, r.resource_name.clone()) else { continue };
-        let configs: Option<Vec<AlterConfig>> =
-            r.configs.into_iter().map(|c| Some(AlterConfig { name: c.name, op: AlterOp::from_id(c.config_operation)?, value: c.value })).collect();
+        let Some(resource) = Resource::from_type(r.resource_type, r.resource_name.clone()) else {
+            continue;
+        };
+        let configs: Option<Vec<AlterConfig>> = r
+            .configs
+            .into_iter()
+            .map(|c| {
+                Some(AlterConfig {
+                    name: c.name,
+                    op: AlterOp::from_id(c.config_operation)?,
+                    value: c.value,
+                })
+            })
+            .collect();
         match configs {
             Some(configs) => resources.push(AlterResource { resource, configs }),
             None => refused.push((r.resource_type, r.resource_name)),
@@ -40,16 +64,33 @@ pub(super) fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> R
         let decided = if asked.is_empty() {
             Vec::new()
         } else {
-            outcome(&node, asked, move |image| image.incremental_alter_configs(&resources, validate_only)).await
+            outcome(&node, asked, move |image| {
+                image.incremental_alter_configs(&resources, validate_only)
+            })
+            .await
         };
         let responses = decided
             .into_iter()
-            .chain(leveled.into_iter().map(|(resource_type, result, name)| (resource_type, name, result)))
+            .chain(
+                leveled
+                    .into_iter()
+                    .map(|(resource_type, result, name)| (resource_type, name, result)),
+            )
             .map(|(resource_type, resource_name, result)| {
-                let unknown = refused.iter().any(|(t, n)| *t == resource_type && *n == resource_name);
-                let result = if unknown { Err(Error::new(Code::INVALID_REQUEST, "Unknown operation on a config.")) } else { result };
+                let unknown =
+                    refused.iter().any(|(t, n)| *t == resource_type && *n == resource_name);
+                let result = if unknown {
+                    Err(Error::new(Code::INVALID_REQUEST, "Unknown operation on a config."))
+                } else {
+                    result
+                };
                 let (error_code, error_message) = code_and_message(&result);
-                AlterConfigsResourceResponse { error_code, error_message, resource_type, resource_name }
+                AlterConfigsResourceResponse {
+                    error_code,
+                    error_message,
+                    resource_type,
+                    resource_name,
+                }
             })
             .collect();
         IncrementalAlterConfigsResponse { throttle_time_ms: 0, responses }
@@ -57,14 +98,23 @@ pub(super) fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> R
 }
 
 /// Changes the levels of this process's log: all that are asked for, or none.
-fn alter_levels(node: &Node, resource: &AlterConfigsResource, validate_only: bool) -> Result<(), Error> {
+fn alter_levels(
+    node: &Node,
+    resource: &AlterConfigsResource,
+    validate_only: bool,
+) -> Result<(), Error> {
     check_broker(node, &resource.resource_name)?;
     for try_only in [true, false] {
         for c in &resource.configs {
             let level = match AlterOp::from_id(c.config_operation) {
                 Some(AlterOp::Set) => Some(c.value.as_deref().unwrap_or_default()),
                 Some(AlterOp::Delete) => None,
-                _ => return Err(Error::new(Code::INVALID_REQUEST, format!("The level of {} can be set or deleted only.", c.name))),
+                _ => {
+                    return Err(Error::new(
+                        Code::INVALID_REQUEST,
+                        format!("The level of {} can be set or deleted only.", c.name),
+                    ));
+                }
             };
             let wrong = |e: Error| Error::new(Code::INVALID_CONFIG, e.message().to_owned());
             loggers::change(&c.name, level, try_only || validate_only).map_err(wrong)?;

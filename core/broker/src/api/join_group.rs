@@ -15,12 +15,18 @@ use wellhead_wire::messages::{JoinGroupRequest, JoinGroupResponse};
 /// From this version on the protocol's name may be null.
 const NULL_PROTOCOL_FROM: i16 = 7;
 
-pub fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> Result<Answer, DecodeError> {
+pub fn handle(
+    node: &Arc<Node>,
+    context: RequestContext,
+    body: Body,
+) -> Result<Answer, DecodeError> {
     let request: JoinGroupRequest = body.decode(&context)?;
     let version = context.version();
     let client = Client { id: context.client_id().to_owned(), host: context.client_host() };
     let (group, member) = (request.group_id.clone(), request.member_id.clone());
-    if request.protocols.iter().map(|p| p.name.len() + p.metadata.len()).sum::<usize>() > GROUP_MEMBER_METADATA_BYTES_MAX {
+    if request.protocols.iter().map(|p| p.name.len() + p.metadata.len()).sum::<usize>()
+        > GROUP_MEMBER_METADATA_BYTES_MAX
+    {
         return Ok(context.answer(&failed(member, version, Code::MSG_SIZE_TOO_LARGE)));
     }
     if let Err(code) = context.rights(node).group(Operation::Read, &group) {
@@ -31,7 +37,12 @@ pub fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> Result<A
     let company = node.company_is_coming();
     let (node, named_client, named_group) = (node.clone(), client.id.clone(), group.clone());
     let joined = node.coordinator.ask(&group, create, move |groups, now, token, rng, fx| {
-        groups.join(now, &Joining { token, request: &request, version, client: &client, company }, rng, fx);
+        groups.join(
+            now,
+            &Joining { token, request: &request, version, client: &client, company },
+            rng,
+            fx,
+        );
     });
     Ok(context.later(async move {
         match joined.await {
@@ -48,7 +59,10 @@ pub fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> Result<A
 }
 
 fn failed(member_id: String, version: i16, code: Code) -> JoinGroupResponse {
-    named(JoinGroupResponse { error_code: code.get(), member_id, ..JoinGroupResponse::default() }, version)
+    named(
+        JoinGroupResponse { error_code: code.get(), member_id, ..JoinGroupResponse::default() },
+        version,
+    )
 }
 
 fn named(mut response: JoinGroupResponse, version: i16) -> JoinGroupResponse {

@@ -14,7 +14,11 @@ use wellhead_wire::messages::{LeaveGroupRequest, LeaveGroupResponse};
 /// From this version on a request names several members, and each has its result.
 const BATCHED_FROM: i16 = 3;
 
-pub fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> Result<Answer, DecodeError> {
+pub fn handle(
+    node: &Arc<Node>,
+    context: RequestContext,
+    body: Body,
+) -> Result<Answer, DecodeError> {
     let mut request: LeaveGroupRequest = body.decode(&context)?;
     let batched = context.version() >= BATCHED_FROM;
     if !batched {
@@ -25,7 +29,9 @@ pub fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> Result<A
     if let Err(code) = context.rights(node).group(Operation::Read, &group) {
         return Ok(context.answer(&failed(code)));
     }
-    let left = node.coordinator.ask(&group, false, move |groups, now, token, _, fx| groups.leave(now, token, &request, fx));
+    let left = node.coordinator.ask(&group, false, move |groups, now, token, _, fx| {
+        groups.leave(now, token, &request, fx);
+    });
     Ok(context.later(async move {
         let mut response = match left.await {
             Ok(Reply::Leave(r)) => r,

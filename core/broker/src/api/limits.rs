@@ -25,11 +25,17 @@ impl Limit {
     pub(super) fn refused(&self, node: &Node, group: &str, client: &str) {
         let now = node.clock.mono_ms();
         let next = self.next_ms.load(Ordering::Relaxed);
-        if now < next || self.next_ms.compare_exchange(next, now + SILENCE_MS, Ordering::Relaxed, Ordering::Relaxed).is_err() {
+        if now < next
+            || self
+                .next_ms
+                .compare_exchange(next, now + SILENCE_MS, Ordering::Relaxed, Ordering::Relaxed)
+                .is_err()
+        {
             self.unsaid.fetch_add(1, Ordering::Relaxed);
             return;
         }
-        let (more, value) = (self.unsaid.swap(0, Ordering::Relaxed), node.config.int(self.property));
+        let (more, value) =
+            (self.unsaid.swap(0, Ordering::Relaxed), node.config.int(self.property));
         tracing::warn!(group, client, more, "a request was refused: {} is {value}", self.property);
     }
 }

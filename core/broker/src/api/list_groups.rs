@@ -12,7 +12,11 @@ use wellhead_wire::messages::{ListGroupsRequest, ListGroupsResponse};
 /// The type of every group here, as Kafka writes it; filters match in any case.
 const CLASSIC: &str = "classic";
 
-pub fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> Result<Answer, DecodeError> {
+pub fn handle(
+    node: &Arc<Node>,
+    context: RequestContext,
+    body: Body,
+) -> Result<Answer, DecodeError> {
     let request: ListGroupsRequest = body.decode(&context)?;
     let rights = context.rights(node);
     let all_of_them = rights.cluster(Operation::Describe).is_ok();
@@ -20,13 +24,23 @@ pub fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> Result<A
     Ok(context.later(async move {
         let all = match listed.await {
             Ok(all) => all,
-            Err(code) => return ListGroupsResponse { error_code: code.get(), ..ListGroupsResponse::default() },
+            Err(code) => {
+                return ListGroupsResponse {
+                    error_code: code.get(),
+                    ..ListGroupsResponse::default()
+                };
+            }
         };
-        let wanted = |filter: &[String], is: &str| filter.is_empty() || filter.iter().any(|f| f.eq_ignore_ascii_case(is));
+        let wanted = |filter: &[String], is: &str| {
+            filter.is_empty() || filter.iter().any(|f| f.eq_ignore_ascii_case(is))
+        };
         let groups = all
             .into_iter()
             .flatten()
-            .filter(|g| wanted(&request.states_filter, g.state.name()) && wanted(&request.types_filter, CLASSIC))
+            .filter(|g| {
+                wanted(&request.states_filter, g.state.name())
+                    && wanted(&request.types_filter, CLASSIC)
+            })
             .filter(|g| all_of_them || rights.group(Operation::Describe, &g.group).is_ok())
             .map(|g| ListedGroup {
                 group_id: g.group.to_string(),

@@ -1,5 +1,6 @@
-//! ListOffsets: an offset for a time, or for one of the special times. It waits for what is appended and not durable yet, so that a
-//! producer with acks=1 is not told an end before its own record.
+//! ListOffsets: an offset for a time, or for one of the special times. It waits for what is
+//! appended and not durable yet, so that a producer with acks=1 is not told an end before its own
+//! record.
 
 use super::codes::check_leader_epoch;
 use super::request::{Body, RequestContext};
@@ -13,7 +14,9 @@ use wellhead_base::Code;
 use wellhead_log::LogError;
 use wellhead_net::Answer;
 use wellhead_wire::DecodeError;
-use wellhead_wire::messages::list_offsets_response::{ListOffsetsPartitionResponse, ListOffsetsTopicResponse};
+use wellhead_wire::messages::list_offsets_response::{
+    ListOffsetsPartitionResponse, ListOffsetsTopicResponse,
+};
 use wellhead_wire::messages::{ListOffsetsRequest, ListOffsetsResponse};
 
 const LATEST: i64 = -1;
@@ -23,7 +26,11 @@ const EARLIEST_LOCAL: i64 = -4;
 const LATEST_TIERED: i64 = -5;
 const EARLIEST_PENDING_UPLOAD: i64 = -6;
 
-pub(super) fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> Result<Answer, DecodeError> {
+pub(super) fn handle(
+    node: &Arc<Node>,
+    context: RequestContext,
+    body: Body,
+) -> Result<Answer, DecodeError> {
     let request: ListOffsetsRequest = body.decode(&context)?;
     let version = context.version();
     // A node asks how far the log is, which a follower needs, and not what is visible.
@@ -49,7 +56,12 @@ pub(super) fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> R
 }
 
 /// `rights` are a client's; None: a node asks.
-fn respond(node: &Arc<Node>, request: &ListOffsetsRequest, version: i16, rights: Option<&Rights>) -> ListOffsetsResponse {
+fn respond(
+    node: &Arc<Node>,
+    request: &ListOffsetsRequest,
+    version: i16,
+    rights: Option<&Rights>,
+) -> ListOffsetsResponse {
     let of_node = rights.is_none();
     // What is asked for twice is refused, once.
     let (mut seen, mut twice, mut answered) = (HashSet::new(), HashSet::new(), HashSet::new());
@@ -78,7 +90,10 @@ fn respond(node: &Arc<Node>, request: &ListOffsetsRequest, version: i16, rights:
                         Err(Code::UNSUPPORTED_VERSION)
                     } else {
                         node.partition(&t.name, p.partition_index).and_then(|partition| {
-                            check_leader_epoch(p.current_leader_epoch, partition.standing().leader_epoch())?;
+                            check_leader_epoch(
+                                p.current_leader_epoch,
+                                partition.standing().leader_epoch(),
+                            )?;
                             partition.leads()?;
                             let found = find(&partition, p.timestamp, of_node).map_err(|e| {
                                 partition.log.report(&e);
@@ -87,7 +102,9 @@ fn respond(node: &Arc<Node>, request: &ListOffsetsRequest, version: i16, rights:
                             if !of_node && (p.timestamp == LATEST || found.offset < 0) {
                                 // Up to version 4 clients know another word for it.
                                 let old = |code| code == Code::OFFSET_NOT_AVAILABLE && version < 5;
-                                partition.latest().map_err(|code| if old(code) { Code::LEADER_NOT_AVAILABLE } else { code })?;
+                                partition.latest().map_err(|code| {
+                                    if old(code) { Code::LEADER_NOT_AVAILABLE } else { code }
+                                })?;
                             }
                             Ok(found)
                         })
@@ -142,19 +159,32 @@ fn find(partition: &Partition, timestamp: i64, of_node: bool) -> Result<Found, L
     Ok(match timestamp {
         LATEST => {
             let offset = if of_node { offsets.log_end } else { offsets.high_watermark };
-            Found { timestamp: -1, offset, leader_epoch: log.latest_epoch().unwrap_or(leader_epoch) }
+            Found {
+                timestamp: -1,
+                offset,
+                leader_epoch: log.latest_epoch().unwrap_or(leader_epoch),
+            }
         }
-        // Nothing is tiered here, so that the two are one. Where nothing is kept, the next record begins the leader's epoch.
+        // Nothing is tiered here, so that the two are one. Where nothing is kept, the next record
+        // begins the leader's epoch.
         EARLIEST | EARLIEST_LOCAL => {
-            let epoch = if offsets.log_start == offsets.log_end { leader_epoch } else { log.epoch_of(offsets.log_start) };
+            let epoch = if offsets.log_start == offsets.log_end {
+                leader_epoch
+            } else {
+                log.epoch_of(offsets.log_start)
+            };
             Found { timestamp: -1, offset: offsets.log_start, leader_epoch: epoch }
         }
         LATEST_TIERED | EARLIEST_PENDING_UPLOAD => nothing,
-        MAX_TIMESTAMP => {
-            log.max_timestamp_offset()?.map_or(nothing, |t| Found { timestamp: t.timestamp, offset: t.offset, leader_epoch: t.leader_epoch })
-        }
-        _ => {
-            log.offset_for_timestamp(timestamp)?.map_or(nothing, |t| Found { timestamp: t.timestamp, offset: t.offset, leader_epoch: t.leader_epoch })
-        }
+        MAX_TIMESTAMP => log.max_timestamp_offset()?.map_or(nothing, |t| Found {
+            timestamp: t.timestamp,
+            offset: t.offset,
+            leader_epoch: t.leader_epoch,
+        }),
+        _ => log.offset_for_timestamp(timestamp)?.map_or(nothing, |t| Found {
+            timestamp: t.timestamp,
+            offset: t.offset,
+            leader_epoch: t.leader_epoch,
+        }),
     })
 }

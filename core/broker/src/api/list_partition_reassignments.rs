@@ -10,26 +10,45 @@ use wellhead_net::Answer;
 use wellhead_state::image::{Image, Topic};
 use wellhead_wire::DecodeError;
 use wellhead_wire::messages::list_partition_reassignments_request as request;
-use wellhead_wire::messages::list_partition_reassignments_response::{OngoingPartitionReassignment, OngoingTopicReassignment};
-use wellhead_wire::messages::{ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse};
+use wellhead_wire::messages::list_partition_reassignments_response::{
+    OngoingPartitionReassignment, OngoingTopicReassignment,
+};
+use wellhead_wire::messages::{
+    ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse,
+};
 
 type Asked = request::ListPartitionReassignmentsTopics;
 
-pub(super) fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> Result<Answer, DecodeError> {
+pub(super) fn handle(
+    node: &Arc<Node>,
+    context: RequestContext,
+    body: Body,
+) -> Result<Answer, DecodeError> {
     let request: ListPartitionReassignmentsRequest = body.decode(&context)?;
     if let Err(code) = context.rights(node).cluster(Operation::Describe) {
         let error_message = Some(words(code));
-        return Ok(context.answer(&ListPartitionReassignmentsResponse { error_code: code.get(), error_message, ..Default::default() }));
+        return Ok(context.answer(&ListPartitionReassignmentsResponse {
+            error_code: code.get(),
+            error_message,
+            ..Default::default()
+        }));
     }
     let topics = under_way(&node.metadata.image(), request.topics);
-    Ok(context.answer(&ListPartitionReassignmentsResponse { error_message: None, topics, ..ListPartitionReassignmentsResponse::default() }))
+    Ok(context.answer(&ListPartitionReassignmentsResponse {
+        error_message: None,
+        topics,
+        ..ListPartitionReassignmentsResponse::default()
+    }))
 }
 
 /// The moves of all partitions, or of those asked for; what does not exist has none.
 fn under_way(image: &Image, asked: Option<Vec<Asked>>) -> Vec<OngoingTopicReassignment> {
     let moves = |topic: &Topic, partitions: &mut dyn Iterator<Item = usize>| {
         let one = |i: usize| {
-            let p = topic.partitions.get(i).filter(|p| !p.adding.is_empty() || !p.removing.is_empty())?;
+            let p = topic
+                .partitions
+                .get(i)
+                .filter(|p| !p.adding.is_empty() || !p.removing.is_empty())?;
             Some(OngoingPartitionReassignment {
                 partition_index: i as i32,
                 replicas: p.replicas.to_vec(),
@@ -38,7 +57,8 @@ fn under_way(image: &Image, asked: Option<Vec<Asked>>) -> Vec<OngoingTopicReassi
             })
         };
         let partitions: Vec<_> = partitions.filter_map(one).collect();
-        (!partitions.is_empty()).then(|| OngoingTopicReassignment { name: topic.name.to_string(), partitions })
+        (!partitions.is_empty())
+            .then(|| OngoingTopicReassignment { name: topic.name.to_string(), partitions })
     };
     let Some(asked) = asked else {
         return image.topics().filter_map(|t| moves(t, &mut (0..t.partitions.len()))).collect();
@@ -46,9 +66,15 @@ fn under_way(image: &Image, asked: Option<Vec<Asked>>) -> Vec<OngoingTopicReassi
     // Each once, however often it is named.
     let mut named: BTreeMap<String, std::collections::BTreeSet<usize>> = BTreeMap::new();
     for t in asked {
-        named.entry(t.name).or_default().extend(t.partition_indexes.iter().filter_map(|p| usize::try_from(*p).ok()));
+        named
+            .entry(t.name)
+            .or_default()
+            .extend(t.partition_indexes.iter().filter_map(|p| usize::try_from(*p).ok()));
     }
-    named.into_iter().filter_map(|(name, partitions)| moves(image.topic(&name)?, &mut partitions.into_iter())).collect()
+    named
+        .into_iter()
+        .filter_map(|(name, partitions)| moves(image.topic(&name)?, &mut partitions.into_iter()))
+        .collect()
 }
 
 #[cfg(test)]
@@ -59,19 +85,49 @@ mod tests {
 
     #[test]
     fn only_moves_are_listed() {
-        let settings = Settings { cluster_id: "c".into(), node_id: 1, default_partitions: 1, default_replication_factor: 1 };
+        let settings = Settings {
+            cluster_id: "c".into(),
+            node_id: 1,
+            default_partitions: 1,
+            default_replication_factor: 1,
+        };
         let topic = TopicId([1; 16]);
-        let still = Partition { replicas: [1].into(), isr: [1].into(), leader: 1, ..Partition::default() };
-        let moving = Partition { replicas: [2, 1].into(), adding: vec![2], removing: vec![1], ..still.clone() };
+        let still =
+            Partition { replicas: [1].into(), isr: [1].into(), leader: 1, ..Partition::default() };
+        let moving = Partition {
+            replicas: [2, 1].into(),
+            adding: vec![2],
+            removing: vec![1],
+            ..still.clone()
+        };
         let partition = |partition, state| Record::Partition { topic, partition, state };
-        let records = [Record::Topic { name: "t".into(), id: topic }, partition(0, still), partition(1, moving)];
+        let records = [
+            Record::Topic { name: "t".into(), id: topic },
+            partition(0, still),
+            partition(1, moving),
+        ];
         let image = Image::restore(settings, &records).unwrap();
-        let indexes = |asked| under_way(&image, asked).into_iter().flat_map(|t| t.partitions).map(|p| p.partition_index).collect::<Vec<_>>();
-        let ask = |name: &str, partitions: &[i32]| Asked { name: name.into(), partition_indexes: partitions.to_vec() };
+        let indexes = |asked| {
+            under_way(&image, asked)
+                .into_iter()
+                .flat_map(|t| t.partitions)
+                .map(|p| p.partition_index)
+                .collect::<Vec<_>>()
+        };
+        let ask = |name: &str, partitions: &[i32]| Asked {
+            name: name.into(),
+            partition_indexes: partitions.to_vec(),
+        };
         assert_eq!(indexes(None), [1]);
-        assert_eq!(indexes(Some(vec![ask("t", &[1, 1, 0, -1, 7]), ask("u", &[0]), ask("t", &[1])])), [1]);
+        assert_eq!(
+            indexes(Some(vec![ask("t", &[1, 1, 0, -1, 7]), ask("u", &[0]), ask("t", &[1])])),
+            [1]
+        );
         assert_eq!(indexes(Some(vec![ask("t", &[0])])), [0; 0]);
         let told = under_way(&image, None);
-        assert_eq!((&told[0].partitions[0].adding_replicas, &told[0].partitions[0].removing_replicas), (&vec![2], &vec![1]));
+        assert_eq!(
+            (&told[0].partitions[0].adding_replicas, &told[0].partitions[0].removing_replicas),
+            (&vec![2], &vec![1])
+        );
     }
 }

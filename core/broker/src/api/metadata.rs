@@ -1,5 +1,5 @@
-//! Metadata: topics, their partitions and leaders, the brokers' addresses. A topic that does not exist is made first when the client
-//! and the node allow it, so that one request is enough.
+//! Metadata: topics, their partitions and leaders, the brokers' addresses. A topic that does not
+//! exist is made first when the client and the node allow it, so that one request is enough.
 
 use super::brokers::Brokers;
 use super::codes::wire_code;
@@ -14,13 +14,19 @@ use wellhead_base::{Code, TopicId};
 use wellhead_net::Answer;
 use wellhead_state::image::{Partition, TRANSACTIONS_TOPIC, Topic, is_internal};
 use wellhead_wire::DecodeError;
-use wellhead_wire::messages::metadata_response::{MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic};
+use wellhead_wire::messages::metadata_response::{
+    MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
+};
 use wellhead_wire::messages::{MetadataRequest, MetadataResponse};
 
 /// From this version on a leader without the client's listener has an error of its own.
 const LISTENER_ERROR_FROM: i16 = 6;
 
-pub(super) fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> Result<Answer, DecodeError> {
+pub(super) fn handle(
+    node: &Arc<Node>,
+    context: RequestContext,
+    body: Body,
+) -> Result<Answer, DecodeError> {
     let request: MetadataRequest = body.decode(&context)?;
     let (missing, refused) = missing_topics(node, &context, &request);
     let unsure = node.cluster().filter(|c| c.unsure()).cloned();
@@ -36,7 +42,10 @@ pub(super) fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> R
             return response(&node, &asked, &request, &refused);
         }
         let mut failed = match node.create_missing(missing.clone()).await {
-            Ok(made) => made.into_iter().filter_map(|t| t.result.err().map(|e| (t.name, wire_code(&e)))).collect(),
+            Ok(made) => made
+                .into_iter()
+                .filter_map(|t| t.result.err().map(|e| (t.name, wire_code(&e))))
+                .collect(),
             Err(e) => missing.into_iter().map(|name| (name, wire_code(&e))).collect::<Vec<_>>(),
         };
         failed.extend(refused);
@@ -45,10 +54,16 @@ pub(super) fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> R
 }
 
 /// The topics that are to be made for this request, and those that this client may not have made.
-fn missing_topics(node: &Arc<Node>, context: &RequestContext, request: &MetadataRequest) -> (Vec<String>, Vec<(String, Code)>) {
+fn missing_topics(
+    node: &Arc<Node>,
+    context: &RequestContext,
+    request: &MetadataRequest,
+) -> (Vec<String>, Vec<(String, Code)>) {
     // Before version 4 a client cannot say that it does not want them made.
     let allowed = request.allow_auto_topic_creation || context.version() < 4;
-    let Some(topics) = request.topics.as_ref().filter(|_| allowed && node.config.auto_create_topics) else {
+    let Some(topics) =
+        request.topics.as_ref().filter(|_| allowed && node.config.auto_create_topics)
+    else {
         return Default::default();
     };
     let rights = context.rights(node);
@@ -63,7 +78,10 @@ fn missing_topics(node: &Arc<Node>, context: &RequestContext, request: &Metadata
             && !out.contains(name)
             && rights.topic(Operation::Describe, name).is_ok()
         {
-            match rights.cluster(Operation::Create).or_else(|_| rights.topic(Operation::Create, name)) {
+            match rights
+                .cluster(Operation::Create)
+                .or_else(|_| rights.topic(Operation::Create, name))
+            {
                 Ok(()) => out.push(name.clone()),
                 Err(code) => refused.push((name.clone(), code)),
             }
@@ -72,13 +90,22 @@ fn missing_topics(node: &Arc<Node>, context: &RequestContext, request: &Metadata
     (out, refused)
 }
 
-fn response(node: &Arc<Node>, context: &RequestContext, request: &MetadataRequest, failed: &[(String, Code)]) -> MetadataResponse {
+fn response(
+    node: &Arc<Node>,
+    context: &RequestContext,
+    request: &MetadataRequest,
+    failed: &[(String, Code)],
+) -> MetadataResponse {
     let version = context.version();
     let operations = |asked: bool, all: i32| if asked { all } else { operations::NOT_ASKED };
     let rights = context.rights(node);
     let may = |name: &str| rights.topic(Operation::Describe, name).is_ok();
-    let topic_operations =
-        |name: &str| operations(request.include_topic_authorized_operations, rights.operations(Kind::Topic, name, operations::TOPIC));
+    let topic_operations = |name: &str| {
+        operations(
+            request.include_topic_authorized_operations,
+            rights.operations(Kind::Topic, name, operations::TOPIC),
+        )
+    };
     let image = node.metadata.image();
     let brokers = Brokers::seen(node, &image, &context.peer);
     let found = |t: &Topic| topic(t, &brokers, version, topic_operations(&t.name));
@@ -87,14 +114,18 @@ fn response(node: &Arc<Node>, context: &RequestContext, request: &MetadataReques
         // Version 0 says "all" by an empty list.
         // Topics that this client may not know of are not there.
         None => image.topics().filter(|t| may(&t.name)).map(|t| found(t)).collect(),
-        Some(list) if list.is_empty() && version == 0 => image.topics().filter(|t| may(&t.name)).map(|t| found(t)).collect(),
+        Some(list) if list.is_empty() && version == 0 => {
+            image.topics().filter(|t| may(&t.name)).map(|t| found(t)).collect()
+        }
         Some(list) => list
             .iter()
             .filter(|asked| seen.insert((&asked.name, asked.topic_id)))
             .map(|asked| match &asked.name {
-                name if version < 12 && (name.is_none() || !asked.topic_id.is_zero()) => {
-                    error(Code::INVALID_REQUEST, Some(name.clone().unwrap_or_default()), asked.topic_id)
-                }
+                name if version < 12 && (name.is_none() || !asked.topic_id.is_zero()) => error(
+                    Code::INVALID_REQUEST,
+                    Some(name.clone().unwrap_or_default()),
+                    asked.topic_id,
+                ),
                 // With an id the name means nothing: Java's admin client sends "" and not null.
                 _ if !asked.topic_id.is_zero() => match image.topic_by_id(asked.topic_id) {
                     Some(t) if may(&t.name) => found(t),
@@ -102,38 +133,72 @@ fn response(node: &Arc<Node>, context: &RequestContext, request: &MetadataReques
                     None => error(Code::UNKNOWN_TOPIC_ID, None, asked.topic_id),
                 },
                 None => error(Code::UNKNOWN_TOPIC_ID, None, asked.topic_id),
-                Some(name) if !may(name) => error(Code::TOPIC_AUTHORIZATION_FAILED, Some(name.clone()), TopicId::ZERO),
+                Some(name) if !may(name) => {
+                    error(Code::TOPIC_AUTHORIZATION_FAILED, Some(name.clone()), TopicId::ZERO)
+                }
                 Some(name) => match image.topic(name) {
                     Some(t) => found(t),
-                    None if !topic_name_valid(name) => error(Code::TOPIC_EXCEPTION, Some(name.clone()), TopicId::ZERO),
+                    None if !topic_name_valid(name) => {
+                        error(Code::TOPIC_EXCEPTION, Some(name.clone()), TopicId::ZERO)
+                    }
                     None => {
-                        let code = failed.iter().find(|(n, _)| n == name).map_or(Code::UNKNOWN_TOPIC_OR_PART, |(_, c)| *c);
+                        let code = failed
+                            .iter()
+                            .find(|(n, _)| n == name)
+                            .map_or(Code::UNKNOWN_TOPIC_OR_PART, |(_, c)| *c);
                         error(code, Some(name.clone()), TopicId::ZERO)
                     }
                 },
             })
             .collect(),
     };
-    let cluster_asked = request.include_cluster_authorized_operations && (8..=10).contains(&version);
+    let cluster_asked =
+        request.include_cluster_authorized_operations && (8..=10).contains(&version);
     MetadataResponse {
         cluster_id: Some(image.cluster_id().to_owned()),
         controller_id: brokers.controller,
-        brokers: brokers.lately().map(|b| MetadataResponseBroker { node_id: b.id, host: b.host, port: b.port, rack: b.rack }).collect(),
+        brokers: brokers
+            .lately()
+            .map(|b| MetadataResponseBroker {
+                node_id: b.id,
+                host: b.host,
+                port: b.port,
+                rack: b.rack,
+            })
+            .collect(),
         topics,
-        cluster_authorized_operations: operations(cluster_asked, rights.operations(Kind::Cluster, CLUSTER, operations::CLUSTER)),
+        cluster_authorized_operations: operations(
+            cluster_asked,
+            rights.operations(Kind::Cluster, CLUSTER, operations::CLUSTER),
+        ),
         ..MetadataResponse::default()
     }
 }
 
-fn topic(t: &Topic, brokers: &Brokers, version: i16, topic_authorized_operations: i32) -> MetadataResponseTopic {
+fn topic(
+    t: &Topic,
+    brokers: &Brokers,
+    version: i16,
+    topic_authorized_operations: i32,
+) -> MetadataResponseTopic {
     // Clients of version 0 take every replica that is named for one of the brokers in the answer.
-    let named = |replicas: &[i32]| replicas.iter().copied().filter(|b| version > 0 || brokers.broker(*b).is_some()).collect::<Vec<_>>();
+    let named = |replicas: &[i32]| {
+        replicas
+            .iter()
+            .copied()
+            .filter(|b| version > 0 || brokers.broker(*b).is_some())
+            .collect::<Vec<_>>()
+    };
     let partition = |(i, p): (usize, &Partition)| {
         let (replica_nodes, isr_nodes) = (named(&p.replicas), named(&p.isr));
         let whole = replica_nodes.len() == p.replicas.len() && isr_nodes.len() == p.isr.len();
         let (leader_id, code) = match brokers.leader(p) {
-            Ok(leader) => (leader, if whole { Code::NO_ERROR } else { Code::REPLICA_NOT_AVAILABLE }),
-            Err(Code::LISTENER_NOT_FOUND) if version < LISTENER_ERROR_FROM => (-1, Code::LEADER_NOT_AVAILABLE),
+            Ok(leader) => {
+                (leader, if whole { Code::NO_ERROR } else { Code::REPLICA_NOT_AVAILABLE })
+            }
+            Err(Code::LISTENER_NOT_FOUND) if version < LISTENER_ERROR_FROM => {
+                (-1, Code::LEADER_NOT_AVAILABLE)
+            }
             Err(code) => (-1, code),
         };
         MetadataResponsePartition {
@@ -159,5 +224,11 @@ fn topic(t: &Topic, brokers: &Brokers, version: i16, topic_authorized_operations
 
 fn error(code: Code, name: Option<String>, topic_id: TopicId) -> MetadataResponseTopic {
     let is_internal = name.as_deref().is_some_and(is_internal);
-    MetadataResponseTopic { error_code: code.get(), name, topic_id, is_internal, ..MetadataResponseTopic::default() }
+    MetadataResponseTopic {
+        error_code: code.get(),
+        name,
+        topic_id,
+        is_internal,
+        ..MetadataResponseTopic::default()
+    }
 }

@@ -1,8 +1,10 @@
-//! The metadata log as Apache Kafka's brokers read it: Fetch of `__cluster_metadata-0` and FetchSnapshot, to observers. Owns: what an
-//! observer is told of the quorum's leader and of its own place in the log. Does not own: the log and its snapshots (`quorum`).
+//! The metadata log as Apache Kafka's brokers read it: Fetch of `__cluster_metadata-0` and
+//! FetchSnapshot, to observers. Owns: what an observer is told of the quorum's leader and of its
+//! own place in the log. Does not own: the log and its snapshots (`quorum`).
 //!
-//! What is in that log is committed, so that an observer never has to take anything back. Only the leader serves it, and only while a
-//! majority answers it: an observer of one that is cut off would else stay with it and hear nothing new.
+//! What is in that log is committed, so that an observer never has to take anything back. Only the
+//! leader serves it, and only while a majority answers it: an observer of one that is cut off would
+//! else stay with it and hear nothing new.
 
 use super::request::RequestContext;
 use crate::cluster::Cluster;
@@ -18,7 +20,10 @@ use wellhead_quorum::{Member, Status};
 use wellhead_record::Batches;
 use wellhead_state::image::METADATA_TOPIC;
 use wellhead_wire::messages::fetch_request::FetchPartition;
-use wellhead_wire::messages::{FetchRequest, FetchResponse, FetchSnapshotRequest, FetchSnapshotResponse, fetch_response, fetch_snapshot_response};
+use wellhead_wire::messages::{
+    FetchRequest, FetchResponse, FetchSnapshotRequest, FetchSnapshotResponse, fetch_response,
+    fetch_snapshot_response,
+};
 
 /// From this version of Fetch on topics go by id; Kafka's brokers of version 4 speak a later one.
 const FETCH_BY_ID: i16 = 13;
@@ -35,7 +40,8 @@ const BYTES_MAX: i32 = 8 * 1024 * 1024;
 pub(super) fn fetch(node: &Arc<Node>, context: RequestContext, request: FetchRequest) -> Answer {
     let (node, peer, version) = (node.clone(), context.peer.clone(), context.version());
     context.later(async move {
-        let failed = |code: Code| FetchResponse { error_code: code.get(), ..FetchResponse::default() };
+        let failed =
+            |code: Code| FetchResponse { error_code: code.get(), ..FetchResponse::default() };
         if version < FETCH_BY_ID {
             return failed(Code::UNSUPPORTED_VERSION);
         }
@@ -46,7 +52,11 @@ pub(super) fn fetch(node: &Arc<Node>, context: RequestContext, request: FetchReq
                     partitions: vec![partition],
                     ..fetch_response::FetchableTopicResponse::default()
                 }],
-                node_endpoints: leader.filter(|_| version >= FETCH_WITH_ENDPOINTS).and_then(|m| endpoint(&m)).into_iter().collect(),
+                node_endpoints: leader
+                    .filter(|_| version >= FETCH_WITH_ENDPOINTS)
+                    .and_then(|m| endpoint(&m))
+                    .into_iter()
+                    .collect(),
                 ..FetchResponse::default()
             },
             Err(code) => failed(code),
@@ -56,10 +66,16 @@ pub(super) fn fetch(node: &Arc<Node>, context: RequestContext, request: FetchReq
 
 fn endpoint(m: &Member) -> Option<fetch_response::NodeEndpoint> {
     let at = m.addresses.first()?;
-    Some(fetch_response::NodeEndpoint { node_id: m.node_id, host: at.host.clone(), port: i32::from(at.port), rack: None })
+    Some(fetch_response::NodeEndpoint {
+        node_id: m.node_id,
+        host: at.host.clone(),
+        port: i32::from(at.port),
+        rack: None,
+    })
 }
 
-/// The cluster of this node. One that is alone becomes the first of a cluster when an Apache Kafka comes, as for any other node.
+/// The cluster of this node. One that is alone becomes the first of a cluster when an Apache Kafka
+/// comes, as for any other node.
 async fn cluster_of(node: &Arc<Node>, peer: &Peer) -> Result<Arc<Cluster>, Code> {
     if let Some(cluster) = node.cluster() {
         return Ok(cluster.clone());
@@ -69,14 +85,22 @@ async fn cluster_of(node: &Arc<Node>, peer: &Peer) -> Result<Arc<Cluster>, Code>
         return Err(Code::BROKER_NOT_AVAILABLE);
     }
     node.become_first(peer).await.map_err(|e| {
-        tracing::warn!(%peer, "a broker of Apache Kafka asks for this cluster's metadata, and this node cannot begin a cluster: {e}");
+        tracing::warn!(
+            %peer,
+            "a broker of Apache Kafka asks for this cluster's metadata, and this node cannot begin \
+             a cluster: {e}"
+        );
         Code::BROKER_NOT_AVAILABLE
     })
 }
 
 type Partition = fetch_response::PartitionData;
 
-async fn read(node: &Arc<Node>, peer: &Peer, request: &FetchRequest) -> Result<(Option<Member>, Partition), Code> {
+async fn read(
+    node: &Arc<Node>,
+    peer: &Peer,
+    request: &FetchRequest,
+) -> Result<(Option<Member>, Partition), Code> {
     let [topic] = &request.topics[..] else { return Err(Code::INVALID_REQUEST) };
     let [asked] = &topic.partitions[..] else { return Err(Code::INVALID_REQUEST) };
     if asked.partition != 0 || asked.fetch_offset < 0 {
@@ -92,16 +116,26 @@ async fn read(node: &Arc<Node>, peer: &Peer, request: &FetchRequest) -> Result<(
         let status = cluster.quorum.status();
         let mut found = match standing(&cluster, &status, asked.current_leader_epoch)? {
             Ok(()) => look(node, &cluster, asked, request.max_bytes.clamp(1, BYTES_MAX)).await?,
-            Err(code) => Partition { error_code: code.get(), high_watermark: -1, records: Some(Bytes::new()), ..Partition::default() },
+            Err(code) => Partition {
+                error_code: code.get(),
+                high_watermark: -1,
+                records: Some(Bytes::new()),
+                ..Partition::default()
+            },
         };
-        (found.current_leader.leader_id, found.current_leader.leader_epoch) = (status.leader.as_ref().map_or(-1, |l| l.node_id), epoch(&status));
-        let nobody = found.error_code == Code::NOT_LEADER_FOR_PARTITION.get() && status.leader.is_none();
+        (found.current_leader.leader_id, found.current_leader.leader_epoch) =
+            (status.leader.as_ref().map_or(-1, |l| l.node_id), epoch(&status));
+        let nobody =
+            found.error_code == Code::NOT_LEADER_FOR_PARTITION.get() && status.leader.is_none();
         let news = found.records.as_ref().is_some_and(|r| !r.is_empty())
             || found.error_code != 0 && !nobody
             || found.snapshot_id.end_offset >= 0
             || found.diverging_epoch.epoch >= 0
             || asked.high_watermark < found.high_watermark;
-        if news || node.stopping() || !matches!(timeout_at(until, cluster.quorum.changed(&status)).await, Ok(Ok(_))) {
+        if news
+            || node.stopping()
+            || !matches!(timeout_at(until, cluster.quorum.changed(&status)).await, Ok(Ok(_)))
+        {
             return Ok((status.leader, found));
         }
     }
@@ -111,12 +145,16 @@ fn epoch(status: &Status) -> i32 {
     i32::try_from(status.term).unwrap_or(i32::MAX)
 }
 
-/// Whether this node serves an observer that knows this epoch; the inner error is told with the leader. The outer one makes it try
-/// another node.
+/// Whether this node serves an observer that knows this epoch; the inner error is told with the
+/// leader. The outer one makes it try another node.
 fn standing(cluster: &Cluster, status: &Status, known: i32) -> Result<Result<(), Code>, Code> {
     let epoch = epoch(status);
     if known != epoch {
-        return Ok(Err(if known < epoch { Code::FENCED_LEADER_EPOCH } else { Code::UNKNOWN_LEADER_EPOCH }));
+        return Ok(Err(if known < epoch {
+            Code::FENCED_LEADER_EPOCH
+        } else {
+            Code::UNKNOWN_LEADER_EPOCH
+        }));
     }
     if !status.leads {
         return Ok(Err(Code::NOT_LEADER_FOR_PARTITION));
@@ -125,7 +163,12 @@ fn standing(cluster: &Cluster, status: &Status, known: i32) -> Result<Result<(),
 }
 
 /// What the log has for an observer that stands there.
-async fn look(node: &Node, cluster: &Cluster, asked: &FetchPartition, bytes_max: i32) -> Result<Partition, Code> {
+async fn look(
+    node: &Node,
+    cluster: &Cluster,
+    asked: &FetchPartition,
+    bytes_max: i32,
+) -> Result<Partition, Code> {
     let log = node.metadata.log();
     let failed = |e: &LogError| {
         log.report(e);
@@ -133,10 +176,16 @@ async fn look(node: &Node, cluster: &Cluster, asked: &FetchPartition, bytes_max:
     };
     let offsets = log.offsets().map_err(|e| failed(&e))?;
     let (from, end) = (asked.fetch_offset, offsets.log_end);
-    let mut out = Partition { high_watermark: end, log_start_offset: offsets.log_start, records: Some(Bytes::new()), ..Partition::default() };
+    let mut out = Partition {
+        high_watermark: end,
+        log_start_offset: offsets.log_start,
+        records: Some(Bytes::new()),
+        ..Partition::default()
+    };
     let ours = log.offset_for_leader_epoch(asked.last_fetched_epoch).map_err(|e| failed(&e))?;
     // At the log's start nothing is left to compare with: what was before is in the snapshot.
-    let other = from > offsets.log_start && (ours.epoch != asked.last_fetched_epoch || ours.end_offset < from);
+    let other = from > offsets.log_start
+        && (ours.epoch != asked.last_fetched_epoch || ours.end_offset < from);
     if from < offsets.log_start || other && ours.epoch < 0 {
         let newest = cluster.quorum.newest_snapshot().await.map_err(|e| {
             tracing::warn!("the newest snapshot of the metadata cannot be read: {e}");
@@ -152,7 +201,8 @@ async fn look(node: &Node, cluster: &Cluster, asked: &FetchPartition, bytes_max:
         return Ok(out);
     }
     if from < end {
-        let slice = log.read(from, bytes_max as usize, ReadUpTo::LogEnd, true).map_err(|e| e.code())?;
+        let slice =
+            log.read(from, bytes_max as usize, ReadUpTo::LogEnd, true).map_err(|e| e.code())?;
         let bytes = slice.to_bytes().map_err(|e| failed(&e))?;
         let mut batches = Batches::new(&bytes);
         // Whole batches alone.
@@ -167,28 +217,44 @@ async fn look(node: &Node, cluster: &Cluster, asked: &FetchPartition, bytes_max:
 }
 
 /// Answers a FetchSnapshot: one piece of the newest snapshot. Who asks speaks for a broker.
-pub(super) fn fetch_snapshot(node: &Arc<Node>, context: RequestContext, request: FetchSnapshotRequest) -> Answer {
+pub(super) fn fetch_snapshot(
+    node: &Arc<Node>,
+    context: RequestContext,
+    request: FetchSnapshotRequest,
+) -> Answer {
     let (node, version) = (node.clone(), context.version());
     context.later(async move {
         match piece(&node, &request).await {
             Ok((leader, partition)) => FetchSnapshotResponse {
-                topics: vec![fetch_snapshot_response::TopicSnapshot { name: METADATA_TOPIC.into(), partitions: vec![partition] }],
+                topics: vec![fetch_snapshot_response::TopicSnapshot {
+                    name: METADATA_TOPIC.into(),
+                    partitions: vec![partition],
+                }],
                 node_endpoints: leader
                     .filter(|_| version >= SNAPSHOT_WITH_ENDPOINTS)
                     .and_then(|m| {
                         let at = m.addresses.first()?;
-                        Some(fetch_snapshot_response::NodeEndpoint { node_id: m.node_id, host: at.host.clone(), port: at.port })
+                        Some(fetch_snapshot_response::NodeEndpoint {
+                            node_id: m.node_id,
+                            host: at.host.clone(),
+                            port: at.port,
+                        })
                     })
                     .into_iter()
                     .collect(),
                 ..FetchSnapshotResponse::default()
             },
-            Err(code) => FetchSnapshotResponse { error_code: code.get(), ..FetchSnapshotResponse::default() },
+            Err(code) => {
+                FetchSnapshotResponse { error_code: code.get(), ..FetchSnapshotResponse::default() }
+            }
         }
     })
 }
 
-async fn piece(node: &Node, request: &FetchSnapshotRequest) -> Result<(Option<Member>, fetch_snapshot_response::PartitionSnapshot), Code> {
+async fn piece(
+    node: &Node,
+    request: &FetchSnapshotRequest,
+) -> Result<(Option<Member>, fetch_snapshot_response::PartitionSnapshot), Code> {
     let [topic] = &request.topics[..] else { return Err(Code::INVALID_REQUEST) };
     let [asked] = &topic.partitions[..] else { return Err(Code::INVALID_REQUEST) };
     if topic.name != METADATA_TOPIC || asked.partition != 0 {
@@ -200,8 +266,10 @@ async fn piece(node: &Node, request: &FetchSnapshotRequest) -> Result<(Option<Me
     let cluster = node.cluster().ok_or(Code::BROKER_NOT_AVAILABLE)?;
     let status = cluster.quorum.status();
     let mut out = fetch_snapshot_response::PartitionSnapshot::default();
-    (out.current_leader.leader_id, out.current_leader.leader_epoch) = (status.leader.as_ref().map_or(-1, |l| l.node_id), epoch(&status));
-    (out.snapshot_id.end_offset, out.snapshot_id.epoch) = (asked.snapshot_id.end_offset, asked.snapshot_id.epoch);
+    (out.current_leader.leader_id, out.current_leader.leader_epoch) =
+        (status.leader.as_ref().map_or(-1, |l| l.node_id), epoch(&status));
+    (out.snapshot_id.end_offset, out.snapshot_id.epoch) =
+        (asked.snapshot_id.end_offset, asked.snapshot_id.epoch);
     if let Err(code) = standing(cluster, &status, asked.current_leader_epoch)? {
         out.error_code = code.get();
         return Ok((status.leader, out));
@@ -210,17 +278,20 @@ async fn piece(node: &Node, request: &FetchSnapshotRequest) -> Result<(Option<Me
         tracing::warn!("the newest snapshot of the metadata cannot be read: {e}");
         Code::KAFKA_STORAGE_ERROR
     })?;
-    let newest = newest.filter(|s| (s.offset, s.epoch) == (asked.snapshot_id.end_offset, asked.snapshot_id.epoch));
+    let newest = newest
+        .filter(|s| (s.offset, s.epoch) == (asked.snapshot_id.end_offset, asked.snapshot_id.epoch));
     let Some(newest) = newest else {
         // A newer one has taken its place: the observer asks for that.
         out.error_code = Code::SNAPSHOT_NOT_FOUND.get();
         return Ok((status.leader, out));
     };
-    let Some(from) = usize::try_from(asked.position).ok().filter(|at| *at < newest.bytes.len()) else {
+    let Some(from) = usize::try_from(asked.position).ok().filter(|at| *at < newest.bytes.len())
+    else {
         out.error_code = Code::POSITION_OUT_OF_RANGE.get();
         return Ok((status.leader, out));
     };
-    let to = from.saturating_add(request.max_bytes.clamp(1, BYTES_MAX) as usize).min(newest.bytes.len());
+    let to =
+        from.saturating_add(request.max_bytes.clamp(1, BYTES_MAX) as usize).min(newest.bytes.len());
     (out.size, out.position) = (newest.bytes.len() as i64, asked.position);
     out.unaligned_records = newest.bytes.slice(from..to);
     Ok((status.leader, out))

@@ -1,13 +1,16 @@
-//! Kafka's APIs, one file each (calls for one thing that there is not share theirs), and the one table that says which are served. Owns: reading a request's header, dispatch.
-//! Does not own: the form of requests and answers (`request`), what the bytes mean (`wire`), frames (`net`).
+//! Kafka's APIs, one file each (calls for one thing that there is not share theirs), and the one
+//! table that says which are served. Owns: reading a request's header, dispatch. Does not own: the
+//! form of requests and answers (`request`), what the bytes mean (`wire`), frames (`net`).
 //!
-//! Invariants: what ApiVersions advertises is this table with Kafka 4.3.1's version ranges, so an API is advertised when it has a
-//! handler and not before; what is for nodes alone to them alone. Each API names the rights that it asks for, and asks for no others
-//! (`RequestContext::rights`). Where clients log in, nothing else is served before. A request that cannot be read, and one between nodes from somebody who has
-//! not proven to be one, closes its connection with a log line.
+//! Invariants: what ApiVersions advertises is this table with Kafka 4.3.1's version ranges, so an
+//! API is advertised when it has a handler and not before; what is for nodes alone to them alone.
+//! Each API names the rights that it asks for, and asks for no others (`RequestContext::rights`).
+//! Where clients log in, nothing else is served before. A request that cannot be read, and one
+//! between nodes from somebody who has not proven to be one, closes its connection with a log line.
 //!
-//! This is the top of the crate: the server calls it (`service`), and no other module names it. Handlers come back to the table for their rights, and three files
-//! for more: `api_versions` tells it, `envelope` and `own_settings` dispatch anew.
+//! This is the top of the crate: the server calls it (`service`), and no other module names it.
+//! Handlers come back to the table for their rights, and three files for more: `api_versions` tells
+//! it, `envelope` and `own_settings` dispatch anew.
 
 mod acls;
 mod allocate_producer_ids;
@@ -87,7 +90,8 @@ use wellhead_wire::{Api, ApiKey, Reader, RequestHeader};
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Who {
     Anybody,
-    /// Nodes of this cluster, on any listener. ApiVersions names it to Apache Kafka's brokers alone.
+    /// Nodes of this cluster, on any listener. ApiVersions names it to Apache Kafka's brokers
+    /// alone.
     Nodes,
 }
 
@@ -123,7 +127,8 @@ const fn nodes(key: ApiKey, handler: Handler) -> Row {
 
 use Kind::{Cluster, DelegationToken, Group, Topic, TransactionalId, User};
 use Operation::{
-    Alter, AlterConfigs, ClusterAction, Create, CreateTokens, Delete, Describe, DescribeConfigs, DescribeTokens, IdempotentWrite, Read, Write,
+    Alter, AlterConfigs, ClusterAction, Create, CreateTokens, Delete, Describe, DescribeConfigs,
+    DescribeTokens, IdempotentWrite, Read, Write,
 };
 
 /// Whoever may ask for these is told about himself or the broker alone.
@@ -131,18 +136,27 @@ const NOTHING: &[Need] = &[];
 const READ_GROUP: &[Need] = &[(Read, Group)];
 const DESCRIBE_CLUSTER: &[Need] = &[(Describe, Cluster)];
 const ALTER_CLUSTER: &[Need] = &[(Alter, Cluster)];
-const ALTER_CONFIGS: &[Need] = &[(AlterConfigs, Topic), (AlterConfigs, Cluster), (AlterConfigs, Group)];
+const ALTER_CONFIGS: &[Need] =
+    &[(AlterConfigs, Topic), (AlterConfigs, Cluster), (AlterConfigs, Group)];
 
-/// The APIs that are served, by key: `any` node answers, the `controller` does, or it is for `nodes`
-/// alone.
+/// The APIs that are served, by key: `any` node answers, the `controller` does, or it is for
+/// `nodes` alone.
 pub const TABLE: &[Row] = &[
     any(ApiKey::Produce, &[(Write, Topic)], produce::handle),
     any(ApiKey::Fetch, &[(Read, Topic)], fetch::handle),
     any(ApiKey::ListOffsets, &[(Describe, Topic)], list_offsets::handle),
-    any(ApiKey::Metadata, &[(Describe, Topic), (Create, Topic), (Create, Cluster)], metadata::handle),
+    any(
+        ApiKey::Metadata,
+        &[(Describe, Topic), (Create, Topic), (Create, Cluster)],
+        metadata::handle,
+    ),
     any(ApiKey::OffsetCommit, &[(Read, Group), (Read, Topic)], offset_commit::handle),
     any(ApiKey::OffsetFetch, &[(Describe, Group), (Describe, Topic)], offset_fetch::handle),
-    any(ApiKey::FindCoordinator, &[(Describe, Group), (Describe, TransactionalId)], find_coordinator::handle),
+    any(
+        ApiKey::FindCoordinator,
+        &[(Describe, Group), (Describe, TransactionalId)],
+        find_coordinator::handle,
+    ),
     any(ApiKey::JoinGroup, READ_GROUP, join_group::handle),
     any(ApiKey::Heartbeat, READ_GROUP, heartbeat::handle),
     any(ApiKey::LeaveGroup, READ_GROUP, leave_group::handle),
@@ -151,15 +165,27 @@ pub const TABLE: &[Row] = &[
     any(ApiKey::ListGroups, &[(Describe, Cluster), (Describe, Group)], list_groups::handle),
     any(ApiKey::SaslHandshake, NOTHING, sasl::handshake),
     any(ApiKey::ApiVersions, NOTHING, api_versions::handle),
-    controller(ApiKey::CreateTopics, &[(Create, Cluster), (Create, Topic), (DescribeConfigs, Topic)], create_topics::handle),
+    controller(
+        ApiKey::CreateTopics,
+        &[(Create, Cluster), (Create, Topic), (DescribeConfigs, Topic)],
+        create_topics::handle,
+    ),
     controller(ApiKey::DeleteTopics, &[(Delete, Topic), (Describe, Topic)], delete_topics::handle),
     any(ApiKey::DeleteRecords, &[(Delete, Topic)], delete_records::handle),
-    any(ApiKey::InitProducerId, &[(IdempotentWrite, Cluster), (Write, Topic)], init_producer_id::handle),
+    any(
+        ApiKey::InitProducerId,
+        &[(IdempotentWrite, Cluster), (Write, Topic)],
+        init_producer_id::handle,
+    ),
     any(ApiKey::OffsetForLeaderEpoch, &[(Describe, Topic)], offset_for_leader_epoch::handle),
     any(ApiKey::DescribeAcls, DESCRIBE_CLUSTER, acls::describe),
     controller(ApiKey::CreateAcls, ALTER_CLUSTER, acls::create),
     controller(ApiKey::DeleteAcls, ALTER_CLUSTER, acls::delete),
-    any(ApiKey::DescribeConfigs, &[(DescribeConfigs, Topic), (DescribeConfigs, Cluster), (DescribeConfigs, Group)], describe_configs::handle),
+    any(
+        ApiKey::DescribeConfigs,
+        &[(DescribeConfigs, Topic), (DescribeConfigs, Cluster), (DescribeConfigs, Group)],
+        describe_configs::handle,
+    ),
     controller(ApiKey::AlterConfigs, ALTER_CONFIGS, alter_configs::handle),
     any(ApiKey::DescribeLogDirs, DESCRIBE_CLUSTER, describe_log_dirs::handle),
     any(ApiKey::SaslAuthenticate, NOTHING, sasl::authenticate),
@@ -167,12 +193,24 @@ pub const TABLE: &[Row] = &[
     controller(ApiKey::CreateDelegationToken, &[(CreateTokens, User)], delegation_tokens::create),
     controller(ApiKey::RenewDelegationToken, NOTHING, delegation_tokens::renew),
     controller(ApiKey::ExpireDelegationToken, NOTHING, delegation_tokens::expire),
-    any(ApiKey::DescribeDelegationToken, &[(Describe, DelegationToken), (DescribeTokens, User)], delegation_tokens::describe),
+    any(
+        ApiKey::DescribeDelegationToken,
+        &[(Describe, DelegationToken), (DescribeTokens, User)],
+        delegation_tokens::describe,
+    ),
     any(ApiKey::DeleteGroups, &[(Delete, Group)], delete_groups::handle),
     controller(ApiKey::ElectLeaders, ALTER_CLUSTER, elect_leaders::handle),
     controller(ApiKey::IncrementalAlterConfigs, ALTER_CONFIGS, incremental_alter_configs::handle),
-    controller(ApiKey::AlterPartitionReassignments, ALTER_CLUSTER, alter_partition_reassignments::handle),
-    controller(ApiKey::ListPartitionReassignments, DESCRIBE_CLUSTER, list_partition_reassignments::handle),
+    controller(
+        ApiKey::AlterPartitionReassignments,
+        ALTER_CLUSTER,
+        alter_partition_reassignments::handle,
+    ),
+    controller(
+        ApiKey::ListPartitionReassignments,
+        DESCRIBE_CLUSTER,
+        list_partition_reassignments::handle,
+    ),
     any(ApiKey::OffsetDelete, &[(Delete, Group), (Read, Topic)], offset_delete::handle),
     any(ApiKey::DescribeClientQuotas, &[(DescribeConfigs, Cluster)], client_quotas::describe),
     controller(ApiKey::AlterClientQuotas, &[(AlterConfigs, Cluster)], client_quotas::alter),
@@ -204,7 +242,8 @@ fn row(key: ApiKey) -> Option<&'static Row> {
 impl RequestContext {
     /// What this client may do, of what its API needs.
     pub fn rights(&self, node: &Node) -> Rights {
-        let needs = ApiKey::from_i16(self.header.api_key).and_then(row).map_or(NOTHING, |r| r.needs);
+        let needs =
+            ApiKey::from_i16(self.header.api_key).and_then(row).map_or(NOTHING, |r| r.needs);
         node.config.authorizer.rights(&node.metadata, &self.peer, needs)
     }
 }
@@ -228,22 +267,45 @@ pub fn dispatch(node: &Arc<Node>, peer: &Arc<Peer>, frame: BytesMut) -> Answer {
             _ => Answer::Close(format!("a request of the unknown API {key}").into()),
         };
     };
-    let Some(row) = row(api.key) else { return Answer::Close(format!("a request of the API {}, which is not served", api.name).into()) };
+    let Some(row) = row(api.key) else {
+        return Answer::Close(
+            format!("a request of the API {}, which is not served", api.name).into(),
+        );
+    };
     if row.who == Who::Nodes && !node.is_a_node(peer) {
-        return Answer::Close(format!("a request of {}, which is for the cluster's nodes, from who has not proven to be one", api.name).into());
+        return Answer::Close(
+            format!(
+                "a request of {}, which is for the cluster's nodes, from who has not proven to be \
+                 one",
+                api.name
+            )
+            .into(),
+        );
     }
-    let login = matches!(api.key, ApiKey::ApiVersions | ApiKey::SaslHandshake | ApiKey::SaslAuthenticate);
+    let login =
+        matches!(api.key, ApiKey::ApiVersions | ApiKey::SaslHandshake | ApiKey::SaslAuthenticate);
     if !login && peer.is_stranger() {
-        return Answer::Close(format!("it asks for {} and has not logged in: the client needs security.protocol=SASL_...", api.name).into());
+        return Answer::Close(
+            format!(
+                "it asks for {} and has not logged in: the client needs security.protocol=SASL_...",
+                api.name
+            )
+            .into(),
+        );
     }
     if !login && !peer.is_good(|| node.clock.mono_ms()) {
-        return Answer::Close("its login has expired (connections.max.reauth.ms), and it has not logged in anew".into());
+        return Answer::Close(
+            "its login has expired (connections.max.reauth.ms), and it has not logged in anew"
+                .into(),
+        );
     }
     if !api.serves(version) {
         if api.key == ApiKey::ApiVersions {
             return api_versions::unsupported(context);
         }
-        return Answer::Close(format!("a request of {} version {version}, which is not served", api.name).into());
+        return Answer::Close(
+            format!("a request of {} version {version}, which is not served", api.name).into(),
+        );
     }
     if node.starting() && row.who == Who::Anybody && !login {
         return once_started(node.clone(), peer.clone(), frame);
@@ -272,7 +334,8 @@ fn held_back(node: Arc<Node>, peer: Arc<Peer>, frame: BytesMut, pause: Duration)
     }))
 }
 
-/// A member listens a moment before it knows its cluster's metadata: until then it has no answer for clients, and must decide nothing.
+/// A member listens a moment before it knows its cluster's metadata: until then it has no answer
+/// for clients, and must decide nothing.
 fn once_started(node: Arc<Node>, peer: Arc<Peer>, frame: BytesMut) -> Answer {
     Answer::Alone(Box::pin(async move {
         while node.starting() {
@@ -294,7 +357,9 @@ fn passed_on(node: &Arc<Node>, client: &Arc<Peer>, frame: BytesMut) -> Answer {
     let (key, version) = (context.header.api_key, context.version());
     match Api::find(key).filter(|api| api.serves(version)).and_then(|api| row(api.key)) {
         Some(row) if row.at == At::Controller => handle(node, row, context, Body { frame, start }),
-        _ => Answer::Close(format!("a request of the API {key} version {version}, which nobody passes on").into()),
+        _ => Answer::Close(
+            format!("a request of the API {key} version {version}, which nobody passes on").into(),
+        ),
     }
 }
 
@@ -309,23 +374,35 @@ fn context(peer: &Arc<Peer>, frame: &BytesMut) -> Result<(RequestContext, usize)
 
 fn handle(node: &Arc<Node>, row: &Row, context: RequestContext, body: Body) -> Answer {
     let version = context.version();
-    let limited = node.metadata.limited().then(|| (context.client_id().to_owned(), context.peer.clone(), node.clock.mono_us()));
-    let answer = (row.handler)(node, context, body)
-        .unwrap_or_else(|e| Answer::Close(format!("a request of {} v{version} that cannot be read: {e}", row.key.name()).into()));
+    let limited = node
+        .metadata
+        .limited()
+        .then(|| (context.client_id().to_owned(), context.peer.clone(), node.clock.mono_us()));
+    let answer = (row.handler)(node, context, body).unwrap_or_else(|e| {
+        Answer::Close(
+            format!("a request of {} v{version} that cannot be read: {e}", row.key.name()).into(),
+        )
+    });
     if let Some((client, peer, begun_us)) = limited {
         node.took(&peer, &client, Taken::Worked, (node.clock.mono_us() - begun_us) as f64);
     }
     answer
 }
 
-/// The answer to a produce request of which only the beginning was kept, as it is larger than `max`.
+/// The answer to a produce request of which only the beginning was kept, as it is larger than
+/// `max`.
 pub fn refuse_large(peer: &Arc<Peer>, head: &[u8], bytes: usize, max: usize) -> Answer {
     let mut reader = Reader::from_slice(head);
-    let why = format!("the request has {bytes} bytes, and the broker's socket.request.max.bytes is {max}");
-    let answer = RequestHeader::decode(&mut reader).ok().filter(|h| h.api_key == ApiKey::Produce as i16).and_then(|header| {
-        let context = RequestContext { header, peer: peer.clone() };
-        produce::refuse_large(&context, &mut reader, &why)
-    });
+    let why = format!(
+        "the request has {bytes} bytes, and the broker's socket.request.max.bytes is {max}"
+    );
+    let answer = RequestHeader::decode(&mut reader)
+        .ok()
+        .filter(|h| h.api_key == ApiKey::Produce as i16)
+        .and_then(|header| {
+            let context = RequestContext { header, peer: peer.clone() };
+            produce::refuse_large(&context, &mut reader, &why)
+        });
     answer.unwrap_or_else(|| Answer::Close(why.into()))
 }
 

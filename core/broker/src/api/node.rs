@@ -1,6 +1,7 @@
-//! What nodes say to each other and Kafka has no API for: the voters' messages, and a new node's wish to
-//! join. One key far outside of Kafka's, which ApiVersions never names. A request has the header that
-//! every reader gives an unknown key; its version says of which kind it is, and the rest is the message.
+//! What nodes say to each other and Kafka has no API for: the voters' messages, and a new node's
+//! wish to join. One key far outside of Kafka's, which ApiVersions never names. A request has the
+//! header that every reader gives an unknown key; its version says of which kind it is, and the
+//! rest is the message.
 
 use super::request::RequestContext;
 use crate::cluster::links::Kind;
@@ -14,7 +15,9 @@ use wellhead_net::{Answer, Frame, Part};
 /// Answers it, or closes the connection of who may not ask.
 pub(super) fn handle(node: &Arc<Node>, context: RequestContext, message: Bytes) -> Answer {
     let peer = &context.peer;
-    let stranger = || Answer::Close("a message between nodes, of somebody who has not proven to be one".into());
+    let stranger = || {
+        Answer::Close("a message between nodes, of somebody who has not proven to be one".into())
+    };
     if context.version() == Kind::Voter as i16 {
         if peer.node.get().is_none() {
             return stranger();
@@ -40,11 +43,22 @@ pub(super) fn handle(node: &Arc<Node>, context: RequestContext, message: Bytes) 
         }
         return to_the_end(node, &context, node.join(peer.clone(), message));
     }
-    Answer::Close(format!("a message between nodes of the unknown kind {}: run the same version of Wellhead on all nodes", context.version()).into())
+    Answer::Close(
+        format!(
+            "a message between nodes of the unknown kind {}: run the same version of Wellhead on \
+             all nodes",
+            context.version()
+        )
+        .into(),
+    )
 }
 
 /// The answer of a task that goes on when the connection is gone.
-fn to_the_end(node: &Arc<Node>, context: &RequestContext, work: impl Future<Output = Bytes> + Send + 'static) -> Answer {
+fn to_the_end(
+    node: &Arc<Node>,
+    context: &RequestContext,
+    work: impl Future<Output = Bytes> + Send + 'static,
+) -> Answer {
     let task = node.runtime.spawn(work);
     let id = context.header.correlation_id;
     Answer::Later(Box::pin(async move {
@@ -54,7 +68,9 @@ fn to_the_end(node: &Arc<Node>, context: &RequestContext, work: impl Future<Outp
                 head.extend_from_slice(&id.to_be_bytes());
                 Answer::Now(Frame(vec![Part::Bytes(head.freeze()), Part::Bytes(answer)]))
             }
-            Err(e) => Answer::Close(format!("a message between nodes was not answered: {e}").into()),
+            Err(e) => {
+                Answer::Close(format!("a message between nodes was not answered: {e}").into())
+            }
         }
     }))
 }

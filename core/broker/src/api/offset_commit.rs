@@ -9,13 +9,19 @@ use wellhead_base::Code;
 use wellhead_net::Answer;
 use wellhead_state::group::{NewOffset, OffsetCommit, Reply};
 use wellhead_wire::DecodeError;
-use wellhead_wire::messages::offset_commit_response::{OffsetCommitResponsePartition, OffsetCommitResponseTopic};
+use wellhead_wire::messages::offset_commit_response::{
+    OffsetCommitResponsePartition, OffsetCommitResponseTopic,
+};
 use wellhead_wire::messages::{OffsetCommitRequest, OffsetCommitResponse};
 
 /// From this version on topics are named by their ids.
 const TOPIC_IDS_FROM: i16 = 10;
 
-pub fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> Result<Answer, DecodeError> {
+pub fn handle(
+    node: &Arc<Node>,
+    context: RequestContext,
+    body: Body,
+) -> Result<Answer, DecodeError> {
     let request: OffsetCommitRequest = body.decode(&context)?;
     let version = context.version();
     let mut response = OffsetCommitResponse::default();
@@ -27,17 +33,33 @@ pub fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> Result<A
     {
         let image = node.metadata.image();
         for asked in request.topics.into_iter().filter(|t| !t.partitions.is_empty()) {
-            let topic = if version >= TOPIC_IDS_FROM { image.topic_by_id(asked.topic_id) } else { image.topic(&asked.name) };
-            let unknown = if version >= TOPIC_IDS_FROM { Code::UNKNOWN_TOPIC_ID } else { Code::UNKNOWN_TOPIC_OR_PART };
+            let topic = if version >= TOPIC_IDS_FROM {
+                image.topic_by_id(asked.topic_id)
+            } else {
+                image.topic(&asked.name)
+            };
+            let unknown = if version >= TOPIC_IDS_FROM {
+                Code::UNKNOWN_TOPIC_ID
+            } else {
+                Code::UNKNOWN_TOPIC_OR_PART
+            };
             // A name is refused whether there is such a topic or not.
-            let name = if version >= TOPIC_IDS_FROM { topic.map(|t| &*t.name) } else { Some(asked.name.as_str()) };
-            let allowed = group.and_then(|()| name.map_or(Ok(()), |n| rights.topic(Operation::Read, n)));
+            let name = if version >= TOPIC_IDS_FROM {
+                topic.map(|t| &*t.name)
+            } else {
+                Some(asked.name.as_str())
+            };
+            let allowed =
+                group.and_then(|()| name.map_or(Ok(()), |n| rights.topic(Operation::Read, n)));
             let mut partitions = Vec::with_capacity(asked.partitions.len());
             for p in asked.partitions {
                 let code = match topic {
                     _ if allowed.is_err() => allowed.err().unwrap_or(Code::NO_ERROR),
                     None => unknown,
-                    Some(t) if usize::try_from(p.partition_index).is_ok_and(|i| i < t.partitions.len()) => {
+                    Some(t)
+                        if usize::try_from(p.partition_index)
+                            .is_ok_and(|i| i < t.partitions.len()) =>
+                    {
                         places.push((response.topics.len(), partitions.len()));
                         offsets.push(NewOffset {
                             topic: t.name.clone(),
@@ -51,22 +73,41 @@ pub fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> Result<A
                     }
                     Some(_) => Code::UNKNOWN_TOPIC_OR_PART,
                 };
-                partitions.push(OffsetCommitResponsePartition { partition_index: p.partition_index, error_code: code.get() });
+                partitions.push(OffsetCommitResponsePartition {
+                    partition_index: p.partition_index,
+                    error_code: code.get(),
+                });
             }
-            response.topics.push(OffsetCommitResponseTopic { name: asked.name, topic_id: asked.topic_id, partitions });
+            response.topics.push(OffsetCommitResponseTopic {
+                name: asked.name,
+                topic_id: asked.topic_id,
+                partitions,
+            });
         }
     }
     if offsets.is_empty() {
         return Ok(context.answer(&response));
     }
     let group = request.group_id.clone();
-    let (generation, member_id, instance_id) = (request.generation_id_or_member_epoch, request.member_id, request.group_instance_id);
+    let (generation, member_id, instance_id) =
+        (request.generation_id_or_member_epoch, request.member_id, request.group_instance_id);
     let retention_ms = request.retention_time_ms;
-    let committed = node.coordinator.ask(&request.group_id, generation < 0, move |groups, now, token, _, fx| {
-        let commit =
-            OffsetCommit { group: &group, generation, member_id: &member_id, instance_id: instance_id.as_deref(), retention_ms, version, offsets };
-        groups.commit(now, token, &commit, fx);
-    });
+    let committed = node.coordinator.ask(
+        &request.group_id,
+        generation < 0,
+        move |groups, now, token, _, fx| {
+            let commit = OffsetCommit {
+                group: &group,
+                generation,
+                member_id: &member_id,
+                instance_id: instance_id.as_deref(),
+                retention_ms,
+                version,
+                offsets,
+            };
+            groups.commit(now, token, &commit, fx);
+        },
+    );
     let timeout = node.coordinator.commit_timeout();
     let (node, client) = (node.clone(), context.client_id().to_owned());
     Ok(context.later(async move {

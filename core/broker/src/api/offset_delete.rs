@@ -9,10 +9,16 @@ use wellhead_base::Code;
 use wellhead_net::Answer;
 use wellhead_state::group::Reply;
 use wellhead_wire::DecodeError;
-use wellhead_wire::messages::offset_delete_response::{OffsetDeleteResponsePartition, OffsetDeleteResponseTopic};
+use wellhead_wire::messages::offset_delete_response::{
+    OffsetDeleteResponsePartition, OffsetDeleteResponseTopic,
+};
 use wellhead_wire::messages::{OffsetDeleteRequest, OffsetDeleteResponse};
 
-pub fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> Result<Answer, DecodeError> {
+pub fn handle(
+    node: &Arc<Node>,
+    context: RequestContext,
+    body: Body,
+) -> Result<Answer, DecodeError> {
     let request: OffsetDeleteRequest = body.decode(&context)?;
     let mut response = OffsetDeleteResponse::default();
     if request.group_id.is_empty() {
@@ -39,7 +45,10 @@ pub fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> Result<A
                 } else {
                     Code::UNKNOWN_TOPIC_OR_PART
                 };
-                partitions.push(OffsetDeleteResponsePartition { partition_index: p.partition_index, error_code: code.get() });
+                partitions.push(OffsetDeleteResponsePartition {
+                    partition_index: p.partition_index,
+                    error_code: code.get(),
+                });
             }
             response.topics.push(OffsetDeleteResponseTopic { name: topic.name, partitions });
         }
@@ -64,7 +73,10 @@ pub fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> Result<A
             Err(code) => code,
         };
         if !code.is_ok() {
-            return OffsetDeleteResponse { error_code: code.get(), ..OffsetDeleteResponse::default() };
+            return OffsetDeleteResponse {
+                error_code: code.get(),
+                ..OffsetDeleteResponse::default()
+            };
         }
         let codes = codes.await.unwrap_or_default();
         for ((topic, partition), code) in places.into_iter().zip(codes) {

@@ -1,4 +1,5 @@
-//! OffsetFetch: the durable committed offsets of one group (before version 8) or several, of named partitions or of all.
+//! OffsetFetch: the durable committed offsets of one group (before version 8) or several, of named
+//! partitions or of all.
 
 use super::request::{Body, RequestContext};
 use crate::coordinator::Answered;
@@ -12,9 +13,12 @@ use wellhead_base::{Code, TopicId};
 use wellhead_net::Answer;
 use wellhead_state::group::Committed;
 use wellhead_wire::DecodeError;
-use wellhead_wire::messages::offset_fetch_request::{OffsetFetchRequestGroup, OffsetFetchRequestTopics};
+use wellhead_wire::messages::offset_fetch_request::{
+    OffsetFetchRequestGroup, OffsetFetchRequestTopics,
+};
 use wellhead_wire::messages::offset_fetch_response::{
-    OffsetFetchResponseGroup, OffsetFetchResponsePartition, OffsetFetchResponsePartitions, OffsetFetchResponseTopic, OffsetFetchResponseTopics,
+    OffsetFetchResponseGroup, OffsetFetchResponsePartition, OffsetFetchResponsePartitions,
+    OffsetFetchResponseTopic, OffsetFetchResponseTopics,
 };
 use wellhead_wire::messages::{OffsetFetchRequest, OffsetFetchResponse};
 
@@ -27,11 +31,16 @@ const TOPIC_IDS_FROM: i16 = 10;
 
 type Fetching = Pin<Box<dyn Future<Output = OffsetFetchResponseGroup> + Send>>;
 
-pub fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> Result<Answer, DecodeError> {
+pub fn handle(
+    node: &Arc<Node>,
+    context: RequestContext,
+    body: Body,
+) -> Result<Answer, DecodeError> {
     let request: OffsetFetchRequest = body.decode(&context)?;
     let (version, rights) = (context.version(), context.rights(node));
     if version >= BATCHED_FROM {
-        let groups: Vec<Fetching> = request.groups.into_iter().map(|g| fetch(node, g, version, &rights)).collect();
+        let groups: Vec<Fetching> =
+            request.groups.into_iter().map(|g| fetch(node, g, version, &rights)).collect();
         return Ok(context.later(async move {
             let mut response = OffsetFetchResponse::default();
             for g in groups {
@@ -43,14 +52,29 @@ pub fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> Result<A
     let topics = request.topics.map(|topics| {
         topics
             .into_iter()
-            .map(|t| OffsetFetchRequestTopics { name: t.name, partition_indexes: t.partition_indexes, ..OffsetFetchRequestTopics::default() })
+            .map(|t| OffsetFetchRequestTopics {
+                name: t.name,
+                partition_indexes: t.partition_indexes,
+                ..OffsetFetchRequestTopics::default()
+            })
             .collect()
     });
-    let group = fetch(node, OffsetFetchRequestGroup { group_id: request.group_id, topics, ..OffsetFetchRequestGroup::default() }, version, &rights);
+    let group = fetch(
+        node,
+        OffsetFetchRequestGroup {
+            group_id: request.group_id,
+            topics,
+            ..OffsetFetchRequestGroup::default()
+        },
+        version,
+        &rights,
+    );
     Ok(context.later(async move {
         let group = group.await;
-        let topics =
-            group.topics.into_iter().map(|t| OffsetFetchResponseTopic { name: t.name, partitions: t.partitions.into_iter().map(single).collect() });
+        let topics = group.topics.into_iter().map(|t| OffsetFetchResponseTopic {
+            name: t.name,
+            partitions: t.partitions.into_iter().map(single).collect(),
+        });
         OffsetFetchResponse {
             topics: topics.collect(),
             error_code: if version >= GROUP_ERROR_FROM { group.error_code } else { 0 },
@@ -69,7 +93,12 @@ fn single(p: OffsetFetchResponsePartitions) -> OffsetFetchResponsePartition {
     }
 }
 
-fn fetch(node: &Arc<Node>, asked: OffsetFetchRequestGroup, version: i16, rights: &Rights) -> Fetching {
+fn fetch(
+    node: &Arc<Node>,
+    asked: OffsetFetchRequestGroup,
+    version: i16,
+    rights: &Rights,
+) -> Fetching {
     let OffsetFetchRequestGroup { group_id, topics, .. } = asked;
     if let Err(code) = rights.group(Operation::Describe, &group_id) {
         let refused = |t: OffsetFetchRequestTopics| OffsetFetchResponseTopics {
@@ -77,8 +106,17 @@ fn fetch(node: &Arc<Node>, asked: OffsetFetchRequestGroup, version: i16, rights:
             name: t.name,
             topic_id: t.topic_id,
         };
-        let topics = topics.unwrap_or_default().into_iter().filter(|_| version < GROUP_ERROR_FROM).map(refused).collect();
-        return Box::pin(ready(OffsetFetchResponseGroup { group_id, topics, error_code: code.get() }));
+        let topics = topics
+            .unwrap_or_default()
+            .into_iter()
+            .filter(|_| version < GROUP_ERROR_FROM)
+            .map(refused)
+            .collect();
+        return Box::pin(ready(OffsetFetchResponseGroup {
+            group_id,
+            topics,
+            error_code: code.get(),
+        }));
     }
     match topics {
         Some(topics) => Box::pin(fetch_named(node, group_id, topics, version, rights.clone())),
@@ -86,7 +124,8 @@ fn fetch(node: &Arc<Node>, asked: OffsetFetchRequestGroup, version: i16, rights:
     }
 }
 
-/// The offsets of the partitions that the request names, in its order; -1 where nothing is committed.
+/// The offsets of the partitions that the request names, in its order; -1 where nothing is
+/// committed.
 fn fetch_named(
     node: &Arc<Node>,
     group_id: String,
@@ -113,7 +152,9 @@ fn fetch_named(
     let wanted = names.clone();
     let found = node.coordinator.read(&group_id, move |groups, _| {
         let each = wanted.iter().zip(&partitions).map(|(name, partitions)| {
-            let of = |p: &i32| name.as_ref().and_then(|(n, id)| groups.fetch(&group, n, *id, *p).cloned());
+            let of = |p: &i32| {
+                name.as_ref().and_then(|(n, id)| groups.fetch(&group, n, *id, *p).cloned())
+            };
             partitions.iter().map(of).collect::<Vec<Option<Committed>>>()
         });
         each.collect::<Vec<_>>()
@@ -128,22 +169,42 @@ fn fetch_named(
         }
         let mut found = found.unwrap_or_default().into_iter();
         for (topic, name) in asked.into_iter().zip(names) {
-            let allowed = name.as_ref().map_or(Ok(()), |(n, _)| rights.topic(Operation::Describe, n));
-            let code = if name.is_none() { Code::UNKNOWN_TOPIC_ID } else { allowed.err().unwrap_or(error) };
+            let allowed =
+                name.as_ref().map_or(Ok(()), |(n, _)| rights.topic(Operation::Describe, n));
+            let code = if name.is_none() {
+                Code::UNKNOWN_TOPIC_ID
+            } else {
+                allowed.err().unwrap_or(error)
+            };
             let mut of_topic = found.next().unwrap_or_default().into_iter();
-            let partitions = topic.partition_indexes.iter().map(|p| partition(*p, of_topic.next().flatten(), code)).collect();
-            out.topics.push(OffsetFetchResponseTopics { name: topic.name, topic_id: topic.topic_id, partitions });
+            let partitions = topic
+                .partition_indexes
+                .iter()
+                .map(|p| partition(*p, of_topic.next().flatten(), code))
+                .collect();
+            out.topics.push(OffsetFetchResponseTopics {
+                name: topic.name,
+                topic_id: topic.topic_id,
+                partitions,
+            });
         }
         out
     }
 }
 
 /// Every offset that the group has committed, of topics that are still there.
-fn fetch_all(node: &Arc<Node>, group_id: String, rights: Rights) -> impl Future<Output = OffsetFetchResponseGroup> + Send + use<> {
+fn fetch_all(
+    node: &Arc<Node>,
+    group_id: String,
+    rights: Rights,
+) -> impl Future<Output = OffsetFetchResponseGroup> + Send + use<> {
     let group = group_id.clone();
     let node = node.clone();
     let found = node.coordinator.read(&group_id, move |groups, _| {
-        groups.get(&group).map(|g| g.offsets().map(|(t, p, c)| (t.clone(), p, c.clone())).collect::<Vec<_>>()).unwrap_or_default()
+        groups
+            .get(&group)
+            .map(|g| g.offsets().map(|(t, p, c)| (t.clone(), p, c.clone())).collect::<Vec<_>>())
+            .unwrap_or_default()
     });
     async move {
         let mut out = OffsetFetchResponseGroup { group_id, ..OffsetFetchResponseGroup::default() };
@@ -151,10 +212,22 @@ fn fetch_all(node: &Arc<Node>, group_id: String, rights: Rights) -> impl Future<
             Err(code) => out.error_code = code.get(),
             Ok(offsets) => {
                 let image = node.metadata.image();
-                for (name, p, committed) in offsets.into_iter().filter(|(name, ..)| rights.topic(Operation::Describe, name).is_ok()) {
-                    let Some(topic) = image.topic(&name).filter(|t| committed.topic_id.is_zero() || committed.topic_id == t.id) else { continue };
+                for (name, p, committed) in offsets
+                    .into_iter()
+                    .filter(|(name, ..)| rights.topic(Operation::Describe, name).is_ok())
+                {
+                    let Some(topic) = image
+                        .topic(&name)
+                        .filter(|t| committed.topic_id.is_zero() || committed.topic_id == t.id)
+                    else {
+                        continue;
+                    };
                     if out.topics.last().is_none_or(|t| t.name != *name) {
-                        out.topics.push(OffsetFetchResponseTopics { name: name.to_string(), topic_id: topic.id, partitions: Vec::new() });
+                        out.topics.push(OffsetFetchResponseTopics {
+                            name: name.to_string(),
+                            topic_id: topic.id,
+                            partitions: Vec::new(),
+                        });
                     }
                     if let Some(t) = out.topics.last_mut() {
                         t.partitions.push(partition(p, Some(committed), Code::NO_ERROR));
@@ -166,7 +239,11 @@ fn fetch_all(node: &Arc<Node>, group_id: String, rights: Rights) -> impl Future<
     }
 }
 
-fn partition(index: i32, committed: Option<Committed>, code: Code) -> OffsetFetchResponsePartitions {
+fn partition(
+    index: i32,
+    committed: Option<Committed>,
+    code: Code,
+) -> OffsetFetchResponsePartitions {
     let none = OffsetFetchResponsePartitions {
         partition_index: index,
         committed_offset: -1,

@@ -1,4 +1,5 @@
-//! OffsetForLeaderEpoch: where a leader epoch ends, for a client that checks whether its position was truncated away.
+//! OffsetForLeaderEpoch: where a leader epoch ends, for a client that checks whether its position
+//! was truncated away.
 
 use super::codes::check_leader_epoch;
 use super::request::{Body, RequestContext};
@@ -9,10 +10,16 @@ use wellhead_auth::acl::Operation;
 use wellhead_log::{EpochEnd, LogError};
 use wellhead_net::Answer;
 use wellhead_wire::DecodeError;
-use wellhead_wire::messages::offset_for_leader_epoch_response::{EpochEndOffset, OffsetForLeaderTopicResult};
+use wellhead_wire::messages::offset_for_leader_epoch_response::{
+    EpochEndOffset, OffsetForLeaderTopicResult,
+};
 use wellhead_wire::messages::{OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse};
 
-pub(super) fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> Result<Answer, DecodeError> {
+pub(super) fn handle(
+    node: &Arc<Node>,
+    context: RequestContext,
+    body: Body,
+) -> Result<Answer, DecodeError> {
     let request: OffsetForLeaderEpochRequest = body.decode(&context)?;
     let of_node = request.replica_id >= 0 && node.speaks_for(&context.peer, request.replica_id);
     let rights = context.rights(node);
@@ -24,15 +31,31 @@ pub(super) fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> R
                 .partitions
                 .iter()
                 .map(|p| {
-                    let allowed = if of_node { Ok(()) } else { rights.topic(Operation::Describe, &t.topic) };
-                    let found = allowed.and_then(|()| node.partition(&t.topic, p.partition)).and_then(|partition| {
-                        check_leader_epoch(p.current_leader_epoch, partition.standing().leader_epoch())?;
-                        partition.leads()?;
-                        end_of(&partition, p.leader_epoch).map_err(|e| e.code())
-                    });
+                    let allowed =
+                        if of_node { Ok(()) } else { rights.topic(Operation::Describe, &t.topic) };
+                    let found = allowed
+                        .and_then(|()| node.partition(&t.topic, p.partition))
+                        .and_then(|partition| {
+                            check_leader_epoch(
+                                p.current_leader_epoch,
+                                partition.standing().leader_epoch(),
+                            )?;
+                            partition.leads()?;
+                            end_of(&partition, p.leader_epoch).map_err(|e| e.code())
+                        });
                     match found {
-                        Ok(end) => EpochEndOffset { error_code: 0, partition: p.partition, leader_epoch: end.epoch, end_offset: end.end_offset },
-                        Err(code) => EpochEndOffset { error_code: code.get(), partition: p.partition, leader_epoch: -1, end_offset: -1 },
+                        Ok(end) => EpochEndOffset {
+                            error_code: 0,
+                            partition: p.partition,
+                            leader_epoch: end.epoch,
+                            end_offset: end.end_offset,
+                        },
+                        Err(code) => EpochEndOffset {
+                            error_code: code.get(),
+                            partition: p.partition,
+                            leader_epoch: -1,
+                            end_offset: -1,
+                        },
                     }
                 })
                 .collect();
@@ -42,8 +65,8 @@ pub(super) fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> R
     Ok(context.answer(&OffsetForLeaderEpochResponse { throttle_time_ms: 0, topics }))
 }
 
-/// The log knows the epochs of its records. The leader's own begins where it took over, also when it has written nothing yet; Kafka
-/// writes that down at once.
+/// The log knows the epochs of its records. The leader's own begins where it took over, also when
+/// it has written nothing yet; Kafka writes that down at once.
 pub(super) fn end_of(partition: &Partition, epoch: i32) -> Result<EpochEnd, LogError> {
     let (log, leader_epoch) = (&partition.log, partition.standing().leader_epoch());
     let latest = log.latest_epoch();
@@ -52,5 +75,8 @@ pub(super) fn end_of(partition: &Partition, epoch: i32) -> Result<EpochEnd, LogE
     }
     let end_offset = log.offsets()?.log_end;
     // Of an epoch that wrote nothing the answer is the last one before it that did.
-    Ok(EpochEnd { epoch: if epoch == leader_epoch { epoch } else { latest.unwrap_or(epoch) }, end_offset })
+    Ok(EpochEnd {
+        epoch: if epoch == leader_epoch { epoch } else { latest.unwrap_or(epoch) },
+        end_offset,
+    })
 }

@@ -1,6 +1,7 @@
-//! What a change of settings asks of this node, whoever leads the cluster: the levels of its log, and
-//! keys and certificates of its listeners, which it must be able to use before they are settings. Does not
-//! own: the settings themselves (`incremental_alter_configs`), which are the controller's.
+//! What a change of settings asks of this node, whoever leads the cluster: the levels of its log,
+//! and keys and certificates of its listeners, which it must be able to use before they are
+//! settings. Does not own: the settings themselves (`incremental_alter_configs`), which are the
+//! controller's.
 
 use super::alter_configs::may_alter;
 use super::request::{Body, RequestContext};
@@ -27,49 +28,80 @@ pub(super) enum Own {
     Certificates(BTreeMap<String, String>, Vec<(i8, String)>),
 }
 
-/// None: there is nothing of that kind in the request, or whoever sent it has no right to it, which its handler tells.
+/// None: there is nothing of that kind in the request, or whoever sent it has no right to it, which
+/// its handler tells.
 pub(super) fn find(node: &Node, row: &Row, context: &RequestContext, body: &Body) -> Option<Own> {
     if row.key != ApiKey::IncrementalAlterConfigs {
         return None;
     }
-    let request = IncrementalAlterConfigsRequest::decode(&mut Reader::from_slice(&body.frame[body.start..]).of_request(), context.version()).ok()?;
+    let request = IncrementalAlterConfigsRequest::decode(
+        &mut Reader::from_slice(&body.frame[body.start..]).of_request(),
+        context.version(),
+    )
+    .ok()?;
     let resources = request.resources;
     if !resources.is_empty() && resources.iter().all(|r| r.resource_type == BROKER_LOGGER) {
         return Some(Own::Levels);
     }
     let me = node.node_id();
-    let mine = |r: &&AlterConfigsResource| r.resource_type == BROKER && r.resource_name.parse() == Ok(me);
+    let mine =
+        |r: &&AlterConfigsResource| r.resource_type == BROKER && r.resource_name.parse() == Ok(me);
     let changes = &resources.iter().find(mine)?.configs;
-    if !changes.iter().any(|c| live_of_listener(&c.name).is_some()) || may_alter(&context.rights(node), BROKER, &me.to_string()).is_err() {
+    if !changes.iter().any(|c| live_of_listener(&c.name).is_some())
+        || may_alter(&context.rights(node), BROKER, &me.to_string()).is_err()
+    {
         return None;
     }
     let mut settings = node.metadata.image().broker_configs(Some(me)).cloned().unwrap_or_default();
     for c in changes {
         match (AlterOp::from_id(c.config_operation), &c.value) {
-            (Some(AlterOp::Set), Some(value)) => drop(settings.insert(c.name.clone(), value.clone())),
+            (Some(AlterOp::Set), Some(value)) => {
+                drop(settings.insert(c.name.clone(), value.clone()));
+            }
             _ => drop(settings.remove(&c.name)),
         }
     }
-    Some(Own::Certificates(settings, resources.into_iter().map(|r| (r.resource_type, r.resource_name)).collect()))
+    Some(Own::Certificates(
+        settings,
+        resources.into_iter().map(|r| (r.resource_type, r.resource_name)).collect(),
+    ))
 }
 
 impl Own {
     /// Answers what is for this node alone; the rest goes on once this node can do its part.
-    pub(super) fn first(self, node: &Arc<Node>, row: &'static Row, context: RequestContext, body: Body) -> Answer {
-        let Own::Certificates(settings, resources) = self else { return handle(node, row, context, body) };
+    pub(super) fn first(
+        self,
+        node: &Arc<Node>,
+        row: &'static Row,
+        context: RequestContext,
+        body: Body,
+    ) -> Answer {
+        let Own::Certificates(settings, resources) = self else {
+            return handle(node, row, context, body);
+        };
         let node = node.clone();
         Answer::Alone(Box::pin(async move {
             let trying = node.clone();
-            let tried = node.spawn_blocking(move || security::try_out(&trying.config.doors, &trying.config.listeners, &settings)).await;
-            let Err(why) = tried.unwrap_or_else(|e| Err(e.to_string())) else { return decide(&node, row, context, body) };
-            let message = format!("Nothing was changed, as broker {} cannot use it: {why}", node.node_id());
+            let tried = node
+                .spawn_blocking(move || {
+                    security::try_out(&trying.config.doors, &trying.config.listeners, &settings)
+                })
+                .await;
+            let Err(why) = tried.unwrap_or_else(|e| Err(e.to_string())) else {
+                return decide(&node, row, context, body);
+            };
+            let message =
+                format!("Nothing was changed, as broker {} cannot use it: {why}", node.node_id());
             let refused = |(resource_type, resource_name)| AlterConfigsResourceResponse {
                 error_code: Code::INVALID_REQUEST.get(),
                 error_message: Some(message.clone()),
                 resource_type,
                 resource_name,
             };
-            context.answer(&IncrementalAlterConfigsResponse { throttle_time_ms: 0, responses: resources.into_iter().map(refused).collect() })
+            context.answer(&IncrementalAlterConfigsResponse {
+                throttle_time_ms: 0,
+                responses: resources.into_iter().map(refused).collect(),
+            })
         }))
     }
 }

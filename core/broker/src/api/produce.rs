@@ -1,5 +1,6 @@
-//! Produce: appends batches and answers when they are as durable as the client asked. The append happens when the request arrives,
-//! in the frame's own memory; only the wait for durability is left for later.
+//! Produce: appends batches and answers when they are as durable as the client asked. The append
+//! happens when the request arrives, in the frame's own memory; only the wait for durability is
+//! left for later.
 
 use super::request::{Body, RequestContext};
 use crate::node::Node;
@@ -21,7 +22,8 @@ use wellhead_state::image::is_internal;
 use wellhead_wire::headers::encode_response;
 use wellhead_wire::messages::ProduceResponse;
 use wellhead_wire::messages::produce_response::{
-    BatchIndexAndErrorMessage, LeaderIdAndEpoch, NodeEndpoint, PartitionProduceResponse, TopicProduceResponse,
+    BatchIndexAndErrorMessage, LeaderIdAndEpoch, NodeEndpoint, PartitionProduceResponse,
+    TopicProduceResponse,
 };
 use wellhead_wire::views::{ProduceRequestView, ProduceResponseWriter, ProducedPartition};
 use wellhead_wire::{DecodeError, EncodeError, Reader};
@@ -57,7 +59,11 @@ fn refused<T>(code: Code, message: impl Into<String>) -> Result<T, AppendError> 
     Err(AppendError { code, message: message.into(), record_errors: Vec::new() })
 }
 
-pub(super) fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> Result<Answer, DecodeError> {
+pub(super) fn handle(
+    node: &Arc<Node>,
+    context: RequestContext,
+    body: Body,
+) -> Result<Answer, DecodeError> {
     let (mut frame, start) = body.into_parts();
     let version = context.version();
     let mut reader = Reader::from_slice(&frame).of_request();
@@ -65,7 +71,8 @@ pub(super) fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> R
     let view = ProduceRequestView::parse(&mut reader, version)?;
     let (acks, timeout_ms) = (view.acks, view.timeout_ms);
     // Whether a request is transactional its batches say: some clients fill in the id without one.
-    let transactional = |p: Range<usize>| BatchRef::parse(&frame[p]).is_ok_and(|b| b.is_transactional());
+    let transactional =
+        |p: Range<usize>| BatchRef::parse(&frame[p]).is_ok_and(|b| b.is_transactional());
     let all = if !matches!(acks, -1..=1) {
         Some((Code::INVALID_REQUIRED_ACKS, "acks must be -1, 0 or 1"))
     } else if view.topics().any(|t| t.partitions().any(|p| transactional(p.range))) {
@@ -80,29 +87,49 @@ pub(super) fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> R
             id: t.id,
             partitions: t
                 .partitions()
-                .map(|p| Target { index: p.index, records: p.range, outcome: refused(Code::UNKNOWN, ""), partition: None, elsewhere: None })
+                .map(|p| Target {
+                    index: p.index,
+                    records: p.range,
+                    outcome: refused(Code::UNKNOWN, ""),
+                    partition: None,
+                    elsewhere: None,
+                })
                 .collect(),
         })
         .collect();
 
     let rights = context.rights(node);
-    let throttle_ms = node.took(&context.peer, context.client_id(), Taken::Produced, frame.len() as f64);
+    let throttle_ms =
+        node.took(&context.peer, context.client_id(), Taken::Produced, frame.len() as f64);
     for topic in &mut topics {
         for target in &mut topic.partitions {
             target.outcome = match all {
                 Some((code, message)) => refused(code, message),
-                None => append(node, &context, &rights, acks, (&topic.name, topic.id), target, &mut frame),
+                None => append(
+                    node,
+                    &context,
+                    &rights,
+                    acks,
+                    (&topic.name, topic.id),
+                    target,
+                    &mut frame,
+                ),
             };
         }
     }
     drop(frame);
 
     if acks == 0 {
-        // There is no answer to carry an error; as Kafka, end the connection so that the client looks again.
-        return Ok(match topics.iter().flat_map(|t| &t.partitions).find_map(|p| p.outcome.as_ref().err()) {
-            Some(e) => Answer::Close(format!("a produce request with acks=0 failed: {e}").into()),
-            None => Answer::Silent,
-        });
+        // There is no answer to carry an error; as Kafka, end the connection so that the client
+        // looks again.
+        return Ok(
+            match topics.iter().flat_map(|t| &t.partitions).find_map(|p| p.outcome.as_ref().err()) {
+                Some(e) => {
+                    Answer::Close(format!("a produce request with acks=0 failed: {e}").into())
+                }
+                None => Answer::Silent,
+            },
+        );
     }
     let visible = |t: &Target| match (&t.outcome, &t.partition) {
         (Ok(a), Some(p)) => p.acknowledged(a.last_offset, a.leader_epoch) == Some(Ok(())),
@@ -133,15 +160,29 @@ fn find_leaders(node: &Node, context: &RequestContext, topics: &mut [Topic]) {
         return;
     }
     for topic in topics {
-        for p in topic.partitions.iter_mut().filter(|p| p.outcome.as_ref().is_err_and(|e| Elsewhere::told_with(e.code))) {
-            p.elsewhere = Elsewhere::of(&node.metadata.image(), &context.peer, &topic.name, topic.id, p.index);
+        for p in topic
+            .partitions
+            .iter_mut()
+            .filter(|p| p.outcome.as_ref().is_err_and(|e| Elsewhere::told_with(e.code)))
+        {
+            p.elsewhere = Elsewhere::of(
+                &node.metadata.image(),
+                &context.peer,
+                &topic.name,
+                topic.id,
+                p.index,
+            );
         }
     }
 }
 
-/// Tells the request's one partition that it is too large. None when there are more, whose names lie behind the records, or nobody
-/// waits for an answer.
-pub(super) fn refuse_large(context: &RequestContext, head: &mut Reader<'_>, why: &str) -> Option<Answer> {
+/// Tells the request's one partition that it is too large. None when there are more, whose names
+/// lie behind the records, or nobody waits for an answer.
+pub(super) fn refuse_large(
+    context: &RequestContext,
+    head: &mut Reader<'_>,
+    why: &str,
+) -> Option<Answer> {
     let version = context.version();
     let flexible = version >= 9;
     head.opt_str(flexible).ok()?;
@@ -149,14 +190,24 @@ pub(super) fn refuse_large(context: &RequestContext, head: &mut Reader<'_>, why:
     head.i32().ok()?;
     let one = |n: Option<usize>| n.filter(|n| *n == 1);
     one(head.opt_count(flexible, 1).ok()?)?;
-    let (name, id) = if version >= 13 { (String::new(), head.uuid().ok()?) } else { (head.string(flexible).ok()?, TopicId::ZERO) };
+    let (name, id) = if version >= 13 {
+        (String::new(), head.uuid().ok()?)
+    } else {
+        (head.string(flexible).ok()?, TopicId::ZERO)
+    };
     one(head.opt_count(flexible, 1).ok()?)?;
     let index = head.i32().ok()?;
     if acks == 0 {
         return None;
     }
     tracing::warn!(topic = name, partition = index, "a batch is refused: {why}");
-    let target = Target { index, records: 0..0, outcome: refused(Code::MSG_SIZE_TOO_LARGE, why), partition: None, elsewhere: None };
+    let target = Target {
+        index,
+        records: 0..0,
+        outcome: refused(Code::MSG_SIZE_TOO_LARGE, why),
+        partition: None,
+        elsewhere: None,
+    };
     Some(respond(context, &[Topic { name, id, partitions: vec![target] }], 0))
 }
 
@@ -184,11 +235,17 @@ fn append(
         return refused(code, code.description());
     }
     if is_internal(found.log.topic()) && context.client_id() != ADMIN_CLIENT_ID {
-        return refused(Code::TOPIC_EXCEPTION, format!("Cannot append to internal topic {}", found.log.topic()));
+        return refused(
+            Code::TOPIC_EXCEPTION,
+            format!("Cannot append to internal topic {}", found.log.topic()),
+        );
     }
     let standing = found.standing();
     if acks == -1 && standing.leads() && !standing.enough() {
-        return refused(Code::NOT_ENOUGH_REPLICAS, "the partition has fewer in-sync replicas than min.insync.replicas asks for");
+        return refused(
+            Code::NOT_ENOUGH_REPLICAS,
+            "the partition has fewer in-sync replicas than min.insync.replicas asks for",
+        );
     }
     let batch = 0..check_batch(context.version(), records)?;
     let appended = match found.append(&mut records[batch], Origin::Client, &*node.clock) {
@@ -204,28 +261,41 @@ fn append(
     Ok(appended)
 }
 
-/// What Kafka checks of a produce request's records before any log sees them. Gives the length of the one batch: as there, what follows
-/// it and is too short to be another one is left out.
+/// What Kafka checks of a produce request's records before any log sees them. Gives the length of
+/// the one batch: as there, what follows it and is too short to be another one is left out.
 fn check_batch(version: i16, records: &[u8]) -> Result<usize, AppendError> {
     let batch = match BatchRef::parse(records) {
         _ if records.is_empty() => {
-            return refused(Code::INVALID_RECORD, format!("Produce requests with version {version} must have at least one record batch"));
+            return refused(
+                Code::INVALID_RECORD,
+                format!(
+                    "Produce requests with version {version} must have at least one record batch"
+                ),
+            );
         }
         Ok(b) => b,
         // The codes for these would have a producer send it again, and it would be no better.
-        Err(e @ (BatchError::Incomplete { .. } | BatchError::BadMagic(_))) => return refused(Code::INVALID_RECORD, e.to_string()),
+        Err(e @ (BatchError::Incomplete { .. } | BatchError::BadMagic(_))) => {
+            return refused(Code::INVALID_RECORD, e.to_string());
+        }
         Err(e) => return refused(e.code(), e.to_string()),
     };
     if records.len() - batch.len() > AT_MAGIC {
         return refused(
             Code::INVALID_RECORD,
-            format!("Produce requests with version {version} are only allowed to contain exactly one record batch"),
+            format!(
+                "Produce requests with version {version} are only allowed to contain exactly one \
+                 record batch"
+            ),
         );
     }
     if batch.codec() == Codec::Zstd && version < ZSTD_VERSION {
         return refused(
             Code::UNSUPPORTED_COMPRESSION_TYPE,
-            format!("Produce requests with version {version} are not allowed to use ZStandard compression"),
+            format!(
+                "Produce requests with version {version} are not allowed to use ZStandard \
+                 compression"
+            ),
         );
     }
     Ok(batch.len())
@@ -240,18 +310,31 @@ fn say_storage_error(topic: &str, partition: i32, e: &AppendError) {
 }
 
 fn respond(context: &RequestContext, topics: &[Topic], throttle_ms: i32) -> Answer {
-    let blamed = |p: &Target| p.elsewhere.is_some() || p.outcome.as_ref().is_err_and(|e| !e.record_errors.is_empty());
+    let blamed = |p: &Target| {
+        p.elsewhere.is_some() || p.outcome.as_ref().is_err_and(|e| !e.record_errors.is_empty())
+    };
     let long = context.version() >= 8 && topics.iter().flat_map(|t| &t.partitions).any(blamed);
-    let encoded = if long { encode_whole(context, topics, throttle_ms) } else { encode(context, topics, throttle_ms) };
+    let encoded = if long {
+        encode_whole(context, topics, throttle_ms)
+    } else {
+        encode(context, topics, throttle_ms)
+    };
     match encoded {
         Ok(frame) => Answer::Now(frame),
-        Err(e) => Answer::Close(format!("the response of Produce v{} cannot be encoded: {e}", context.version()).into()),
+        Err(e) => Answer::Close(
+            format!("the response of Produce v{} cannot be encoded: {e}", context.version()).into(),
+        ),
     }
 }
 
 /// The common case, without intermediate structs.
-fn encode(context: &RequestContext, topics: &[Topic], throttle_ms: i32) -> Result<Frame, EncodeError> {
-    let mut w = ProduceResponseWriter::new(context.version(), context.header.correlation_id, topics.len())?;
+fn encode(
+    context: &RequestContext,
+    topics: &[Topic],
+    throttle_ms: i32,
+) -> Result<Frame, EncodeError> {
+    let mut w =
+        ProduceResponseWriter::new(context.version(), context.header.correlation_id, topics.len())?;
     for topic in topics {
         w.topic(&topic.name, topic.id, topic.partitions.len())?;
         for p in &topic.partitions {
@@ -279,9 +362,15 @@ fn encode(context: &RequestContext, topics: &[Topic], throttle_ms: i32) -> Resul
 }
 
 /// With the records to blame, and with the leaders that are elsewhere.
-fn encode_whole(context: &RequestContext, topics: &[Topic], throttle_time_ms: i32) -> Result<Frame, EncodeError> {
-    let blame =
-        |e: &RecordError| BatchIndexAndErrorMessage { batch_index: e.batch_index, batch_index_error_message: Some(bounded(&e.message).to_owned()) };
+fn encode_whole(
+    context: &RequestContext,
+    topics: &[Topic],
+    throttle_time_ms: i32,
+) -> Result<Frame, EncodeError> {
+    let blame = |e: &RecordError| BatchIndexAndErrorMessage {
+        batch_index: e.batch_index,
+        batch_index_error_message: Some(bounded(&e.message).to_owned()),
+    };
     let partition = |p: &Target| match &p.outcome {
         Ok(a) => PartitionProduceResponse {
             index: p.index,
@@ -298,20 +387,28 @@ fn encode_whole(context: &RequestContext, topics: &[Topic], throttle_time_ms: i3
             log_start_offset: -1,
             record_errors: e.record_errors.iter().map(blame).collect(),
             error_message: Some(bounded(&e.message).to_owned()),
-            current_leader: p
-                .elsewhere
-                .as_ref()
-                .map_or_else(LeaderIdAndEpoch::default, |l| LeaderIdAndEpoch { leader_id: l.leader, leader_epoch: l.leader_epoch }),
+            current_leader: p.elsewhere.as_ref().map_or_else(LeaderIdAndEpoch::default, |l| {
+                LeaderIdAndEpoch { leader_id: l.leader, leader_epoch: l.leader_epoch }
+            }),
         },
     };
     let responses = topics
         .iter()
-        .map(|t| TopicProduceResponse { name: t.name.clone(), topic_id: t.id, partition_responses: t.partitions.iter().map(partition).collect() })
+        .map(|t| TopicProduceResponse {
+            name: t.name.clone(),
+            topic_id: t.id,
+            partition_responses: t.partitions.iter().map(partition).collect(),
+        })
         .collect();
     let mut node_endpoints: Vec<NodeEndpoint> = Vec::new();
     for l in topics.iter().flat_map(|t| &t.partitions).filter_map(|p| p.elsewhere.as_ref()) {
         if node_endpoints.iter().all(|known| known.node_id != l.leader) {
-            node_endpoints.push(NodeEndpoint { node_id: l.leader, host: l.host.clone(), port: l.port, rack: l.rack.clone() });
+            node_endpoints.push(NodeEndpoint {
+                node_id: l.leader,
+                host: l.host.clone(),
+                port: l.port,
+                rack: l.rack.clone(),
+            });
         }
     }
     let response = ProduceResponse { responses, node_endpoints, throttle_time_ms };

@@ -1,5 +1,5 @@
-//! A request as its handler gets it, and the forms of its answer. Does not own: which handler gets it, and which rights it may ask for
-//! (`TABLE`).
+//! A request as its handler gets it, and the forms of its answer. Does not own: which handler gets
+//! it, and which rights it may ask for (`TABLE`).
 
 use crate::coordinator::EMBEDDED_HOST;
 use crate::node::Node;
@@ -10,7 +10,8 @@ use wellhead_net::{Answer, Frame, Peer};
 use wellhead_wire::headers::encode_response;
 use wellhead_wire::{ApiKey, DecodeError, Message, Reader, Request, RequestHeader};
 
-/// Answers one request. What must be ordered by arrival is done before it returns; what waits goes into `RequestContext::later`.
+/// Answers one request. What must be ordered by arrival is done before it returns; what waits goes
+/// into `RequestContext::later`.
 pub type Handler = fn(&Arc<Node>, RequestContext, Body) -> Result<Answer, DecodeError>;
 
 /// A request's header and its connection.
@@ -31,7 +32,11 @@ impl RequestContext {
     /// The client's address as Kafka prints it in group descriptions: `/127.0.0.1`.
     pub fn client_host(&self) -> String {
         // By TCP, too: such a member ends with this broker, whatever way it came.
-        if self.peer.in_this_process() { EMBEDDED_HOST.to_owned() } else { format!("/{}", self.peer.host()) }
+        if self.peer.in_this_process() {
+            EMBEDDED_HOST.to_owned()
+        } else {
+            format!("/{}", self.peer.host())
+        }
     }
     /// The answer to this request.
     pub fn answer<M: Message>(&self, response: &M) -> Answer {
@@ -39,18 +44,35 @@ impl RequestContext {
             Ok(bytes) => Answer::Now(Frame::from(bytes)),
             Err(e) => {
                 let api = ApiKey::from_i16(self.header.api_key).map_or("?", ApiKey::name);
-                tracing::error!(api, version = self.header.api_version, "a response cannot be encoded: {e}");
-                Answer::Close(format!("the response of {api} v{} cannot be encoded: {e}", self.header.api_version).into())
+                tracing::error!(
+                    api,
+                    version = self.header.api_version,
+                    "a response cannot be encoded: {e}"
+                );
+                Answer::Close(
+                    format!(
+                        "the response of {api} v{} cannot be encoded: {e}",
+                        self.header.api_version
+                    )
+                    .into(),
+                )
             }
         }
     }
-    /// Answers when `response` is there. The future is polled only once earlier answers of the connection were sent.
-    pub fn later<M: Message + 'static>(self, response: impl Future<Output = M> + Send + 'static) -> Answer {
+    /// Answers when `response` is there. The future is polled only once earlier answers of the
+    /// connection were sent.
+    pub fn later<M: Message + 'static>(
+        self,
+        response: impl Future<Output = M> + Send + 'static,
+    ) -> Answer {
         Answer::Later(Box::pin(self.when(response)))
     }
-    /// As `later`, for what changes topics, groups or settings: a client that asks for more without waiting for the answer gets it
-    /// as it is afterwards, as from Kafka.
-    pub fn alone<M: Message + 'static>(self, response: impl Future<Output = M> + Send + 'static) -> Answer {
+    /// As `later`, for what changes topics, groups or settings: a client that asks for more without
+    /// waiting for the answer gets it as it is afterwards, as from Kafka.
+    pub fn alone<M: Message + 'static>(
+        self,
+        response: impl Future<Output = M> + Send + 'static,
+    ) -> Answer {
         Answer::Alone(Box::pin(self.when(response)))
     }
     async fn when<M: Message>(self, response: impl Future<Output = M>) -> Answer {
@@ -80,6 +102,9 @@ impl Body {
         (self.frame.freeze(), self.start)
     }
     pub(super) fn of(frame: Bytes, start: usize) -> Body {
-        Body { frame: frame.try_into_mut().unwrap_or_else(|shared| BytesMut::from(&shared[..])), start }
+        Body {
+            frame: frame.try_into_mut().unwrap_or_else(|shared| BytesMut::from(&shared[..])),
+            start,
+        }
     }
 }

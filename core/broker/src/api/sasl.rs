@@ -1,5 +1,5 @@
-//! SaslHandshake and SaslAuthenticate: how users log in (`login`), and how nodes of a cluster
-//! know each other (`cluster::hello`). Where a listener asks for no logins its clients are answered as
+//! SaslHandshake and SaslAuthenticate: how users log in (`login`), and how nodes of a cluster know
+//! each other (`cluster::hello`). Where a listener asks for no logins its clients are answered as
 //! Kafka's broker without SASL does it.
 
 use super::request::{Body, RequestContext};
@@ -14,7 +14,9 @@ use std::sync::Arc;
 use wellhead_base::Code;
 use wellhead_net::{Answer, Endpoint, Frame, Peer};
 use wellhead_wire::DecodeError;
-use wellhead_wire::messages::{SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest, SaslHandshakeResponse};
+use wellhead_wire::messages::{
+    SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest, SaslHandshakeResponse,
+};
 
 /// The listener by which this client came, if clients log in there.
 fn door<'n>(node: &'n Node, peer: &Peer) -> Option<&'n Door> {
@@ -22,22 +24,40 @@ fn door<'n>(node: &'n Node, peer: &Peer) -> Option<&'n Door> {
     node.config.doors.get(peer.listener).filter(|d| tcp && d.sasl)
 }
 
-pub(super) fn handshake(node: &Arc<Node>, context: RequestContext, body: Body) -> Result<Answer, DecodeError> {
+pub(super) fn handshake(
+    node: &Arc<Node>,
+    context: RequestContext,
+    body: Body,
+) -> Result<Answer, DecodeError> {
     let request: SaslHandshakeRequest = body.decode(&context)?;
-    let without = SaslHandshakeResponse { error_code: Code::ILLEGAL_SASL_STATE.get(), mechanisms: Vec::new() };
+    let without = SaslHandshakeResponse {
+        error_code: Code::ILLEGAL_SASL_STATE.get(),
+        mechanisms: Vec::new(),
+    };
     if request.mechanism != MECHANISM {
         let Some(door) = door(node, &context.peer) else { return Ok(context.answer(&without)) };
         let known = door.mechanisms.contains(&request.mechanism);
         let code = if known { Code::NO_ERROR } else { Code::UNSUPPORTED_SASL_MECHANISM };
-        let answer = context.answer(&SaslHandshakeResponse { error_code: code.get(), mechanisms: door.mechanisms.clone() });
+        let answer = context.answer(&SaslHandshakeResponse {
+            error_code: code.get(),
+            mechanisms: door.mechanisms.clone(),
+        });
         return Ok(match answer {
             Answer::Now(_) if known => {
                 node.logins.begin(&context.peer, &request.mechanism, context.version() == 0);
                 answer
             }
             Answer::Now(frame) => {
-                let asked: String = request.mechanism.chars().filter(|c| !c.is_control()).take(40).collect();
-                Answer::Last(frame, format!("it wants to log in by {asked}, and sasl.enabled.mechanisms has {}", door.mechanisms.join(", ")).into())
+                let asked: String =
+                    request.mechanism.chars().filter(|c| !c.is_control()).take(40).collect();
+                Answer::Last(
+                    frame,
+                    format!(
+                        "it wants to log in by {asked}, and sasl.enabled.mechanisms has {}",
+                        door.mechanisms.join(", ")
+                    )
+                    .into(),
+                )
             }
             other => other,
         });
@@ -62,16 +82,32 @@ pub(super) fn handshake(node: &Arc<Node>, context: RequestContext, body: Body) -
     }))
 }
 
-pub(super) fn authenticate(node: &Arc<Node>, context: RequestContext, body: Body) -> Result<Answer, DecodeError> {
+pub(super) fn authenticate(
+    node: &Arc<Node>,
+    context: RequestContext,
+    body: Body,
+) -> Result<Answer, DecodeError> {
     let request: SaslAuthenticateRequest = body.decode(&context)?;
-    let refused = |code: Code, why: String| SaslAuthenticateResponse { error_code: code.get(), error_message: Some(why), ..Default::default() };
+    let refused = |code: Code, why: String| SaslAuthenticateResponse {
+        error_code: code.get(),
+        error_message: Some(why),
+        ..Default::default()
+    };
     let (node, peer) = (node.clone(), context.peer.clone());
     if node.logins.under_way(&peer) {
         return Ok(Answer::Alone(Box::pin(async move {
             let (answer, why) = match log_in(&node, &peer, &request.auth_bytes).await {
                 Ok((say, good_ms)) => {
                     let session_lifetime_ms = good_ms.unwrap_or(0);
-                    (SaslAuthenticateResponse { error_message: None, auth_bytes: say.into(), session_lifetime_ms, ..Default::default() }, None)
+                    (
+                        SaslAuthenticateResponse {
+                            error_message: None,
+                            auth_bytes: say.into(),
+                            session_lifetime_ms,
+                            ..Default::default()
+                        },
+                        None,
+                    )
                 }
                 Err((told, why)) => (refused(Code::SASL_AUTHENTICATION_FAILED, told), Some(why)),
             };
@@ -80,16 +116,22 @@ pub(super) fn authenticate(node: &Arc<Node>, context: RequestContext, body: Body
     }
     let proven = peer.node.get().is_some() || peer.guest.get().is_some();
     let Some(nonce) = peer.nonce.get().copied().filter(|_| !proven) else {
-        let why = "This connection needs no authentication: the broker has no SASL, or it is done already.";
+        let why = "This connection needs no authentication: the broker has no SASL, or it is done \
+                   already.";
         return Ok(context.answer(&refused(Code::ILLEGAL_SASL_STATE, why.into())));
     };
     Ok(Answer::Alone(Box::pin(async move {
         match heard(&node, &peer, nonce, &request.auth_bytes).await {
-            Ok(auth_bytes) => context.answer(&SaslAuthenticateResponse { error_message: None, auth_bytes, ..Default::default() }),
+            Ok(auth_bytes) => context.answer(&SaslAuthenticateResponse {
+                error_message: None,
+                auth_bytes,
+                ..Default::default()
+            }),
             // One try for each connection, and one line of the log.
-            Err(why) => {
-                last(context.answer(&refused(Code::SASL_AUTHENTICATION_FAILED, why.clone())), Some(format!("it was not let in as a node: {why}")))
-            }
+            Err(why) => last(
+                context.answer(&refused(Code::SASL_AUTHENTICATION_FAILED, why.clone())),
+                Some(format!("it was not let in as a node: {why}")),
+            ),
         }
     })))
 }
@@ -113,9 +155,16 @@ pub(super) fn raw(node: &Arc<Node>, peer: &Arc<Peer>, words: BytesMut) -> Answer
     }))
 }
 
-/// What to say to a user's words, and how long his login is good. Err: what he is told, and the log.
-async fn log_in(node: &Arc<Node>, peer: &Arc<Peer>, words: &[u8]) -> Result<(Vec<u8>, Option<i64>), (String, String)> {
-    let Some(door) = door(node, peer) else { return Err((String::new(), "there are no logins on this listener".into())) };
+/// What to say to a user's words, and how long his login is good. Err: what he is told, and the
+/// log.
+async fn log_in(
+    node: &Arc<Node>,
+    peer: &Arc<Peer>,
+    words: &[u8],
+) -> Result<(Vec<u8>, Option<i64>), (String, String)> {
+    let Some(door) = door(node, peer) else {
+        return Err((String::new(), "there are no logins on this listener".into()));
+    };
     let (told, why) = match login::hear(node, door, peer, words).await {
         Heard::Say(say) => return Ok((say, None)),
         Heard::In { say, who, good_ms } => {
@@ -123,10 +172,13 @@ async fn log_in(node: &Arc<Node>, peer: &Arc<Peer>, words: &[u8]) -> Result<(Vec
             if peer.is_stranger() || before == who {
                 tracing::debug!(%peer, %who, "logged in");
                 peer.is(who);
-                peer.good_until(good_ms.map_or(i64::MAX, |ms| node.clock.mono_ms().saturating_add(ms)));
+                peer.good_until(
+                    good_ms.map_or(i64::MAX, |ms| node.clock.mono_ms().saturating_add(ms)),
+                );
                 return Ok((say, good_ms));
             }
-            let told = format!("Cannot change principals during re-authentication from {before} to {who}");
+            let told =
+                format!("Cannot change principals during re-authentication from {before} to {who}");
             (told.clone(), told)
         }
         Heard::Out { told, why } => (told, why),
@@ -136,8 +188,16 @@ async fn log_in(node: &Arc<Node>, peer: &Arc<Peer>, words: &[u8]) -> Result<(Vec
 }
 
 /// What to say to a node's words. Err: why it is not let in.
-async fn heard(node: &Arc<Node>, peer: &Peer, nonce: [u8; 32], words: &[u8]) -> Result<Bytes, String> {
-    let me = Me::of(node).await.map_err(|e| e.to_string())?.ok_or("the node that was asked has lost its cluster.secret")?;
+async fn heard(
+    node: &Arc<Node>,
+    peer: &Peer,
+    nonce: [u8; 32],
+    words: &[u8],
+) -> Result<Bytes, String> {
+    let me = Me::of(node)
+        .await
+        .map_err(|e| e.to_string())?
+        .ok_or("the node that was asked has lost its cluster.secret")?;
     let (answer, who) = hello::answer(&me, nonce, words)?;
     match who {
         Some(who) if who.node < 0 => {

@@ -1,5 +1,5 @@
-//! DescribeUserScramCredentials and AlterUserScramCredentials: users with passwords. No answer has more
-//! of a password than how often it was hashed.
+//! DescribeUserScramCredentials and AlterUserScramCredentials: users with passwords. No answer has
+//! more of a password than how often it was hashed.
 
 use super::codes::{code_and_message, words};
 use super::request::{Body, RequestContext};
@@ -12,21 +12,41 @@ use wellhead_net::Answer;
 use wellhead_state::image::{AlterUser, NewPassword};
 use wellhead_wire::DecodeError;
 use wellhead_wire::messages::alter_user_scram_credentials_response::AlterUserScramCredentialsResult;
-use wellhead_wire::messages::describe_user_scram_credentials_response::{CredentialInfo, DescribeUserScramCredentialsResult};
+use wellhead_wire::messages::describe_user_scram_credentials_response::{
+    CredentialInfo, DescribeUserScramCredentialsResult,
+};
 use wellhead_wire::messages::{
-    AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse, DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse,
+    AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse,
+    DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse,
 };
 
-pub(super) fn describe(node: &Arc<Node>, context: RequestContext, body: Body) -> Result<Answer, DecodeError> {
+pub(super) fn describe(
+    node: &Arc<Node>,
+    context: RequestContext,
+    body: Body,
+) -> Result<Answer, DecodeError> {
     let request: DescribeUserScramCredentialsRequest = body.decode(&context)?;
     if let Err(code) = context.rights(node).cluster(Operation::Describe) {
         let error_message = Some(words(code));
-        return Ok(context.answer(&DescribeUserScramCredentialsResponse { error_code: code.get(), error_message, ..Default::default() }));
+        return Ok(context.answer(&DescribeUserScramCredentialsResponse {
+            error_code: code.get(),
+            error_message,
+            ..Default::default()
+        }));
     }
     let image = node.metadata.image();
     let known: BTreeMap<&str, Vec<CredentialInfo>> = image
         .users()
-        .map(|(name, all)| (name, all.map(|(m, c)| CredentialInfo { mechanism: m.id(), iterations: c.iterations as i32 }).collect()))
+        .map(|(name, all)| {
+            (
+                name,
+                all.map(|(m, c)| CredentialInfo {
+                    mechanism: m.id(),
+                    iterations: c.iterations as i32,
+                })
+                .collect(),
+            )
+        })
         .collect();
     let mut asked = BTreeMap::new();
     match request.users.filter(|u| !u.is_empty()) {
@@ -35,7 +55,11 @@ pub(super) fn describe(node: &Arc<Node>, context: RequestContext, body: Body) ->
             for user in users {
                 let there = known.contains_key(user.name.as_str());
                 match asked.entry(user.name) {
-                    btree_map::Entry::Vacant(e) => drop(e.insert(if there { Code::NO_ERROR } else { Code::RESOURCE_NOT_FOUND })),
+                    btree_map::Entry::Vacant(e) => drop(e.insert(if there {
+                        Code::NO_ERROR
+                    } else {
+                        Code::RESOURCE_NOT_FOUND
+                    })),
                     btree_map::Entry::Occupied(mut e) => drop(e.insert(Code::DUPLICATE_RESOURCE)),
                 }
             }
@@ -46,23 +70,50 @@ pub(super) fn describe(node: &Arc<Node>, context: RequestContext, body: Body) ->
         .map(|(user, code)| {
             let error_message = match code {
                 Code::NO_ERROR => None,
-                Code::DUPLICATE_RESOURCE => Some(format!("The user '{user}' is named more than once.")),
+                Code::DUPLICATE_RESOURCE => {
+                    Some(format!("The user '{user}' is named more than once."))
+                }
                 _ => Some(format!("There are no SCRAM credentials of the user '{user}'.")),
             };
-            let credential_infos = if code.is_ok() { known.get(user.as_str()).cloned().unwrap_or_default() } else { Vec::new() };
-            DescribeUserScramCredentialsResult { user, error_code: code.get(), error_message, credential_infos }
+            let credential_infos = if code.is_ok() {
+                known.get(user.as_str()).cloned().unwrap_or_default()
+            } else {
+                Vec::new()
+            };
+            DescribeUserScramCredentialsResult {
+                user,
+                error_code: code.get(),
+                error_message,
+                credential_infos,
+            }
         })
         .collect();
-    Ok(context.answer(&DescribeUserScramCredentialsResponse { error_message: None, results, ..DescribeUserScramCredentialsResponse::default() }))
+    Ok(context.answer(&DescribeUserScramCredentialsResponse {
+        error_message: None,
+        results,
+        ..DescribeUserScramCredentialsResponse::default()
+    }))
 }
 
-pub(super) fn alter(node: &Arc<Node>, context: RequestContext, body: Body) -> Result<Answer, DecodeError> {
+pub(super) fn alter(
+    node: &Arc<Node>,
+    context: RequestContext,
+    body: Body,
+) -> Result<Answer, DecodeError> {
     let request: AlterUserScramCredentialsRequest = body.decode(&context)?;
-    let deletions = request.deletions.into_iter().map(|d| AlterUser { name: d.name, mechanism: d.mechanism, new: None });
+    let deletions = request.deletions.into_iter().map(|d| AlterUser {
+        name: d.name,
+        mechanism: d.mechanism,
+        new: None,
+    });
     let upsertions = request.upsertions.into_iter().map(|u| AlterUser {
         name: u.name,
         mechanism: u.mechanism,
-        new: Some(NewPassword { salt: u.salt.to_vec(), salted: u.salted_password.to_vec(), iterations: u.iterations }),
+        new: Some(NewPassword {
+            salt: u.salt.to_vec(),
+            salted: u.salted_password.to_vec(),
+            iterations: u.iterations,
+        }),
     });
     let asked: Vec<AlterUser> = deletions.chain(upsertions).collect();
     let result = |(user, r): (String, Result<(), Error>)| {
@@ -70,11 +121,14 @@ pub(super) fn alter(node: &Arc<Node>, context: RequestContext, body: Body) -> Re
         AlterUserScramCredentialsResult { user, error_code, error_message }
     };
     let mut seen = HashSet::new();
-    let names: Vec<String> = asked.iter().filter(|a| seen.insert(a.name.as_str())).map(|a| a.name.clone()).collect();
+    let names: Vec<String> =
+        asked.iter().filter(|a| seen.insert(a.name.as_str())).map(|a| a.name.clone()).collect();
     let all = move |e: &Error| names.into_iter().map(|n| result((n, Err(e.clone())))).collect();
     if let Err(code) = context.rights(node).cluster(Operation::Alter) {
         let results = all(&Error::new(code, words(code)));
-        return Ok(context.answer(&AlterUserScramCredentialsResponse { throttle_time_ms: 0, results }));
+        return Ok(
+            context.answer(&AlterUserScramCredentialsResponse { throttle_time_ms: 0, results })
+        );
     }
     let node = node.clone();
     Ok(context.alone(async move {

@@ -1,4 +1,5 @@
-//! The node as the server calls it: requests, and connections that come and go. Owns: who a connection is before it has said anything.
+//! The node as the server calls it: requests, and connections that come and go. Owns: who a
+//! connection is before it has said anything.
 
 use super::{dispatch, refuse_large};
 use crate::cluster::hello::Me;

@@ -13,16 +13,24 @@ use wellhead_wire::messages::{SyncGroupRequest, SyncGroupResponse};
 /// From this version on a request must name the protocol's type and name.
 const PROTOCOL_REQUIRED_FROM: i16 = 5;
 
-pub fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> Result<Answer, DecodeError> {
+pub fn handle(
+    node: &Arc<Node>,
+    context: RequestContext,
+    body: Body,
+) -> Result<Answer, DecodeError> {
     let request: SyncGroupRequest = body.decode(&context)?;
-    if context.version() >= PROTOCOL_REQUIRED_FROM && (request.protocol_type.is_none() || request.protocol_name.is_none()) {
+    if context.version() >= PROTOCOL_REQUIRED_FROM
+        && (request.protocol_type.is_none() || request.protocol_name.is_none())
+    {
         return Ok(context.answer(&failed(Code::INCONSISTENT_GROUP_PROTOCOL)));
     }
     let group = request.group_id.clone();
     if let Err(code) = context.rights(node).group(Operation::Read, &group) {
         return Ok(context.answer(&failed(code)));
     }
-    let synced = node.coordinator.ask(&group, false, move |groups, now, token, _, fx| groups.sync(now, token, &request, fx));
+    let synced = node
+        .coordinator
+        .ask(&group, false, move |groups, now, token, _, fx| groups.sync(now, token, &request, fx));
     Ok(context.later(async move {
         match synced.await {
             Ok(Reply::Sync(r)) => r,

@@ -1,4 +1,5 @@
-//! The dispatch of requests: what is advertised is served, and bytes that are no request close the connection.
+//! The dispatch of requests: what is advertised is served, and bytes that are no request close the
+//! connection.
 
 use super::*;
 
@@ -7,8 +8,16 @@ fn the_table_is_sorted_so_that_the_search_finds_every_row() {
     assert!(TABLE.windows(2).all(|w| (w[0].key as i16) < (w[1].key as i16)));
     for r in TABLE {
         assert!(row(r.key).is_some_and(|found| found.key == r.key), "{}", r.key);
-        assert!(r.who == Who::Nodes || r.key.api().broker, "{} belongs to a broker's listener", r.key);
-        assert!(r.who == Who::Anybody || r.at == At::Here, "a node asks the controller itself, which says where it is: {}", r.key);
+        assert!(
+            r.who == Who::Nodes || r.key.api().broker,
+            "{} belongs to a broker's listener",
+            r.key
+        );
+        assert!(
+            r.who == Who::Anybody || r.at == At::Here,
+            "a node asks the controller itself, which says where it is: {}",
+            r.key
+        );
     }
     assert!(Api::find(links::KEY).is_none(), "Kafka has an API of this key now");
 }

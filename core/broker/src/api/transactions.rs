@@ -9,18 +9,42 @@ use wellhead_base::Code;
 use wellhead_net::Answer;
 use wellhead_wire::DecodeError;
 use wellhead_wire::messages::describe_transactions_response::TransactionState;
-use wellhead_wire::messages::{DescribeTransactionsRequest, DescribeTransactionsResponse, ListTransactionsRequest, ListTransactionsResponse};
+use wellhead_wire::messages::{
+    DescribeTransactionsRequest, DescribeTransactionsResponse, ListTransactionsRequest,
+    ListTransactionsResponse,
+};
 
 /// The states of Kafka's transactions; a filter for another one is told back.
-const STATES: [&str; 8] = ["Empty", "Ongoing", "PrepareCommit", "PrepareAbort", "CompleteCommit", "CompleteAbort", "Dead", "PrepareEpochFence"];
+const STATES: [&str; 8] = [
+    "Empty",
+    "Ongoing",
+    "PrepareCommit",
+    "PrepareAbort",
+    "CompleteCommit",
+    "CompleteAbort",
+    "Dead",
+    "PrepareEpochFence",
+];
 
-pub(super) fn list(_node: &Arc<Node>, context: RequestContext, body: Body) -> Result<Answer, DecodeError> {
+pub(super) fn list(
+    _node: &Arc<Node>,
+    context: RequestContext,
+    body: Body,
+) -> Result<Answer, DecodeError> {
     let request: ListTransactionsRequest = body.decode(&context)?;
-    let unknown_state_filters = request.state_filters.into_iter().filter(|s| !STATES.contains(&s.as_str())).collect();
-    Ok(context.answer(&ListTransactionsResponse { unknown_state_filters, ..ListTransactionsResponse::default() }))
+    let unknown_state_filters =
+        request.state_filters.into_iter().filter(|s| !STATES.contains(&s.as_str())).collect();
+    Ok(context.answer(&ListTransactionsResponse {
+        unknown_state_filters,
+        ..ListTransactionsResponse::default()
+    }))
 }
 
-pub(super) fn describe(node: &Arc<Node>, context: RequestContext, body: Body) -> Result<Answer, DecodeError> {
+pub(super) fn describe(
+    node: &Arc<Node>,
+    context: RequestContext,
+    body: Body,
+) -> Result<Answer, DecodeError> {
     let request: DescribeTransactionsRequest = body.decode(&context)?;
     let rights = context.rights(node);
     let unknown = |transactional_id: String| {

@@ -1,5 +1,5 @@
-//! UnregisterBroker: takes a broker that is gone out of a cluster. A node that is alone is the whole
-//! cluster and cannot go out of it.
+//! UnregisterBroker: takes a broker that is gone out of a cluster. A node that is alone is the
+//! whole cluster and cannot go out of it.
 
 use super::codes::{code_and_message, words};
 use super::request::{Body, RequestContext};
@@ -11,7 +11,11 @@ use wellhead_net::Answer;
 use wellhead_wire::DecodeError;
 use wellhead_wire::messages::{UnregisterBrokerRequest, UnregisterBrokerResponse};
 
-pub(super) fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> Result<Answer, DecodeError> {
+pub(super) fn handle(
+    node: &Arc<Node>,
+    context: RequestContext,
+    body: Body,
+) -> Result<Answer, DecodeError> {
     let request: UnregisterBrokerRequest = body.decode(&context)?;
     let id = request.broker_id;
     if let Err(code) = context.rights(node).cluster(Operation::Alter) {

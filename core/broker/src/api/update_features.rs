@@ -1,4 +1,5 @@
-//! UpdateFeatures: `metadata.version` of a directory that an older Kafka wrote can be raised to ours; everything else is refused.
+//! UpdateFeatures: `metadata.version` of a directory that an older Kafka wrote can be raised to
+//! ours; everything else is refused.
 
 use super::codes::{code_and_message, words};
 use super::request::{Body, RequestContext};
@@ -14,12 +15,20 @@ use wellhead_wire::messages::{UpdateFeaturesRequest, UpdateFeaturesResponse};
 /// The last version whose answer names each feature.
 const VERSION_WITH_RESULTS: i16 = 1;
 
-pub(super) fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> Result<Answer, DecodeError> {
+pub(super) fn handle(
+    node: &Arc<Node>,
+    context: RequestContext,
+    body: Body,
+) -> Result<Answer, DecodeError> {
     let request: UpdateFeaturesRequest = body.decode(&context)?;
     let version = context.version();
     if let Err(code) = context.rights(node).cluster(Operation::Alter) {
         let error_message = Some(words(code));
-        return Ok(context.answer(&UpdateFeaturesResponse { error_code: code.get(), error_message, ..UpdateFeaturesResponse::default() }));
+        return Ok(context.answer(&UpdateFeaturesResponse {
+            error_code: code.get(),
+            error_message,
+            ..UpdateFeaturesResponse::default()
+        }));
     }
     let updates: Vec<FeatureUpdate> = request
         .feature_updates
@@ -36,10 +45,20 @@ pub(super) fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> R
     let (node, validate_only) = (node.clone(), request.validate_only);
     Ok(context.alone(async move {
         let names: Vec<String> = updates.iter().map(|u| u.name.clone()).collect();
-        let done = node.command(move |image, _| image.update_features(&updates, validate_only)).await.and_then(|r| r);
+        let done = node
+            .command(move |image, _| image.update_features(&updates, validate_only))
+            .await
+            .and_then(|r| r);
         let (error_code, error_message) = code_and_message(&done);
         let results = if done.is_ok() && version <= VERSION_WITH_RESULTS {
-            names.into_iter().map(|feature| UpdatableFeatureResult { feature, error_code: 0, error_message: None }).collect()
+            names
+                .into_iter()
+                .map(|feature| UpdatableFeatureResult {
+                    feature,
+                    error_code: 0,
+                    error_message: None,
+                })
+                .collect()
         } else {
             Vec::new()
         };

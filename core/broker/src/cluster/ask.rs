@@ -12,7 +12,9 @@ use tokio::time::{Instant, sleep};
 use wellhead_base::{Code, Error, Result};
 use wellhead_state::image::{CreatedTopic, Image, NewTopic, TopicCreated};
 use wellhead_wire::Request;
-use wellhead_wire::messages::create_topics_request::{CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig};
+use wellhead_wire::messages::create_topics_request::{
+    CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig,
+};
 use wellhead_wire::messages::create_topics_response::CreatableTopicResult;
 use wellhead_wire::messages::{AllocateProducerIdsRequest, CreateTopicsRequest};
 
@@ -29,7 +31,12 @@ const CREATE_TOPICS: i16 = 7;
 const ALLOCATE_PRODUCER_IDS: i16 = 0;
 
 /// Asks until the controller has decided, whoever that is by then.
-async fn patiently<R: Request>(cluster: &Cluster, request: &R, version: i16, code: impl Fn(&R::Response) -> Code) -> Result<R::Response> {
+async fn patiently<R: Request>(
+    cluster: &Cluster,
+    request: &R,
+    version: i16,
+    code: impl Fn(&R::Response) -> Code,
+) -> Result<R::Response> {
     let end = Instant::now() + PATIENCE;
     loop {
         let left = end.saturating_duration_since(Instant::now()).max(PAUSE);
@@ -49,10 +56,20 @@ async fn patiently<R: Request>(cluster: &Cluster, request: &R, version: i16, cod
 
 /// Has topics made that clients use and that are not there. Where somebody else has made one
 /// meanwhile that is as good. Returns when this node knows them.
-pub async fn create_missing(node: &Arc<Node>, cluster: &Cluster, topics: Vec<NewTopic>) -> Result<Vec<CreatedTopic>> {
+pub async fn create_missing(
+    node: &Arc<Node>,
+    cluster: &Cluster,
+    topics: Vec<NewTopic>,
+) -> Result<Vec<CreatedTopic>> {
     let topics = topics.into_iter().map(asked).collect();
-    let request = CreateTopicsRequest { topics, timeout_ms: PATIENCE.as_millis() as i32, validate_only: false };
-    let first = |r: &wellhead_wire::messages::CreateTopicsResponse| r.topics.first().map_or(Code::NO_ERROR, |t| Code(t.error_code));
+    let request = CreateTopicsRequest {
+        topics,
+        timeout_ms: PATIENCE.as_millis() as i32,
+        validate_only: false,
+    };
+    let first = |r: &wellhead_wire::messages::CreateTopicsResponse| {
+        r.topics.first().map_or(Code::NO_ERROR, |t| Code(t.error_code))
+    };
     let response = patiently(cluster, &request, CREATE_TOPICS, first).await.map_err(|e| {
         tracing::warn!("the controller was asked for a topic and did not answer: {e}");
         Error::new(Code::LEADER_NOT_AVAILABLE, "The controller cannot be reached at the moment.")
@@ -72,21 +89,29 @@ pub async fn create_missing(node: &Arc<Node>, cluster: &Cluster, topics: Vec<New
 }
 
 fn asked(new: NewTopic) -> CreatableTopic {
-    let assignment = |(partition_index, broker_ids)| CreatableReplicaAssignment { partition_index, broker_ids };
+    let assignment =
+        |(partition_index, broker_ids)| CreatableReplicaAssignment { partition_index, broker_ids };
     CreatableTopic {
         name: new.name,
         num_partitions: new.num_partitions,
         replication_factor: new.replication_factor,
         assignments: new.assignments.into_iter().map(assignment).collect(),
-        configs: new.configs.into_iter().map(|(name, value)| CreatableTopicConfig { name, value }).collect(),
+        configs: new
+            .configs
+            .into_iter()
+            .map(|(name, value)| CreatableTopicConfig { name, value })
+            .collect(),
     }
 }
 
 fn answered(t: CreatableTopicResult) -> CreatedTopic {
     let result = match Code(t.error_code) {
-        Code::NO_ERROR | Code::TOPIC_ALREADY_EXISTS => {
-            Ok(TopicCreated { id: t.topic_id, num_partitions: t.num_partitions, replication_factor: t.replication_factor, configs: BTreeMap::new() })
-        }
+        Code::NO_ERROR | Code::TOPIC_ALREADY_EXISTS => Ok(TopicCreated {
+            id: t.topic_id,
+            num_partitions: t.num_partitions,
+            replication_factor: t.replication_factor,
+            configs: BTreeMap::new(),
+        }),
         code => Err(t.error_message.map_or_else(|| Error::code(code), |why| Error::new(code, why))),
     };
     CreatedTopic { name: t.name, result }
@@ -95,11 +120,21 @@ fn answered(t: CreatableTopicResult) -> CreatedTopic {
 /// A block of producer ids that nobody else gets: the first, and how many.
 pub async fn producer_ids(cluster: &Cluster) -> Result<(i64, i64)> {
     // Of the code that Kafka gives, clients know that they are to ask again.
-    let later = |why: String| Error::new(Code::COORDINATOR_LOAD_IN_PROGRESS, format!("There are no producer ids at the moment: {why}"));
-    let request = AllocateProducerIdsRequest { broker_id: cluster.me, broker_epoch: cluster.epoch() };
-    let r = patiently(cluster, &request, ALLOCATE_PRODUCER_IDS, |r| Code(r.error_code)).await.map_err(|e| later(e.to_string()))?;
+    let later = |why: String| {
+        Error::new(
+            Code::COORDINATOR_LOAD_IN_PROGRESS,
+            format!("There are no producer ids at the moment: {why}"),
+        )
+    };
+    let request =
+        AllocateProducerIdsRequest { broker_id: cluster.me, broker_epoch: cluster.epoch() };
+    let r = patiently(cluster, &request, ALLOCATE_PRODUCER_IDS, |r| Code(r.error_code))
+        .await
+        .map_err(|e| later(e.to_string()))?;
     match Code(r.error_code) {
-        Code::NO_ERROR if r.producer_id_len > 0 => Ok((r.producer_id_start, i64::from(r.producer_id_len))),
+        Code::NO_ERROR if r.producer_id_len > 0 => {
+            Ok((r.producer_id_start, i64::from(r.producer_id_len)))
+        }
         code => Err(later(code.to_string())),
     }
 }

@@ -2,8 +2,8 @@
 //! what it decides, and answers. Owns: the order of commands while this node leads the quorum, and
 //! how a dead broker is noticed. Does not own: what is decided, how voters agree, connections.
 //!
-//! Invariant: a command is decided only once all before it is committed and in the image here. So it
-//! runs as a task of its own, which a caller that goes away does not end.
+//! Invariant: a command is decided only once all before it is committed and in the image here. So
+//! it runs as a task of its own, which a caller that goes away does not end.
 
 use super::Cluster;
 use super::ask::offsets_factor;
@@ -54,8 +54,8 @@ fn refused(why: &Refused) -> Error {
 
 impl Cluster {
     /// Decides on the image as it is, has the records committed, and gives the response once they
-    /// are in the image here. NOT_CONTROLLER where another node leads, also when the lead is lost on
-    /// the way: what was asked may then have been done.
+    /// are in the image here. NOT_CONTROLLER where another node leads, also when the lead is lost
+    /// on the way: what was asked may then have been done.
     pub async fn decide<R: Send + 'static>(
         self: &Arc<Self>,
         command: impl FnOnce(&mut Controller, At, &Image, &mut Rng) -> Decision<R> + Send + 'static,
@@ -66,11 +66,12 @@ impl Cluster {
         task.await.unwrap_or_else(|_| Err(stopping()))
     }
 
-    /// The next command's turn. Where no majority answers any more the one before it may never end, and
-    /// what waited for that would be done when its caller has long given up.
+    /// The next command's turn. Where no majority answers any more the one before it may never end,
+    /// and what waited for that would be done when its caller has long given up.
     async fn turn(&self) -> Result<MutexGuard<'_, Option<Lead>>> {
         let none = || {
-            let why = "too few of the nodes that decide about topics and leaders are up: the cluster takes no changes";
+            let why = "too few of the nodes that decide about topics and leaders are up: the \
+                       cluster takes no changes";
             Err(Error::new(Code::NOT_CONTROLLER, why))
         };
         let mut turn = std::pin::pin!(self.lead.lock());
@@ -95,7 +96,10 @@ impl Cluster {
         }
     }
 
-    async fn decide_now<R: Send>(&self, command: impl FnOnce(&mut Controller, At, &Image, &mut Rng) -> Decision<R>) -> Result<R> {
+    async fn decide_now<R: Send>(
+        &self,
+        command: impl FnOnce(&mut Controller, At, &Image, &mut Rng) -> Decision<R>,
+    ) -> Result<R> {
         let mut lead = self.turn().await?;
         let Some(term) = self.quorum.leads() else {
             *lead = None;
@@ -106,20 +110,30 @@ impl Cluster {
             let image = node.metadata.image();
             let now_ms = node.clock.mono_ms();
             let known = lead.take().filter(|l| l.term == term);
-            let begin = || Lead { term, controller: Controller::new(now_ms, node.config.int("broker.session.timeout.ms").max(100), &image) };
+            let begin = || Lead {
+                term,
+                controller: Controller::new(
+                    now_ms,
+                    node.config.int("broker.session.timeout.ms").max(100),
+                    &image,
+                ),
+            };
             let controller = &mut lead.insert(known.unwrap_or_else(begin)).controller;
             // A log without records begins with one that nobody decides.
             let first = image.first_record();
             let end = node.metadata.log_state().map_err(Error::code)?.log_end;
             let offset = end + i64::from(first.is_some());
-            let Decision { records, response } = command(controller, At { now_ms, offset }, &image, &mut node.rng.lock());
+            let Decision { records, response } =
+                command(controller, At { now_ms, offset }, &image, &mut node.rng.lock());
             if records.is_empty() {
                 return Ok(response);
             }
             let records: Vec<Record> = first.into_iter().chain(records).collect();
             (encode_batch(&records, 0, node.clock.wall_ms()), end, response)
         };
-        let committed = match batch.and_then(|b| Batch::new(b.into()).map_err(|why| Error::new(Code::INVALID_REQUEST, why))) {
+        let committed = match batch.and_then(|b| {
+            Batch::new(b.into()).map_err(|why| Error::new(Code::INVALID_REQUEST, why))
+        }) {
             Ok(batch) => self.quorum.propose_in(term, batch).await.map_err(|why| refused(&why)),
             Err(e) => Err(e),
         };
@@ -127,14 +141,18 @@ impl Cluster {
         let committed = committed.inspect_err(|_| *lead = None)?;
         if committed.offset != offset {
             *lead = None;
-            tracing::error!(offset, committed = committed.offset, "a metadata command is not where it was decided to be");
+            tracing::error!(
+                offset,
+                committed = committed.offset,
+                "a metadata command is not where it was decided to be"
+            );
             return Err(Error::new(Code::UNKNOWN, "the metadata log grew beside its controller"));
         }
         Ok(response)
     }
 
-    /// For what only nodes may ask: the cluster, if the other side has proven to be the node that it
-    /// speaks for, or may speak for an Apache Kafka (`security::kafka_nodes`).
+    /// For what only nodes may ask: the cluster, if the other side has proven to be the node that
+    /// it speaks for, or may speak for an Apache Kafka (`security::kafka_nodes`).
     pub fn for_node(node: &Node, peer: &Peer, id: i32) -> Result<Arc<Self>> {
         let no = |why: String| Err(Error::new(Code::CLUSTER_AUTHORIZATION_FAILED, why));
         match (node.cluster(), peer.node.get()) {
@@ -142,7 +160,10 @@ impl Cluster {
             (Some(_), Some(from)) => no(format!("node {from} cannot speak for broker {id}")),
             (Some(cluster), None) if node.speaks_for(peer, id) => {
                 if cluster.quorum.status().members().any(|m| m.node_id == id) {
-                    return no(format!("node {id} has proven to be a node of this cluster before, and this one proves nothing"));
+                    return no(format!(
+                        "node {id} has proven to be a node of this cluster before, and this one \
+                         proves nothing"
+                    ));
                 }
                 Ok(cluster.clone())
             }
@@ -175,12 +196,13 @@ impl Cluster {
         })
     }
 
-    /// `begun`: this is the first one of a term. The earlier controller may have ended together with
-    /// other nodes, and nobody waits for the sessions of those whose processes are gone.
+    /// `begun`: this is the first one of a term. The earlier controller may have ended together
+    /// with other nodes, and nobody waits for the sessions of those whose processes are gone.
     async fn tick(self: &Arc<Self>, begun: bool, voters: &mut Voters) {
         let Some(node) = self.node.upgrade() else { return };
         let factor = offsets_factor(&node.config, &node.metadata.image());
-        let (now_ms, patience_ms) = (node.clock.mono_ms(), node.config.int("wellhead.voter.absence.max.ms"));
+        let (now_ms, patience_ms) =
+            (node.clock.mono_ms(), node.config.int("wellhead.voter.absence.max.ms"));
         let asked = usize::try_from(node.config.int("wellhead.voters")).unwrap_or(1);
         drop(node);
         let looked = self.decide(move |controller, at, image, _| {
@@ -210,16 +232,18 @@ impl Cluster {
         }
     }
 
-    /// A connection with this node broke, or it is silent: if its process has ended, which is so when
-    /// nobody listens where it registered, nobody waits for its session. The controller fences it; the
-    /// others elect a controller, if it was that.
+    /// A connection with this node broke, or it is silent: if its process has ended, which is so
+    /// when nobody listens where it registered, nobody waits for its session. The controller fences
+    /// it; the others elect a controller, if it was that.
     pub async fn look_after(self: &Arc<Self>, id: i32) {
         let leader = self.quorum.leader().filter(|l| l.node_id == id);
         let leads = self.quorum.leads().is_some();
         if id == self.me {
             return;
         }
-        let registered = |node: Arc<Node>| node.metadata.image().node(id).map(|b| (Place::of_broker(b), b.epoch, b.fenced));
+        let registered = |node: Arc<Node>| {
+            node.metadata.image().node(id).map(|b| (Place::of_broker(b), b.epoch, b.fenced))
+        };
         let Some((place, epoch, fenced)) = self.node.upgrade().and_then(registered) else { return };
         if leads && fenced {
             return;
@@ -250,7 +274,11 @@ impl Cluster {
     async fn refuses(&self, place: &Place) -> Option<String> {
         // The first try may only find that the old connection has ended.
         for _ in 0..2 {
-            match self.links.ask(place, Lane::Control, &ApiVersionsRequest::default(), 0, LOOK_WAIT).await {
+            match self
+                .links
+                .ask(place, Lane::Control, &ApiVersionsRequest::default(), 0, LOOK_WAIT)
+                .await
+            {
                 Err(LinkError::Lost(_)) => {}
                 Err(LinkError::Refused(why)) => return Some(why),
                 Ok(_) | Err(LinkError::Stranger(_)) => return None,

@@ -1,5 +1,5 @@
-//! The first words between two nodes: each proves to the other that it knows the cluster's secret, and
-//! says which node it is. They travel as SASL does in Kafka's protocol, by a mechanism of ours:
+//! The first words between two nodes: each proves to the other that it knows the cluster's secret,
+//! and says which node it is. They travel as SASL does in Kafka's protocol, by a mechanism of ours:
 //!
 //! ```text
 //! asks    SaslHandshake     WELLHEAD-NODE
@@ -7,8 +7,8 @@
 //! asks    SaslAuthenticate  proof: the same again, with its proof       -> the other side's proof
 //! ```
 //!
-//! Owns: what is in these messages, and the sentence for whoever is refused. Does not own: the proof
-//! (`secret`), Kafka's requests around them (`api::sasl`). No clock is looked at.
+//! Owns: what is in these messages, and the sentence for whoever is refused. Does not own: the
+//! proof (`secret`), Kafka's requests around them (`api::sasl`). No clock is looked at.
 
 use super::Cluster;
 use super::links::LinkError;
@@ -46,8 +46,8 @@ pub struct Me {
 }
 
 impl Me {
-    /// This node, if it has a secret: also one that is alone, once `wellhead cluster token` was run on
-    /// its directory.
+    /// This node, if it has a secret: also one that is alone, once `wellhead cluster token` was run
+    /// on its directory.
     pub async fn of(node: &Arc<Node>) -> Result<Option<Me>> {
         if let Some(cluster) = node.cluster() {
             return Ok(Some(cluster.links.me().clone()));
@@ -55,9 +55,15 @@ impl Me {
         let dir = node.dirs.metadata().0.path().to_owned();
         let disk = node.metadata.disk().clone();
         let secret = node.spawn_blocking(move || secret_file::read(&*disk, &dir)).await;
-        let secret = secret.unwrap_or_else(|e| Err(wellhead_base::Error::new(Code::FAIL, e.to_string())))?;
+        let secret =
+            secret.unwrap_or_else(|e| Err(wellhead_base::Error::new(Code::FAIL, e.to_string())))?;
         let cluster = node.metadata.image().cluster_id().to_owned();
-        Ok(secret.map(|secret| Me { secret, cluster, node: node.node_id(), directory: node.directory_id }))
+        Ok(secret.map(|secret| Me {
+            secret,
+            cluster,
+            node: node.node_id(),
+            directory: node.directory_id,
+        }))
     }
 
     /// Both sides of TLS between nodes. Made anew for each connection, which is quick, and rare.
@@ -73,7 +79,9 @@ impl Me {
 /// 32 bytes that nobody can foresee.
 pub fn nonce() -> Result<[u8; 32], String> {
     let mut nonce = [0; 32];
-    getrandom::fill(&mut nonce).map(|()| nonce).map_err(|e| format!("the operating system gives no random bytes: {e}"))
+    getrandom::fill(&mut nonce)
+        .map(|()| nonce)
+        .map_err(|e| format!("the operating system gives no random bytes: {e}"))
 }
 
 /// One message of the mechanism.
@@ -99,12 +107,16 @@ impl Words<'_> {
 
 /// The error is a sentence for the operator of the node that sent them.
 fn read(bytes: &[u8]) -> Result<Words<'_>, String> {
-    let unreadable = || "what this node says of itself cannot be read: run the same version of Wellhead on all nodes".to_owned();
+    let unreadable = || {
+        "what this node says of itself cannot be read: run the same version of Wellhead on all \
+         nodes"
+            .to_owned()
+    };
     let (&[version, kind], rest) = bytes.split_first_chunk::<2>().ok_or_else(unreadable)?;
     if version != VERSION {
         return Err(format!(
-            "nodes of two versions of Wellhead do not understand each other (handshake {version} here and {VERSION} there): run the same version on \
-             all nodes"
+            "nodes of two versions of Wellhead do not understand each other (handshake {version} \
+             here and {VERSION} there): run the same version on all nodes"
         ));
     }
     let (party, rest) = rest.split_first_chunk::<PARTY_BYTES>().ok_or_else(unreadable)?;
@@ -113,11 +125,18 @@ fn read(bytes: &[u8]) -> Result<Words<'_>, String> {
     let directory = TopicId(directory.try_into().map_err(|_| unreadable())?);
     let (proof, cluster) = match kind {
         HELLO => (None, rest),
-        PROOF => rest.split_at_checked(PROOF_BYTES).map(|(p, rest)| (Some(p), rest)).ok_or_else(unreadable)?,
+        PROOF => rest
+            .split_at_checked(PROOF_BYTES)
+            .map(|(p, rest)| (Some(p), rest))
+            .ok_or_else(unreadable)?,
         _ => return Err(unreadable()),
     };
     let cluster = std::str::from_utf8(cluster).map_err(|_| unreadable())?;
-    Ok(Words { party: Party { nonce: *nonce, node: i32::from_be_bytes(*node), directory }, proof, cluster })
+    Ok(Words {
+        party: Party { nonce: *nonce, node: i32::from_be_bytes(*node), directory },
+        proof,
+        cluster,
+    })
 }
 
 /// Who has proven to know the secret.
@@ -128,14 +147,15 @@ pub struct Proven {
     pub directory: TopicId,
 }
 
-/// The answering side: what to say to these words, and who it is when they prove it. `nonce` is the one
-/// that this connection was given. The error is for the operator of the other node.
+/// The answering side: what to say to these words, and who it is when they prove it. `nonce` is the
+/// one that this connection was given. The error is for the operator of the other node.
 pub fn answer(me: &Me, nonce: [u8; 32], said: &[u8]) -> Result<(Bytes, Option<Proven>), String> {
     let words = read(said)?;
     if words.cluster != me.cluster {
         return Err(format!(
-            "this node is of the cluster {}, and the one that it asked is of the cluster {}: name an address of its own cluster, or take a token of \
-             the other one and an empty data directory",
+            "this node is of the cluster {}, and the one that it asked is of the cluster {}: name \
+             an address of its own cluster, or take a token of the other one and an empty data \
+             directory",
             shown(words.cluster),
             me.cluster
         ));
@@ -146,8 +166,9 @@ pub fn answer(me: &Me, nonce: [u8; 32], said: &[u8]) -> Result<(Bytes, Option<Pr
     };
     if !me.secret.proven(proof, &me.cluster, Side::Asking, &asking, &answering) {
         return Err(
-            "this node has another secret than the cluster: take a new token from `wellhead cluster token`, or copy the file cluster.secret \
-                    from another node into its data directory"
+            "this node has another secret than the cluster: take a new token from `wellhead \
+             cluster token`, or copy the file cluster.secret from another node into its data \
+             directory"
                 .into(),
         );
     }
@@ -160,36 +181,52 @@ pub fn answer(me: &Me, nonce: [u8; 32], said: &[u8]) -> Result<(Bytes, Option<Pr
 /// operator of that node.
 pub fn acquainted(cluster: &Cluster, who: Proven) -> Result<(), String> {
     let status = cluster.quorum.status();
-    same_directory(status.voters.iter().chain(&status.learners).map(|m| (m.node_id, m.directory_id)), who)
+    same_directory(
+        status.voters.iter().chain(&status.learners).map(|m| (m.node_id, m.directory_id)),
+        who,
+    )
 }
 
-fn same_directory(mut known: impl Iterator<Item = (i32, TopicId)>, who: Proven) -> Result<(), String> {
-    let Some((node, directory)) = known.find(|(n, d)| (*n == who.node) != (*d == who.directory)) else { return Ok(()) };
+fn same_directory(
+    mut known: impl Iterator<Item = (i32, TopicId)>,
+    who: Proven,
+) -> Result<(), String> {
+    let Some((node, directory)) = known.find(|(n, d)| (*n == who.node) != (*d == who.directory))
+    else {
+        return Ok(());
+    };
     if directory == who.directory {
-        return Err(format!("this data directory belongs to node {node} of the cluster: start it with node.id={node}"));
+        return Err(format!(
+            "this data directory belongs to node {node} of the cluster: start it with \
+             node.id={node}"
+        ));
     }
     Err(format!(
-        "the cluster knows node {node} by another data directory ({directory}, and this one is {}): start it with that one, or let an empty directory \
-         join as a new node",
+        "the cluster knows node {node} by another data directory ({directory}, and this one is \
+         {}): start it with that one, or let an empty directory join as a new node",
         who.directory
     ))
 }
 
-/// The asking side: makes itself known on a new connection and learns who is there. Nothing else may
-/// have been sent on it; correlation ids up to [`IDS_USED`] are used.
+/// The asking side: makes itself known on a new connection and learns who is there. Nothing else
+/// may have been sent on it; correlation ids up to [`IDS_USED`] are used.
 pub async fn introduce(connection: &Connection, me: &Me) -> Result<Proven, LinkError> {
     let at = connection.peer().to_owned();
     let stranger = |why: &str| LinkError::Stranger(format!("{at}: {why}"));
     let nonce = nonce().map_err(LinkError::Lost)?;
     let mine = me.party(nonce);
 
-    let handshake = ask(connection, 1, &SaslHandshakeRequest { mechanism: MECHANISM.into() }, 1).await?;
+    let handshake =
+        ask(connection, 1, &SaslHandshakeRequest { mechanism: MECHANISM.into() }, 1).await?;
     if handshake.error_code != 0 {
         return Err(stranger(
-            "it is no node of a Wellhead cluster; if it is to be the first one, run `wellhead cluster token` on its data directory",
+            "it is no node of a Wellhead cluster; if it is to be the first one, run `wellhead \
+             cluster token` on its data directory",
         ));
     }
-    let told = authenticate(connection, 2, Words { party: mine, proof: None, cluster: &me.cluster }).await?;
+    let told =
+        authenticate(connection, 2, Words { party: mine, proof: None, cluster: &me.cluster })
+            .await?;
     let hello = read(&told).map_err(|e| stranger(&e))?;
     if hello.cluster != me.cluster || hello.proof.is_some() {
         return Err(stranger("it does not say what a node of this cluster says"));
@@ -200,11 +237,25 @@ pub async fn introduce(connection: &Connection, me: &Me) -> Result<Proven, LinkE
         return Err(stranger("it sends back what it is told"));
     }
     let proof = me.secret.prove(&me.cluster, Side::Asking, &mine, &theirs);
-    let told = authenticate(connection, 3, Words { party: mine, proof: Some(&proof), cluster: &me.cluster }).await?;
+    let told = authenticate(
+        connection,
+        3,
+        Words { party: mine, proof: Some(&proof), cluster: &me.cluster },
+    )
+    .await?;
     let proof = read(&told).map_err(|e| stranger(&e))?;
-    let proven = proof.party == theirs && me.secret.proven(proof.proof.unwrap_or_default(), &me.cluster, Side::Answering, &mine, &theirs);
+    let proven = proof.party == theirs
+        && me.secret.proven(
+            proof.proof.unwrap_or_default(),
+            &me.cluster,
+            Side::Answering,
+            &mine,
+            &theirs,
+        );
     if !proven {
-        return Err(stranger("it cannot prove that it is a node of this cluster: somebody else may listen there"));
+        return Err(stranger(
+            "it cannot prove that it is a node of this cluster: somebody else may listen there",
+        ));
     }
     Ok(Proven { node: theirs.node, directory: theirs.directory })
 }
@@ -212,8 +263,13 @@ pub async fn introduce(connection: &Connection, me: &Me) -> Result<Proven, LinkE
 /// The highest correlation id of `introduce`.
 pub const IDS_USED: i32 = 3;
 
-async fn authenticate(connection: &Connection, id: i32, words: Words<'_>) -> Result<Bytes, LinkError> {
-    let answer = ask(connection, id, &SaslAuthenticateRequest { auth_bytes: words.write() }, 2).await?;
+async fn authenticate(
+    connection: &Connection,
+    id: i32,
+    words: Words<'_>,
+) -> Result<Bytes, LinkError> {
+    let answer =
+        ask(connection, id, &SaslAuthenticateRequest { auth_bytes: words.write() }, 2).await?;
     if answer.error_code != 0 {
         let why = answer.error_message.unwrap_or_default();
         return Err(LinkError::Stranger(format!("{}: {}", connection.peer(), shown(&why))));
@@ -221,16 +277,28 @@ async fn authenticate(connection: &Connection, id: i32, words: Words<'_>) -> Res
     Ok(answer.auth_bytes)
 }
 
-async fn ask<R: Request>(connection: &Connection, id: i32, request: &R, version: i16) -> Result<R::Response, LinkError> {
+async fn ask<R: Request>(
+    connection: &Connection,
+    id: i32,
+    request: &R,
+    version: i16,
+) -> Result<R::Response, LinkError> {
     let at = connection.peer();
-    let unreadable = |e: String| LinkError::Stranger(format!("{at}: it does not speak Kafka's protocol: {e}"));
-    let frame = encode_request(request, version, id, Some(super::links::CLIENT_ID)).map_err(|e| unreadable(e.to_string()))?;
+    let unreadable =
+        |e: String| LinkError::Stranger(format!("{at}: it does not speak Kafka's protocol: {e}"));
+    let frame = encode_request(request, version, id, Some(super::links::CLIENT_ID))
+        .map_err(|e| unreadable(e.to_string()))?;
     let answer = connection.call(vec![frame]).await.map_err(|e| match e {
         // Also how a broker that does not know the request ends.
-        NetError::Closed => LinkError::Lost(format!("{at}: the connection ended at the handshake: that node is stopping, or is of another version")),
+        NetError::Closed => LinkError::Lost(format!(
+            "{at}: the connection ended at the handshake: that node is stopping, or is of another \
+             version"
+        )),
         e => LinkError::Lost(format!("{at}: {e}")),
     })?;
-    decode_response::<R::Response>(&answer, version).map(|(_, m)| m).map_err(|e| unreadable(format!("{}: {e}", <R::Response as Message>::NAME)))
+    decode_response::<R::Response>(&answer, version)
+        .map(|(_, m)| m)
+        .map_err(|e| unreadable(format!("{}: {e}", <R::Response as Message>::NAME)))
 }
 
 /// Text of a peer that has proven nothing yet, for one line of a log.
@@ -243,7 +311,12 @@ mod tests {
     use super::*;
 
     fn me(node: i32, secret: u8, cluster: &str) -> Me {
-        Me { secret: Secret::new([secret; 32]), cluster: cluster.into(), node, directory: TopicId([node as u8; 16]) }
+        Me {
+            secret: Secret::new([secret; 32]),
+            cluster: cluster.into(),
+            node,
+            directory: TopicId([node as u8; 16]),
+        }
     }
     fn say(me: &Me, proof: Option<&[u8]>) -> Bytes {
         Words { party: me.party([1; 32]), proof, cluster: &me.cluster }.write()
@@ -255,7 +328,9 @@ mod tests {
         let nonce = [2; 32];
         let (hello, who) = answer(&answering, nonce, &say(&asking, None)).unwrap();
         assert_eq!((read(&hello).unwrap().party, who), (answering.party(nonce), None));
-        let proof = |of: &Me| of.secret.prove(&of.cluster, Side::Asking, &of.party([1; 32]), &answering.party(nonce));
+        let proof = |of: &Me| {
+            of.secret.prove(&of.cluster, Side::Asking, &of.party([1; 32]), &answering.party(nonce))
+        };
         let (_, who) = answer(&answering, nonce, &say(&asking, Some(&proof(&asking)))).unwrap();
         assert_eq!(who, Some(Proven { node: 1, directory: TopicId([1; 16]) }));
 
@@ -267,7 +342,11 @@ mod tests {
         later[0] = 2;
         assert!(refused(&later).contains("same version"));
         // A proof for another connection.
-        assert!(answer(&answering, [3; 32], &say(&asking, Some(&proof(&asking)))).unwrap_err().contains("another secret"));
+        assert!(
+            answer(&answering, [3; 32], &say(&asking, Some(&proof(&asking))))
+                .unwrap_err()
+                .contains("another secret")
+        );
     }
 
     #[test]

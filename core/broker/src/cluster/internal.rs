@@ -1,12 +1,13 @@
-//! Internal topics get replicas by themselves: whoever began alone and got company must not lose its
-//! groups with its first node. Pure; the controller asks now and then and makes the moves.
+//! Internal topics get replicas by themselves: whoever began alone and got company must not lose
+//! its groups with its first node. Pure; the controller asks now and then and makes the moves.
 
 use std::collections::BTreeMap;
 use wellhead_state::controller::Move;
 use wellhead_state::image::{Image, Partition, is_internal};
 
-/// Moves that give the partitions of internal topics `factor` replicas, as far as there are brokers.
-/// They begin with each of them in turn, so that their leaders spread. None for those that move.
+/// Moves that give the partitions of internal topics `factor` replicas, as far as there are
+/// brokers. They begin with each of them in turn, so that their leaders spread. None for those that
+/// move.
 pub fn growth(image: &Image, factor: i16) -> Vec<Move> {
     let brokers: Vec<i32> = image.nodes().filter(|b| b.active()).map(|b| b.id).collect();
     let wanted = usize::try_from(factor).unwrap_or(0).min(brokers.len());
@@ -17,18 +18,25 @@ pub fn growth(image: &Image, factor: i16) -> Vec<Move> {
     }
     let mut moves = Vec::new();
     for topic in internal() {
-        let few = |p: &Partition| p.replicas.len() < wanted && p.adding.is_empty() && p.removing.is_empty();
+        let few = |p: &Partition| {
+            p.replicas.len() < wanted && p.adding.is_empty() && p.removing.is_empty()
+        };
         for (i, p) in topic.partitions.iter().enumerate().filter(|(_, p)| few(p)) {
             let mut replicas = p.replicas.to_vec();
             while replicas.len() < wanted {
-                let free = held.iter_mut().filter(|(b, _)| !replicas.contains(b)).min_by_key(|(_, n)| **n);
+                let free =
+                    held.iter_mut().filter(|(b, _)| !replicas.contains(b)).min_by_key(|(_, n)| **n);
                 let Some((broker, n)) = free else { break };
                 *n += 1;
                 replicas.push(*broker);
             }
             let first = i % replicas.len().max(1);
             replicas.rotate_left(first);
-            moves.push(Move { topic: topic.name.to_string(), partition: i as i32, replicas: Some(replicas) });
+            moves.push(Move {
+                topic: topic.name.to_string(),
+                partition: i as i32,
+                replicas: Some(replicas),
+            });
         }
     }
     moves
@@ -41,7 +49,12 @@ mod tests {
     use wellhead_state::image::{Broker, OFFSETS_TOPIC, Record, Settings};
 
     fn image(brokers: i32, partitions: &[&[i32]]) -> Image {
-        let mut image = Image::new(Settings { cluster_id: "c".into(), node_id: 1, default_partitions: 1, default_replication_factor: 1 });
+        let mut image = Image::new(Settings {
+            cluster_id: "c".into(),
+            node_id: 1,
+            default_partitions: 1,
+            default_replication_factor: 1,
+        });
         let id = TopicId([7; 16]);
         let broker = |id: i32| {
             Record::Broker(Broker {
@@ -62,7 +75,12 @@ mod tests {
             records.extend(partitions.iter().enumerate().map(|(i, replicas)| Record::Partition {
                 topic: id,
                 partition: i as i32,
-                state: Partition { replicas: (*replicas).into(), isr: (*replicas).into(), leader: replicas[0], ..Partition::default() },
+                state: Partition {
+                    replicas: (*replicas).into(),
+                    isr: (*replicas).into(),
+                    leader: replicas[0],
+                    ..Partition::default()
+                },
             }));
         }
         records.iter().for_each(|r| image.replay(r).unwrap());
@@ -74,7 +92,12 @@ mod tests {
         let alone: &[&[i32]] = &[&[1], &[1], &[1]];
         assert_eq!(growth(&image(1, alone), 3), []);
         let two = growth(&image(2, alone), 3);
-        assert!(two.iter().all(|m| m.topic == OFFSETS_TOPIC && m.replicas.as_ref().is_some_and(|r| r.len() == 2)), "{two:?}");
+        assert!(
+            two.iter()
+                .all(|m| m.topic == OFFSETS_TOPIC
+                    && m.replicas.as_ref().is_some_and(|r| r.len() == 2)),
+            "{two:?}"
+        );
         let four = growth(&image(4, alone), 3);
         let mut held = [0; 5];
         four.iter().flat_map(|m| m.replicas.iter().flatten()).for_each(|b| held[*b as usize] += 1);

@@ -1,6 +1,7 @@
-//! How a node comes to be a member: an empty directory asks who it is to be, then the node that listens
-//! asks to be let in. Owns: these messages, ids of new nodes, the first node's change from alone to
-//! member. Does not own: who votes (`voters`), the proof that the other side has the cluster's token (`links`).
+//! How a node comes to be a member: an empty directory asks who it is to be, then the node that
+//! listens asks to be let in. Owns: these messages, ids of new nodes, the first node's change from
+//! alone to member. Does not own: who votes (`voters`), the proof that the other side has the
+//! cluster's token (`links`).
 //!
 //! The messages are JSON: they are rare, and nodes of different versions read them.
 
@@ -52,10 +53,22 @@ impl Spot {
     pub(crate) fn of(number: usize, listener: &Listener, bound: SocketAddr) -> Spot {
         let (host, port) = listener.endpoint(bound);
         let anywhere = host.parse::<IpAddr>().is_ok_and(|ip| ip.is_unspecified());
-        let name = listener.text.split_once("://").map_or_else(|| "PLAINTEXT".to_owned(), |(name, _)| name.to_ascii_uppercase());
+        let name = listener
+            .text
+            .split_once("://")
+            .map_or_else(|| "PLAINTEXT".to_owned(), |(name, _)| name.to_ascii_uppercase());
         let protocol = listener.protocol.id();
-        let listener = if number == 0 || name != "PLAINTEXT" { name } else { format!("{name}-{}", number + 1) };
-        Spot { listener, host: (!anywhere).then_some(host), port: u16::try_from(port).unwrap_or(0), protocol }
+        let listener = if number == 0 || name != "PLAINTEXT" {
+            name
+        } else {
+            format!("{name}-{}", number + 1)
+        };
+        Spot {
+            listener,
+            host: (!anywhere).then_some(host),
+            port: u16::try_from(port).unwrap_or(0),
+            protocol,
+        }
     }
     fn tls(&self) -> bool {
         matches!(self.protocol, 1 | 3)
@@ -67,15 +80,16 @@ pub(crate) fn token(dir: &Path) -> Result<String> {
     let meta = glance::meta_properties(&*real_disk(), dir)?;
     let Some(cluster) = meta.get("cluster.id") else {
         return Err(Error::invalid_arg(format!(
-            "{} is no node's data directory yet: start the first node with it once (wellhead serve --data {0} --listen HOST:9092)",
+            "{} is no node's data directory yet: start the first node with it once (wellhead serve \
+             --data {0} --listen HOST:9092)",
             dir.display()
         )));
     };
     secret_file::token(dir, cluster).map(|t| t.to_string())
 }
 
-/// Before a node opens its directory: a member takes on the id that it has; an empty directory that is
-/// to join asks the cluster who it is. Blocks.
+/// Before a node opens its directory: a member takes on the id that it has; an empty directory that
+/// is to join asks the cluster who it is. Blocks.
 pub(crate) fn prepare(dir: &Path, config: &mut Config, runtime: &Handle) -> Result<()> {
     let place = Places::new(dir, config).metadata;
     let disk = real_disk();
@@ -91,7 +105,10 @@ pub(crate) fn prepare(dir: &Path, config: &mut Config, runtime: &Handle) -> Resu
     if !config.kafka_controllers.is_empty() {
         return kafka::joins::prepare(&place, &meta, &*disk, config, runtime);
     }
-    let token = config.given("wellhead.cluster.token").map(|t| Token::parse(t).map_err(Error::invalid_arg)).transpose()?;
+    let token = config
+        .given("wellhead.cluster.token")
+        .map(|t| Token::parse(t).map_err(Error::invalid_arg))
+        .transpose()?;
     if data_format(&place, &meta)? == MEMBER_FORMAT {
         possible()?;
         if config.given("node.id").is_none()
@@ -102,7 +119,9 @@ pub(crate) fn prepare(dir: &Path, config: &mut Config, runtime: &Handle) -> Resu
         let ours = meta.get("cluster.id").map_or("", |id| id);
         return match token {
             Some(t) if t.cluster != ours => Err(Error::invalid_arg(format!(
-                "the data directory {} belongs to the cluster {ours}, and the token to the cluster {}: choose an empty directory to join that one, or start this node without --join and the token",
+                "the data directory {} belongs to the cluster {ours}, and the token to the cluster \
+                 {}: choose an empty directory to join that one, or start this node without --join \
+                 and the token",
                 place.display(),
                 t.cluster
             ))),
@@ -113,30 +132,39 @@ pub(crate) fn prepare(dir: &Path, config: &mut Config, runtime: &Handle) -> Resu
     if config.join.is_empty() {
         return token.map_or(Ok(()), |_| {
             Err(Error::invalid_arg(
-                "wellhead.cluster.token is for a node that joins a cluster: name one of its nodes by wellhead.join (--join HOST:PORT)",
+                "wellhead.cluster.token is for a node that joins a cluster: name one of its nodes \
+                 by wellhead.join (--join HOST:PORT)",
             ))
         });
     }
     if config.listeners.is_empty() {
         return Err(Error::invalid_arg(
-            "a node of a cluster listens somewhere, so that the others reach it: name its address (--listen HOST:PORT, the property listeners)",
+            "a node of a cluster listens somewhere, so that the others reach it: name its address \
+             (--listen HOST:PORT, the property listeners)",
         ));
     }
     possible()?;
     // A disk of its own has a folder for what a repair finds.
-    let used = || disk.read_dir(&place).is_ok_and(|all| all.iter().any(|(name, is_dir)| *is_dir && name != "lost+found"));
+    let used = || {
+        disk.read_dir(&place)
+            .is_ok_and(|all| all.iter().any(|(name, is_dir)| *is_dir && name != "lost+found"))
+    };
     if meta.contains_key("cluster.id") || used() {
         return Err(Error::invalid_arg(format!(
-            "the data directory {} has topics or an identity of its own and cannot join another cluster: choose an empty one. (To keep its topics, start it without --join and let the others join it.)",
+            "the data directory {} has topics or an identity of its own and cannot join another \
+             cluster: choose an empty one. (To keep its topics, start it without --join and let \
+             the others join it.)",
             place.display()
         )));
     }
     let token = token.ok_or_else(|| {
         Error::invalid_arg(
-            "to join a cluster takes its token: run `wellhead cluster token` on one of its nodes, and give what it prints as WELLHEAD_TOKEN",
+            "to join a cluster takes its token: run `wellhead cluster token` on one of its nodes, \
+             and give what it prints as WELLHEAD_TOKEN",
         )
     })?;
-    let (at, wanted) = (config.join.clone(), config.given("node.id").and_then(|id| id.parse().ok()));
+    let (at, wanted) =
+        (config.join.clone(), config.given("node.id").and_then(|id| id.parse().ok()));
     let asked = token.clone();
     let (done, wait) = std::sync::mpsc::sync_channel(1);
     runtime.spawn(async move {
@@ -145,7 +173,9 @@ pub(crate) fn prepare(dir: &Path, config: &mut Config, runtime: &Handle) -> Resu
     let who = wait.recv().map_err(|_| Error::new(Code::FAIL, "the runtime ended meanwhile"))??;
     config.node_id = who.node;
     config.joins = Some(who.cluster);
-    std::fs::create_dir_all(&place).map_err(|e| Error::new(Code::FS, format!("cannot make the data directory {}: {e}", place.display())))?;
+    std::fs::create_dir_all(&place).map_err(|e| {
+        Error::new(Code::FS, format!("cannot make the data directory {}: {e}", place.display()))
+    })?;
     secret_file::keep(&place, &token)
 }
 
@@ -216,8 +246,15 @@ fn odd(told: &Told) -> Error {
 }
 
 /// Asks until one decides. An error is a sentence for who started the node.
-async fn ask(links: &Links, mut at: Vec<Address>, ask: &Ask, patience: Duration, heard: impl Fn(Moved)) -> Result<Told> {
-    let request = Bytes::from(serde_json::to_vec(ask).map_err(|e| Error::new(Code::FAIL, e.to_string()))?);
+async fn ask(
+    links: &Links,
+    mut at: Vec<Address>,
+    ask: &Ask,
+    patience: Duration,
+    heard: impl Fn(Moved),
+) -> Result<Told> {
+    let request =
+        Bytes::from(serde_json::to_vec(ask).map_err(|e| Error::new(Code::FAIL, e.to_string()))?);
     let (first, mut shown, mut said) = (at.clone(), 0, false);
     let until = Instant::now() + patience;
     loop {
@@ -238,22 +275,37 @@ async fn ask(links: &Links, mut at: Vec<Address>, ask: &Ask, patience: Duration,
                     why
                 }
                 Ok(told) => return Ok(told),
-                Err(e) => return Err(Error::new(Code::FAIL, format!("the node there answers what this version cannot read: {e}"))),
+                Err(e) => {
+                    return Err(Error::new(
+                        Code::FAIL,
+                        format!("the node there answers what this version cannot read: {e}"),
+                    ));
+                }
             },
-            Err(super::links::LinkError::Stranger(why)) => return Err(Error::new(Code::INVALID_ARG, why)),
+            Err(super::links::LinkError::Stranger(why)) => {
+                return Err(Error::new(Code::INVALID_ARG, why));
+            }
             Err(super::links::LinkError::Refused(why) | super::links::LinkError::Lost(why)) => why,
         };
         let list: Vec<String> = first.iter().map(ToString::to_string).collect();
         // A cluster that has just begun needs a moment.
-        if !said && until.duration_since(Instant::now()) < patience.saturating_sub(QUIETLY) && Instant::now() < until {
+        if !said
+            && until.duration_since(Instant::now()) < patience.saturating_sub(QUIETLY)
+            && Instant::now() < until
+        {
             said = true;
-            tracing::warn!("no node of the cluster answers at {} yet: {why}; trying for {} s", list.join(", "), patience.as_secs());
+            tracing::warn!(
+                "no node of the cluster answers at {} yet: {why}; trying for {} s",
+                list.join(", "),
+                patience.as_secs()
+            );
         }
         if Instant::now() >= until {
             return Err(Error::new(
                 Code::TRANSPORT,
                 format!(
-                    "no node of the cluster can be reached at {}: {why}. Look whether one runs there, and listens on an address that this machine reaches",
+                    "no node of the cluster can be reached at {}: {why}. Look whether one runs \
+                     there, and listens on an address that this machine reaches",
                     list.join(", ")
                 ),
             ));
@@ -274,8 +326,8 @@ pub(super) fn belongs(node: &Node, cluster: &Cluster) -> bool {
     status.voters.iter().chain(&status.learners).any(|m| *m == us)
 }
 
-/// Asks to take part: the cluster's other nodes as far as they are known here, else those that the node
-/// was started with.
+/// Asks to take part: the cluster's other nodes as far as they are known here, else those that the
+/// node was started with.
 pub(super) async fn take_part(node: &Arc<Node>, cluster: &Arc<Cluster>) -> Result<()> {
     let status = cluster.quorum.status();
     let mut at: Vec<Address> = cluster.controller().map(|p| p.addresses).unwrap_or_default();
@@ -289,8 +341,14 @@ pub(super) async fn take_part(node: &Arc<Node>, cluster: &Arc<Cluster>) -> Resul
     if at.is_empty() {
         return Err(Error::new(Code::NOT_CONTROLLER, "no other node of the cluster is known here"));
     }
-    let request = Ask::LetIn { node: cluster.me, directory: cluster.directory.to_string(), spots: node.spots() };
-    match ask(&cluster.links, at, &request, Duration::ZERO, |moved| cluster.note_moves(moved)).await? {
+    let request = Ask::LetIn {
+        node: cluster.me,
+        directory: cluster.directory.to_string(),
+        spots: node.spots(),
+    };
+    match ask(&cluster.links, at, &request, Duration::ZERO, |moved| cluster.note_moves(moved))
+        .await?
+    {
         Told::In { spots, remark } => {
             if let Some(what) = remark {
                 tracing::warn!("{what}");
@@ -303,13 +361,20 @@ pub(super) async fn take_part(node: &Arc<Node>, cluster: &Arc<Cluster>) -> Resul
 }
 
 impl Node {
-    /// Answers a node that has proven to have the cluster's token. The bytes are [`Ask`] and [`Told`].
-    pub(crate) fn join(self: &Arc<Self>, peer: Arc<Peer>, request: Bytes) -> BoxFuture<'static, Bytes> {
+    /// Answers a node that has proven to have the cluster's token. The bytes are [`Ask`] and
+    /// [`Told`].
+    pub(crate) fn join(
+        self: &Arc<Self>,
+        peer: Arc<Peer>,
+        request: Bytes,
+    ) -> BoxFuture<'static, Bytes> {
         let node = self.clone();
         Box::pin(async move {
             let told = match serde_json::from_slice::<Ask>(&request) {
                 Ok(ask) => node.answer(&peer, ask).await,
-                Err(e) => Told::No { why: format!("this node cannot read what a node of another version asks: {e}") },
+                Err(e) => Told::No {
+                    why: format!("this node cannot read what a node of another version asks: {e}"),
+                },
             };
             serde_json::to_vec(&told).unwrap_or_default().into()
         })
@@ -318,7 +383,12 @@ impl Node {
     async fn answer(self: &Arc<Self>, peer: &Peer, ask: Ask) -> Told {
         let cluster = match self.cluster() {
             Some(cluster) => cluster.clone(),
-            None if self.member() => return Told::Wait { why: "the node there is still starting".to_owned(), moved: Moved::new() },
+            None if self.member() => {
+                return Told::Wait {
+                    why: "the node there is still starting".to_owned(),
+                    moved: Moved::new(),
+                };
+            }
             None => match self.become_first(peer).await {
                 Ok(cluster) => cluster,
                 Err(e) => return Told::No { why: e.to_string() },
@@ -326,21 +396,31 @@ impl Node {
         };
         if !cluster.is_controller() {
             if let Ask::LetIn { directory, spots, .. } = &ask {
-                cluster.note_moves(Moved::from([(directory.clone(), seen_from(spots, &peer.remote))]));
+                cluster
+                    .note_moves(Moved::from([(directory.clone(), seen_from(spots, &peer.remote))]));
             }
             let moved = cluster.moves(seen_from(&self.spots(), &peer.local));
             return match cluster.controller().filter(|p| p.node != cluster.me) {
-                Some(place) => Told::Ask { spots: place.addresses.iter().filter_map(spot).collect(), moved },
-                None => Told::Wait { why: "no node leads the cluster's metadata at the moment".to_owned(), moved },
+                Some(place) => {
+                    Told::Ask { spots: place.addresses.iter().filter_map(spot).collect(), moved }
+                }
+                None => Told::Wait {
+                    why: "no node leads the cluster's metadata at the moment".to_owned(),
+                    moved,
+                },
             };
         }
         let told = match ask {
             Ask::Who { node } => Ok(self.who(&cluster, node)),
-            Ask::LetIn { node, directory, spots } => self.let_in(&cluster, peer, node, &directory, spots).await,
+            Ask::LetIn { node, directory, spots } => {
+                self.let_in(&cluster, peer, node, &directory, spots).await
+            }
             Ask::LetGo { node } => self.let_go(&cluster, node).await,
         };
         told.unwrap_or_else(|e| match e.code {
-            Code::NOT_CONTROLLER | Code::REQUEST_TIMED_OUT => Told::Wait { why: e.to_string(), moved: Moved::new() },
+            Code::NOT_CONTROLLER | Code::REQUEST_TIMED_OUT => {
+                Told::Wait { why: e.to_string(), moved: Moved::new() }
+            }
             _ => Told::No { why: e.to_string() },
         })
     }
@@ -359,13 +439,19 @@ impl Node {
         let spots = seen_from(&self.spots(), &peer.local);
         for s in &spots {
             reachable(s, &peer.remote).map_err(|why| {
-                Error::invalid_arg(format!("{why}. Start that node with --listen HOST:PORT, where HOST is a name or address that the others reach"))
+                Error::invalid_arg(format!(
+                    "{why}. Start that node with --listen HOST:PORT, where HOST is a name or \
+                     address that the others reach"
+                ))
             })?;
         }
         self.set_spots(spots.clone());
         // First of all: a crash from here on leaves a member, which begins where it stopped.
-        self.blocking.in_place(|| self.dirs.join()).map_err(|e| Error::new(e.code(), e.to_string()))?;
-        let cluster = Cluster::open(self, member(self.node_id(), self.directory_id, &spots)).await?;
+        self.blocking
+            .in_place(|| self.dirs.join())
+            .map_err(|e| Error::new(e.code(), e.to_string()))?;
+        let cluster =
+            Cluster::open(self, member(self.node_id(), self.directory_id, &spots)).await?;
         drop(turn);
         tracing::info!("this node is the first of cluster {}", self.dirs.cluster_id());
         cluster.start();
@@ -374,7 +460,8 @@ impl Node {
 
     fn who(&self, cluster: &Cluster, wanted: Option<i32>) -> Told {
         let status = cluster.quorum.status();
-        let mut taken: Vec<i32> = status.voters.iter().chain(&status.learners).map(|m| m.node_id).collect();
+        let mut taken: Vec<i32> =
+            status.voters.iter().chain(&status.learners).map(|m| m.node_id).collect();
         taken.extend(self.metadata.image().nodes().map(|b| b.id));
         let mut given = self.given_ids.lock();
         let now = self.clock.mono_ms();
@@ -382,7 +469,12 @@ impl Node {
         taken.extend(given.iter().map(|(id, _)| *id));
         let node = match wanted {
             Some(id) if taken.contains(&id) || self.config.kafka.has(id) => {
-                return Told::No { why: format!("node {id} is another one already: leave node.id out, and the cluster gives a free one") };
+                return Told::No {
+                    why: format!(
+                        "node {id} is another one already: leave node.id out, and the cluster \
+                         gives a free one"
+                    ),
+                };
             }
             Some(id) => id,
             None => {
@@ -395,23 +487,38 @@ impl Node {
         Told::You { cluster: self.dirs.cluster_id().to_owned(), node }
     }
 
-    async fn let_in(self: &Arc<Self>, cluster: &Arc<Cluster>, peer: &Peer, id: i32, directory: &str, spots: Vec<Spot>) -> Result<Told> {
+    async fn let_in(
+        self: &Arc<Self>,
+        cluster: &Arc<Cluster>,
+        peer: &Peer,
+        id: i32,
+        directory: &str,
+        spots: Vec<Spot>,
+    ) -> Result<Told> {
         let no = |why: String| Ok(Told::No { why });
-        let Some(directory) = TopicId::parse(directory) else { return no("the node's directory has no id".to_owned()) };
+        let Some(directory) = TopicId::parse(directory) else {
+            return no("the node's directory has no id".to_owned());
+        };
         let spots = seen_from(&spots, &peer.remote);
         if spots.is_empty() {
-            return no("a node of a cluster listens somewhere: start it with --listen HOST:PORT".to_owned());
+            return no("a node of a cluster listens somewhere: start it with --listen HOST:PORT"
+                .to_owned());
         }
         for s in &spots {
             if let Err(why) = reachable(s, &peer.remote) {
-                return no(format!("{why}. Start the new node with --listen HOST:PORT, where HOST is a name or address that the others reach"));
+                return no(format!(
+                    "{why}. Start the new node with --listen HOST:PORT, where HOST is a name or \
+                     address that the others reach"
+                ));
             }
         }
         let status = cluster.quorum.status();
         let known = || status.voters.iter().chain(&status.learners);
         if let Some(other) = known().find(|m| m.node_id == id && m.directory_id != directory) {
             return no(format!(
-                "node {id} had another directory ({}). If its disk was lost, take it out first: wellhead cluster leave --node {id}; else start this one with an empty directory and without node.id",
+                "node {id} had another directory ({}). If its disk was lost, take it out first: \
+                 wellhead cluster leave --node {id}; else start this one with an empty directory \
+                 and without node.id",
                 other.directory_id
             ));
         }
@@ -419,7 +526,9 @@ impl Node {
         if known().all(|m| *m != new) {
             if let Err(why) = cluster.links.find(&addresses(&spots)).await {
                 return no(format!(
-                    "the cluster cannot reach this node where it says that it is: {why}. Start it with --listen HOST:PORT, or advertised.listeners, where HOST is a name or address that the others reach"
+                    "the cluster cannot reach this node where it says that it is: {why}. Start it \
+                     with --listen HOST:PORT, or advertised.listeners, where HOST is a name or \
+                     address that the others reach"
                 ));
             }
             cluster.quorum.add(new).await.map_err(refused)?;
@@ -427,15 +536,31 @@ impl Node {
         let ours = self.spots();
         let hidden = ours.iter().find(|o| spots.iter().all(|s| s.listener != o.listener));
         let remark = hidden.map(|o| {
-            format!("clients that come by the listener {} of the other nodes do not see this one, which has none of that name: start it as the others are, with --tls and --login where they have them", o.listener)
+            format!(
+                "clients that come by the listener {} of the other nodes do not see this one, \
+                 which has none of that name: start it as the others are, with --tls and --login \
+                 where they have them",
+                o.listener
+            )
         });
         Ok(Told::In { spots, remark })
     }
 
     async fn let_go(self: &Arc<Self>, cluster: &Arc<Cluster>, id: i32) -> Result<Told> {
-        let held = self.metadata.image().topics().flat_map(|t| &t.partitions).filter(|p| p.replicas.contains(&id)).count();
+        let held = self
+            .metadata
+            .image()
+            .topics()
+            .flat_map(|t| &t.partitions)
+            .filter(|p| p.replicas.contains(&id))
+            .count();
         if held > 0 {
-            return Ok(Told::No { why: format!("node {id} still has replicas of {held} partition(s): they have to move to other nodes first") });
+            return Ok(Told::No {
+                why: format!(
+                    "node {id} still has replicas of {held} partition(s): they have to move to \
+                     other nodes first"
+                ),
+            });
         }
         self.take_out(cluster, id).await?;
         Ok(Told::Gone)
@@ -444,7 +569,8 @@ impl Node {
     /// Takes out a node that was stopped and holds nothing, with its vote.
     pub(crate) async fn take_out(&self, cluster: &Arc<Cluster>, id: i32) -> Result<()> {
         let status = cluster.quorum.status();
-        let member = status.voters.iter().chain(&status.learners).find(|m| m.node_id == id).cloned();
+        let member =
+            status.voters.iter().chain(&status.learners).find(|m| m.node_id == id).cloned();
         match cluster.decide(move |controller, _, image, _| controller.remove(image, id)).await? {
             // Of a try that was cut short.
             Err(e) if e.code == Code::BROKER_ID_NOT_REGISTERED && member.is_some() => {}
@@ -480,7 +606,10 @@ impl Cluster {
     /// Where this member was said to be; nowhere once the metadata have another address of it.
     pub(super) fn moved_to(&self, member: &Member) -> Vec<Address> {
         let moved = self.moved.lock();
-        moved.iter().find(|(known, _)| known == member).map_or_else(Vec::new, |(_, spots)| addresses(spots))
+        moved
+            .iter()
+            .find(|(known, _)| known == member)
+            .map_or_else(Vec::new, |(_, spots)| addresses(spots))
     }
 }
 
@@ -489,7 +618,9 @@ const GIVEN_MS: i64 = 60_000;
 
 pub(super) fn refused(e: wellhead_quorum::Refused) -> Error {
     let code = match e {
-        wellhead_quorum::Refused::NotLeader(_) | wellhead_quorum::Refused::Unknown(_) => Code::NOT_CONTROLLER,
+        wellhead_quorum::Refused::NotLeader(_) | wellhead_quorum::Refused::Unknown(_) => {
+            Code::NOT_CONTROLLER
+        }
         wellhead_quorum::Refused::Invalid(_) => Code::INVALID_REQUEST,
         wellhead_quorum::Refused::Stopped(_) => Code::FAIL,
     };
@@ -498,38 +629,57 @@ pub(super) fn refused(e: wellhead_quorum::Refused) -> Error {
 
 fn spot(a: &Address) -> Option<Spot> {
     match a {
-        Address::Tcp { host, port } => Some(Spot { listener: "PLAINTEXT".to_owned(), host: Some(host.clone()), port: *port, protocol: 0 }),
-        Address::Tls { host, port } => Some(Spot { listener: "SSL".to_owned(), host: Some(host.clone()), port: *port, protocol: 1 }),
+        Address::Tcp { host, port } => Some(Spot {
+            listener: "PLAINTEXT".to_owned(),
+            host: Some(host.clone()),
+            port: *port,
+            protocol: 0,
+        }),
+        Address::Tls { host, port } => Some(Spot {
+            listener: "SSL".to_owned(),
+            host: Some(host.clone()),
+            port: *port,
+            protocol: 1,
+        }),
         Address::Embedded(_) => None,
     }
 }
 
 /// The member that a node with these listeners is.
 pub(crate) fn member(node_id: i32, directory_id: TopicId, spots: &[Spot]) -> Member {
-    let addresses = spots.iter().filter_map(|s| Some(Reach { listener: marked(&s.listener, s.tls()), host: s.host.clone()?, port: s.port }));
+    let addresses = spots.iter().filter_map(|s| {
+        Some(Reach { listener: marked(&s.listener, s.tls()), host: s.host.clone()?, port: s.port })
+    });
     Member { node_id, directory_id, addresses: addresses.collect() }
 }
 
-/// The listeners with the host filled in where a node listens on every address: the one by which it and
-/// `end`, its side of the connection, are connected.
+/// The listeners with the host filled in where a node listens on every address: the one by which it
+/// and `end`, its side of the connection, are connected.
 fn seen_from(spots: &[Spot], end: &Endpoint) -> Vec<Spot> {
     let host = match end {
         Endpoint::Tcp(a) => Some(a.ip().to_canonical().to_string()),
         Endpoint::Embedded(_) => None,
     };
-    let fill = |s: &Spot| Some(Spot { host: Some(s.host.clone().or_else(|| host.clone())?), ..s.clone() });
+    let fill =
+        |s: &Spot| Some(Spot { host: Some(s.host.clone().or_else(|| host.clone())?), ..s.clone() });
     spots.iter().filter_map(fill).collect()
 }
 
 /// A node that tells a loopback address is found by this machine alone.
 fn reachable(spot: &Spot, other: &Endpoint) -> std::result::Result<(), String> {
-    let local = |host: &str| host.eq_ignore_ascii_case("localhost") || host.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback());
+    let local = |host: &str| {
+        host.eq_ignore_ascii_case("localhost")
+            || host.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback())
+    };
     let far = match other {
         Endpoint::Tcp(a) => !a.ip().to_canonical().is_loopback(),
         Endpoint::Embedded(_) => false,
     };
     match &spot.host {
-        Some(host) if far && local(host) => Err(format!("a node says that it is at {host}:{}, where only its own machine finds it", spot.port)),
+        Some(host) if far && local(host) => Err(format!(
+            "a node says that it is at {host}:{}, where only its own machine finds it",
+            spot.port
+        )),
         _ => Ok(()),
     }
 }
@@ -540,19 +690,41 @@ mod tests {
 
     #[test]
     fn a_node_on_every_address_is_where_its_connection_comes_from() {
-        let spot = |host: Option<&str>| Spot { listener: "PLAINTEXT".into(), host: host.map(str::to_owned), port: 9092, protocol: 0 };
+        let spot = |host: Option<&str>| Spot {
+            listener: "PLAINTEXT".into(),
+            host: host.map(str::to_owned),
+            port: 9092,
+            protocol: 0,
+        };
         let from = |text: &str| Endpoint::Tcp(text.parse().unwrap());
-        assert_eq!(seen_from(&[spot(None)], &from("[::ffff:10.0.0.2]:4000")), [spot(Some("10.0.0.2"))]);
-        assert_eq!(seen_from(&[spot(Some("a.example"))], &from("10.0.0.2:4000")), [spot(Some("a.example"))]);
+        assert_eq!(
+            seen_from(&[spot(None)], &from("[::ffff:10.0.0.2]:4000")),
+            [spot(Some("10.0.0.2"))]
+        );
+        assert_eq!(
+            seen_from(&[spot(Some("a.example"))], &from("10.0.0.2:4000")),
+            [spot(Some("a.example"))]
+        );
         assert!(seen_from(&[spot(None)], &Endpoint::Embedded("d".into())).is_empty());
     }
 
     #[test]
     fn a_loopback_address_is_refused_where_the_other_side_is_not_on_this_machine() {
-        let at = |host: &str| Spot { listener: "PLAINTEXT".into(), host: Some(host.into()), port: 9092, protocol: 0 };
+        let at = |host: &str| Spot {
+            listener: "PLAINTEXT".into(),
+            host: Some(host.into()),
+            port: 9092,
+            protocol: 0,
+        };
         for host in ["127.0.0.1", "localhost", "::1", "127.8.0.1"] {
-            assert!(reachable(&at(host), &Endpoint::Tcp("10.0.0.2:1".parse().unwrap())).is_err(), "{host}");
-            assert!(reachable(&at(host), &Endpoint::Tcp("127.0.0.1:1".parse().unwrap())).is_ok(), "{host}");
+            assert!(
+                reachable(&at(host), &Endpoint::Tcp("10.0.0.2:1".parse().unwrap())).is_err(),
+                "{host}"
+            );
+            assert!(
+                reachable(&at(host), &Endpoint::Tcp("127.0.0.1:1".parse().unwrap())).is_ok(),
+                "{host}"
+            );
         }
         assert!(reachable(&at("a.example"), &Endpoint::Tcp("10.0.0.2:1".parse().unwrap())).is_ok());
     }

@@ -1,5 +1,6 @@
-//! Who keeps the metadata of the cluster that this node is a member of: the quorum of our nodes, or Apache Kafka's controllers, under which
-//! this node is a broker. Owns: the difference between the two for the rest of the node. Under Kafka's this node never leads and votes.
+//! Who keeps the metadata of the cluster that this node is a member of: the quorum of our nodes, or
+//! Apache Kafka's controllers, under which this node is a broker. Owns: the difference between the
+//! two for the rest of the node. Under Kafka's this node never leads and votes.
 
 use super::kafka::observer::Observer;
 use bytes::Bytes;
@@ -12,7 +13,10 @@ pub enum Keepers {
 }
 
 fn elsewhere() -> Refused {
-    Refused::Invalid("Apache Kafka's controllers keep this cluster's metadata, and its members are what they say".into())
+    Refused::Invalid(
+        "Apache Kafka's controllers keep this cluster's metadata, and its members are what they say"
+            .into(),
+    )
 }
 
 /// What the quorum offers, in its words. Under Kafka's controllers nothing is decided here.
@@ -30,7 +34,9 @@ impl Keepers {
     pub async fn changed(&self, seen: &Status) -> Result<Status, Refused> {
         match self {
             Keepers::Ours(q) => q.changed(seen).await,
-            Keepers::Kafkas(o) => o.changed(seen).await.ok_or_else(|| Refused::Stopped("this node follows no controllers any more".into())),
+            Keepers::Kafkas(o) => o.changed(seen).await.ok_or_else(|| {
+                Refused::Stopped("this node follows no controllers any more".into())
+            }),
         }
     }
     pub fn leader(&self) -> Option<Member> {

@@ -1,5 +1,5 @@
-//! This broker's life as the controller sees it: it registers, gives signs of life, and asks before it
-//! stops. Owns: when. Does not own: what follows (`state::controller`).
+//! This broker's life as the controller sees it: it registers, gives signs of life, and asks before
+//! it stops. Owns: when. Does not own: what follows (`state::controller`).
 
 use super::{Cluster, join, places, roles, room};
 use crate::config::Config;
@@ -20,7 +20,8 @@ const SOON: Duration = Duration::from_millis(50);
 const STOP: Duration = Duration::from_secs(10);
 /// And so long for a controller, where none can be reached: perhaps all stop.
 const STOP_ALONE: Duration = Duration::from_millis(1_500);
-/// Trouble that lasts so long is told, and again after a while. Less is a matter of two controllers.
+/// Trouble that lasts so long is told, and again after a while. Less is a matter of two
+/// controllers.
 const SAY_AFTER: Duration = Duration::from_secs(3);
 const SAY_AGAIN: Duration = Duration::from_secs(30);
 
@@ -48,13 +49,20 @@ pub(super) async fn live(cluster: Weak<Cluster>) {
             match turn.await {
                 Ok(standing) => {
                     if was_fenced && !standing.fenced {
-                        tracing::info!("node {} takes part in cluster {}", cluster.me, node.metadata.image().cluster_id());
+                        tracing::info!(
+                            "node {} takes part in cluster {}",
+                            cluster.me,
+                            node.metadata.image().cluster_id()
+                        );
                     }
                     if !standing.fenced && !std::mem::replace(&mut tidied, true) {
                         let node = node.clone();
                         node.clone().spawn_blocking(move || roles::tidy(&node));
                     }
-                    for done in [places::tell(&cluster, &mut placed_at).await, room::make(&cluster, &mut told_full).await] {
+                    for done in [
+                        places::tell(&cluster, &mut placed_at).await,
+                        room::make(&cluster, &mut told_full).await,
+                    ] {
                         // The next sign of life tries again.
                         let _ = done.inspect_err(|e| tracing::debug!("{e}"));
                     }
@@ -67,7 +75,10 @@ pub(super) async fn live(cluster: Weak<Cluster>) {
                     // A node that stops has ended its part by itself.
                     if now >= *at && !node.stopping() {
                         *at = now + SAY_AGAIN;
-                        tracing::warn!("node {} does not take part in its cluster: {e}", cluster.me);
+                        tracing::warn!(
+                            "node {} does not take part in its cluster: {e}",
+                            cluster.me
+                        );
                     }
                     SOON * 4
                 }
@@ -87,7 +98,9 @@ fn ended(node: &Node, cluster: &Cluster) -> Option<Error> {
     Some(Error::new(
         Code::FS,
         format!(
-            "node {0} ends, and others take over: it cannot keep its part of the cluster's metadata ({why}). Start it again when its disk is whole; if what was on it is lost, take the node out first: wellhead cluster leave --node {0}",
+            "node {0} ends, and others take over: it cannot keep its part of the cluster's \
+             metadata ({why}). Start it again when its disk is whole; if what was on it is lost, \
+             take the node out first: wellhead cluster leave --node {0}",
             cluster.me
         ),
     ))
@@ -98,12 +111,20 @@ fn interval(config: &Config) -> Duration {
 }
 
 async fn register(cluster: &Arc<Cluster>) -> Result<i64> {
-    let node = cluster.node.upgrade().ok_or_else(|| Error::new(Code::FAIL, "the node is closed"))?;
+    let node =
+        cluster.node.upgrade().ok_or_else(|| Error::new(Code::FAIL, "the node is closed"))?;
     if cluster.quorum.kafkas() && node.spots().iter().any(|s| s.host.is_none()) {
-        return Err(Error::invalid_arg("a broker of Apache Kafka's cluster tells the others one address: set advertised.listeners"));
+        return Err(Error::invalid_arg(
+            "a broker of Apache Kafka's cluster tells the others one address: set \
+             advertised.listeners",
+        ));
     }
-    let endpoint =
-        |a: &join::Spot| Listener { name: a.listener.clone(), host: a.host.clone().unwrap_or_default(), port: a.port, security_protocol: a.protocol };
+    let endpoint = |a: &join::Spot| Listener {
+        name: a.listener.clone(),
+        host: a.host.clone().unwrap_or_default(),
+        port: a.port,
+        security_protocol: a.protocol,
+    };
     let request = BrokerRegistrationRequest {
         broker_id: cluster.me,
         cluster_id: node.dirs.cluster_id().to_owned(),
@@ -111,11 +132,21 @@ async fn register(cluster: &Arc<Cluster>) -> Result<i64> {
         listeners: node.spots().iter().map(endpoint).collect(),
         features: if cluster.quorum.kafkas() { levels_under_kafka() } else { levels() }
             .into_iter()
-            .map(|l| Feature { name: l.feature, min_supported_version: l.min, max_supported_version: l.max })
+            .map(|l| Feature {
+                name: l.feature,
+                min_supported_version: l.min,
+                max_supported_version: l.max,
+            })
             .collect(),
         rack: node.config.rack.clone(),
         is_migrating_zk_broker: false,
-        log_dirs: node.dirs.all().iter().filter(|d| d.in_service()).map(|d| d.id).collect::<Vec<TopicId>>(),
+        log_dirs: node
+            .dirs
+            .all()
+            .iter()
+            .filter(|d| d.in_service())
+            .map(|d| d.id)
+            .collect::<Vec<TopicId>>(),
         previous_broker_epoch: node.dirs.last_epoch(),
     };
     let answer = cluster.ask_controller(&request, 3, ANSWER).await?;
@@ -124,11 +155,15 @@ async fn register(cluster: &Arc<Cluster>) -> Result<i64> {
         Code::DUPLICATE_BROKER_REGISTRATION => Err(Error::new(
             Code::DUPLICATE_BROKER_REGISTRATION,
             format!(
-                "another node with node.id={} takes part; if it was killed a moment ago this passes by itself, else stop one of the two",
+                "another node with node.id={} takes part; if it was killed a moment ago this \
+                 passes by itself, else stop one of the two",
                 cluster.me
             ),
         )),
-        code => Err(Error::new(code, format!("the controller does not register node {}: {}", cluster.me, code.description()))),
+        code => Err(Error::new(
+            code,
+            format!("the controller does not register node {}: {}", cluster.me, code.description()),
+        )),
     }
 }
 
@@ -139,14 +174,21 @@ struct Standing {
 }
 
 async fn beat(cluster: &Cluster, want_stop: bool) -> Result<Standing> {
-    let node = cluster.node.upgrade().ok_or_else(|| Error::new(Code::FAIL, "the node is closed"))?;
+    let node =
+        cluster.node.upgrade().ok_or_else(|| Error::new(Code::FAIL, "the node is closed"))?;
     let request = BrokerHeartbeatRequest {
         broker_id: cluster.me,
         broker_epoch: cluster.epoch(),
         current_metadata_offset: cluster.applied(),
         want_fence: false,
         want_shut_down: want_stop,
-        offline_log_dirs: node.dirs.all().iter().filter(|d| !d.in_service()).map(|d| d.id).collect(),
+        offline_log_dirs: node
+            .dirs
+            .all()
+            .iter()
+            .filter(|d| !d.in_service())
+            .map(|d| d.id)
+            .collect(),
         cordoned_log_dirs: None,
     };
     let sent_ms = node.clock.mono_ms();
@@ -163,7 +205,14 @@ async fn beat(cluster: &Cluster, want_stop: bool) -> Result<Standing> {
                 // Another life of this id came meanwhile, or it was taken out.
                 cluster.set_epoch(-1);
             }
-            Err(Error::new(code, format!("the controller refuses the heartbeat of node {}: {}", cluster.me, code.description())))
+            Err(Error::new(
+                code,
+                format!(
+                    "the controller refuses the heartbeat of node {}: {}",
+                    cluster.me,
+                    code.description()
+                ),
+            ))
         }
     }
 }
@@ -175,7 +224,8 @@ pub(crate) async fn hand_over(cluster: &Cluster) {
     if cluster.epoch() < 0 {
         return;
     }
-    let disk_failed = cluster.node.upgrade().is_some_and(|n| n.dirs.metadata().0.offline().is_some());
+    let disk_failed =
+        cluster.node.upgrade().is_some_and(|n| n.dirs.metadata().0.offline().is_some());
     if disk_failed && cluster.is_controller() {
         // Nothing can be decided here any more: the next controller finds this node gone.
         let _ = cluster.quorum.hand_over().await;

@@ -1,13 +1,13 @@
 //! Connections to other nodes: made when they are needed, proven by the cluster's secret, kept.
 //!
 //! Invariants:
-//! - One connection for each node and lane. Whoever needs it while it is being made waits for the same
-//!   attempt, within his own time; the attempt goes on when he leaves.
-//! - Nothing but the handshake is sent before both sides have proven the secret, and the other one to be
-//!   the node that is meant. Only brokers of Apache Kafka, which an operator has named (`security::kafka_nodes`), are
-//!   believed without it.
-//! - `Refused` is said only when every address of the node refused: others take it as proof that its
-//!   process has ended. Silence is `Lost`.
+//! - One connection for each node and lane. Whoever needs it while it is being made waits for the
+//!   same attempt, within his own time; the attempt goes on when he leaves.
+//! - Nothing but the handshake is sent before both sides have proven the secret, and the other one
+//!   to be the node that is meant. Only brokers of Apache Kafka, which an operator has named
+//!   (`security::kafka_nodes`), are believed without it.
+//! - `Refused` is said only when every address of the node refused: others take it as proof that
+//!   its process has ended. Silence is `Lost`.
 
 use super::dial::{Dial, Sockets};
 use super::hello::{self, Me, Proven};
@@ -29,15 +29,17 @@ use wellhead_base::{Code, Error, Result, TopicId};
 use wellhead_net::{Address, Connection, NetError, Response};
 use wellhead_quorum::Member;
 use wellhead_state::image::Broker;
-use wellhead_wire::headers::{decode_response, decode_response_header, encode_request, encode_request_header};
+use wellhead_wire::headers::{
+    decode_response, decode_response_header, encode_request, encode_request_header,
+};
 use wellhead_wire::{DecodeError, Reader, Request, Writer};
 
 /// The name that nodes give themselves in each other's logs.
 pub(crate) const CLIENT_ID: &str = "wellhead-node";
 /// Until a connection to one address stands and is proven.
 const CONNECT_WITHIN: Duration = Duration::from_secs(3);
-/// A connection on which requests time out and nothing came for so long is given up: after a cut TCP
-/// itself tries again ever more rarely.
+/// A connection on which requests time out and nothing came for so long is given up: after a cut
+/// TCP itself tries again ever more rarely.
 const SILENCE_MAX: Duration = Duration::from_secs(3);
 /// A node that wants to join listens, or does not.
 const FOUND_WITHIN: Duration = Duration::from_secs(3);
@@ -66,12 +68,14 @@ pub struct Place {
 
 impl Place {
     pub fn of_member(m: &Member) -> Place {
-        let addresses = m.addresses.iter().map(|a| address(&a.host, a.port, encrypted(&a.listener)));
+        let addresses =
+            m.addresses.iter().map(|a| address(&a.host, a.port, encrypted(&a.listener)));
         Place { node: m.node_id, addresses: addresses.collect() }
     }
     pub fn of_broker(b: &Broker) -> Place {
         // Kafka's numbers of SSL and SASL_SSL.
-        let addresses = b.endpoints.iter().map(|e| address(&e.host, e.port, matches!(e.protocol, 1 | 3)));
+        let addresses =
+            b.endpoints.iter().map(|e| address(&e.host, e.port, matches!(e.protocol, 1 | 3)));
         Place { node: b.id, addresses: addresses.collect() }
     }
 }
@@ -161,8 +165,8 @@ struct Slot {
     line: Waiting,
 }
 
-/// What comes of an attempt, and whose turn it is to send on it: requests go out in the order in which
-/// they were asked for, also those that waited for the connection.
+/// What comes of an attempt, and whose turn it is to send on it: requests go out in the order in
+/// which they were asked for, also those that waited for the connection.
 #[derive(Clone)]
 struct Waiting {
     made: watch::Receiver<Option<Made>>,
@@ -183,17 +187,29 @@ impl Links {
     /// Of a node that has the cluster's secret. Blocks on the disk.
     pub fn new(node: &Node) -> Result<Links> {
         let dir = node.dirs.metadata().0.path();
-        let none = || Error::invalid_arg(format!("{} has no {}: copy it from another node of the cluster", dir.display(), secret_file::NAME));
+        let none = || {
+            Error::invalid_arg(format!(
+                "{} has no {}: copy it from another node of the cluster",
+                dir.display(),
+                secret_file::NAME
+            ))
+        };
         let secret = secret_file::read(&**node.metadata.disk(), dir)?.ok_or_else(none)?;
         let cluster = node.dirs.cluster_id().to_owned();
         let me = Me { secret, cluster, node: node.node_id(), directory: node.directory_id };
         Ok(Links { kafka: node.config.kafka.clone(), ..Links::over(me, node.dial.clone()) })
     }
 
-    /// Of a broker under Apache Kafka's controllers. Its secret is drawn anew, so that nobody can prove anything to it.
+    /// Of a broker under Apache Kafka's controllers. Its secret is drawn anew, so that nobody can
+    /// prove anything to it.
     pub fn under_kafka(node: &Node) -> Result<Links> {
         let secret = Secret::new(hello::nonce().map_err(|why| Error::new(Code::FAIL, why))?);
-        let me = Me { secret, cluster: node.dirs.cluster_id().to_owned(), node: node.node_id(), directory: node.directory_id };
+        let me = Me {
+            secret,
+            cluster: node.dirs.cluster_id().to_owned(),
+            node: node.node_id(),
+            directory: node.directory_id,
+        };
         Ok(Links { under_kafka: true, ..Links::of(me) })
     }
 
@@ -210,7 +226,13 @@ impl Links {
     }
     /// The same on another network.
     pub fn over(me: Me, dial: Arc<dyn Dial>) -> Links {
-        Links { me: Arc::new(me), dial, kafka: KafkaNodes::default(), under_kafka: false, slots: Mutex::default() }
+        Links {
+            me: Arc::new(me),
+            dial,
+            kafka: KafkaNodes::default(),
+            under_kafka: false,
+            slots: Mutex::default(),
+        }
     }
 
     /// This node, as the others know it.
@@ -218,9 +240,16 @@ impl Links {
         &self.me
     }
 
-    /// One request and its answer. Several on one lane reach the other side in the order in which they
-    /// were first polled.
-    pub async fn ask<R: Request>(&self, to: &Place, lane: Lane, request: &R, version: i16, within: Duration) -> Result<R::Response, LinkError> {
+    /// One request and its answer. Several on one lane reach the other side in the order in which
+    /// they were first polled.
+    pub async fn ask<R: Request>(
+        &self,
+        to: &Place,
+        lane: Lane,
+        request: &R,
+        version: i16,
+        within: Duration,
+    ) -> Result<R::Response, LinkError> {
         let answer = self.call(to, lane, |id| framed(request, version, id), within).await?;
         decode_response(&answer, version).map(|(_, m)| m).map_err(|e| unreadable(to, R::NAME, &e))
     }
@@ -236,18 +265,32 @@ impl Links {
     ) -> Result<(BytesMut, usize), LinkError> {
         let answer = self.call(to, lane, |id| framed(request, version, id), within).await?;
         let mut reader = Reader::new(&answer);
-        decode_response_header(&mut reader, R::API_KEY, version).map_err(|e| unreadable(to, R::NAME, &e))?;
+        decode_response_header(&mut reader, R::API_KEY, version)
+            .map_err(|e| unreadable(to, R::NAME, &e))?;
         let body = reader.position();
         Ok((answer.try_into_mut().unwrap_or_else(|shared| BytesMut::from(&shared[..])), body))
     }
 
     /// A message of one voter to another; the other side gives it to `Quorum::receive`.
-    pub async fn voter(&self, to: &Place, lane: Lane, message: Bytes, within: Duration) -> Result<Bytes, LinkError> {
-        let answer = self.call(to, lane, |id| Ok(our_frame(Kind::Voter, id, &message)), within).await?;
+    pub async fn voter(
+        &self,
+        to: &Place,
+        lane: Lane,
+        message: Bytes,
+        within: Duration,
+    ) -> Result<Bytes, LinkError> {
+        let answer =
+            self.call(to, lane, |id| Ok(our_frame(Kind::Voter, id, &message)), within).await?;
         Ok(answer.slice(4.min(answer.len())..))
     }
 
-    async fn call(&self, to: &Place, lane: Lane, frame: impl FnOnce(i32) -> Result<Bytes, LinkError>, within: Duration) -> Result<Bytes, LinkError> {
+    async fn call(
+        &self,
+        to: &Place,
+        lane: Lane,
+        frame: impl FnOnce(i32) -> Result<Bytes, LinkError>,
+        within: Duration,
+    ) -> Result<Bytes, LinkError> {
         let until = Instant::now() + within;
         let waiting = self.line(to, lane);
         let sent = async {
@@ -255,17 +298,30 @@ impl Links {
             let mut made = waiting.made.clone();
             let line = match made.wait_for(Option::is_some).await.as_deref() {
                 Ok(Some(made)) => made.clone()?,
-                _ => return Err(LinkError::Lost(format!("node {}: this node is stopping", to.node))),
+                _ => {
+                    return Err(LinkError::Lost(format!(
+                        "node {}: this node is stopping",
+                        to.node
+                    )));
+                }
             };
             let answer = line.send(frame(line.next_id.fetch_add(1, Ordering::Relaxed))?);
             Ok((line, answer))
         };
         let Ok(sent) = timeout_at(until, sent).await else {
-            return Err(LinkError::Lost(format!("node {} cannot be reached within {} ms", to.node, within.as_millis())));
+            return Err(LinkError::Lost(format!(
+                "node {} cannot be reached within {} ms",
+                to.node,
+                within.as_millis()
+            )));
         };
         let (line, answer) = sent?;
         line.receive(answer, until).await.map_err(|e| match e {
-            NetError::Timeout => LinkError::Lost(format!("node {} does not answer within {} ms", to.node, within.as_millis())),
+            NetError::Timeout => LinkError::Lost(format!(
+                "node {} does not answer within {} ms",
+                to.node,
+                within.as_millis()
+            )),
             e => LinkError::Lost(format!("node {}: {e}", to.node)),
         })
     }
@@ -285,7 +341,11 @@ impl Links {
         let line = Waiting { made, turn: Arc::default() };
         slots.insert((to.node, lane), Slot { addresses: to.addresses.clone(), line: line.clone() });
         let (me, dial, to) = (self.me.clone(), self.dial.clone(), to.clone());
-        let expected = if self.under_kafka || self.kafka.has(to.node) { Expected::Kafka } else { Expected::Node(to.node) };
+        let expected = if self.under_kafka || self.kafka.has(to.node) {
+            Expected::Kafka
+        } else {
+            Expected::Node(to.node)
+        };
         tokio::spawn(async move {
             let made = connect(&*dial, &me, &to.addresses, expected).await;
             tell.send_replace(Some(made.map(Arc::new)));
@@ -295,7 +355,12 @@ impl Links {
 
     /// Of who has a token and is no node yet: good for [`Self::join`] alone.
     pub fn of_newcomer(token: &Token) -> Links {
-        Links::of(Me { secret: token.secret.clone(), cluster: token.cluster.clone(), node: -1, directory: TopicId::ZERO })
+        Links::of(Me {
+            secret: token.secret.clone(),
+            cluster: token.cluster.clone(),
+            node: -1,
+            directory: TopicId::ZERO,
+        })
     }
 
     /// Whether somebody listens at one of these addresses.
@@ -316,12 +381,19 @@ impl Links {
         Err(why)
     }
 
-    /// Asks to be taken in: the request goes to the first of `addresses` that lets this one in, and there
-    /// to `Node::join`.
+    /// Asks to be taken in: the request goes to the first of `addresses` that lets this one in, and
+    /// there to `Node::join`.
     pub async fn join(&self, addresses: &[Address], request: Bytes) -> Result<Bytes, LinkError> {
         let until = Instant::now() + JOIN_WITHIN;
-        let late = || LinkError::Lost(format!("the cluster did not answer within {} s", JOIN_WITHIN.as_secs()));
-        let line = timeout_at(until, connect(&*self.dial, &self.me, addresses, Expected::Any)).await.map_err(|_| late())??;
+        let late = || {
+            LinkError::Lost(format!(
+                "the cluster did not answer within {} s",
+                JOIN_WITHIN.as_secs()
+            ))
+        };
+        let line = timeout_at(until, connect(&*self.dial, &self.me, addresses, Expected::Any))
+            .await
+            .map_err(|_| late())??;
         let frame = our_frame(Kind::Join, line.next_id.fetch_add(1, Ordering::Relaxed), &request);
         let answer = line.receive(line.send(frame), until).await.map_err(|e| match e {
             NetError::Timeout => late(),
@@ -332,18 +404,23 @@ impl Links {
 }
 
 fn framed<R: Request>(request: &R, version: i16, correlation_id: i32) -> Result<Bytes, LinkError> {
-    encode_request(request, version, correlation_id, Some(CLIENT_ID)).map_err(|e| LinkError::Lost(format!("{} cannot be sent: {e}", R::NAME)))
+    encode_request(request, version, correlation_id, Some(CLIENT_ID))
+        .map_err(|e| LinkError::Lost(format!("{} cannot be sent: {e}", R::NAME)))
 }
 
 /// Its version is another than the handshake's, or somebody has a bug.
 fn unreadable(from: &Place, what: &str, e: &DecodeError) -> LinkError {
-    LinkError::Stranger(format!("node {} answers {what} in a way that cannot be read: {e}", from.node))
+    LinkError::Stranger(format!(
+        "node {} answers {what} in a way that cannot be read: {e}",
+        from.node
+    ))
 }
 
 /// A request that Kafka has no API for.
 fn our_frame(kind: Kind, correlation_id: i32, message: &[u8]) -> Bytes {
     let mut w = Writer::with_capacity(32 + message.len());
-    encode_request_header(&mut w, KEY, kind as i16, correlation_id, Some(CLIENT_ID)).expect("the name is short");
+    encode_request_header(&mut w, KEY, kind as i16, correlation_id, Some(CLIENT_ID))
+        .expect("the name is short");
     w.raw(message);
     w.into_bytes()
 }
@@ -371,7 +448,11 @@ impl Line {
         let mut silent = self.silent_since.lock();
         match &answer {
             Ok(_) => *silent = None,
-            Err(NetError::Timeout) if silent.is_some_and(|since| since.elapsed() >= SILENCE_MAX) => self.connection.close(),
+            Err(NetError::Timeout)
+                if silent.is_some_and(|since| since.elapsed() >= SILENCE_MAX) =>
+            {
+                self.connection.close();
+            }
             Err(_) => {}
         }
         answer
@@ -389,13 +470,21 @@ enum Expected {
 }
 
 /// Tries the addresses one after the other. The error is the most telling one.
-async fn connect(dial: &dyn Dial, me: &Me, addresses: &[Address], expected: Expected) -> Result<Line, LinkError> {
+async fn connect(
+    dial: &dyn Dial,
+    me: &Me,
+    addresses: &[Address],
+    expected: Expected,
+) -> Result<Line, LinkError> {
     let mut worst = None;
     for address in addresses {
         let e = match timeout(CONNECT_WITHIN, connect_to(dial, me, address, expected)).await {
             Ok(Ok(line)) => return Ok(line),
             Ok(Err(e)) => e,
-            Err(_) => LinkError::Lost(format!("{address}: no answer within {} ms", CONNECT_WITHIN.as_millis())),
+            Err(_) => LinkError::Lost(format!(
+                "{address}: no answer within {} ms",
+                CONNECT_WITHIN.as_millis()
+            )),
         };
         let weight = |e: &LinkError| match e {
             LinkError::Refused(_) => 0,
@@ -409,17 +498,28 @@ async fn connect(dial: &dyn Dial, me: &Me, addresses: &[Address], expected: Expe
     Err(worst.unwrap_or_else(|| LinkError::Lost("no address of this node is known".into())))
 }
 
-async fn connect_to(dial: &dyn Dial, me: &Me, address: &Address, expected: Expected) -> Result<Line, LinkError> {
+async fn connect_to(
+    dial: &dyn Dial,
+    me: &Me,
+    address: &Address,
+    expected: Expected,
+) -> Result<Line, LinkError> {
     let tls = match address {
         Address::Tls { .. } => Some(me.tls().map_err(LinkError::Lost)?.client),
         _ => None,
     };
     let connection = dial.dial(address, tls).await.map_err(|e| match e {
-        NetError::Io { kind: ErrorKind::ConnectionRefused, .. } | NetError::NoSuchBroker(_) => LinkError::Refused(format!("{address}: {e}")),
+        NetError::Io { kind: ErrorKind::ConnectionRefused, .. } | NetError::NoSuchBroker(_) => {
+            LinkError::Refused(format!("{address}: {e}"))
+        }
         NetError::Tls(why) => LinkError::Stranger(format!("{address}: {why}")),
         e => LinkError::Lost(format!("{address}: {e}")),
     })?;
-    let line = |connection| Line { connection, next_id: AtomicI32::new(hello::IDS_USED + 1), silent_since: Mutex::default() };
+    let line = |connection| Line {
+        connection,
+        next_id: AtomicI32::new(hello::IDS_USED + 1),
+        silent_since: Mutex::default(),
+    };
     if matches!(expected, Expected::Kafka) {
         return Ok(line(connection));
     }
@@ -428,7 +528,8 @@ async fn connect_to(dial: &dyn Dial, me: &Me, address: &Address, expected: Expec
         && expected != node
     {
         return Err(LinkError::Stranger(format!(
-            "{address}: node {node} is there and not node {expected}: each node must have an address of its own in advertised.listeners"
+            "{address}: node {node} is there and not node {expected}: each node must have an \
+             address of its own in advertised.listeners"
         )));
     }
     Ok(line(connection))

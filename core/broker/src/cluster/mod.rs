@@ -5,12 +5,13 @@
 //! Owns: the order in which a member comes up and goes down. Does not own: what is decided
 //! (`state::controller`), how voters agree (`quorum`), a partition's records (`replicas`).
 //!
-//! How a member begins: a node that is alone and has the cluster's secret becomes the first one when
-//! another asks to join it ([`join`]); its directory stays as it is, and from then on the quorum keeps
-//! its metadata. Every other one begins with an empty directory.
+//! How a member begins: a node that is alone and has the cluster's secret becomes the first one
+//! when another asks to join it ([`join`]); its directory stays as it is, and from then on the
+//! quorum keeps its metadata. Every other one begins with an empty directory.
 //!
-//! It knows the whole node, which keeps it: a member applies the metadata, gives partitions their roles, and tells the coordinator and
-//! `replication` what this node leads. A narrower interface would be the node once more.
+//! It knows the whole node, which keeps it: a member applies the metadata, gives partitions their
+//! roles, and tells the coordinator and `replication` what this node leads. A narrower interface
+//! would be the node once more.
 
 pub(crate) mod ask;
 pub mod controller;
@@ -68,7 +69,8 @@ pub struct Cluster {
     pub lead: tokio::sync::Mutex<Option<Lead>>,
     /// This life of the broker, as the controller numbered it; -1 before it is registered.
     epoch: AtomicI64,
-    /// When the last sign of life was sent that a controller took, by the clock that never goes back.
+    /// When the last sign of life was sent that a controller took, by the clock that never goes
+    /// back.
     heard_ms: AtomicI64,
     presence: Presence,
     /// Members as the metadata have them, and where they said that they are now.
@@ -78,7 +80,8 @@ pub struct Cluster {
     tasks: Mutex<Vec<JoinHandle<()>>>,
 }
 
-/// Whether this program can be part of a cluster; a node finds out before anything is changed for it.
+/// Whether this program can be part of a cluster; a node finds out before anything is changed for
+/// it.
 fn possible() -> Result<()> {
     Quorum::possible().map_err(|e| Error::new(Code::NOT_IMPLEMENTED, e.to_string()))
 }
@@ -94,7 +97,12 @@ impl Cluster {
     /// Makes the node a member, with what its directory says of the quorum. `me` is how the others
     /// reach it. Nothing is registered yet: see [`Self::start`].
     pub(crate) async fn open(node: &Arc<Node>, me: Member) -> Result<Arc<Cluster>> {
-        let failed = |e: std::io::Error| Error::new(Code::FS, format!("this node's part in the cluster's metadata cannot be opened: {e}"));
+        let failed = |e: std::io::Error| {
+            Error::new(
+                Code::FS,
+                format!("this node's part in the cluster's metadata cannot be opened: {e}"),
+            )
+        };
         let (dir, _) = node.dirs.metadata();
         let ours = || Arc::new(Ours(Arc::downgrade(node)));
         let options = Options {
@@ -116,7 +124,14 @@ impl Cluster {
         if let Some(end) = from {
             takeover::restore(node, end).await?;
         }
-        if from.is_some() || node.metadata.log_state().map_err(|c| Error::new(c, "the metadata log cannot be read"))?.log_end > 0 {
+        if from.is_some()
+            || node
+                .metadata
+                .log_state()
+                .map_err(|c| Error::new(c, "the metadata log cannot be read"))?
+                .log_end
+                > 0
+        {
             // The first node of all, and the first time; it does nothing later.
             node.blocking.in_place(|| Quorum::begin(&options, from)).map_err(failed)?;
         }
@@ -125,7 +140,10 @@ impl Cluster {
     }
 
     fn of(node: &Arc<Node>, links: Links, quorum: Keepers) -> Arc<Cluster> {
-        let home = Place { node: node.node_id(), addresses: vec![Address::Embedded(node.home().to_owned())] };
+        let home = Place {
+            node: node.node_id(),
+            addresses: vec![Address::Embedded(node.home().to_owned())],
+        };
         let cluster = Arc::new(Cluster {
             node: Arc::downgrade(node),
             me: node.node_id(),
@@ -147,7 +165,8 @@ impl Cluster {
         cluster
     }
 
-    /// A member that starts again, or for the first time. Its directory says which cluster it belongs to.
+    /// A member that starts again, or for the first time. Its directory says which cluster it
+    /// belongs to.
     pub(crate) async fn resume(node: Arc<Node>) -> Result<()> {
         if !node.config.kafka_controllers.is_empty() {
             return Self::under_kafka(&node).await.map(drop);
@@ -185,8 +204,8 @@ impl Cluster {
     pub(crate) fn heard(&self, sent_ms: i64) {
         self.heard_ms.store(sent_ms, Ordering::Release);
     }
-    /// Whether others may lead by now what this node thinks it leads: the controllers have not heard of
-    /// it for as long as they wait for anybody.
+    /// Whether others may lead by now what this node thinks it leads: the controllers have not
+    /// heard of it for as long as they wait for anybody.
     pub(crate) fn perhaps_replaced(&self) -> bool {
         self.node.upgrade().is_none_or(|node| {
             let patience = node.config.int("broker.session.timeout.ms").max(100);
@@ -222,8 +241,19 @@ impl Cluster {
     }
 
     /// Asks the controller, which may be this node. NOT_CONTROLLER while none is known.
-    pub async fn ask_controller<R: Request>(&self, request: &R, version: i16, within: Duration) -> Result<R::Response> {
-        let none = || Error::new(Code::NOT_CONTROLLER, "no node leads the cluster's metadata at the moment: a majority of the voters must be up");
+    pub async fn ask_controller<R: Request>(
+        &self,
+        request: &R,
+        version: i16,
+        within: Duration,
+    ) -> Result<R::Response> {
+        let none = || {
+            Error::new(
+                Code::NOT_CONTROLLER,
+                "no node leads the cluster's metadata at the moment: a majority of the voters must \
+                 be up",
+            )
+        };
         let place = self.controller().ok_or_else(none)?;
         self.links.ask(&place, Lane::Control, request, version, within).await.map_err(|e| match e {
             LinkError::Refused(why) | LinkError::Lost(why) => Error::new(Code::NOT_CONTROLLER, why),
@@ -246,7 +276,8 @@ impl Cluster {
             && let Some(node) = self.node.upgrade()
         {
             let kept = node.blocking.in_place(|| takeover::keep(&node, self.quorum.status().term));
-            let _ = kept.inspect_err(|e| tracing::warn!("the metadata are not kept for a takeover: {e}"));
+            let _ = kept
+                .inspect_err(|e| tracing::warn!("the metadata are not kept for a takeover: {e}"));
         }
     }
 }

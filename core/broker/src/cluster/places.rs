@@ -14,7 +14,9 @@ use wellhead_base::{Code, Error, Result, TopicId};
 use wellhead_state::controller::Placed;
 use wellhead_state::image::{Partition, Topic};
 use wellhead_wire::messages::AssignReplicasToDirsRequest;
-use wellhead_wire::messages::assign_replicas_to_dirs_request::{DirectoryData, PartitionData, TopicData};
+use wellhead_wire::messages::assign_replicas_to_dirs_request::{
+    DirectoryData, PartitionData, TopicData,
+};
 
 /// Replicas of one request.
 const ASKED_MAX: usize = 2_000;
@@ -23,7 +25,8 @@ const ANSWER: Duration = Duration::from_secs(1);
 
 /// Tells what the metadata do not know yet. `looked` is the metadata offset at which all was told.
 pub(super) async fn tell(cluster: &Cluster, looked: &mut i64) -> Result<()> {
-    let node = cluster.node.upgrade().ok_or_else(|| Error::new(Code::FAIL, "the node is closed"))?;
+    let node =
+        cluster.node.upgrade().ok_or_else(|| Error::new(Code::FAIL, "the node is closed"))?;
     let applied = cluster.applied();
     if !node.dirs.several() || *looked == applied {
         return Ok(());
@@ -34,7 +37,13 @@ pub(super) async fn tell(cluster: &Cluster, looked: &mut i64) -> Result<()> {
         let answer = cluster.ask_controller(&request(cluster, asked), 0, ANSWER).await?;
         if answer.error_code != 0 {
             let code = Code(answer.error_code);
-            return Err(Error::new(code, format!("the controller does not take note of this node's data directories: {}", code.description())));
+            return Err(Error::new(
+                code,
+                format!(
+                    "the controller does not take note of this node's data directories: {}",
+                    code.description()
+                ),
+            ));
         }
         // What it has taken comes back by the metadata, after which this looks again.
         return Ok(());
@@ -49,16 +58,25 @@ fn unknown(node: &Node) -> Vec<Placed> {
     let place = |topic: &Topic, i: i32, p: &Partition| {
         let noted = Noted::of(p, me);
         let open = node.partitions.get(topic.id, i).and_then(|p| node.dirs.holding(&p.log));
-        let directory = match open.map_or_else(|| node.dirs.home(&topic.name, i, noted).map(|d| d.id), Ok) {
-            Ok(directory) => directory,
-            // Its directory is gone and every other one is here: that is a new disk, and others have the records.
-            Err(_) if whole && p.isr.iter().any(|b| *b != me) => {
-                tracing::warn!("the directory that had {}-{i} is gone: the replica begins anew", topic.name);
-                return Some(Placed::gone(topic.id, i));
-            }
-            Err(_) => return None,
-        };
-        (directory != noted.directory).then_some(Placed { topic: topic.id, partition: i, directory })
+        let directory =
+            match open.map_or_else(|| node.dirs.home(&topic.name, i, noted).map(|d| d.id), Ok) {
+                Ok(directory) => directory,
+                // Its directory is gone and every other one is here: that is a new disk, and others
+                // have the records.
+                Err(_) if whole && p.isr.iter().any(|b| *b != me) => {
+                    tracing::warn!(
+                        "the directory that had {}-{i} is gone: the replica begins anew",
+                        topic.name
+                    );
+                    return Some(Placed::gone(topic.id, i));
+                }
+                Err(_) => return None,
+            };
+        (directory != noted.directory).then_some(Placed {
+            topic: topic.id,
+            partition: i,
+            directory,
+        })
     };
     let image = node.metadata.image();
     let mut unknown = Vec::new();
@@ -75,8 +93,14 @@ fn request(cluster: &Cluster, placed: &[Placed]) -> AssignReplicasToDirsRequest 
         let topic = all.entry(p.directory).or_default().entry(p.topic).or_default();
         topic.push(PartitionData { partition_index: p.partition });
     }
-    let topics =
-        |of: BTreeMap<TopicId, Vec<PartitionData>>| of.into_iter().map(|(topic_id, partitions)| TopicData { topic_id, partitions }).collect();
-    let directories = all.into_iter().map(|(id, of)| DirectoryData { id, topics: topics(of) }).collect();
-    AssignReplicasToDirsRequest { broker_id: cluster.me, broker_epoch: cluster.epoch(), directories }
+    let topics = |of: BTreeMap<TopicId, Vec<PartitionData>>| {
+        of.into_iter().map(|(topic_id, partitions)| TopicData { topic_id, partitions }).collect()
+    };
+    let directories =
+        all.into_iter().map(|(id, of)| DirectoryData { id, topics: topics(of) }).collect();
+    AssignReplicasToDirsRequest {
+        broker_id: cluster.me,
+        broker_epoch: cluster.epoch(),
+        directories,
+    }
 }

@@ -1,14 +1,16 @@
 //! Which nodes ended a moment ago, for what clients are told of leaders and addresses.
 //!
-//! A client whose connection to a leader breaks asks another node at once who leads now, sooner than the
-//! controller can have decided it, and goes by the answer for half a second or more. So that answer waits
-//! for the decision, if only shortly: others wait behind it on the same connection.
+//! A client whose connection to a leader breaks asks another node at once who leads now, sooner
+//! than the controller can have decided it, and goes by the answer for half a second or more. So
+//! that answer waits for the decision, if only shortly: others wait behind it on the same
+//! connection.
 //!
-//! librdkafka gives up a broker that is missing in an answer, and with it the partitions that the same
-//! answer moves to others, until it asks again a second later. When that broker is back, what it was
-//! asked before may wait for ever. So who was killed is named for a while on connections that were there
-//! before: who comes later would only try to reach it. Not who stopped in order: its partitions had moved
-//! before, and a broker that librdkafka keeps is one that it is slow to connect to again.
+//! librdkafka gives up a broker that is missing in an answer, and with it the partitions that the
+//! same answer moves to others, until it asks again a second later. When that broker is back, what
+//! it was asked before may wait for ever. So who was killed is named for a while on connections
+//! that were there before: who comes later would only try to reach it. Not who stopped in order:
+//! its partitions had moved before, and a broker that librdkafka keeps is one that it is slow to
+//! connect to again.
 
 use super::Cluster;
 use parking_lot::Mutex;
@@ -49,7 +51,8 @@ struct State {
 impl State {
     fn unsure(&mut self, image: &Image, now_ms: i64) -> bool {
         let waits = |id: i32, (epoch, at_ms): (i64, i64)| {
-            now_ms < at_ms.saturating_add(UNSURE_MS) && image.node(id).is_some_and(|b| b.active() && b.epoch == epoch)
+            now_ms < at_ms.saturating_add(UNSURE_MS)
+                && image.node(id).is_some_and(|b| b.active() && b.epoch == epoch)
         };
         self.missed.retain(|id, missed| waits(*id, *missed));
         !self.missed.is_empty()
@@ -71,7 +74,11 @@ impl State {
     /// Whom this connection has to be told of.
     fn left(&mut self, now_ms: i64, connection: u64) -> BTreeSet<i32> {
         self.left.retain(|_, (at_ms, _)| now_ms < at_ms.saturating_add(NAMED_MS));
-        self.left.iter().filter(|(_, (_, newest))| connection <= *newest).map(|(id, _)| *id).collect()
+        self.left
+            .iter()
+            .filter(|(_, (_, newest))| connection <= *newest)
+            .map(|(id, _)| *id)
+            .collect()
     }
 }
 
@@ -83,7 +90,10 @@ impl Cluster {
     /// A connection with this node broke.
     pub(crate) fn missed(&self, id: i32) {
         let Some(node) = self.node.upgrade() else { return };
-        let Some(epoch) = node.metadata.image().node(id).filter(|b| b.active()).map(|b| b.epoch) else { return };
+        let Some(epoch) = node.metadata.image().node(id).filter(|b| b.active()).map(|b| b.epoch)
+        else {
+            return;
+        };
         self.presence.state.lock().missed.insert(id, (epoch, node.clock.mono_ms()));
         self.presence.calm.store(false, Ordering::Release);
     }
@@ -108,7 +118,9 @@ impl Cluster {
     }
     /// Who left a moment ago and was known to this connection.
     pub(crate) fn left_lately(&self, connection: u64) -> BTreeSet<i32> {
-        self.now().map(|now_ms| self.presence.state.lock().left(now_ms, connection)).unwrap_or_default()
+        self.now()
+            .map(|now_ms| self.presence.state.lock().left(now_ms, connection))
+            .unwrap_or_default()
     }
 
     /// Whether a node is missed and nobody has decided yet what follows.
@@ -147,7 +159,12 @@ mod tests {
         with(epoch, fenced, false)
     }
     fn with(epoch: i64, fenced: bool, stopping: bool) -> Image {
-        let mut image = Image::new(Settings { cluster_id: "c".into(), node_id: 1, default_partitions: 1, default_replication_factor: 1 });
+        let mut image = Image::new(Settings {
+            cluster_id: "c".into(),
+            node_id: 1,
+            default_partitions: 1,
+            default_replication_factor: 1,
+        });
         let broker = Broker {
             id: 2,
             incarnation: TopicId([2; 16]),
@@ -168,7 +185,10 @@ mod tests {
         let missed = || State { missed: [(2, (7, 1_000))].into(), ..State::default() };
         assert!(!State::default().unsure(&image(7, false), 1_000), "nobody is missed");
         assert!(missed().unsure(&image(7, false), 1_000 + UNSURE_MS - 1));
-        assert!(!missed().unsure(&image(7, false), 1_000 + UNSURE_MS), "not for longer, whatever comes");
+        assert!(
+            !missed().unsure(&image(7, false), 1_000 + UNSURE_MS),
+            "not for longer, whatever comes"
+        );
         assert!(!missed().unsure(&image(7, true), 1_001), "it was decided");
         assert!(!missed().unsure(&image(8, false), 1_001), "it is there again");
     }
@@ -181,11 +201,16 @@ mod tests {
             assert_eq!(state.left(1_000 + ms, 6), [].into(), "who comes later hears the truth");
             state.left(1_000 + ms, 5)
         };
-        let (there, gone, stopping) = (|| image(7, false), || image(7, true), || with(7, false, true));
+        let (there, gone, stopping) =
+            (|| image(7, false), || image(7, true), || with(7, false, true));
         assert_eq!(after(&[there(), gone(), gone()], NAMED_MS - 1), [2].into());
         assert_eq!(after(&[there(), gone()], NAMED_MS), [].into());
         assert_eq!(after(&[gone(), there()], 1), [].into(), "it is back");
         assert_eq!(after(&[stopping(), gone()], 1), [].into(), "in order");
-        assert_eq!(after(&[stopping(), gone(), there(), gone()], 1), [2].into(), "the next time it was killed");
+        assert_eq!(
+            after(&[stopping(), gone(), there(), gone()], 1),
+            [2].into(),
+            "the next time it was killed"
+        );
     }
 }

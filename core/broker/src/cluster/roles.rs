@@ -1,5 +1,6 @@
-//! From the metadata to this node's partitions: which it has, which it leads, whom it follows. Owns:
-//! who is told after a change. Does not own: what a partition does with its role (`replicas`).
+//! From the metadata to this node's partitions: which it has, which it leads, whom it follows.
+//! Owns: who is told after a change. Does not own: what a partition does with its role
+//! (`replicas`).
 
 use crate::node::Node;
 use std::collections::{BTreeSet, HashMap};
@@ -13,8 +14,8 @@ type Key = (TopicId, i32);
 /// Name, id and number of partitions of a topic.
 type Removed = (Arc<str>, TopicId, usize);
 
-/// What a partition's replica here must know. Nobody leads as long as this life of the broker is not
-/// registered: what the metadata say of it is about an earlier one, and others may lead since.
+/// What a partition's replica here must know. Nobody leads as long as this life of the broker is
+/// not registered: what the metadata say of it is about an earlier one, and others may lead since.
 fn role(node: &Node, image: &Image, topic: &Topic, partition: i32) -> Option<Role> {
     let mut role = image.role(topic, partition)?;
     let ours = image.node(node.node_id()).is_some_and(|b| b.incarnation == node.incarnation);
@@ -31,7 +32,8 @@ pub(super) fn gone(node: &Node, next: &Image) -> Vec<Removed> {
     gone.map(|t| (t.name.clone(), t.id, t.partitions.len())).collect()
 }
 
-/// The partitions that the records make and of which this node gets a replica, with their topics' ids.
+/// The partitions that the records make and of which this node gets a replica, with their topics'
+/// ids.
 pub(super) fn new_here(node: &Node, records: &[Record]) -> Vec<(String, i32, TopicId)> {
     let image = node.metadata.image();
     let mut names: HashMap<TopicId, &str> = HashMap::new();
@@ -39,7 +41,9 @@ pub(super) fn new_here(node: &Node, records: &[Record]) -> Vec<(String, i32, Top
     for r in records {
         match r {
             Record::Topic { name, id } => drop(names.insert(*id, name)),
-            Record::Partition { topic, partition, state } if state.replicas.contains(&node.node_id()) => {
+            Record::Partition { topic, partition, state }
+                if state.replicas.contains(&node.node_id()) =>
+            {
                 let name = names.get(topic).map(|n| (*n).to_owned());
                 let name = name.or_else(|| image.topic_by_id(*topic).map(|t| t.name.to_string()));
                 new.extend(name.map(|n| (n, *partition, *topic)));
@@ -50,15 +54,20 @@ pub(super) fn new_here(node: &Node, records: &[Record]) -> Vec<(String, i32, Top
     new
 }
 
-/// Puts aside the files of partitions that moved to other nodes, or were deleted, while this one was away. To be called once it has
-/// caught up: before that it might know an assignment that is over. Blocks on the disk.
+/// Puts aside the files of partitions that moved to other nodes, or were deleted, while this one
+/// was away. To be called once it has caught up: before that it might know an assignment that is
+/// over. Blocks on the disk.
 pub(super) fn tidy(node: &Node) {
     let me = node.node_id();
     let unwanted = {
         let image = node.metadata.image();
         let wanted = |topic: &str, partition: i32, id: TopicId| {
-            let held =
-                || image.topic_by_id(id).and_then(|t| t.partitions.get(usize::try_from(partition).ok()?)).is_some_and(|p| p.replicas.contains(&me));
+            let held = || {
+                image
+                    .topic_by_id(id)
+                    .and_then(|t| t.partitions.get(usize::try_from(partition).ok()?))
+                    .is_some_and(|p| p.replicas.contains(&me))
+            };
             topic == METADATA_TOPIC || topic == QUORUM_TOPIC || held()
         };
         node.dirs.unwanted(&**node.metadata.disk(), wanted)
@@ -66,7 +75,11 @@ pub(super) fn tidy(node: &Node) {
     if unwanted.is_empty() {
         return;
     }
-    tracing::warn!("{} partition(s) moved to other nodes or were deleted while this one was away: their files are put aside", unwanted.len());
+    tracing::warn!(
+        "{} partition(s) moved to other nodes or were deleted while this one was away: their files \
+         are put aside",
+        unwanted.len()
+    );
     if let Err(e) = node.dirs.clear(&unwanted) {
         tracing::warn!("files of partitions that are not this node's any more stay: {e}");
     }
@@ -74,7 +87,12 @@ pub(super) fn tidy(node: &Node) {
 
 /// Tells every partition of this node its role.
 pub(super) fn all(node: &Arc<Node>) {
-    let keys = node.metadata.image().topics().flat_map(|t| (0..t.partitions.len() as i32).map(|p| (t.id, p))).collect();
+    let keys = node
+        .metadata
+        .image()
+        .topics()
+        .flat_map(|t| (0..t.partitions.len() as i32).map(|p| (t.id, p)))
+        .collect();
     tell(node, &keys);
 }
 
@@ -83,18 +101,26 @@ pub(super) fn changed(node: &Arc<Node>, records: &[Record]) {
     let mut keys: BTreeSet<Key> = BTreeSet::new();
     {
         let image = node.metadata.image();
-        let of_topic = |t: &Topic| (0..t.partitions.len() as i32).map(|p| (t.id, p)).collect::<Vec<_>>();
+        let of_topic =
+            |t: &Topic| (0..t.partitions.len() as i32).map(|p| (t.id, p)).collect::<Vec<_>>();
         let mut brokers: BTreeSet<i32> = BTreeSet::new();
         let mut everything = false;
         for r in records {
             match r {
-                Record::Partition { topic, partition, .. } => drop(keys.insert((*topic, *partition))),
+                Record::Partition { topic, partition, .. } => {
+                    keys.insert((*topic, *partition));
+                }
                 Record::PartitionChange(u) => drop(keys.insert((u.topic, u.partition))),
-                Record::Config { resource: Resource::Topic(name), .. } => keys.extend(image.topic(name).map(|t| of_topic(t)).unwrap_or_default()),
-                Record::Config { resource: Resource::Broker(_), .. } | Record::ClearEligible { .. } => everything = true,
+                Record::Config { resource: Resource::Topic(name), .. } => {
+                    keys.extend(image.topic(name).map(|t| of_topic(t)).unwrap_or_default());
+                }
+                Record::Config { resource: Resource::Broker(_), .. }
+                | Record::ClearEligible { .. } => everything = true,
                 Record::Broker(b) if b.id == node.node_id() => everything = true,
                 Record::Broker(b) => drop(brokers.insert(b.id)),
-                Record::BrokerChange { id, .. } | Record::RemoveBroker { id, .. } => drop(brokers.insert(*id)),
+                Record::BrokerChange { id, .. } | Record::RemoveBroker { id, .. } => {
+                    brokers.insert(*id);
+                }
                 _ => {}
             }
         }
@@ -105,8 +131,11 @@ pub(super) fn changed(node: &Arc<Node>, records: &[Record]) {
             let me = node.node_id();
             for t in image.topics() {
                 // Who leads counts on who is able to follow.
-                let concerned = |p: &wellhead_state::image::Partition| p.leader == me && p.replicas.iter().any(|b| brokers.contains(b));
-                let some = t.partitions.iter().enumerate().filter(|(_, p)| everything || concerned(p));
+                let concerned = |p: &wellhead_state::image::Partition| {
+                    p.leader == me && p.replicas.iter().any(|b| brokers.contains(b))
+                };
+                let some =
+                    t.partitions.iter().enumerate().filter(|(_, p)| everything || concerned(p));
                 keys.extend(some.map(|(i, _)| (t.id, i as i32)));
             }
         }
@@ -120,17 +149,23 @@ fn tell(node: &Arc<Node>, keys: &BTreeSet<Key>) {
     for (id, partition) in keys {
         let found = {
             let image = node.metadata.image();
-            image.topic_by_id(*id).and_then(|t| Some((t.name.clone(), role(node, &image, t, *partition)?)))
+            image
+                .topic_by_id(*id)
+                .and_then(|t| Some((t.name.clone(), role(node, &image, t, *partition)?)))
         };
         let Some((name, role)) = found else { continue };
         if !role.replicas.contains(&me) {
             if let Some(left) = node.partitions.remove(*id, *partition) {
-                tracing::info!("{name}-{partition} has moved to other nodes: its files are deleted here");
+                tracing::info!(
+                    "{name}-{partition} has moved to other nodes: its files are deleted here"
+                );
                 if name.as_ref() == OFFSETS_TOPIC {
                     node.coordinator.left(*partition);
                 }
                 if let Err(e) = node.blocking.in_place(|| left.log.delete()) {
-                    tracing::warn!("the files of {name}-{partition}, which has moved away, stay: {e}");
+                    tracing::warn!(
+                        "the files of {name}-{partition}, which has moved away, stay: {e}"
+                    );
                 }
                 left.waiters.wake();
             }
@@ -142,7 +177,11 @@ fn tell(node: &Arc<Node>, keys: &BTreeSet<Key>) {
                 let as_before = p.leads().is_ok() == leads && p.leader_epoch() == epoch;
                 p.assign(now_ms, me, role);
                 if name.as_ref() == OFFSETS_TOPIC && !as_before {
-                    if leads { node.coordinator.led(*partition) } else { node.coordinator.left(*partition) }
+                    if leads {
+                        node.coordinator.led(*partition);
+                    } else {
+                        node.coordinator.left(*partition);
+                    }
                 }
                 mine.push((*id, *partition));
             }

@@ -1,6 +1,7 @@
-//! A full disk of a member: others take over what does not fit here any more. Owns: which partitions
-//! this node asks to leave the ISR of. Does not own: whether it may (`state::controller`), how long the
-//! disk counts as full (`log`), what a follower does meanwhile (`replication`).
+//! A full disk of a member: others take over what does not fit here any more. Owns: which
+//! partitions this node asks to leave the ISR of. Does not own: whether it may
+//! (`state::controller`), how long the disk counts as full (`log`), what a follower does meanwhile
+//! (`replication`).
 //!
 //! The node stays: it serves what it has, and keeps the partitions that nobody else has in sync.
 
@@ -21,7 +22,8 @@ const ALTER_PARTITION: i16 = 3;
 
 /// Asks to be left out where somebody else has everything. `told` makes one log line of it.
 pub(super) async fn make(cluster: &Cluster, told: &mut bool) -> Result<()> {
-    let node = cluster.node.upgrade().ok_or_else(|| Error::new(Code::FAIL, "the node is closed"))?;
+    let node =
+        cluster.node.upgrade().ok_or_else(|| Error::new(Code::FAIL, "the node is closed"))?;
     if node.dirs.full().is_none() {
         *told = false;
         return Ok(());
@@ -32,9 +34,14 @@ pub(super) async fn make(cluster: &Cluster, told: &mut bool) -> Result<()> {
     }
     if !std::mem::replace(told, true) {
         let count: usize = topics.iter().map(|t| t.partitions.len()).sum();
-        tracing::warn!("the disk of node {} is full: others take over {count} partition(s) until there is room", cluster.me);
+        tracing::warn!(
+            "the disk of node {} is full: others take over {count} partition(s) until there is \
+             room",
+            cluster.me
+        );
     }
-    let request = AlterPartitionRequest { broker_id: cluster.me, broker_epoch: cluster.epoch(), topics };
+    let request =
+        AlterPartitionRequest { broker_id: cluster.me, broker_epoch: cluster.epoch(), topics };
     // What was refused has changed meanwhile, and is asked for again if it still has to be.
     cluster.ask_controller(&request, ALTER_PARTITION, ANSWER).await.map(drop)
 }
@@ -42,12 +49,19 @@ pub(super) async fn make(cluster: &Cluster, told: &mut bool) -> Result<()> {
 /// The partitions that do not fit here and that others have, with the ISR of those.
 fn crowded(node: &Node) -> Vec<TopicData> {
     let me = node.node_id();
-    let full = |topic: TopicId, i: usize| node.partitions.get(topic, i as i32).is_some_and(|p| p.log.full());
+    let full = |topic: TopicId, i: usize| {
+        node.partitions.get(topic, i as i32).is_some_and(|p| p.log.full())
+    };
     let image = node.metadata.image();
     let (mut topics, mut left) = (Vec::new(), ASKED_MAX);
     for topic in image.topics() {
-        let ours = topic.partitions.iter().enumerate().filter(|(i, p)| p.isr.len() > 1 && p.isr.contains(&me) && full(topic.id, *i));
-        let partitions: Vec<PartitionData> = ours.take(left).map(|(i, p)| without(&image, me, i as i32, p)).collect();
+        let ours = topic
+            .partitions
+            .iter()
+            .enumerate()
+            .filter(|(i, p)| p.isr.len() > 1 && p.isr.contains(&me) && full(topic.id, *i));
+        let partitions: Vec<PartitionData> =
+            ours.take(left).map(|(i, p)| without(&image, me, i as i32, p)).collect();
         left -= partitions.len();
         if !partitions.is_empty() {
             topics.push(TopicData { topic_id: topic.id, partitions });
@@ -57,7 +71,10 @@ fn crowded(node: &Node) -> Vec<TopicData> {
 }
 
 fn without(image: &Image, me: i32, partition_index: i32, p: &Partition) -> PartitionData {
-    let member = |b: &i32| BrokerState { broker_id: *b, broker_epoch: image.node(*b).map_or(-1, |n| n.epoch) };
+    let member = |b: &i32| BrokerState {
+        broker_id: *b,
+        broker_epoch: image.node(*b).map_or(-1, |n| n.epoch),
+    };
     PartitionData {
         partition_index,
         leader_epoch: p.leader_epoch,

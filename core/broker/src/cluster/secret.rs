@@ -1,6 +1,7 @@
-//! What makes a node one of its cluster: 32 random bytes that all of its nodes know. Owns: the text of
-//! their file, the token that carries them to a node that is to join, and the proof that one side of a
-//! connection knows them. Pure; the file itself is `secret_file`'s, whose functions are only passed on here, the conversation `hello`'s.
+//! What makes a node one of its cluster: 32 random bytes that all of its nodes know. Owns: the text
+//! of their file, the token that carries them to a node that is to join, and the proof that one
+//! side of a connection knows them. Pure; the file itself is `secret_file`'s, whose functions are
+//! only passed on here, the conversation `hello`'s.
 
 pub use super::secret_file::{keep, make, read, token};
 
@@ -53,7 +54,8 @@ impl Secret {
 
     /// Reads its file. None: something else is in it.
     pub fn from_text(text: &str) -> Option<Secret> {
-        let mut lines = text.lines().map(str::trim).filter(|l| !l.is_empty() && !l.starts_with('#'));
+        let mut lines =
+            text.lines().map(str::trim).filter(|l| !l.is_empty() && !l.starts_with('#'));
         let (Some(hex), None) = (lines.next(), lines.next()) else { return None };
         HEXLOWER_PERMISSIVE.decode(hex.as_bytes()).ok()?.try_into().ok().map(Secret)
     }
@@ -70,7 +72,14 @@ impl Secret {
     }
 
     /// Whether `side` knows the secret. Takes as long for every wrong proof.
-    pub fn proven(&self, proof: &[u8], cluster: &str, side: Side, asking: &Party, answering: &Party) -> bool {
+    pub fn proven(
+        &self,
+        proof: &[u8],
+        cluster: &str,
+        side: Side,
+        asking: &Party,
+        answering: &Party,
+    ) -> bool {
         self.mac(cluster, side, asking, answering).verify_slice(proof).is_ok()
     }
 
@@ -80,7 +89,8 @@ impl Secret {
             Side::Asking => b"wellhead node 1, asking   ",
             Side::Answering => b"wellhead node 1, answering",
         });
-        // All of one length, and the only one that is not comes last: nothing can be read in two ways.
+        // All of one length, and the only one that is not comes last: nothing can be read in two
+        // ways.
         for party in [asking, answering] {
             mac.update(&party.nonce);
             mac.update(&party.node.to_be_bytes());
@@ -99,8 +109,9 @@ impl fmt::Debug for Secret {
 
 /// What a node needs to join: `wellhead cluster token` prints it, `WELLHEAD_TOKEN` carries it.
 ///
-/// One word of digits and small letters, which no shell and no mail changes: `wh`, the version, then in
-/// Crockford's base 32 (no `i l o u`) the secret, the cluster's id and a checksum over all of it.
+/// One word of digits and small letters, which no shell and no mail changes: `wh`, the version,
+/// then in Crockford's base 32 (no `i l o u`) the secret, the cluster's id and a checksum over all
+/// of it.
 #[derive(Debug, Clone)]
 pub struct Token {
     pub secret: Secret,
@@ -127,20 +138,37 @@ impl Token {
     /// token in it.
     pub fn parse(text: &str) -> Result<Token, String> {
         // Lines that a terminal broke, quotes, capitals of a telephone.
-        let word: String = text.chars().filter(|c| !c.is_whitespace() && !matches!(c, '"' | '\'')).collect::<String>().to_ascii_lowercase();
+        let word: String = text
+            .chars()
+            .filter(|c| !c.is_whitespace() && !matches!(c, '"' | '\''))
+            .collect::<String>()
+            .to_ascii_lowercase();
         let Some(rest) = word.strip_prefix("wh") else {
-            return Err("this is no token of a Wellhead cluster: `wellhead cluster token`, run on one of its nodes, prints it".into());
+            return Err(
+                "this is no token of a Wellhead cluster: `wellhead cluster token`, run on one of \
+                 its nodes, prints it"
+                    .into(),
+            );
         };
-        let typo = || "the token was not copied whole, or has a typo: copy the output of `wellhead cluster token` again".to_owned();
+        let typo = || {
+            "the token was not copied whole, or has a typo: copy the output of `wellhead cluster \
+             token` again"
+                .to_owned()
+        };
         match rest.chars().next() {
             Some(VERSION) => {}
             Some('2'..='9') => {
-                return Err("the token is of a later version of Wellhead: install the version that the cluster's nodes have".into());
+                return Err(
+                    "the token is of a later version of Wellhead: install the version that the \
+                     cluster's nodes have"
+                        .into(),
+                );
             }
             _ => return Err(typo()),
         }
         let bytes = BASE32.decode(&rest.as_bytes()[1..]).map_err(|_| typo())?;
-        let (bytes, sum) = bytes.split_at_checked(bytes.len().wrapping_sub(SUM_BYTES)).ok_or_else(typo)?;
+        let (bytes, sum) =
+            bytes.split_at_checked(bytes.len().wrapping_sub(SUM_BYTES)).ok_or_else(typo)?;
         if checksum(bytes) != sum {
             return Err(typo());
         }
@@ -190,10 +218,24 @@ mod tests {
     #[test]
     fn the_file_says_what_it_is_and_is_read_back() {
         let text = secret(1).to_text();
-        assert!(text.starts_with("# ") && text.ends_with('\n') && text.lines().all(|l| l.len() <= 100), "{text}");
+        assert!(
+            text.starts_with("# ") && text.ends_with('\n') && text.lines().all(|l| l.len() <= 100),
+            "{text}"
+        );
         assert_eq!(Secret::from_text(&text).unwrap().0, secret(1).0);
-        assert_eq!(Secret::from_text(text.lines().last().unwrap()).unwrap().0, secret(1).0, "without its comment");
-        for bad in ["", "#", "00", &text[..text.len() - 2], &format!("{text}00"), &text.replace('\n', "\nä")] {
+        assert_eq!(
+            Secret::from_text(text.lines().last().unwrap()).unwrap().0,
+            secret(1).0,
+            "without its comment"
+        );
+        for bad in [
+            "",
+            "#",
+            "00",
+            &text[..text.len() - 2],
+            &format!("{text}00"),
+            &text.replace('\n', "\nä"),
+        ] {
             assert!(Secret::from_text(bad).is_none(), "{bad}");
         }
     }
@@ -202,9 +244,19 @@ mod tests {
     fn a_token_is_one_word_and_survives_what_people_do_to_it() {
         for cluster in ["AAAAAAAAAAAAAAAAAAAAAQ", "MkU3OEVBNTcwNTJENDM2Qk", "my cluster, ä", ""] {
             let token = Token { secret: secret(2), cluster: cluster.into() }.to_string();
-            assert!(token.bytes().all(|b| b.is_ascii_lowercase() || b.is_ascii_digit()) && token.len() < 130, "{token}");
+            assert!(
+                token.bytes().all(|b| b.is_ascii_lowercase() || b.is_ascii_digit())
+                    && token.len() < 130,
+                "{token}"
+            );
             let (head, tail) = token.split_at(40);
-            for copied in [token.clone(), format!(" {token}\n"), format!("\"{token}\""), token.to_uppercase(), format!("{head}\n  {tail}")] {
+            for copied in [
+                token.clone(),
+                format!(" {token}\n"),
+                format!("\"{token}\""),
+                token.to_uppercase(),
+                format!("{head}\n  {tail}"),
+            ] {
                 let read = Token::parse(&copied).unwrap();
                 assert_eq!((read.secret.0, &*read.cluster), (secret(2).0, cluster), "{copied}");
             }
@@ -213,11 +265,15 @@ mod tests {
 
     #[test]
     fn each_typo_is_told_as_one() {
-        let token = Token { secret: secret(3), cluster: "MkU3OEVBNTcwNTJENDM2Qk".into() }.to_string();
+        let token =
+            Token { secret: secret(3), cluster: "MkU3OEVBNTcwNTJENDM2Qk".into() }.to_string();
         for at in 3..token.len() {
             let other = if &token[at..=at] == "7" { "8" } else { "7" };
-            let typos =
-                [format!("{}{other}{}", &token[..at], &token[at + 1..]), token[..at].to_owned(), format!("{}{}", &token[..at], &token[at + 1..])];
+            let typos = [
+                format!("{}{other}{}", &token[..at], &token[at + 1..]),
+                token[..at].to_owned(),
+                format!("{}{}", &token[..at], &token[at + 1..]),
+            ];
             for typo in typos {
                 let e = Token::parse(&typo).unwrap_err();
                 assert!(e.contains("typo") && !e.contains(&token[3..20]), "{typo}: {e}");
@@ -240,9 +296,16 @@ mod tests {
         assert!(!secret.proven(&proof, "d", Side::Asking, &a, &b));
         assert!(!secret.proven(&proof, "c", Side::Answering, &a, &b), "sent back");
         assert!(!secret.proven(&proof, "c", Side::Asking, &b, &a));
-        assert!(!secret.proven(&proof[..31], "c", Side::Asking, &a, &b) && !secret.proven(&[], "c", Side::Asking, &a, &b));
+        assert!(
+            !secret.proven(&proof[..31], "c", Side::Asking, &a, &b)
+                && !secret.proven(&[], "c", Side::Asking, &a, &b)
+        );
         assert!(!Secret::new([0; 32]).proven(&proof, "c", Side::Asking, &a, &b));
-        for other in [Party { node: 3, ..a }, Party { nonce: b.nonce, ..a }, Party { directory: b.directory, ..a }] {
+        for other in [
+            Party { node: 3, ..a },
+            Party { nonce: b.nonce, ..a },
+            Party { directory: b.directory, ..a },
+        ] {
             assert!(!secret.proven(&proof, "c", Side::Asking, &other, &b));
         }
     }

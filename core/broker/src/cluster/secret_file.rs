@@ -1,5 +1,5 @@
-//! `cluster.secret` in the directory with the metadata: made once, readable by its owner alone. Owns:
-//! the file. Does not own: what is in it (`secret`).
+//! `cluster.secret` in the directory with the metadata: made once, readable by its owner alone.
+//! Owns: the file. Does not own: what is in it (`secret`).
 
 use super::secret::{Secret, Token};
 use std::fs::{self, OpenOptions, Permissions};
@@ -22,7 +22,13 @@ pub fn read(disk: &dyn Disk, dir: &Path) -> Result<Option<Secret>> {
     match content(disk, &path) {
         Ok(text) => Secret::from_text(&text).map(Some).ok_or_else(|| {
             let path = path.display();
-            Error::new(Code::FS, format!("{path} does not hold a cluster's secret: copy that file from another node of the cluster"))
+            Error::new(
+                Code::FS,
+                format!(
+                    "{path} does not hold a cluster's secret: copy that file from another node of \
+                     the cluster"
+                ),
+            )
         }),
         Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(None),
         Err(e) => Err(failed("read", &path, &e)),
@@ -45,10 +51,13 @@ pub fn make(dir: &Path) -> Result<Secret> {
         return Ok(secret);
     }
     let mut random = [0; 32];
-    getrandom::fill(&mut random).map_err(|e| Error::new(Code::FAIL, format!("the operating system gives no random bytes: {e}")))?;
+    getrandom::fill(&mut random).map_err(|e| {
+        Error::new(Code::FAIL, format!("the operating system gives no random bytes: {e}"))
+    })?;
     write(dir, &Secret::new(random), false)?;
     // Another process may have been quicker: what is there counts.
-    read(&*disk, dir)?.ok_or_else(|| Error::new(Code::FS, format!("{} is gone again", dir.join(NAME).display())))
+    read(&*disk, dir)?
+        .ok_or_else(|| Error::new(Code::FS, format!("{} is gone again", dir.join(NAME).display())))
 }
 
 /// The token of the cluster with this id, whose first node has this directory. Blocks on the disk.
@@ -70,7 +79,8 @@ fn write(dir: &Path, secret: &Secret, replace: bool) -> Result<()> {
     let new = dir.join(format!("{NAME}.{writer}.tmp"));
     let written = (|| {
         let _ = fs::remove_file(&new);
-        let mut file = OpenOptions::new().write(true).create_new(true).mode(OWNER_ALONE).open(&new)?;
+        let mut file =
+            OpenOptions::new().write(true).create_new(true).mode(OWNER_ALONE).open(&new)?;
         file.write_all(secret.to_text().as_bytes())?;
         file.sync_all()?;
         if replace {
@@ -95,8 +105,12 @@ fn keep_private(path: &Path) {
     if mode & 0o077 != 0 {
         let name = path.display();
         match fs::set_permissions(path, Permissions::from_mode(OWNER_ALONE)) {
-            Ok(()) => tracing::warn!("others could read {name}, the cluster's secret: now only its owner can"),
-            Err(e) => tracing::warn!("others can read {name}, the cluster's secret, and that cannot be changed: {e}"),
+            Ok(()) => tracing::warn!(
+                "others could read {name}, the cluster's secret: now only its owner can"
+            ),
+            Err(e) => tracing::warn!(
+                "others can read {name}, the cluster's secret, and that cannot be changed: {e}"
+            ),
         }
     }
 }
@@ -118,7 +132,8 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         assert!(read(&*real_disk(), dir.path()).unwrap().is_none());
         let made: Vec<String> = std::thread::scope(|s| {
-            let all: Vec<_> = (0..4).map(|_| s.spawn(|| text(&make(dir.path()).unwrap()))).collect();
+            let all: Vec<_> =
+                (0..4).map(|_| s.spawn(|| text(&make(dir.path()).unwrap()))).collect();
             all.into_iter().map(|t| t.join().unwrap()).collect()
         });
         assert!(made.iter().all(|m| *m == made[0]), "{made:?}");

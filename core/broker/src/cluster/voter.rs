@@ -1,6 +1,6 @@
-//! This node's part in the quorum: what committed metadata change here, and how the quorum's messages
-//! leave. Owns: the order in which a batch takes effect on this node. Does not own: what is committed
-//! (`quorum`), what a record means (`state::image`).
+//! This node's part in the quorum: what committed metadata change here, and how the quorum's
+//! messages leave. Owns: the order in which a batch takes effect on this node. Does not own: what
+//! is committed (`quorum`), what a record means (`state::image`).
 
 use super::links::{Lane, LinkError, Place};
 use super::roles;
@@ -64,12 +64,13 @@ impl Committed for Ours {
 }
 
 impl Ours {
-    /// Committed records, the last of them at this offset: the image changes, and this node's partitions with it.
+    /// Committed records, the last of them at this offset: the image changes, and this node's
+    /// partitions with it.
     pub(super) fn take_on(&self, records: Vec<Record>, last_offset: i64) -> Result<(), String> {
         let node = self.node()?;
         if node.cluster().is_none() {
-            // At a start the past comes again: a deletion of then is no reason to touch a file of now. What the end of it means for
-            // this node `Cluster::open` says.
+            // At a start the past comes again: a deletion of then is no reason to touch a file of
+            // now. What the end of it means for this node `Cluster::open` says.
             node.metadata.apply(records)?;
             node.metadata.set_applied(last_offset);
             return Ok(());
@@ -77,7 +78,9 @@ impl Ours {
         let new = roles::new_here(&node, &records);
         if !new.is_empty() {
             // What a deletion left that a power cut interrupted would pass for the new partition's.
-            node.blocking.in_place(|| node.dirs.clear_others(&**node.metadata.disk(), &new)).map_err(|e| e.to_string())?;
+            node.blocking
+                .in_place(|| node.dirs.clear_others(&**node.metadata.disk(), &new))
+                .map_err(|e| e.to_string())?;
         }
         let applied = node.metadata.apply(records)?;
         node.metadata.set_applied(last_offset);
@@ -91,9 +94,12 @@ impl Ours {
     }
 }
 
-/// What counts of a batch. The records of a transaction, which Apache Kafka's controllers write over several batches, count with its end
-/// and are `pending` until then.
-pub(super) fn records(batch: &BatchRef<'_>, pending: &mut Option<Vec<Record>>) -> Result<Vec<Record>, String> {
+/// What counts of a batch. The records of a transaction, which Apache Kafka's controllers write
+/// over several batches, count with its end and are `pending` until then.
+pub(super) fn records(
+    batch: &BatchRef<'_>,
+    pending: &mut Option<Vec<Record>>,
+) -> Result<Vec<Record>, String> {
     let (mut out, mut scratch) = (Vec::new(), Vec::new());
     if batch.is_control() {
         return Ok(out);
@@ -108,7 +114,10 @@ pub(super) fn records(batch: &BatchRef<'_>, pending: &mut Option<Vec<Record>>) -
             Entry::Guard { there: false, .. } => {}
             Entry::Nothing => {}
             other @ Entry::Guard { .. } => {
-                return Err(format!("a record of the cluster's metadata is of a kind that this version does not serve: {other:?}"));
+                return Err(format!(
+                    "a record of the cluster's metadata is of a kind that this version does not \
+                     serve: {other:?}"
+                ));
             }
         }
     }
@@ -116,12 +125,19 @@ pub(super) fn records(batch: &BatchRef<'_>, pending: &mut Option<Vec<Record>>) -
 }
 
 impl Peers for Ours {
-    fn ask(&self, to: &Member, request: Bytes, waits: bool, within: Duration) -> BoxFuture<'static, io::Result<Bytes>> {
+    fn ask(
+        &self,
+        to: &Member,
+        request: Bytes,
+        waits: bool,
+        within: Duration,
+    ) -> BoxFuture<'static, io::Result<Bytes>> {
         let (node, to) = (self.0.upgrade(), to.clone());
         Box::pin(async move {
             let gone = || io::Error::new(io::ErrorKind::NotConnected, "this node has no links");
             let cluster = node.as_ref().and_then(|n| n.cluster().cloned()).ok_or_else(gone)?;
-            // A node that has moved says so first when it is let in. It registers its new address only once it hears of the controller.
+            // A node that has moved says so first when it is let in. It registers its new address
+            // only once it hears of the controller.
             let status = cluster.quorum.status();
             let now = status.members().find(|m| m.number() == to.number()).unwrap_or(&to);
             let mut place = Place::of_member(now);

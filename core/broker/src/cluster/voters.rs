@@ -1,6 +1,6 @@
-//! Who votes on the cluster's metadata: one node as long as there are no three, and from then on three,
-//! or as many as are asked for. One that is away for good is replaced where there is a node to spare, so that the next one may
-//! die, too.
+//! Who votes on the cluster's metadata: one node as long as there are no three, and from then on
+//! three, or as many as are asked for. One that is away for good is replaced where there is a node
+//! to spare, so that the next one may die, too.
 //!
 //! Owns: the choice, which the node that leads makes. Does not own: how voters change (`quorum`).
 //!
@@ -29,8 +29,16 @@ struct Change {
 }
 
 impl Voters {
-    /// To be called now and then; `there` are the nodes that take part, and `asked` is how many shall vote.
-    pub fn look(&mut self, quorum: &Arc<Keepers>, now_ms: i64, patience_ms: i64, asked: usize, there: &BTreeSet<i32>) {
+    /// To be called now and then; `there` are the nodes that take part, and `asked` is how many
+    /// shall vote.
+    pub fn look(
+        &mut self,
+        quorum: &Arc<Keepers>,
+        now_ms: i64,
+        patience_ms: i64,
+        asked: usize,
+        there: &BTreeSet<i32>,
+    ) {
         let status = quorum.status();
         let gone = self.gone(&status, now_ms, patience_ms, there);
         if self.changing.as_ref().is_some_and(|c| !c.is_finished()) {
@@ -41,7 +49,8 @@ impl Voters {
         self.changing = Some(tokio::spawn(async move {
             match (quorum.change(voters).await, replaced) {
                 (Ok(()), Some((old, new))) => tracing::warn!(
-                    "node {old}, which votes on the cluster's metadata, has been away for {} s: node {new} votes in its place",
+                    "node {old}, which votes on the cluster's metadata, has been away for {} s: \
+                     node {new} votes in its place",
                     patience_ms / 1_000
                 ),
                 (Ok(()), None) => {}
@@ -51,26 +60,46 @@ impl Voters {
     }
 
     /// The voters that have been away for longer than that.
-    fn gone(&mut self, status: &Status, now_ms: i64, patience_ms: i64, there: &BTreeSet<i32>) -> BTreeSet<i32> {
+    fn gone(
+        &mut self,
+        status: &Status,
+        now_ms: i64,
+        patience_ms: i64,
+        there: &BTreeSet<i32>,
+    ) -> BTreeSet<i32> {
         let leader = status.leader.as_ref().map(|l| l.node_id);
-        let away: BTreeSet<i32> = status.voters.iter().map(|v| v.node_id).filter(|v| !there.contains(v) && Some(*v) != leader).collect();
+        let away: BTreeSet<i32> = status
+            .voters
+            .iter()
+            .map(|v| v.node_id)
+            .filter(|v| !there.contains(v) && Some(*v) != leader)
+            .collect();
         self.away.retain(|id, _| away.contains(id));
         for id in away {
             self.away.entry(id).or_insert(now_ms);
         }
-        self.away.iter().filter(|(_, since)| now_ms - **since > patience_ms).map(|(id, _)| *id).collect()
+        self.away
+            .iter()
+            .filter(|(_, since)| now_ms - **since > patience_ms)
+            .map(|(id, _)| *id)
+            .collect()
     }
 }
 
 /// Takes out a member; if it votes, a node to spare has its vote before it goes.
-pub(super) async fn let_go(quorum: &Keepers, member: &Member, there: &BTreeSet<i32>) -> Result<(), Refused> {
+pub(super) async fn let_go(
+    quorum: &Keepers,
+    member: &Member,
+    there: &BTreeSet<i32>,
+) -> Result<(), Refused> {
     if let Some(voters) = replaced(&quorum.status(), member, there) {
         quorum.change(voters).await?;
     }
     quorum.remove(member).await
 }
 
-/// The voters with another node in the place of `member`. None: it does not vote, or there is no other.
+/// The voters with another node in the place of `member`. None: it does not vote, or there is no
+/// other.
 fn replaced(status: &Status, member: &Member, there: &BTreeSet<i32>) -> Option<Vec<Member>> {
     let spare = status.learners.iter().find(|m| there.contains(&m.node_id) && *m != member)?;
     let mut voters = status.voters.clone();
@@ -78,13 +107,19 @@ fn replaced(status: &Status, member: &Member, there: &BTreeSet<i32>) -> Option<V
     Some(voters)
 }
 
-/// How many of so many nodes vote: an odd number, since of two or four voters more would be needed and not one more may die.
+/// How many of so many nodes vote: an odd number, since of two or four voters more would be needed
+/// and not one more may die.
 fn wanted(nodes: usize, asked: usize) -> usize {
     let most = nodes.min(asked).max(1);
     most - (most + 1) % 2
 }
 
-fn next(status: &Status, asked: usize, there: &BTreeSet<i32>, gone: &BTreeSet<i32>) -> Option<Change> {
+fn next(
+    status: &Status,
+    asked: usize,
+    there: &BTreeSet<i32>,
+    gone: &BTreeSet<i32>,
+) -> Option<Change> {
     if !status.leads || status.changing {
         return None;
     }
@@ -136,18 +171,29 @@ mod tests {
         chosen_of(3, status, there, gone)
     }
     fn chosen_of(asked: usize, status: &Status, there: &[i32], gone: &[i32]) -> Option<Vec<i32>> {
-        let change = next(status, asked, &there.iter().copied().collect(), &gone.iter().copied().collect())?;
+        let change =
+            next(status, asked, &there.iter().copied().collect(), &gone.iter().copied().collect())?;
         Some(change.voters.iter().map(|v| v.node_id).collect())
     }
 
     #[test]
     fn three_vote_from_the_third_node_on() {
         assert_eq!(chosen(&status(&[1], &[2]), &[1, 2], &[]), None);
-        assert_eq!(chosen(&status(&[1], &[2, 3]), &[1, 2], &[]), None, "one of them is not there yet");
+        assert_eq!(
+            chosen(&status(&[1], &[2, 3]), &[1, 2], &[]),
+            None,
+            "one of them is not there yet"
+        );
         assert_eq!(chosen(&status(&[1], &[2, 3]), &[1, 2, 3], &[]), Some(vec![1, 2, 3]));
         assert_eq!(chosen(&status(&[1, 2], &[]), &[1, 2], &[]), Some(vec![1]), "two remain");
-        assert_eq!(chosen(&Status { changing: true, ..status(&[1], &[2, 3]) }, &[1, 2, 3], &[]), None);
-        assert_eq!(chosen(&Status { leads: false, ..status(&[1], &[2, 3]) }, &[1, 2, 3], &[]), None);
+        assert_eq!(
+            chosen(&Status { changing: true, ..status(&[1], &[2, 3]) }, &[1, 2, 3], &[]),
+            None
+        );
+        assert_eq!(
+            chosen(&Status { leads: false, ..status(&[1], &[2, 3]) }, &[1, 2, 3], &[]),
+            None
+        );
     }
 
     #[test]
@@ -159,7 +205,10 @@ mod tests {
         assert_eq!(chosen_of(5, &status(&[1, 2, 3], &[4]), &[1, 2, 3, 4], &[]), None);
         // One of five was taken out, or fewer are asked for: those stay that are there.
         assert_eq!(chosen_of(5, &status(&[1, 2, 3, 4], &[]), &[1, 3, 4], &[]), Some(vec![1, 3, 4]));
-        assert_eq!(chosen_of(3, &status(&[5, 1, 2, 3, 4], &[]), &[1, 2, 3, 4, 5], &[]), Some(vec![5, 1, 2]));
+        assert_eq!(
+            chosen_of(3, &status(&[5, 1, 2, 3, 4], &[]), &[1, 2, 3, 4, 5], &[]),
+            Some(vec![5, 1, 2])
+        );
         assert_eq!([1, 2, 3, 4, 5, 9].map(|nodes| wanted(nodes, 5)), [1, 1, 3, 3, 5, 5]);
     }
 
@@ -189,7 +238,8 @@ mod tests {
     #[test]
     fn an_absence_counts_from_when_it_began_without_a_break() {
         let (mut voters, four) = (Voters::default(), status(&[1, 2, 3], &[4]));
-        let mut gone = |now, there: &[i32]| voters.gone(&four, now, 100, &there.iter().copied().collect());
+        let mut gone =
+            |now, there: &[i32]| voters.gone(&four, now, 100, &there.iter().copied().collect());
         assert_eq!(gone(0, &[1, 2, 4]), [].into());
         assert_eq!(gone(90, &[1, 2, 3, 4]), [].into());
         assert_eq!(gone(101, &[2, 4]), [].into(), "the leader itself does not count");

@@ -1,7 +1,9 @@
-//! From a partition of the offsets topic to its groups. Owns: what becomes of records that cannot be read.
+//! From a partition of the offsets topic to its groups. Owns: what becomes of records that cannot
+//! be read.
 //!
-//! Of each group and each committed offset the last record counts. So damage costs no more than what nothing later replaced: the load goes
-//! past it, says what is lost and how much, and serves all the others. What is lost is as it was before the damaged record.
+//! Of each group and each committed offset the last record counts. So damage costs no more than
+//! what nothing later replaced: the load goes past it, says what is lost and how much, and serves
+//! all the others. What is lost is as it was before the damaged record.
 
 use std::collections::HashMap;
 use std::fmt::Write;
@@ -13,9 +15,14 @@ use wellhead_state::group::{Entry, GroupConfig, Groups, Now, decode};
 /// So many of the things lost are named.
 const NAMED_MAX: usize = 10;
 
-/// Reads the log from its start to its end, which comes with the groups. An error is one of the disk,
-/// and may pass.
-pub(super) fn read(log: &PartitionLog, config: GroupConfig, now: Now, bytes_at_once: usize) -> Result<(Groups, i64), String> {
+/// Reads the log from its start to its end, which comes with the groups. An error is one of the
+/// disk, and may pass.
+pub(super) fn read(
+    log: &PartitionLog,
+    config: GroupConfig,
+    now: Now,
+    bytes_at_once: usize,
+) -> Result<(Groups, i64), String> {
     let mut groups = Groups::new(config);
     let mut damage = Damage::default();
     let offsets = log.offsets().map_err(|e| e.to_string())?;
@@ -54,7 +61,11 @@ pub(super) fn read(log: &PartitionLog, config: GroupConfig, now: Now, bytes_at_o
                 match decode(key, value) {
                     Ok(entry) => groups.replay(now, entry),
                     // One record of a newer form must not take the others with it.
-                    Err(e) => tracing::warn!(partition = log.partition(), offset, "a record of the offsets topic cannot be read: {e}"),
+                    Err(e) => tracing::warn!(
+                        partition = log.partition(),
+                        offset,
+                        "a record of the offsets topic cannot be read: {e}"
+                    ),
                 }
             }) {
                 damage.unread(batch.base_offset(), unread);
@@ -62,7 +73,10 @@ pub(super) fn read(log: &PartitionLog, config: GroupConfig, now: Now, bytes_at_o
         }
         if next == before {
             next = readable_after(log, next, offsets.log_end);
-            tracing::warn!(partition = log.partition(), "the offsets topic cannot be read from offset {before} to {next}: {why}");
+            tracing::warn!(
+                partition = log.partition(),
+                "the offsets topic cannot be read from offset {before} to {next}: {why}"
+            );
             damage.unread(before, next - before);
         }
     }
@@ -73,7 +87,11 @@ pub(super) fn read(log: &PartitionLog, config: GroupConfig, now: Now, bytes_at_o
 }
 
 /// Hands out the records that have a key. The error is how many could not be read.
-fn each(batch: &BatchRef<'_>, scratch: &mut Vec<u8>, mut f: impl FnMut(i64, &[u8], Option<&[u8]>)) -> Result<(), i64> {
+fn each(
+    batch: &BatchRef<'_>,
+    scratch: &mut Vec<u8>,
+    mut f: impl FnMut(i64, &[u8], Option<&[u8]>),
+) -> Result<(), i64> {
     let count = i64::from(batch.record_count());
     let records = batch.records(scratch, DECOMPRESSED_BATCH_BYTES_MAX).map_err(|_| count)?;
     for (i, record) in records.enumerate() {
@@ -85,8 +103,8 @@ fn each(batch: &BatchRef<'_>, scratch: &mut Vec<u8>, mut f: impl FnMut(i64, &[u8
     Ok(())
 }
 
-/// The next offset behind `bad` from which the log can be read, or its end. The index leads behind damage, an entry at a time: some offset
-/// behind it is found in growing steps, and then the first.
+/// The next offset behind `bad` from which the log can be read, or its end. The index leads behind
+/// damage, an entry at a time: some offset behind it is found in growing steps, and then the first.
 fn readable_after(log: &PartitionLog, bad: i64, end: i64) -> i64 {
     let begins = |offset: i64| -> Option<i64> {
         let bytes = log.read(offset, 1, ReadUpTo::LogEnd, true).ok()?.to_bytes().ok()?;
@@ -143,29 +161,41 @@ impl Damage {
     /// For a person; None where nothing was damaged.
     fn say(&self) -> Option<String> {
         let first = self.first?;
-        let mut said = format!("{} record(s) cannot be read, the first at offset {first}; ", self.records);
+        let mut said =
+            format!("{} record(s) cannot be read, the first at offset {first}; ", self.records);
         if self.lost.is_empty() && self.unknown == 0 {
             said.push_str("later ones replaced them all, and nothing is lost");
             return Some(said);
         }
-        let mut lost: Vec<(&i64, String)> = self.lost.iter().map(|(key, offset)| (offset, about(key))).collect();
+        let mut lost: Vec<(&i64, String)> =
+            self.lost.iter().map(|(key, offset)| (offset, about(key))).collect();
         lost.sort_unstable();
         let names: Vec<&str> = lost.iter().take(NAMED_MAX).map(|l| &*l.1).collect();
         let _ = write!(said, "lost are {}", lost.len());
         if !names.is_empty() {
-            let _ = write!(said, " ({}{})", names.join("; "), if lost.len() > NAMED_MAX { "; ..." } else { "" });
+            let _ = write!(
+                said,
+                " ({}{})",
+                names.join("; "),
+                if lost.len() > NAMED_MAX { "; ..." } else { "" }
+            );
         }
         if self.unknown > 0 {
             let _ = write!(said, ", and up to {} that do not tell whose they were", self.unknown);
         }
-        said.push_str(". The commit before each stands: its consumers read some records again, or begin where auto.offset.reset says");
+        said.push_str(
+            ". The commit before each stands: its consumers read some records again, or begin \
+             where auto.offset.reset says",
+        );
         Some(said)
     }
 }
 
 fn about(key: &[u8]) -> String {
     match decode(key, None) {
-        Ok(Entry::Offset { group, topic, partition, .. }) => format!("the offset of group {group} in {topic}-{partition}"),
+        Ok(Entry::Offset { group, topic, partition, .. }) => {
+            format!("the offset of group {group} in {topic}-{partition}")
+        }
         Ok(Entry::Group { group, .. }) => format!("the members of group {group}"),
         _ => "a record of another kind".to_owned(),
     }
@@ -178,7 +208,9 @@ mod tests {
     use std::sync::Arc;
     use wellhead_base::TopicId;
     use wellhead_base::env::ManualClock;
-    use wellhead_log::{AppendInfo, CommitMode, LogConfig, LogDir, LogDirOptions, Origin, real_disk};
+    use wellhead_log::{
+        AppendInfo, CommitMode, LogConfig, LogDir, LogDirOptions, Origin, real_disk,
+    };
     use wellhead_record::{BatchBuilder, BuilderOptions, HEADER_LEN, NO_HEADERS};
 
     fn text(s: &str) -> Vec<u8> {
@@ -195,13 +227,15 @@ mod tests {
 
     fn logs(dir: &Path) -> (LogDir, Arc<PartitionLog>) {
         let options = LogDirOptions { commit: CommitMode::Manual, ..LogDirOptions::default() };
-        let logs = LogDir::open(dir, real_disk(), Arc::new(ManualClock::at(1_000_000)), options).unwrap();
+        let logs =
+            LogDir::open(dir, real_disk(), Arc::new(ManualClock::at(1_000_000)), options).unwrap();
         let config = LogConfig { index_interval_bytes: 200, ..LogConfig::default() };
         let log = logs.partition("__consumer_offsets", 0, TopicId([7; 16]), config).unwrap();
         (logs, log)
     }
 
-    /// Writes the commits, damages a byte of these batches (`at` is counted from the batch's beginning), and loads.
+    /// Writes the commits, damages a byte of these batches (`at` is counted from the batch's
+    /// beginning), and loads.
     fn load(commits: &[(&str, i64)], damaged: &[usize], at: usize) -> Groups {
         let dir = tempfile::tempdir().unwrap();
         let (open, log) = logs(dir.path());
@@ -211,11 +245,16 @@ mod tests {
             let mut batch = commit(group, *offset);
             begins.push(end);
             end += batch.len();
-            log.append(&mut batch, AppendInfo { leader_epoch: 0, origin: Origin::Coordinator, now_ms: 5 }).unwrap();
+            log.append(
+                &mut batch,
+                AppendInfo { leader_epoch: 0, origin: Origin::Coordinator, now_ms: 5 },
+            )
+            .unwrap();
         }
         open.commit_now().unwrap();
         open.close().unwrap();
-        // Damage that comes while the log is open: what it finds when it is opened is its own matter.
+        // Damage that comes while the log is open: what it finds when it is opened is its own
+        // matter.
         let (_open, log) = logs(dir.path());
         log.load().unwrap();
         let path = dir.path().join("__consumer_offsets-0/00000000000000000000.log");
@@ -232,15 +271,23 @@ mod tests {
 
     #[test]
     fn damage_costs_what_nothing_later_replaced() {
-        let commits: Vec<(&str, i64)> = (0..60).map(|i| (["g", "h", "i"][i % 3], i as i64)).collect();
+        let commits: Vec<(&str, i64)> =
+            (0..60).map(|i| (["g", "h", "i"][i % 3], i as i64)).collect();
         let all = |groups: &Groups| ["g", "h", "i"].map(|g| committed(groups, g));
         assert_eq!(all(&load(&commits, &[], 0)), [Some(57), Some(58), Some(59)]);
         // A record, and a header behind which nothing can be found but by the index.
         for at in [HEADER_LEN + 9, 8, 16] {
             assert_eq!(all(&load(&commits, &[0], at)), [Some(57), Some(58), Some(59)], "at {at}");
         }
-        assert_eq!(all(&load(&commits, &[20, 21, 40], HEADER_LEN + 9)), [Some(57), Some(58), Some(59)]);
-        assert_eq!(all(&load(&commits, &[58], HEADER_LEN + 9)), [Some(57), Some(55), Some(59)], "the commit before stands");
+        assert_eq!(
+            all(&load(&commits, &[20, 21, 40], HEADER_LEN + 9)),
+            [Some(57), Some(58), Some(59)]
+        );
+        assert_eq!(
+            all(&load(&commits, &[58], HEADER_LEN + 9)),
+            [Some(57), Some(55), Some(59)],
+            "the commit before stands"
+        );
     }
 
     #[test]
@@ -252,7 +299,12 @@ mod tests {
         damage.lose(5, &key("h"));
         damage.replaced(&key("g"));
         let said = damage.say().unwrap();
-        assert!(said.contains("2 record(s)") && said.contains("offset 4") && said.contains("lost are 1 (the offset of group h in t-0)"), "{said}");
+        assert!(
+            said.contains("2 record(s)")
+                && said.contains("offset 4")
+                && said.contains("lost are 1 (the offset of group h in t-0)"),
+            "{said}"
+        );
         damage.replaced(&key("h"));
         assert!(damage.say().unwrap().contains("nothing is lost"));
         damage.unread(9, 3);

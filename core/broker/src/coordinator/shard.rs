@@ -1,8 +1,8 @@
-//! One partition of the offsets topic with its groups, for as long as this node leads it in one epoch: its load, the operations on it, its
-//! appends under way, its timers.
+//! One partition of the offsets topic with its groups, for as long as this node leads it in one
+//! epoch: its load, the operations on it, its appends under way, its timers.
 //!
-//! Invariant: what another leader appended is never taken for what was appended here. So whoever looks at the watermark asks afterwards
-//! whether this node still leads.
+//! Invariant: what another leader appended is never taken for what was appended here. So whoever
+//! looks at the watermark asks afterwards whether this node still leads.
 
 use super::load;
 use crate::partitions::Partition;
@@ -40,7 +40,11 @@ pub(super) struct Shared {
 
 impl Shared {
     pub(super) fn new() -> Self {
-        Self { wake_at: AtomicI64::new(i64::MAX), poke: Arc::default(), outlived: AtomicBool::new(false) }
+        Self {
+            wake_at: AtomicI64::new(i64::MAX),
+            poke: Arc::default(),
+            outlived: AtomicBool::new(false),
+        }
     }
 
     /// A timer is due at `at`; the driver is woken when that is earlier than it knows.
@@ -70,7 +74,8 @@ struct State {
     ready: Ready,
 }
 
-/// Cold → Loading → Loaded; Loading → Cold when it failed, to be tried again by the next request; any → Closed.
+/// Cold → Loading → Loaded; Loading → Cold when it failed, to be tried again by the next request;
+/// any → Closed.
 enum Load {
     Cold,
     Loading(Loading),
@@ -82,8 +87,8 @@ struct Loading {
     since_ms: i64,
     /// Who waits for it, in order of arrival.
     waiting: Vec<Op>,
-    /// What the log has up to this offset. It counts once all of that is visible: the leader before may have acknowledged none of it, and
-    /// an answer that rests on it must not be taken back.
+    /// What the log has up to this offset. It counts once all of that is visible: the leader before
+    /// may have acknowledged none of it, and an answer that rests on it must not be taken back.
     read: Option<(Groups, i64)>,
 }
 
@@ -93,7 +98,8 @@ pub(super) struct Ready {
     rng: Rng,
     now: Now,
     waiting: HashMap<Token, oneshot::Sender<Answered<Reply>>>,
-    /// Appends that are not durable yet, in the order of the log, and among them in their place those that failed.
+    /// Appends that are not durable yet, in the order of the log, and among them in their place
+    /// those that failed.
     appended: VecDeque<Appending>,
     /// When which group wants to be woken; an entry that `armed` does not confirm is old.
     timers: BinaryHeap<Reverse<(i64, Arc<str>)>>,
@@ -163,9 +169,21 @@ pub(super) fn on_nothing(clock: &Arc<dyn Clock>, config: &GroupConfig, op: Op) {
 }
 
 impl Shard {
-    pub(super) fn new(partition: Arc<Partition>, clock: Arc<dyn Clock>, config: GroupConfig, seed: u64) -> Self {
+    pub(super) fn new(
+        partition: Arc<Partition>,
+        clock: Arc<dyn Clock>,
+        config: GroupConfig,
+        seed: u64,
+    ) -> Self {
         let state = Mutex::new(State { load: Load::Cold, ready: Ready::new(config.clone(), seed) });
-        Self { epoch: partition.leader_epoch(), partition, clock, config, codec: Codec::None, state }
+        Self {
+            epoch: partition.leader_epoch(),
+            partition,
+            clock,
+            config,
+            codec: Codec::None,
+            state,
+        }
     }
     /// What it writes is compressed from now on.
     pub(super) fn compressed(self, codec: Codec) -> Self {
@@ -222,15 +240,20 @@ impl Shard {
         }
     }
 
-    /// Reads the partition's log from its start; those who waited run once all of it is visible. Blocks on the disk.
+    /// Reads the partition's log from its start; those who waited run once all of it is visible.
+    /// Blocks on the disk.
     pub(super) fn load(&self, shared: &Shared, bytes_at_once: usize) {
-        let loaded = load::read(&self.partition.log, self.config.clone(), self.now(), bytes_at_once);
+        let loaded =
+            load::read(&self.partition.log, self.config.clone(), self.now(), bytes_at_once);
         let mut state = self.state.lock();
         // Else it was closed meanwhile.
         let Load::Loading(loading) = &mut state.load else { return };
         match loaded {
             Err(why) => {
-                tracing::error!(partition = self.partition.log.partition(), "the groups of an offsets partition cannot be loaded: {why}");
+                tracing::error!(
+                    partition = self.partition.log.partition(),
+                    "the groups of an offsets partition cannot be loaded: {why}"
+                );
                 let waiting = std::mem::take(&mut loading.waiting);
                 state.load = Load::Cold;
                 drop(state);
@@ -281,7 +304,8 @@ impl Shard {
                 break;
             }
             self.append(ready, appends);
-            // Under class page-cache what is written is visible at once; and an append that failed is answered.
+            // Under class page-cache what is written is visible at once; and an append that failed
+            // is answered.
             self.complete(ready);
         }
         for group in std::mem::take(&mut ready.touched) {
@@ -290,20 +314,27 @@ impl Shard {
     }
 
     fn append(&self, ready: &mut Ready, appends: Vec<Append>) {
-        let mut builder = BatchBuilder::new(BuilderOptions { codec: self.codec, ..BuilderOptions::default() });
+        let mut builder =
+            BatchBuilder::new(BuilderOptions { codec: self.codec, ..BuilderOptions::default() });
         let mut built = Ok(());
         for (key, value) in appends.iter().flat_map(|a| &a.records) {
-            built = built.and_then(|()| builder.append(ready.now.wall_ms, Some(key), value.as_deref(), NO_HEADERS).map(drop));
+            built = built.and_then(|()| {
+                builder.append(ready.now.wall_ms, Some(key), value.as_deref(), NO_HEADERS).map(drop)
+            });
         }
-        let result = built.and_then(|()| builder.finish()).map_err(|e| e.code()).and_then(|mut batch| {
-            self.partition.append(&mut batch, Origin::Coordinator, &*self.clock).map_err(|e| {
-                if !self.leads() {
-                    return Code::NOT_COORDINATOR;
-                }
-                tracing::error!(partition = self.partition.log.partition(), "an append to the offsets topic failed: {e}");
-                e.code
-            })
-        });
+        let result =
+            built.and_then(|()| builder.finish()).map_err(|e| e.code()).and_then(|mut batch| {
+                self.partition.append(&mut batch, Origin::Coordinator, &*self.clock).map_err(|e| {
+                    if !self.leads() {
+                        return Code::NOT_COORDINATOR;
+                    }
+                    tracing::error!(
+                        partition = self.partition.log.partition(),
+                        "an append to the offsets topic failed: {e}"
+                    );
+                    e.code
+                })
+            });
         let stored = appends.into_iter().map(|a| (a.group, a.stored)).collect();
         ready.appended.push_back(Appending { last: result.map(|a| a.last_offset), stored });
     }
@@ -314,12 +345,18 @@ impl Shard {
             return;
         }
         let high_watermark = self.partition.log.high_watermark();
-        // Asked after the watermark was read: what it has passed under another leader is not what was appended here.
-        let (high_watermark, failed) =
-            if self.leads() { (high_watermark, self.partition.log.failed().map(|e| e.code())) } else { (i64::MIN, Some(Code::NOT_COORDINATOR)) };
+        // Asked after the watermark was read: what it has passed under another leader is not what
+        // was appended here.
+        let (high_watermark, failed) = if self.leads() {
+            (high_watermark, self.partition.log.failed().map(|e| e.code()))
+        } else {
+            (i64::MIN, Some(Code::NOT_COORDINATOR))
+        };
         while let Some(front) = ready.appended.front() {
             let result = match (front.last, failed) {
-                (Ok(last), _) if last < high_watermark || bugs::on(Bug::CommitBeforeDurable) => Ok(()),
+                (Ok(last), _) if last < high_watermark || bugs::on(Bug::CommitBeforeDurable) => {
+                    Ok(())
+                }
                 (Err(code), _) | (Ok(_), Some(code)) => Err(code),
                 (Ok(_), None) => break,
             };
@@ -331,8 +368,8 @@ impl Shard {
         }
     }
 
-    /// The driver's turn: appends, timers that are due, and with `expire` old offsets. Returns when the next turn is due, in
-    /// monotonic milliseconds.
+    /// The driver's turn: appends, timers that are due, and with `expire` old offsets. Returns when
+    /// the next turn is due, in monotonic milliseconds.
     pub(super) fn drive(&self, shared: &Shared, expire: bool) -> Option<i64> {
         let mut state = self.state.lock();
         self.begin(shared, &mut state);

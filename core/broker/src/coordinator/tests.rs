@@ -1,4 +1,5 @@
-//! The coordinator's own arithmetic; what it does with a log and a node is tested in `tests/groups.rs` over whole nodes.
+//! The coordinator's own arithmetic; what it does with a log and a node is tested in
+//! `tests/groups.rs` over whole nodes.
 
 use super::shard::LOAD_WAIT_MS;
 use super::*;
@@ -8,7 +9,9 @@ use wellhead_base::env::Clock;
 #[test]
 fn groups_live_where_kafka_puts_them() {
     // "test".hashCode() is 3556498, "a" 97, "polygenelubricants" the least integer there is.
-    for (group, want) in [("test", 3_556_498 % 50), ("a", 97 % 50), ("", 0), ("polygenelubricants", 0)] {
+    for (group, want) in
+        [("test", 3_556_498 % 50), ("a", 97 % 50), ("", 0), ("polygenelubricants", 0)]
+    {
         assert_eq!(partition_of(group, 50), want, "{group}");
     }
     // A surrogate pair is two units: "😀" is 0xD83D * 31 + 0xDE00.
@@ -16,7 +19,8 @@ fn groups_live_where_kafka_puts_them() {
     assert_eq!(partition_of("x", 0), 0);
 }
 
-/// A driver that woke itself once spun: it held the log's lock so often that nothing became durable until a session ran out.
+/// A driver that woke itself once spun: it held the log's lock so often that nothing became durable
+/// until a session ran out.
 #[test]
 fn the_driver_sleeps_while_timers_are_far_away() {
     use bytes::Bytes;
@@ -33,26 +37,56 @@ fn the_driver_sleeps_while_timers_are_far_away() {
             group_id: "g".into(),
             session_timeout_ms: 10_000,
             protocol_type: "consumer".into(),
-            protocols: vec![JoinGroupRequestProtocol { name: "range".into(), metadata: Bytes::new() }],
+            protocols: vec![JoinGroupRequestProtocol {
+                name: "range".into(),
+                metadata: Bytes::new(),
+            }],
             ..JoinGroupRequest::default()
         };
         let joined = coordinator.ask("g", true, move |groups, now, token, rng, fx| {
-            groups.join(now, &Joining { token, request: &request, version: 3, client: &Client::default(), company: false }, rng, fx);
+            groups.join(
+                now,
+                &Joining {
+                    token,
+                    request: &request,
+                    version: 3,
+                    client: &Client::default(),
+                    company: false,
+                },
+                rng,
+                fx,
+            );
         });
         let Ok(Reply::Join(joined)) = joined.await else { panic!("not joined") };
-        let request = SyncGroupRequest { group_id: "g".into(), generation_id: 1, member_id: joined.member_id.clone(), ..SyncGroupRequest::default() };
-        let synced = coordinator.ask("g", false, move |groups, now, token, _, fx| groups.sync(now, token, &request, fx));
+        let request = SyncGroupRequest {
+            group_id: "g".into(),
+            generation_id: 1,
+            member_id: joined.member_id.clone(),
+            ..SyncGroupRequest::default()
+        };
+        let synced = coordinator.ask("g", false, move |groups, now, token, _, fx| {
+            groups.sync(now, token, &request, fx);
+        });
         assert!(matches!(synced.await, Ok(Reply::Sync(r)) if r.error_code == 0));
         for _ in 0..1000 {
-            let beat = HeartbeatRequest { group_id: "g".into(), generation_id: 1, member_id: joined.member_id.clone(), group_instance_id: None };
-            assert_eq!(coordinator.read("g", move |groups, now| groups.heartbeat(now, &beat)).await, Ok(Code::NO_ERROR));
+            let beat = HeartbeatRequest {
+                group_id: "g".into(),
+                generation_id: 1,
+                member_id: joined.member_id.clone(),
+                group_instance_id: None,
+            };
+            assert_eq!(
+                coordinator.read("g", move |groups, now| groups.heartbeat(now, &beat)).await,
+                Ok(Code::NO_ERROR)
+            );
         }
     });
     let turns = coordinator.inner.turns.load(Ordering::Relaxed);
     assert!(turns < 50, "{turns} turns");
 }
 
-/// A shard over a log of its own, with a clock moved by hand and nobody to make appends durable but the test.
+/// A shard over a log of its own, with a clock moved by hand and nobody to make appends durable but
+/// the test.
 struct Bench {
     _dir: tempfile::TempDir,
     logs: wellhead_log::LogDir,
@@ -69,12 +103,15 @@ impl Bench {
         let clock = Arc::new(wellhead_base::env::ManualClock::at(1_000_000));
         let options = LogDirOptions { commit: CommitMode::Manual, ..LogDirOptions::default() };
         let logs = LogDir::open(dir.path(), real_disk(), clock.clone(), options).unwrap();
-        let log = logs.partition(OFFSETS_TOPIC, 0, wellhead_base::TopicId([7; 16]), LogConfig::default()).unwrap();
+        let log = logs
+            .partition(OFFSETS_TOPIC, 0, wellhead_base::TopicId([7; 16]), LogConfig::default())
+            .unwrap();
         let partition = Arc::new(crate::partitions::Partition::new(log, 0));
         let shard = Shard::new(partition.clone(), clock.clone(), GroupConfig::default(), 1);
         Self { _dir: dir, logs, clock, shared: Shared::new(), partition, shard }
     }
-    /// This node, 1, and node 2 have the partition from now on, and `leader` leads it in this epoch.
+    /// This node, 1, and node 2 have the partition from now on, and `leader` leads it in this
+    /// epoch.
     fn led_by(&self, leader: i32, epoch: i32) {
         let both = vec![1, 2];
         let role = wellhead_state::image::Role {
@@ -93,14 +130,22 @@ impl Bench {
     fn elected(&mut self, epoch: i32) {
         self.led_by(1, epoch);
         self.shard.close();
-        self.shard = Shard::new(self.partition.clone(), self.clock.clone(), GroupConfig::default(), 1);
+        self.shard =
+            Shard::new(self.partition.clone(), self.clock.clone(), GroupConfig::default(), 1);
         assert!(self.shard.begin_load(&self.shared));
         self.shard.load(&self.shared, 1 << 20);
     }
     /// Node 2 has all that is here.
     fn followed(&self, leader_epoch: i32, last_epoch: i32) {
         let offset = self.partition.log.offsets().unwrap().log_end;
-        let fetch = wellhead_state::replica::Fetch { from: 2, broker_epoch: 1, leader_epoch, offset, last_epoch, log_start: 0 };
+        let fetch = wellhead_state::replica::Fetch {
+            from: 2,
+            broker_epoch: 1,
+            leader_epoch,
+            offset,
+            last_epoch,
+            log_start: 0,
+        };
         self.partition.fetched(self.clock.mono_ms(), &fetch).unwrap();
     }
     fn ask(&self) -> oneshot::Receiver<Answered<()>> {
@@ -117,8 +162,23 @@ impl Bench {
             ready.wait_for(token, sender);
             ready.with_groups(|groups, now, _, fx| {
                 let topic_id = wellhead_base::TopicId::ZERO;
-                let offsets = vec![NewOffset { topic: "t".into(), topic_id, partition: 0, offset, leader_epoch: -1, metadata: None }];
-                let commit = OffsetCommit { group: "g", generation: -1, member_id: "", instance_id: None, retention_ms: -1, version: 9, offsets };
+                let offsets = vec![NewOffset {
+                    topic: "t".into(),
+                    topic_id,
+                    partition: 0,
+                    offset,
+                    leader_epoch: -1,
+                    metadata: None,
+                }];
+                let commit = OffsetCommit {
+                    group: "g",
+                    generation: -1,
+                    member_id: "",
+                    instance_id: None,
+                    retention_ms: -1,
+                    version: 9,
+                    offsets,
+                };
                 groups.commit(now, token, &commit, fx);
             });
         });
@@ -128,7 +188,10 @@ impl Bench {
     fn committed(&self) -> Option<i64> {
         let (sender, mut receiver) = oneshot::channel();
         let id = wellhead_base::TopicId::ZERO;
-        self.shard.submit(&self.shared, read_op(sender, move |groups, _| groups.fetch("g", "t", id, 0).map(|c| c.offset)));
+        self.shard.submit(
+            &self.shared,
+            read_op(sender, move |groups, _| groups.fetch("g", "t", id, 0).map(|c| c.offset)),
+        );
         receiver.try_recv().unwrap().unwrap()
     }
 }
@@ -175,7 +238,10 @@ fn a_commit_is_seen_and_acknowledged_when_it_is_durable_and_after_closing_nothin
     assert!(first.try_recv().is_err() && b.committed().is_none() && !b.shard.is_idle(&b.shared));
     b.logs.commit_now().unwrap();
     assert!(b.shard.is_idle(&b.shared));
-    assert_eq!((first.try_recv(), b.committed()), (Ok(Ok(Reply::Commit(vec![Code::NO_ERROR]))), Some(10)));
+    assert_eq!(
+        (first.try_recv(), b.committed()),
+        (Ok(Ok(Reply::Commit(vec![Code::NO_ERROR]))), Some(10))
+    );
     // The directory is gone under it: the commit fails and what was committed stays.
     b.logs.close().unwrap();
     let mut late = b.commit(2, 11);

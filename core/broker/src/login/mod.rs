@@ -1,5 +1,6 @@
-//! How a user logs in: what he says, and who he is in the end. Owns: where users are looked up. Does not own: where a login stands between
-//! two requests (`security::logins`), Kafka's requests around the words (`api::sasl`), the mechanisms themselves (`auth`).
+//! How a user logs in: what he says, and who he is in the end. Owns: where users are looked up.
+//! Does not own: where a login stands between two requests (`security::logins`), Kafka's requests
+//! around the words (`api::sasl`), the mechanisms themselves (`auth`).
 //!
 //! It stands above the node, since it asks the metadata for users and the cluster for its secret.
 //!
@@ -42,12 +43,18 @@ pub(crate) enum Heard {
 /// Counts a failed login, and waits before it is answered.
 pub(crate) async fn failed(node: &Node, from: Option<IpAddr>) {
     node.meters.logins_failed.fetch_add(1, Ordering::Relaxed);
-    let first = Duration::from_millis(node.config.int("connection.failed.authentication.delay.ms").max(0) as u64);
+    let first = Duration::from_millis(
+        node.config.int("connection.failed.authentication.delay.ms").max(0) as u64,
+    );
     tokio::time::sleep(node.logins.delay(from, first, node.clock.mono_ms())).await;
 }
 
 /// Who logs in by HTTP. None: he is to be refused. `words` are None where they cannot be read.
-pub(crate) async fn by_basic(node: &Arc<Node>, from: Option<IpAddr>, words: Option<plain::Words>) -> Option<Principal> {
+pub(crate) async fn by_basic(
+    node: &Arc<Node>,
+    from: Option<IpAddr>,
+    words: Option<plain::Words>,
+) -> Option<Principal> {
     let door = node.config.doors.iter().find(|d| d.sasl)?;
     let heard = match words {
         Some(words) => by_password(node, door, words).await,
@@ -72,7 +79,10 @@ fn out(mechanism: &str, why: impl Into<String>) -> Heard {
     // Kafka's words.
     let told = match mechanism {
         "PLAIN" => "Authentication failed: Invalid username or password".to_owned(),
-        _ => format!("Authentication failed during authentication due to invalid credentials with SASL mechanism {mechanism}"),
+        _ => format!(
+            "Authentication failed during authentication due to invalid credentials with SASL \
+             mechanism {mechanism}"
+        ),
     };
     Heard::Out { told, why: why.into() }
 }
@@ -118,8 +128,17 @@ async fn owners(node: &Arc<Node>, m: Mechanism) -> Credential {
     let secret = secret(node).await;
     match Me::of(node).await {
         Ok(Some(me)) => {
-            let made = move || Credential::of(m, &owner::password(&me.secret), &secret[..20], scram::ITERATIONS_MIN);
-            node.spawn_blocking(made).await.unwrap_or_else(|_| Credential::of_nobody(m, OWNER, &secret))
+            let made = move || {
+                Credential::of(
+                    m,
+                    &owner::password(&me.secret),
+                    &secret[..20],
+                    scram::ITERATIONS_MIN,
+                )
+            };
+            node.spawn_blocking(made)
+                .await
+                .unwrap_or_else(|_| Credential::of_nobody(m, OWNER, &secret))
         }
         _ => Credential::of_nobody(m, OWNER, &secret),
     }
@@ -130,7 +149,13 @@ fn called(user: &str) -> Principal {
     if user == OWNER { operator() } else { Principal::user(user) }
 }
 
-async fn scram_first(node: &Arc<Node>, peer: &Peer, m: Mechanism, raw: bool, words: &[u8]) -> Heard {
+async fn scram_first(
+    node: &Arc<Node>,
+    peer: &Peer,
+    m: Mechanism,
+    raw: bool,
+    words: &[u8],
+) -> Heard {
     let first = match scram::First::read(words) {
         Ok(first) => first,
         Err(why) => return out(m.name(), why),
@@ -162,12 +187,18 @@ fn scram_last(node: &Node, server: &scram::Server, words: &[u8]) -> Heard {
             Some((who, good_ms)) => Heard::In { say, who, good_ms: Some(good_ms) },
             None => out(name, "the delegation token has ended"),
         },
-        Err(why) if server.by_token() => {
-            out(name, format!("delegation token {}: {why}: it has ended, or delegation.token.secret.key is another", shown(server.user())))
-        }
+        Err(why) if server.by_token() => out(
+            name,
+            format!(
+                "delegation token {}: {why}: it has ended, or delegation.token.secret.key is \
+                 another",
+                shown(server.user())
+            ),
+        ),
         Ok(say) => Heard::In { say, who: called(server.user()), good_ms: None },
         Err(why) => {
-            let known = node.metadata.image().credential(server.mechanism(), server.user()).is_some();
+            let known =
+                node.metadata.image().credential(server.mechanism(), server.user()).is_some();
             let why = if known { why } else { "there is no such user, or not with this mechanism" };
             out(name, format!("user {}: {why}", shown(server.user())))
         }
@@ -183,19 +214,29 @@ async fn by_password(node: &Arc<Node>, door: &Door, words: plain::Words) -> Hear
         }
         return out("PLAIN", "the password of the directory's owner is wrong");
     }
-    let named = door.plain_users.get(&words.user).is_some_and(|p| same(p.0.as_bytes(), words.password.0.as_bytes()));
+    let named = door
+        .plain_users
+        .get(&words.user)
+        .is_some_and(|p| same(p.0.as_bytes(), words.password.0.as_bytes()));
     let kept = {
         let image = node.metadata.image();
-        Mechanism::ALL.into_iter().rev().find_map(|m| Some((m, image.credential(m, &words.user)?.clone())))
+        Mechanism::ALL
+            .into_iter()
+            .rev()
+            .find_map(|m| Some((m, image.credential(m, &words.user)?.clone())))
     };
     let known = kept.is_some() || door.plain_users.contains_key(&words.user);
     // Whoever does not exist takes as long.
     let (m, credential) = match kept {
         Some(kept) => kept,
-        None => (Mechanism::Sha512, Credential::of_nobody(Mechanism::Sha512, &words.user, &secret(node).await)),
+        None => (
+            Mechanism::Sha512,
+            Credential::of_nobody(Mechanism::Sha512, &words.user, &secret(node).await),
+        ),
     };
     let password = words.password.clone();
-    let right = node.spawn_blocking(move || credential.is_of(m, &password.0)).await.unwrap_or(false);
+    let right =
+        node.spawn_blocking(move || credential.is_of(m, &password.0)).await.unwrap_or(false);
     if named || right {
         return Heard::In { say: Vec::new(), who: called(&words.user), good_ms: None };
     }
@@ -211,7 +252,11 @@ fn by_token(node: &Node, door: &Door, peer: &Peer, words: &[u8]) -> Heard {
         (Some(b), Ok(token)) => b.check(&token, now_s),
     };
     match checked {
-        Ok(b) => Heard::In { say: Vec::new(), who: Principal::user(&b.subject), good_ms: Some((b.expires_s - now_s).max(0) * 1000) },
+        Ok(b) => Heard::In {
+            say: Vec::new(),
+            who: Principal::user(&b.subject),
+            good_ms: Some((b.expires_s - now_s).max(0) * 1000),
+        },
         Err(why) => {
             node.logins.go_on(peer, Turn::Refused(why));
             Heard::Say(bearer::REFUSED.to_vec())

@@ -1,5 +1,6 @@
-//! Who asks by HTTP, and the certificate that he is shown: users log in there with the passwords that
-//! they have for Kafka's protocol, by HTTP's Basic. Does not own: what is answered (`registry`, `admin`).
+//! Who asks by HTTP, and the certificate that he is shown: users log in there with the passwords
+//! that they have for Kafka's protocol, by HTTP's Basic. Does not own: what is answered
+//! (`registry`, `admin`).
 
 use crate::listeners::Listener;
 use crate::node::Node;
@@ -22,19 +23,30 @@ impl Node {
     /// That of the first listener with TLS; None where this one speaks plain HTTP.
     pub(crate) fn certificate_of(self: &Arc<Self>, listener: &Listener) -> Option<Shown> {
         let node = self.clone();
-        listener.protocol.tls.then(|| -> Shown { Box::new(move || node.config.doors.iter().find_map(Door::tls)) })
+        listener
+            .protocol
+            .tls
+            .then(|| -> Shown { Box::new(move || node.config.doors.iter().find_map(Door::tls)) })
     }
 }
 
 /// What he may do with topics, or what to tell him. Whoever says nothing is told how to say it, and
 /// has not failed.
-pub(crate) async fn let_in<B>(node: &Arc<Node>, request: &Request<B>, guarded: bool) -> Result<Rights, &'static str> {
+pub(crate) async fn let_in<B>(
+    node: &Arc<Node>,
+    request: &Request<B>,
+    guarded: bool,
+) -> Result<Rights, &'static str> {
     if !guarded {
         return Ok(Rights::all());
     }
-    let said = request.headers().get(AUTHORIZATION).ok_or("log in with a user of this node, by HTTP's Basic authentication")?;
+    let said = request
+        .headers()
+        .get(AUTHORIZATION)
+        .ok_or("log in with a user of this node, by HTTP's Basic authentication")?;
     let from: Option<IpAddr> = request.extensions().get::<SocketAddr>().map(SocketAddr::ip);
     let words = said.to_str().ok().and_then(basic::read);
-    let who = super::by_basic(node, from, words).await.ok_or("the name or the password is wrong")?;
+    let who =
+        super::by_basic(node, from, words).await.ok_or("the name or the password is wrong")?;
     Ok(node.config.authorizer.rights_of(&node.metadata, who, from, NEEDS))
 }

@@ -20,8 +20,15 @@ impl Elsewhere {
         matches!(code, Code::NOT_LEADER_FOR_PARTITION | Code::FENCED_LEADER_EPOCH)
     }
 
-    /// None while nobody leads it, as far as this node knows. The topic goes by its name where the id is zero.
-    pub(crate) fn of(image: &Image, peer: &Peer, name: &str, id: TopicId, partition: i32) -> Option<Elsewhere> {
+    /// None while nobody leads it, as far as this node knows. The topic goes by its name where the
+    /// id is zero.
+    pub(crate) fn of(
+        image: &Image,
+        peer: &Peer,
+        name: &str,
+        id: TopicId,
+        partition: i32,
+    ) -> Option<Elsewhere> {
         let topic = if id.is_zero() { image.topic(name) } else { image.topic_by_id(id) }?;
         let state = topic.partitions.get(usize::try_from(partition).ok()?)?;
         let broker = image.node(state.leader)?;

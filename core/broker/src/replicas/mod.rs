@@ -1,6 +1,6 @@
 //! One partition as one of several replicas: `state::replica`'s machines over the real log. Owns:
-//! what the machine is told of the log, what the log is told of the watermark. Does not own: who leads
-//! (`cluster`), the requests between leader and follower (`replication`, `api::fetch`).
+//! what the machine is told of the log, what the log is told of the watermark. Does not own: who
+//! leads (`cluster`), the requests between leader and follower (`replication`, `api::fetch`).
 //!
 //! These are methods of `partitions::Partition`, which keeps the machine in its `Seat`.
 //!
@@ -53,8 +53,9 @@ pub struct Told<'a> {
 }
 
 impl Partition {
-    /// Takes on what the metadata log says now. A partition that was never told is alone: it leads. Of one with several replicas it loads
-    /// the log, which after an unclean stop may take long ([`Partition::recover`]). What is older than what was assigned is ignored.
+    /// Takes on what the metadata log says now. A partition that was never told is alone: it leads.
+    /// Of one with several replicas it loads the log, which after an unclean stop may take long
+    /// ([`Partition::recover`]). What is older than what was assigned is ignored.
     pub fn assign(&self, now_ms: i64, me: i32, role: Role) {
         if role.replicas == [me] && role.leader == me {
             return self.assign_alone(&role);
@@ -63,7 +64,8 @@ impl Partition {
         let _ = self.log.load();
         // Who holds no replica follows nobody.
         let role = if role.replicas.contains(&me) { role } else { Role { leader: -1, ..role } };
-        let (epoch, leads, enough) = (role.leader_epoch, role.leader == me, role.isr.len() >= role.min_isr);
+        let (epoch, leads, enough) =
+            (role.leader_epoch, role.leader == me, role.isr.len() >= role.min_isr);
         let seat = &*self.seat;
         {
             let mut state = seat.state.lock();
@@ -72,19 +74,26 @@ impl Partition {
             }
             let before = seat.standing();
             if !leads || !before.leads() || before.leader_epoch() != epoch {
-                // First of all: who waits for an earlier leadership must not take for its own what the log becomes now.
+                // First of all: who waits for an earlier leadership must not take for its own what
+                // the log becomes now.
                 seat.stand(Standing::new(epoch, false, false));
             }
             if !seat.replicated.swap(true, Ordering::AcqRel) {
                 // It was alone until now, or this is a new life of the process.
-                let known = if state.partition_epoch >= 0 { self.log.high_watermark() } else { self.log.noted_watermark() };
+                let known = if state.partition_epoch >= 0 {
+                    self.log.high_watermark()
+                } else {
+                    self.log.noted_watermark()
+                };
                 state.replica = Replica::Idle { watermark: known.min(ends(&self.log).appended) };
             }
             state.partition_epoch = role.partition_epoch;
             // Before the log is measured: what the leader before appends from now on is refused.
             let fenced = self.log.fence(epoch);
             let begins = state.replica.assign(now_ms, me, role, ends(&self.log));
-            if let Err(e) = fenced.and_then(|()| if begins { self.log.begin_epoch(epoch) } else { Ok(()) }) {
+            if let Err(e) =
+                fenced.and_then(|()| if begins { self.log.begin_epoch(epoch) } else { Ok(()) })
+            {
                 self.log.report(&e);
             }
             show(&self.log, state.replica.watermark());
@@ -131,13 +140,17 @@ impl Partition {
 
     /// A follower asks; see `state::replica::Leader::fetch`.
     pub fn fetched(&self, now_ms: i64, fetch: &Fetch) -> Result<Fetched, Code> {
-        // Before the machine is locked, since appends hold the log for longer. What is true of an epoch's end now is true of this leader's
-        // log later, but for its own epoch, which only grows.
+        // Before the machine is locked, since appends hold the log for longer. What is true of an
+        // epoch's end now is true of this leader's log later, but for its own epoch, which only
+        // grows.
         //
-        // A log that cannot be asked, as one that is being deleted, says so: a follower would else cut all that it has.
+        // A log that cannot be asked, as one that is being deleted, says so: a follower would else
+        // cut all that it has.
         let unusable = |e: LogError| e.code();
         let written = match self.log.ends() {
-            Err(_) if bugs::on(Bug::GoneLogAnswers) => return Ok(Fetched::Diverges(EpochEnd { epoch: fetch.last_epoch, end: 0 })),
+            Err(_) if bugs::on(Bug::GoneLogAnswers) => {
+                return Ok(Fetched::Diverges(EpochEnd { epoch: fetch.last_epoch, end: 0 }));
+            }
             ends => ends.map_err(unusable)?,
         };
         let mut ours = end_of(&self.log, fetch.last_epoch).map_err(unusable)?;
@@ -146,7 +159,9 @@ impl Partition {
             ours = EpochEnd { epoch: fetch.last_epoch, end: self.log.log_start_offset() };
         }
         let mut state = self.seat.state.lock();
-        let Replica::Leader(leader) = &mut state.replica else { return Err(Code::NOT_LEADER_FOR_PARTITION) };
+        let Replica::Leader(leader) = &mut state.replica else {
+            return Err(Code::NOT_LEADER_FOR_PARTITION);
+        };
         // The follower may know of an append before its hook has run.
         leader.wrote(Ends { appended: written.appended, durable: written.durable });
         let answer = leader.fetch(now_ms, fetch, |_| ours)?;
@@ -174,7 +189,8 @@ impl Partition {
             leader.answered(now_ms, partition_epoch, answer);
         }
     }
-    /// The end of what readers may see. OFFSET_NOT_AVAILABLE while an earlier leader may have shown more.
+    /// The end of what readers may see. OFFSET_NOT_AVAILABLE while an earlier leader may have shown
+    /// more.
     pub fn latest(&self) -> Result<i64, Code> {
         if self.seat.replicated.load(Ordering::Acquire)
             && let Replica::Leader(leader) = &self.seat.state.lock().replica
@@ -186,8 +202,8 @@ impl Partition {
 
     // ---- as a follower ----
 
-    /// What to ask next; None while it follows nobody, or what it has is not synced yet (`waiters` are
-    /// woken when it is).
+    /// What to ask next; None while it follows nobody, or what it has is not synced yet (`waiters`
+    /// are woken when it is).
     pub fn ask(&self) -> Option<Ask> {
         // While an answer is being taken in, which wakes the waiters at its end.
         let _one = self.seat.following.try_lock()?;
@@ -205,12 +221,20 @@ impl Partition {
             self.log.raise_start(told_start).ok()?;
             offsets = self.log.offsets().ok()?;
         }
-        let last_epoch = if offset > offsets.log_start { self.log.epoch_of(offset - 1) } else { -1 };
-        Some(Ask { leader, leader_epoch, offset, last_epoch, log_start: offsets.log_start, high_watermark })
+        let last_epoch =
+            if offset > offsets.log_start { self.log.epoch_of(offset - 1) } else { -1 };
+        Some(Ask {
+            leader,
+            leader_epoch,
+            offset,
+            last_epoch,
+            log_start: offsets.log_start,
+            high_watermark,
+        })
     }
 
-    /// Takes the leader's answer: cuts the log, or appends and takes on the watermark. An answer of another leader than the one that is
-    /// followed now changes nothing.
+    /// Takes the leader's answer: cuts the log, or appends and takes on the watermark. An answer of
+    /// another leader than the one that is followed now changes nothing.
     pub fn told(&self, _now_ms: i64, told: Told<'_>) -> Result<(), AppendError> {
         let one = self.seat.following.lock();
         let taken = self.take(told);
@@ -224,7 +248,12 @@ impl Partition {
         let offsets = self.log.offsets()?;
         let ours = end_of(&self.log, told.diverges.map_or(-1, |theirs| theirs.epoch))?;
         let step = match &mut self.seat.state.lock().replica {
-            Replica::Follower(f) => f.answered(epoch, told.diverges.map_or(Fetched::Matches, Fetched::Diverges), ends(&self.log), |_| ours),
+            Replica::Follower(f) => f.answered(
+                epoch,
+                told.diverges.map_or(Fetched::Matches, Fetched::Diverges),
+                ends(&self.log),
+                |_| ours,
+            ),
             _ => Step::Ignore,
         };
         match step {

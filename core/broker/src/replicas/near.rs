@@ -1,4 +1,5 @@
-//! Readers of a replica that is nearer to them than the leader (KIP-392): which one the leader names, and up to where a follower serves.
+//! Readers of a replica that is nearer to them than the leader (KIP-392): which one the leader
+//! names, and up to where a follower serves.
 
 use super::Partition;
 use wellhead_base::{Code, TopicId};
@@ -6,8 +7,9 @@ use wellhead_state::image::Image;
 use wellhead_state::replica::Replica;
 
 impl Partition {
-    /// Up to where this follower may show records: the watermark that it knows, which the leader's may be beyond. OFFSET_NOT_AVAILABLE until its
-    /// leader has compared the logs, and NOT_LEADER_OR_FOLLOWER where it follows nobody.
+    /// Up to where this follower may show records: the watermark that it knows, which the leader's
+    /// may be beyond. OFFSET_NOT_AVAILABLE until its leader has compared the logs, and
+    /// NOT_LEADER_OR_FOLLOWER where it follows nobody.
     pub fn readable(&self) -> Result<i64, Code> {
         match &self.seat.state.lock().replica {
             Replica::Follower(f) => f.readable().ok_or(Code::OFFSET_NOT_AVAILABLE),
@@ -22,12 +24,19 @@ impl Partition {
         }
     }
 
-    /// The replica in the reader's rack that it is to go on with; None: it stays with this node, which leads the partition. The topic goes by
-    /// its name where the id is zero.
-    pub(crate) fn nearer(&self, image: &Image, (name, id, number): (&str, TopicId, i32), rack: &str, offset: i64) -> Option<i32> {
+    /// The replica in the reader's rack that it is to go on with; None: it stays with this node,
+    /// which leads the partition. The topic goes by its name where the id is zero.
+    pub(crate) fn nearer(
+        &self,
+        image: &Image,
+        (name, id, number): (&str, TopicId, i32),
+        rack: &str,
+        offset: i64,
+    ) -> Option<i32> {
         let topic = if id.is_zero() { image.topic(name) } else { image.topic_by_id(id) }?;
         let state = topic.partitions.get(usize::try_from(number).ok()?)?;
-        let near = |b: &i32| image.node(*b).is_some_and(|n| n.active() && n.rack.as_deref() == Some(rack));
+        let near =
+            |b: &i32| image.node(*b).is_some_and(|n| n.active() && n.rack.as_deref() == Some(rack));
         if near(&state.leader) {
             return None;
         }

@@ -1,8 +1,8 @@
-//! Which partitions have something to say to a follower's session. A node fetches thousands of partitions in one session, and an append to
-//! one of them must not cost a look at all.
+//! Which partitions have something to say to a follower's session. A node fetches thousands of
+//! partitions in one session, and an append to one of them must not cost a look at all.
 //!
-//! Owns: who is told of a partition's appends and watermarks, and what each session has not looked at since. Does not own: sessions
-//! (`sessions`), what is said (`api::fetch`).
+//! Owns: who is told of a partition's appends and watermarks, and what each session has not looked
+//! at since. Does not own: sessions (`sessions`), what is said (`api::fetch`).
 
 use crate::waiters::Waiters;
 use parking_lot::Mutex;
@@ -47,7 +47,9 @@ impl Followers {
     }
     /// Records came, or a new watermark, or another leader.
     pub fn wake(&self) {
-        self.sessions.lock().retain(|(news, place)| news.upgrade().inspect(|n| n.add(*place)).is_some());
+        self.sessions
+            .lock()
+            .retain(|(news, place)| news.upgrade().inspect(|n| n.add(*place)).is_some());
     }
 }
 

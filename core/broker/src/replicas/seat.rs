@@ -1,7 +1,9 @@
-//! What a partition's requests, its fetcher and its log's hook share: the machine, and in one word what each request must know.
+//! What a partition's requests, its fetcher and its log's hook share: the machine, and in one word
+//! what each request must know.
 //!
-//! Locks: the machine's is held for moments and never over a write or a cut, since the hook that takes it runs on the thread which makes
-//! everybody's records durable. `following` is held over those, and the hook does not take it.
+//! Locks: the machine's is held for moments and never over a write or a cut, since the hook that
+//! takes it runs on the thread which makes everybody's records durable. `following` is held over
+//! those, and the hook does not take it.
 
 use super::news::Followers;
 use crate::waiters::Waiters;
@@ -56,7 +58,8 @@ pub struct Seat {
     pub(super) state: Mutex<State>,
     /// Held while the leader's answer changes the log.
     pub(super) following: Mutex<()>,
-    /// Those who wait for what is visible, or for the end of a leadership; a follower's fetcher, too.
+    /// Those who wait for what is visible, or for the end of a leadership; a follower's fetcher,
+    /// too.
     pub(super) visible: Arc<Waiters>,
     /// Followers that wait for records or a watermark.
     pub(super) followers: Arc<Followers>,
@@ -67,7 +70,11 @@ impl Seat {
         Seat {
             standing: AtomicI64::new(Standing::alone(epoch).0),
             replicated: AtomicBool::new(false),
-            state: Mutex::new(State { replica: Replica::Idle { watermark: 0 }, partition_epoch: -1, told_start: (-1, 0) }),
+            state: Mutex::new(State {
+                replica: Replica::Idle { watermark: 0 },
+                partition_epoch: -1,
+                told_start: (-1, 0),
+            }),
             following: Mutex::new(()),
             visible,
             followers,
@@ -113,7 +120,8 @@ impl Seat {
     }
 }
 
-/// How far the log is; nowhere while it cannot be used, which it says itself to whoever asks it for records.
+/// How far the log is; nowhere while it cannot be used, which it says itself to whoever asks it for
+/// records.
 pub(super) fn ends(log: &PartitionLog) -> Ends {
     log.ends().map_or(Ends::default(), |e| Ends { appended: e.appended, durable: e.durable })
 }

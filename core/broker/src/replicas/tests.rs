@@ -1,5 +1,5 @@
-//! Partitions of several brokers in one process, over logs on a real disk: one leads, the others follow, and the test is the network
-//! and the controller.
+//! Partitions of several brokers in one process, over logs on a real disk: one leads, the others
+//! follow, and the test is the network and the controller.
 
 use super::*;
 use std::sync::Arc;
@@ -19,14 +19,16 @@ struct Broker {
 
 impl Broker {
     fn new(id: i32, clock: &Arc<ManualClock>) -> Broker {
-        let mut broker = Broker { id, dir: tempfile::tempdir().unwrap(), clock: clock.clone(), open: None };
+        let mut broker =
+            Broker { id, dir: tempfile::tempdir().unwrap(), clock: clock.clone(), open: None };
         broker.start();
         broker
     }
     fn start(&mut self) {
         let options = LogDirOptions { commit: CommitMode::Manual, ..LogDirOptions::default() };
         let logs = LogDir::open(self.dir.path(), real_disk(), self.clock.clone(), options).unwrap();
-        let config = LogConfig { segment_bytes: 2_000, index_interval_bytes: 100, ..LogConfig::default() };
+        let config =
+            LogConfig { segment_bytes: 2_000, index_interval_bytes: 100, ..LogConfig::default() };
         let log = logs.partition("t", 0, TopicId([7; 16]), config).unwrap();
         self.open = Some((logs, Partition::new(log, 0)));
     }
@@ -59,7 +61,11 @@ impl Broker {
                 let b = b.unwrap();
                 for r in b.records(&mut Vec::new(), 1 << 20).unwrap() {
                     let r = r.unwrap();
-                    out.push((r.offset, b.leader_epoch(), String::from_utf8(r.value.unwrap().to_vec()).unwrap()));
+                    out.push((
+                        r.offset,
+                        b.leader_epoch(),
+                        String::from_utf8(r.value.unwrap().to_vec()).unwrap(),
+                    ));
                 }
                 next = b.last_offset() + 1;
             }
@@ -79,8 +85,16 @@ impl Cluster {
         let clock = Arc::new(ManualClock::at(1_000_000));
         let brokers = (1..=3).map(|id| Broker::new(id, &clock)).collect();
         let able = (1..=3).map(|id| (id, i64::from(id))).collect();
-        let role =
-            Role { leader: 1, leader_epoch: 1, partition_epoch: 1, replicas: vec![1, 2, 3], isr: isr.to_vec(), min_isr: 2, able, ..Role::default() };
+        let role = Role {
+            leader: 1,
+            leader_epoch: 1,
+            partition_epoch: 1,
+            replicas: vec![1, 2, 3],
+            isr: isr.to_vec(),
+            min_isr: 2,
+            able,
+            ..Role::default()
+        };
         let cluster = Cluster { clock, brokers, role };
         cluster.tell();
         cluster
@@ -113,8 +127,16 @@ impl Cluster {
         let follower = self.broker(id).p();
         let Some(ask) = follower.ask() else { return false };
         let leader = self.broker(ask.leader).p();
-        let (leader_epoch, offset, last_epoch, log_start) = (ask.leader_epoch, ask.offset, ask.last_epoch, ask.log_start);
-        let fetch = Fetch { from: id, broker_epoch: i64::from(id), leader_epoch, offset, last_epoch, log_start };
+        let (leader_epoch, offset, last_epoch, log_start) =
+            (ask.leader_epoch, ask.offset, ask.last_epoch, ask.log_start);
+        let fetch = Fetch {
+            from: id,
+            broker_epoch: i64::from(id),
+            leader_epoch,
+            offset,
+            last_epoch,
+            log_start,
+        };
         let answer = leader.fetched(self.now(), &fetch).unwrap_or_else(|e| panic!("{ask:?}: {e}"));
         let offsets = leader.log.offsets().unwrap();
         let (mut records, diverges) = match answer {
@@ -125,8 +147,14 @@ impl Cluster {
                 (read.map_or(Vec::new(), |s| s.to_bytes().unwrap().to_vec()), None)
             }
         };
-        let (leader_epoch, high_watermark, log_start) = (ask.leader_epoch, offsets.high_watermark, offsets.log_start);
-        follower.told(self.now(), Told { leader_epoch, diverges, high_watermark, log_start, records: &mut records }).unwrap();
+        let (leader_epoch, high_watermark, log_start) =
+            (ask.leader_epoch, offsets.high_watermark, offsets.log_start);
+        follower
+            .told(
+                self.now(),
+                Told { leader_epoch, diverges, high_watermark, log_start, records: &mut records },
+            )
+            .unwrap();
         true
     }
     /// Everybody syncs and fetches until all have everything.
@@ -143,7 +171,10 @@ impl Cluster {
     /// The leader asks for the ISR that it wants, and gets it.
     fn grow(&mut self) {
         if let Some(p) = self.leader().p().propose(self.now(), LAG_MS) {
-            assert_eq!((p.leader_epoch, p.partition_epoch), (self.role.leader_epoch, self.role.partition_epoch));
+            assert_eq!(
+                (p.leader_epoch, p.partition_epoch),
+                (self.role.leader_epoch, self.role.partition_epoch)
+            );
             self.change(|r| r.isr = p.isr.iter().map(|m| m.0).collect());
         }
     }
@@ -155,7 +186,10 @@ fn a_record_is_acknowledged_when_the_isr_has_synced_it() {
     let a = c.leader().produce("a").unwrap();
     let acknowledged = || c.leader().p().acknowledged(a.last_offset, a.leader_epoch);
     assert_eq!(c.broker(2).produce("b").unwrap_err().code, Code::NOT_LEADER_FOR_PARTITION);
-    assert_eq!((c.leader().p().leads(), c.broker(3).p().leads()), (Ok(()), Err(Code::NOT_LEADER_FOR_PARTITION)));
+    assert_eq!(
+        (c.leader().p().leads(), c.broker(3).p().leads()),
+        (Ok(()), Err(Code::NOT_LEADER_FOR_PARTITION))
+    );
     c.leader().sync();
     assert_eq!(acknowledged(), None);
     assert!(c.fetch(2, 1_000) && c.fetch(3, 1_000));
@@ -170,9 +204,15 @@ fn a_record_is_acknowledged_when_the_isr_has_synced_it() {
     let b = c.leader().produce("b").unwrap();
     c.change(|r| r.isr = vec![1]);
     assert!(!c.leader().p().standing().enough());
-    assert_eq!(c.leader().p().acknowledged(b.last_offset, b.leader_epoch), Some(Err(Code::NOT_ENOUGH_REPLICAS_AFTER_APPEND)));
+    assert_eq!(
+        c.leader().p().acknowledged(b.last_offset, b.leader_epoch),
+        Some(Err(Code::NOT_ENOUGH_REPLICAS_AFTER_APPEND))
+    );
     c.elect(2);
-    assert_eq!(c.broker(1).p().acknowledged(a.last_offset, a.leader_epoch), Some(Err(Code::NOT_LEADER_FOR_PARTITION)));
+    assert_eq!(
+        c.broker(1).p().acknowledged(a.last_offset, a.leader_epoch),
+        Some(Err(Code::NOT_LEADER_FOR_PARTITION))
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -241,7 +281,11 @@ fn a_leader_alone_after_a_restart_serves_what_was_visible() {
     c.elect(1);
     let offsets = c.leader().p().log.offsets().unwrap();
     assert_eq!((offsets.high_watermark, offsets.log_end), (1, 2));
-    assert_eq!(c.leader().p().latest(), Err(Code::OFFSET_NOT_AVAILABLE), "more may have been visible");
+    assert_eq!(
+        c.leader().p().latest(),
+        Err(Code::OFFSET_NOT_AVAILABLE),
+        "more may have been visible"
+    );
     c.brokers[1].start();
     c.tell();
     c.settle();
@@ -283,19 +327,26 @@ fn a_newcomer_takes_the_batch_in_whose_middle_the_leaders_log_starts() {
     for v in ["a", "b", "c", "d"] {
         batch.append(1, None, Some(v.as_bytes()), NO_HEADERS).unwrap();
     }
-    c.leader().p().append(&mut batch.finish().unwrap(), wellhead_log::Origin::Client, &*c.clock).unwrap();
+    c.leader()
+        .p()
+        .append(&mut batch.finish().unwrap(), wellhead_log::Origin::Client, &*c.clock)
+        .unwrap();
     c.settle();
     assert_eq!(c.leader().p().log.delete_records(2).unwrap(), 2);
     c.brokers[2].start();
     c.tell();
-    // The leader says where its log starts with the records, and not again before there are new ones.
+    // The leader says where its log starts with the records, and not again before there are new
+    // ones.
     let newcomer = c.broker(3);
     while newcomer.p().log.log_end_offset() < 4 {
         newcomer.sync();
         assert!(c.fetch(3, 1 << 20));
     }
     newcomer.sync();
-    assert_eq!((newcomer.p().log.log_start_offset(), newcomer.p().ask().map(|a| a.log_start)), (0, Some(2)));
+    assert_eq!(
+        (newcomer.p().log.log_start_offset(), newcomer.p().ask().map(|a| a.log_start)),
+        (0, Some(2))
+    );
     c.settle();
     c.grow();
     for id in 1..=3 {
@@ -334,13 +385,20 @@ fn what_is_older_than_the_assignment_changes_nothing() {
     c.elect(2);
     c.broker(1).p().assign(c.now(), 1, old);
     assert_eq!(c.broker(1).p().leads(), Err(Code::NOT_LEADER_FOR_PARTITION));
-    let told = Told { leader_epoch: 1, diverges: Some(EpochEnd { epoch: 0, end: 0 }), high_watermark: 9, log_start: 50, records: &mut [] };
+    let told = Told {
+        leader_epoch: 1,
+        diverges: Some(EpochEnd { epoch: 0, end: 0 }),
+        high_watermark: 9,
+        log_start: 50,
+        records: &mut [],
+    };
     c.broker(3).p().told(c.now(), told).unwrap();
     assert_eq!(c.broker(3).p().log.log_end_offset(), 0);
     assert!(c.broker(3).p().ask().is_some_and(|a| (a.leader, a.leader_epoch) == (2, 2)));
 }
 
-/// Elections, kills, slow disks and slow followers by chance: what was acknowledged stays, in its place, on everybody who may lead.
+/// Elections, kills, slow disks and slow followers by chance: what was acknowledged stays, in its
+/// place, on everybody who may lead.
 #[test]
 fn what_was_acknowledged_survives_every_election() {
     let mut all_acknowledged = 0;
@@ -368,7 +426,8 @@ fn what_was_acknowledged_survives_every_election() {
                     if rng.below(2) == 0 {
                         c.broker(any).open.as_ref().unwrap().0.checkpoint().unwrap();
                     }
-                    let left: Vec<i32> = c.role.isr.iter().copied().filter(|b| *b != any && up(&c, *b)).collect();
+                    let left: Vec<i32> =
+                        c.role.isr.iter().copied().filter(|b| *b != any && up(&c, *b)).collect();
                     if left.len() < 2 {
                         continue;
                     }
@@ -393,12 +452,14 @@ fn what_was_acknowledged_survives_every_election() {
             if !up(&c, c.role.leader) {
                 continue;
             }
-            waiting.retain(|(a, value)| match c.leader().p().acknowledged(a.last_offset, a.leader_epoch) {
-                Some(Ok(())) => {
-                    acknowledged.push((a.last_offset, a.leader_epoch, value.clone()));
-                    false
+            waiting.retain(|(a, value)| {
+                match c.leader().p().acknowledged(a.last_offset, a.leader_epoch) {
+                    Some(Ok(())) => {
+                        acknowledged.push((a.last_offset, a.leader_epoch, value.clone()));
+                        false
+                    }
+                    _ => true,
                 }
-                _ => true,
             });
         }
         for b in c.brokers.iter_mut().filter(|b| b.open.is_none()) {
@@ -418,8 +479,9 @@ fn what_was_acknowledged_survives_every_election() {
     assert!(all_acknowledged > 500, "only {all_acknowledged} records were acknowledged");
 }
 
-/// A leader whose partition had just moved to other nodes answered from a log without files that all epochs ended at its start, and its
-/// followers cut everything. The simulation of a whole cluster found it.
+/// A leader whose partition had just moved to other nodes answered from a log without files that
+/// all epochs ended at its start, and its followers cut everything. The simulation of a whole
+/// cluster found it.
 #[test]
 fn a_leader_whose_log_is_gone_has_nobody_cut_his() {
     let c = Cluster::new(&[1, 2, 3]);
@@ -431,8 +493,14 @@ fn a_leader_whose_log_is_gone_has_nobody_cut_his() {
     assert_eq!(before.len(), 2);
     c.leader().p().log.delete().unwrap();
     let ask = c.broker(2).p().ask().expect("it goes on asking");
-    let fetch =
-        Fetch { from: 2, broker_epoch: 2, leader_epoch: ask.leader_epoch, offset: ask.offset, last_epoch: ask.last_epoch, log_start: ask.log_start };
+    let fetch = Fetch {
+        from: 2,
+        broker_epoch: 2,
+        leader_epoch: ask.leader_epoch,
+        offset: ask.offset,
+        last_epoch: ask.last_epoch,
+        log_start: ask.log_start,
+    };
     assert_eq!(c.leader().p().fetched(c.now(), &fetch), Err(Code::UNKNOWN_TOPIC_OR_PART));
     assert_eq!(c.broker(2).records(), before);
 }
@@ -447,8 +515,15 @@ fn a_follower_shows_what_it_knows_to_be_visible_and_a_leader_names_who_has_it() 
     c.settle();
     assert_eq!(readable(&c), [leads, Ok(1), Ok(1)]);
     let serves = |c: &Cluster, among: &[i32], offset| c.leader().p().serves(among, offset);
-    assert_eq!((serves(&c, &[3, 2], 1), serves(&c, &[2], 2)), (Some(2), None), "it is in sync, and has all before the offset");
-    assert_eq!((serves(&c, &[3], 1), serves(&c, &[1], 1), c.broker(2).p().serves(&[1], 1)), (None, None, None));
+    assert_eq!(
+        (serves(&c, &[3, 2], 1), serves(&c, &[2], 2)),
+        (Some(2), None),
+        "it is in sync, and has all before the offset"
+    );
+    assert_eq!(
+        (serves(&c, &[3], 1), serves(&c, &[1], 1), c.broker(2).p().serves(&[1], 1)),
+        (None, None, None)
+    );
     // What the new leader has may be another log.
     c.elect(2);
     assert_eq!(readable(&c), [unknown, leads, unknown]);

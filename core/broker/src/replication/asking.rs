@@ -1,9 +1,11 @@
-//! The follower's side of a fetch session (KIP-227): a request names only what changed since the last one. Owns: what the leader was told
-//! of each partition, the session's id and epoch. Does not own: when a request goes out (`fetcher`). Pure.
+//! The follower's side of a fetch session (KIP-227): a request names only what changed since the
+//! last one. Owns: what the leader was told of each partition, the session's id and epoch. Does not
+//! own: when a request goes out (`fetcher`). Pure.
 //!
-//! Requests are numbered, and their answers come in the same order. A request may go out while the one before still waits at the leader.
-//! So an answer may be about something that was changed meanwhile: [`Asking::asked`] gives a partition's line only where the request
-//! of that number, or an earlier one, had already told it.
+//! Requests are numbered, and their answers come in the same order. A request may go out while the
+//! one before still waits at the leader. So an answer may be about something that was changed
+//! meanwhile: [`Asking::asked`] gives a partition's line only where the request of that number, or
+//! an earlier one, had already told it.
 
 use super::Key;
 use crate::replicas::Ask;
@@ -16,7 +18,8 @@ use wellhead_wire::messages::fetch_request::{FetchPartition, FetchTopic, Forgott
 /// Asks for a session; what follows is numbered from 1 on.
 const EPOCH_INITIAL: i32 = 0;
 
-/// What is asked of one partition. A watermark is not told: the leader remembers which one it answered last.
+/// What is asked of one partition. A watermark is not told: the leader remembers which one it
+/// answered last.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Line {
     pub leader_epoch: i32,
@@ -28,7 +31,13 @@ pub(super) struct Line {
 
 impl Line {
     pub fn new(ask: &Ask, bytes_max: i32) -> Line {
-        Line { leader_epoch: ask.leader_epoch, offset: ask.offset, last_epoch: ask.last_epoch, log_start: ask.log_start, bytes_max }
+        Line {
+            leader_epoch: ask.leader_epoch,
+            offset: ask.offset,
+            last_epoch: ask.last_epoch,
+            log_start: ask.log_start,
+            bytes_max,
+        }
     }
 }
 
@@ -65,7 +74,8 @@ impl Asking {
         if before.is_some_and(|k| k.line == line) {
             return;
         }
-        let led_since = before.filter(|k| k.line.leader_epoch == line.leader_epoch).and_then(|k| k.led_since);
+        let led_since =
+            before.filter(|k| k.line.leader_epoch == line.leader_epoch).and_then(|k| k.led_since);
         self.known.insert(key, Known { line, since: None, led_since });
         self.changed.insert(key);
     }
@@ -87,8 +97,8 @@ impl Asking {
         self.session_id != 0 && self.epoch != EPOCH_INITIAL
     }
 
-    /// The next request with its number. The leader answers the first one of a session at once, since nothing can be added to it while it
-    /// waits.
+    /// The next request with its number. The leader answers the first one of a session at once,
+    /// since nothing can be added to it while it waits.
     pub fn request(&mut self, max_wait_ms: i32) -> (u64, FetchRequest) {
         let full = self.epoch == EPOCH_INITIAL;
         if full {
@@ -107,12 +117,20 @@ impl Asking {
                 let p = partition_of(partition, known.line);
                 match topics.last_mut().filter(|t| t.topic_id == topic_id) {
                     Some(t) => t.partitions.push(p),
-                    None => topics.push(FetchTopic { topic_id, partitions: vec![p], ..FetchTopic::default() }),
+                    None => topics.push(FetchTopic {
+                        topic_id,
+                        partitions: vec![p],
+                        ..FetchTopic::default()
+                    }),
                 }
             } else {
                 match forgotten.last_mut().filter(|t| t.topic_id == topic_id) {
                     Some(t) => t.partitions.push(partition),
-                    None => forgotten.push(ForgottenTopic { topic_id, partitions: vec![partition], ..ForgottenTopic::default() }),
+                    None => forgotten.push(ForgottenTopic {
+                        topic_id,
+                        partitions: vec![partition],
+                        ..ForgottenTopic::default()
+                    }),
                 }
             }
         }
@@ -132,7 +150,8 @@ impl Asking {
         (number, request)
     }
 
-    /// What the response says of the session. An error is the leader's word for all partitions; the session begins anew then.
+    /// What the response says of the session. An error is the leader's word for all partitions; the
+    /// session begins anew then.
     pub fn answered(&mut self, code: Code, session_id: i32) -> Result<(), Code> {
         if !code.is_ok() {
             self.restart();
@@ -149,18 +168,27 @@ impl Asking {
         Ok(())
     }
 
-    /// What is asked of the partition, if the request of this number, or one before it, said so. None: the answer is about something else.
+    /// What is asked of the partition, if the request of this number, or one before it, said so.
+    /// None: the answer is about something else.
     pub fn asked(&self, key: Key, request: u64) -> Option<Line> {
-        self.known.get(&key).filter(|k| k.since.is_some_and(|since| since <= request)).map(|k| k.line)
+        self.known
+            .get(&key)
+            .filter(|k| k.since.is_some_and(|since| since <= request))
+            .map(|k| k.line)
     }
 
-    /// The leader epoch in which the request of this number asked for the partition, if it is still followed in that one. Of an answer that
-    /// is about something else by now the watermark counts all the same: the leader does not tell it twice.
+    /// The leader epoch in which the request of this number asked for the partition, if it is still
+    /// followed in that one. Of an answer that is about something else by now the watermark counts
+    /// all the same: the leader does not tell it twice.
     pub fn led(&self, key: Key, request: u64) -> Option<i32> {
-        self.known.get(&key).filter(|k| k.led_since.is_some_and(|since| since <= request)).map(|k| k.line.leader_epoch)
+        self.known
+            .get(&key)
+            .filter(|k| k.led_since.is_some_and(|since| since <= request))
+            .map(|k| k.line.leader_epoch)
     }
 
-    /// Nobody knows what the leader has of the session: the next request begins another, in the place of this one.
+    /// Nobody knows what the leader has of the session: the next request begins another, in the
+    /// place of this one.
     pub fn restart(&mut self) {
         (self.epoch, self.opening) = (EPOCH_INITIAL, false);
         self.changed.clear();
@@ -193,11 +221,17 @@ mod tests {
         Line { leader_epoch: 3, offset, last_epoch: 2, log_start: 0, bytes_max: 100 }
     }
     fn named(r: &FetchRequest) -> Vec<(Key, i64)> {
-        let of = |t: &FetchTopic| t.partitions.iter().map(|p| ((t.topic_id, p.partition), p.fetch_offset)).collect::<Vec<_>>();
+        let of = |t: &FetchTopic| {
+            t.partitions
+                .iter()
+                .map(|p| ((t.topic_id, p.partition), p.fetch_offset))
+                .collect::<Vec<_>>()
+        };
         r.topics.iter().flat_map(of).collect()
     }
     fn forgotten(r: &FetchRequest) -> Vec<Key> {
-        let of = |t: &ForgottenTopic| t.partitions.iter().map(|p| (t.topic_id, *p)).collect::<Vec<_>>();
+        let of =
+            |t: &ForgottenTopic| t.partitions.iter().map(|p| (t.topic_id, *p)).collect::<Vec<_>>();
         r.forgotten_topics_data.iter().flat_map(of).collect()
     }
     fn opened() -> Asking {
@@ -252,9 +286,15 @@ mod tests {
     fn a_lost_session_begins_anew_in_its_own_place() {
         let mut a = opened();
         a.leave(B);
-        assert_eq!(a.answered(Code::FETCH_SESSION_ID_NOT_FOUND, 0), Err(Code::FETCH_SESSION_ID_NOT_FOUND));
+        assert_eq!(
+            a.answered(Code::FETCH_SESSION_ID_NOT_FOUND, 0),
+            Err(Code::FETCH_SESSION_ID_NOT_FOUND)
+        );
         let (_, r) = a.request(500);
-        assert_eq!((r.session_id, r.session_epoch, named(&r), forgotten(&r)), (7, 0, vec![(A, 10), (C, 30)], vec![]));
+        assert_eq!(
+            (r.session_id, r.session_epoch, named(&r), forgotten(&r)),
+            (7, 0, vec![(A, 10), (C, 30)], vec![])
+        );
     }
 
     #[test]
@@ -266,7 +306,10 @@ mod tests {
         a.answered(Code::NO_ERROR, 0).unwrap();
         for _ in 0..2 {
             let (_, r) = a.request(500);
-            assert_eq!((r.session_epoch, r.max_wait_ms, named(&r).len(), a.open()), (0, 500, 2, false));
+            assert_eq!(
+                (r.session_epoch, r.max_wait_ms, named(&r).len(), a.open()),
+                (0, 500, 2, false)
+            );
             a.answered(Code::NO_ERROR, 0).unwrap();
         }
     }

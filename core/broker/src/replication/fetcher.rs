@@ -1,12 +1,14 @@
-//! One fetcher: it carries records from one leader to the followers of one class here. Owns: when the next request goes out, who is left
-//! out of it and for how long. Does not own: what a request names (`asking`), what a follower does with an answer (`replicas`).
+//! One fetcher: it carries records from one leader to the followers of one class here. Owns: when
+//! the next request goes out, who is left out of it and for how long. Does not own: what a request
+//! names (`asking`), what a follower does with an answer (`replicas`).
 //!
-//! A request is the acknowledgement of what it asks from, so it waits for the sync of what the last answer brought: one round trip for each
-//! group commit. It does not wait longer than [`PATIENCE`]: who is synced later, or begins to follow meanwhile, is told to the leader by a
-//! further request, which ends the wait of the one that is under way there.
+//! A request is the acknowledgement of what it asks from, so it waits for the sync of what the last
+//! answer brought: one round trip for each group commit. It does not wait longer than [`PATIENCE`]:
+//! who is synced later, or begins to follow meanwhile, is told to the leader by a further request,
+//! which ends the wait of the one that is under way there.
 //!
-//! A follower is always in one of these states: asked for (`asking`), written and not synced (`unsynced`, then `late`), or left out until a
-//! time (`pauses`).
+//! A follower is always in one of these states: asked for (`asking`), written and not synced
+//! (`unsynced`, then `late`), or left out until a time (`pauses`).
 
 use super::asking::{Asking, Line};
 use super::flight::{Answered, Flight};
@@ -39,7 +41,8 @@ const PAUSE_DISK: Duration = Duration::from_secs(30);
 const PASSING_FAILURES: u32 = 3;
 /// Every follower is looked at again now and then: its log's start moves without an answer.
 const LOOK_AGAIN: Duration = Duration::from_secs(15);
-/// Who has not caught up with this leader yet is asked for this much at first, so that many who are far behind do not fill the first answers.
+/// Who has not caught up with this leader yet is asked for this much at first, so that many who are
+/// far behind do not fill the first answers.
 const PROBE_BYTES: i32 = 64 * 1024;
 /// Other tasks get a turn after so many bytes of an answer.
 const TURN_BYTES: usize = 1024 * 1024;
@@ -163,7 +166,9 @@ impl Fetcher {
 
     /// Those whose pause is over, and now and then all.
     fn ring(&mut self, now: Instant) {
-        while let Some((until, key)) = self.pauses.first().copied().filter(|(until, _)| *until <= now) {
+        while let Some((until, key)) =
+            self.pauses.first().copied().filter(|(until, _)| *until <= now)
+        {
             self.pauses.remove(&(until, key));
             if let Some(follow) = self.follows.get_mut(&key) {
                 follow.until = None;
@@ -172,7 +177,9 @@ impl Fetcher {
         }
         if now >= self.look_again {
             self.look_again = now + LOOK_AGAIN;
-            self.due.extend(self.follows.iter().filter(|(_, f)| f.until.is_none()).map(|(key, _)| *key));
+            self.due.extend(
+                self.follows.iter().filter(|(_, f)| f.until.is_none()).map(|(key, _)| *key),
+            );
         }
     }
 
@@ -199,7 +206,11 @@ impl Fetcher {
                     partition
                 }
                 // It was deleted, or has moved to other nodes.
-                Err(Code::UNKNOWN_TOPIC_ID | Code::UNKNOWN_TOPIC_OR_PART | Code::NOT_LEADER_FOR_PARTITION) => {
+                Err(
+                    Code::UNKNOWN_TOPIC_ID
+                    | Code::UNKNOWN_TOPIC_OR_PART
+                    | Code::NOT_LEADER_FOR_PARTITION,
+                ) => {
                     return self.sources.gone(key, self.source);
                 }
                 Err(_) => return self.pause(key, PAUSE_DISK),
@@ -222,7 +233,10 @@ impl Fetcher {
                 return;
             }
             Some(ask) if ask.leader == self.source.leader => {
-                self.asking.want(key, Line::new(&ask, if probes { bytes_max.min(PROBE_BYTES) } else { bytes_max }));
+                self.asking.want(
+                    key,
+                    Line::new(&ask, if probes { bytes_max.min(PROBE_BYTES) } else { bytes_max }),
+                );
             }
             // Its role has changed, and the word about it is under way.
             Some(_) => self.asking.leave(key),
@@ -246,7 +260,10 @@ impl Fetcher {
             return;
         }
         let wanted = match self.flight.len() {
-            0 => !self.asking.is_empty() || self.follows.is_empty() && self.asking.open() && self.asking.has_news(),
+            0 => {
+                !self.asking.is_empty()
+                    || self.follows.is_empty() && self.asking.open() && self.asking.has_news()
+            }
             1 => self.asking.open() && self.asking.has_news(),
             _ => false,
         };
@@ -268,19 +285,31 @@ impl Fetcher {
         };
         let (code, session_id, news) = match read(&frame[body..]) {
             Ok(read) => read,
-            Err(e) => return self.lost(&LinkError::Stranger(format!("its answer to Fetch cannot be read: {e}"))),
+            Err(e) => {
+                return self.lost(&LinkError::Stranger(format!(
+                    "its answer to Fetch cannot be read: {e}"
+                )));
+            }
         };
         if let Err(code) = self.asking.answered(code, session_id) {
             // What else is under way speaks of the same session.
             self.flight.clear();
-            let session = [Code::FETCH_SESSION_ID_NOT_FOUND, Code::INVALID_FETCH_SESSION_EPOCH, Code::FETCH_SESSION_TOPIC_ID_ERROR];
+            let session = [
+                Code::FETCH_SESSION_ID_NOT_FOUND,
+                Code::INVALID_FETCH_SESSION_EPOCH,
+                Code::FETCH_SESSION_TOPIC_ID_ERROR,
+            ];
             if !session.contains(&code) {
                 self.keep_away(&format!("it answers {code}"));
             }
             return;
         }
         if std::mem::take(&mut self.failures) > 0 {
-            tracing::info!(leader = self.source.leader, "replicas are fetched from broker {} again", self.source.leader);
+            tracing::info!(
+                leader = self.source.leader,
+                "replicas are fetched from broker {} again",
+                self.source.leader
+            );
         }
         let (mut turn, kafkas) = (0, (self.rim.kafkas)(self.source.leader));
         for mut one in news {
@@ -289,7 +318,10 @@ impl Fetcher {
                     // Everything before it counts as shown to readers, and nothing behind it.
                     Ok(log_start) => (one.log_start, one.high_watermark) = (log_start, log_start),
                     Err(e) => {
-                        tracing::debug!(leader = self.source.leader, "a replica does not know where to begin: {e}");
+                        tracing::debug!(
+                            leader = self.source.leader,
+                            "a replica does not know where to begin: {e}"
+                        );
                         self.fail(one.key);
                         continue;
                     }
@@ -308,9 +340,12 @@ impl Fetcher {
 
     fn take_one(&mut self, number: u64, news: &News, records: &mut [u8]) {
         let key = news.key;
-        let Some(line) = self.asking.asked(key, number) else { return self.take_watermark(number, news) };
+        let Some(line) = self.asking.asked(key, number) else {
+            return self.take_watermark(number, news);
+        };
         if self.unsynced.contains(&key) {
-            // The leader sent the same twice: it had answered before the request came that ended its wait.
+            // The leader sent the same twice: it had answered before the request came that ended
+            // its wait.
             return self.take_watermark(number, news);
         }
         let Some(partition) = self.follows.get(&key).and_then(|f| f.partition.upgrade()) else {
@@ -320,15 +355,23 @@ impl Fetcher {
         // Out of range is an answer, too: it says where the leader's log begins and ends.
         if !news.code.is_ok() && news.code != Code::OFFSET_OUT_OF_RANGE {
             let (topic, code) = (partition.log.topic(), news.code);
-            tracing::debug!(topic, partition = key.1, leader = self.source.leader, "a replica is not answered: {code}");
+            tracing::debug!(
+                topic,
+                partition = key.1,
+                leader = self.source.leader,
+                "a replica is not answered: {code}"
+            );
             return self.fail(key);
         }
         (self.rim.throttle)(key, records.len());
         let whole = fitting(records, line.offset);
         if (self.rim.kafkas)(self.source.leader) && has_transactions(&records[whole.clone()]) {
             // Readers of committed records could not be told here which of them count.
-            let message = "they are of transactions, which are not supported yet: leave this partition to Apache Kafka".into();
-            let e = AppendError { code: Code::INVALID_TXN_STATE, message, record_errors: Vec::new() };
+            let message = "they are of transactions, which are not supported yet: leave this \
+                           partition to Apache Kafka"
+                .into();
+            let e =
+                AppendError { code: Code::INVALID_TXN_STATE, message, record_errors: Vec::new() };
             return self.refused(key, &partition, &e);
         }
         let told = Told {
@@ -342,7 +385,8 @@ impl Fetcher {
             return self.refused(key, &partition, &e);
         }
         // Whoever is in the ISR is never below the watermark.
-        let behind = records.len() * 2 >= line.bytes_max as usize && partition.log.log_end_offset() < news.high_watermark;
+        let behind = records.len() * 2 >= line.bytes_max as usize
+            && partition.log.log_end_offset() < news.high_watermark;
         if let Some(follow) = self.follows.get_mut(&key) {
             follow.near |= !behind;
         }
@@ -360,14 +404,34 @@ impl Fetcher {
         }
     }
 
-    /// Of an answer that is about something else by now. The leader has told the watermark, and says it again only when it moves.
+    /// Of an answer that is about something else by now. The leader has told the watermark, and
+    /// says it again only when it moves.
     fn take_watermark(&self, number: u64, news: &News) {
-        let Some(leader_epoch) = self.asking.led(news.key, number).filter(|_| news.code.is_ok() && news.diverges.is_none()) else { return };
-        let Some(partition) = self.follows.get(&news.key).and_then(|f| f.partition.upgrade()) else { return };
-        let told = Told { leader_epoch, diverges: None, high_watermark: news.high_watermark, log_start: news.log_start, records: &mut [] };
+        let Some(leader_epoch) = self
+            .asking
+            .led(news.key, number)
+            .filter(|_| news.code.is_ok() && news.diverges.is_none())
+        else {
+            return;
+        };
+        let Some(partition) = self.follows.get(&news.key).and_then(|f| f.partition.upgrade())
+        else {
+            return;
+        };
+        let told = Told {
+            leader_epoch,
+            diverges: None,
+            high_watermark: news.high_watermark,
+            log_start: news.log_start,
+            records: &mut [],
+        };
         if let Err(e) = partition.told(self.rim.clock.mono_ms(), told) {
             // Whatever is wrong with the log, its next records meet it, too.
-            tracing::debug!(topic = partition.log.topic(), partition = news.key.1, "a watermark is not taken on: {e}");
+            tracing::debug!(
+                topic = partition.log.topic(),
+                partition = news.key.1,
+                "a watermark is not taken on: {e}"
+            );
         }
     }
 
@@ -380,7 +444,12 @@ impl Fetcher {
         let failures = self.failed(key);
         if failures == 1 {
             let (topic, number) = (partition.log.topic(), key.1);
-            tracing::error!(topic, partition = number, leader = self.source.leader, "a replica does not take its leader's records: {e}");
+            tracing::error!(
+                topic,
+                partition = number,
+                leader = self.source.leader,
+                "a replica does not take its leader's records: {e}"
+            );
         }
         let lasting = e.code == Code::KAFKA_STORAGE_ERROR || failures > PASSING_FAILURES;
         self.pause(key, if lasting { PAUSE_DISK } else { PAUSE_MAX });
@@ -416,7 +485,9 @@ impl Fetcher {
         self.flight.clear();
         self.asking.restart();
         self.keep_away(&match e {
-            LinkError::Refused(why) | LinkError::Stranger(why) | LinkError::Lost(why) => why.clone(),
+            LinkError::Refused(why) | LinkError::Stranger(why) | LinkError::Lost(why) => {
+                why.clone()
+            }
         });
     }
 
@@ -425,7 +496,12 @@ impl Fetcher {
         self.hold = Some(Instant::now() + after(self.failures));
         if self.failures == 1 && !self.follows.is_empty() {
             let partitions = self.follows.len();
-            tracing::warn!(leader = self.source.leader, partitions, "no replicas can be fetched from broker {}: {why}", self.source.leader);
+            tracing::warn!(
+                leader = self.source.leader,
+                partitions,
+                "no replicas can be fetched from broker {}: {why}",
+                self.source.leader
+            );
         }
     }
 }
@@ -444,7 +520,8 @@ struct News {
     records: Range<usize>,
 }
 
-/// The response's own code, its session's id, and what it says of each partition. The records stay where they are.
+/// The response's own code, its session's id, and what it says of each partition. The records stay
+/// where they are.
 fn read(body: &[u8]) -> Result<(Code, i32, Vec<News>), DecodeError> {
     let response = FetchResponseView::parse(&mut Reader::from_slice(body), FETCH)?;
     let mut news = Vec::new();
@@ -465,7 +542,8 @@ fn has_transactions(batches: &[u8]) -> bool {
     Batches::new(batches).map_while(Result::ok).any(|b| b.is_transactional())
 }
 
-/// The whole batches among `records` that do not end before `offset`. What is damaged stays in, for the log to refuse.
+/// The whole batches among `records` that do not end before `offset`. What is damaged stays in, for
+/// the log to refuse.
 pub(super) fn fitting(records: &[u8], offset: i64) -> Range<usize> {
     let (mut from, mut to) = (0, 0);
     while to < records.len() {

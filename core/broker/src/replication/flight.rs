@@ -1,4 +1,5 @@
-//! Requests under way to one leader. Their answers are taken in the order in which they were asked for.
+//! Requests under way to one leader. Their answers are taken in the order in which they were asked
+//! for.
 
 use crate::cluster::links::LinkError;
 use bytes::BytesMut;
@@ -30,8 +31,8 @@ impl Flight {
     pub fn clear(&mut self) {
         self.0.clear();
     }
-    /// The answer to the oldest request, with its number; never while there is none. All are driven, oldest first, so that they are sent in
-    /// their order. May be dropped and called again.
+    /// The answer to the oldest request, with its number; never while there is none. All are
+    /// driven, oldest first, so that they are sent in their order. May be dropped and called again.
     pub async fn next(&mut self) -> (u64, Answered) {
         poll_fn(|context| {
             for (_, state) in &mut self.0 {

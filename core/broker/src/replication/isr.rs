@@ -1,5 +1,6 @@
-//! The ISRs that this node's partitions want, as their leader. Owns: when they are looked at, and the one request to the controller that
-//! is under way. Does not own: which ISR it is (`state::replica`). What the controller agreed to comes back by the metadata log.
+//! The ISRs that this node's partitions want, as their leader. Owns: when they are looked at, and
+//! the one request to the controller that is under way. Does not own: which ISR it is
+//! (`state::replica`). What the controller agreed to comes back by the metadata log.
 
 use super::{Key, Rim};
 use crate::waiters::{Wait, Waiters};
@@ -15,7 +16,8 @@ use wellhead_wire::messages::{AlterPartitionRequest, AlterPartitionResponse};
 
 /// How soon a follower that has caught up is proposed, at the latest.
 const SHORT_LOOK: Duration = Duration::from_millis(100);
-/// How soon one that has fallen behind is found, as a part of `replica.lag.time.max.ms`, and at the latest.
+/// How soon one that has fallen behind is found, as a part of `replica.lag.time.max.ms`, and at the
+/// latest.
 const LAG_PARTS: i64 = 4;
 const LONG_LOOK_MS: i64 = 10_000;
 /// Partitions of one request.
@@ -46,12 +48,18 @@ impl Leads {
         self.waiters.wake();
     }
     fn due(&self, all: bool) -> Vec<Key> {
-        self.partitions.lock().iter().filter(|(_, short)| all || **short).map(|(key, _)| *key).collect()
+        self.partitions
+            .lock()
+            .iter()
+            .filter(|(_, short)| all || **short)
+            .map(|(key, _)| *key)
+            .collect()
     }
 }
 
 pub(super) async fn run(rim: Arc<Rim>, leads: Arc<Leads>) {
-    let every = Duration::from_millis((rim.limits.lag_ms / LAG_PARTS).clamp(1, LONG_LOOK_MS) as u64);
+    let every =
+        Duration::from_millis((rim.limits.lag_ms / LAG_PARTS).clamp(1, LONG_LOOK_MS) as u64);
     let mut wait = Wait::new();
     wait.on(&leads.waiters);
     let mut next = Instant::now() + every;
@@ -65,7 +73,8 @@ pub(super) async fn run(rim: Arc<Rim>, leads: Arc<Leads>) {
         if !proposals.is_empty() {
             ask(&rim, &proposals).await;
         }
-        // What is left over is looked at after the same pause: roles come by the metadata log, not with the answer.
+        // What is left over is looked at after the same pause: roles come by the metadata log, not
+        // with the answer.
         let soon = if due.is_empty() { next } else { next.min(Instant::now() + SHORT_LOOK) };
         wait.woken(soon).await;
     }
@@ -90,8 +99,15 @@ async fn ask(rim: &Rim, proposals: &[(Key, Proposal)]) {
     loop {
         match (rim.alter)(request.clone()).await {
             Ok(response) if response.error_code == 0 => return tell(rim, proposals, &response),
-            Ok(response) => tracing::debug!(partitions = proposals.len(), "the controller takes no ISR: {}", Code(response.error_code)),
-            Err(e) => tracing::debug!(partitions = proposals.len(), "the controller was not reached for an ISR: {e}"),
+            Ok(response) => tracing::debug!(
+                partitions = proposals.len(),
+                "the controller takes no ISR: {}",
+                Code(response.error_code)
+            ),
+            Err(e) => tracing::debug!(
+                partitions = proposals.len(),
+                "the controller was not reached for an ISR: {e}"
+            ),
         }
         if begun.elapsed() + pause > GIVES_UP {
             return;
@@ -104,7 +120,10 @@ async fn ask(rim: &Rim, proposals: &[(Key, Proposal)]) {
 fn request(proposals: &[(Key, Proposal)]) -> AlterPartitionRequest {
     let mut topics: Vec<TopicData> = Vec::new();
     for ((topic_id, partition_index), p) in proposals {
-        let member = |(broker_id, broker_epoch): &(i32, i64)| BrokerState { broker_id: *broker_id, broker_epoch: *broker_epoch };
+        let member = |(broker_id, broker_epoch): &(i32, i64)| BrokerState {
+            broker_id: *broker_id,
+            broker_epoch: *broker_epoch,
+        };
         let data = PartitionData {
             partition_index: *partition_index,
             leader_epoch: p.leader_epoch,
@@ -122,13 +141,26 @@ fn request(proposals: &[(Key, Proposal)]) -> AlterPartitionRequest {
 
 fn tell(rim: &Rim, proposals: &[(Key, Proposal)], response: &AlterPartitionResponse) {
     let now = rim.clock.mono_ms();
-    let answers: BTreeMap<Key, Code> =
-        response.topics.iter().flat_map(|t| t.partitions.iter().map(|p| ((t.topic_id, p.partition_index), Code(p.error_code)))).collect();
+    let answers: BTreeMap<Key, Code> = response
+        .topics
+        .iter()
+        .flat_map(|t| {
+            t.partitions.iter().map(|p| ((t.topic_id, p.partition_index), Code(p.error_code)))
+        })
+        .collect();
     for (key, proposal) in proposals {
         let (Some(code), Ok(partition)) = (answers.get(key), (rim.open)(*key)) else { continue };
         if !code.is_ok() {
-            tracing::debug!(topic = partition.log.topic(), partition = key.1, "the controller refused an ISR: {code}");
+            tracing::debug!(
+                topic = partition.log.topic(),
+                partition = key.1,
+                "the controller refused an ISR: {code}"
+            );
         }
-        partition.proposal_answered(now, proposal.partition_epoch, if code.is_ok() { Ok(()) } else { Err(*code) });
+        partition.proposal_answered(
+            now,
+            proposal.partition_epoch,
+            if code.is_ok() { Ok(()) } else { Err(*code) },
+        );
     }
 }

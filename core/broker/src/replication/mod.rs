@@ -1,11 +1,13 @@
-//! What replicas of several brokers say to each other: fetchers, one for each leader and class, and the ISRs that leaders ask the
-//! controller for. Owns: tasks, sessions, how often. Does not own: what a replica does with an answer (`replicas`), connections
-//! (`cluster::links`).
+//! What replicas of several brokers say to each other: fetchers, one for each leader and class, and
+//! the ISRs that leaders ask the controller for. Owns: tasks, sessions, how often. Does not own:
+//! what a replica does with an answer (`replicas`), connections (`cluster::links`).
 //!
-//! The way of a record: the leader appends it, which ends the wait of the follower's Fetch; leader and follower sync at the same time; the
-//! follower's next Fetch asks from behind it, and that is the acknowledgement.
+//! The way of a record: the leader appends it, which ends the wait of the follower's Fetch; leader
+//! and follower sync at the same time; the follower's next Fetch asks from behind it, and that is
+//! the acknowledgement.
 //!
-//! The cluster keeps it and says what to follow, and it needs the cluster's links, epoch and controller in turn.
+//! The cluster keeps it and says what to follow, and it needs the cluster's links, epoch and
+//! controller in turn.
 
 mod asking;
 mod fetcher;
@@ -32,12 +34,15 @@ use wellhead_base::{Code, Error, TopicId};
 use wellhead_state::image::Image;
 use wellhead_wire::messages::fetch_request::ReplicaState;
 use wellhead_wire::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
-use wellhead_wire::messages::{AlterPartitionRequest, AlterPartitionResponse, FetchRequest, ListOffsetsRequest};
+use wellhead_wire::messages::{
+    AlterPartitionRequest, AlterPartitionResponse, FetchRequest, ListOffsetsRequest,
+};
 
 /// A partition: its topic's id and its number.
 type Key = (TopicId, i32);
 
-/// The version of Fetch that replicas speak: topics by id, the follower's broker epoch, where logs part.
+/// The version of Fetch that replicas speak: topics by id, the follower's broker epoch, where logs
+/// part.
 const FETCH: i16 = 17;
 /// The version of AlterPartition that names the broker epochs of the ISR.
 const ALTER_PARTITION: i16 = 3;
@@ -78,7 +83,11 @@ impl Replication {
         let held: Vec<Key> = {
             let image = node.metadata.image();
             let of_topic = |t: &Arc<wellhead_state::image::Topic>| {
-                let here = t.partitions.iter().enumerate().filter(|(_, p)| p.replicas.contains(&cluster.me));
+                let here = t
+                    .partitions
+                    .iter()
+                    .enumerate()
+                    .filter(|(_, p)| p.replicas.contains(&cluster.me));
                 here.map(|(i, _)| (t.id, i as i32)).collect::<Vec<_>>()
             };
             image.topics().flat_map(of_topic).collect()
@@ -89,7 +98,8 @@ impl Replication {
         self.changed(&held);
     }
 
-    /// Their roles changed, or they are gone. To be called when the image and [`Partition::assign`] have it.
+    /// Their roles changed, or they are gone. To be called when the image and [`Partition::assign`]
+    /// have it.
     pub fn changed(&self, partitions: &[(TopicId, i32)]) {
         let Some(node) = self.node.upgrade() else { return };
         let running = self.running.lock();
@@ -97,11 +107,18 @@ impl Replication {
         let parts: Vec<(Key, Part)> = {
             let image = node.metadata.image();
             let mut page_cache = (TopicId::ZERO, false);
-            partitions.iter().map(|key| (*key, Part::of(&image, node.node_id(), *key, &mut page_cache))).collect()
+            partitions
+                .iter()
+                .map(|key| (*key, Part::of(&image, node.node_id(), *key, &mut page_cache)))
+                .collect()
         };
         for (key, part) in parts {
-            running.sources.place(key, if let Part::Follows(source) = part { Some(source) } else { None });
-            running.leads.set(key, if let Part::Leads { short } = part { Some(short) } else { None });
+            running
+                .sources
+                .place(key, if let Part::Follows(source) = part { Some(source) } else { None });
+            running
+                .leads
+                .set(key, if let Part::Leads { short } = part { Some(short) } else { None });
         }
         running.leads.look();
     }
@@ -139,9 +156,16 @@ enum Part {
 
 impl Part {
     /// `page_cache` is the class of the topic that was looked at last.
-    fn of(image: &Image, me: i32, (topic, partition): Key, page_cache: &mut (TopicId, bool)) -> Part {
+    fn of(
+        image: &Image,
+        me: i32,
+        (topic, partition): Key,
+        page_cache: &mut (TopicId, bool),
+    ) -> Part {
         let Some(topic) = image.topic_by_id(topic) else { return Part::Nothing };
-        let Some(p) = usize::try_from(partition).ok().and_then(|i| topic.partitions.get(i)) else { return Part::Nothing };
+        let Some(p) = usize::try_from(partition).ok().and_then(|i| topic.partitions.get(i)) else {
+            return Part::Nothing;
+        };
         if !p.replicas.contains(&me) || p.leader < 0 || p.replicas.len() < 2 {
             return Part::Nothing;
         }
@@ -151,7 +175,10 @@ impl Part {
         if page_cache.0 != topic.id {
             *page_cache = (topic.id, image.rules(topic).page_cache);
         }
-        Part::Follows(Source { leader: p.leader, class: if page_cache.1 { Class::PageCache } else { Class::Fsync } })
+        Part::Follows(Source {
+            leader: p.leader,
+            class: if page_cache.1 { Class::PageCache } else { Class::Fsync },
+        })
     }
 }
 
@@ -195,7 +222,8 @@ struct Rim {
     alter: Box<dyn Fn(AlterPartitionRequest) -> Altering + Send + Sync>,
     /// Whether this leader is a broker of Apache Kafka.
     kafkas: Box<dyn Fn(i32) -> bool + Send + Sync>,
-    /// Where the leader's log of a partition begins. Ours say it with their answers, also with OFFSET_OUT_OF_RANGE.
+    /// Where the leader's log of a partition begins. Ours say it with their answers, also with
+    /// OFFSET_OUT_OF_RANGE.
     beginning: Box<dyn Fn(Source, Key) -> Beginning + Send + Sync>,
     /// How long nothing more may be fetched of this one, after so many bytes came of it.
     throttle: Box<dyn Fn(Key, usize) -> Option<Duration> + Send + Sync>,
@@ -203,7 +231,8 @@ struct Rim {
 
 impl Rim {
     fn of(node: &Arc<Node>, cluster: &Arc<Cluster>) -> Rim {
-        let (opening, placing, throttling) = (Arc::downgrade(node), Arc::downgrade(node), Arc::downgrade(node));
+        let (opening, placing, throttling) =
+            (Arc::downgrade(node), Arc::downgrade(node), Arc::downgrade(node));
         let (fetching, altering) = (Arc::downgrade(cluster), Arc::downgrade(cluster));
         const STOPPING: &str = "this node is stopping";
         Rim {
@@ -214,13 +243,27 @@ impl Rim {
                 node.partition_by_id(topic, partition)
             }),
             fetch: Box::new(move |source, mut request, within| {
-                let place = placing.upgrade().and_then(|node| node.metadata.image().node(source.leader).map(Place::of_broker));
+                let place = placing.upgrade().and_then(|node| {
+                    node.metadata.image().node(source.leader).map(Place::of_broker)
+                });
                 let cluster = fetching.upgrade();
                 Box::pin(async move {
                     let cluster = cluster.ok_or_else(|| LinkError::Lost(STOPPING.into()))?;
-                    let place = place.ok_or_else(|| LinkError::Lost(format!("broker {} is not registered", source.leader)))?;
-                    request.replica_state = ReplicaState { replica_id: cluster.me, replica_epoch: cluster.epoch() };
-                    cluster.links.ask_frame(&place, Lane::Replicas(source.class as u8), &request, FETCH, within).await
+                    let place = place.ok_or_else(|| {
+                        LinkError::Lost(format!("broker {} is not registered", source.leader))
+                    })?;
+                    request.replica_state =
+                        ReplicaState { replica_id: cluster.me, replica_epoch: cluster.epoch() };
+                    cluster
+                        .links
+                        .ask_frame(
+                            &place,
+                            Lane::Replicas(source.class as u8),
+                            &request,
+                            FETCH,
+                            within,
+                        )
+                        .await
                 })
             }),
             kafkas: Box::new({
@@ -232,7 +275,10 @@ impl Rim {
                 move |source, (topic, partition)| {
                     let asked = node.upgrade().and_then(|node| {
                         let image = node.metadata.image();
-                        Some((image.topic_by_id(topic)?.name.to_string(), Place::of_broker(image.node(source.leader)?)))
+                        Some((
+                            image.topic_by_id(topic)?.name.to_string(),
+                            Place::of_broker(image.node(source.leader)?),
+                        ))
                     });
                     let cluster = cluster.upgrade();
                     Box::pin(async move {
@@ -253,7 +299,9 @@ impl Rim {
             throttle: Box::new(move |key, bytes| {
                 let node = throttling.upgrade()?;
                 let (throttles, me) = (&node.config.throttles, node.node_id());
-                if !throttles.limits(Side::Follower) || !throttle::counts(&node.metadata.image(), Side::Follower, key, me, me) {
+                if !throttles.limits(Side::Follower)
+                    || !throttle::counts(&node.metadata.image(), Side::Follower, key, me, me)
+                {
                     return None;
                 }
                 throttles.spend(Side::Follower, bytes);
@@ -263,14 +311,34 @@ impl Rim {
     }
 }
 
-async fn beginning(cluster: &Cluster, place: &Place, source: Source, name: String, partition_index: i32) -> Result<i64, LinkError> {
-    let partition = ListOffsetsPartition { partition_index, timestamp: EARLIEST, ..ListOffsetsPartition::default() };
+async fn beginning(
+    cluster: &Cluster,
+    place: &Place,
+    source: Source,
+    name: String,
+    partition_index: i32,
+) -> Result<i64, LinkError> {
+    let partition = ListOffsetsPartition {
+        partition_index,
+        timestamp: EARLIEST,
+        ..ListOffsetsPartition::default()
+    };
     let topics = vec![ListOffsetsTopic { name, partitions: vec![partition] }];
-    let request = ListOffsetsRequest { replica_id: cluster.me, topics, ..ListOffsetsRequest::default() };
-    let answer = cluster.links.ask(place, Lane::Replicas(source.class as u8), &request, LIST_OFFSETS, CONTROLLER_ANSWERS).await?;
+    let request =
+        ListOffsetsRequest { replica_id: cluster.me, topics, ..ListOffsetsRequest::default() };
+    let answer = cluster
+        .links
+        .ask(place, Lane::Replicas(source.class as u8), &request, LIST_OFFSETS, CONTROLLER_ANSWERS)
+        .await?;
     match answer.topics.first().and_then(|t| t.partitions.first()) {
         Some(p) if p.error_code == 0 && p.offset >= 0 => Ok(p.offset),
-        Some(p) => Err(LinkError::Lost(format!("broker {} does not say where its log begins: {}", place.node, Code(p.error_code)))),
-        None => Err(LinkError::Lost(format!("broker {} does not say where its log begins", place.node))),
+        Some(p) => Err(LinkError::Lost(format!(
+            "broker {} does not say where its log begins: {}",
+            place.node,
+            Code(p.error_code)
+        ))),
+        None => {
+            Err(LinkError::Lost(format!("broker {} does not say where its log begins", place.node)))
+        }
     }
 }

@@ -1,4 +1,5 @@
-//! Which fetcher carries which partition. Owns: the fetchers' tasks and what they are told. Does not own: how they fetch (`fetcher`).
+//! Which fetcher carries which partition. Owns: the fetchers' tasks and what they are told. Does
+//! not own: how they fetch (`fetcher`).
 
 use super::fetcher::Fetcher;
 use super::{Key, Rim};
@@ -9,7 +10,8 @@ use std::sync::Arc;
 use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
 
-/// Partitions that do not wait for each other's disk or history: each class has a connection and a session of its own.
+/// Partitions that do not wait for each other's disk or history: each class has a connection and a
+/// session of its own.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 #[repr(u8)]
 pub(super) enum Class {
@@ -92,7 +94,8 @@ impl Sources {
         self.move_to(&mut state, key, home.map(|home| Spot { home, newcomer: stays(home) }));
     }
 
-    /// Its fetcher finds it far behind, or no longer. Nothing happens if it was placed elsewhere meanwhile.
+    /// Its fetcher finds it far behind, or no longer. Nothing happens if it was placed elsewhere
+    /// meanwhile.
     pub fn shift(self: &Arc<Self>, key: Key, from: Source, newcomer: bool) {
         let mut state = self.state.lock();
         if let Some(spot) = state.spots.get(&key).copied().filter(|s| s.source() == from) {
@@ -131,7 +134,10 @@ impl Sources {
         }
         let inbox = Arc::new(Inbox::default());
         state.inboxes.insert(source, inbox.clone());
-        state.tasks.push(self.runtime.spawn(Fetcher::new(source, self.rim.clone(), self.clone(), inbox.clone()).run()));
+        state.tasks.push(
+            self.runtime
+                .spawn(Fetcher::new(source, self.rim.clone(), self.clone(), inbox.clone()).run()),
+        );
         inbox
     }
 

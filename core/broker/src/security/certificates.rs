@@ -1,6 +1,6 @@
-//! The keys and certificates of one listener. Owns: reading them from what the properties name; files
-//! that change and others that AlterConfigs names while the node runs. Does not own: who comes in
-//! (`mod`), TLS itself (`net::tls`).
+//! The keys and certificates of one listener. Owns: reading them from what the properties name;
+//! files that change and others that AlterConfigs names while the node runs. Does not own: who
+//! comes in (`mod`), TLS itself (`net::tls`).
 
 use super::files::{Named, modified, read_file};
 use crate::listeners::Listener;
@@ -50,8 +50,8 @@ struct Shown {
     files: Times,
 }
 
-/// What was named while the node runs goes before what it was started with; a file before a text, and the
-/// other way round.
+/// What was named while the node runs goes before what it was started with; a file before a text,
+/// and the other way round.
 fn together(given: &Given, live: &Given) -> Given {
     const EITHER: [(&str, &[&str]); 4] = [
         ("ssl.keystore.location", &["ssl.keystore.key", "ssl.keystore.certificate.chain"]),
@@ -68,7 +68,9 @@ fn together(given: &Given, live: &Given) -> Given {
 }
 
 fn times(all: &Given) -> Times {
-    let files = ["ssl.keystore.location", "ssl.truststore.location"].into_iter().filter_map(|name| all.get(name));
+    let files = ["ssl.keystore.location", "ssl.truststore.location"]
+        .into_iter()
+        .filter_map(|name| all.get(name));
     files.map(|f| (PathBuf::from(&f.0), modified(Path::new(&f.0)))).collect()
 }
 
@@ -83,44 +85,79 @@ fn client_auth(all: &Given) -> ClientAuth {
 /// The server's side, its certificate, and what is wrong with its time.
 fn server(all: &Given) -> Named<(tls::Server, Vec<u8>, Option<String>)> {
     let text = |name: &str| all.get(name).map(|s| s.0.as_str());
-    let list = |name: &str| text(name).unwrap_or_default().split(',').map(str::trim).filter(|s| !s.is_empty()).map(str::to_owned).collect();
-    let (location, trusted) = (text("ssl.keystore.location").map(PathBuf::from), text("ssl.truststore.location").map(PathBuf::from));
+    let list = |name: &str| {
+        text(name)
+            .unwrap_or_default()
+            .split(',')
+            .map(str::trim)
+            .filter(|s| !s.is_empty())
+            .map(str::to_owned)
+            .collect()
+    };
+    let (location, trusted) = (
+        text("ssl.keystore.location").map(PathBuf::from),
+        text("ssl.truststore.location").map(PathBuf::from),
+    );
     // The key in a keystore of Java's tools has the keystore's password.
     let store_password = text("ssl.keystore.password");
     let key_password = text("ssl.key.password").or(store_password);
-    let identity = match (&location, text("ssl.keystore.certificate.chain"), text("ssl.keystore.key")) {
-        (Some(path), ..) => read_file(path).and_then(|bytes| {
-            let pkcs12 = !bytes.windows(11).any(|w| w == b"-----BEGIN ");
-            let password = if pkcs12 { store_password } else { key_password };
-            tls::identity(&bytes, None, password).map_err(|e| format!("{}: {e}", path.display()))
-        }),
-        (None, Some(chain), Some(key)) => tls::identity(chain.as_bytes(), Some(key.as_bytes()), key_password),
-        _ => Err("a listener with TLS needs a private key and a certificate; `wellhead serve --tls` makes them where there are none".into()),
-    };
+    let identity =
+        match (&location, text("ssl.keystore.certificate.chain"), text("ssl.keystore.key")) {
+            (Some(path), ..) => read_file(path).and_then(|bytes| {
+                let pkcs12 = !bytes.windows(11).any(|w| w == b"-----BEGIN ");
+                let password = if pkcs12 { store_password } else { key_password };
+                tls::identity(&bytes, None, password)
+                    .map_err(|e| format!("{}: {e}", path.display()))
+            }),
+            (None, Some(chain), Some(key)) => {
+                tls::identity(chain.as_bytes(), Some(key.as_bytes()), key_password)
+            }
+            _ => Err("a listener with TLS needs a private key and a certificate; `wellhead serve \
+                      --tls` makes them where there are none"
+                .into()),
+        };
     let identity = identity.map_err(|e| ("ssl.keystore.location", e))?;
     let authorities = match (&trusted, text("ssl.truststore.certificates")) {
-        (Some(path), _) => read_file(path)
-            .and_then(|bytes| tls::authorities(&bytes, text("ssl.truststore.password")).map_err(|e| format!("{}: {e}", path.display()))),
+        (Some(path), _) => read_file(path).and_then(|bytes| {
+            tls::authorities(&bytes, text("ssl.truststore.password"))
+                .map_err(|e| format!("{}: {e}", path.display()))
+        }),
         (None, Some(certificates)) => tls::authorities(certificates.as_bytes(), None),
-        (None, None) if client_auth(all) != ClientAuth::None => Err("clients are to show certificates, and nothing says who signs them".into()),
+        (None, None) if client_auth(all) != ClientAuth::None => {
+            Err("clients are to show certificates, and nothing says who signs them".into())
+        }
         (None, None) => Ok(Vec::new()),
     };
     let authorities = authorities.map_err(|e| ("ssl.truststore.location", e))?;
-    let choice = Choice { versions: list("ssl.enabled.protocols"), ciphers: list("ssl.cipher.suites") };
+    let choice =
+        Choice { versions: list("ssl.enabled.protocols"), ciphers: list("ssl.cipher.suites") };
     let (own, concern) = (tls::own_certificate(&identity), tls::out_of_time(&identity));
-    let server = tls::Server::new(&ServerSettings { identity, client_auth: client_auth(all), authorities, choice });
+    let server = tls::Server::new(&ServerSettings {
+        identity,
+        client_auth: client_auth(all),
+        authorities,
+        choice,
+    });
     Ok((server.map_err(|e| ("ssl.keystore.location", e))?, own, concern))
 }
 
 impl Encryption {
     pub fn new(of: &dyn Fn(&str, &'static str) -> String) -> Named<Encryption> {
-        let given: Given = NAMES.into_iter().map(|name| (name, Secret(of("", name)))).filter(|(_, text)| !text.0.is_empty()).collect();
+        let given: Given = NAMES
+            .into_iter()
+            .map(|name| (name, Secret(of("", name))))
+            .filter(|(_, text)| !text.0.is_empty())
+            .collect();
         let (files, (server, own, concern)) = (times(&given), server(&given)?);
         if let Some(why) = concern {
             tracing::error!("ssl.keystore.location: {why}");
         }
         let now = Shown { files, server, own, live: Given::new() };
-        Ok(Encryption { asks: client_auth(&given) != ClientAuth::None, given, now: RwLock::new(now) })
+        Ok(Encryption {
+            asks: client_auth(&given) != ClientAuth::None,
+            given,
+            now: RwLock::new(now),
+        })
     }
 
     pub fn server(&self) -> tls::Server {
@@ -132,7 +169,8 @@ impl Encryption {
         self.now.read().own.clone()
     }
 
-    /// Takes on files that have changed, and others than before. What cannot be read leaves everything as it was.
+    /// Takes on files that have changed, and others than before. What cannot be read leaves
+    /// everything as it was.
     pub fn renew(&self, listener: &str, live: Given) {
         let all = together(&self.given, &live);
         let files = times(&all);
@@ -146,7 +184,9 @@ impl Encryption {
             Ok((server, own, concern)) => {
                 *self.now.write() = Shown { server, own, live, files };
                 match concern {
-                    Some(why) => tracing::error!("{listener}: new connections get the new certificate, and {why}"),
+                    Some(why) => tracing::error!(
+                        "{listener}: new connections get the new certificate, and {why}"
+                    ),
                     None => tracing::info!("{listener}: new connections get the new certificate"),
                 }
             }
@@ -168,7 +208,8 @@ impl Encryption {
 pub(super) fn live(settings: Option<&BTreeMap<String, String>>, listener: &Listener) -> Given {
     let of_it = |(name, value): (&String, &String)| {
         let (of, property) = live_of_listener(name)?;
-        (listener.name.as_ref() == Some(&of) && !value.is_empty()).then(|| (property.name, Secret(value.clone())))
+        (listener.name.as_ref() == Some(&of) && !value.is_empty())
+            .then(|| (property.name, Secret(value.clone())))
     };
     settings.into_iter().flatten().filter_map(of_it).collect()
 }

@@ -14,7 +14,9 @@ pub(super) fn read_file(path: &Path) -> Result<Vec<u8>, String> {
     let named = |e: String| format!("{}: {e}", path.display());
     let len = std::fs::metadata(path).map_err(|e| named(e.to_string()))?.len();
     if len > FILE_BYTES_MAX {
-        return Err(named(format!("it has {len} bytes, and no file of keys has more than {FILE_BYTES_MAX}")));
+        return Err(named(format!(
+            "it has {len} bytes, and no file of keys has more than {FILE_BYTES_MAX}"
+        )));
     }
     std::fs::read(path).map_err(|e| named(e.to_string()))
 }

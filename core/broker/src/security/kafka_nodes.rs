@@ -1,8 +1,10 @@
-//! Which connections may speak for Apache Kafka's own brokers. Does not own: how they take part (`cluster::kafka`).
+//! Which connections may speak for Apache Kafka's own brokers. Does not own: how they take part
+//! (`cluster::kafka`).
 //!
-//! They cannot prove to have the cluster's token. So an operator names each of them with the address that it connects from
-//! (`wellhead.kafka.nodes`), and a connection from there is believed, for that id alone. Nobody is named by default. Whoever speaks for
-//! them may not vote and gets no token: a voter's messages and joins ask for the proof itself (`api::node`).
+//! They cannot prove to have the cluster's token. So an operator names each of them with the
+//! address that it connects from (`wellhead.kafka.nodes`), and a connection from there is believed,
+//! for that id alone. Nobody is named by default. Whoever speaks for them may not vote and gets no
+//! token: a voter's messages and joins ask for the proof itself (`api::node`).
 
 use std::net::{IpAddr, ToSocketAddrs};
 use wellhead_base::{Error, Result};
@@ -18,14 +20,25 @@ pub const CONTROLLERS: &str = "wellhead.kafka.controllers";
 pub struct KafkaNodes(Vec<(i32, Vec<IpAddr>)>);
 
 impl KafkaNodes {
-    /// Reads `ID@HOST`, comma-separated. A host counts with each address that it has. `me` is this node's id.
+    /// Reads `ID@HOST`, comma-separated. A host counts with each address that it has. `me` is this
+    /// node's id.
     pub fn read(text: &str, me: i32) -> Result<KafkaNodes> {
         let mut nodes: Vec<(i32, Vec<IpAddr>)> = Vec::new();
         for entry in text.split(',').map(str::trim).filter(|e| !e.is_empty()) {
-            let bad = |why: &str| Error::invalid_arg(format!("Invalid value \"{entry}\" for configuration property \"{PROPERTY}\": {why}"));
-            let (id, host) =
-                entry.split_once('@').ok_or_else(|| bad("expected ID@HOST, the node.id of an Apache Kafka and where it connects from"))?;
-            let id = id.trim().parse::<i32>().ok().filter(|id| *id >= 0).ok_or_else(|| bad("expected a node.id before the @"))?;
+            let bad = |why: &str| {
+                Error::invalid_arg(format!(
+                    "Invalid value \"{entry}\" for configuration property \"{PROPERTY}\": {why}"
+                ))
+            };
+            let (id, host) = entry.split_once('@').ok_or_else(|| {
+                bad("expected ID@HOST, the node.id of an Apache Kafka and where it connects from")
+            })?;
+            let id = id
+                .trim()
+                .parse::<i32>()
+                .ok()
+                .filter(|id| *id >= 0)
+                .ok_or_else(|| bad("expected a node.id before the @"))?;
             if id == me {
                 return Err(bad("this is the node.id of this very node"));
             }
@@ -34,7 +47,9 @@ impl KafkaNodes {
             }
             let host = host.trim();
             let host = host.strip_prefix('[').and_then(|h| h.strip_suffix(']')).unwrap_or(host);
-            let found = (host, 0).to_socket_addrs().map_err(|e| bad(&format!("the host \"{host}\" is not known ({e})")))?;
+            let found = (host, 0)
+                .to_socket_addrs()
+                .map_err(|e| bad(&format!("the host \"{host}\" is not known ({e})")))?;
             let addresses: Vec<IpAddr> = found.map(|a| a.ip().to_canonical()).collect();
             if addresses.is_empty() || addresses.iter().any(IpAddr::is_unspecified) {
                 return Err(bad("expected the address of one machine"));
@@ -59,7 +74,10 @@ impl KafkaNodes {
             Endpoint::Tcp(a) => Some(a.ip().to_canonical()),
             Endpoint::Embedded(_) => None,
         };
-        self.0.iter().filter(move |(_, addresses)| ip.is_some_and(|ip| addresses.contains(&ip))).map(|(id, _)| *id)
+        self.0
+            .iter()
+            .filter(move |(_, addresses)| ip.is_some_and(|ip| addresses.contains(&ip)))
+            .map(|(id, _)| *id)
     }
 }
 
@@ -68,20 +86,31 @@ mod tests {
     use super::*;
 
     fn peer(remote: &str) -> Peer {
-        Peer::new(1, Endpoint::Tcp(remote.parse().unwrap()), Endpoint::Tcp("10.0.0.1:9092".parse().unwrap()), 0)
+        Peer::new(
+            1,
+            Endpoint::Tcp(remote.parse().unwrap()),
+            Endpoint::Tcp("10.0.0.1:9092".parse().unwrap()),
+            0,
+        )
     }
 
     #[test]
     fn a_connection_speaks_for_those_that_are_named_with_its_address() {
         let nodes = KafkaNodes::read("4@10.0.0.4, 5@10.0.0.4,6@[fe80::6]", 1).unwrap();
-        for (from, ids) in [("10.0.0.4:5000", vec![4, 5]), ("[::ffff:10.0.0.4]:1", vec![4, 5]), ("[fe80::6]:1", vec![6]), ("10.0.0.5:5000", vec![])] {
+        for (from, ids) in [
+            ("10.0.0.4:5000", vec![4, 5]),
+            ("[::ffff:10.0.0.4]:1", vec![4, 5]),
+            ("[fe80::6]:1", vec![6]),
+            ("10.0.0.5:5000", vec![]),
+        ] {
             let may: Vec<i32> = (0..10).filter(|id| nodes.may_speak(&peer(from), *id)).collect();
             assert_eq!(may, ids, "{from}");
         }
         assert!(nodes.has(6) && !nodes.has(1));
         let nobody = KafkaNodes::read("", 1).unwrap();
         assert!(nobody.at(&peer("127.0.0.1:1")).next().is_none());
-        let embedded = Peer::new(1, Endpoint::Embedded("x".into()), Endpoint::Embedded("x".into()), 0);
+        let embedded =
+            Peer::new(1, Endpoint::Embedded("x".into()), Endpoint::Embedded("x".into()), 0);
         assert!(nodes.at(&embedded).next().is_none());
     }
 

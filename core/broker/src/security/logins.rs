@@ -1,5 +1,5 @@
-//! Logins under way, and addresses whose logins failed. Owns: where each login stands, how late a failed one is answered. Does not own:
-//! what is said, and who it is in the end (`login`).
+//! Logins under way, and addresses whose logins failed. Owns: where each login stands, how late a
+//! failed one is answered. Does not own: what is said, and who it is in the end (`login`).
 
 use parking_lot::Mutex;
 use std::collections::HashMap;
@@ -56,7 +56,10 @@ impl Logins {
         self.open.lock().contains_key(&peer.id)
     }
     pub(crate) fn raw(&self, peer: &Peer) -> bool {
-        matches!(self.open.lock().get(&peer.id), Some(Turn::Chosen { raw: true, .. } | Turn::Scram { raw: true, .. }))
+        matches!(
+            self.open.lock().get(&peer.id),
+            Some(Turn::Chosen { raw: true, .. } | Turn::Scram { raw: true, .. })
+        )
     }
     pub(crate) fn forget(&self, peer: &Peer) {
         self.open.lock().remove(&peer.id);

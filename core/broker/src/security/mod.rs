@@ -1,8 +1,9 @@
-//! Who may come in by each listener, as whom, and what he may do. Owns: what the properties say of a listener (`listener.name.NAME.*`
-//! before the others), its keys and certificates, the logins that are under way, rights and quotas. Does not own: how a login goes
-//! (`login`, `api::sasl`).
+//! Who may come in by each listener, as whom, and what he may do. Owns: what the properties say of
+//! a listener (`listener.name.NAME.*` before the others), its keys and certificates, the logins
+//! that are under way, rights and quotas. Does not own: how a login goes (`login`, `api::sasl`).
 //!
-//! The configuration and the node keep these parts, so none of them knows either: each is given the metadata or the clock that it needs.
+//! The configuration and the node keep these parts, so none of them knows either: each is given the
+//! metadata or the clock that it needs.
 
 mod certificates;
 mod files;
@@ -34,11 +35,13 @@ impl Texts {
     pub fn add(&mut self, name: &str, value: &str) {
         if let Some((listener, mechanism, property)) = broker::of_listener(name) {
             let value = property.check(value).unwrap_or_else(|_| value.to_owned());
-            self.own.insert((listener, mechanism.unwrap_or_default(), property.name), Secret(value));
+            self.own
+                .insert((listener, mechanism.unwrap_or_default(), property.name), Secret(value));
         }
     }
     fn get(&self, listener: &Listener, mechanism: &str, name: &'static str) -> Option<&str> {
-        let of = |mechanism: &str| self.own.get(&(listener.name.clone()?, mechanism.to_owned(), name));
+        let of =
+            |mechanism: &str| self.own.get(&(listener.name.clone()?, mechanism.to_owned(), name));
         of(mechanism).or_else(|| of("")).map(|s| s.0.as_str()).filter(|v| !v.is_empty())
     }
 }
@@ -58,15 +61,31 @@ pub struct Door {
 }
 
 /// Reads what the properties say of one listener. `text` gives the value of a property for all.
-pub fn read(listener: &Listener, texts: &Texts, text: &dyn Fn(&'static str) -> String) -> Result<Door> {
-    let bad = |name: &str, why: &str| Error::invalid_arg(format!("listener {}: {name}: {why}", listener.text));
-    let of = |mechanism: &str, name: &'static str| texts.get(listener, mechanism, name).map_or_else(|| text(name), str::to_owned);
-    let list = |name: &'static str| of("", name).split(',').map(str::trim).filter(|s| !s.is_empty()).map(str::to_owned).collect::<Vec<_>>();
+pub fn read(
+    listener: &Listener,
+    texts: &Texts,
+    text: &dyn Fn(&'static str) -> String,
+) -> Result<Door> {
+    let bad = |name: &str, why: &str| {
+        Error::invalid_arg(format!("listener {}: {name}: {why}", listener.text))
+    };
+    let of = |mechanism: &str, name: &'static str| {
+        texts.get(listener, mechanism, name).map_or_else(|| text(name), str::to_owned)
+    };
+    let list = |name: &'static str| {
+        of("", name)
+            .split(',')
+            .map(str::trim)
+            .filter(|s| !s.is_empty())
+            .map(str::to_owned)
+            .collect::<Vec<_>>()
+    };
     let mut door = Door {
         sasl: listener.protocol.sasl,
         mechanisms: Vec::new(),
         plain_users: BTreeMap::new(),
-        rules: Rules::parse(&of("", "ssl.principal.mapping.rules")).map_err(|e| bad("ssl.principal.mapping.rules", &e))?,
+        rules: Rules::parse(&of("", "ssl.principal.mapping.rules"))
+            .map_err(|e| bad("ssl.principal.mapping.rules", &e))?,
         reauth_ms: of("", "connections.max.reauth.ms").parse().unwrap_or(0),
         bearer: None,
         tls: None,
@@ -78,7 +97,13 @@ pub fn read(listener: &Listener, texts: &Texts, text: &dyn Fn(&'static str) -> S
         for m in list("sasl.enabled.mechanisms") {
             let m = m.to_ascii_uppercase();
             if !wellhead_auth::MECHANISMS.contains(&m.as_str()) {
-                return Err(bad("sasl.enabled.mechanisms", &format!("{m} is not served: there are {}", wellhead_auth::MECHANISMS.join(", "))));
+                return Err(bad(
+                    "sasl.enabled.mechanisms",
+                    &format!(
+                        "{m} is not served: there are {}",
+                        wellhead_auth::MECHANISMS.join(", ")
+                    ),
+                ));
             }
             door.mechanisms.push(m);
         }
@@ -88,7 +113,10 @@ pub fn read(listener: &Listener, texts: &Texts, text: &dyn Fn(&'static str) -> S
         let line = of("PLAIN", "sasl.jaas.config");
         if !line.is_empty() {
             let module = jaas::parse(&line).map_err(|e| bad("sasl.jaas.config", &e))?;
-            door.plain_users = module.users().map(|(user, password)| (user.to_owned(), Secret(password.to_owned()))).collect();
+            door.plain_users = module
+                .users()
+                .map(|(user, password)| (user.to_owned(), Secret(password.to_owned())))
+                .collect();
         }
         if door.mechanisms.iter().any(|m| m == "OAUTHBEARER") {
             door.bearer = Some(Bearer::new(&of, &list).map_err(|(name, why)| bad(name, &why))?);
@@ -97,7 +125,10 @@ pub fn read(listener: &Listener, texts: &Texts, text: &dyn Fn(&'static str) -> S
             && !listener.addresses.iter().all(|a| a.ip().is_loopback())
             && door.mechanisms.iter().any(|m| m == "PLAIN" || m == "OAUTHBEARER")
         {
-            tracing::warn!("{}: passwords and tokens travel in plain text there; SASL_SSL encrypts them", listener.text);
+            tracing::warn!(
+                "{}: passwords and tokens travel in plain text there; SASL_SSL encrypts them",
+                listener.text
+            );
         }
     }
     Ok(door)
@@ -121,8 +152,13 @@ impl Door {
     }
 }
 
-/// Takes on the certificates that have changed at all listeners. `settings` are those of the node that were set while it runs.
-pub(crate) fn renew(doors: &[Door], listeners: &[Listener], settings: Option<&BTreeMap<String, String>>) {
+/// Takes on the certificates that have changed at all listeners. `settings` are those of the node
+/// that were set while it runs.
+pub(crate) fn renew(
+    doors: &[Door],
+    listeners: &[Listener],
+    settings: Option<&BTreeMap<String, String>>,
+) {
     for (door, listener) in doors.iter().zip(listeners) {
         if let Some(tls) = &door.tls {
             tls.renew(&listener.text, live(settings, listener));
@@ -131,15 +167,25 @@ pub(crate) fn renew(doors: &[Door], listeners: &[Listener], settings: Option<&BT
 }
 
 /// Whether the listeners could use the certificates that these settings of the node name.
-pub(crate) fn try_out(doors: &[Door], listeners: &[Listener], settings: &BTreeMap<String, String>) -> Result<(), String> {
-    let has_tls = |name: &str| doors.iter().zip(listeners).any(|(d, l)| d.tls.is_some() && l.name.as_deref() == Some(name));
-    if let Some((name, _)) = settings.keys().filter_map(|name| broker::live_of_listener(name)).find(|(l, _)| !has_tls(l)) {
+pub(crate) fn try_out(
+    doors: &[Door],
+    listeners: &[Listener],
+    settings: &BTreeMap<String, String>,
+) -> Result<(), String> {
+    let has_tls = |name: &str| {
+        doors.iter().zip(listeners).any(|(d, l)| d.tls.is_some() && l.name.as_deref() == Some(name))
+    };
+    if let Some((name, _)) =
+        settings.keys().filter_map(|name| broker::live_of_listener(name)).find(|(l, _)| !has_tls(l))
+    {
         return Err(format!("there is no listener {name} with TLS"));
     }
     for (door, listener) in doors.iter().zip(listeners) {
         if let Some(tls) = &door.tls {
             let tried = tls.try_out(&live(Some(settings), listener));
-            if let Some(why) = tried.map_err(|(name, why)| format!("{}: {name}: {why}", listener.text))? {
+            if let Some(why) =
+                tried.map_err(|(name, why)| format!("{}: {name}: {why}", listener.text))?
+            {
                 return Err(format!("{}: {why}", listener.text));
             }
         }

@@ -1,5 +1,5 @@
-//! The identity provider whose tokens a listener takes. Owns: its keys, from a file or from its address,
-//! and when they are read again. Does not own: what is asked of a token (`auth::jwt`).
+//! The identity provider whose tokens a listener takes. Owns: its keys, from a file or from its
+//! address, and when they are read again. Does not own: what is asked of a token (`auth::jwt`).
 
 use super::files::{Named, modified, read_file};
 use parking_lot::{Mutex, RwLock};
@@ -35,7 +35,10 @@ enum From {
 }
 
 impl Bearer {
-    pub(super) fn new(of: &dyn Fn(&str, &'static str) -> String, list: &dyn Fn(&'static str) -> Vec<String>) -> Named<Bearer> {
+    pub(super) fn new(
+        of: &dyn Fn(&str, &'static str) -> String,
+        list: &dyn Fn(&'static str) -> Vec<String>,
+    ) -> Named<Bearer> {
         let url = of("", URL);
         let terms = Terms {
             audience: list("sasl.oauthbearer.expected.audience"),
@@ -53,21 +56,35 @@ impl Bearer {
             why: Mutex::new(None),
         };
         if url.is_empty() {
-            return Err((URL, "OAUTHBEARER needs the identity provider's keys: their address, or file:///PATH with what it answers".into()));
+            return Err((
+                URL,
+                "OAUTHBEARER needs the identity provider's keys: their address, or file:///PATH \
+                 with what it answers"
+                    .into(),
+            ));
         }
-        let path = url.strip_prefix("file://").or_else(|| (!url.contains("://")).then_some(url.as_str()));
+        let path =
+            url.strip_prefix("file://").or_else(|| (!url.contains("://")).then_some(url.as_str()));
         if let Some(path) = path.map(PathBuf::from) {
             let time = Mutex::new(modified(&path));
-            let keys = read_file(&path).and_then(|text| Keys::parse(&text).map_err(|e| format!("{}: {e}", path.display()))).map_err(|e| (URL, e))?;
+            let keys = read_file(&path)
+                .and_then(|text| Keys::parse(&text).map_err(|e| format!("{}: {e}", path.display())))
+                .map_err(|e| (URL, e))?;
             return Ok(bearer(keys, From::File(path, time)));
         }
         let place = Place::parse(&url).map_err(|why| (URL, why.to_owned()))?;
-        let every = of("", "sasl.oauthbearer.jwks.endpoint.refresh.ms").parse().map_or(Duration::from_secs(3600), Duration::from_millis);
+        let every = of("", "sasl.oauthbearer.jwks.endpoint.refresh.ms")
+            .parse()
+            .map_or(Duration::from_secs(3600), Duration::from_millis);
         let shown = http::shown(&url);
         if place.is_plain() {
-            tracing::warn!("{URL}: whoever is between this node and {shown} can let anybody in; https:// does not allow that");
+            tracing::warn!(
+                "{URL}: whoever is between this node and {shown} can let anybody in; https:// does \
+                 not allow that"
+            );
         }
-        let new = bearer(Keys::default(), From::Page { place, shown, every, last: Mutex::new(None) });
+        let new =
+            bearer(Keys::default(), From::Page { place, shown, every, last: Mutex::new(None) });
         // A provider that is away keeps nobody else from using this node.
         new.renew("sasl.oauthbearer");
         Ok(new)
@@ -98,9 +115,18 @@ impl Bearer {
                 if !missed && last.lock().is_some_and(|at| at.elapsed() < *every) {
                     return;
                 }
-                let asked = place.ask(&Question { method: "GET", headers: &[("Accept", "application/json")], ..Question::default() }, None);
+                let asked = place.ask(
+                    &Question {
+                        method: "GET",
+                        headers: &[("Accept", "application/json")],
+                        ..Question::default()
+                    },
+                    None,
+                );
                 let keys = match asked {
-                    Ok(said) if said.status == 200 => Keys::parse(&said.body).map_err(|e| format!("{shown}: {e}")),
+                    Ok(said) if said.status == 200 => {
+                        Keys::parse(&said.body).map_err(|e| format!("{shown}: {e}"))
+                    }
                     Ok(said) => Err(format!("{shown} answers HTTP {}", said.status)),
                     Err(e) => Err(format!("{shown}: {e}")),
                 };
@@ -115,7 +141,9 @@ impl Bearer {
             }
             Err(e) => {
                 if self.why.lock().replace(e.clone()).as_ref() != Some(&e) {
-                    tracing::error!("{listener}: the identity provider's keys stay as they were: {e}");
+                    tracing::error!(
+                        "{listener}: the identity provider's keys stay as they were: {e}"
+                    );
                 }
             }
         }
@@ -143,7 +171,10 @@ mod tests {
         }
         /// Good until 2100.
         fn token(&self) -> Secret {
-            Secret(format!("{}.eyJzdWIiOiJhbm4iLCJleHAiOjQxMDI0NDQ4MDB9.{}", self.head, self.signature))
+            Secret(format!(
+                "{}.eyJzdWIiOiJhbm4iLCJleHAiOjQxMDI0NDQ4MDB9.{}",
+                self.head, self.signature
+            ))
         }
     }
     const OLD: Key = Key {
@@ -171,9 +202,14 @@ mod tests {
         let provider = std::thread::spawn(move || {
             for keys in [OLD.document(), "no keys".into(), NEW.document()] {
                 let (mut client, _) = listener.accept().expect("a client");
-                let head: Vec<String> = BufReader::new(&client).lines().map_while(Result::ok).take_while(|l| !l.is_empty()).collect();
+                let head: Vec<String> = BufReader::new(&client)
+                    .lines()
+                    .map_while(Result::ok)
+                    .take_while(|l| !l.is_empty())
+                    .collect();
                 assert_eq!(head[0], "GET /keys HTTP/1.1");
-                write!(client, "HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n{keys}", keys.len()).expect("an answer");
+                write!(client, "HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n{keys}", keys.len())
+                    .expect("an answer");
             }
         });
         let of = |_: &str, name: &'static str| match name {

@@ -1,6 +1,6 @@
-//! What clients may take of this node in a second, as `state::image` has it. Owns: what each has taken,
-//! and for how long he is held back. Nothing is refused or dropped: the client is told how long it
-//! is, and until then no further request of that connection is begun.
+//! What clients may take of this node in a second, as `state::image` has it. Owns: what each has
+//! taken, and for how long he is held back. Nothing is refused or dropped: the client is told how
+//! long it is, and until then no further request of that connection is begun.
 
 use super::rights::is_operator;
 use crate::metadata::Metadata;
@@ -39,7 +39,8 @@ impl Taken {
     }
 }
 
-/// An allowance that comes back with time. One second of it may be taken at once, and more on credit.
+/// An allowance that comes back with time. One second of it may be taken at once, and more on
+/// credit.
 #[derive(Debug, Clone, Copy)]
 struct Bucket {
     left: f64,
@@ -67,12 +68,22 @@ impl Quotas {
         if all.len() >= SHARES_MAX {
             all.retain(|_, b| now_ms - b.at_ms < 1000 || b.left < 0.0);
         }
-        all.entry(share).or_insert(Bucket { left: per_second, at_ms: now_ms }).take(amount, per_second, now_ms)
+        all.entry(share)
+            .or_insert(Bucket { left: per_second, at_ms: now_ms })
+            .take(amount, per_second, now_ms)
     }
 
-    /// Notes what a client has taken, and holds him back if that is too much: the milliseconds to tell
-    /// him. Costs one atomic load where there are no quotas.
-    pub(crate) fn took(&self, metadata: &Metadata, clock: &dyn Clock, peer: &Peer, client: &str, what: Taken, amount: f64) -> i32 {
+    /// Notes what a client has taken, and holds him back if that is too much: the milliseconds to
+    /// tell him. Costs one atomic load where there are no quotas.
+    pub(crate) fn took(
+        &self,
+        metadata: &Metadata,
+        clock: &dyn Clock,
+        peer: &Peer,
+        client: &str,
+        what: Taken,
+        amount: f64,
+    ) -> i32 {
         if !metadata.limited() {
             return 0;
         }
@@ -107,7 +118,9 @@ mod tests {
     #[test]
     fn who_took_too_much_waits_until_it_is_earned() {
         let quotas = Quotas::default();
-        let take = |amount: f64, now_ms: i64| quotas.take((Taken::Produced, vec![Some("ann".into())]), amount, 1000.0, now_ms);
+        let take = |amount: f64, now_ms: i64| {
+            quotas.take((Taken::Produced, vec![Some("ann".into())]), amount, 1000.0, now_ms)
+        };
         assert_eq!(take(1000.0, 0), 0, "a second at once");
         assert_eq!(take(500.0, 0), 500);
         assert_eq!(take(500.0, 500), 500, "what is owed comes first");

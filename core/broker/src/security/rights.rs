@@ -1,6 +1,6 @@
 //! Whether somebody may do what he asks for. Owns: when access control entries count, and who needs
-//! none. Does not own: the entries (`state::image`), how they are read (`auth::acl`), which right an API
-//! needs (`api::TABLE`).
+//! none. Does not own: the entries (`state::image`), how they are read (`auth::acl`), which right
+//! an API needs (`api::TABLE`).
 //!
 //! Entries count as soon as there is one, or `authorizer.class.name` is set: a directory that Kafka
 //! guarded is guarded here. The program that opened this broker, other nodes, and whoever has the
@@ -46,7 +46,8 @@ impl Authorizer {
         for user in super_users.split(';').map(str::trim).filter(|u| !u.is_empty()) {
             let p = Principal::parse(user).ok_or_else(|| {
                 Error::invalid_arg(format!(
-                    "Invalid value \"{user}\" for configuration property \"super.users\": expected User:NAME, with semicolons between them"
+                    "Invalid value \"{user}\" for configuration property \"super.users\": expected \
+                     User:NAME, with semicolons between them"
                 ))
             })?;
             all.insert(p.as_str().to_owned());
@@ -55,7 +56,12 @@ impl Authorizer {
     }
 
     /// Of who sent a request.
-    pub(crate) fn rights(&self, metadata: &Metadata, peer: &Peer, needs: &'static [Need]) -> Rights {
+    pub(crate) fn rights(
+        &self,
+        metadata: &Metadata,
+        peer: &Peer,
+        needs: &'static [Need],
+    ) -> Rights {
         // Next to nothing where nobody is restricted.
         if self.always || metadata.guarded() {
             return self.rights_of(metadata, peer.principal(), address(peer), needs);
@@ -63,9 +69,19 @@ impl Authorizer {
         Rights::all()
     }
     /// Without an address it is somebody in this process.
-    pub(crate) fn rights_of(&self, metadata: &Metadata, who: Principal, from: Option<IpAddr>, needs: &'static [Need]) -> Rights {
-        let free = !self.always && !metadata.guarded() || is_operator(&who) || self.super_users.contains(who.as_str());
-        let Some(host) = from.filter(|_| !free).map(|ip| ip.to_string()) else { return Rights::all() };
+    pub(crate) fn rights_of(
+        &self,
+        metadata: &Metadata,
+        who: Principal,
+        from: Option<IpAddr>,
+        needs: &'static [Need],
+    ) -> Rights {
+        let free = !self.always && !metadata.guarded()
+            || is_operator(&who)
+            || self.super_users.contains(who.as_str());
+        let Some(host) = from.filter(|_| !free).map(|ip| ip.to_string()) else {
+            return Rights::all();
+        };
         let acls = metadata.image().acls().clone();
         Rights(Some(Arc::new(Limited { who, host, acls, unguarded: self.unguarded, needs })))
     }
@@ -95,7 +111,13 @@ impl Limited {
     fn may(&self, operation: Operation, kind: Kind, name: &str) -> bool {
         let yes = self.acls.allow(&self.who, &self.host, operation, kind, name, self.unguarded);
         if !yes {
-            tracing::debug!(who = %self.who, host = self.host, "not allowed: {} on {} {name}", operation.name(), kind.name());
+            tracing::debug!(
+                who = %self.who,
+                host = self.host,
+                "not allowed: {} on {} {name}",
+                operation.name(),
+                kind.name()
+            );
         }
         yes
     }
@@ -107,17 +129,34 @@ impl Rights {
     }
     pub fn may(&self, operation: Operation, kind: Kind, name: &str) -> bool {
         let Some(l) = &self.0 else { return true };
-        debug_assert!(l.needs.contains(&(operation, kind)), "api::TABLE does not say that {} on {} is needed", operation.name(), kind.name());
+        debug_assert!(
+            l.needs.contains(&(operation, kind)),
+            "api::TABLE does not say that {} on {} is needed",
+            operation.name(),
+            kind.name()
+        );
         l.may(operation, kind, name)
     }
     pub fn topic(&self, operation: Operation, name: &str) -> Result<(), Code> {
-        if self.may(operation, Kind::Topic, name) { Ok(()) } else { Err(Code::TOPIC_AUTHORIZATION_FAILED) }
+        if self.may(operation, Kind::Topic, name) {
+            Ok(())
+        } else {
+            Err(Code::TOPIC_AUTHORIZATION_FAILED)
+        }
     }
     pub fn group(&self, operation: Operation, name: &str) -> Result<(), Code> {
-        if self.may(operation, Kind::Group, name) { Ok(()) } else { Err(Code::GROUP_AUTHORIZATION_FAILED) }
+        if self.may(operation, Kind::Group, name) {
+            Ok(())
+        } else {
+            Err(Code::GROUP_AUTHORIZATION_FAILED)
+        }
     }
     pub fn cluster(&self, operation: Operation) -> Result<(), Code> {
-        if self.may(operation, Kind::Cluster, CLUSTER) { Ok(()) } else { Err(Code::CLUSTER_AUTHORIZATION_FAILED) }
+        if self.may(operation, Kind::Cluster, CLUSTER) {
+            Ok(())
+        } else {
+            Err(Code::CLUSTER_AUTHORIZATION_FAILED)
+        }
     }
     /// Whether there is any topic with which this may be done.
     pub fn some_topic(&self, operation: Operation) -> bool {
@@ -129,7 +168,9 @@ impl Rights {
         if self.0.is_none() {
             return all;
         }
-        let may = |o: &&Operation| all & 1 << (**o as i8) != 0 && self.0.as_ref().is_some_and(|l| l.may(**o, kind, name));
+        let may = |o: &&Operation| {
+            all & 1 << (**o as i8) != 0 && self.0.as_ref().is_some_and(|l| l.may(**o, kind, name))
+        };
         Operation::ALL.iter().filter(may).fold(0, |set, o| set | 1 << (*o as i8))
     }
 }

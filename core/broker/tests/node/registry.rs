@@ -81,11 +81,20 @@ fn what_was_answered_is_in_the_topic_and_there_after_a_restart() {
     let level = r#"{"compatibility":"FULL"}"#;
     assert_eq!(ask(&node.registry(), "PUT /config/t-value", JSON, level), (200, level.into()));
     assert_eq!(ask(&node.registry(), "DELETE /subjects/t-value", "", ""), (200, "[1]".into()));
-    let version = concat!(r#"{"subject":"t-value","version":1,"id":1,"schemaType":"AVRO","#, r#""schema":"\"string\"","deleted":false}"#);
+    let version = concat!(
+        r#"{"subject":"t-value","version":1,"id":1,"schemaType":"AVRO","#,
+        r#""schema":"\"string\"","deleted":false}"#
+    );
     let want = [
         (r#"{"keytype":"SCHEMA","subject":"t-value","version":1,"magic":1}"#, version),
-        (r#"{"keytype":"CONFIG","subject":"t-value","magic":0}"#, r#"{"subject":"t-value","compatibilityLevel":"FULL"}"#),
-        (r#"{"keytype":"DELETE_SUBJECT","subject":"t-value","magic":0}"#, r#"{"subject":"t-value","version":1}"#),
+        (
+            r#"{"keytype":"CONFIG","subject":"t-value","magic":0}"#,
+            r#"{"subject":"t-value","compatibilityLevel":"FULL"}"#,
+        ),
+        (
+            r#"{"keytype":"DELETE_SUBJECT","subject":"t-value","magic":0}"#,
+            r#"{"subject":"t-value","version":1}"#,
+        ),
     ];
     assert_eq!(kept(&node)[..3], want.map(|(k, v)| (k.to_owned(), Some(v.to_owned()))));
     node.restart(REGISTRY);
@@ -108,15 +117,19 @@ fn the_topic_is_what_counts() {
         b.append(1000, Some(key), Some(value), NO_HEADERS).expect("a record");
     }
     c.produce_with(9, "_schemas", TopicId::ZERO, 0, -1, b.finish().expect("a batch"));
-    assert_eq!(ask(&node.registry(), "GET /schemas/ids/70/schema", "", ""), (200, r#""int""#.into()));
+    assert_eq!(
+        ask(&node.registry(), "GET /schemas/ids/70/schema", "", ""),
+        (200, r#""int""#.into())
+    );
     assert_eq!(id(&register(&node.registry(), "b", r#""long""#)), 71);
 }
 
 #[test]
 fn a_topic_that_would_lose_schemas_takes_none() {
-    for (partitions, configs, why) in
-        [(1, &[("cleanup.policy", "delete")][..], "cleanup.policy"), (2, &[("cleanup.policy", "compact")], "2 partitions")]
-    {
+    for (partitions, configs, why) in [
+        (1, &[("cleanup.policy", "delete")][..], "cleanup.policy"),
+        (2, &[("cleanup.policy", "compact")], "2 partitions"),
+    ] {
         let node = Node::start(REGISTRY);
         node.client().create("_schemas", partitions, configs);
         let (status, said) = register(&node.registry(), "a", r#""int""#);

@@ -1,5 +1,7 @@
-//! Apache Kafka's own brokers as members of this cluster. Owns: this node as a broker under their controllers, and how it takes over from them.
-//! Does not own: which connections may speak for them (`security::kafka_nodes`), the rules that hold for every broker (`state::controller`), what replicas say to each other (`replication`).
+//! Apache Kafka's own brokers as members of this cluster. Owns: this node as a broker under their
+//! controllers, and how it takes over from them. Does not own: which connections may speak for them
+//! (`security::kafka_nodes`), the rules that hold for every broker (`state::controller`), what
+//! replicas say to each other (`replication`).
 
 pub(crate) mod joins;
 pub(crate) mod observer;
@@ -14,7 +16,8 @@ use wellhead_net::Peer;
 pub const TAKEOVER: &str = "wellhead.kafka.takeover";
 
 impl Node {
-    /// Whether the other side is the node of this id: it has proven it, or it is one of Apache Kafka's at its address.
+    /// Whether the other side is the node of this id: it has proven it, or it is one of Apache
+    /// Kafka's at its address.
     pub(crate) fn speaks_for(&self, peer: &Peer, id: i32) -> bool {
         match peer.node.get() {
             Some(proven) => *proven == id,

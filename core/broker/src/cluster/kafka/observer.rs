@@ -1,9 +1,11 @@
-//! This node as a broker under Apache Kafka's controllers: it follows their metadata log as an observer. Owns: which controller is asked,
-//! how far the log was read, what counts of it. Does not own: what a record means (`state::image`), what follows from it for this node's
-//! partitions (`voter`).
+//! This node as a broker under Apache Kafka's controllers: it follows their metadata log as an
+//! observer. Owns: which controller is asked, how far the log was read, what counts of it. Does not
+//! own: what a record means (`state::image`), what follows from it for this node's partitions
+//! (`voter`).
 //!
-//! Only what is below the leader's watermark is taken on, so that nothing is ever taken back. Nothing is kept on the disk: a start reads the
-//! newest snapshot and the log behind it from the controllers, as a broker can do nothing without them anyway.
+//! Only what is below the leader's watermark is taken on, so that nothing is ever taken back.
+//! Nothing is kept on the disk: a start reads the newest snapshot and the log behind it from the
+//! controllers, as a broker can do nothing without them anyway.
 
 use crate::cluster::links::{Lane, LinkError, Links, Place};
 use crate::cluster::voter::Ours;
@@ -23,14 +25,17 @@ use wellhead_record::{BatchRef, Batches};
 use wellhead_state::image::{METADATA_TOPIC, Record};
 use wellhead_wire::messages::fetch_request::{FetchPartition, FetchTopic, ReplicaState};
 use wellhead_wire::messages::fetch_response::{NodeEndpoint, PartitionData};
-use wellhead_wire::messages::fetch_snapshot_request::{PartitionSnapshot, SnapshotId, TopicSnapshot};
+use wellhead_wire::messages::fetch_snapshot_request::{
+    PartitionSnapshot, SnapshotId, TopicSnapshot,
+};
 use wellhead_wire::messages::{FetchRequest, FetchSnapshotRequest};
 
 /// The versions that all of Kafka 4 speak: both tell the leader's address.
 const FETCH: i16 = 17;
 const FETCH_SNAPSHOT: i16 = 1;
 const WAIT_MS: i32 = 500;
-/// A controller that is silent for longer is given up, and another one asked (Kafka: `controller.quorum.fetch.timeout.ms`).
+/// A controller that is silent for longer is given up, and another one asked (Kafka:
+/// `controller.quorum.fetch.timeout.ms`).
 const ANSWER: Duration = Duration::from_secs(2);
 /// Between two tries after a failure.
 const PAUSE: Duration = Duration::from_millis(100);
@@ -77,7 +82,10 @@ impl Observer {
                 Ok(Step::More) => {}
                 Err(Failed::Never(why)) => return Err(Error::invalid_arg(why)),
                 Err(Failed::Now(why)) if Instant::now() >= until => {
-                    return Err(Error::new(Code::TRANSPORT, format!("Apache Kafka's controllers do not answer: {why}")));
+                    return Err(Error::new(
+                        Code::TRANSPORT,
+                        format!("Apache Kafka's controllers do not answer: {why}"),
+                    ));
                 }
                 Err(Failed::Now(why)) => {
                     tracing::debug!("Apache Kafka's controllers: {why}");
@@ -164,10 +172,12 @@ impl Reading {
                     sleep(PAUSE).await;
                 }
                 Err(Failed::Never(why)) => {
-                    // Its image stands still from here on, and it must not be taken for one that follows.
+                    // Its image stands still from here on, and it must not be taken for one that
+                    // follows.
                     if !std::mem::replace(&mut said, true) {
                         tracing::error!(
-                            "this node cannot follow Apache Kafka's metadata any more, and takes no part until it is started again: {why}"
+                            "this node cannot follow Apache Kafka's metadata any more, and takes \
+                             no part until it is started again: {why}"
                         );
                     }
                     self.tell.send_modify(|s| (s.leader, s.failed) = (None, Some(why)));
@@ -187,7 +197,10 @@ impl Reading {
             None => {
                 let at = self.turn % self.controllers.len().max(1);
                 // No node has such an id.
-                Place { node: -2 - at as i32, addresses: self.controllers.get(at).cloned().into_iter().collect() }
+                Place {
+                    node: -2 - at as i32,
+                    addresses: self.controllers.get(at).cloned().into_iter().collect(),
+                }
             }
         }
     }
@@ -211,23 +224,34 @@ impl Reading {
             replica_state: ReplicaState { replica_id: self.me, replica_epoch: -1 },
             max_wait_ms: WAIT_MS,
             max_bytes: BYTES_MAX,
-            topics: vec![FetchTopic { topic_id: TopicId::METADATA, partitions: vec![partition], ..FetchTopic::default() }],
+            topics: vec![FetchTopic {
+                topic_id: TopicId::METADATA,
+                partitions: vec![partition],
+                ..FetchTopic::default()
+            }],
             ..FetchRequest::default()
         };
-        let answer = match self.links.ask(&self.place(), Lane::Entries, &request, FETCH, ANSWER).await {
-            Ok(answer) => answer,
-            Err(e) => {
-                self.lose();
-                return Err(e.into());
-            }
-        };
+        let answer =
+            match self.links.ask(&self.place(), Lane::Entries, &request, FETCH, ANSWER).await {
+                Ok(answer) => answer,
+                Err(e) => {
+                    self.lose();
+                    return Err(e.into());
+                }
+            };
         if answer.error_code != 0 {
             self.lose();
             let code = Code(answer.error_code);
             let why = format!("they answer {code}");
-            return Err(if code == Code::INCONSISTENT_CLUSTER_ID { Failed::Never(why) } else { Failed::Now(why) });
+            return Err(if code == Code::INCONSISTENT_CLUSTER_ID {
+                Failed::Never(why)
+            } else {
+                Failed::Now(why)
+            });
         }
-        let Some(found) = answer.responses.into_iter().next().and_then(|t| t.partitions.into_iter().next()) else {
+        let Some(found) =
+            answer.responses.into_iter().next().and_then(|t| t.partitions.into_iter().next())
+        else {
             self.lose();
             return Err(Failed::Now("an answer without the metadata log".into()));
         };
@@ -237,7 +261,9 @@ impl Reading {
         }
         match Code(found.error_code) {
             Code::NO_ERROR => {}
-            Code::FENCED_LEADER_EPOCH | Code::NOT_LEADER_FOR_PARTITION | Code::UNKNOWN_LEADER_EPOCH => {
+            Code::FENCED_LEADER_EPOCH
+            | Code::NOT_LEADER_FOR_PARTITION
+            | Code::UNKNOWN_LEADER_EPOCH => {
                 if self.tell.borrow().leader.is_none() {
                     self.lose();
                     return Err(Failed::Now("no controller leads".into()));
@@ -274,10 +300,25 @@ impl Reading {
             return false;
         }
         let at = endpoints.iter().find(|e| e.node_id == id);
-        let address = |e: &NodeEndpoint| Reach { listener: "CONTROLLER".into(), host: e.host.clone(), port: u16::try_from(e.port).unwrap_or(0) };
-        let leader = at.map(|e| Member { node_id: id, directory_id: TopicId::ZERO, addresses: vec![address(e)] });
+        let address = |e: &NodeEndpoint| Reach {
+            listener: "CONTROLLER".into(),
+            host: e.host.clone(),
+            port: u16::try_from(e.port).unwrap_or(0),
+        };
+        let leader = at.map(|e| Member {
+            node_id: id,
+            directory_id: TopicId::ZERO,
+            addresses: vec![address(e)],
+        });
         self.tell.send_if_modified(|s| {
-            let new = (theirs.max(0) as u64, if leader.is_some() || theirs > epoch || id < 0 { leader } else { s.leader.clone() });
+            let new = (
+                theirs.max(0) as u64,
+                if leader.is_some() || theirs > epoch || id < 0 {
+                    leader
+                } else {
+                    s.leader.clone()
+                },
+            );
             let changed = (s.term, &s.leader) != (new.0, &new.1);
             (s.term, s.leader) = new;
             changed
@@ -321,13 +362,27 @@ impl Reading {
                 cluster_id: Some(self.cluster.clone()),
                 replica_id: self.me,
                 max_bytes: BYTES_MAX,
-                topics: vec![TopicSnapshot { name: METADATA_TOPIC.into(), partitions: vec![partition] }],
+                topics: vec![TopicSnapshot {
+                    name: METADATA_TOPIC.into(),
+                    partitions: vec![partition],
+                }],
             };
-            let answer = self.links.ask(&self.place(), Lane::Entries, &request, FETCH_SNAPSHOT, ANSWER).await?;
-            let piece = answer.topics.into_iter().next().and_then(|t| t.partitions.into_iter().next());
-            let piece = piece.filter(|p| p.error_code == 0 && p.position == bytes.len() as i64 && !p.unaligned_records.is_empty());
+            let answer = self
+                .links
+                .ask(&self.place(), Lane::Entries, &request, FETCH_SNAPSHOT, ANSWER)
+                .await?;
+            let piece =
+                answer.topics.into_iter().next().and_then(|t| t.partitions.into_iter().next());
+            let piece = piece.filter(|p| {
+                p.error_code == 0
+                    && p.position == bytes.len() as i64
+                    && !p.unaligned_records.is_empty()
+            });
             let Some(piece) = piece else {
-                return Err(Failed::Now(format!("a snapshot ended before its end ({})", Code(answer.error_code))));
+                return Err(Failed::Now(format!(
+                    "a snapshot ended before its end ({})",
+                    Code(answer.error_code)
+                )));
             };
             if piece.size.max(0) as u64 > METADATA_SNAPSHOT_BYTES_MAX {
                 return Err(Failed::Never(format!("their snapshot has {} bytes", piece.size)));

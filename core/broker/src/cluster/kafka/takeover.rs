@@ -1,9 +1,12 @@
-//! How the metadata of a cluster move from Apache Kafka's controllers to nodes of ours. Owns: what a broker under those controllers
-//! keeps of the metadata when it stops, and what must be so before it begins a quorum with that. Does not own: the quorum.
+//! How the metadata of a cluster move from Apache Kafka's controllers to nodes of ours. Owns: what
+//! a broker under those controllers keeps of the metadata when it stops, and what must be so before
+//! it begins a quorum with that. Does not own: the quorum.
 //!
-//! Two sides must never decide for one cluster. So the operator says that it is to be (`wellhead.kafka.takeover`), none of the
-//! controllers may answer any more, and no other broker may know more of what they decided than this one. Those that still run
-//! acknowledge nothing meanwhile that this one would have to have: they cannot take it out of any ISR without a controller.
+//! Two sides must never decide for one cluster. So the operator says that it is to be
+//! (`wellhead.kafka.takeover`), none of the controllers may answer any more, and no other broker
+//! may know more of what they decided than this one. Those that still run acknowledge nothing
+//! meanwhile that this one would have to have: they cannot take it out of any ISR without a
+//! controller.
 
 use super::{CONTROLLERS, KafkaNodes, PROPERTY, TAKEOVER};
 use crate::cluster::links::{Lane, LinkError, Links, Place};
@@ -21,13 +24,15 @@ use wellhead_base::{Code, Error, Result, TopicId};
 use wellhead_quorum::{Image as _, begun};
 use wellhead_wire::messages::{ApiVersionsRequest, MetadataRequest};
 
-/// `kafka-OFFSET-EPOCH.checkpoint`; the quorum clears such files away when it has a snapshot of its own.
+/// `kafka-OFFSET-EPOCH.checkpoint`; the quorum clears such files away when it has a snapshot of its
+/// own.
 const PREFIX: &str = "kafka-";
 const SUFFIX: &str = ".checkpoint";
 /// Whoever runs answers within this time.
 const ANSWER: Duration = Duration::from_secs(2);
 
-/// Where the metadata end that were kept: the offset of the next record, and an epoch that is not below any record's.
+/// Where the metadata end that were kept: the offset of the next record, and an epoch that is not
+/// below any record's.
 pub type End = (i64, i32);
 
 fn io(e: &std::io::Error) -> Error {
@@ -41,7 +46,11 @@ fn kept(disk: &dyn Disk, dir: &Path) -> std::io::Result<Vec<(End, PathBuf)>> {
         let (offset, epoch) = name.strip_prefix(PREFIX)?.strip_suffix(SUFFIX)?.split_once('-')?;
         Some(((offset.parse().ok()?, epoch.parse().ok()?), dir.join(name)))
     };
-    let mut all: Vec<(End, PathBuf)> = disk.read_dir(dir)?.into_iter().filter_map(|(path, is_dir)| (!is_dir).then(|| read(path)).flatten()).collect();
+    let mut all: Vec<(End, PathBuf)> = disk
+        .read_dir(dir)?
+        .into_iter()
+        .filter_map(|(path, is_dir)| (!is_dir).then(|| read(path)).flatten())
+        .collect();
     all.sort();
     Ok(all)
 }
@@ -66,21 +75,32 @@ pub(in crate::cluster) fn keep(node: &Node, epoch: u64) -> Result<()> {
 /// It follows the controllers again: what was kept is old. Blocks on the disk.
 pub(in crate::cluster) fn forget(node: &Node) -> Result<()> {
     let (disk, dir) = (node.metadata.disk(), node.dirs.metadata().0.path());
-    kept(&**disk, dir).and_then(|all| all.iter().try_for_each(|(_, path)| disk.remove_file(path))).map_err(|e| io(&e))
+    kept(&**disk, dir)
+        .and_then(|all| all.iter().try_for_each(|(_, path)| disk.remove_file(path)))
+        .map_err(|e| io(&e))
 }
 
-/// Before the node opens its directory, where the operator wants it to take over. From then on the controllers are none of its
-/// business. Blocks.
-pub(in crate::cluster) fn prepare(dir: &Path, disk: &dyn Disk, config: &mut Config, runtime: &Handle) -> Result<()> {
+/// Before the node opens its directory, where the operator wants it to take over. From then on the
+/// controllers are none of its business. Blocks.
+pub(in crate::cluster) fn prepare(
+    dir: &Path,
+    disk: &dyn Disk,
+    config: &mut Config,
+    runtime: &Handle,
+) -> Result<()> {
     if begun(disk, dir) {
-        tracing::warn!("the metadata are this cluster's own already: {TAKEOVER}, {CONTROLLERS} and {PROPERTY} have no effect here and can go");
+        tracing::warn!(
+            "the metadata are this cluster's own already: {TAKEOVER}, {CONTROLLERS} and {PROPERTY} \
+             have no effect here and can go"
+        );
         leave(config);
         return Ok(());
     }
     let Some((end, _)) = kept(disk, dir).map_err(|e| io(&e))?.pop() else {
         return Err(Error::invalid_arg(format!(
-            "{} has no metadata to take over: they are kept when a broker under Apache Kafka's controllers is stopped in order. Start it without \
-             {TAKEOVER} while the controllers run, then stop the controllers, and this broker with SIGTERM",
+            "{} has no metadata to take over: they are kept when a broker under Apache Kafka's \
+             controllers is stopped in order. Start it without {TAKEOVER} while the controllers \
+             run, then stop the controllers, and this broker with SIGTERM",
             dir.display()
         )));
     };
@@ -91,20 +111,24 @@ pub(in crate::cluster) fn prepare(dir: &Path, disk: &dyn Disk, config: &mut Conf
             let links = Links::to_kafka()?;
             for (i, address) in at.iter().enumerate() {
                 let place = Place { node: -2 - i as i32, addresses: vec![address.clone()] };
-                match links.ask(&place, Lane::Control, &ApiVersionsRequest::default(), 0, ANSWER).await {
+                match links
+                    .ask(&place, Lane::Control, &ApiVersionsRequest::default(), 0, ANSWER)
+                    .await
+                {
                     // Nobody listens there any more.
                     Err(LinkError::Refused(_)) => {}
                     // It may be off, or this node cut off from it: only the operator knows.
                     Err(LinkError::Lost(_)) if unchecked => {}
                     Err(LinkError::Lost(why)) => {
                         return Err(Error::invalid_arg(format!(
-                            "Apache Kafka's controller at {address} is silent, and may still run ({why}). If it is gone for good, take over with \
-                             {TAKEOVER}=unchecked"
+                            "Apache Kafka's controller at {address} is silent, and may still run \
+                             ({why}). If it is gone for good, take over with {TAKEOVER}=unchecked"
                         )));
                     }
                     Ok(_) | Err(LinkError::Stranger(_)) => {
                         return Err(Error::invalid_arg(format!(
-                            "Apache Kafka's controller at {address} still runs, and two sides must not decide for one cluster: stop all controllers first"
+                            "Apache Kafka's controller at {address} still runs, and two sides must \
+                             not decide for one cluster: stop all controllers first"
                         )));
                     }
                 }
@@ -120,20 +144,23 @@ pub(in crate::cluster) fn prepare(dir: &Path, disk: &dyn Disk, config: &mut Conf
     Ok(())
 }
 
-/// The controllers are gone. The nodes that were named with their addresses are ours, which prove who they are from now on.
+/// The controllers are gone. The nodes that were named with their addresses are ours, which prove
+/// who they are from now on.
 fn leave(config: &mut Config) {
     config.kafka_controllers.clear();
     config.kafka = KafkaNodes::default();
 }
 
-/// A broker that was under Apache Kafka's controllers, and is opened without them and without any other cluster. Blocks on the disk.
+/// A broker that was under Apache Kafka's controllers, and is opened without them and without any
+/// other cluster. Blocks on the disk.
 pub(in crate::cluster) fn not_alone(dir: &Path, disk: &dyn Disk) -> Result<()> {
     if begun(disk, dir) || disk.exists(&dir.join(secret_file::NAME)) {
         return Ok(());
     }
     Err(Error::invalid_arg(format!(
-        "the data directory {} belongs to a broker under Apache Kafka's controllers: name them by {CONTROLLERS}. If they are stopped for good, set \
-         {TAKEOVER}=yes as well on one node; the others join that one",
+        "the data directory {} belongs to a broker under Apache Kafka's controllers: name them by \
+         {CONTROLLERS}. If they are stopped for good, set {TAKEOVER}=yes as well on one node; the \
+         others join that one",
         dir.display()
     )))
 }
@@ -149,13 +176,25 @@ pub(in crate::cluster) async fn restore(node: &Arc<Node>, (offset, epoch): End) 
         Ok(bytes)
     };
     let bytes = node.blocking.in_place(read).map_err(|e| io(&e))?;
-    Ours(Arc::downgrade(node)).restore(offset, &bytes).map_err(|why| Error::new(Code::FS, format!("{}: {why}", path.display())))?;
+    Ours(Arc::downgrade(node))
+        .restore(offset, &bytes)
+        .map_err(|why| Error::new(Code::FS, format!("{}: {why}", path.display())))?;
     if node.config.text(TAKEOVER) == "unchecked" {
         return Ok(());
     }
-    let others: Vec<Place> = node.metadata.image().nodes().filter(|b| b.id != node.node_id() && !b.fenced).map(Place::of_broker).collect();
-    let partitions =
-        node.metadata.image().topics().flat_map(|t| (0..).zip(&t.partitions).map(|(i, p)| state(t.id, i, p.leader_epoch, &p.isr))).collect();
+    let others: Vec<Place> = node
+        .metadata
+        .image()
+        .nodes()
+        .filter(|b| b.id != node.node_id() && !b.fenced)
+        .map(Place::of_broker)
+        .collect();
+    let partitions = node
+        .metadata
+        .image()
+        .topics()
+        .flat_map(|t| (0..).zip(&t.partitions).map(|(i, p)| state(t.id, i, p.leader_epoch, &p.isr)))
+        .collect();
     let links = Links::to_kafka()?;
     for other in others {
         agrees(&links, &other, &partitions).await?;
@@ -174,25 +213,37 @@ fn state(topic: TopicId, partition: i32, epoch: i32, isr: &[i32]) -> State {
 
 /// The same, as another broker knows it.
 async fn known(links: &Links, other: &Place) -> std::result::Result<BTreeSet<State>, String> {
-    let all = MetadataRequest { topics: None, allow_auto_topic_creation: false, ..MetadataRequest::default() };
-    let told = links.ask(other, Lane::Control, &all, 12, ANSWER).await.map_err(|e| e.to_string())?;
-    let partitions = told.topics.iter().flat_map(|t| t.partitions.iter().map(|p| state(t.topic_id, p.partition_index, p.leader_epoch, &p.isr_nodes)));
+    let all = MetadataRequest {
+        topics: None,
+        allow_auto_topic_creation: false,
+        ..MetadataRequest::default()
+    };
+    let told =
+        links.ask(other, Lane::Control, &all, 12, ANSWER).await.map_err(|e| e.to_string())?;
+    let partitions = told.topics.iter().flat_map(|t| {
+        t.partitions
+            .iter()
+            .map(|p| state(t.topic_id, p.partition_index, p.leader_epoch, &p.isr_nodes))
+    });
     Ok(partitions.collect())
 }
 
-/// The controllers write something twice a second, also when nothing happens, so that one broker has often heard of a later record than
-/// another. It matters only where their partitions are not the same.
+/// The controllers write something twice a second, also when nothing happens, so that one broker
+/// has often heard of a later record than another. It matters only where their partitions are not
+/// the same.
 async fn agrees(links: &Links, other: &Place, partitions: &BTreeSet<State>) -> Result<()> {
     let id = other.node;
     match known(links, other).await {
         Ok(theirs) if theirs == *partitions => Ok(()),
         Ok(_) => Err(Error::invalid_arg(format!(
-            "node {id} knows other leaders or replicas in sync than this one, and the later state must go on. If this node was stopped last, or node {id} \
-             was cut off from the controllers, take over with {TAKEOVER}=unchecked; else let node {id} do it, and this one join it"
+            "node {id} knows other leaders or replicas in sync than this one, and the later state \
+             must go on. If this node was stopped last, or node {id} was cut off from the \
+             controllers, take over with {TAKEOVER}=unchecked; else let node {id} do it, and this \
+             one join it"
         ))),
         Err(why) => Err(Error::invalid_arg(format!(
-            "node {id} may know a later state than this one, and does not tell ({why}). If it is gone for good, or was stopped before this one, take over \
-             with {TAKEOVER}=unchecked"
+            "node {id} may know a later state than this one, and does not tell ({why}). If it is \
+             gone for good, or was stopped before this one, take over with {TAKEOVER}=unchecked"
         ))),
     }
 }
