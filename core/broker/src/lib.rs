@@ -1,9 +1,16 @@
-//! The shell of a node: it owns the node's partitions, metadata and coordinators and answers Kafka's APIs. Decisions are made in
-//! `state` and `log`; this crate brings the time, the threads and the sockets.
+//! The shell of a node: it owns the node's partitions, metadata and coordinators and answers
+//! Kafka's APIs. Decisions are made in `state` and `log`; this crate brings the time, the threads
+//! and the sockets.
+//!
+//! From the top down: `api` answers requests; `broker` opens a node and listens; `admin` and
+//! `registry` answer HTTP; `open`, `background` and `login` work on the whole node; `node`,
+//! `cluster`, `replication` and `coordinator` are the node itself; the rest are its parts, which do
+//! not know it. A module names none above it (`tests/tidy.rs`).
 
 mod admin;
 pub mod api;
 mod background;
+mod blocking;
 mod broker;
 pub mod care;
 pub mod cluster;
@@ -13,6 +20,7 @@ pub mod dirs;
 mod http;
 pub mod identity;
 pub mod listeners;
+mod login;
 mod look;
 pub mod metadata;
 pub mod meters;
@@ -26,10 +34,13 @@ pub mod replicas;
 mod replication;
 mod security;
 pub mod sessions;
+mod throttle;
+mod waiters;
 
+pub use blocking::Blocking;
 pub use broker::Broker;
 pub use identity::DATA_FORMAT;
+pub use login::owner::{Access as OwnerAccess, Certificate};
 pub use node::Node;
-pub use open::{Blocking, Env};
-pub use security::owner::{Access as OwnerAccess, Certificate};
+pub use open::Env;
 pub use wellhead_log::raise_open_files_limit;

@@ -1,16 +1,22 @@
-//! The node's partitions as handlers use them: a log and those who wait for it. Owns: the registry of open partitions, waking.
-//! Does not own: what exists (the metadata image), the bytes (`log`).
+//! The node's partitions as handlers use them: a log and those who wait for it. Owns: the registry
+//! of open partitions, when their waiters are woken. Does not own: what exists (the metadata
+//! image), the bytes (`log`).
 //!
-//! Invariant: a waiter registers first and looks second, and the log advances first and wakes second, so no advance is missed.
+//! Invariant: a waiter registers first and looks second, and the log advances first and wakes
+//! second, so no advance is missed.
+//!
+//! `Partition` is one type in two modules, which therefore name each other: what requests do with
+//! it is here, what it does as one of several replicas is in `replicas`.
 
-use crate::open::Blocking;
+pub use crate::waiters::{Wait, Waiters};
+
+use crate::blocking::Blocking;
 use crate::replicas::{Followers, Seat, Standing};
-use parking_lot::{Mutex, RwLock};
+use parking_lot::RwLock;
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
-use tokio::sync::Notify;
 use tokio::time::Instant;
 use wellhead_base::env::Clock;
 use wellhead_base::limits::SETTLE_MS_MAX;
@@ -18,63 +24,11 @@ use wellhead_base::meter::Counter;
 use wellhead_base::{Code, TopicId};
 use wellhead_log::{AppendError, AppendInfo, Appended, LogError, Origin, PartitionLog};
 
-/// Who is to be woken when something moved.
-#[derive(Debug, Default)]
-pub struct Waiters {
-    list: Mutex<Vec<Arc<Notify>>>,
-}
-
-impl Waiters {
-    pub fn wake(&self) {
-        for n in self.list.lock().iter() {
-            n.notify_one();
-        }
-    }
-    fn add(&self, n: &Arc<Notify>) {
-        self.list.lock().push(n.clone());
-    }
-    fn remove(&self, n: &Arc<Notify>) {
-        let mut list = self.list.lock();
-        if let Some(at) = list.iter().position(|x| Arc::ptr_eq(x, n)) {
-            list.swap_remove(at);
-        }
-    }
-}
-
-/// One request's wait for any of several things. It is woken at least once for each advance since it registered; dropping it takes
-/// it from every list.
-#[derive(Debug, Default)]
-pub struct Wait {
-    notify: Arc<Notify>,
-    on: Vec<Arc<Waiters>>,
-}
-
-impl Wait {
-    pub fn new() -> Wait {
-        Wait::default()
-    }
-    pub fn on(&mut self, waiters: &Arc<Waiters>) {
-        waiters.add(&self.notify);
-        self.on.push(waiters.clone());
-    }
-    /// Until woken, or `deadline`: false.
-    pub async fn woken(&self, deadline: Instant) -> bool {
-        tokio::time::timeout_at(deadline, self.notify.notified()).await.is_ok()
-    }
-}
-
-impl Drop for Wait {
-    fn drop(&mut self) {
-        for w in &self.on {
-            w.remove(&self.notify);
-        }
-    }
-}
-
 /// One partition.
 pub struct Partition {
     pub log: Arc<PartitionLog>,
-    /// What the metadata said when it was opened, and for as long as nobody assigns it; see [`Partition::standing`].
+    /// What the metadata said when it was opened, and for as long as nobody assigns it; see
+    /// [`Partition::standing`].
     pub leader_epoch: i32,
     /// Woken when what is visible moved, or who leads.
     pub waiters: Arc<Waiters>,
@@ -107,8 +61,9 @@ impl Partition {
         }
     }
 
-    /// Reads the log's files where that may take long, which is after an unclean stop: the runtime is told, so that the other
-    /// tasks of this worker go on elsewhere. A failure is kept by the log and answered by whatever is asked of it next.
+    /// Reads the log's files where that may take long, which is after an unclean stop: the runtime
+    /// is told, so that the other tasks of this worker go on elsewhere. A failure is kept by the
+    /// log and answered by whatever is asked of it next.
     pub fn recover(&self, blocking: Blocking) {
         if !self.loaded.load(Ordering::Acquire) {
             let _ = blocking.in_place(|| self.log.load());
@@ -116,28 +71,40 @@ impl Partition {
         }
     }
 
-    /// Appends batches in place; see `PartitionLog::append`. Takes microseconds and does not wait for durability.
-    pub fn append(&self, batches: &mut [u8], origin: Origin, clock: &dyn Clock) -> Result<Appended, AppendError> {
+    /// Appends batches in place; see `PartitionLog::append`. Takes microseconds and does not wait
+    /// for durability.
+    pub fn append(
+        &self,
+        batches: &mut [u8],
+        origin: Origin,
+        clock: &dyn Clock,
+    ) -> Result<Appended, AppendError> {
         let standing = self.standing();
         if !standing.leads() {
             let message = "this node does not lead the partition".to_owned();
-            return Err(AppendError { code: Code::NOT_LEADER_FOR_PARTITION, message, record_errors: Vec::new() });
+            return Err(AppendError {
+                code: Code::NOT_LEADER_FOR_PARTITION,
+                message,
+                record_errors: Vec::new(),
+            });
         }
-        let info = AppendInfo { leader_epoch: standing.leader_epoch(), origin, now_ms: clock.wall_ms() };
+        let info =
+            AppendInfo { leader_epoch: standing.leader_epoch(), origin, now_ms: clock.wall_ms() };
         let appended = self.log.append(batches, info).map_err(|e| {
             // Another replica leads in a moment (`cluster::room`): the producer is to ask again.
             let passes = e.is_full() && self.others_in_sync();
             if passes { AppendError { code: Code::KAFKA_STORAGE_ERROR, ..e } } else { e }
         })?;
         if !appended.duplicate {
-            self.records_in.add((appended.last_offset + 1).saturating_sub(appended.base_offset).max(0) as u64);
+            self.records_in
+                .add((appended.last_offset + 1).saturating_sub(appended.base_offset).max(0) as u64);
             self.bytes_in.add(batches.len() as u64);
         }
         Ok(appended)
     }
 
-    /// Whether the record at `offset`, written in this leader epoch, is visible here and so on every replica that may lead; None while it
-    /// may still become so.
+    /// Whether the record at `offset`, written in this leader epoch, is visible here and so on
+    /// every replica that may lead; None while it may still become so.
     pub fn acknowledged(&self, offset: i64, leader_epoch: i32) -> Option<Result<(), Code>> {
         let visible = self.log.high_watermark() > offset;
         // After it: another leadership is known here before the log changes for it.
@@ -146,7 +113,8 @@ impl Partition {
             Err(Code::NOT_LEADER_FOR_PARTITION)
         } else if visible {
             // Another leader may have put another record there meanwhile.
-            let same = standing.leader_epoch() == leader_epoch || self.log.epoch_of(offset) == leader_epoch;
+            let same = standing.leader_epoch() == leader_epoch
+                || self.log.epoch_of(offset) == leader_epoch;
             if same { Ok(()) } else { Err(Code::NOT_LEADER_FOR_PARTITION) }
         } else if let Some(e) = self.log.failed() {
             Err(e.code())
@@ -162,7 +130,12 @@ impl Partition {
         self.visible_of(offset, self.standing().leader_epoch(), deadline).await
     }
     /// The same of a record that was written in this leader epoch.
-    pub async fn visible_of(&self, offset: i64, leader_epoch: i32, deadline: Instant) -> Result<(), Code> {
+    pub async fn visible_of(
+        &self,
+        offset: i64,
+        leader_epoch: i32,
+        deadline: Instant,
+    ) -> Result<(), Code> {
         if let Some(done) = self.acknowledged(offset, leader_epoch) {
             return done;
         }
@@ -195,8 +168,9 @@ impl Unsettled {
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
-    /// Waits until all of it is visible, or cannot become so, or `SETTLE_MS_MAX` passed. A producer with acks=1 is answered at its
-    /// append; who then asks where the log ends is told an end that has the record, as by a Kafka broker without followers.
+    /// Waits until all of it is visible, or cannot become so, or `SETTLE_MS_MAX` passed. A producer
+    /// with acks=1 is answered at its append; who then asks where the log ends is told an end that
+    /// has the record, as by a Kafka broker without followers.
     pub async fn settle(self) {
         let deadline = Instant::now() + Duration::from_millis(SETTLE_MS_MAX);
         for (partition, last) in self.0 {
@@ -215,8 +189,8 @@ impl Partitions {
     pub fn get(&self, topic: TopicId, partition: i32) -> Option<Arc<Partition>> {
         self.open.read().get(&(topic, partition)).cloned()
     }
-    /// The partition, opened with `open` if it was not. The caller holds the metadata image, in which the topic exists, so that a
-    /// deletion of the topic comes wholly before or wholly after.
+    /// The partition, opened with `open` if it was not. The caller holds the metadata image, in
+    /// which the topic exists, so that a deletion of the topic comes wholly before or wholly after.
     pub fn get_or_open(
         &self,
         topic: TopicId,
@@ -226,7 +200,8 @@ impl Partitions {
     ) -> Result<Arc<Partition>, LogError> {
         self.get_or_make(topic, partition, || Ok(Partition::new(open()?, leader_epoch)))
     }
-    /// The same in a cluster: this node leads it once [`Partition::assign`] has said so, and not before.
+    /// The same in a cluster: this node leads it once [`Partition::assign`] has said so, and not
+    /// before.
     pub fn get_or_open_idle(
         &self,
         topic: TopicId,
@@ -240,7 +215,12 @@ impl Partitions {
             Ok(p)
         })
     }
-    fn get_or_make(&self, topic: TopicId, partition: i32, make: impl FnOnce() -> Result<Partition, LogError>) -> Result<Arc<Partition>, LogError> {
+    fn get_or_make(
+        &self,
+        topic: TopicId,
+        partition: i32,
+        make: impl FnOnce() -> Result<Partition, LogError>,
+    ) -> Result<Arc<Partition>, LogError> {
         if let Some(p) = self.get(topic, partition) {
             return Ok(p);
         }
@@ -258,33 +238,5 @@ impl Partitions {
     /// The open partitions with their topic's id and number.
     pub fn all(&self) -> Vec<(TopicId, i32, Arc<Partition>)> {
         self.open.read().iter().map(|((t, p), x)| (*t, *p, x.clone())).collect()
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[tokio::test(start_paused = true)]
-    async fn a_wait_is_woken_by_any_of_its_lists_and_leaves_them_when_dropped() {
-        let lists: Vec<Arc<Waiters>> = (0..3).map(|_| Arc::default()).collect();
-        let soon = || Instant::now() + Duration::from_millis(10);
-        for woken in &lists {
-            let mut wait = Wait::new();
-            for l in &lists {
-                wait.on(l);
-            }
-            assert!(!wait.woken(soon()).await);
-            woken.wake();
-            woken.wake();
-            assert!(wait.woken(soon()).await);
-            assert!(!wait.woken(soon()).await, "several wakes before it looks are one");
-            // A wake between registering and waiting is kept.
-            woken.wake();
-            tokio::task::yield_now().await;
-            assert!(wait.woken(soon()).await);
-            drop(wait);
-            assert!(lists.iter().all(|l| l.list.lock().is_empty()));
-        }
     }
 }

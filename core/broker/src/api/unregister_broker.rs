@@ -1,7 +1,9 @@
-//! UnregisterBroker: takes a broker that is gone out of a cluster. A node that is alone is the whole
-//! cluster and cannot go out of it.
+//! UnregisterBroker: takes a broker that is gone out of a cluster. A node that is alone is the
+//! whole cluster and cannot go out of it.
 
-use super::{Body, Node, RequestContext, code_and_message, words};
+use super::codes::{code_and_message, words};
+use super::request::{Body, RequestContext};
+use crate::node::Node;
 use std::sync::Arc;
 use wellhead_auth::acl::Operation;
 use wellhead_base::{Code, Error, Result};
@@ -9,7 +11,11 @@ use wellhead_net::Answer;
 use wellhead_wire::DecodeError;
 use wellhead_wire::messages::{UnregisterBrokerRequest, UnregisterBrokerResponse};
 
-pub(super) fn handle(node: &Arc<Node>, context: RequestContext, body: Body) -> Result<Answer, DecodeError> {
+pub(super) fn handle(
+    node: &Arc<Node>,
+    context: RequestContext,
+    body: Body,
+) -> Result<Answer, DecodeError> {
     let request: UnregisterBrokerRequest = body.decode(&context)?;
     let id = request.broker_id;
     if let Err(code) = context.rights(node).cluster(Operation::Alter) {

@@ -1,16 +1,17 @@
-//! One partition of the offsets topic with its groups, for as long as this node leads it in one epoch: its load, the operations on it, its
-//! appends under way, its timers.
+//! One partition of the offsets topic with its groups, for as long as this node leads it in one
+//! epoch: its load, the operations on it, its appends under way, its timers.
 //!
-//! Invariant: what another leader appended is never taken for what was appended here. So whoever looks at the watermark asks afterwards
-//! whether this node still leads.
+//! Invariant: what another leader appended is never taken for what was appended here. So whoever
+//! looks at the watermark asks afterwards whether this node still leads.
 
-use super::{Answered, EMBEDDED_HOST, Inner, LOAD_WAIT_MS, load};
-use crate::partitions::{Partition, Wait};
+use super::load;
+use crate::partitions::Partition;
+use crate::waiters::{Wait, Waiters};
 use parking_lot::Mutex;
 use std::cmp::Reverse;
 use std::collections::{BinaryHeap, HashMap, VecDeque};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use tokio::sync::oneshot;
 use wellhead_base::Code;
 use wellhead_base::bugs::{self, Bug};
@@ -18,6 +19,41 @@ use wellhead_base::env::{Clock, Rng};
 use wellhead_log::Origin;
 use wellhead_record::{BatchBuilder, BuilderOptions, Codec, NO_HEADERS};
 use wellhead_state::group::{Append, Effects, GroupConfig, Groups, Now, Reply, Stored, Token};
+
+/// A request does not wait longer for its partition to load: the client is told to ask again.
+pub(super) const LOAD_WAIT_MS: i64 = 2_000;
+/// How the log of the groups names the host of members that share the broker's process.
+pub(crate) const EMBEDDED_HOST: &str = "/embedded";
+
+/// What is answered to a request: by the machine, or why it could not be asked.
+pub type Answered<T> = Result<T, Code>;
+
+/// What all shards share with their driver.
+pub(super) struct Shared {
+    /// When the driver wakes next; monotonic milliseconds.
+    pub wake_at: AtomicI64,
+    /// Wakes the driver: an append became durable, a timer is nearer than it knows.
+    pub poke: Arc<Waiters>,
+    /// The process that had the directory open before this one has ended, and its members with it.
+    pub outlived: AtomicBool,
+}
+
+impl Shared {
+    pub(super) fn new() -> Self {
+        Self {
+            wake_at: AtomicI64::new(i64::MAX),
+            poke: Arc::default(),
+            outlived: AtomicBool::new(false),
+        }
+    }
+
+    /// A timer is due at `at`; the driver is woken when that is earlier than it knows.
+    fn wake_by(&self, at: i64) {
+        if self.wake_at.fetch_min(at, Ordering::SeqCst) > at {
+            self.poke.wake();
+        }
+    }
+}
 
 /// One operation: on the loaded shard, or told why there is none. Called exactly once.
 pub(super) type Op = Box<dyn FnOnce(Answered<&mut Ready>) + Send>;
@@ -38,7 +74,8 @@ struct State {
     ready: Ready,
 }
 
-/// Cold → Loading → Loaded; Loading → Cold when it failed, to be tried again by the next request; any → Closed.
+/// Cold → Loading → Loaded; Loading → Cold when it failed, to be tried again by the next request;
+/// any → Closed.
 enum Load {
     Cold,
     Loading(Loading),
@@ -50,8 +87,8 @@ struct Loading {
     since_ms: i64,
     /// Who waits for it, in order of arrival.
     waiting: Vec<Op>,
-    /// What the log has up to this offset. It counts once all of that is visible: the leader before may have acknowledged none of it, and
-    /// an answer that rests on it must not be taken back.
+    /// What the log has up to this offset. It counts once all of that is visible: the leader before
+    /// may have acknowledged none of it, and an answer that rests on it must not be taken back.
     read: Option<(Groups, i64)>,
 }
 
@@ -61,7 +98,8 @@ pub(super) struct Ready {
     rng: Rng,
     now: Now,
     waiting: HashMap<Token, oneshot::Sender<Answered<Reply>>>,
-    /// Appends that are not durable yet, in the order of the log, and among them in their place those that failed.
+    /// Appends that are not durable yet, in the order of the log, and among them in their place
+    /// those that failed.
     appended: VecDeque<Appending>,
     /// When which group wants to be woken; an entry that `armed` does not confirm is old.
     timers: BinaryHeap<Reverse<(i64, Arc<str>)>>,
@@ -111,13 +149,13 @@ impl Ready {
             }
         }
     }
-    fn arm(&mut self, group: &Arc<str>, inner: &Inner) {
+    fn arm(&mut self, group: &Arc<str>, shared: &Shared) {
         let Some(at) = self.groups.wake_at(group) else { return };
         let armed = self.armed.entry(group.clone()).or_insert(i64::MAX);
         if at < *armed {
             *armed = at;
             self.timers.push(Reverse((at, group.clone())));
-            inner.wake_by(at);
+            shared.wake_by(at);
         }
     }
 }
@@ -131,9 +169,21 @@ pub(super) fn on_nothing(clock: &Arc<dyn Clock>, config: &GroupConfig, op: Op) {
 }
 
 impl Shard {
-    pub(super) fn new(partition: Arc<Partition>, clock: Arc<dyn Clock>, config: GroupConfig, seed: u64) -> Self {
+    pub(super) fn new(
+        partition: Arc<Partition>,
+        clock: Arc<dyn Clock>,
+        config: GroupConfig,
+        seed: u64,
+    ) -> Self {
         let state = Mutex::new(State { load: Load::Cold, ready: Ready::new(config.clone(), seed) });
-        Self { epoch: partition.leader_epoch(), partition, clock, config, codec: Codec::None, state }
+        Self {
+            epoch: partition.leader_epoch(),
+            partition,
+            clock,
+            config,
+            codec: Codec::None,
+            state,
+        }
     }
     /// What it writes is compressed from now on.
     pub(super) fn compressed(self, codec: Codec) -> Self {
@@ -154,19 +204,19 @@ impl Shard {
     }
 
     /// True when the caller must now call `load`.
-    pub(super) fn begin_load(&self, inner: &Inner) -> bool {
+    pub(super) fn begin_load(&self, shared: &Shared) -> bool {
         let mut state = self.state.lock();
         if matches!(state.load, Load::Cold) {
             let now = self.clock.mono_ms();
             state.load = Load::Loading(Loading { since_ms: now, waiting: Vec::new(), read: None });
-            inner.wake_by(now + LOAD_WAIT_MS);
+            shared.wake_by(now + LOAD_WAIT_MS);
             return true;
         }
         false
     }
 
     /// Runs `op` now, or when the load is done.
-    pub(super) fn submit(&self, inner: &Inner, op: Op) {
+    pub(super) fn submit(&self, shared: &Shared, op: Op) {
         let mut state = self.state.lock();
         match &mut state.load {
             Load::Loading(_) | Load::Loaded if !self.leads() => {
@@ -176,7 +226,7 @@ impl Shard {
             Load::Loaded => {
                 state.ready.now = self.now();
                 op(Ok(&mut state.ready));
-                self.carry_out(inner, &mut state.ready);
+                self.carry_out(shared, &mut state.ready);
             }
             Load::Loading(l) if self.clock.mono_ms() - l.since_ms >= LOAD_WAIT_MS => {
                 drop(state);
@@ -190,15 +240,20 @@ impl Shard {
         }
     }
 
-    /// Reads the partition's log from its start; those who waited run once all of it is visible. Blocks on the disk.
-    pub(super) fn load(&self, inner: &Inner, bytes_at_once: usize) {
-        let loaded = load::read(&self.partition.log, self.config.clone(), self.now(), bytes_at_once);
+    /// Reads the partition's log from its start; those who waited run once all of it is visible.
+    /// Blocks on the disk.
+    pub(super) fn load(&self, shared: &Shared, bytes_at_once: usize) {
+        let loaded =
+            load::read(&self.partition.log, self.config.clone(), self.now(), bytes_at_once);
         let mut state = self.state.lock();
         // Else it was closed meanwhile.
         let Load::Loading(loading) = &mut state.load else { return };
         match loaded {
             Err(why) => {
-                tracing::error!(partition = self.partition.log.partition(), "the groups of an offsets partition cannot be loaded: {why}");
+                tracing::error!(
+                    partition = self.partition.log.partition(),
+                    "the groups of an offsets partition cannot be loaded: {why}"
+                );
                 let waiting = std::mem::take(&mut loading.waiting);
                 state.load = Load::Cold;
                 drop(state);
@@ -208,13 +263,13 @@ impl Shard {
             }
             Ok(read) => {
                 loading.read = Some(read);
-                self.begin(inner, &mut state);
+                self.begin(shared, &mut state);
             }
         }
     }
 
     /// Begins to serve what was read, once all of it is visible.
-    fn begin(&self, inner: &Inner, state: &mut State) {
+    fn begin(&self, shared: &Shared, state: &mut State) {
         let Load::Loading(loading) = &mut state.load else { return };
         let high_watermark = self.partition.log.high_watermark();
         if loading.read.as_ref().is_none_or(|(_, end)| high_watermark < *end) || !self.leads() {
@@ -228,20 +283,20 @@ impl Shard {
         ready.now = self.now();
         ready.with_groups(|groups, now, _, fx| {
             groups.loaded(now, fx);
-            if inner.outlived.load(Ordering::Acquire) {
+            if shared.outlived.load(Ordering::Acquire) {
                 groups.bury(EMBEDDED_HOST, now, fx);
             }
         });
         ready.touched = ready.groups.iter().map(|g| g.id.clone()).collect();
-        self.carry_out(inner, ready);
+        self.carry_out(shared, ready);
         for op in waiting {
             op(Ok(&mut *ready));
-            self.carry_out(inner, ready);
+            self.carry_out(shared, ready);
         }
     }
 
     /// Carries out what an operation caused: replies go out, records go to the log, timers are set.
-    fn carry_out(&self, inner: &Inner, ready: &mut Ready) {
+    fn carry_out(&self, shared: &Shared, ready: &mut Ready) {
         loop {
             ready.send_replies();
             let appends = std::mem::take(&mut ready.fx.appends);
@@ -249,29 +304,37 @@ impl Shard {
                 break;
             }
             self.append(ready, appends);
-            // Under class page-cache what is written is visible at once; and an append that failed is answered.
+            // Under class page-cache what is written is visible at once; and an append that failed
+            // is answered.
             self.complete(ready);
         }
         for group in std::mem::take(&mut ready.touched) {
-            ready.arm(&group, inner);
+            ready.arm(&group, shared);
         }
     }
 
     fn append(&self, ready: &mut Ready, appends: Vec<Append>) {
-        let mut builder = BatchBuilder::new(BuilderOptions { codec: self.codec, ..BuilderOptions::default() });
+        let mut builder =
+            BatchBuilder::new(BuilderOptions { codec: self.codec, ..BuilderOptions::default() });
         let mut built = Ok(());
         for (key, value) in appends.iter().flat_map(|a| &a.records) {
-            built = built.and_then(|()| builder.append(ready.now.wall_ms, Some(key), value.as_deref(), NO_HEADERS).map(drop));
+            built = built.and_then(|()| {
+                builder.append(ready.now.wall_ms, Some(key), value.as_deref(), NO_HEADERS).map(drop)
+            });
         }
-        let result = built.and_then(|()| builder.finish()).map_err(|e| e.code()).and_then(|mut batch| {
-            self.partition.append(&mut batch, Origin::Coordinator, &*self.clock).map_err(|e| {
-                if !self.leads() {
-                    return Code::NOT_COORDINATOR;
-                }
-                tracing::error!(partition = self.partition.log.partition(), "an append to the offsets topic failed: {e}");
-                e.code
-            })
-        });
+        let result =
+            built.and_then(|()| builder.finish()).map_err(|e| e.code()).and_then(|mut batch| {
+                self.partition.append(&mut batch, Origin::Coordinator, &*self.clock).map_err(|e| {
+                    if !self.leads() {
+                        return Code::NOT_COORDINATOR;
+                    }
+                    tracing::error!(
+                        partition = self.partition.log.partition(),
+                        "an append to the offsets topic failed: {e}"
+                    );
+                    e.code
+                })
+            });
         let stored = appends.into_iter().map(|a| (a.group, a.stored)).collect();
         ready.appended.push_back(Appending { last: result.map(|a| a.last_offset), stored });
     }
@@ -282,12 +345,18 @@ impl Shard {
             return;
         }
         let high_watermark = self.partition.log.high_watermark();
-        // Asked after the watermark was read: what it has passed under another leader is not what was appended here.
-        let (high_watermark, failed) =
-            if self.leads() { (high_watermark, self.partition.log.failed().map(|e| e.code())) } else { (i64::MIN, Some(Code::NOT_COORDINATOR)) };
+        // Asked after the watermark was read: what it has passed under another leader is not what
+        // was appended here.
+        let (high_watermark, failed) = if self.leads() {
+            (high_watermark, self.partition.log.failed().map(|e| e.code()))
+        } else {
+            (i64::MIN, Some(Code::NOT_COORDINATOR))
+        };
         while let Some(front) = ready.appended.front() {
             let result = match (front.last, failed) {
-                (Ok(last), _) if last < high_watermark || bugs::on(Bug::CommitBeforeDurable) => Ok(()),
+                (Ok(last), _) if last < high_watermark || bugs::on(Bug::CommitBeforeDurable) => {
+                    Ok(())
+                }
                 (Err(code), _) | (Ok(_), Some(code)) => Err(code),
                 (Ok(_), None) => break,
             };
@@ -299,11 +368,11 @@ impl Shard {
         }
     }
 
-    /// The driver's turn: appends, timers that are due, and with `expire` old offsets. Returns when the next turn is due, in
-    /// monotonic milliseconds.
-    pub(super) fn drive(&self, inner: &Inner, expire: bool) -> Option<i64> {
+    /// The driver's turn: appends, timers that are due, and with `expire` old offsets. Returns when
+    /// the next turn is due, in monotonic milliseconds.
+    pub(super) fn drive(&self, shared: &Shared, expire: bool) -> Option<i64> {
         let mut state = self.state.lock();
-        self.begin(inner, &mut state);
+        self.begin(shared, &mut state);
         if let Load::Loading(loading) = &mut state.load {
             let due = loading.since_ms + LOAD_WAIT_MS;
             if due <= self.clock.mono_ms() {
@@ -325,7 +394,7 @@ impl Shard {
         if expire {
             ready.with_groups(|groups, now, _, fx| groups.expire(now, fx));
         }
-        self.carry_out(inner, ready);
+        self.carry_out(shared, ready);
         while let Some(Reverse((at, _))) = ready.timers.peek() {
             if *at > ready.now.mono_ms {
                 return Some(*at);
@@ -335,14 +404,14 @@ impl Shard {
                 ready.armed.remove(&group);
                 ready.with_groups(|groups, now, _, fx| groups.on_time(now, &group, fx));
                 ready.touched.push(group);
-                self.carry_out(inner, ready);
+                self.carry_out(shared, ready);
             }
         }
         None
     }
 
     /// Answers everyone who waits for others; appends that are under way still complete.
-    pub(super) fn abandon(&self, inner: &Inner, code: Code) {
+    pub(super) fn abandon(&self, shared: &Shared, code: Code) {
         let mut state = self.state.lock();
         if let Load::Loading(loading) = &mut state.load {
             let waiting = std::mem::take(&mut loading.waiting);
@@ -355,12 +424,12 @@ impl Shard {
             let ready = &mut state.ready;
             ready.now = self.now();
             ready.with_groups(|groups, _, _, fx| groups.abandon(code, fx));
-            self.carry_out(inner, ready);
+            self.carry_out(shared, ready);
         }
     }
 
     /// No append is under way. Completes what has become durable.
-    pub(super) fn is_idle(&self, inner: &Inner) -> bool {
+    pub(super) fn is_idle(&self, shared: &Shared) -> bool {
         let mut state = self.state.lock();
         if !matches!(state.load, Load::Loaded) {
             return true;
@@ -368,7 +437,7 @@ impl Shard {
         let ready = &mut state.ready;
         ready.now = self.now();
         self.complete(ready);
-        self.carry_out(inner, ready);
+        self.carry_out(shared, ready);
         ready.appended.is_empty()
     }
 

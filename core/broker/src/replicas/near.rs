@@ -1,13 +1,15 @@
-//! Readers of a replica that is nearer to them than the leader (KIP-392): which one the leader names, and up to where a follower serves.
+//! Readers of a replica that is nearer to them than the leader (KIP-392): which one the leader
+//! names, and up to where a follower serves.
 
 use super::Partition;
-use crate::node::Node;
 use wellhead_base::{Code, TopicId};
+use wellhead_state::image::Image;
 use wellhead_state::replica::Replica;
 
 impl Partition {
-    /// Up to where this follower may show records: the watermark that it knows, which the leader's may be beyond. OFFSET_NOT_AVAILABLE until its
-    /// leader has compared the logs, and NOT_LEADER_OR_FOLLOWER where it follows nobody.
+    /// Up to where this follower may show records: the watermark that it knows, which the leader's
+    /// may be beyond. OFFSET_NOT_AVAILABLE until its leader has compared the logs, and
+    /// NOT_LEADER_OR_FOLLOWER where it follows nobody.
     pub fn readable(&self) -> Result<i64, Code> {
         match &self.seat.state.lock().replica {
             Replica::Follower(f) => f.readable().ok_or(Code::OFFSET_NOT_AVAILABLE),
@@ -21,20 +23,24 @@ impl Partition {
             _ => None,
         }
     }
-}
 
-impl Node {
-    /// The replica in the reader's rack that it is to go on with; None: it stays with this node, which leads the partition. The topic goes by
-    /// its name where the id is zero.
-    pub(crate) fn nearer(&self, partition: &Partition, (name, id, number): (&str, TopicId, i32), rack: &str, offset: i64) -> Option<i32> {
-        let image = self.metadata.image();
+    /// The replica in the reader's rack that it is to go on with; None: it stays with this node,
+    /// which leads the partition. The topic goes by its name where the id is zero.
+    pub(crate) fn nearer(
+        &self,
+        image: &Image,
+        (name, id, number): (&str, TopicId, i32),
+        rack: &str,
+        offset: i64,
+    ) -> Option<i32> {
         let topic = if id.is_zero() { image.topic(name) } else { image.topic_by_id(id) }?;
         let state = topic.partitions.get(usize::try_from(number).ok()?)?;
-        let near = |b: &i32| image.node(*b).is_some_and(|n| n.active() && n.rack.as_deref() == Some(rack));
+        let near =
+            |b: &i32| image.node(*b).is_some_and(|n| n.active() && n.rack.as_deref() == Some(rack));
         if near(&state.leader) {
             return None;
         }
         let among: Vec<i32> = state.replicas.iter().copied().filter(near).collect();
-        if among.is_empty() { None } else { partition.serves(&among, offset) }
+        if among.is_empty() { None } else { self.serves(&among, offset) }
     }
 }
