@@ -14,7 +14,7 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError, mpsc};
 use std::thread::ThreadId;
 use std::time::{Duration, Instant};
-use wellhead_base::{Code, Result};
+use wellhead_base::{Code, Erased, Result};
 
 /// The longest wait without a look at signals.
 pub const SLICE: Duration = Duration::from_millis(100);
@@ -169,6 +169,10 @@ impl Slices {
 /// Runs what may block long on a thread of its own and waits for it, with the GIL released and an eye on signals. When a signal
 /// handler raises, the work is left to itself.
 pub fn run<T: Send + 'static>(py: Python<'_>, work: impl FnOnce() -> T + Send + 'static) -> PyResult<T> {
+    run_erased(py, Box::new(|| Erased::new(work()))).map(Erased::take)
+}
+
+fn run_erased(py: Python<'_>, work: Box<dyn FnOnce() -> Erased + Send>) -> PyResult<Erased> {
     let (tx, rx) = mpsc::sync_channel(1);
     std::thread::Builder::new()
         .name("wellhead-call".into())

@@ -1,9 +1,11 @@
-//! What every room shares: ids that must not mix, every limit, the error codes, the one property table and the seam to the
-//! environment (clock, randomness, disk). Pure: std only, no threads, no files, no sockets.
+//! What every room shares: ids that must not mix, every limit, the error codes, the one property
+//! table and the seam to the environment (clock, randomness, disk). Pure: no threads, no files, no
+//! sockets.
 
 pub mod bugs;
 pub mod codes;
 pub mod env;
+pub mod erased;
 pub mod error;
 pub mod ids;
 pub mod limits;
@@ -17,6 +19,7 @@ pub mod props;
 pub mod speaker;
 
 pub use codes::Code;
+pub use erased::Erased;
 pub use error::{Error, ErrorPlace, Result};
 pub use ids::{LeaderEpoch, Offset, PartitionId, ProducerEpoch, ProducerId, TopicId};
 pub use properties::Properties;

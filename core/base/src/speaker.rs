@@ -28,7 +28,7 @@ impl Speaker {
         CURRENT.get()
     }
     /// `work`, in whose turns this one speaks.
-    pub fn says<F: Future>(self, work: F) -> Says<F> {
+    pub fn says<T>(self, work: impl Future<Output = T> + Send + 'static) -> Says<T> {
         Says { who: self, work: Box::pin(work) }
     }
 }
@@ -40,9 +40,9 @@ impl Default for Speaker {
 }
 
 /// See [`Speaker::says`].
-pub struct Says<F> {
+pub struct Says<T> {
     who: Speaker,
-    work: Pin<Box<F>>,
+    work: Pin<Box<dyn Future<Output = T> + Send>>,
 }
 
 /// Gives the word back, also after a panic.
@@ -53,9 +53,9 @@ impl Drop for Turn {
     }
 }
 
-impl<F: Future> Future for Says<F> {
-    type Output = F::Output;
-    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<F::Output> {
+impl<T> Future for Says<T> {
+    type Output = T;
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<T> {
         let _turn = Turn(CURRENT.replace(self.who));
         self.work.as_mut().poll(cx)
     }

@@ -29,7 +29,7 @@ use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use wellhead_base::env::{Clock, Rng};
-use wellhead_base::{Code, Error, Result, TopicId};
+use wellhead_base::{Code, Erased, Error, Result, TopicId};
 use wellhead_log::LogConfig;
 use wellhead_net::{Endpoint, Peer};
 use wellhead_state::image::{
@@ -37,6 +37,9 @@ use wellhead_state::image::{
     PartitionChange, Record, Resource, Topic,
 };
 use wellhead_wire::ApiKey;
+
+/// What decides a change of the metadata.
+type Command = Box<dyn FnOnce(&Image, &mut Rng) -> Decision<Erased> + Send>;
 
 /// See the module.
 pub struct Node {
@@ -307,6 +310,10 @@ impl Node {
         self: &Arc<Self>,
         decide: impl FnOnce(&Image, &mut Rng) -> Decision<R> + Send + 'static,
     ) -> Result<R> {
+        let decide = Box::new(|image: &Image, rng: &mut Rng| decide(image, rng).map(Erased::new));
+        self.run_command(decide).await.map(Erased::take)
+    }
+    async fn run_command(self: &Arc<Self>, decide: Command) -> Result<Erased> {
         let node = self.clone();
         let task = self.runtime.spawn(async move {
             if node.starting() {

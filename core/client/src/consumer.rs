@@ -143,7 +143,10 @@ pub struct Consumer {
 impl Consumer {
     /// Reads librdkafka's property names. Without group.id the consumer can assign, but neither subscribe nor commit.
     pub fn new<K: AsRef<str>, V: AsRef<str>>(pairs: impl IntoIterator<Item = (K, V)>) -> Result<Consumer> {
-        let config = Config::read(pairs)?;
+        Self::with(Config::read(pairs)?)
+    }
+    /// Not generic, or every crate that makes a consumer would compile its tasks again.
+    fn with(config: Config) -> Result<Consumer> {
         let cfg = config.consumer()?;
         let cluster = Cluster::new(config.cluster()?)?;
         let fd = WakeFd::new().map_err(|e| Error::new(Code::CRIT_SYS_RESOURCE, format!("eventfd: {e}")))?;
@@ -155,13 +158,10 @@ impl Consumer {
                 inner.push(Event::Error(e));
             }
         });
-        let spawn = |f| inner.cluster.spawn(f);
-        let mut tasks = vec![
-            spawn(Box::pin(fetch::run(inner.clone())) as std::pin::Pin<Box<dyn Future<Output = ()> + Send>>),
-            spawn(Box::pin(upkeep::run(inner.clone()))),
-        ];
+        let mut tasks = vec![inner.cluster.spawn(fetch::run(inner.clone()))];
+        tasks.push(inner.cluster.spawn(upkeep::run(inner.clone())));
         if let Some(group) = inner.cfg.group_id.clone() {
-            tasks.push(spawn(Box::pin(group::run(inner.clone(), group))));
+            tasks.push(inner.cluster.spawn(group::run(inner.clone(), group)));
         }
         *inner.tasks.lock() = tasks;
         Ok(Consumer { handle: Arc::new(Handle { inner, config }) })

@@ -65,7 +65,7 @@ fn of_coordinator(cluster: &Cluster, group: &str, e: Error) -> Error {
 async fn by_coordinator<T, F>(
     call: &mut Call,
     groups: &Arc<[String]>,
-    ask: impl Fn(Call, i32, Arc<[String]>, Vec<usize>) -> F + Clone,
+    ask: impl Fn(Call, i32, Arc<[String]>, Vec<usize>) -> F + Clone + Send + Sync,
 ) -> Result<Vec<Result<T>>>
 where
     T: Send + 'static,

@@ -25,6 +25,7 @@ use parking_lot::Mutex;
 use reach::Reach;
 use std::collections::HashMap;
 use std::future::Future;
+use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI32, Ordering};
 use std::time::Duration;
@@ -35,7 +36,7 @@ use wellhead_base::env::{Clock, SystemClock};
 use wellhead_base::limits::{CLUSTER_BROKERS_MAX, ELEMENTS_ASKED_MAX};
 use wellhead_base::process::Birth;
 use wellhead_base::speaker::Speaker;
-use wellhead_base::{Code, Error, Result};
+use wellhead_base::{Code, Erased, Error, Result};
 use wellhead_net::{Address, NetError};
 use wellhead_wire::messages::metadata_request::MetadataRequestTopic;
 use wellhead_wire::messages::{FindCoordinatorRequest, MetadataRequest, MetadataResponse};
@@ -69,6 +70,9 @@ pub(crate) enum Class {
 }
 
 pub(crate) const NO_BOOTSTRAP: &str = "bootstrap.servers is not set: no broker to begin with";
+
+/// A future of any type: see `Erased` for why.
+pub(crate) type Work<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
 pub(crate) struct Cluster {
     pub cfg: ClusterConfig,
@@ -121,6 +125,9 @@ impl Cluster {
     /// called from anywhere but a task of the runtime itself. Closing the cluster ends it with DESTROY, however long it may take:
     /// a thread must not wait for an answer that nobody fetches any more.
     pub fn block_on<T: Send + 'static>(&self, timeout: Duration, work: impl Future<Output = Result<T>> + Send + 'static) -> Result<T> {
+        self.wait_for(timeout, Box::pin(async { work.await.map(Erased::new) })).map(Erased::take)
+    }
+    fn wait_for(&self, timeout: Duration, work: Work<'static, Result<Erased>>) -> Result<Erased> {
         self.here()?;
         let (tx, rx) = std::sync::mpsc::sync_channel(1);
         let mut closed = self.closed.subscribe();
@@ -142,7 +149,9 @@ impl Cluster {
     /// on when nobody awaits it any more.
     pub async fn aside<T: Send + 'static>(&self, call: impl FnOnce() -> T + Send + 'static) -> Result<T> {
         self.here()?;
-        self.handle.spawn_blocking(call).await.map_err(|e| Error::new(Code::DESTROY, format!("the call did not end: {e}")))
+        let call: Box<dyn FnOnce() -> Erased + Send> = Box::new(|| Erased::new(call()));
+        let done = self.handle.spawn_blocking(call).await.map(Erased::take);
+        done.map_err(|e| Error::new(Code::DESTROY, format!("the call did not end: {e}")))
     }
 
     /// Closes every connection; what is under way fails with TRANSPORT.
