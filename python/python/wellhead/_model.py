@@ -89,7 +89,8 @@ class Node:
         self.rack = rack
 
     def __str__(self) -> str:
-        return f"({self.id}) {self.host}:{self.port}" + (f" (Rack - {self.rack})" if self.rack else "")
+        rack = f" (Rack - {self.rack})" if self.rack else ""
+        return f"({self.id}) {self.host}:{self.port}{rack}"
 
 
 class Uuid:
@@ -120,7 +121,9 @@ class Uuid:
 class ConsumerGroupTopicPartitions:
     """A group with partitions (and offsets)."""
 
-    def __init__(self, group_id: str, topic_partitions: Optional[List[TopicPartition]] = None) -> None:
+    def __init__(
+        self, group_id: str, topic_partitions: Optional[List[TopicPartition]] = None
+    ) -> None:
         self.group_id = group_id
         self.topic_partitions = topic_partitions
 
@@ -131,7 +134,9 @@ class TopicCollection:
 
 
 class TopicPartitionInfo:
-    def __init__(self, id: int, leader: Optional[Node], replicas: List[Node], isr: List[Node]) -> None:
+    def __init__(
+        self, id: int, leader: Optional[Node], replicas: List[Node], isr: List[Node]
+    ) -> None:
         self.id = id
         self.leader = leader
         self.replicas = replicas
@@ -147,7 +152,8 @@ class ThrottleEvent:
         self.throttle_time = throttle_time
 
     def __str__(self) -> str:
-        return f"{self.broker_name}/{self.broker_id} throttled for {int(self.throttle_time * 1000)} ms"
+        time_ms = int(self.throttle_time * 1000)
+        return f"{self.broker_name}/{self.broker_id} throttled for {time_ms} ms"
 
 
 class Messages:

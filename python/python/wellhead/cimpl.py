@@ -34,7 +34,7 @@ def version() -> str:
 
 
 def libversion() -> Tuple[str, int]:
-    """The engine's version as text and as a number (one byte each for major, minor, patch, and 0xff)."""
+    """The engine's version as text and as a number: a byte each for major, minor, patch, 0xff."""
     text = str(_wellhead.__version__)
     number = 0
     for part in (text.split("-")[0].split(".") + ["0", "0"])[:3]:
