@@ -1,6 +1,6 @@
 """Where confluent-kafka has its C types; the same names, here."""
 
-from typing import Any, Tuple
+from typing import Any, Callable, List, Optional, Tuple
 
 from . import _wellhead
 from ._model import Uuid
@@ -18,6 +18,11 @@ OFFSET_INVALID: int = -1001
 TIMESTAMP_NOT_AVAILABLE: int = 0
 TIMESTAMP_CREATE_TIME: int = 1
 TIMESTAMP_LOG_APPEND_TIME: int = 2
+
+#: What `on_delivery` is.
+DeliveryCallback = Callable[[Optional[KafkaError], Message], None]
+#: What `on_assign`, `on_revoke` and `on_lost` are: they get the consumer and its partitions.
+RebalanceCallback = Callable[[Any, List[TopicPartition]], None]
 
 
 class IllegalStateException(RuntimeError):
@@ -61,6 +66,7 @@ def __getattr__(name: str) -> Any:
 
 __all__ = [
     "ConcurrentModificationException",
+    "DeliveryCallback",
     "IllegalStateException",
     "KafkaError",
     "KafkaException",
@@ -69,6 +75,7 @@ __all__ = [
     "OFFSET_END",
     "OFFSET_INVALID",
     "OFFSET_STORED",
+    "RebalanceCallback",
     "TIMESTAMP_CREATE_TIME",
     "TIMESTAMP_LOG_APPEND_TIME",
     "TIMESTAMP_NOT_AVAILABLE",

@@ -7,9 +7,13 @@ import warnings
 from typing import Any, Dict, Optional, Tuple, Union
 
 from ..schema_registry import Schema, SchemaRegistryClient, SchemaRegistryError
+from ..schema_registry._rest import ACCEPT
 from .error import ClientError
 from .load import loads
 
+#: What requests say in `Accept`, and the methods that they have.
+ACCEPT_HDR = ACCEPT
+VALID_METHODS = ["GET", "POST", "PUT", "DELETE"]
 VALID_LEVELS = ["NONE", "FULL", "FORWARD", "BACKWARD"]
 VALID_AUTH_PROVIDERS = ["URL", "USER_INFO", "SASL_INHERIT"]
 

@@ -12,6 +12,10 @@ from . import KeySerializerError, SerializerError, ValueSerializerError
 _fastavro = needs("fastavro", "avro")
 
 MAGIC_BYTE = 0
+#: Whether fastavro does the format: here it always does.
+HAS_FAST = True
+#: Programs that take messages apart themselves read them with this, in a `with`.
+ContextStringIO = io.BytesIO
 
 
 class MessageSerializer:
