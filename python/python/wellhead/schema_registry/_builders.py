@@ -5,8 +5,9 @@ serializer. The client of Kafka calls `build` when it is made, and closes what c
 
 from typing import Any, Callable, ClassVar, Dict, Tuple, TypeVar
 
+from ._base import built
 from ._client import AsyncSchemaRegistryClient, SchemaRegistryClient
-from ._drive import run, settle
+from ._drive import run
 
 B = TypeVar("B", bound="_Builder")
 
@@ -67,28 +68,15 @@ class _Builder:
 
     async def _build(self, conf: Dict[str, Any]) -> Tuple[Any, Dict[str, Any]]:
         given = {name: value for name, value in self._given.items() if value is not None}
-        client: Any = given.get("schema_registry_client")
-        own = "schema_registry_config" in given
-        if own and client is not None:
-            raise ValueError(
-                "Cannot specify both a Schema Registry client and a configuration; use one or the "
-                "other"
-            )
         arguments = {_ARGUMENTS[name]: v for name, v in given.items() if name in _ARGUMENTS}
         arguments.update(self._first(given))
-        if own:
-            client = self.client.new_client(given["schema_registry_config"])
-        try:
-            made = await settle(self.kind(schema_registry_client=client, **arguments))
-        except BaseException:
-            if own:
-                client._rest_client.session.close()
-            raise
-        if own:
-            made.own_schema_registry_client()
-        for name in _INIT:
-            if name in given:
-                await settle(given[name](made))
+        made = await built(
+            self.client,
+            given.get("schema_registry_client"),
+            given.get("schema_registry_config"),
+            lambda client: self.kind(schema_registry_client=client, **arguments),
+            next((given[name] for name in _INIT if name in given), None),
+        )
         return made, dict(conf)
 
     def _first(self, given: Dict[str, Any]) -> Dict[str, Any]:

@@ -126,3 +126,20 @@ class SchemaCache:
             self._registered = {
                 k: r for k, r in self._registered.items() if stays(k[0], r.schema_id)
             }
+
+
+class ParsedSchemaCache:
+    """Schemas as the library of their format has them. Threads may share it."""
+
+    def __init__(self) -> None:
+        self.parsed_schemas: Dict[Schema, Any] = {}
+
+    def set(self, schema: Schema, parsed_schema: Any) -> None:
+        self.parsed_schemas[schema] = parsed_schema
+
+    def get_parsed_schema(self, schema: Schema) -> Any:
+        """None for one that is not known."""
+        return self.parsed_schemas.get(schema)
+
+    def clear(self) -> None:
+        self.parsed_schemas.clear()

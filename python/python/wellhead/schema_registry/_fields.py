@@ -1,11 +1,15 @@
 """Rules for single members: how each format's messages are gone through.
 
 Owns the walk, and which members a rule's tags mean. A message stays as it is: what comes back is a
-new one. Members are told apart by their place, so that a rule may name them."""
+new one. Members are told apart by their place, so that a rule may name them. `checks` gives
+the rules that the schema itself has, each with its value; where there is no value there is none."""
 
 from dataclasses import dataclass
 from enum import Enum
-from typing import Any, Callable, Dict, List, Optional, Set
+from typing import Any, Callable, Dict, Iterator, List, Optional, Set, Tuple
+
+from ._extra import needs
+from ._validation import VALIDATION_RULES_PROP, Check, ValidationRule, parse_validation_rules
 
 
 class FieldType(str, Enum):
@@ -39,6 +43,8 @@ class FieldContext:
     name: str
     field_type: FieldType
     tags: Set[str]
+    #: Protobuf's.
+    field_descriptor: Any = None
 
     def is_primitive(self) -> bool:
         return self.field_type.value not in _WHOLE
@@ -58,6 +64,16 @@ def _leaf(ctx: Any, kind: FieldType, value: Any, transform: Transform) -> Any:
         return value
     at.field_type = kind
     return transform(ctx, at, value)
+
+
+def _written(source: Any, schema: Any, value: Any, path: str) -> Iterator[Check]:
+    """The rules that an object of Avro or of JSON Schema has."""
+    for rule in parse_validation_rules(source.get(VALIDATION_RULES_PROP)):
+        yield rule, schema, value, path
+
+
+def _below(path: str, name: str) -> str:
+    return f"{path}.{name}" if path else name
 
 
 class AvroFields:
@@ -87,11 +103,9 @@ class AvroFields:
     def _walk(self, ctx: Any, schema: Any, value: Any, transform: Transform) -> Any:
         schema = self._named.get(schema, schema) if isinstance(schema, str) else schema
         if isinstance(schema, list):
-            if isinstance(value, tuple) and len(value) == 2:  # (the name of the branch, the value)
-                branch = next((b for b in schema if self._is_named(b, value[0])), None)
-                return value[0], self._walk(ctx, branch, value[1], transform)
-            fitting = (b for b in schema if self._fits(b, value))
-            return self._walk(ctx, next(fitting, None), value, transform)
+            branch, within = self._branch(schema, value)
+            new = self._walk(ctx, branch, within, transform)
+            return new if within is value else (value[0], new)
         kind = schema.get("type") if isinstance(schema, dict) else schema
         if kind == "array" and isinstance(value, (list, tuple)):
             return [self._walk(ctx, schema["items"], v, transform) for v in value]
@@ -118,6 +132,45 @@ class AvroFields:
                     ctx.exit_field()
         return out
 
+    def checks(self, message: Any) -> Iterator[Check]:
+        return self._checks(self._parsed, message, "")
+
+    def _checks(self, schema: Any, value: Any, path: str) -> Iterator[Check]:
+        schema = self._named.get(schema, schema) if isinstance(schema, str) else schema
+        kind = schema.get("type") if isinstance(schema, dict) else None
+        if isinstance(schema, list):
+            yield from self._checks(*self._branch(schema, value), path)
+        elif kind == "array" and isinstance(value, (list, tuple)):
+            for i, item in enumerate(value):
+                yield from self._checks(schema["items"], item, f"{path}[{i}]")
+        elif kind == "map" and isinstance(value, dict):
+            for key, item in value.items():
+                yield from self._checks(schema["values"], item, f'{path}["{key}"]')
+        elif kind == "record" and isinstance(value, dict):
+            yield from _written(schema, schema, value, path)
+            for field in schema["fields"]:
+                member: Any = value.get(field["name"])
+                at = _below(path, field["name"])
+                bare = member[1] if _names_branch(field["type"], member) else member
+                if bare is not None:
+                    yield from _written(field, field["type"], bare, at)
+                    yield from self._checks(field["type"], member, at)
+
+    def _branch(self, union: List[Any], value: Any) -> Tuple[Any, Any]:
+        """The branch that a value is written as, and the value without the name of that."""
+        if _names_branch(union, value):
+            return next((b for b in union if self._is_named(b, value[0])), None), value[1]
+        found = [self._named.get(b, b) if isinstance(b, str) else b for b in union if b != "null"]
+        if len(found) > 1 or value is None:
+            found = [b for b in found if self._fits(b, value)]
+
+        def shared(branch: Any) -> int:
+            fields = branch.get("fields", []) if isinstance(branch, dict) else []
+            return sum(f["name"] in value for f in fields) if isinstance(value, dict) else 0
+
+        # Of several records fastavro takes the one that has most of the value's members.
+        return max(found, key=shared, default=None), value
+
     def _is_named(self, branch: Any, name: str) -> bool:
         own = branch.get("name", branch.get("type")) if isinstance(branch, dict) else branch
         return own == name or str(own).rpartition(".")[2] == name
@@ -125,15 +178,18 @@ class AvroFields:
     def _fits(self, schema: Any, value: Any) -> bool:
         """Whether a value may be of a branch."""
         schema = self._named.get(schema, schema) if isinstance(schema, str) else schema
+        if isinstance(schema, list):
+            return _names_branch(schema, value) or any(self._fits(b, value) for b in schema)
         kind = schema.get("type") if isinstance(schema, dict) else schema
         if value is None or kind == "null":
             return value is None and kind == "null"
         if kind == "record":
             if not isinstance(value, dict):
                 return False
-            named = value.get("-type")
-            needed = {f["name"] for f in schema["fields"] if "default" not in f}
-            return self._is_named(schema, named) if named else needed <= set(value)
+            if "-type" in value:
+                return self._is_named(schema, value["-type"])
+            given = [f for f in schema["fields"] if f["name"] in value or "default" not in f]
+            return all(self._fits(f["type"], value.get(f["name"])) for f in given)
         if isinstance(schema, dict) and "logicalType" in schema:
             return not isinstance(value, (dict, list))
         if kind == "enum":
@@ -155,7 +211,12 @@ class AvroFields:
         return isinstance(value, types.get(str(kind), ()))
 
 
-_JSON = {
+def _names_branch(schema: Any, value: Any) -> bool:
+    """A value of a union may be (the name of the branch, the value)."""
+    return isinstance(schema, list) and isinstance(value, tuple) and len(value) == 2
+
+
+JSON_TYPES = {
     "string": FieldType.STRING,
     "integer": FieldType.INT,
     "number": FieldType.DOUBLE,
@@ -172,7 +233,7 @@ def _json_type(schema: Any, value: Any) -> Optional[FieldType]:
         python = {str: "string", bool: "boolean", int: "integer", float: "number"}
         found = python.get(type(value), "")
         given = "number" if found == "integer" and found not in given else found
-    return _JSON.get(str(given))
+    return JSON_TYPES.get(str(given))
 
 
 class JSONFields:
@@ -181,9 +242,36 @@ class JSONFields:
     def __init__(self, validator: Any) -> None:
         self._validator = validator
 
-    def __call__(self, ctx: Any, transform: Transform, message: Any) -> Any:
+    def __call__(self, ctx: Any, transform: Transform, message: Any, path: str = "$") -> Any:
         validator = self._validator
-        return self._walk(ctx, validator.schema, validator._resolver, "$", message, transform)
+        return self._walk(ctx, validator.schema, validator._resolver, path, message, transform)
+
+    def checks(self, message: Any) -> Iterator[Check]:
+        return self._checks(self._validator.schema, self._validator._resolver, message, "$")
+
+    def _checks(self, schema: Any, resolver: Any, value: Any, path: str) -> Iterator[Check]:
+        if value is None or not isinstance(schema, dict):
+            return
+        yield from _written(schema, schema, value, path)
+        if "$ref" in schema:
+            at = resolver.lookup(schema["$ref"])
+            yield from self._checks(at.contents, at.resolver, value, path)
+        for part in self._parts(schema, resolver, value):
+            yield from self._checks(part, resolver, value, path)
+        if isinstance(value, dict):
+            for name, inner in (schema.get("properties") or {}).items():
+                yield from self._checks(inner, resolver, value.get(name), f"{path}.{name}")
+        elif isinstance(value, list):
+            for i, item in enumerate(value):
+                yield from self._checks(schema.get("items"), resolver, item, f"{path}[{i}]")
+
+    def _parts(self, schema: Any, resolver: Any, value: Any) -> List[Any]:
+        """Those of the schemas that one is made of which hold for a value."""
+        parts: List[Any] = list(schema.get("allOf") or [])
+        for name in ("oneOf", "anyOf"):
+            valid = [s for s in schema.get(name) or [] if self._is_valid(s, resolver, value)]
+            parts += valid[:1] if name == "oneOf" else valid
+        return parts
 
     def _is_valid(self, schema: Any, resolver: Any, value: Any) -> bool:
         checked = self._validator.evolve(schema=schema, _resolver=resolver)
@@ -197,10 +285,7 @@ class JSONFields:
         if "$ref" in schema:
             at = resolver.lookup(schema["$ref"])
             return self._walk(ctx, at.contents, at.resolver, path, value, transform)
-        parts: List[Any] = list(schema.get("allOf") or [])
-        for name in ("oneOf", "anyOf"):
-            valid = [s for s in schema.get(name) or [] if self._is_valid(s, resolver, value)]
-            parts += valid[:1] if name == "oneOf" else valid
+        parts = self._parts(schema, resolver, value)
         for part in parts:
             value = self._walk(ctx, part, resolver, path, value, transform)
         if isinstance(value, dict):
@@ -222,7 +307,14 @@ class JSONFields:
         return value if kind is None or parts else _leaf(ctx, kind, value, transform)
 
 
-def _protobuf_type(fd: Any) -> FieldType:
+def is_map_field(fd: Any) -> bool:
+    return fd.message_type is not None and bool(fd.message_type.GetOptions().map_entry)
+
+
+def protobuf_type(fd: Any) -> FieldType:
+    """What the values of a member are."""
+    if fd.message_type is not None:
+        return FieldType.MAP if is_map_field(fd) else FieldType.RECORD
     if fd.enum_type is not None:
         return FieldType.ENUM
     return {
@@ -237,28 +329,63 @@ def _protobuf_type(fd: Any) -> FieldType:
     }[fd.cpp_type]
 
 
-class ProtobufFields:
-    """`file` says which tags the registry's schema gives the members."""
+def protobuf_meta(descriptor: Any, extension: str = "field_meta") -> Any:
+    """What the options of a member, or of a message, say."""
+    from .confluent import meta_pb2
 
-    def __init__(self, file: Any) -> None:
-        self._file = file
+    # The options are of a class that knows this extension, whichever pool they come from.
+    return descriptor.GetOptions().Extensions[getattr(meta_pb2, extension)]
+
+
+def _protobuf_checks(message: Any, path: str) -> Iterator[Check]:
+    def written(at: Any, extension: str, value: Any, path: str) -> Iterator[Check]:
+        for rule in protobuf_meta(at, extension).rules:
+            yield ValidationRule(rule.name, rule.doc, rule.expr, rule.sql), at, value, path
+
+    yield from written(message.DESCRIPTOR, "message_meta", message, path)
+    for fd in message.DESCRIPTOR.fields:
+        if fd.has_presence and not message.HasField(fd.name):
+            continue
+        value, at = getattr(message, fd.name), _below(path, fd.name)
+        yield from written(fd, "field_meta", value, at)
+        if is_map_field(fd):
+            within = [(item, f'{at}["{key}"]') for key, item in value.items()]
+        elif fd.message_type is not None and not fd.has_presence:
+            within = [(item, f"{at}[{i}]") for i, item in enumerate(value)]
+        else:
+            within = [(value, at)]
+        for item, where in within:
+            if hasattr(item, "DESCRIPTOR"):
+                yield from _protobuf_checks(item, where)
+
+
+class ProtobufFields:
+    """`named` finds a message in the registry's schema, whose tags and rules hold; or None."""
+
+    def __init__(self, named: Callable[[str], Any]) -> None:
+        self._named = named
 
     def __call__(self, ctx: Any, transform: Transform, message: Any) -> Any:
-        descriptor = self._file.named(message.DESCRIPTOR.full_name) or message.DESCRIPTOR
+        descriptor = self._named(message.DESCRIPTOR.full_name) or message.DESCRIPTOR
         return self._walk(ctx, descriptor, message, transform)
 
-    def _walk(self, ctx: Any, descriptor: Any, message: Any, transform: Transform) -> Any:
-        from .confluent.meta_pb2 import field_meta
+    def checks(self, message: Any) -> Iterator[Check]:
+        descriptor = self._named(message.DESCRIPTOR.full_name) or message.DESCRIPTOR
+        if descriptor is not message.DESCRIPTOR:
+            # Rules call the members as their schema does, which may be newer than the class.
+            kind = needs("google.protobuf.message_factory", "protobuf").GetMessageClass(descriptor)
+            message = kind.FromString(message.SerializeToString())
+        return _protobuf_checks(message, "")
 
+    def _walk(self, ctx: Any, descriptor: Any, message: Any, transform: Transform) -> Any:
         out = type(message)()
         out.CopyFrom(message)
         for fd in message.DESCRIPTOR.fields:
             known = descriptor.fields_by_number.get(fd.number, fd)
             if fd.has_presence and not message.HasField(fd.name):
                 continue
-            # The options are of a class that knows this extension, whichever pool they come from.
-            tags = set(known.GetOptions().Extensions[field_meta].tags)
-            ctx.enter_field(message, known.full_name, known.name, FieldType.NULL, tags)
+            tags = set(protobuf_meta(known).tags)
+            ctx.enter_field(message, known.full_name, known.name, FieldType.NULL, tags, fd)
             try:
                 self._member(ctx, fd, known, out, transform)
             finally:
@@ -270,7 +397,7 @@ class ProtobufFields:
         if fd.message_type is None:
 
             def new(v: Any) -> Any:
-                return _leaf(ctx, _protobuf_type(fd), v, transform)
+                return _leaf(ctx, protobuf_type(fd), v, transform)
 
             if hasattr(value, "extend"):
                 value[:] = [new(v) for v in value]
@@ -278,11 +405,11 @@ class ProtobufFields:
                 setattr(out, fd.name, new(value))
             return
         inner = known.message_type or fd.message_type
-        if fd.message_type.GetOptions().map_entry:
+        if is_map_field(fd):
             of = fd.message_type.fields_by_name["value"]
             for key in list(value):
                 if of.message_type is None:
-                    value[key] = _leaf(ctx, _protobuf_type(of), value[key], transform)
+                    value[key] = _leaf(ctx, protobuf_type(of), value[key], transform)
                 else:
                     within = inner.fields_by_name["value"].message_type
                     value[key].CopyFrom(self._walk(ctx, within, value[key], transform))

@@ -93,6 +93,17 @@ class RuleKind(str, Enum):
         return str(self.value)
 
 
+class RulePhase(str, Enum):
+    """Which rules of a schema: those between versions, for its messages, or for their bytes."""
+
+    MIGRATION = "MIGRATION"
+    DOMAIN = "DOMAIN"
+    ENCODING = "ENCODING"
+
+    def __str__(self) -> str:
+        return str(self.value)
+
+
 class RuleMode(str, Enum):
     """When a rule is run."""
 

@@ -18,12 +18,12 @@ from .error import RegistryUnreachableError, SchemaRegistryError
 
 #: What one attempt may take, where `timeout` says nothing.
 TIMEOUT_S = 60.0
-_ACCEPT = (
+ACCEPT = (
     "application/vnd.schemaregistry.v1+json, application/vnd.schemaregistry+json, application/json"
 )
 _CONTENT = "application/vnd.schemaregistry.v1+json"
-#: Answers that may be others in a moment.
-_PASSING = (408, 429, 500, 502, 503, 504)
+#: What `basic.auth.credentials.source` may be.
+VALID_AUTH_PROVIDERS = ["URL", "USER_INFO"]
 _NAMES = """url timeout proxy max.retries retries.wait.ms retries.max.wait.ms cache.capacity
 cache.latest.ttl.sec ssl.ca.location ssl.certificate.location ssl.key.location ssl.key.password
 basic.auth.user.info basic.auth.credentials.source bearer.auth.credentials.source bearer.auth.token
@@ -31,6 +31,15 @@ bearer.auth.logical.cluster bearer.auth.identity.pool.id bearer.auth.client.id
 bearer.auth.client.secret bearer.auth.scope bearer.auth.issuer.endpoint.url
 bearer.auth.issuer.endpoint.query bearer.auth.custom.provider.function
 bearer.auth.custom.provider.config""".split()
+
+
+def is_success(status_code: int) -> bool:
+    return 200 <= status_code < 300
+
+
+def is_retriable(status_code: int) -> bool:
+    """Whether the answer may be another in a moment."""
+    return status_code in (408, 429, 500, 502, 503, 504)
 
 
 def _urls(conf: Dict[str, Any]) -> List[str]:
@@ -62,7 +71,7 @@ def _login(conf: Dict[str, Any], url: str) -> Optional[Tuple[str, str]]:
     at = urlsplit(url)
     in_url = None if at.username is None else (unquote(at.username), unquote(at.password or ""))
     source = conf.get("basic.auth.credentials.source")
-    if isinstance(source, str) and source.upper() in ("URL", "USER_INFO"):
+    if isinstance(source, str) and source.upper() in VALID_AUTH_PROVIDERS:
         conf.pop("basic.auth.credentials.source")  # other clients need to be told
     if "basic.auth.user.info" not in conf:
         return in_url
@@ -204,7 +213,7 @@ class _AsyncRestClient:
         query: Optional[Dict[str, Any]] = None,
     ) -> Any:
         """The answer as JSON: of the first address that gives one."""
-        headers = {"Accept": _ACCEPT, "Confluent-Client-Version": f"python/{__version__}"}
+        headers = {"Accept": ACCEPT, "Confluent-Client-Version": f"python/{__version__}"}
         content = None
         if body is not None:
             content = json.dumps(body)
@@ -223,7 +232,7 @@ class _AsyncRestClient:
                 response, cause = None, e
                 failed.append(f"{_shown(base_url)}: {e or type(e).__name__}")
                 continue
-            if response.status_code not in _PASSING:
+            if not is_retriable(response.status_code):
                 break
         if response is None:
             attempts = f"{self.max_retries + 1} attempts" if self.max_retries else "1 attempt"
@@ -231,7 +240,7 @@ class _AsyncRestClient:
                 f"no schema registry answers after {attempts} ({'; '.join(failed)}). Is it "
                 "running, and is url right?"
             ) from cause
-        if not 200 <= response.status_code < 300:
+        if not is_success(response.status_code):
             raise _refused(response, base_url)
         if response.status_code == 204 or not response.content:
             return None
@@ -268,7 +277,7 @@ class _AsyncRestClient:
                 if last:
                     raise
             else:
-                if last or response.status_code not in _PASSING:
+                if last or not is_retriable(response.status_code):
                     return response
             wait = full_jitter(self.retries_wait_ms, self.retries_max_wait_ms, attempt) / 1000
             await settle(self._sleep(wait))

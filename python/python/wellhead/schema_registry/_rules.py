@@ -5,23 +5,57 @@ message in words. What a rule does is its executor's, which a program registers.
 
 import abc
 import re
+from contextvars import ContextVar
 from dataclasses import dataclass, field
-from typing import Any, Callable, Dict, List, Optional, Sequence, Set
+from typing import Any, Callable, Dict, List, NamedTuple, Optional, Sequence, Set
 
-from ..serialization import SerializationContext, SerializationError
+from ..serialization import MessageField, SerializationContext, SerializationError
 from ._fields import FieldContext, FieldType, Transform
-from ._model import Rule, RuleKind, RuleMode, RuleSet, Schema
+from ._model import RegisteredSchema, Rule, RuleKind, RuleMode, RulePhase, RuleSet, Schema
+from .error import RuleError
+
+#: The headers of a dead letter: which rule refused it, where, and why.
+DLQ_HEADER_PREFIX = "__rule."
+DLQ_RULE_NAME_HEADER = "__rule.name"
+DLQ_RULE_MODE_HEADER = "__rule.mode"
+DLQ_RULE_SUBJECT_HEADER = "__rule.subject"
+DLQ_RULE_TOPIC_HEADER = "__rule.topic"
+DLQ_RULE_EXCEPTION_HEADER = "__rule.exception"
+
+_key: ContextVar[Any] = ContextVar("original_key", default=None)
 
 
-class RuleError(Exception):
-    """A rule could not be run."""
+def set_original_key(key: Any) -> None:
+    """Keeps a record's key for the rules of its value, which comes next in this thread or task."""
+    _key.set(key)
+
+
+def get_original_key() -> Any:
+    return _key.get()
+
+
+def clear_original_key() -> None:
+    if _key.get() is not None:
+        _key.set(None)
 
 
 class RuleConditionError(RuleError):
     """A message does not fulfil a rule."""
 
     def __init__(self, rule: Rule) -> None:
-        super().__init__(rule.doc or f"Rule {rule.name} failed: {rule.expr}")
+        super().__init__(self.error_message(rule))
+
+    @staticmethod
+    def error_message(rule: Rule) -> str:
+        return rule.doc or f"Rule {rule.name} failed" + (f": {rule.expr}" if rule.expr else "")
+
+
+class Migration(NamedTuple):
+    """A step from one version of a schema to the next, or to the one before."""
+
+    rule_mode: RuleMode
+    source: RegisteredSchema
+    target: RegisteredSchema
 
 
 def wildcard_match(text: str, matcher: str) -> bool:
@@ -45,6 +79,7 @@ def wildcard_match(text: str, matcher: str) -> bool:
 class RuleContext:
     """What an executor is told about the message and its schemas."""
 
+    enabled_env: Optional[str]
     ser_ctx: Optional[SerializationContext]
     source: Optional[Schema]
     target: Optional[Schema]
@@ -53,9 +88,13 @@ class RuleContext:
     rule: Rule
     index: int
     rules: Sequence[Rule]
+    #: By the full names of members; for those whose tags `enter_field` is not told.
+    inline_tags: Optional[Dict[str, Set[str]]] = None
     field_transformer: Optional[Callable[..., Any]] = None
+    #: As they were before any rule; when reading, the bytes.
+    original_key: Any = None
     original_value: Any = None
-    _at: List[FieldContext] = field(default_factory=list)
+    _at: List[FieldContext] = field(default_factory=list, init=False)
 
     def get_parameter(self, name: str) -> Optional[str]:
         """Of the rule, or else of the schema's metadata."""
@@ -79,15 +118,42 @@ class RuleContext:
         return self._at[-1] if self._at else None
 
     def enter_field(
-        self, containing_message: Any, full_name: str, name: str, kind: FieldType, tags: Set[str]
+        self,
+        containing_message: Any,
+        full_name: str,
+        name: str,
+        field_type: FieldType,
+        tags: Optional[Set[str]],
+        field_descriptor: Any = None,
     ) -> FieldContext:
-        all_tags = tags | self.get_tags(full_name)
-        at = FieldContext(containing_message, full_name, name, kind, all_tags)
+        if tags is None:
+            tags = (self.inline_tags or {}).get(full_name, set())
+        tags = {*tags, *self.get_tags(full_name)}
+        at = FieldContext(containing_message, full_name, name, field_type, tags, field_descriptor)
         self._at.append(at)
         return at
 
     def exit_field(self) -> None:
         self._at.pop()
+
+
+#: What makes the new value of a member, and what goes through a message with that.
+FieldTransform = Callable[[RuleContext, FieldContext, Any], Any]
+FieldTransformer = Callable[[RuleContext, FieldTransform, Any], Any]
+
+
+def by_kind(transform: Transform) -> Transform:
+    """Where the rule is one that checks, what comes of a member says whether that is right."""
+
+    def one(ctx: RuleContext, at: FieldContext, value: Any) -> Any:
+        result = transform(ctx, at, value)
+        if ctx.rule.kind == RuleKind.TRANSFORM:
+            return result
+        if not result:
+            raise RuleConditionError(ctx.rule)
+        return value
+
+    return one
 
 
 class RuleBase(metaclass=abc.ABCMeta):
@@ -123,33 +189,25 @@ class FieldRuleExecutor(RuleExecutor):
         checks = ctx.rule.kind != RuleKind.TRANSFORM
         if not checks and self._is_done(ctx):
             return message
-        run = self.new_transform(ctx)
-
-        def one(ctx: RuleContext, at: FieldContext, value: Any) -> Any:
-            result = run(ctx, at, value)
-            if not checks:
-                return result
-            if not result:
-                raise RuleConditionError(ctx.rule)
-            return value
-
         if ctx.field_transformer is None:
             raise SerializationError(
                 f"the rule {ctx.rule.name} is for the members of a message, and runs on its bytes "
                 "or between versions, where there are none"
             )
-        changed = ctx.field_transformer(ctx, one, message)
+        changed = ctx.field_transformer(ctx, by_kind(self.new_transform(ctx)), message)
         return True if checks else changed
+
+    @staticmethod
+    def are_transforms_with_same_tag(rule1: Rule, rule2: Rule) -> bool:
+        """Whether both change the same members in the same way."""
+        one, other = ((r.kind, r.mode, r.type, r.tags) for r in (rule1, rule2))
+        return bool(rule1.tags) and rule1.kind == RuleKind.TRANSFORM and one == other
 
     def _is_done(self, ctx: RuleContext) -> bool:
         """Of several rules that change the same members, the schema's first one does."""
-        rule = ctx.rule
-        same = [
-            r.tags == rule.tags and (r.kind, r.mode, r.type) == (rule.kind, rule.mode, rule.type)
-            for r in ctx.rules
-        ]
-        others = same[ctx.index + 1 :] if ctx.rule_mode in _BACKWARDS else same[: ctx.index]
-        return bool(rule.tags) and any(others)
+        backwards = ctx.rule_mode in _BACKWARDS
+        others = ctx.rules[ctx.index + 1 :] if backwards else ctx.rules[: ctx.index]
+        return any(self.are_transforms_with_same_tag(ctx.rule, other) for other in others)
 
 
 class RuleAction(RuleBase):
@@ -195,46 +253,64 @@ def has_rules(rules: Optional[Sequence[Rule]], mode: RuleMode) -> bool:
     return any(rule.mode in _RUN_IN[mode] for rule in rules or [])
 
 
-def rules_of(schema: Optional[Schema], phase: str) -> Sequence[Rule]:
-    """`phase` is migration, domain or encoding."""
+def rules_of(schema: Optional[Schema], phase: RulePhase) -> Sequence[Rule]:
     rule_set: Optional[RuleSet] = schema.rule_set if schema is not None else None
     if rule_set is None or (rule_set.enable_at or "ALL") not in ("ALL", "CLIENT"):
         return ()
-    rules: Optional[List[Rule]] = getattr(rule_set, f"{phase}_rules")
+    rules: Optional[List[Rule]] = getattr(rule_set, f"{phase.value.lower()}_rules")
     return rules or ()
 
 
-class Runner:
-    """Runs rules with what a registry of executors and actions holds."""
+def _refused_by(ctx: Optional[SerializationContext]) -> Any:
+    """The name of the rule that made a dead letter of the message, if it is one."""
+    headers: Any = ctx.headers if ctx is not None else None
+    name = dict(headers or ()).get(DLQ_RULE_NAME_HEADER)
+    return name.decode(errors="replace") if isinstance(name, (bytes, bytearray)) else name
 
-    def __init__(self, registry: Any) -> None:
-        self._registry = registry
+
+class Runner(NamedTuple):
+    """Runs the rules of one message with what a registry of executors and actions holds."""
+
+    registry: Any
+    ctx: Optional[SerializationContext]
+    subject: str
+    #: The message as actions get it; None: as the rules do.
+    original: Any = None
+    inline_tags: Optional[Dict[str, Set[str]]] = None
 
     def run(
         self,
-        rules: Sequence[Rule],
+        phase: RulePhase,
         mode: RuleMode,
-        message: Any,
-        subject: str,
-        ctx: Optional[SerializationContext],
         source: Optional[Schema],
         target: Optional[Schema],
+        message: Any,
         fields: Optional[Callable[..., Any]] = None,
-        original: Any = None,
     ) -> Any:
         """The message after its rules. SerializationError where one refuses it, or has nobody."""
-        ordered = list(reversed(rules)) if mode in _BACKWARDS else list(rules)
-        for index, rule in enumerate(ordered):
+        owner = source if mode == RuleMode.DOWNGRADE else target  # the newer one
+        rules = list(rules_of(owner, phase))
+        if owner is None or owner.rule_set is None or not rules:
+            return message
+        if mode in _BACKWARDS:
+            rules.reverse()
+        ctx, subject = self.ctx, self.subject
+        where = (owner.rule_set.enable_at, ctx, source, target, subject, mode)
+        original = message if self.original is None else self.original
+        is_key = ctx is not None and ctx.field == MessageField.KEY
+        key, value = (original, None) if is_key else (get_original_key(), original)
+        refused_by = _refused_by(ctx)
+        for index, rule in enumerate(rules):
             if rule.mode not in _RUN_IN[mode] and rule.mode in list(RuleMode):
                 continue
-            override = self._registry.get_override(rule.type) if rule.type else None
+            override = self.registry.get_override(rule.type) if rule.type else None
             disabled = getattr(override, "disabled", None)
             if rule.disabled if disabled is None else disabled:
                 continue
-            at = RuleContext(
-                ctx, source, target, subject, mode, rule, index, ordered, fields, original
-            )
-            executor = self._registry.get_executor(rule.type.upper()) if rule.type else None
+            if refused_by is not None and refused_by == rule.name:
+                continue  # or nobody could read a dead letter
+            at = RuleContext(*where, rule, index, rules, self.inline_tags, fields, key, value)
+            executor = self.registry.get_executor(rule.type.upper()) if rule.type else None
             if executor is None or rule.mode not in _RUN_IN[mode]:
                 raise SerializationError(_cannot(rule, subject))
             message = self._one(executor, at, message, override)
@@ -263,7 +339,7 @@ class Runner:
     def _action(self, name: str) -> RuleAction:
         if name in ("ERROR", "NONE"):
             return ErrorAction() if name == "ERROR" else NoneAction()
-        action: Optional[RuleAction] = self._registry.get_action(name)
+        action: Optional[RuleAction] = self.registry.get_action(name)
         if action is None:
             raise SerializationError(
                 f"Could not find rule action of type {name}: register one with "

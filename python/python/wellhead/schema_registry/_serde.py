@@ -19,14 +19,15 @@ from typing import (
     Union,
 )
 
-from ..serialization import SerializationContext, SerializationError
-from ._cache import SchemaCache
+from ..serialization import MessageField, SerializationContext, SerializationError
+from ._base import _Base
+from ._cache import ParsedSchemaCache
 from ._client import AsyncSchemaRegistryClient, SchemaRegistryClient
 from ._drive import run, settle
 from ._frame import SchemaId, dual_schema_id_deserializer, prefix_schema_id_serializer
-from ._model import RegisteredSchema, RuleMode, Schema
-from ._rules import Runner, has_rules, rules_of
-from ._subjects import strategy_of
+from ._model import RegisteredSchema, RuleMode, RulePhase, Schema
+from ._rules import Migration, Runner, clear_original_key, has_rules, rules_of, set_original_key
+from ._validation import ValidationRulesExecution
 from .error import SchemaRegistryError
 from .rule_registry import RuleRegistry
 
@@ -49,9 +50,6 @@ _WRITER = {
     "normalize.schemas": False,
     "use.schema.id": None,
     "schema.id.serializer": prefix_schema_id_serializer,
-    "validation.rules.execution": "DISABLED",
-    "validation.rules.fail.fast": False,
-    "validation.rules.executor": None,
 }
 _READER = {"schema.id.deserializer": dual_schema_id_deserializer}
 
@@ -65,13 +63,12 @@ class Plan(NamedTuple):
     parsed: Any
 
 
-class Serde:
+class Serde(_Base):
     """A serializer or a deserializer. `registry` is a client of either world, or None."""
 
     #: AVRO, JSON or PROTOBUF; and the form in which a registry is asked for schemas.
     schema_type = ""
     fmt: Optional[str] = None
-    is_async = False
     own: Dict[str, Any] = {}
 
     def __init__(
@@ -87,30 +84,22 @@ class Serde:
                 f"{type(self).__name__} needs a SchemaRegistryClient: an AsyncSchemaRegistryClient "
                 f"goes with Async{type(self).__name__}"
             )
-        self._registry: Any = registry
-        self._owns_registry = False
+        self._registry = registry
         self._options = {**_BOTH, **defaults, **self.own, **(conf or {})}
-        self._use_latest_version: bool = self._flag("use.latest.version")
-        self._use_schema_id: Optional[int] = self._typed("use.schema.id", int, "an int")
-        self._use_latest_with_metadata: Optional[Dict[str, str]] = self._typed(
-            "use.latest.with.metadata", dict, "a dict"
-        )
+        self._use_latest_version = self._flag("use.latest.version")
+        self._use_schema_id = self._typed("use.schema.id", int, "an int")
+        self._use_latest_with_metadata = self._typed("use.latest.with.metadata", dict, "a dict")
         #: The registry may change its mind about the schema of a subject.
         self._follows = self._use_schema_id is None and (
             self._use_latest_version or self._use_latest_with_metadata is not None
         )
-        self._subject_name_conf: Any = self._options.pop("subject.name.strategy.conf")
-        strategy, kind = (self._options.pop(f"subject.name.strategy{s}") for s in ("", ".type"))
-        self._subject_name_func: Any
-        self._subject_name_func, self._strategy_accepts_client = strategy_of(
-            strategy, kind, self.is_async
-        )
+        strategy = (self._options.pop(f"subject.name.strategy{s}") for s in (".type", ".conf", ""))
+        self.configure_subject_name_strategy(*strategy)
         self._rule_registry = rule_registry or RuleRegistry.get_global_instance()
-        self._runner = Runner(self._rule_registry)
         client_conf = registry.config() if registry is not None else {}
         for rule in [*self._rule_registry.get_executors(), *self._rule_registry.get_actions()]:
             rule.configure(client_conf, rule_conf or {})
-        self._parsed_schemas: Dict[Schema, Any] = {}
+        self._parsed_schemas = ParsedSchemaCache()
 
     def _ready(self) -> None:
         """All properties are taken. One that waits for the registry reads its schema now."""
@@ -139,39 +128,19 @@ class Serde:
         function: Callable[..., Any] = value
         return function
 
-    def set_cluster_id_resolver(self, resolver: Callable[[], Any]) -> None:
-        """Who knows the id of the Kafka cluster: a topic's subject may depend on it."""
-        if self._strategy_accepts_client:
-            self._subject_name_func.set_cluster_id_resolver(resolver)
-
-    # It may be a coroutine's function; that has a name of its own there.
-    set_async_cluster_id_resolver = set_cluster_id_resolver
-
-    def own_schema_registry_client(self) -> None:
-        """The client is closed with this."""
-        self._owns_registry = True
-
-    async def _closed(self) -> None:
-        if self._rule_registry is not RuleRegistry.get_global_instance():
-            for rule in [*self._rule_registry.get_actions(), *self._rule_registry.get_executors()]:
-                rule.close()
-        if self._owns_registry:
-            self._owns_registry = False
-            client = self._registry
-            await settle(client.aclose() if hasattr(client, "aclose") else client.close())
-
     def _parse(self, schema: Schema, references: Dict[str, Schema]) -> Any:
         """A schema as its format's library has it. `references` are by the names it uses."""
         raise NotImplementedError
 
     async def _parsed(self, schema: Schema) -> Any:
-        known = self._parsed_schemas.get(schema)
+        known = self._parsed_schemas.get_parsed_schema(schema)
         if known is None:
             if schema.schema_str is None:
                 raise SerializationError("the registry gives this schema without its text")
             references: Dict[str, Schema] = {}
             await self._resolve(schema, references, set())
-            known = self._parsed_schemas[schema] = self._parse(schema, references)
+            known = self._parse(schema, references)
+            self._parsed_schemas.set(schema, known)
         return known
 
     async def _resolve(self, schema: Schema, found: Dict[str, Schema], seen: Set[str]) -> None:
@@ -191,41 +160,6 @@ class Serde:
 
     def _is_builtin(self, name: str) -> bool:
         return False
-
-    async def _subject(self, ctx: Ctx, record_name: Optional[str]) -> Optional[str]:
-        strategy = self._subject_name_func
-        found: Optional[str]
-        if self._strategy_accepts_client:
-            found = strategy.known(ctx, record_name)
-            if found is None:
-                found = await settle(
-                    strategy(ctx, record_name, self._registry, self._subject_name_conf)
-                )
-            return found
-        found = strategy(ctx, record_name)
-        return found if isinstance(found, str) else await settle(found)
-
-    async def _chosen(self, subject: Optional[str]) -> Optional[RegisteredSchema]:
-        """The schema that the properties want, where they do not leave it to the message."""
-        client = self._registry
-        if subject is None or client is None:
-            return None
-        if self._use_schema_id is not None:
-            id = self._use_schema_id
-            schema = await settle(client.get_schema(id, subject, self.fmt))
-            cache = getattr(client, "_cache", None)
-            known = cache.by_id(subject, id, self.fmt) if isinstance(cache, SchemaCache) else None
-            return RegisteredSchema(subject, None, id, known[0] if known else None, schema)
-        found: RegisteredSchema
-        if self._use_latest_with_metadata is not None:
-            wanted = self._use_latest_with_metadata
-            found = await settle(client.get_latest_with_metadata(subject, wanted, True, self.fmt))
-        elif self._use_latest_version:
-            found = await settle(client.get_latest_version(subject, self.fmt))
-        else:
-            return None
-        return found
-
 
     def _fields(self, parsed: Any) -> Callable[..., Any]:
         """How rules for single members go through a message."""
@@ -259,14 +193,7 @@ class Writer(Serde):
         if self._use_latest_version and self._auto_register:
             raise ValueError("cannot enable both use.latest.version and auto.register.schemas")
         self._schema_id_serializer = self._function("schema.id.serializer")
-        inline = self._options.pop("validation.rules.execution")
-        if getattr(inline, "value", inline) != "DISABLED":
-            raise ValueError(
-                "validation.rules.execution must be DISABLED: rules that are written into the "
-                "members of a schema are not run here"
-            )
-        self._options.pop("validation.rules.fail.fast")
-        self._options.pop("validation.rules.executor")
+        self.configure_validation_rules(self._options)
         self._plans: Dict[str, Plan] = {}
 
     def _record_name(self, obj: Any) -> Optional[str]:
@@ -313,7 +240,7 @@ class Writer(Serde):
         known = self._plans.get(subject)
         if known is not None and not self._follows:
             return known
-        chosen = await self._chosen(subject)
+        chosen = await self._chosen(subject, self.fmt)
         if known is not None and known.chosen is chosen:
             return known
         if chosen is not None:
@@ -327,28 +254,27 @@ class Writer(Serde):
         return plan
 
     async def _serialize(self, obj: Any, ctx: Ctx) -> Optional[bytes]:
-        if obj is None:
-            return None
-        subject = await self._subject(ctx, self._record_name(obj))
-        plan = await self._plan(subject, ctx)
-        value = obj
-        if self._to_dict is not None:
-            value = self._to_dict(obj, ctx)
-        if plan.schema.rule_set is None:
-            return self._framed(self._encode(plan, value), ctx, plan)
-        schema, where = plan.schema, (str(subject), ctx, None, plan.schema)
-        value = self._runner.run(
-            rules_of(schema, "domain"),
-            RuleMode.WRITE,
-            value,
-            *where,
-            self._fields(plan.parsed),
-            obj,
-        )
-        payload = self._encode(plan, value)
-        rules = rules_of(schema, "encoding")
-        payload = self._runner.run(rules, RuleMode.WRITE, payload, *where, None, obj)
-        return self._framed(payload, ctx, plan)
+        try:
+            if obj is None:
+                return None
+            subject = await self._subject(ctx, self._record_name(obj))
+            plan = await self._plan(subject, ctx)
+            value = obj if self._to_dict is None else self._to_dict(obj, ctx)
+            if plan.schema.rule_set is None and self._validation_rule_executor is None:
+                return self._framed(self._encode(plan, value), ctx, plan)
+            return self._framed(self._ruled(plan, value, ctx, str(subject)), ctx, plan)
+        finally:
+            _leave_key(obj, ctx)
+
+    def _ruled(self, plan: Plan, value: Any, ctx: Ctx, subject: str) -> bytes:
+        """The bytes of a message that may have rules."""
+        runner, fields = Runner(self._rule_registry, ctx, subject), self._fields(plan.parsed)
+        self._validate_rules(ValidationRulesExecution.BEFORE_DOMAIN_RULES, fields, value)
+        value = runner.run(RulePhase.DOMAIN, RuleMode.WRITE, None, plan.schema, value, fields)
+        self._validate_rules(ValidationRulesExecution.AFTER_DOMAIN_RULES, fields, value)
+        payload: bytes = self._encode(plan, value)
+        payload = runner.run(RulePhase.ENCODING, RuleMode.WRITE, None, plan.schema, payload)
+        return payload
 
     def _framed(self, payload: bytes, ctx: Ctx, plan: Plan) -> bytes:
         message: bytes = self._schema_id_serializer(payload, ctx, plan.id)
@@ -400,30 +326,17 @@ class Reader(Serde):
         key = (id.id, id.guid, subject)
         known = self._writers.get(key)
         if known is None:
-            schema = await self._asked(id, subject)
+            schema = await self._asked(id, subject, self.fmt)
             known = self._writers[key] = schema, await self._parsed(schema)
         return known
 
-    async def _asked(self, id: SchemaId, subject: Optional[str]) -> Schema:
-        client = self._registry
-        try:
-            schema: Schema
-            if id.id is not None:
-                schema = await settle(client.get_schema(id.id, subject, self.fmt))
-            else:
-                schema = await settle(client.get_schema_by_guid(str(id.guid), self.fmt))
-        except SchemaRegistryError as e:
-            if e.http_status_code == 404 and e.hint is None:
-                which = id.id if id.id is not None else id.guid
-                e.hint = (
-                    f"the message names the schema {which}: was it written with another registry?"
-                )
-            raise
-        return schema
-
     async def _deserialize(self, data: Optional[bytes], ctx: Ctx) -> Any:
-        if data is None:
-            return None
+        try:
+            return None if data is None else await self._object(data, ctx)
+        finally:
+            _leave_key(data, ctx)
+
+    async def _object(self, data: bytes, ctx: Ctx) -> Any:
         id = SchemaId(self.schema_type)
         payload: Any = self._schema_id_deserializer(data, ctx, id)
         if isinstance(payload, io.BytesIO):
@@ -435,41 +348,29 @@ class Reader(Serde):
             written, writer = await self._written(id, subject)
             if subject is None and ctx is not None:
                 subject = await self._subject(ctx, self._name_of(writer, id))
-        at = str(subject)
         if written is not None and written.rule_set is not None:
-            rules = rules_of(written, "encoding")
-            payload = self._runner.run(
-                rules, RuleMode.READ, payload, at, ctx, None, written, None, data
-            )
-        chosen = await self._chosen(subject)
+            runner = Runner(self._rule_registry, ctx, str(subject), data)
+            payload = runner.run(RulePhase.ENCODING, RuleMode.READ, None, written, payload)
+        chosen = await self._chosen(subject, self.fmt)
         wanted = chosen.schema if chosen is not None else self._schema or written
         reader = writer if wanted is written or wanted is None else await self._parsed(wanted)
         value: Any = None
-        steps: List[Tuple[RuleMode, RegisteredSchema, RegisteredSchema]] = []
+        steps: List[Migration] = []
         if chosen is not None and written is not None and subject is not None:
             steps = await self._steps(subject, written, chosen)
         if steps:
             value = self._plain(payload, writer, id)
             for mode, source, target in steps:
-                newer = target if mode == RuleMode.UPGRADE else source
-                rules = rules_of(newer.schema, "migration")
-                value = self._runner.run(
-                    rules, mode, value, at, ctx, source.schema, target.schema, None, data
+                value = self._execute_rules(
+                    ctx, str(subject), mode, source.schema, target.schema, value, None, None, data
                 )
             value = self._migrated(value, reader)
         else:
             value = self._decode(payload, writer, reader)
         if wanted is not None and wanted.rule_set is not None:
-            value = self._runner.run(
-                rules_of(wanted, "domain"),
-                RuleMode.READ,
-                value,
-                at,
-                ctx,
-                None,
-                wanted,
-                self._fields(reader),
-                data,
+            fields = self._fields(reader)
+            value = self._execute_rules(
+                ctx, str(subject), RuleMode.READ, None, wanted, value, None, fields, data
             )
         self._check(wanted, reader, value)
         return value if self._from_dict is None else self._from_dict(value, ctx)
@@ -479,7 +380,7 @@ class Reader(Serde):
 
     async def _steps(
         self, subject: str, written: Schema, wanted: RegisteredSchema
-    ) -> List[Tuple[RuleMode, RegisteredSchema, RegisteredSchema]]:
+    ) -> List[Migration]:
         """The versions with rules between the message's and the one that is wanted."""
         client = self._registry
         first: RegisteredSchema = await settle(
@@ -495,34 +396,26 @@ class Reader(Serde):
         versions.append(high)
         mode = RuleMode.UPGRADE if up else RuleMode.DOWNGRADE
         steps = [
-            (mode, older, newer) if up else (mode, newer, older)
+            Migration(mode, older, newer) if up else Migration(mode, newer, older)
             for older, newer in zip(versions, versions[1:])
-            if has_rules(rules_of(newer.schema, "migration"), mode)
+            if has_rules(rules_of(newer.schema, RulePhase.MIGRATION), mode)
         ]
         return steps if up else steps[::-1]
 
 
-class Blocking:
-    """What only those have that wait for the registry."""
-
-    _closed: Callable[[], Any]
-
-    def close(self) -> None:
-        """Lets go of its rules, and of a client that is its own."""
-        run(self._closed())
+def _leave_key(given: Any, ctx: Ctx) -> None:
+    """The rules of a record's value know its key, and those of the next record do not."""
+    if ctx is not None and ctx.field == MessageField.KEY:
+        set_original_key(given)
+    else:
+        clear_original_key()
 
 
 class Awaited:
     """What only those for asyncio have: `await` makes them ready, and tells what is wrong."""
 
-    is_async = True
     _open: Callable[[], Any]
-    _closed: Callable[[], Any]
 
     def __await__(self: A) -> Generator[Any, None, A]:
         yield from self._open().__await__()
         return self
-
-    async def aclose(self) -> None:
-        """Lets go of its rules, and of a client that is its own."""
-        await self._closed()

@@ -95,7 +95,7 @@ class AsyncAssociatedNameStrategy:
     # It may be a coroutine's function; that has a name of its own there.
     set_async_cluster_id_resolver = set_cluster_id_resolver
 
-    def clear_cache(self) -> None:
+    async def clear_cache(self) -> None:
         self._known.clear()
 
     def known(self, ctx: Ctx, record_name: Optional[str]) -> Optional[str]:
@@ -186,6 +186,7 @@ class AssociatedNameStrategy(AsyncAssociatedNameStrategy):
     """The same with a blocking client."""
 
     __call__: Any = blocking(AsyncAssociatedNameStrategy.__call__)
+    clear_cache: Any = blocking(AsyncAssociatedNameStrategy.clear_cache)
 
 
 def strategy_of(

@@ -7,25 +7,30 @@ import io
 import json
 from typing import Any, Dict, Optional, Union
 
-from ..serialization import (
-    Deserializer,
-    DeserializerBuilder,
-    SerializationError,
-    Serializer,
-    SerializerBuilder,
-)
+from ..serialization import DeserializerBuilder, SerializationError, SerializerBuilder
+from ._base import AsyncBaseDeserializer, AsyncBaseSerializer, BaseDeserializer, BaseSerializer
 from ._builders import Builds, BuildsAsync
 from ._drive import run
 from ._extra import needs
 from ._fields import AvroFields
 from ._frame import SchemaId
 from ._model import Schema
-from ._serde import Awaited, Blocking, Client, Conf, Ctx, FromDict, Plan, Reader, ToDict, Writer
+from ._serde import Awaited, Client, Conf, Ctx, FromDict, Plan, Reader, ToDict, Writer
+from .common.avro import (
+    AvroMessage,
+    AvroSchema,
+    LocalSchemaRepository,
+    _schema_loads,
+    get_inline_tags,
+    get_type,
+    parse_schema_with_repo,
+    transform,
+    validate_message,
+)
 from .rule_registry import RuleRegistry
 
 _fastavro = needs("fastavro", "avro")
 _schemas = needs("fastavro.schema", "avro")
-_repository = needs("fastavro.repository", "avro")
 
 __all__ = [
     "AsyncAvroDeserializer",
@@ -34,29 +39,23 @@ __all__ = [
     "AsyncAvroSerializerBuilder",
     "AvroDeserializer",
     "AvroDeserializerBuilder",
+    "AvroMessage",
+    "AvroSchema",
     "AvroSerializer",
     "AvroSerializerBuilder",
+    "LocalSchemaRepository",
+    "get_inline_tags",
+    "get_type",
+    "parse_schema_with_repo",
+    "transform",
+    "validate_message",
 ]
 
 
 def _given(schema: Any) -> Optional[Schema]:
-    """A text as a schema. Registries want the name of a plain type in an object."""
-    if not isinstance(schema, str):
-        return schema if isinstance(schema, Schema) else None
-    text = schema.strip()
-    return Schema(text if text[:1] in "{[" else f'{{"type":{text}}}', "AVRO")
-
-
-class _References:
-    """Where fastavro looks up names that a schema does not define."""
-
-    def __init__(self, schemas: Dict[str, Any]) -> None:
-        self.schemas = schemas
-
-    def load(self, name: str) -> Any:
-        if not isinstance(name, str) or name not in self.schemas:
-            raise _repository.SchemaRepositoryError(f"no reference of the schema is {name}")
-        return self.schemas[name]
+    if isinstance(schema, str):
+        return _schema_loads(schema)
+    return schema if isinstance(schema, Schema) else None
 
 
 def _full_name(schema: Any) -> Optional[str]:
@@ -81,7 +80,7 @@ class _Avro:
             hint = "the name of a plain type has quotes of its own, as in '\"string\"'"
             raise ValueError(f"the schema is no JSON: {e} of {text[:200]}; {hint}") from e
         try:
-            return _schemas.load_schema("$root", repo=_References(named))
+            return _schemas.load_schema("$root", repo=LocalSchemaRepository(named))
         except _schemas.UnknownType as e:
             raise _schemas.UnknownType(
                 f"the schema uses {e.name}, which is neither a type of Avro nor a reference"
@@ -142,7 +141,7 @@ class _AvroWriter(_Avro, Writer):
         return out.getvalue()
 
 
-class AvroSerializer(Blocking, _AvroWriter, Serializer):
+class AvroSerializer(_AvroWriter, BaseSerializer):
     """Objects to Avro, with the schema's id in front or in a header.
 
     `schema_str` is the schema (None: the registry's, see use.latest.version). `to_dict(obj, ctx)`
@@ -153,7 +152,7 @@ class AvroSerializer(Blocking, _AvroWriter, Serializer):
         return run(self._serialize(obj, ctx))
 
 
-class AsyncAvroSerializer(Awaited, _AvroWriter):
+class AsyncAvroSerializer(Awaited, _AvroWriter, AsyncBaseSerializer):
     """AvroSerializer for asyncio: `serializer = await AsyncAvroSerializer(...)`."""
 
     async def __call__(self, obj: Any, ctx: Ctx = None) -> Optional[bytes]:
@@ -199,7 +198,7 @@ class _AvroReader(_Avro, Reader):
             raise SerializationError("the message ends before its schema does") from e
 
 
-class AvroDeserializer(Blocking, _AvroReader, Deserializer):
+class AvroDeserializer(_AvroReader, BaseDeserializer):
     """Avro to dicts, or to what `from_dict(dict, ctx)` makes of them.
 
     `schema_str` is the schema that the program wants; without it, messages come as they were
@@ -210,7 +209,7 @@ class AvroDeserializer(Blocking, _AvroReader, Deserializer):
         return run(self._deserialize(data, ctx))
 
 
-class AsyncAvroDeserializer(Awaited, _AvroReader):
+class AsyncAvroDeserializer(Awaited, _AvroReader, AsyncBaseDeserializer):
     """AvroDeserializer for asyncio: `deserializer = await AsyncAvroDeserializer(...)`."""
 
     async def __call__(self, data: Optional[bytes], ctx: Ctx = None) -> Any:

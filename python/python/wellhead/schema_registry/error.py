@@ -50,6 +50,10 @@ class RegistryUnreachableError(SchemaRegistryError, ConnectionError):
         return self.error_message
 
 
+class RuleError(Exception):
+    """A rule could not be run."""
+
+
 class OAuthTokenError(Exception):
     """No token came from the identity provider."""
 

@@ -5,13 +5,8 @@
 
 from typing import Any, Callable, Dict, NamedTuple, Optional, Union
 
-from ..serialization import (
-    Deserializer,
-    DeserializerBuilder,
-    SerializationError,
-    Serializer,
-    SerializerBuilder,
-)
+from ..serialization import DeserializerBuilder, SerializationError, SerializerBuilder
+from ._base import AsyncBaseDeserializer, AsyncBaseSerializer, BaseDeserializer, BaseSerializer
 from ._builders import Builds, BuildsAsync
 from ._drive import run
 from ._extra import needs
@@ -19,22 +14,37 @@ from ._fields import JSONFields
 from ._frame import SchemaId
 from ._json import _json_dumps, _json_loads
 from ._model import Schema
-from ._serde import Awaited, Blocking, Client, Conf, Ctx, FromDict, Plan, Reader, ToDict, Writer
+from ._serde import Awaited, Client, Conf, Ctx, FromDict, Plan, Reader, ToDict, Writer
+from .common.json_schema import (
+    DEFAULT_SPEC,
+    JsonMessage,
+    JsonSchema,
+    get_inline_tags,
+    get_type,
+    transform,
+    validate_message,
+)
 from .rule_registry import RuleRegistry
 
 _jsonschema = needs("jsonschema", "json")
 _referencing = needs("referencing", "json")
-_drafts = needs("referencing.jsonschema", "json")
 
 __all__ = [
     "AsyncJSONDeserializer",
     "AsyncJSONDeserializerBuilder",
     "AsyncJSONSerializer",
     "AsyncJSONSerializerBuilder",
+    "DEFAULT_SPEC",
     "JSONDeserializer",
     "JSONDeserializerBuilder",
     "JSONSerializer",
     "JSONSerializerBuilder",
+    "JsonMessage",
+    "JsonSchema",
+    "get_inline_tags",
+    "get_type",
+    "transform",
+    "validate_message",
 ]
 
 
@@ -52,11 +62,10 @@ class _JSON:
     schema_type = "JSON"
 
     def _parse(self, schema: Schema, references: Dict[str, Schema]) -> _Parsed:
-        draft = _drafts.DRAFT7
         known = _referencing.Registry(retrieve=_fetched)
         for name, used in references.items():
             contents = _json_loads(used.schema_str or "")
-            resource = _referencing.Resource.from_contents(contents, default_specification=draft)
+            resource = _referencing.Resource.from_contents(contents, DEFAULT_SPEC)
             known = known.with_resource(name, resource)
         contents = _json_loads(schema.schema_str or "")
         kind = _jsonschema.validators.validator_for(contents)
@@ -122,7 +131,7 @@ class _JSONWriter(_JSON, Writer):
         return text.encode() if isinstance(text, str) else bytes(text)
 
 
-class JSONSerializer(Blocking, _JSONWriter, Serializer):
+class JSONSerializer(_JSONWriter, BaseSerializer):
     """Objects to JSON that fulfils its schema, with the schema's id in front or in a header.
 
     `schema_str` is the schema (None: the registry's, see use.latest.version). `to_dict(obj, ctx)`
@@ -133,7 +142,7 @@ class JSONSerializer(Blocking, _JSONWriter, Serializer):
         return run(self._serialize(obj, ctx))
 
 
-class AsyncJSONSerializer(Awaited, _JSONWriter):
+class AsyncJSONSerializer(Awaited, _JSONWriter, AsyncBaseSerializer):
     """JSONSerializer for asyncio: `serializer = await AsyncJSONSerializer(...)`."""
 
     async def __call__(self, obj: Any, ctx: Ctx = None) -> Optional[bytes]:
@@ -186,7 +195,7 @@ class _JSONReader(_JSON, Reader):
             _check(parsed, value)
 
 
-class JSONDeserializer(Blocking, _JSONReader, Deserializer):
+class JSONDeserializer(_JSONReader, BaseDeserializer):
     """JSON to dicts, or to what `from_dict(dict, ctx)` makes of them.
 
     Messages have to fulfil `schema_str`, or without it the schema that they name. docs/schemas.md
@@ -197,7 +206,7 @@ class JSONDeserializer(Blocking, _JSONReader, Deserializer):
         return run(self._deserialize(data, ctx))
 
 
-class AsyncJSONDeserializer(Awaited, _JSONReader):
+class AsyncJSONDeserializer(Awaited, _JSONReader, AsyncBaseDeserializer):
     """JSONDeserializer for asyncio: `deserializer = await AsyncJSONDeserializer(...)`."""
 
     async def __call__(self, data: Optional[bytes], ctx: Ctx = None) -> Any:

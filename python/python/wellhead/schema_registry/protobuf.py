@@ -6,24 +6,29 @@
 import base64
 import binascii
 import importlib
-from decimal import Context, Decimal
 from typing import Any, Dict, List, Optional
 
-from ..serialization import (
-    Deserializer,
-    DeserializerBuilder,
-    SerializationError,
-    Serializer,
-    SerializerBuilder,
-)
+from ..serialization import DeserializerBuilder, SerializationError, SerializerBuilder
+from ._base import AsyncBaseDeserializer, AsyncBaseSerializer, BaseDeserializer, BaseSerializer
 from ._builders import Builds, BuildsAsync
 from ._drive import run, settle
 from ._extra import needs
 from ._fields import ProtobufFields
 from ._frame import SchemaId, write_indexes
 from ._model import Schema, SchemaReference
-from ._serde import Awaited, Blocking, Client, Conf, Ctx, Plan, Reader, Writer
+from ._serde import Awaited, Client, Conf, Ctx, Plan, Reader, Writer
 from ._subjects import reference_subject_name_strategy
+from .common.protobuf import (
+    decimal_to_protobuf,
+    get_inline_tags,
+    get_type,
+    is_map_field,
+    protobuf_to_decimal,
+    protobuf_to_variant,
+    transform,
+    validate_message,
+    variant_to_protobuf,
+)
 from .rule_registry import RuleRegistry
 
 _descriptors = needs("google.protobuf.descriptor_pb2", "protobuf")
@@ -42,7 +47,14 @@ __all__ = [
     "ProtobufSerializer",
     "ProtobufSerializerBuilder",
     "decimal_to_protobuf",
+    "get_inline_tags",
+    "get_type",
+    "is_map_field",
     "protobuf_to_decimal",
+    "protobuf_to_variant",
+    "transform",
+    "validate_message",
+    "variant_to_protobuf",
 ]
 
 _BUILTIN = ("confluent/", "google/protobuf/", "google/type/")
@@ -159,7 +171,7 @@ class _Protobuf:
         return name.startswith(_BUILTIN)
 
     def _fields(self, parsed: Any) -> ProtobufFields:
-        return ProtobufFields(parsed)
+        return ProtobufFields(parsed.named)
 
     def _no_old_format(self, options: Dict[str, Any]) -> None:
         if options.pop("use.deprecated.format") is not False:
@@ -238,7 +250,7 @@ class _ProtobufWriter(_Protobuf, Writer):
         return data
 
 
-class ProtobufSerializer(Blocking, _ProtobufWriter, Serializer):
+class ProtobufSerializer(_ProtobufWriter, BaseSerializer):
     """Messages of one type to their bytes, with the schema's id in front or in a header.
 
     The schema is the type's own, with the files that it imports. docs/schemas.md has the
@@ -249,7 +261,7 @@ class ProtobufSerializer(Blocking, _ProtobufWriter, Serializer):
         return run(self._serialize(message, ctx))
 
 
-class AsyncProtobufSerializer(Awaited, _ProtobufWriter):
+class AsyncProtobufSerializer(Awaited, _ProtobufWriter, AsyncBaseSerializer):
     """ProtobufSerializer for asyncio: `serializer = await AsyncProtobufSerializer(...)`."""
 
     async def __call__(self, message: Any, ctx: Ctx = None) -> Optional[bytes]:
@@ -297,7 +309,7 @@ class _ProtobufReader(_Protobuf, Reader):
         return _json_format.ParseDict(value, self._msg_class(), ignore_unknown_fields=True)
 
 
-class ProtobufDeserializer(Blocking, _ProtobufReader, Deserializer):
+class ProtobufDeserializer(_ProtobufReader, BaseDeserializer):
     """Bytes to messages of one type. Without a registry's client their schema is not looked at.
 
     docs/schemas.md has the properties of `conf`.
@@ -307,7 +319,7 @@ class ProtobufDeserializer(Blocking, _ProtobufReader, Deserializer):
         return run(self._deserialize(data, ctx))
 
 
-class AsyncProtobufDeserializer(Awaited, _ProtobufReader):
+class AsyncProtobufDeserializer(Awaited, _ProtobufReader, AsyncBaseDeserializer):
     """ProtobufDeserializer for asyncio: `d = await AsyncProtobufDeserializer(...)`."""
 
     async def __call__(self, data: Optional[bytes], ctx: Ctx = None) -> Any:
@@ -336,30 +348,3 @@ class AsyncProtobufDeserializerBuilder(BuildsAsync, DeserializerBuilder):  # typ
     """Makes an AsyncProtobufDeserializer when a client is made."""
 
     kind = AsyncProtobufDeserializer
-
-
-def decimal_to_protobuf(value: Decimal, scale: int) -> Any:
-    """A confluent.type.Decimal with `scale` digits after the point."""
-    sign, digits, exponent = value.as_tuple()
-    if not isinstance(exponent, int):
-        raise ValueError(f"{value} has no digits")
-    number = int("".join(map(str, digits)))
-    moved = exponent + scale
-    whole, rest = (number * 10**moved, 0) if moved >= 0 else divmod(number, 10**-moved)
-    if rest:
-        raise ValueError(
-            f"Scale provided does not match the decimal: {value} has more than {scale} digits "
-            "after the point"
-        )
-    from .confluent.type.decimal_pb2 import Decimal as Message
-
-    whole = -whole if sign else whole
-    size = whole.bit_length() // 8 + 1
-    precision = len(str(abs(whole)))
-    return Message(value=whole.to_bytes(size, "big", signed=True), precision=precision, scale=scale)
-
-
-def protobuf_to_decimal(value: Any) -> Decimal:
-    """The number of a confluent.type.Decimal."""
-    number = Decimal(int.from_bytes(value.value, "big", signed=True))
-    return number.scaleb(-value.scale, Context(prec=max(len(number.as_tuple().digits), 1)))

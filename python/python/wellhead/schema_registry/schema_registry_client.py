@@ -1,5 +1,6 @@
 """The clients of a registry and its classes, under the name that confluent-kafka has for them."""
 
+from ._auth import full_jitter, normalize_identity_pool
 from ._client import AsyncSchemaRegistryClient, SchemaRegistryClient
 from ._model import (
     Association,
@@ -16,12 +17,14 @@ from ._model import (
     RuleKind,
     RuleMode,
     RuleParams,
+    RulePhase,
     RuleSet,
     Schema,
     SchemaReference,
     SchemaVersion,
     ServerConfig,
 )
+from ._rest import VALID_AUTH_PROVIDERS, is_retriable, is_success
 from .error import SchemaRegistryError
 
 __all__ = [
@@ -40,6 +43,7 @@ __all__ = [
     "RuleKind",
     "RuleMode",
     "RuleParams",
+    "RulePhase",
     "RuleSet",
     "Schema",
     "SchemaReference",
@@ -47,4 +51,9 @@ __all__ = [
     "SchemaRegistryError",
     "SchemaVersion",
     "ServerConfig",
+    "VALID_AUTH_PROVIDERS",
+    "full_jitter",
+    "is_retriable",
+    "is_success",
+    "normalize_identity_pool",
 ]

@@ -1,17 +1,39 @@
 """What programs need that write their own rules, strategies or serializers."""
 
+from ._base import (
+    AsyncBaseDeserializer,
+    AsyncBaseSerde,
+    AsyncBaseSerializer,
+    BaseDeserializer,
+    BaseSerde,
+    BaseSerializer,
+    async_build_serde,
+    build_serde,
+)
+from ._cache import ParsedSchemaCache
 from ._fields import FieldContext, FieldType
 from ._frame import SchemaId
 from ._rules import (
+    DLQ_HEADER_PREFIX,
+    DLQ_RULE_EXCEPTION_HEADER,
+    DLQ_RULE_MODE_HEADER,
+    DLQ_RULE_NAME_HEADER,
+    DLQ_RULE_SUBJECT_HEADER,
+    DLQ_RULE_TOPIC_HEADER,
     ErrorAction,
     FieldRuleExecutor,
+    FieldTransform,
+    FieldTransformer,
+    Migration,
     NoneAction,
     RuleAction,
     RuleBase,
     RuleConditionError,
     RuleContext,
-    RuleError,
     RuleExecutor,
+    clear_original_key,
+    get_original_key,
+    set_original_key,
 )
 from ._subjects import (
     FALLBACK_TYPE,
@@ -21,17 +43,44 @@ from ._subjects import (
     AsyncAssociatedNameStrategy,
     SubjectNameStrategyType,
 )
+from ._validation import (
+    VALIDATION_RULES_PROP,
+    ValidationRule,
+    ValidationRuleError,
+    ValidationRuleExecutor,
+    ValidationRulesExecution,
+    default_validation_rule_executor,
+    evaluate_validation_rule,
+    parse_validation_rules,
+)
+from .error import RuleError
 
 __all__ = [
     "AssociatedNameStrategy",
     "AsyncAssociatedNameStrategy",
+    "AsyncBaseDeserializer",
+    "AsyncBaseSerde",
+    "AsyncBaseSerializer",
+    "BaseDeserializer",
+    "BaseSerde",
+    "BaseSerializer",
+    "DLQ_HEADER_PREFIX",
+    "DLQ_RULE_EXCEPTION_HEADER",
+    "DLQ_RULE_MODE_HEADER",
+    "DLQ_RULE_NAME_HEADER",
+    "DLQ_RULE_SUBJECT_HEADER",
+    "DLQ_RULE_TOPIC_HEADER",
     "ErrorAction",
     "FALLBACK_TYPE",
     "FieldContext",
     "FieldRuleExecutor",
+    "FieldTransform",
+    "FieldTransformer",
     "FieldType",
     "KAFKA_CLUSTER_ID",
+    "Migration",
     "NoneAction",
+    "ParsedSchemaCache",
     "RuleAction",
     "RuleBase",
     "RuleConditionError",
@@ -41,4 +90,17 @@ __all__ = [
     "STRATEGY_TYPE_MAP",
     "SchemaId",
     "SubjectNameStrategyType",
+    "VALIDATION_RULES_PROP",
+    "ValidationRule",
+    "ValidationRuleError",
+    "ValidationRuleExecutor",
+    "ValidationRulesExecution",
+    "async_build_serde",
+    "build_serde",
+    "clear_original_key",
+    "default_validation_rule_executor",
+    "evaluate_validation_rule",
+    "get_original_key",
+    "parse_validation_rules",
+    "set_original_key",
 ]

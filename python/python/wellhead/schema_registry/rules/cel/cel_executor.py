@@ -13,6 +13,7 @@ from urllib.parse import urlsplit
 
 from ....serialization import SerializationError
 from ..._extra import needs
+from ..._fields import FieldContext, is_map_field
 from ..._model import RuleKind
 from ..._rules import RuleContext, RuleExecutor
 from ...rule_registry import RuleRegistry
@@ -20,21 +21,27 @@ from ...rule_registry import RuleRegistry
 _celpy = needs("celpy", "rules")
 _types = needs("celpy.celtypes", "rules")
 
-_EPOCH_DAY = datetime.date(1970, 1, 1).toordinal()
+_EPOCH = datetime.datetime(1970, 1, 1, tzinfo=datetime.timezone.utc)
 _PART = r"(?!-)[A-Za-z0-9-]{1,63}(?<!-)"
 _HOST = re.compile(rf"(?=.{{1,253}}$)({_PART}\.)*(?!\d+$){_PART}")
 
 
-def to_cel(value: Any) -> Any:
-    """A value as CEL has it. Messages of Protobuf are maps of the members that they have."""
+def to_cel(value: Any, field: Any = None) -> Any:
+    """A value as CEL has it. `field` is Protobuf's member that it is of, or that it is all of."""
+    if hasattr(value, "DESCRIPTOR"):
+        return _message(value)
+    if field is not None and is_map_field(field):
+        key, field = field.message_type.fields
+        if hasattr(value, "items"):
+            return _types.MapType({to_cel(k, key): to_cel(v, field) for k, v in value.items()})
     if isinstance(value, dict):
         return _types.MapType({_types.StringType(str(k)): to_cel(v) for k, v in value.items()})
-    if isinstance(value, (list, tuple)):
-        return _types.ListType([to_cel(v) for v in value])
-    if hasattr(value, "DESCRIPTOR"):
-        return to_cel(_members(value))
+    if isinstance(value, (list, tuple)) or (field is not None and hasattr(value, "extend")):
+        return _types.ListType([to_cel(v, field) for v in value])
+    if field is not None and field.cpp_type in (field.CPPTYPE_UINT32, field.CPPTYPE_UINT64):
+        return _types.UintType(value)
     if isinstance(value, datetime.date) and not isinstance(value, datetime.datetime):
-        return _types.IntType(value.toordinal() - _EPOCH_DAY)
+        return _types.IntType(value.toordinal() - _EPOCH.toordinal())
     for python, cel in (
         (bool, _types.BoolType),
         (int, _types.IntType),
@@ -49,16 +56,56 @@ def to_cel(value: Any) -> Any:
     return value
 
 
-def _members(message: Any) -> Dict[str, Any]:
-    found = {}
-    for fd in message.DESCRIPTOR.fields:
-        if fd.has_presence and not message.HasField(fd.name):
-            continue
-        value = getattr(message, fd.name)
-        if fd.message_type is not None and fd.message_type.GetOptions().map_entry:
-            value = dict(value)
-        found[fd.name] = list(value) if hasattr(value, "extend") else value
-    return found
+def msg_to_cel(msg: Any) -> Any:
+    """What an expression sees as `message`."""
+    return to_cel(msg)
+
+
+def field_value_to_cel(field_ctx: FieldContext, field_value: Any) -> Any:
+    """What an expression sees as `value`."""
+    return to_cel(field_value, field_ctx.field_descriptor)
+
+
+class _Asked(str):
+    """The name of a member within `has()`."""
+
+
+class _Members(_types.MapType):  # type: ignore[name-defined,misc]
+    """A message of Protobuf. Members that are not set have their defaults, but for `has()`."""
+
+    def __init__(self, message: Any) -> None:
+        super().__init__({fd.name: to_cel(value, fd) for fd, value in message.ListFields()})
+        self._message = message
+
+    def __missing__(self, name: str) -> Any:
+        fd = self._message.DESCRIPTOR.fields_by_name.get(name)
+        if fd is None or isinstance(name, _Asked):
+            raise KeyError(name)
+        return None if _is_wrapper(fd.message_type) else to_cel(getattr(self._message, name), fd)
+
+
+def _is_wrapper(descriptor: Any) -> bool:
+    return descriptor is not None and descriptor.file.name == "google/protobuf/wrappers.proto"
+
+
+def _message(message: Any) -> Any:
+    descriptor = message.DESCRIPTOR
+    if descriptor.full_name in ("google.protobuf.Timestamp", "google.protobuf.Duration"):
+        time = datetime.timedelta(seconds=message.seconds, microseconds=message.nanos // 1000)
+        return to_cel(time if descriptor.name == "Duration" else _EPOCH + time)
+    if _is_wrapper(descriptor):
+        return to_cel(message.value, descriptor.fields[0])
+    return _Members(message)
+
+
+def _mark_asked(tree: Any) -> None:
+    """The library runs `has(a.b)` as `a.b` and looks whether that fails: `a` has to be told."""
+    for call in tree.find_data("ident_arg"):
+        at = call.children[-1]
+        while len(getattr(at, "children", ())) == 1:
+            at = at.children[0]
+        if call.children[0] == "has" and getattr(at, "data", "") == "member_dot":
+            at.children[1].value = _Asked(at.children[1].value)
 
 
 def from_cel(value: Any) -> Any:
@@ -126,31 +173,42 @@ class CelExecutor(RuleExecutor):
                 f"the rule {ctx.rule.name} makes a new Protobuf message by CEL, which is not "
                 "there; CEL_FIELD changes single members"
             )
-        return self.execute(ctx, message, {"message": to_cel(message)})
+        return self.execute(ctx, message, {"message": msg_to_cel(message)})
 
-    def execute(self, ctx: RuleContext, value: Any, names: Dict[str, Any]) -> Any:
+    def execute(self, ctx: RuleContext, msg: Any, args: Dict[str, Any]) -> Any:
         """What the rule's expression makes of a value, or says of it."""
         guard, semicolon, expression = (ctx.rule.expr or "").partition(";")
         if not semicolon:
             guard, expression = "", guard
-        if guard.strip() and not self._evaluate(ctx, guard, names):
-            return value if ctx.rule.kind == RuleKind.TRANSFORM else True
-        return from_cel(self._evaluate(ctx, expression, names))
+        if guard.strip() and not self.execute_rule(ctx, guard, args):
+            return msg if ctx.rule.kind == RuleKind.TRANSFORM else True
+        return self.execute_rule(ctx, expression, args)
 
-    def _evaluate(self, ctx: RuleContext, text: str, names: Dict[str, Any]) -> Any:
-        if text not in self._programs:
-            compiled = self._env.compile(text.strip())
-            self._programs[text] = self._env.program(compiled, functions=self._functions)
+    def execute_rule(self, ctx: RuleContext, expr: str, args: Dict[str, Any]) -> Any:
+        """The value of one expression, which sees `args`."""
+        try:
+            return from_cel(self._evaluate(expr, args))
+        except NameError as e:
+            raise SerializationError(
+                f"the rule {ctx.rule.name} of {ctx.subject} uses what this client does not have, "
+                f"and no rule is left out: {e}"
+            ) from None
+
+    def _evaluate(self, text: str, names: Dict[str, Any]) -> Any:
+        """NameError where it uses what is not there, and ValueError where it fails otherwise."""
         now = _types.TimestampType(datetime.datetime.now(datetime.timezone.utc))
         try:
+            if text not in self._programs:
+                compiled = self._env.compile(text.strip())
+                _mark_asked(compiled)
+                self._programs[text] = self._env.program(compiled, functions=self._functions)
             return self._programs[text].evaluate({"now": now, **names})
+        except _celpy.CELParseError as e:
+            raise ValueError(f"{text.strip()}: no expression of CEL, at {e.column}") from None
         except _celpy.CELEvalError as e:
             said = str(e.args[0]).partition(" (in activation")[0]
             if "undeclared reference" in said:
-                raise SerializationError(
-                    f"the rule {ctx.rule.name} of {ctx.subject} uses what this client does not "
-                    f"have, and no rule is left out: {said}"
-                ) from None
+                raise NameError(said) from None
             raise ValueError(f"{text.strip()}: {said}") from None
 
     @classmethod

@@ -2,11 +2,11 @@
 
 from typing import Any
 
-from ..._fields import FieldContext, Transform
+from ..._fields import FieldContext
 from ..._model import RuleKind
-from ..._rules import FieldRuleExecutor, RuleContext
+from ..._rules import FieldRuleExecutor, FieldTransform, RuleContext
 from ...rule_registry import RuleRegistry
-from .cel_executor import CelExecutor, to_cel
+from .cel_executor import CelExecutor, field_value_to_cel, msg_to_cel, to_cel
 
 
 class CelFieldExecutor(FieldRuleExecutor):
@@ -18,21 +18,21 @@ class CelFieldExecutor(FieldRuleExecutor):
     def type(self) -> str:
         return "CEL_FIELD"
 
-    def new_transform(self, ctx: RuleContext) -> Transform:
+    def new_transform(self, ctx: RuleContext) -> FieldTransform:
         return self._one
 
     def _one(self, ctx: RuleContext, at: FieldContext, value: Any) -> Any:
         if not at.is_primitive():
             return value if ctx.rule.kind == RuleKind.TRANSFORM else True
         names = {
-            "value": value,
             "fullName": at.full_name,
             "name": at.name,
             "typeName": at.type_name(),
             "tags": sorted(at.tags),
-            "message": at.containing_message,
         }
-        return self._executor.execute(ctx, value, {k: to_cel(v) for k, v in names.items()})
+        args = {name: to_cel(v) for name, v in names.items()}
+        args.update(value=field_value_to_cel(at, value), message=msg_to_cel(at.containing_message))
+        return self._executor.execute(ctx, value, args)
 
     @classmethod
     def register(cls) -> None:

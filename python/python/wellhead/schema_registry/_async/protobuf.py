@@ -1,0 +1,3 @@
+"""Another name that confluent-kafka has for `schema_registry.protobuf`."""
+
+from ..protobuf import *  # noqa: F403

@@ -1,0 +1,113 @@
+"""Rules that are written into a schema itself, at a record or at a member, and only check.
+
+Owns what a rule's result means, and how violations are told. `_fields` finds the rules and their
+values; an executor runs them."""
+
+import abc
+from dataclasses import dataclass, field
+from enum import Enum
+from typing import Any, Iterable, List, Optional, Tuple
+
+from ..serialization import SerializationError
+from .error import RuleError
+
+#: Where Avro and JSON Schema have them. Protobuf has them in the options of `confluent.Meta`.
+VALIDATION_RULES_PROP = "confluent:rules"
+
+
+class ValidationRulesExecution(str, Enum):
+    """Whether they are run, and on which side of the rules that change a message."""
+
+    DISABLED = "DISABLED"
+    BEFORE_DOMAIN_RULES = "BEFORE_DOMAIN_RULES"
+    AFTER_DOMAIN_RULES = "AFTER_DOMAIN_RULES"
+
+
+@dataclass(unsafe_hash=True)
+class ValidationRule:
+    """`expr` is what is run; `doc` and `sql` say the same to people."""
+
+    name: Optional[str] = None
+    doc: Optional[str] = None
+    expr: Optional[str] = None
+    sql: Optional[str] = None
+
+
+@dataclass(unsafe_hash=True)
+class ValidationRuleError:
+    """A violation: `message` is what the rule said, `cause` why it could not be run."""
+
+    rule: ValidationRule
+    field_path: Optional[str] = None
+    message: Optional[str] = None
+    cause: Optional[Exception] = field(default=None, compare=False)
+
+    def __str__(self) -> str:
+        rule = self.rule
+        said = self.message or rule.doc or rule.sql or rule.expr
+        cause = "" if self.cause is None else f" (caused by: {self.cause})"
+        return f"{self.field_path or '<root>'}: {rule.name or 'unnamed'}: {said}{cause}"
+
+
+class ValidationRuleExecutor(metaclass=abc.ABCMeta):
+    """Runs such rules."""
+
+    @abc.abstractmethod
+    def execute(self, rule: ValidationRule, schema: Any, message: Any) -> Any:
+        """True or "" for a value that is right; False, or what is wrong with it, for another."""
+
+
+#: A rule, the part of the schema that has it, the value there, and the way to that.
+Check = Tuple[ValidationRule, Any, Any, str]
+
+
+def parse_validation_rules(prop_value: Any) -> List[ValidationRule]:
+    """The rules in a value of `confluent:rules`: a list of objects."""
+    entries = prop_value if isinstance(prop_value, list) else []
+    names = ("name", "doc", "expr", "sql")
+    return [ValidationRule(*map(e.get, names)) for e in entries if isinstance(e, dict)]
+
+
+def default_validation_rule_executor() -> ValidationRuleExecutor:
+    """The one for CEL; ValueError where its library is not installed."""
+    try:
+        from .rules.cel.cel_validator import CelValidator
+    except ImportError as e:
+        raise ValueError(f"{e}; or give an executor in validation.rules.executor") from e
+    return CelValidator()
+
+
+def evaluate_validation_rule(
+    executor: ValidationRuleExecutor,
+    rule: ValidationRule,
+    schema: Any,
+    value: Any,
+    path: str,
+    out: List[ValidationRuleError],
+) -> None:
+    """Runs a rule and adds its violation to `out`. One that cannot be run is violated."""
+    try:
+        result = executor.execute(rule, schema, value)
+    except RuleError as e:
+        out.append(ValidationRuleError(rule, path, None, e))
+        return
+    if not isinstance(result, (bool, str)):
+        raise SerializationError(
+            f"Validation rule '{rule.name or 'unnamed'}' resolved to an unexpected type: "
+            f"{type(result).__name__}, and not a boolean or a text"
+        )
+    if result is False or (isinstance(result, str) and result):
+        out.append(ValidationRuleError(rule, path, result or None))
+
+
+def violations(
+    executor: Optional[ValidationRuleExecutor], checks: Iterable[Check], fail_fast: bool
+) -> List[ValidationRuleError]:
+    """All of them, or the first."""
+    out: List[ValidationRuleError] = []
+    if executor is not None:
+        for check in checks:
+            evaluate_validation_rule(executor, *check, out)
+            if fail_fast and out:
+                break
+    return out

@@ -1,0 +1,118 @@
+"""Avro's schemas, and rules over its messages, without a serializer.
+
+Owns that a record of the logical type `variant` is a `Variant` for fastavro, in both directions."""
+
+import copy
+import json
+from decimal import Decimal
+from typing import Any, Dict, List, Optional, Set, Tuple, Union
+
+from .._extra import needs
+from .._fields import AvroFields, FieldType
+from .._model import Schema
+from .._rules import FieldTransform, RuleContext, by_kind
+from .._validation import ValidationRuleError, ValidationRuleExecutor, violations
+from ..confluent.type.variant_utils import Variant
+
+_schemas = needs("fastavro.schema", "avro")
+_repository = needs("fastavro.repository", "avro")
+
+__all__ = [
+    "AvroMessage",
+    "AvroSchema",
+    "LocalSchemaRepository",
+    "get_inline_tags",
+    "get_type",
+    "parse_schema_with_repo",
+    "transform",
+    "validate_message",
+]
+
+AVRO_TYPE = "AVRO"
+AvroMessage = Union[
+    None, str, float, int, Decimal, bool, bytes, List[Any], Dict[str, Any], Tuple[Any, ...]
+]
+AvroSchema = Union[str, List[Any], Dict[str, Any]]
+
+
+class LocalSchemaRepository:
+    """Where fastavro looks up names that a schema does not define."""
+
+    def __init__(self, schemas: Dict[str, Any]) -> None:
+        self.schemas = schemas
+
+    def load(self, subject: str) -> Any:
+        if not isinstance(subject, str) or subject not in self.schemas:
+            raise _repository.SchemaRepositoryError(f"no reference of the schema is {subject}")
+        return self.schemas[subject]
+
+
+def _schema_loads(schema_str: str) -> Schema:
+    """A text as a schema. Registries want the name of a plain type in an object."""
+    text = schema_str.strip()
+    return Schema(text if text[:1] in "{[" else f'{{"type":{text}}}', AVRO_TYPE)
+
+
+def parse_schema_with_repo(schema_str: str, named_schemas: Dict[str, AvroSchema]) -> Any:
+    """A schema as fastavro has it, with those of `named_schemas` that it uses."""
+    named = {**copy.deepcopy(named_schemas), "$root": json.loads(schema_str)}
+    return _schemas.load_schema("$root", repo=LocalSchemaRepository(named))
+
+
+def transform(
+    ctx: RuleContext, schema: AvroSchema, message: AvroMessage, field_transform: FieldTransform
+) -> Any:
+    """A copy of the message, whose members that the rule means went through `field_transform`."""
+    return AvroFields(schema)(ctx, by_kind(field_transform), message)
+
+
+def validate_message(
+    executor: Optional[ValidationRuleExecutor],
+    schema: Optional[AvroSchema],
+    message: AvroMessage,
+    fail_fast: bool = False,
+) -> List[ValidationRuleError]:
+    """Which of the rules within the schema the message violates."""
+    return violations(executor, AvroFields(schema).checks(message), fail_fast)
+
+
+def get_type(schema: AvroSchema) -> FieldType:
+    """NULL for the mere name of a record."""
+    kind = schema.get("type") if isinstance(schema, dict) else schema
+    if isinstance(kind, list):
+        return FieldType.COMBINED
+    return FieldType.__members__.get(str(kind).upper(), FieldType.NULL)
+
+
+def get_inline_tags(schema: AvroSchema) -> Dict[str, Set[str]]:
+    """The `confluent:tags` of members, by their full names."""
+    return _tags(schema, "", {})
+
+
+def _tags(schema: Any, namespace: str, found: Dict[str, Set[str]]) -> Dict[str, Set[str]]:
+    if isinstance(schema, list):
+        for branch in schema:
+            _tags(branch, namespace, found)
+    elif isinstance(schema, dict):
+        name, within = schema.get("name", ""), schema.get("namespace", namespace)
+        name = f"{within}.{name}" if within and "." not in name else name
+        for field in schema.get("fields", []):
+            if "confluent:tags" in field:
+                found[f"{name}.{field['name']}"] = set(field["confluent:tags"])
+            _tags(field["type"], name.rpartition(".")[0], found)
+        _tags([schema.get("items"), schema.get("values")], namespace, found)
+    return found
+
+
+def _read_variant(data: Any, *schemas: Any) -> Variant:
+    return Variant(data["value"], data["metadata"])
+
+
+def _write_variant(data: Any, schema: Any) -> Any:
+    if not hasattr(data, "standalone_value_bytes"):
+        return data
+    return {"metadata": data.metadata, "value": data.standalone_value_bytes()}
+
+
+needs("fastavro.read", "avro").LOGICAL_READERS["record-variant"] = _read_variant
+needs("fastavro.write", "avro").LOGICAL_WRITERS["record-variant"] = _write_variant

@@ -1,0 +1,77 @@
+"""JSON Schema's schemas, and rules over its messages, without a serializer.
+
+`ref_registry` and `ref_resolver` are those of the library `referencing`."""
+
+from decimal import Decimal
+from typing import Any, Dict, List, Optional, Set, Union
+
+from .._extra import needs
+from .._fields import JSON_TYPES, FieldType, JSONFields
+from .._rules import FieldTransform, RuleContext, by_kind
+from .._validation import ValidationRuleError, ValidationRuleExecutor, violations
+
+_validators = needs("jsonschema.validators", "json")
+
+__all__ = [
+    "DEFAULT_SPEC",
+    "JsonMessage",
+    "JsonSchema",
+    "get_inline_tags",
+    "get_type",
+    "transform",
+    "validate_message",
+]
+
+JSON_TYPE = "JSON"
+JsonMessage = Union[None, str, float, int, Decimal, bool, List[Any], Dict[str, Any]]
+JsonSchema = Union[bool, Dict[str, Any]]
+#: The draft of a reference that names none.
+DEFAULT_SPEC = needs("referencing.jsonschema", "json").DRAFT7
+
+
+def _fields(schema: JsonSchema, registry: Any, resolver: Any) -> JSONFields:
+    kind = _validators.validator_for(schema)
+    return JSONFields(kind(schema, registry=registry, _resolver=resolver))
+
+
+def transform(
+    ctx: RuleContext,
+    schema: JsonSchema,
+    ref_registry: Any,
+    ref_resolver: Any,
+    path: str,
+    message: JsonMessage,
+    field_transform: FieldTransform,
+) -> Any:
+    """A copy of the message, whose members that the rule means went through `field_transform`."""
+    return _fields(schema, ref_registry, ref_resolver)(ctx, by_kind(field_transform), message, path)
+
+
+def validate_message(
+    executor: Optional[ValidationRuleExecutor],
+    schema: Optional[JsonSchema],
+    ref_registry: Any,
+    ref_resolver: Any,
+    message: JsonMessage,
+    fail_fast: bool = False,
+) -> List[ValidationRuleError]:
+    """Which of the rules within the schema the message violates."""
+    fields = _fields(schema or {}, ref_registry, ref_resolver)
+    return violations(executor, fields.checks(message), fail_fast)
+
+
+def get_type(schema: JsonSchema) -> FieldType:
+    """An object that names no members is a MAP; NULL where the schema does not say."""
+    if isinstance(schema, bool):
+        return FieldType.COMBINED
+    if "enum" in schema or "const" in schema:
+        return FieldType.ENUM
+    kinds = {**JSON_TYPES, "array": FieldType.ARRAY, "object": FieldType.MAP}
+    kind = kinds.get(str(schema.get("type")), FieldType.NULL)
+    members = schema.get("properties") and kind in (FieldType.MAP, FieldType.NULL)
+    return FieldType.RECORD if members else kind
+
+
+def get_inline_tags(schema: Dict[str, Any]) -> Set[str]:
+    """The `confluent:tags` of one member."""
+    return set(schema.get("confluent:tags") or [])

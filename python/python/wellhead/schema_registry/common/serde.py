@@ -1,0 +1,3 @@
+"""Another name that confluent-kafka has for `schema_registry.serde`."""
+
+from ..serde import *  # noqa: F403

@@ -1,0 +1,1 @@
+"""The action `DLQ`: what a rule refuses goes to a topic of dead letters."""
