@@ -1,12 +1,14 @@
 """Which public names of confluent-kafka are not in ours: `python tests/surface.py` writes the page,
 and `--print` only shows it.
 
-Owns docs/confluent-kafka.md. The original is read, not imported: parts of it need libraries that
-nobody else here does. Names with an underscore and the original's own test programs stay out."""
+Owns docs/confluent-kafka.md, and why each name is missing. The original is read, not imported:
+parts of it need libraries that nobody else here does. Names with an underscore and the original's
+own test programs stay out."""
 
 import ast
 import importlib
 import importlib.util
+import re
 import sys
 from functools import lru_cache
 from pathlib import Path
@@ -19,12 +21,38 @@ LEFT_OUT = ("confluent_kafka.kafkatest",)
 HEAD = """# What of confluent-kafka is not there
 
 Public names of confluent-kafka {version} for Python that Wellhead lacks, by module. All others are
-there under the same name, with `wellhead` in place of `confluent_kafka`. `python/tests/surface.py`
-writes this page, and a test keeps it true.
+there under the same name, with `wellhead` in place of `confluent_kafka`. The calls for transactions
+are there and raise an error: no transactions are served. `python/tests/surface.py` writes this
+page, and a test keeps it true.
 
-| Module | Missing |
-|---|---|
+| Module | Missing | Why |
+|---|---|---|
 """
+
+#: Why a name is missing: the first pattern that is found in `module` or `module:name` says.
+REASONS = {
+    r"Share|_share_|AcknowledgementCommitCallback": "share groups are not served",
+    r"\.rules\.encryption$": (
+        "no key service is asked; a message whose schema wants encryption is refused"
+    ),
+    r"\.cel\.(\w+_funcs|variant_path|string_format)$": (
+        "Confluent's additions to CEL for decimals, times, variants and `format` are not written; "
+        "a rule that needs one refuses the message"
+    ),
+    r"[.:]protobuf_result_writer$": (
+        "CEL makes no new Protobuf message, and such a rule is refused; `CEL_FIELD` changes members"
+    ),
+    r"\.cel\.(cel_field_presence|constraints|extra_func)$"
+    r"|\.cel\.\w+:(DAYS_SHIFT|EXTRA_FUNCS|InterpretedRunner|decimal_boundary_value)$": (
+        "the inside of the original's executors for CEL; ours are built otherwise"
+    ),
+    r"\.cel\.\w+:Schema$|decimal_utils:decimal_pb2$": (
+        "the original only imports it there; it is where it is defined"
+    ),
+    r"\.variant_utils:[A-Z0-9_]+$": (
+        "numbers of the encoding, which `Variant` and `VariantBuilder` keep to themselves"
+    ),
+}
 
 
 def root() -> Path:
@@ -162,14 +190,30 @@ def missing() -> Dict[str, List[str]]:
     return out
 
 
+def rows(lacking: Dict[str, List[str]], reasons: Dict[str, str]) -> List[str]:
+    """One for each module and reason. LookupError for a name without one, and the other way."""
+    found: Dict[Tuple[str, str], List[str]] = {}
+    wrong = []
+    for module, names in lacking.items():
+        for name in names or [""]:
+            at = f"{module}:{name}" if name else module
+            pattern = next((p for p in reasons if re.search(p, at)), None)
+            if pattern is None:
+                wrong.append(f"{at} is missing, and REASONS does not say why")
+            else:
+                said = f"`{name}`" if name else "the whole module"
+                found.setdefault((module, pattern), []).append(said)
+    used = {pattern for _, pattern in found}
+    wrong += [f"nothing is missing for the reason {p!r}" for p in reasons if p not in used]
+    if wrong:
+        raise LookupError("\n".join(wrong))
+    return [f"| `{m}` | {', '.join(said)} | {reasons[p]} |\n" for (m, p), said in found.items()]
+
+
 def page() -> str:
     from importlib.metadata import version
 
-    rows = []
-    for module, names in missing().items():
-        said = ", ".join(f"`{n}`" for n in names) if names else "the whole module"
-        rows.append(f"| `{module}` | {said} |\n")
-    return HEAD.format(version=version("confluent-kafka")) + "".join(rows)
+    return HEAD.format(version=version("confluent-kafka")) + "".join(rows(missing(), REASONS))
 
 
 if __name__ == "__main__":

@@ -21,6 +21,19 @@ def test_the_page_is_as_its_script_writes_it():
     assert out.stdout == surface.PAGE.read_text(), f"{sys.executable} {surface.__file__} writes it"
 
 
+def test_a_missing_name_needs_a_reason_and_a_reason_a_name():
+    reasons = {":A$": "one", "^m": "two"}
+    assert surface.rows({"m": ["A", "B", "C"], "m.n": []}, reasons) == [
+        "| `m` | `A` | one |\n",
+        "| `m` | `B`, `C` | two |\n",
+        "| `m.n` | the whole module | two |\n",
+    ]
+    with pytest.raises(LookupError, match="x:D is missing"):
+        surface.rows({"m": ["A", "B"], "x": ["D"]}, reasons)
+    with pytest.raises(LookupError, match="nothing is missing for the reason ':A"):
+        surface.rows({"m": ["B"]}, reasons)
+
+
 def _is_there(module):
     try:
         return importlib.util.find_spec(module) is not None
