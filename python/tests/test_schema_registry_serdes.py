@@ -2,6 +2,7 @@
 write too, and what cannot be is refused in words."""
 
 import asyncio
+import base64
 import json
 
 import pytest
@@ -294,6 +295,27 @@ def test_the_old_producer_and_consumer(broker, topic, group):
         client = old.CachedSchemaRegistryClient({"url": served.url})
         assert client.get_latest_schema(f"{topic}-value") == (1, schema, 1)
         assert client.get_latest_schema("none") == (None, None, None)
+    finally:
+        served.close()
+
+
+@pytest.mark.parametrize(
+    "conf, login",
+    [
+        ({"basic.auth.credentials.source": "URL"}, b"url:1"),
+        ({"basic.auth.credentials.source": "USER_INFO"}, b"info:2"),
+        ({"basic.auth.credentials.source": "SASL_INHERIT"}, b"sasl:3"),
+    ],
+)
+def test_the_old_client_takes_the_login_that_its_source_names(conf, login):
+    old = pytest.importorskip("wellhead.avro", exc_type=ImportError)
+    served = Served()
+    served.login = f"Basic {base64.b64encode(login).decode()}"
+    others = {"basic.auth.user.info": "info:2", "sasl.username": "sasl", "sasl.password": "3"}
+    try:
+        url = served.url.replace("//", "//url:1@")
+        with old.CachedSchemaRegistryClient({"url": url, **others, **conf}) as client:
+            assert client.register("s", old.loads(PERSON)) == 1
     finally:
         served.close()
 

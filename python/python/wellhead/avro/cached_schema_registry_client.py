@@ -3,6 +3,7 @@
 Owns the old names, and that a missing schema is None there. The requests are the new client's."""
 
 import json
+import re
 import warnings
 from typing import Any, Dict, Optional, Tuple, Union
 
@@ -36,6 +37,8 @@ def _login(conf: Dict[str, Any]) -> None:
         conf["basic.auth.user.info"] = f"{name}:{password}"
     elif source == "URL":
         conf.pop("basic.auth.user.info", None)
+    if source != "URL" and isinstance(conf.get("url"), str):
+        conf["url"] = re.sub(r"//[^/,]*@", "//", conf["url"])
 
 
 class CachedSchemaRegistryClient:

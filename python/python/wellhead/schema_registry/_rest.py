@@ -230,7 +230,7 @@ class _AsyncRestClient:
                 response = await self._ask(base_url, url, method, headers, content, query)
             except ERRORS as e:
                 response, cause = None, e
-                failed.append(f"{_shown(base_url)}: {e or type(e).__name__}")
+                failed.append(f"{_shown(base_url)}: {str(e) or type(e).__name__}")
                 continue
             if not is_retriable(response.status_code):
                 break
