@@ -1,6 +1,7 @@
 """`AdminClient`: topics, partitions, records, configs, groups and offsets of a cluster.
 
-Every call returns at once with a Future, or with a dict of futures by topic, resource, group or partition, as confluent-kafka's does.
+Every call returns at once with a Future, or with a dict of futures by topic, resource, group or
+partition, as confluent-kafka's does.
 """
 
 import threading
@@ -42,7 +43,14 @@ from ..cimpl import OFFSET_INVALID
 from . import _metadata
 from ._calls import Options, expect, partition
 from ._calls import WrongArgument as WrongArgument
-from ._metadata import BrokerMetadata, ClusterMetadata, GroupMember, GroupMetadata, PartitionMetadata, TopicMetadata
+from ._metadata import (
+    BrokerMetadata,
+    ClusterMetadata,
+    GroupMember,
+    GroupMetadata,
+    PartitionMetadata,
+    TopicMetadata,
+)
 from ._security import _Security
 from ._types import (
     AclBinding,
@@ -170,12 +178,14 @@ class AdminClient(_Security):
     def __enter__(self: A) -> A:
         return self
 
-    def __exit__(self, exc_type: Optional[Type[BaseException]], exc_value: Any, exc_traceback: Any) -> None:
+    def __exit__(
+        self, exc_type: Optional[Type[BaseException]], exc_value: Any, exc_traceback: Any
+    ) -> None:
         self.close()
 
     def poll(self, timeout: float = -1) -> int:
-        """Calls `error_cb`, `stats_cb` and `throttle_cb` for what there is to tell beside the calls,
-        waiting up to `timeout` seconds (negative: for ever) for the first. Returns how often.
+        """Calls `error_cb`, `stats_cb` and `throttle_cb` for what there is to tell beside the
+        calls, waiting up to `timeout` seconds (negative: for ever) for the first. Returns how often.
         Futures complete by themselves: without a callback there is nothing to wait for."""
         self._check()
         if not self._tells:
@@ -212,20 +222,42 @@ class AdminClient(_Security):
         topics = expect(new_topics, NewTopic)
         for t in topics:
             if t.config is not None and not isinstance(t.config, dict):
-                raise TypeError(f"Expected the config of {t.topic} to be a dict, got '{type(t.config).__name__}'")
-        plain = [(t.topic, t.num_partitions, t.replication_factor, t.replica_assignment or [], [(k, str(v)) for k, v in (t.config or {}).items()]) for t in topics]
-        return self._many([t.topic for t in topics], lambda: self._admin.create_topics(plain, o.validate_only, o.timeout), lambda _k, _v: None)
+                got = type(t.config).__name__
+                raise TypeError(f"Expected the config of {t.topic} to be a dict, got '{got}'")
+        plain = [
+            (
+                t.topic,
+                t.num_partitions,
+                t.replication_factor,
+                t.replica_assignment or [],
+                [(k, str(v)) for k, v in (t.config or {}).items()],
+            )
+            for t in topics
+        ]
+        return self._many(
+            [t.topic for t in topics],
+            lambda: self._admin.create_topics(plain, o.validate_only, o.timeout),
+            lambda _k, _v: None,
+        )
 
     def delete_topics(self, topics: List[str], **kwargs: Any) -> Dict[str, "Future[None]"]:
         o = Options(self, kwargs)
         names = expect(topics, str)
-        return self._many(names, lambda: self._admin.delete_topics(names, o.timeout), lambda _k, _v: None)
+        return self._many(
+            names, lambda: self._admin.delete_topics(names, o.timeout), lambda _k, _v: None
+        )
 
-    def create_partitions(self, new_partitions: List[NewPartitions], **kwargs: Any) -> Dict[str, "Future[None]"]:
+    def create_partitions(
+        self, new_partitions: List[NewPartitions], **kwargs: Any
+    ) -> Dict[str, "Future[None]"]:
         o = Options(self, kwargs)
         wanted = expect(new_partitions, NewPartitions)
         plain = [(p.topic, p.new_total_count, p.replica_assignment or []) for p in wanted]
-        return self._many([p.topic for p in wanted], lambda: self._admin.create_partitions(plain, o.validate_only, o.timeout), lambda _k, _v: None)
+        return self._many(
+            [p.topic for p in wanted],
+            lambda: self._admin.create_partitions(plain, o.validate_only, o.timeout),
+            lambda _k, _v: None,
+        )
 
     def list_topics(self, topic: Optional[str] = None, timeout: float = -1) -> ClusterMetadata:
         """The brokers and topics of the cluster, or one topic. Waits for the answer."""
@@ -236,7 +268,9 @@ class AdminClient(_Security):
         self._check("Handle")
         return self._admin.metadata(None, timeout)[0] or ""
 
-    def describe_topics(self, topics: TopicCollection, **kwargs: Any) -> Dict[str, "Future[TopicDescription]"]:
+    def describe_topics(
+        self, topics: TopicCollection, **kwargs: Any
+    ) -> Dict[str, "Future[TopicDescription]"]:
         o = Options(self, kwargs, "include_authorized_operations")
         if not isinstance(topics, TopicCollection):
             raise TypeError("Expected input to be instance of TopicCollection")
@@ -246,19 +280,40 @@ class AdminClient(_Security):
 
         def call() -> Any:
             brokers = {b[0]: Node(*b) for b in self._admin.describe_cluster(o.timeout)[2]}
-            told = kwargs.get("include_authorized_operations") and self._admin.topic_operations(names, o.timeout)
+            told = kwargs.get("include_authorized_operations") and self._admin.topic_operations(
+                names, o.timeout
+            )
             allowed = {name: operations(bits) for name, bits in told or []}
             for raw in self._admin.describe_topics(names, o.timeout):
-                partitions = [TopicPartitionInfo(p[0], brokers.get(p[1]), _nodes(brokers, p[3]), _nodes(brokers, p[4])) for p in raw[4]]
-                yield raw[0], raw[3], TopicDescription(raw[0], _metadata.uuid(raw), raw[2], partitions, allowed.get(raw[0]))
+                partitions = [
+                    TopicPartitionInfo(
+                        p[0], brokers.get(p[1]), _nodes(brokers, p[3]), _nodes(brokers, p[4])
+                    )
+                    for p in raw[4]
+                ]
+                yield (
+                    raw[0],
+                    raw[3],
+                    TopicDescription(
+                        raw[0], _metadata.uuid(raw), raw[2], partitions, allowed.get(raw[0])
+                    ),
+                )
 
         return self._many(names, call)
 
-    def delete_records(self, topic_partition_offsets: List[TopicPartition], **kwargs: Any) -> Dict[TopicPartition, "Future[DeletedRecords]"]:
+    def delete_records(
+        self, topic_partition_offsets: List[TopicPartition], **kwargs: Any
+    ) -> Dict[TopicPartition, "Future[DeletedRecords]"]:
         """Deletes what lies before each offset (OFFSET_END: everything)."""
         o = Options(self, kwargs)
         wanted = [partition(t) for t in expect(topic_partition_offsets, TopicPartition)]
-        return self._many(wanted, lambda: ((t, t.error, DeletedRecords(t.offset)) for t in self._admin.delete_records(wanted, o.timeout)))
+        return self._many(
+            wanted,
+            lambda: (
+                (t, t.error, DeletedRecords(t.offset))
+                for t in self._admin.delete_records(wanted, o.timeout)
+            ),
+        )
 
     # The cluster
 
@@ -269,33 +324,55 @@ class AdminClient(_Security):
             cluster_id, controller, raw, bits = self._admin.describe_cluster(o.timeout)
             nodes = [Node(*n) for n in raw]
             first = [n for n in nodes if n.id == controller]
-            return DescribeClusterResult(first[0] if first else None, nodes, cluster_id, operations(bits))
+            return DescribeClusterResult(
+                first[0] if first else None, nodes, cluster_id, operations(bits)
+            )
 
         return self._one(call)
 
     # Configs
 
-    def describe_configs(self, resources: List[ConfigResource], **kwargs: Any) -> Dict[ConfigResource, "Future[Dict[str, ConfigEntry]]"]:
+    def describe_configs(
+        self, resources: List[ConfigResource], **kwargs: Any
+    ) -> Dict[ConfigResource, "Future[Dict[str, ConfigEntry]]"]:
         o = Options(self, kwargs)
         wanted = expect(resources, ConfigResource)
         by_number = {_resource(r): r for r in wanted}
 
         def call() -> Any:
             for key, error, entries in self._admin.describe_configs(list(by_number), o.timeout):
-                yield by_number.get(key), error, None if error is not None else {e[0]: _entry(e) for e in entries}
+                yield (
+                    by_number.get(key),
+                    error,
+                    None if error is not None else {e[0]: _entry(e) for e in entries},
+                )
 
         return self._many(wanted, call)
 
-    def alter_configs(self, resources: List[ConfigResource], **kwargs: Any) -> Dict[ConfigResource, "Future[None]"]:
+    def alter_configs(
+        self, resources: List[ConfigResource], **kwargs: Any
+    ) -> Dict[ConfigResource, "Future[None]"]:
         """Replaces all configs of each resource; what is not named goes back to its default."""
         o = Options(self, kwargs)
         wanted = expect(resources, ConfigResource)
         by_number = {_resource(r): r for r in wanted}
-        plain = [(n, [(k, _value(v)) for k, v in r.set_config_dict.items()]) for n, r in by_number.items()]
-        return self._many(wanted, lambda: ((by_number.get(k), e, v) for k, e, v in self._admin.alter_configs(plain, o.validate_only, o.timeout)), lambda _k, _v: None)
+        plain = [
+            (n, [(k, _value(v)) for k, v in r.set_config_dict.items()])
+            for n, r in by_number.items()
+        ]
+        return self._many(
+            wanted,
+            lambda: (
+                (by_number.get(k), e, v)
+                for k, e, v in self._admin.alter_configs(plain, o.validate_only, o.timeout)
+            ),
+            lambda _k, _v: None,
+        )
 
-    def incremental_alter_configs(self, resources: List[ConfigResource], **kwargs: Any) -> Dict[ConfigResource, "Future[None]"]:
-        """Changes single configs: each ConfigEntry says what to do by its `incremental_operation`."""
+    def incremental_alter_configs(
+        self, resources: List[ConfigResource], **kwargs: Any
+    ) -> Dict[ConfigResource, "Future[None]"]:
+        """Changes single configs: a ConfigEntry's `incremental_operation` says what to do."""
         o = Options(self, kwargs)
         wanted = expect(resources, ConfigResource)
         by_number = {_resource(r): r for r in wanted}
@@ -304,13 +381,24 @@ class AdminClient(_Security):
             changes = []
             for e in expect(r.incremental_configs, ConfigEntry, "incremental_configs"):
                 if not isinstance(e.name, str):
-                    raise TypeError(f"Expected a config's name to be a string, got '{type(e.name).__name__}'")
+                    raise TypeError(
+                        f"Expected a config's name to be a string, got '{type(e.name).__name__}'"
+                    )
                 if not isinstance(e.incremental_operation, AlterConfigOpType):
-                    raise WrongArgument(f"config {e.name}: incremental_operation is not set to an AlterConfigOpType")
+                    raise WrongArgument(
+                        f"config {e.name}: incremental_operation is not set to an AlterConfigOpType"
+                    )
                 changes.append((e.name, int(e.incremental_operation.value), _value(e.value)))
             plain.append((number, changes))
         return self._many(
-            wanted, lambda: ((by_number.get(k), e, v) for k, e, v in self._admin.incremental_alter_configs(plain, o.validate_only, o.timeout)), lambda _k, _v: None
+            wanted,
+            lambda: (
+                (by_number.get(k), e, v)
+                for k, e, v in self._admin.incremental_alter_configs(
+                    plain, o.validate_only, o.timeout
+                )
+            ),
+            lambda _k, _v: None,
         )
 
     # Groups
@@ -323,9 +411,16 @@ class AdminClient(_Security):
 
         def call() -> ListConsumerGroupsResult:
             names = [_STATE_NAMES[s] for s in states if s in _STATE_NAMES]
-            groups, errors = self._admin.list_groups(names, [t.name.lower() for t in types], o.timeout)
+            groups, errors = self._admin.list_groups(
+                names, [t.name.lower() for t in types], o.timeout
+            )
             found = [
-                ConsumerGroupListing(g[0], not g[1], ConsumerGroupState.named(g[2]) if g[2] else None, ConsumerGroupType.named(g[3]) if g[3] else None)
+                ConsumerGroupListing(
+                    g[0],
+                    not g[1],
+                    ConsumerGroupState.named(g[2]) if g[2] else None,
+                    ConsumerGroupType.named(g[3]) if g[3] else None,
+                )
                 for g in groups
                 if g[1] in ("consumer", "")
             ]
@@ -336,14 +431,24 @@ class AdminClient(_Security):
     def list_groups(self, group: Optional[str] = None, timeout: float = -1) -> List[GroupMetadata]:
         """Deprecated: use list_consumer_groups() and describe_consumer_groups()."""
         self._check("Handle")
-        warnings.warn("list_groups() is deprecated, use list_consumer_groups() and describe_consumer_groups() instead.", DeprecationWarning, stacklevel=2)
+        warnings.warn(
+            "list_groups() is deprecated, use list_consumer_groups() and "
+            "describe_consumer_groups() instead.",
+            DeprecationWarning,
+            stacklevel=2,
+        )
         names = [g[0] for g in self._admin.list_groups([], [], timeout)[0] if group in (None, g[0])]
         out = []
         for name, error, raw in self._admin.describe_groups(names, timeout) if names else []:
             g = GroupMetadata()
             g.id, g.error = name, error
             if raw is not None:
-                g.state, g.protocol_type, g.protocol, g.broker = raw[1], raw[2], raw[3], _metadata.broker(raw[5])
+                g.state, g.protocol_type, g.protocol, g.broker = (
+                    raw[1],
+                    raw[2],
+                    raw[3],
+                    _metadata.broker(raw[5]),
+                )
                 for m in raw[4]:
                     member = GroupMember()
                     member.id, member.client_id, member.client_host = m[0], m[2], m[3]
@@ -351,7 +456,9 @@ class AdminClient(_Security):
             out.append(g)
         return out
 
-    def describe_consumer_groups(self, group_ids: List[str], **kwargs: Any) -> Dict[str, "Future[ConsumerGroupDescription]"]:
+    def describe_consumer_groups(
+        self, group_ids: List[str], **kwargs: Any
+    ) -> Dict[str, "Future[ConsumerGroupDescription]"]:
         o = Options(self, kwargs, "include_authorized_operations")
         if not isinstance(group_ids, list):
             raise TypeError("Expected input to be list of group ids to be described")
@@ -359,22 +466,37 @@ class AdminClient(_Security):
             raise ValueError("Expected at least one group to be described")
 
         def value(_key: str, g: Any) -> ConsumerGroupDescription:
-            members = [MemberDescription(m[0], m[2], m[3], MemberAssignment(m[4]), m[1]) for m in g[4]]
+            members = [
+                MemberDescription(m[0], m[2], m[3], MemberAssignment(m[4]), m[1]) for m in g[4]
+            ]
             return ConsumerGroupDescription(
-                g[0], not g[2], members, g[3], ConsumerGroupState.named(g[1]), Node(*g[5]), operations(g[6]), ConsumerGroupType.CLASSIC
+                g[0],
+                not g[2],
+                members,
+                g[3],
+                ConsumerGroupState.named(g[1]),
+                Node(*g[5]),
+                operations(g[6]),
+                ConsumerGroupType.CLASSIC,
             )
 
-        return self._many(group_ids, lambda: self._admin.describe_groups(group_ids, o.timeout), value)
+        return self._many(
+            group_ids, lambda: self._admin.describe_groups(group_ids, o.timeout), value
+        )
 
-    def delete_consumer_groups(self, group_ids: List[str], **kwargs: Any) -> Dict[str, "Future[None]"]:
+    def delete_consumer_groups(
+        self, group_ids: List[str], **kwargs: Any
+    ) -> Dict[str, "Future[None]"]:
         o = Options(self, kwargs)
         names = expect(group_ids, str)
-        return self._many(names, lambda: self._admin.delete_groups(names, o.timeout), lambda _k, _v: None)
+        return self._many(
+            names, lambda: self._admin.delete_groups(names, o.timeout), lambda _k, _v: None
+        )
 
     def list_consumer_group_offsets(
         self, list_consumer_group_offsets_request: List[ConsumerGroupTopicPartitions], **kwargs: Any
     ) -> Dict[str, "Future[ConsumerGroupTopicPartitions]"]:
-        """The committed offsets of a group: of its `topic_partitions`, or of all partitions when they are None."""
+        """The committed offsets of a group: of its `topic_partitions`, or of all for None."""
         o = Options(self, kwargs, "require_stable")
         request = _single(list_consumer_group_offsets_request)
         if any(t.offset != OFFSET_INVALID for t in request.topic_partitions or ()):
@@ -382,13 +504,17 @@ class AdminClient(_Security):
         stable = bool(kwargs.get("require_stable", False))
 
         def call() -> Any:
-            found = self._admin.list_group_offsets(request.group_id, request.topic_partitions, stable, o.timeout)
+            found = self._admin.list_group_offsets(
+                request.group_id, request.topic_partitions, stable, o.timeout
+            )
             yield request.group_id, None, ConsumerGroupTopicPartitions(request.group_id, found)
 
         return self._many([request.group_id], call)
 
     def alter_consumer_group_offsets(
-        self, alter_consumer_group_offsets_request: List[ConsumerGroupTopicPartitions], **kwargs: Any
+        self,
+        alter_consumer_group_offsets_request: List[ConsumerGroupTopicPartitions],
+        **kwargs: Any,
     ) -> Dict[str, "Future[ConsumerGroupTopicPartitions]"]:
         """Sets the committed offsets of a group without members."""
         o = Options(self, kwargs)
@@ -403,11 +529,15 @@ class AdminClient(_Security):
 
         return self._many([request.group_id], call)
 
-    def list_offsets(self, topic_partition_offsets: Dict[TopicPartition, OffsetSpec], **kwargs: Any) -> Dict[TopicPartition, "Future[ListOffsetsResultInfo]"]:
+    def list_offsets(
+        self, topic_partition_offsets: Dict[TopicPartition, OffsetSpec], **kwargs: Any
+    ) -> Dict[TopicPartition, "Future[ListOffsetsResultInfo]"]:
         o = Options(self, kwargs, "isolation_level")
         level = kwargs.get("isolation_level", IsolationLevel.READ_UNCOMMITTED)
         if not isinstance(level, IsolationLevel):
-            raise TypeError(f"Expected isolation_level to be an IsolationLevel, got '{type(level).__name__}'")
+            raise TypeError(
+                f"Expected isolation_level to be an IsolationLevel, got '{type(level).__name__}'"
+            )
         if not isinstance(topic_partition_offsets, dict):
             raise TypeError("Expected a dict of TopicPartition to OffsetSpec")
         for t, spec in topic_partition_offsets.items():
@@ -419,12 +549,14 @@ class AdminClient(_Security):
         specs = [(t, s._value) for t, s in topic_partition_offsets.items()]
         return self._many(
             list(topic_partition_offsets),
-            lambda: self._admin.list_offsets(specs, level is IsolationLevel.READ_COMMITTED, o.timeout),
+            lambda: self._admin.list_offsets(
+                specs, level is IsolationLevel.READ_COMMITTED, o.timeout
+            ),
             lambda _k, v: ListOffsetsResultInfo(*v),
         )
 
     def set_sasl_credentials(self, username: str, password: str) -> None:
-        """What the next connections log in with, by PLAIN or SCRAM. Other clients have no use for it."""
+        """What the next connections log in with, by PLAIN or SCRAM. Others have no use for it."""
         check_credentials(username, password)
         self._admin._set_credentials(username, password)
 
