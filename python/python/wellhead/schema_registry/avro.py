@@ -155,7 +155,9 @@ class AvroSerializer(_AvroWriter, BaseSerializer):
 class AsyncAvroSerializer(Awaited, _AvroWriter, AsyncBaseSerializer):
     """AvroSerializer for asyncio: `serializer = await AsyncAvroSerializer(...)`."""
 
-    async def __call__(self, obj: Any, ctx: Ctx = None) -> Optional[bytes]:
+    async def __call__(  # type: ignore[override]
+        self, obj: Any, ctx: Ctx = None
+    ) -> Optional[bytes]:
         await self._open()
         return await self._serialize(obj, ctx)
 

@@ -145,7 +145,9 @@ class JSONSerializer(_JSONWriter, BaseSerializer):
 class AsyncJSONSerializer(Awaited, _JSONWriter, AsyncBaseSerializer):
     """JSONSerializer for asyncio: `serializer = await AsyncJSONSerializer(...)`."""
 
-    async def __call__(self, obj: Any, ctx: Ctx = None) -> Optional[bytes]:
+    async def __call__(  # type: ignore[override]
+        self, obj: Any, ctx: Ctx = None
+    ) -> Optional[bytes]:
         await self._open()
         return await self._serialize(obj, ctx)
 

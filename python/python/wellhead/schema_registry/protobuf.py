@@ -264,7 +264,9 @@ class ProtobufSerializer(_ProtobufWriter, BaseSerializer):
 class AsyncProtobufSerializer(Awaited, _ProtobufWriter, AsyncBaseSerializer):
     """ProtobufSerializer for asyncio: `serializer = await AsyncProtobufSerializer(...)`."""
 
-    async def __call__(self, message: Any, ctx: Ctx = None) -> Optional[bytes]:
+    async def __call__(  # type: ignore[override]
+        self, message: Any, ctx: Ctx = None
+    ) -> Optional[bytes]:
         return await self._serialize(message, ctx)
 
 
