@@ -185,3 +185,17 @@ def test_wrong_arguments(admin):
         admin.elect_leaders("preferred")
     with pytest.raises(ValueError):
         admin.elect_leaders(ElectionType.PREFERRED, [TopicPartition("t", -1)])
+
+
+def test_operations_are_not_told_to_whoever_wants_none(admin, topic, fill, consumer, group):
+    fill(topic, 1)
+    consumer().commit(offsets=[TopicPartition(topic, 0, 1)], asynchronous=False)
+
+    def allowed(include):
+        option = {"include_authorized_operations": include}
+        cluster = admin.describe_cluster(**option).result(30)
+        described = admin.describe_consumer_groups([group], **option)[group].result(30)
+        return cluster.authorized_operations, described.authorized_operations
+
+    assert allowed(False) == (None, None)
+    assert all(allowed(True))

@@ -185,8 +185,8 @@ class AdminClient(_Security):
 
     def poll(self, timeout: float = -1) -> int:
         """Calls `error_cb`, `stats_cb` and `throttle_cb` for what there is to tell beside the
-        calls, waiting up to `timeout` seconds (negative: for ever) for the first. Returns how often.
-        Futures complete by themselves: without a callback there is nothing to wait for."""
+        calls, waiting up to `timeout` seconds (negative: for ever) for the first. Returns how
+        often. Futures complete by themselves: without a callback there is nothing to wait for."""
         self._check()
         if not self._tells:
             return 0
@@ -325,7 +325,7 @@ class AdminClient(_Security):
             nodes = [Node(*n) for n in raw]
             first = [n for n in nodes if n.id == controller]
             return DescribeClusterResult(
-                first[0] if first else None, nodes, cluster_id, operations(bits)
+                first[0] if first else None, nodes, cluster_id, _allowed(bits, kwargs)
             )
 
         return self._one(call)
@@ -476,7 +476,7 @@ class AdminClient(_Security):
                 g[3],
                 ConsumerGroupState.named(g[1]),
                 Node(*g[5]),
-                operations(g[6]),
+                _allowed(g[6], kwargs),
                 ConsumerGroupType.CLASSIC,
             )
 
@@ -574,6 +574,11 @@ _STATE_NAMES = {
     ConsumerGroupState.DEAD: "Dead",
     ConsumerGroupState.EMPTY: "Empty",
 }
+
+
+def _allowed(bits: int, kwargs: Dict[str, Any]) -> Optional[List[AclOperation]]:
+    """They come with the answer anyway, and are told unless the program says that it wants none."""
+    return operations(bits) if kwargs.get("include_authorized_operations", True) else None
 
 
 def _nodes(brokers: Dict[int, Node], ids: List[int]) -> List[Node]:
