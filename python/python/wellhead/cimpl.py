@@ -1,6 +1,6 @@
 """Where confluent-kafka has its C types; the same names, here."""
 
-from typing import Any, Tuple
+from typing import Any, Callable, List, Optional, Tuple
 
 from . import _wellhead
 from ._model import Uuid
@@ -19,6 +19,11 @@ TIMESTAMP_NOT_AVAILABLE: int = 0
 TIMESTAMP_CREATE_TIME: int = 1
 TIMESTAMP_LOG_APPEND_TIME: int = 2
 
+#: What `on_delivery` is.
+DeliveryCallback = Callable[[Optional[KafkaError], Message], None]
+#: What `on_assign`, `on_revoke` and `on_lost` are: they get the consumer and its partitions.
+RebalanceCallback = Callable[[Any, List[TopicPartition]], None]
+
 
 class IllegalStateException(RuntimeError):
     """A call that the object's state does not allow."""
@@ -34,7 +39,7 @@ def version() -> str:
 
 
 def libversion() -> Tuple[str, int]:
-    """The engine's version as text and as a number (one byte each for major, minor, patch, and 0xff)."""
+    """The engine's version as text and as a number: a byte each for major, minor, patch, 0xff."""
     text = str(_wellhead.__version__)
     number = 0
     for part in (text.split("-")[0].split(".") + ["0", "0"])[:3]:
@@ -61,6 +66,7 @@ def __getattr__(name: str) -> Any:
 
 __all__ = [
     "ConcurrentModificationException",
+    "DeliveryCallback",
     "IllegalStateException",
     "KafkaError",
     "KafkaException",
@@ -69,6 +75,7 @@ __all__ = [
     "OFFSET_END",
     "OFFSET_INVALID",
     "OFFSET_STORED",
+    "RebalanceCallback",
     "TIMESTAMP_CREATE_TIME",
     "TIMESTAMP_LOG_APPEND_TIME",
     "TIMESTAMP_NOT_AVAILABLE",

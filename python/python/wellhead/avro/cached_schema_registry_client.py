@@ -3,13 +3,18 @@
 Owns the old names, and that a missing schema is None there. The requests are the new client's."""
 
 import json
+import re
 import warnings
 from typing import Any, Dict, Optional, Tuple, Union
 
 from ..schema_registry import Schema, SchemaRegistryClient, SchemaRegistryError
+from ..schema_registry._rest import ACCEPT
 from .error import ClientError
 from .load import loads
 
+#: What requests say in `Accept`, and the methods that they have.
+ACCEPT_HDR = ACCEPT
+VALID_METHODS = ["GET", "POST", "PUT", "DELETE"]
 VALID_LEVELS = ["NONE", "FULL", "FORWARD", "BACKWARD"]
 VALID_AUTH_PROVIDERS = ["URL", "USER_INFO", "SASL_INHERIT"]
 
@@ -32,6 +37,8 @@ def _login(conf: Dict[str, Any]) -> None:
         conf["basic.auth.user.info"] = f"{name}:{password}"
     elif source == "URL":
         conf.pop("basic.auth.user.info", None)
+    if source != "URL" and isinstance(conf.get("url"), str):
+        conf["url"] = re.sub(r"//[^/,]*@", "//", conf["url"])
 
 
 class CachedSchemaRegistryClient:
