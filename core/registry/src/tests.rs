@@ -236,6 +236,22 @@ fn whoever_sends_a_descriptor_gets_no_text_back() {
     assert_eq!(r.get("/schemas/ids/1/schema"), text);
 }
 
+/// Such a file is what remains of one that has moved.
+#[test]
+fn a_descriptor_may_only_pass_on_another_file() {
+    let mut r = Registry::default();
+    let kind = r#","schemaType":"PROTOBUF""#;
+    r.ask("POST", "/subjects/new/versions", &body("syntax = \"proto3\"; message R {}", kind));
+    let refers = format!(r#"{kind},"references":[{{"name":"n","subject":"new","version":1}}]"#);
+    // dependency: "n", public_dependency: 0
+    let (status, answer) = r.ask("POST", "/subjects/old/versions", &body("GgFuUAA=", &refers));
+    assert_eq!(status, 200, "{answer}");
+    assert!(r.get("/schemas/ids/2/schema").contains("import public \"n\";"));
+    // name: "n"
+    let (status, answer) = r.ask("POST", "/subjects/none/versions", &body("CgFu", kind));
+    assert!(status == 422 && answer.contains("declares nothing"), "{answer}");
+}
+
 #[test]
 fn what_is_in_the_way_is_named() {
     let mut r = Registry::default();

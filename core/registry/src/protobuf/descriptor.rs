@@ -136,6 +136,7 @@ pub fn read(bytes: &[u8]) -> Read<File> {
         && file.enums.is_empty()
         && file.extends.is_empty()
         && file.services.is_empty()
+        && file.public_imports.is_empty()
     {
         return Err("it declares nothing".into());
     }
