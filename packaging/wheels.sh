@@ -3,7 +3,8 @@
 #   wheels.sh OUT native    for machines like this one; what `make wheel` does
 #   wheels.sh OUT           for x86-64 and arm64, old glibc and musl: compiles everything four times
 # Zig's C compiler, a package of PyPI, links for the other machines and for the old glibc that a
-# wheel's tag promises; it needs no image and no second machine.
+# wheel's tag promises; it needs no image and no second machine. Each target has two wheels: for
+# every CPython from 3.10, and for the free-threaded 3.14.
 set -euo pipefail
 out=$(realpath -m "$1")
 shift
@@ -18,6 +19,7 @@ test -x "$tools/bin/pip" || "${PYTHON:-python3}" -m venv "$tools"
 "$tools/bin/pip" install -q maturin==1.16.0
 rm -rf "$out"
 mkdir -p "$out"
+export CARGO_ZIGBUILD_PYTHON_PATH=$PWD/packaging/zig.sh
 cd python
 
 # maturin OPTION...: quietly, unless it fails.
@@ -40,7 +42,10 @@ for target in "${targets[@]}"; do
     esac
     "$tools/bin/pip" install -q ziglang==0.17.1
     test -d "$(rustc --print sysroot)/lib/rustlib/$target/lib" || rustup target add "$target"
-    maturin build --release --locked --zig --target "$target" --compatibility "$tag"
+    cross=(build --release --locked --zig --target "$target" --compatibility "$tag")
+    maturin "${cross[@]}"
+    # A Python without its global lock takes no abi3 wheel. Only the module is compiled again.
+    maturin "${cross[@]}" --interpreter python3.14t
 done
 # There is none for every Python; the wheel is 4 % larger then.
 if "$tools/bin/pip" install -q --only-binary :all: deflate==0.9.0; then

@@ -11,8 +11,8 @@ import urllib.request
 from pathlib import Path
 
 import pytest
-from stranger import HELLO, REPO, python_package, run, skip
-from test_python import installed
+from stranger import HELLO, REPO, one, python_package, run, skip
+from test_python import WHEEL_BYTES_MAX, installed
 
 WHEELS = Path(os.environ.get("WELLHEAD_WHEELS_ALL", REPO / "build" / "wheels-all"))
 MIRROR = os.environ.get("DEBIAN_MIRROR", "http://deb.debian.org/debian")
@@ -29,6 +29,14 @@ def tools() -> None:
     for tool in ("mmdebstrap", "qemu-aarch64-static", "musl-gcc"):
         if os.geteuid() or not shutil.which(tool):
             skip(f"the Python package on other platforms: {tool} is missing, or root's rights")
+
+
+@pytest.mark.parametrize("python", ["cp310-abi3", "cp314-cp314t"])
+@pytest.mark.parametrize("machine", ["x86_64", "aarch64"])
+@pytest.mark.parametrize("library", ["manylinux2014", "musllinux_1_2"])
+def test_each_platform_has_a_small_wheel(library: str, machine: str, python: str) -> None:
+    wheel = one(f"wellhead-*-{python}-*{library}_{machine}*.whl", WHEELS)
+    assert wheel.stat().st_size < WHEEL_BYTES_MAX
 
 
 def unpacked(wheels: Path, platform_tag: str, into: Path) -> Path:
@@ -111,7 +119,19 @@ with wellhead.Broker("./threads") as broker:
 """
 
 
-def test_a_free_threaded_interpreter_builds_it(tmp_path: Path) -> None:
-    free = compiled(tmp_path, "--disable-gil", "--disable-test-modules")
+@pytest.fixture(scope="module")
+def free(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """A free-threaded CPython: this machine's, or one that is compiled for the test."""
+    if found := shutil.which("python3.14t"):
+        return Path(found)
+    return compiled(tmp_path_factory.mktemp("free"), "--disable-gil", "--disable-test-modules")
+
+
+def test_a_free_threaded_interpreter_has_a_wheel(free: Path, tmp_path: Path) -> None:
+    wheel = ["--no-index", "--only-binary=:all:", f"--find-links={WHEELS}", "wellhead"]
+    assert run([installed(tmp_path, *wheel, by=free), "-c", THREADS], cwd=tmp_path) == "20000\n"
+
+
+def test_a_free_threaded_interpreter_builds_it(free: Path, tmp_path: Path) -> None:
     python = installed(tmp_path, python_package("*.tar.gz"), seconds=7200, by=free)
     assert run([python, "-c", THREADS], cwd=tmp_path) == "20000\n"

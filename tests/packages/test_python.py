@@ -11,6 +11,8 @@ from pathlib import Path
 import pytest
 from stranger import HELLO, REPO, python_package, run
 
+WHEEL_BYTES_MAX = 15_000_000
+
 
 def interpreters() -> dict[str, str]:
     """Every CPython of this machine that the package promises to run on, by its version."""
@@ -42,7 +44,7 @@ def installed(
 @pytest.mark.parametrize("version", interpreters())
 def test_the_wheel_needs_nothing(version: str, tmp_path: Path) -> None:
     wheel = python_package("*.whl")
-    assert wheel.stat().st_size < 18_000_000, "a wheel stays small"
+    assert wheel.stat().st_size < WHEEL_BYTES_MAX
     installed(tmp_path, "--no-index", wheel, by=interpreters()[version])
 
 
