@@ -15,14 +15,16 @@ type ConsumerGroupListing struct {
 	Type                  ConsumerGroupType
 }
 
-// ListConsumerGroupsResult has the groups of the brokers that answered, and the errors of those that did not.
+// ListConsumerGroupsResult has the groups of the brokers that answered, and the errors of those
+// that did not.
 type ListConsumerGroupsResult struct {
 	Valid  []ConsumerGroupListing
 	Errors []error
 }
 
 // ListConsumerGroups lists the groups of all brokers.
-func (a *AdminClient) ListConsumerGroups(ctx context.Context, options ...ListConsumerGroupsAdminOption) (ListConsumerGroupsResult, error) {
+func (a *AdminClient) ListConsumerGroups(ctx context.Context,
+	options ...ListConsumerGroupsAdminOption) (ListConsumerGroupsResult, error) {
 	o := gather(options)
 	states, types := []string{}, []string{}
 	for _, s := range o.states {
@@ -30,7 +32,8 @@ func (a *AdminClient) ListConsumerGroups(ctx context.Context, options ...ListCon
 	}
 	for _, t := range o.types {
 		if t == ConsumerGroupTypeUnknown || slices.Contains(types, t.String()) {
-			return ListConsumerGroupsResult{}, errorf(ErrInvalidArg, "group types to match must be known, and each named once: %v", o.types)
+			return ListConsumerGroupsResult{}, errorf(ErrInvalidArg,
+				"group types to match must be known, and each named once: %v", o.types)
 		}
 		types = append(types, t.String())
 	}
@@ -50,7 +53,8 @@ func (a *AdminClient) ListConsumerGroups(ctx context.Context, options ...ListCon
 	for _, g := range found.Groups {
 		state, _ := ConsumerGroupStateFromString(g.State)
 		out.Valid = append(out.Valid, ConsumerGroupListing{
-			GroupID: g.GroupID, IsSimpleConsumerGroup: g.ProtocolType == "", State: state, Type: ConsumerGroupTypeFromString(g.Type),
+			GroupID: g.GroupID, IsSimpleConsumerGroup: g.ProtocolType == "", State: state,
+			Type: ConsumerGroupTypeFromString(g.Type),
 		})
 	}
 	for _, e := range found.Errors {
@@ -92,7 +96,8 @@ type DescribeConsumerGroupsResult struct {
 }
 
 // DescribeConsumerGroups tells of groups and their members.
-func (a *AdminClient) DescribeConsumerGroups(ctx context.Context, groups []string, options ...DescribeConsumerGroupsAdminOption) (DescribeConsumerGroupsResult, error) {
+func (a *AdminClient) DescribeConsumerGroups(ctx context.Context, groups []string,
+	options ...DescribeConsumerGroupsAdminOption) (DescribeConsumerGroupsResult, error) {
 	type description struct {
 		Name         string
 		Error        *errorJSON
@@ -121,11 +126,15 @@ func (a *AdminClient) DescribeConsumerGroups(ctx context.Context, groups []strin
 	for _, g := range all {
 		state, _ := ConsumerGroupStateFromString(g.State)
 		d := ConsumerGroupDescription{
-			GroupID: g.Name, Error: g.Error.value(), IsSimpleConsumerGroup: g.ProtocolType == "", PartitionAssignor: g.Protocol,
-			State: state, Type: ConsumerGroupTypeClassic, Coordinator: g.Coordinator.node(), AuthorizedOperations: g.asked(o),
+			GroupID: g.Name, Error: g.Error.value(), IsSimpleConsumerGroup: g.ProtocolType == "",
+			PartitionAssignor: g.Protocol, State: state, Type: ConsumerGroupTypeClassic,
+			Coordinator: g.Coordinator.node(), AuthorizedOperations: g.asked(o),
 		}
 		for _, m := range g.Members {
-			member := MemberDescription{ClientID: m.ClientID, GroupInstanceID: topicOf(m.GroupInstanceID), ConsumerID: m.MemberID, Host: m.ClientHost}
+			member := MemberDescription{
+				ClientID: m.ClientID, GroupInstanceID: topicOf(m.GroupInstanceID),
+				ConsumerID: m.MemberID, Host: m.ClientHost,
+			}
 			for i := range m.Assignment {
 				p := &m.Assignment[i]
 				member.Assignment.TopicPartitions = append(member.Assignment.TopicPartitions,
@@ -158,19 +167,22 @@ type DeleteConsumerGroupsResult struct {
 }
 
 // DeleteConsumerGroups deletes groups that have no members.
-func (a *AdminClient) DeleteConsumerGroups(ctx context.Context, groups []string, options ...DeleteConsumerGroupsAdminOption) (DeleteConsumerGroupsResult, error) {
+func (a *AdminClient) DeleteConsumerGroups(ctx context.Context, groups []string,
+	options ...DeleteConsumerGroupsAdminOption) (DeleteConsumerGroupsResult, error) {
 	all, err := call[[]outcomeJSON](ctx, a, gather(options), "delete_groups", object{"groups": groups})
 	if err != nil {
 		return DeleteConsumerGroupsResult{}, err
 	}
 	var out DeleteConsumerGroupsResult
 	for _, o := range all {
-		out.ConsumerGroupResults = append(out.ConsumerGroupResults, ConsumerGroupResult{Group: o.Name, Error: o.Error.value()})
+		out.ConsumerGroupResults = append(out.ConsumerGroupResults,
+			ConsumerGroupResult{Group: o.Name, Error: o.Error.value()})
 	}
 	return out, nil
 }
 
-// ConsumerGroupTopicPartitions is a group with partitions; as an argument nil partitions mean all of them.
+// ConsumerGroupTopicPartitions is a group with partitions; as an argument nil partitions mean all
+// of them.
 type ConsumerGroupTopicPartitions struct {
 	Group      string
 	Partitions []TopicPartition
@@ -197,13 +209,16 @@ type AlterConsumerGroupOffsetsResult struct {
 
 func oneGroup(groups []ConsumerGroupTopicPartitions) (ConsumerGroupTopicPartitions, error) {
 	if len(groups) != 1 {
-		return ConsumerGroupTopicPartitions{}, errorf(ErrInvalidArg, "expected one group, not %d", len(groups))
+		return ConsumerGroupTopicPartitions{}, errorf(ErrInvalidArg,
+			"expected one group, not %d", len(groups))
 	}
 	return groups[0], nil
 }
 
 // ListConsumerGroupOffsets tells what a group committed. One group at a time.
-func (a *AdminClient) ListConsumerGroupOffsets(ctx context.Context, groups []ConsumerGroupTopicPartitions, options ...ListConsumerGroupOffsetsAdminOption) (ListConsumerGroupOffsetsResult, error) {
+func (a *AdminClient) ListConsumerGroupOffsets(ctx context.Context,
+	groups []ConsumerGroupTopicPartitions,
+	options ...ListConsumerGroupOffsetsAdminOption) (ListConsumerGroupOffsetsResult, error) {
 	var out ListConsumerGroupOffsetsResult
 	o := gather(options)
 	g, err := oneGroup(groups)
@@ -223,12 +238,16 @@ func (a *AdminClient) ListConsumerGroupOffsets(ctx context.Context, groups []Con
 	if err != nil {
 		return out, err
 	}
-	out.ConsumerGroupsTopicPartitions = []ConsumerGroupTopicPartitions{{Group: g.Group, Partitions: fromJSON(all)}}
+	out.ConsumerGroupsTopicPartitions = []ConsumerGroupTopicPartitions{
+		{Group: g.Group, Partitions: fromJSON(all)},
+	}
 	return out, nil
 }
 
 // AlterConsumerGroupOffsets commits offsets for a group that has no members. One group at a time.
-func (a *AdminClient) AlterConsumerGroupOffsets(ctx context.Context, groups []ConsumerGroupTopicPartitions, options ...AlterConsumerGroupOffsetsAdminOption) (AlterConsumerGroupOffsetsResult, error) {
+func (a *AdminClient) AlterConsumerGroupOffsets(ctx context.Context,
+	groups []ConsumerGroupTopicPartitions,
+	options ...AlterConsumerGroupOffsetsAdminOption) (AlterConsumerGroupOffsetsResult, error) {
 	var out AlterConsumerGroupOffsetsResult
 	g, err := oneGroup(groups)
 	if err != nil {
@@ -238,10 +257,13 @@ func (a *AdminClient) AlterConsumerGroupOffsets(ctx context.Context, groups []Co
 	if err != nil {
 		return out, err
 	}
-	all, err := call[[]partitionJSON](ctx, a, gather(options), "alter_group_offsets", object{"group": g.Group, "partitions": list})
+	all, err := call[[]partitionJSON](ctx, a, gather(options), "alter_group_offsets",
+		object{"group": g.Group, "partitions": list})
 	if err != nil {
 		return out, err
 	}
-	out.ConsumerGroupsTopicPartitions = []ConsumerGroupTopicPartitions{{Group: g.Group, Partitions: fromJSON(all)}}
+	out.ConsumerGroupsTopicPartitions = []ConsumerGroupTopicPartitions{
+		{Group: g.Group, Partitions: fromJSON(all)},
+	}
 	return out, nil
 }

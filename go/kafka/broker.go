@@ -17,8 +17,9 @@ type Broker struct {
 	registry  string
 }
 
-// NewBroker opens the broker of a data directory, which is made when it is not there. conf (may be nil) has Kafka's broker
-// properties; without listeners the broker takes no port and only this process reaches it. A directory has one broker at a time.
+// NewBroker opens the broker of a data directory, which is made when it is not there. conf (may be
+// nil) has Kafka's broker properties; without listeners the broker takes no port and only this
+// process reaches it. A directory has one broker at a time.
 func NewBroker(dir string, conf *ConfigMap) (*Broker, error) {
 	s, err := readConfig(conf)
 	if err != nil {
@@ -41,10 +42,10 @@ func NewBroker(dir string, conf *ConfigMap) (*Broker, error) {
 	return &Broker{handle: handle, bootstrap: bootstrap, registry: registry}, nil
 }
 
-// JoinBroker opens a broker as NewBroker does, as a node of the cluster that join is of: HOST:PORT of
-// one of its nodes, or of several, comma-separated. token is what `wellhead cluster token` prints on
-// one of them. conf must name listeners that the others reach. The directory is empty the first time,
-// and knows its cluster from then on: NewBroker opens it again.
+// JoinBroker opens a broker as NewBroker does, as a node of the cluster that join is of: HOST:PORT
+// of one of its nodes, or of several, comma-separated. token is what `wellhead cluster token`
+// prints on one of them. conf must name listeners that the others reach. The directory is empty the
+// first time, and knows its cluster from then on: NewBroker opens it again.
 func JoinBroker(dir, join, token string, conf *ConfigMap) (*Broker, error) {
 	given := ConfigMap{}
 	if conf != nil {
@@ -57,8 +58,8 @@ func JoinBroker(dir, join, token string, conf *ConfigMap) (*Broker, error) {
 // BootstrapServers is what a client's bootstrap.servers takes to reach this broker.
 func (b *Broker) BootstrapServers() string { return b.bootstrap }
 
-// RegistryURL is what schemaregistry.NewConfig takes to reach the broker's schema registry. It is empty unless registry.listeners in conf
-// says where one answers ("127.0.0.1:0" takes a free port).
+// RegistryURL is what schemaregistry.NewConfig takes to reach the broker's schema registry. It is
+// empty unless registry.listeners in conf says where one answers ("127.0.0.1:0" takes a free port).
 func (b *Broker) RegistryURL() string { return b.registry }
 
 // Close stops the broker; it blocks until everything is on disk. A second call does nothing.

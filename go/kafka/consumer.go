@@ -12,13 +12,16 @@ import (
 	"github.com/wellhead-io/wellhead/go/internal/cabi"
 )
 
-// Consumer reads messages, of a group's share of the topics or of partitions that it is assigned by hand.
+// Consumer reads messages, of a group's share of the topics or of partitions that it is assigned by
+// hand.
 //
-// Its methods may be called from several goroutines, but messages come in order only to one that polls. It has no goroutine of
-// its own (but for go.events.channel.enable): everything, rebalance callbacks too, happens in Poll, ReadMessage and Close.
+// Its methods may be called from several goroutines, but messages come in order only to one that
+// polls. It has no goroutine of its own (but for go.events.channel.enable): everything, rebalance
+// callbacks too, happens in Poll, ReadMessage and Close.
 //
-// Messages are lent by the library some hundreds at a time, which knows all the same where the consumer stands: what counts as consumed, and
-// is committed, is what Poll and ReadMessage have returned.
+// Messages are lent by the library some hundreds at a time, which knows all the same where the
+// consumer stands: what counts as consumed, and is committed, is what Poll and ReadMessage have
+// returned.
 type Consumer struct {
 	handle       uint64
 	name         string
@@ -31,7 +34,7 @@ type Consumer struct {
 	closed       atomic.Bool
 	done         chan struct{}
 	routines     sync.WaitGroup
-	inCallback   atomic.Pointer[callbackRun] // nil while the application's rebalance callback doesn't run
+	inCallback   atomic.Pointer[callbackRun] // nil while no rebalance callback runs
 
 	events     chan Event // nil until asked for, unless go.events.channel.enable
 	turn       turn
@@ -51,7 +54,8 @@ type Consumer struct {
 // commitTimeoutMs bounds calls that take no timeout.
 const commitTimeoutMs = 60_000
 
-// closeTimeoutMs bounds Close, which commits and leaves the group; without a broker it ends all the same.
+// closeTimeoutMs bounds Close, which commits and leaves the group; without a broker it ends all the
+// same.
 const closeTimeoutMs = 5_000
 
 // NewConsumer makes a consumer; group.id must be set. It does not wait for a broker.
@@ -155,8 +159,8 @@ func (c *Consumer) Subscribe(topic string, rebalanceCb RebalanceCb) error {
 	return c.SubscribeTopics([]string{topic}, rebalanceCb)
 }
 
-// SubscribeTopics joins the group for these topics, instead of those of before; a name that begins with ^ is a regular expression.
-// A topic need not exist yet. The callback may be nil.
+// SubscribeTopics joins the group for these topics, instead of those of before; a name that begins
+// with ^ is a regular expression. A topic need not exist yet. The callback may be nil.
 func (c *Consumer) SubscribeTopics(topics []string, rebalanceCb RebalanceCb) error {
 	if err := c.usable(); err != nil {
 		return err
@@ -249,7 +253,8 @@ func (c *Consumer) Assignment() ([]TopicPartition, error) {
 	return allPartitionsOf(b), nil
 }
 
-// AssignmentLost tells, in a rebalance callback, that the partitions are gone already: a commit would be refused.
+// AssignmentLost tells, in a rebalance callback, that the partitions are gone already: a commit
+// would be refused.
 func (c *Consumer) AssignmentLost() bool {
 	lost, _, _ := cabi.ConsumerMembership(c.handle)
 	return lost
@@ -284,7 +289,8 @@ func (c *Consumer) commit(ctx context.Context, offsets []TopicPartition) ([]Topi
 	})
 }
 
-// Commit commits the stored offsets, which are those of the messages returned so far, and waits. ErrNoOffset: nothing to commit.
+// Commit commits the stored offsets, which are those of the messages returned so far, and waits.
+// ErrNoOffset: nothing to commit.
 func (c *Consumer) Commit() ([]TopicPartition, error) { return c.commit(context.Background(), nil) }
 
 // CommitContext is Commit until the context ends.
@@ -314,7 +320,8 @@ func after(m *Message) ([]TopicPartition, error) {
 		return nil, errorf(ErrInvalidArg, "the message is nil")
 	}
 	if m.TopicPartition.Error != nil {
-		return nil, errorf(ErrInvalidArg, "a message with an error has no offset to commit: %v", m.TopicPartition.Error)
+		return nil, errorf(ErrInvalidArg, "a message with an error has no offset to commit: %v",
+			m.TopicPartition.Error)
 	}
 	tp := m.TopicPartition
 	tp.Offset++
@@ -409,7 +416,8 @@ func (c *Consumer) pause(paused bool, partitions []TopicPartition) error {
 	return check(cabi.ConsumerPause(c.handle, paused, l))
 }
 
-// Pause stops the delivery of these partitions until Resume, also where they are assigned later or anew.
+// Pause stops the delivery of these partitions until Resume, also where they are assigned later or
+// anew.
 func (c *Consumer) Pause(partitions []TopicPartition) error { return c.pause(true, partitions) }
 
 // Resume goes on after Pause.
@@ -420,7 +428,8 @@ func (c *Consumer) Position(partitions []TopicPartition) ([]TopicPartition, erro
 	return c.offsets(cabi.OffsetsPosition, partitions, 0)
 }
 
-func (c *Consumer) offsets(which uint32, partitions []TopicPartition, timeoutMs int) ([]TopicPartition, error) {
+func (c *Consumer) offsets(which uint32, partitions []TopicPartition,
+	timeoutMs int) ([]TopicPartition, error) {
 	if err := c.usable(); err != nil {
 		return nil, err
 	}
@@ -440,13 +449,15 @@ func (c *Consumer) Committed(partitions []TopicPartition, timeoutMs int) ([]Topi
 	return c.offsets(cabi.OffsetsCommitted, partitions, timeoutMs)
 }
 
-// OffsetsForTimes looks up, for each partition, the first offset whose timestamp is at or after its Offset, which is a time in
-// milliseconds; OffsetEnd when there is none.
-func (c *Consumer) OffsetsForTimes(times []TopicPartition, timeoutMs int) ([]TopicPartition, error) {
+// OffsetsForTimes looks up, for each partition, the first offset whose timestamp is at or after its
+// Offset, which is a time in milliseconds; OffsetEnd when there is none.
+func (c *Consumer) OffsetsForTimes(times []TopicPartition,
+	timeoutMs int) ([]TopicPartition, error) {
 	return c.offsets(cabi.OffsetsForTimes, times, timeoutMs)
 }
 
-func (c *Consumer) watermarks(cached bool, topic string, partition int32, timeoutMs int) (low, high int64, err error) {
+func (c *Consumer) watermarks(cached bool, topic string, partition int32,
+	timeoutMs int) (low, high int64, err error) {
 	if err := c.usable(); err != nil {
 		return 0, 0, err
 	}
@@ -459,11 +470,13 @@ func (c *Consumer) watermarks(cached bool, topic string, partition int32, timeou
 }
 
 // QueryWatermarkOffsets asks the broker for a partition's first and next offset.
-func (c *Consumer) QueryWatermarkOffsets(topic string, partition int32, timeoutMs int) (low, high int64, err error) {
+func (c *Consumer) QueryWatermarkOffsets(topic string, partition int32,
+	timeoutMs int) (low, high int64, err error) {
 	return c.watermarks(false, topic, partition, timeoutMs)
 }
 
-// GetWatermarkOffsets is a partition's first and next offset as the last fetch said; OffsetInvalid where that is not known.
+// GetWatermarkOffsets is a partition's first and next offset as the last fetch said; OffsetInvalid
+// where that is not known.
 func (c *Consumer) GetWatermarkOffsets(topic string, partition int32) (low, high int64, err error) {
 	return c.watermarks(true, topic, partition, 0)
 }
@@ -513,9 +526,10 @@ func NewTestConsumerGroupMetadata(groupID string) (*ConsumerGroupMetadata, error
 	return &ConsumerGroupMetadata{groupID: groupID, generationID: -1}, nil
 }
 
-// Close gives the partitions back (the rebalance callback is called), commits what is stored when enable.auto.commit is on,
-// leaves the group, and stops. A Poll on another goroutine returns. It may be called from the rebalance callback, which is then not
-// called again. A second call returns ErrState.
+// Close gives the partitions back (the rebalance callback is called), commits what is stored when
+// enable.auto.commit is on, leaves the group, and stops. A Poll on another goroutine returns. It
+// may be called from the rebalance callback, which is then not called again. A second call returns
+// ErrState.
 func (c *Consumer) Close() (err error) {
 	if !c.closing.CompareAndSwap(false, true) {
 		return errClosed
@@ -526,8 +540,9 @@ func (c *Consumer) Close() (err error) {
 	return nil
 }
 
-// giveBack lets the application see its partitions go. Within its callback it sees that already; where the callback runs on another
-// goroutine, which was given partitions a moment ago, it sees that first.
+// giveBack lets the application see its partitions go. Within its callback it sees that already;
+// where the callback runs on another goroutine, which was given partitions a moment ago, it sees
+// that first.
 func (c *Consumer) giveBack() {
 	c.mu.Lock()
 	callback := c.rebalance

@@ -13,7 +13,8 @@ import (
 	"github.com/wellhead-io/wellhead/go/internal/cabi"
 )
 
-// pollEvery is how long a wait lasts at most before the library is polled again: it counts polls for max.poll.interval.ms.
+// pollEvery is how long a wait lasts at most before the library is polled again: it counts polls
+// for max.poll.interval.ms.
 const pollEvery = time.Second
 
 // limit is how long a call may wait. The clock is read only when it has to wait.
@@ -29,9 +30,10 @@ func (l *limit) deadline() time.Time {
 	return l.at
 }
 
-// Poll waits up to timeoutMs (negative: for ever) for one event and returns it, nil when there was none: *Message, and as values
-// Error, PartitionEOF, OffsetsCommitted, and with go.application.rebalance.enable AssignedPartitions and RevokedPartitions.
-// Rebalances are otherwise handled here. After Close it returns nil.
+// Poll waits up to timeoutMs (negative: for ever) for one event and returns it, nil when there was
+// none: *Message, and as values Error, PartitionEOF, OffsetsCommitted, and with
+// go.application.rebalance.enable AssignedPartitions and RevokedPartitions. Rebalances are
+// otherwise handled here. After Close it returns nil.
 func (c *Consumer) Poll(timeoutMs int) Event {
 	ev, _ := c.poll(context.Background(), &limit{timeout: time.Duration(timeoutMs) * time.Millisecond})
 	return ev
@@ -42,8 +44,9 @@ func (c *Consumer) PollContext(ctx context.Context) (Event, error) {
 	return c.poll(ctx, &limit{timeout: -1})
 }
 
-// ReadMessage waits for a message; -1 is for ever, 0 does not wait. A message with an error comes with that error; an error that
-// belongs to no message comes alone; time running out is ErrTimedOut. Other events are passed over.
+// ReadMessage waits for a message; -1 is for ever, 0 does not wait. A message with an error comes
+// with that error; an error that belongs to no message comes alone; time running out is
+// ErrTimedOut. Other events are passed over.
 func (c *Consumer) ReadMessage(timeout time.Duration) (*Message, error) {
 	return c.readMessage(context.Background(), &limit{timeout: timeout})
 }
@@ -53,8 +56,9 @@ func (c *Consumer) ReadMessageContext(ctx context.Context) (*Message, error) {
 	return c.readMessage(ctx, &limit{timeout: -1})
 }
 
-// ReadMessages waits for a message as ReadMessage does, and returns with it those that are in memory then, at most limit: for programs
-// that work on many at a time. Rebalances and errors come between calls; an error is never beside messages.
+// ReadMessages waits for a message as ReadMessage does, and returns with it those that are in
+// memory then, at most limit: for programs that work on many at a time. Rebalances and errors come
+// between calls; an error is never beside messages.
 func (c *Consumer) ReadMessages(limit int, timeout time.Duration) ([]*Message, error) {
 	if limit < 1 {
 		return nil, errorf(ErrInvalidArg, "at most %d messages cannot be waited for", limit)
@@ -95,7 +99,8 @@ func (c *Consumer) readMessage(ctx context.Context, l *limit) (*Message, error) 
 	}
 }
 
-// poll returns an event; or nil and nil when the time is over; or the context's error, or that of a closed consumer.
+// poll returns an event; or nil and nil when the time is over; or the context's error, or that of a
+// closed consumer.
 func (c *Consumer) poll(ctx context.Context, l *limit) (Event, error) {
 	if !c.turn.try() {
 		if done, err := c.waitTurn(ctx, l.deadline()); !done {
@@ -137,8 +142,10 @@ func (c *Consumer) poll(ctx context.Context, l *limit) (Event, error) {
 	}
 }
 
-// wait waits for what take returns; neither nor an error when the deadline passed. It is early when statistics or a token are due before.
-func (c *Consumer) wait(ctx context.Context, deadline time.Time) (m *Message, it *occurrence, early bool, err error) {
+// wait waits for what take returns; neither nor an error when the deadline passed. It is early when
+// statistics or a token are due before.
+func (c *Consumer) wait(ctx context.Context,
+	deadline time.Time) (m *Message, it *occurrence, early bool, err error) {
 	for {
 		wake := time.Now().Add(pollEvery)
 		stats := c.stats.every > 0 && c.stats.next.Before(wake)
@@ -173,7 +180,8 @@ func (c *Consumer) wait(ctx context.Context, deadline time.Time) (m *Message, it
 	}
 }
 
-// leave ends the turn. What is lent to a closed consumer goes back by whoever has the turn last: Close may find it taken.
+// leave ends the turn. What is lent to a closed consumer goes back by whoever has the turn last:
+// Close may find it taken.
 func (c *Consumer) leave() {
 	c.turn.release()
 	if c.closed.Load() && c.turn.try() {
@@ -182,11 +190,12 @@ func (c *Consumer) leave() {
 	}
 }
 
-// waitTurn waits until no other goroutine polls. While the rebalance callback runs nothing can come, and if it is the callback that
-// polls it would wait for itself: that is an error at once.
+// waitTurn waits until no other goroutine polls. While the rebalance callback runs nothing can
+// come, and if it is the callback that polls it would wait for itself: that is an error at once.
 func (c *Consumer) waitTurn(ctx context.Context, deadline time.Time) (bool, error) {
 	if c.inCallback.Load() != nil {
-		return false, errorf(ErrState, "a rebalance callback is running: nothing can be polled before it returns")
+		return false, errorf(ErrState,
+			"a rebalance callback is running: nothing can be polled before it returns")
 	}
 	var end <-chan time.Time
 	if !deadline.IsZero() {
@@ -210,7 +219,8 @@ func (c *Consumer) waitTurn(ctx context.Context, deadline time.Time) (bool, erro
 	return true, nil
 }
 
-// take returns a message or another event that is there now, from memory or from the library. The caller has the turn.
+// take returns a message or another event that is there now, from memory or from the library. The
+// caller has the turn.
 func (c *Consumer) take() (*Message, *occurrence) {
 	if c.closed.Load() {
 		return nil, nil
@@ -235,7 +245,8 @@ type occurrence struct {
 	event *cabi.Event
 }
 
-// cross asks the library for records, at most so many, and returns another event if that comes first. An error of the call is one, too.
+// cross asks the library for records, at most so many, and returns another event if that comes
+// first. An error of the call is one, too.
 func (c *Consumer) cross(records int) *occurrence {
 	back := c.inbox.lent
 	if records == 0 {
@@ -247,7 +258,9 @@ func (c *Consumer) cross(records int) *occurrence {
 	switch {
 	case e != nil:
 		text := []byte(e.Message)
-		ev := &cabi.Event{Kind: cabi.EventError, Code: int32(e.Code), Flags: e.Flags, MessageLen: uint32(len(text))}
+		ev := &cabi.Event{
+			Kind: cabi.EventError, Code: int32(e.Code), Flags: e.Flags, MessageLen: uint32(len(text)),
+		}
 		return &occurrence{&cabi.Batch{Arena: text}, ev}
 	case records > 0:
 		c.inbox.lent = lent
@@ -315,8 +328,9 @@ type callbackRun struct {
 	ended     chan struct{}
 }
 
-// ends waits until the callback has returned and the group has its answer. Within the callback itself that would be for ever: then it is
-// false at once, as it is when the callback takes too long.
+// ends waits until the callback has returned and the group has its answer. Within the callback
+// itself that would be for ever: then it is false at once, as it is when the callback takes too
+// long.
 func (r *callbackRun) ends() bool {
 	if r == nil {
 		return true
@@ -332,14 +346,17 @@ func (r *callbackRun) ends() bool {
 	}
 }
 
-// goroutine tells one goroutine from another, by the first line of its stack: "goroutine 7 [running]:".
+// goroutine tells one goroutine from another, by the first line of its stack: "goroutine 7
+// [running]:".
 func goroutine() string {
 	var line [40]byte
-	number, _, _ := strings.Cut(strings.TrimPrefix(string(line[:runtime.Stack(line[:], false)]), "goroutine "), " ")
+	first := string(line[:runtime.Stack(line[:], false)])
+	number, _, _ := strings.Cut(strings.TrimPrefix(first, "goroutine "), " ")
 	return number
 }
 
-// call calls the application, and answers the group when it did not. That also holds when it panics: who recovers from it can poll on.
+// call calls the application, and answers the group when it did not. That also holds when it
+// panics: who recovers from it can poll on.
 func (c *Consumer) call(callback RebalanceCb, ev Event) {
 	run := &callbackRun{goroutine: goroutine(), ended: make(chan struct{})}
 	c.inCallback.Store(run)

@@ -59,8 +59,9 @@ type Metrics struct {
 	RestoredChangelog uint64 `json:"restored_changelog"`
 }
 
-// App is a program that runs. Its methods may be called by several goroutines, but not by the program's own functions, which are
-// refused: each would wait for the other. Stop it when it is not needed any more.
+// App is a program that runs. Its methods may be called by several goroutines, but not by the
+// program's own functions, which are refused: each would wait for the other. Stop it when it is not
+// needed any more.
 type App struct {
 	b      *Builder
 	calls  *calls
@@ -78,11 +79,13 @@ type end struct {
 // How long a call may block a thread before it looks at its context again.
 const slice = 200 * time.Millisecond
 
-// Start checks the program and starts it. conf has the program's properties (application.id, which is the builder's name without it;
-// commit.interval.ms, state.dir, snapshot.interval.ms, repartition.purge.interval.ms, replication.factor, create.sources) and those of
-// its clients, as bootstrap.servers. A ConfigMap that a service has for all its clients will do: what a program decides by itself, as
-// enable.auto.commit, has no effect then, and a log line says so. A wrong property is an error here. Start does not wait for a broker:
-// WaitRunning does. The builder may be used again.
+// Start checks the program and starts it. conf has the program's properties (application.id, which
+// is the builder's name without it; commit.interval.ms, state.dir, snapshot.interval.ms,
+// repartition.purge.interval.ms, replication.factor, create.sources) and those of its clients, as
+// bootstrap.servers. A ConfigMap that a service has for all its clients will do: what a program
+// decides by itself, as enable.auto.commit, has no effect then, and a log line says so. A wrong
+// property is an error here. Start does not wait for a broker: WaitRunning does. The builder may be
+// used again.
 func (b *Builder) Start(conf kafka.ConfigMap) (*App, error) {
 	plan, err := b.plan()
 	if err != nil {
@@ -129,7 +132,8 @@ func (a *App) State() State {
 	return Stopped
 }
 
-// WaitRunning waits until the program runs. It returns the error by which it failed, or the context's.
+// WaitRunning waits until the program runs. It returns the error by which it failed, or the
+// context's.
 func (a *App) WaitRunning(ctx context.Context) error {
 	return a.wait(ctx, cabi.StreamsWaitRunning, func(end *end) error {
 		if end.err != nil {
@@ -139,14 +143,16 @@ func (a *App) WaitRunning(ctx context.Context) error {
 	})
 }
 
-// Wait waits until the program ends: nil when it was stopped, the error by which it failed, or the context's. errors.Is finds what a
-// function of the program returned.
+// Wait waits until the program ends: nil when it was stopped, the error by which it failed, or the
+// context's. errors.Is finds what a function of the program returned.
 func (a *App) Wait(ctx context.Context) error { return a.wait(ctx, cabi.StreamsWaitEnded, ended) }
 
 func ended(end *end) error { return end.err }
 
-// wait runs a call that blocks, a slice of time after the other. Once Stop has closed the handle, after tells the answer.
-func (a *App) wait(ctx context.Context, call func(h uint64, timeoutMs int) *cabi.Error, after func(*end) error) error {
+// wait runs a call that blocks, a slice of time after the other. Once Stop has closed the handle,
+// after tells the answer.
+func (a *App) wait(ctx context.Context, call func(h uint64, timeoutMs int) *cabi.Error,
+	after func(*end) error) error {
 	if err := a.calls.outside("program"); err != nil {
 		return err
 	}
@@ -189,9 +195,9 @@ func (a *App) open() (uint64, error) {
 // callTimeout bounds calls without a context.
 const callTimeout = int(30 * time.Second / time.Millisecond)
 
-// Table is what a table holds in this process, sorted by key: key and value columns, and last _timestamp. Of a windowed table that is
-// open windows, and closed ones until the next is whole: t.ToStream().ToTable() keeps them for ever. Sessions and sliding windows go
-// when they are closed.
+// Table is what a table holds in this process, sorted by key: key and value columns, and last
+// _timestamp. Of a windowed table that is open windows, and closed ones until the next is whole:
+// t.ToStream().ToTable() keeps them for ever. Sessions and sliding windows go when they are closed.
 func (a *App) Table(t *Table) (*Batch, error) {
 	if err := a.b.mine(t); err != nil {
 		return nil, err
@@ -229,13 +235,14 @@ func metricsOf(text []byte, e *cabi.Error) (Metrics, error) {
 		return m, errorOf(e)
 	}
 	if err := json.Unmarshal(text, &m); err != nil {
-		return m, kafka.NewError(kafka.ErrBadMsg, fmt.Sprintf("the metrics cannot be read: %v", err), false)
+		return m, kafka.NewError(kafka.ErrBadMsg,
+			fmt.Sprintf("the metrics cannot be read: %v", err), false)
 	}
 	return m, nil
 }
 
-// Commit commits now, and waits for it. It returns an error when the group refuses it, as it does while it rebalances: the program goes
-// on, and does again what was not committed.
+// Commit commits now, and waits for it. It returns an error when the group refuses it, as it does
+// while it rebalances: the program goes on, and does again what was not committed.
 func (a *App) Commit(ctx context.Context) error {
 	h, err := a.open()
 	if err != nil {
@@ -251,9 +258,10 @@ func (a *App) Commit(ctx context.Context) error {
 	return a.calls.errorOf(cabi.StreamsCommit(h, ms))
 }
 
-// Stop commits, leaves the group and ends the program. It returns the error by which the program failed. When the context ends first, or
-// was over before, the program goes on stopping, and Stop may be called again to wait for it. Once it has ended Stop does nothing, and
-// Wait tells how it ended.
+// Stop commits, leaves the group and ends the program. It returns the error by which the program
+// failed. When the context ends first, or was over before, the program goes on stopping, and Stop
+// may be called again to wait for it. Once it has ended Stop does nothing, and Wait tells how it
+// ended.
 func (a *App) Stop(ctx context.Context) error {
 	if err := a.calls.outside("program"); err != nil {
 		return err

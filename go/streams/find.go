@@ -22,8 +22,9 @@ type Queryable interface {
 func (t *Table) queryable()       {}
 func (g *GlobalTable) queryable() {}
 
-// KeyOf is a key's values in the order of its columns, or those of its first columns: string, int64 and int, float64, bool, []byte, time.Time
-// for a timestamp, nil for null. A windowed table's key ends with the window's start and end.
+// KeyOf is a key's values in the order of its columns, or those of its first columns: string, int64
+// and int, float64, bool, []byte, time.Time for a timestamp, nil for null. A windowed table's key
+// ends with the window's start and end.
 type KeyOf []any
 
 type keys struct {
@@ -62,7 +63,8 @@ type finder func(t Queryable, k []byte) ([]*cabi.Column, int, error)
 func (f finder) rows(t Queryable, k keys) (*Batch, error) {
 	text, err := json.Marshal(k)
 	if err != nil {
-		return nil, kafka.NewError(kafka.ErrInvalidArg, fmt.Sprintf("the key cannot be written: %v", err), false)
+		return nil, kafka.NewError(kafka.ErrInvalidArg,
+			fmt.Sprintf("the key cannot be written: %v", err), false)
 	}
 	columns, rows, err := f(t, text)
 	if err != nil {
@@ -86,7 +88,8 @@ func (f finder) one(t Queryable, key KeyOf) (*Batch, error) {
 		least--
 	}
 	if len(key) < least || len(key) > len(names) {
-		text := fmt.Sprintf("the key has the columns %s, and %d value(s) were given: Range gives all rows whose key begins with some",
+		text := fmt.Sprintf("the key has the columns %s, and %d value(s) were given: "+
+			"Range gives all rows whose key begins with some",
 			strings.Join(names[:least], ", "), len(key))
 		return nil, kafka.NewError(kafka.ErrInvalidArg, text, false)
 	}
@@ -212,18 +215,20 @@ func (b *Builder) owns(t Queryable) error {
 	return nil
 }
 
-// Get is the row of a key, nil when there is none; a windowed table's window is its start: Get(t, "ann", start). What is read is what the
-// program has processed so far, committed or not. Table tells how long a closed window can be asked for; GetAs gives a struct.
+// Get is the row of a key, nil when there is none; a windowed table's window is its start: Get(t,
+// "ann", start). What is read is what the program has processed so far, committed or not. Table
+// tells how long a closed window can be asked for; GetAs gives a struct.
 func (a *App) Get(t Queryable, key ...any) (map[string]any, error) { return a.finder().get(t, key) }
 
-// Range are the rows from one key to another, both included, sorted by key. Keys may name the first columns alone, and nil is no bound:
-// Range(t, KeyOf{"ann", from}, KeyOf{"ann", to}) are windows of a key by their starts.
+// Range are the rows from one key to another, both included, sorted by key. Keys may name the first
+// columns alone, and nil is no bound: Range(t, KeyOf{"ann", from}, KeyOf{"ann", to}) are windows of
+// a key by their starts.
 func (a *App) Range(t Queryable, from, to KeyOf) (*Batch, error) {
 	return a.finder().rows(t, keys{From: plain(from), To: plain(to)})
 }
 
-// Scan are all rows sorted by key, in pages of so many (10,000 with 0). Each page is of its own moment, and the program goes on between
-// them.
+// Scan are all rows sorted by key, in pages of so many (10,000 with 0). Each page is of its own
+// moment, and the program goes on between them.
 func (a *App) Scan(t Queryable, pageRows int) iter.Seq2[*Batch, error] {
 	return a.finder().scan(a.b, t, pageRows)
 }

@@ -15,8 +15,9 @@ import (
 	"github.com/wellhead-io/wellhead/go/kafka"
 )
 
-// MarshalJSON gives the rows as a list of objects, whose members are in the columns' order. Times are as RFC 3339 has them, bytes are
-// base64, JSON columns are the values that they hold, and what JSON has no number for is null.
+// MarshalJSON gives the rows as a list of objects, whose members are in the columns' order. Times
+// are as RFC 3339 has them, bytes are base64, JSON columns are the values that they hold, and what
+// JSON has no number for is null.
 func (b *Batch) MarshalJSON() ([]byte, error) {
 	var out bytes.Buffer
 	out.WriteByte('[')
@@ -101,9 +102,10 @@ func (b *Batch) String() string {
 	return strings.TrimSuffix(out.String(), "\n")
 }
 
-// RowsAs are a batch's rows as structs, whose fields are found by name as package json finds them: `json:"window_start"` is the column of
-// that name. Timestamps go into a time.Time, JSON columns into a json.RawMessage or into what their text holds. Columns without a field
-// are left out; a value that does not fit its field is an error.
+// RowsAs are a batch's rows as structs, whose fields are found by name as package json finds them:
+// `json:"window_start"` is the column of that name. Timestamps go into a time.Time, JSON columns
+// into a json.RawMessage or into what their text holds. Columns without a field are left out; a
+// value that does not fit its field is an error.
 func RowsAs[T any](b *Batch) ([]T, error) {
 	text, err := json.Marshal(b)
 	if err != nil {
@@ -111,7 +113,8 @@ func RowsAs[T any](b *Batch) ([]T, error) {
 	}
 	var out []T
 	if err := json.Unmarshal(text, &out); err != nil {
-		text := fmt.Sprintf("the rows (%s) do not fit %T: %v", strings.Join(b.Names(), ", "), *new(T), err)
+		text := fmt.Sprintf("the rows (%s) do not fit %T: %v",
+			strings.Join(b.Names(), ", "), *new(T), err)
 		return nil, kafka.NewError(kafka.ErrInvalidArg, text, false).Because(err)
 	}
 	return out, nil

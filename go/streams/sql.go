@@ -28,7 +28,8 @@ func (r *Result) Stream() (*Stream, error) {
 	if s, ok := r.Rows.(*Stream); ok {
 		return s, nil
 	}
-	return nil, kafka.NewError(kafka.ErrInvalidArg, fmt.Sprintf("the statements made %s, and no stream", made(r.Rows)), false)
+	return nil, kafka.NewError(kafka.ErrInvalidArg,
+		fmt.Sprintf("the statements made %s, and no stream", made(r.Rows)), false)
 }
 
 // Table is the table that was made; an error when it is none.
@@ -36,7 +37,8 @@ func (r *Result) Table() (*Table, error) {
 	if t, ok := r.Rows.(*Table); ok {
 		return t, nil
 	}
-	return nil, kafka.NewError(kafka.ErrInvalidArg, fmt.Sprintf("the statements made %s, and no table", made(r.Rows)), false)
+	return nil, kafka.NewError(kafka.ErrInvalidArg,
+		fmt.Sprintf("the statements made %s, and no table", made(r.Rows)), false)
 }
 
 func made(r Rows) string {
@@ -56,7 +58,8 @@ type entry struct {
 	Node int    `json:"node"`
 }
 
-// Name gives rows a name for SQL, for all statements from here on. Topics that the builder reads are known by their own names without it.
+// Name gives rows a name for SQL, for all statements from here on. Topics that the builder reads
+// are known by their own names without it.
 func (b *Builder) Name(name string, rows Rows) error {
 	if rows == nil || rows.place().b != b {
 		return kafka.NewError(kafka.ErrInvalidArg, name+" is of another builder", false)
@@ -74,7 +77,8 @@ func (b *Builder) Name(name string, rows Rows) error {
 	return nil
 }
 
-// Named is what SQL knows by this name: a topic of CREATE STREAM or CREATE TABLE, or what a query made.
+// Named is what SQL knows by this name: a topic of CREATE STREAM or CREATE TABLE, or what a query
+// made.
 func (b *Builder) Named(name string) (Rows, error) {
 	quoted := ""
 	for _, c := range name {
@@ -90,9 +94,11 @@ func (b *Builder) Named(name string) (Rows, error) {
 	return r.Rows, nil
 }
 
-// SQL runs statements over the streams and tables that there are: those that Name named, topics that are read already, and what earlier
-// statements made: CREATE STREAM or TABLE [AS], SELECT, INSERT INTO, SHOW, DESCRIBE, EXPLAIN and DROP. It returns what the last SELECT or
-// CREATE ... AS made, for the builder to go on with. A mistake tells its line and column and leaves the builder as it was.
+// SQL runs statements over the streams and tables that there are: those that Name named, topics
+// that are read already, and what earlier statements made: CREATE STREAM or TABLE [AS], SELECT,
+// INSERT INTO, SHOW, DESCRIBE, EXPLAIN and DROP. It returns what the last SELECT or CREATE ... AS
+// made, for the builder to go on with. A mistake tells its line and column and leaves the builder
+// as it was.
 func (b *Builder) SQL(statements string) (*Result, error) {
 	plan, err := b.plan()
 	if err != nil {
@@ -101,7 +107,8 @@ func (b *Builder) SQL(statements string) (*Result, error) {
 	catalog := []byte("[]")
 	if len(b.catalog) > 0 {
 		if catalog, err = json.Marshal(b.catalog); err != nil {
-			return nil, kafka.NewError(kafka.ErrInvalidArg, fmt.Sprintf("the catalog cannot be written: %v", err), false)
+			return nil, kafka.NewError(kafka.ErrInvalidArg,
+				fmt.Sprintf("the catalog cannot be written: %v", err), false)
 		}
 	}
 	text, e := cabi.StreamsSQL(plan, catalog, statements)
@@ -126,7 +133,8 @@ func (b *Builder) SQL(statements string) (*Result, error) {
 		}
 	}
 	if err := json.Unmarshal(text, &ran); err != nil {
-		return nil, kafka.NewError(kafka.ErrBadMsg, fmt.Sprintf("the answer cannot be read: %v", err), false)
+		return nil, kafka.NewError(kafka.ErrBadMsg,
+			fmt.Sprintf("the answer cannot be read: %v", err), false)
 	}
 	for _, n := range ran.Plan.Nodes[len(b.nodes):] {
 		inputs := n.Inputs

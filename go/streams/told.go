@@ -33,7 +33,8 @@ type LeftOut struct {
 	// Source is the topic; of rows that an operator made before, that operator.
 	Source string
 	Count  uint64
-	// Partition and Offset are those of the first of them, -1 where it is no record; Reason is why it is left out.
+	// Partition and Offset are those of the first of them, -1 where it is no record; Reason is why it
+	// is left out.
 	Partition int32
 	Offset    int64
 	Reason    string
@@ -53,8 +54,8 @@ func (t Told) String() string {
 	return strings.Join(lines, "\n")
 }
 
-// Err is for those who take only whole answers: an error that tells what is lost, nil where nothing is. What the program has as dead
-// letters or late rows is not lost.
+// Err is for those who take only whole answers: an error that tells what is lost, nil where nothing
+// is. What the program has as dead letters or late rows is not lost.
 func (t Told) Err() error {
 	var lost Told
 	for _, l := range t {
@@ -84,11 +85,15 @@ func toldOf(text []byte, e *cabi.Error) (Told, error) {
 		Text string
 	}
 	if err := json.Unmarshal(text, &entries); err != nil {
-		return nil, kafka.NewError(kafka.ErrBadMsg, fmt.Sprintf("what was left out cannot be read: %v", err), false)
+		return nil, kafka.NewError(kafka.ErrBadMsg,
+			fmt.Sprintf("what was left out cannot be read: %v", err), false)
 	}
 	out := make(Told, len(entries))
 	for i, e := range entries {
-		out[i] = LeftOut{Fate: e.Fate, Source: e.Source, Count: e.Count, Partition: -1, Offset: -1, Reason: e.First.Reason, text: e.Text}
+		out[i] = LeftOut{
+			Fate: e.Fate, Source: e.Source, Count: e.Count, Partition: -1, Offset: -1,
+			Reason: e.First.Reason, text: e.Text,
+		}
 		if e.First.Partition != nil && e.First.Offset != nil {
 			out[i].Partition, out[i].Offset = *e.First.Partition, *e.First.Offset
 		}
@@ -96,8 +101,9 @@ func toldOf(text []byte, e *cabi.Error) (Told, error) {
 	return out, nil
 }
 
-// Told is what is in no answer of this process since the program began, and why: rows that could not be read, came late or were skipped.
-// The first of each kind is logged, too. It can be asked after Stop.
+// Told is what is in no answer of this process since the program began, and why: rows that could
+// not be read, came late or were skipped. The first of each kind is logged, too. It can be asked
+// after Stop.
 func (a *App) Told() (Told, error) {
 	if err := a.calls.outside("program"); err != nil {
 		return nil, err
