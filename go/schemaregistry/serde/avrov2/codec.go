@@ -11,6 +11,7 @@ import (
 	"github.com/wellhead-io/wellhead/go/schemaregistry"
 	"github.com/wellhead-io/wellhead/go/schemaregistry/cache"
 	"github.com/wellhead-io/wellhead/go/schemaregistry/internal/flow"
+	"github.com/wellhead-io/wellhead/go/schemaregistry/internal/scan"
 	"github.com/wellhead-io/wellhead/go/schemaregistry/serde"
 )
 
@@ -155,7 +156,7 @@ func (s *Serde) unmarshal(schema, writer avro.Schema, body []byte, into any) (er
 	}
 	reader := avro.NewReader(nil, 0, avro.WithReaderConfig(s.api)).Reset(body)
 	if reader.ReadVal(schema, into); errors.Is(reader.Error, io.EOF) {
-		return errEnds
+		return scan.ErrEnds
 	}
 	return reader.Error
 }
