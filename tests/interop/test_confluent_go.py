@@ -1,12 +1,14 @@
 """The tests of confluent-kafka-go, run against our Go package instead of theirs.
 
-They are fetched by Go's module proxy when they run, and laid beside a copy of `go/kafka` in a temporary folder, where they become
-tests of our package: its import is exchanged. Each runs in a process of its own, with a topic of its own on one node of ours. KNOWN has
-those that do not pass, with the reason; one that passes all the same is taken out of it. docs/interop.md shows the same table:
-`python tests/interop/test_confluent_go.py` prints it.
+They are fetched by Go's module proxy when they run, and laid beside a copy of `go/kafka` in a
+temporary folder, where they become tests of our package: its import is exchanged. Each runs in a
+process of its own, with a topic of its own on one node of ours. KNOWN has those that do not pass,
+with the reason; one that passes all the same is taken out of it. docs/interop.md shows the same
+table: `python tests/interop/test_confluent_go.py` prints it.
 
-What is changed in them: the wording of errors is ours, so that where they compare whole texts we ask only that there is one; a broker
-that nobody runs is a port that this test holds; and Docker, which would start brokers, is left out."""
+What is changed in them: the wording of errors is ours, so that where they compare whole texts we
+ask only that there is one; a broker that nobody runs is a port that this test holds; and Docker,
+which would start brokers, is left out."""
 
 import json
 import re
@@ -24,7 +26,11 @@ MODULE = "github.com/confluentinc/confluent-kafka-go/v2"
 
 # Why a test does not pass: the reason, and the tests that have it.
 KNOWN = {
-    "transactions are not served": ["TestTransactionalAPI", "TestTransactionalProducer", "TestTransactionalSendOffsets"],
+    "transactions are not served": [
+        "TestTransactionalAPI",
+        "TestTransactionalProducer",
+        "TestTransactionalSendOffsets",
+    ],
     "admins are not told yet which operations they are allowed": [
         "TestIntegration/TestAdminClient_DescribeCluster",
         "TestIntegration/TestAdminClient_DescribeConsumerGroupsAuthorizedOperations",
@@ -49,21 +55,31 @@ type LocalDockerCompose struct{}
 
 func NewLocalDockerCompose([]string, string) *LocalDockerCompose { panic("no Docker here") }
 
-func (*LocalDockerCompose) Down()                                          {}
-func (c *LocalDockerCompose) WithCommand([]string) *LocalDockerCompose     { return c }
-func (*LocalDockerCompose) Invoke() struct{ Error error }                  { panic("no Docker here") }
+func (*LocalDockerCompose) Down()                                      {}
+func (c *LocalDockerCompose) WithCommand([]string) *LocalDockerCompose { return c }
+func (*LocalDockerCompose) Invoke() struct{ Error error }              { panic("no Docker here") }
 """
 
 TEXTS = [
     (r"err\.Error\(\) != expError", 'err.Error() == ""'),
     (r"!strings\.HasSuffix\(err\.Error\(\), [^)]*\)", 'err.Error() == ""'),
-    (r'assert\.Equal\((err\d)\.\(Error\)\.String\(\), "[^"]*"\)', r"assert.Equal(\1.(Error).Code(), ErrState)"),
-    (r"m\.TopicPartition\.Error != testmsg\.expectedError", "m.TopicPartition.Error.(Error).Code() != testmsg.expectedError.Code()"),
+    (
+        r'assert\.Equal\((err\d)\.\(Error\)\.String\(\), "[^"]*"\)',
+        r"assert.Equal(\1.(Error).Code(), ErrState)",
+    ),
+    (
+        r"m\.TopicPartition\.Error != testmsg\.expectedError",
+        "m.TopicPartition.Error.(Error).Code() != testmsg.expectedError.Code()",
+    ),
     # Without an address a consumer says that there is none, which is read first.
     (r"msg, err := c\.ReadMessage\(time\.Millisecond\)", r"for c.Poll(50) != nil {\n}\n\g<0>"),
     (r"getMetadata\(H, ", "H.GetMetadata("),
-    # A client without any address fails at once with us; theirs waits for its time-out, which is what is tested.
-    (r"New(AdminClient|Consumer|Producer)\(&ConfigMap\{(?=[\"}])", r'New\1(&ConfigMap{"bootstrap.servers": "NOWHERE", '),
+    # A client without any address fails at once with us; theirs waits for its time-out, which
+    # is what is tested.
+    (
+        r"New(AdminClient|Consumer|Producer)\(&ConfigMap\{(?=[\"}])",
+        r'New\1(&ConfigMap{"bootstrap.servers": "NOWHERE", ',
+    ),
 ]
 
 
@@ -73,7 +89,10 @@ def arranged(name: str, text: str, nowhere: str) -> str:
         if "ConfigMap" not in pattern or name == "adminapi_test.go":
             text = re.sub(pattern, ours, text)
     text = re.sub(r'"(127\.0\.0\.1|localhost):65533"', '"NOWHERE"', text).replace("NOWHERE", nowhere)
-    return text.replace("github.com/testcontainers/testcontainers-go/modules/compose", "github.com/wellhead-io/wellhead/go/internal/compose")
+    return text.replace(
+        "github.com/testcontainers/testcontainers-go/modules/compose",
+        "github.com/wellhead-io/wellhead/go/internal/compose",
+    )
 
 
 def go(*args, cwd, timeout=900):
@@ -107,7 +126,8 @@ def build(folder: Path, nowhere: str) -> tuple[Path, list[str]]:
         text = arranged(file.name, file.read_text(), nowhere)
         (ours / "kafka" / file.name).write_text(text)
         names += re.findall(r"^func (Test\w+)\(t \*testing\.T\)", text, re.M)
-        names += [f"TestIntegration/{n}" for n in re.findall(r"^func \(its \*IntegrationTestSuite\) (Test\w+)\(", text, re.M)]
+        suite = re.findall(r"^func \(its \*IntegrationTestSuite\) (Test\w+)\(", text, re.M)
+        names += [f"TestIntegration/{n}" for n in suite]
     names.remove("TestIntegration")
     program = folder / "tests"
     made = go("test", "-mod=mod", "-vet=off", "-c", "-o", str(program), "./kafka", cwd=ours)
@@ -130,30 +150,37 @@ def node(tmp_path):
             super().start()
 
     authorizer = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
-    settings = ["-c", f"authorizer.class.name={authorizer}", "-c", "super.users=User:ANONYMOUS;User:testuser"]
+    settings = ["-c", f"authorizer.class.name={authorizer}"]
+    settings += ["-c", "super.users=User:ANONYMOUS;User:testuser"]
     s = Both(tmp_path / "data", settings, scheme="SASL_PLAINTEXT://127.0.0.1:0,PLAINTEXT://")
-    subprocess.run([WELLHEAD, "user", "add", "testuser", "--data", s.data, "-b", s.plain], input=b"testpass\n", check=True, timeout=60)
+    add = [WELLHEAD, "user", "add", "testuser", "--data", s.data, "-b", s.plain]
+    subprocess.run(add, input=b"testpass\n", check=True, timeout=60)
     yield s
     s.stop()
 
 
 def run(program: Path, name: str, node) -> str:
-    """Runs one test on a topic of its own; "" when it passed, else what it said, also when it skipped itself."""
+    """Runs one test on a topic of its own; "" when it passed, else what it said, also when it
+    skipped itself."""
     from conftest import WELLHEAD
 
     number = re.sub(r"\W", "-", name)
     folder = program.parent / number
     folder.mkdir()
-    conf = {"Brokers": node.plain, "TopicName": number, "GroupID": number, "BrokersSasl": node.address}
+    conf = {"Brokers": node.plain, "TopicName": number, "GroupID": number}
+    conf |= {"BrokersSasl": node.address}
     conf |= {"SaslUsername": "testuser", "SaslPassword": "testpass", "SaslMechanism": "PLAIN"}
     (folder / "testconf.json").write_text(json.dumps(conf))
-    subprocess.run([WELLHEAD, "topic", "create", number, "--bootstrap", node.plain], check=True, capture_output=True, timeout=60)
+    create = [WELLHEAD, "topic", "create", number, "--bootstrap", node.plain]
+    subprocess.run(create, check=True, capture_output=True, timeout=60)
     pattern = "/".join(f"^{part}$" for part in name.split("/"))
+    args = [program, "-test.run", pattern, "-test.v", "-test.timeout", "150s"]
     try:
-        r = subprocess.run([program, "-test.run", pattern, "-test.v", "-test.timeout", "150s"], cwd=folder, capture_output=True, text=True, timeout=200)
+        r = subprocess.run(args, cwd=folder, capture_output=True, text=True, timeout=200)
     except subprocess.TimeoutExpired:
         return "it did not end"
-    return "" if r.returncode == 0 and f"--- PASS: {name} " in r.stdout else (r.stdout + r.stderr)[-4000:]
+    passed = r.returncode == 0 and f"--- PASS: {name} " in r.stdout
+    return "" if passed else (r.stdout + r.stderr)[-4000:]
 
 
 def test_they_pass_with_our_package(node, tmp_path):
@@ -169,17 +196,20 @@ def test_they_pass_with_our_package(node, tmp_path):
     for name, text in said.items():
         if text and name not in known:
             print(f"--- {name}\n{text}\n")
-    assert [n for n, text in said.items() if text and n not in known] == [], "these fail, and KNOWN has no reason"
-    assert [n for n in known if not said.get(n)] == [], "KNOWN has a reason for these, and they pass or are gone"
+    failed = [n for n, text in said.items() if text and n not in known]
+    assert failed == [], "these fail, and KNOWN has no reason"
+    mended = [n for n in known if not said.get(n)]
+    assert mended == [], "KNOWN has a reason for these, and they pass or are gone"
 
 
 def test_the_docs_have_the_same_table():
-    assert table() in (REPO / "docs" / "interop.md").read_text(), "python tests/interop/test_confluent_go.py prints it"
+    page = (REPO / "docs" / "interop.md").read_text()
+    assert table() in page, "python tests/interop/test_confluent_go.py prints it"
 
 
 def table() -> str:
     """KNOWN as docs/interop.md shows it."""
-    rows = [f"| {', '.join(f'`{n}`' for n in names)} | {reason} |" for reason, names in KNOWN.items()]
+    rows = [f"| {', '.join(f'`{n}`' for n in names)} | {why} |" for why, names in KNOWN.items()]
     return "\n".join(["| test | why it does not pass |", "|---|---|", *rows])
 
 
