@@ -6,18 +6,24 @@ go 1.24
 require (
 	// Rules in CEL; Google's own.
 	cel.dev/cel-go v0.33.4
+	// Avro: the types that it generates, which serde/avro takes, import it.
+	github.com/actgardner/gogen-avro/v10 v10.2.1
 	// Reads Protobuf files, which a registry gives as text.
 	github.com/bufbuild/protocompile v0.14.1
 	// The guids of schemas, which SchemaID has under this type.
 	github.com/google/uuid v1.6.0
 	// Avro: programs give avrov2 schemas of its type.
 	github.com/hamba/avro/v2 v2.30.0
+	// Avro schemas of structs in serde/avro, with the text that programs have registered.
+	github.com/heetch/avro v0.4.5
 	// JSON Schemas of structs, with the text that programs have registered.
 	github.com/invopop/jsonschema v0.14.0
 	// Writes Protobuf files, with the text that programs have registered. Its v2 needs Go 1.26.
 	github.com/jhump/protoreflect v1.17.0
 	// Checks JSON; knows all drafts.
 	github.com/santhosh-tekuri/jsonschema/v6 v6.0.3
+	// Rules in JSONata, with the results that programs have had.
+	github.com/xiatechs/jsonata-go v1.8.8
 	// Logins with the tokens of a provider.
 	golang.org/x/oauth2 v0.30.0
 	// The files google/type/*.proto, which schemas may import.
@@ -32,11 +38,14 @@ require (
 	github.com/bahlo/generic-list-go v0.2.0 // indirect
 	github.com/buger/jsonparser v1.1.2 // indirect
 	github.com/go-viper/mapstructure/v2 v2.4.0 // indirect
+	github.com/goccy/go-json v0.10.2 // indirect
 	github.com/golang/protobuf v1.5.4 // indirect
 	github.com/json-iterator/go v1.1.12 // indirect
 	github.com/modern-go/concurrent v0.0.0-20180306012644-bacd9c7ef1dd // indirect
 	github.com/modern-go/reflect2 v1.0.2 // indirect
+	github.com/ncruces/go-strftime v0.1.9 // indirect
 	github.com/pb33f/ordered-map/v2 v2.3.1 // indirect
+	github.com/shopspring/decimal v1.3.1 // indirect
 	go.yaml.in/yaml/v3 v3.0.4 // indirect
 	go.yaml.in/yaml/v4 v4.0.0-rc.2 // indirect
 	golang.org/x/exp v0.0.0-20240823005443-9b4947da3948 // indirect

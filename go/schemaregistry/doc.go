@@ -3,8 +3,8 @@
 //
 //	client, err := schemaregistry.NewClient(schemaregistry.NewConfig("http://127.0.0.1:8081"))
 //
-// The packages under serde write and read messages with it: avrov2, jsonschema and protobuf. Each
-// needs libraries of its own, which only a program that imports the package has. mock:// is a
+// The packages under serde write and read messages with it: avrov2, avro, jsonschema and protobuf.
+// Each needs libraries of its own, which only a program that imports the package has. mock:// is a
 // registry in memory, for tests.
 //
 // A refusal of the registry is a *rest.Error. docs/schemas.md has the differences.

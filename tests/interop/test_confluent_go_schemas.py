@@ -4,9 +4,8 @@ They are fetched by Go's module proxy when they run, and laid beside a copy of `
 folder, where they become tests of our packages: the import is exchanged. They need no broker and no
 registry. All have to pass but those with `Encryption` in their name, which is not there.
 
-Left out are tests of what their packages hold inside (`internal`), and of packages that we have not
-(`serde/avro`, `rules/encryption`). Their executor for JSONata comes along: that package is no part
-of ours, and shows that a program's own executor is run."""
+Left out are tests of what their packages hold inside (`internal`), and of the package that we have
+not (`rules/encryption`)."""
 
 import json
 import re
@@ -16,7 +15,8 @@ from pathlib import Path
 from test_confluent_go import MODULE, REPO, VERSION, go
 
 OURS = "github.com/wellhead-io/wellhead/go"
-PACKAGES = ["", "cache", "serde", "serde/avrov2", "serde/jsonschema", "serde/protobuf"]
+FORMATS = ["avro", "avrov2", "jsonschema", "protobuf"]
+PACKAGES = ["", "cache", "serde", *(f"serde/{name}" for name in FORMATS)]
 
 # A name inside their package that their tests use.
 GLUE = """package schemaregistry
@@ -25,13 +25,7 @@ const defaultResourceType = "topic"
 """
 
 # Which of their files that are no tests the tests need.
-BESIDE = [
-    "testhelpers.go",
-    "serde/testhelpers.go",
-    "rules/jsonata/jsonata_executor.go",
-    "test/*.pb.go",
-    "test/avro/*.avsc",
-]
+BESIDE = ["testhelpers.go", "test/*.go", "test/avro/*.avsc"]
 
 
 def without_encryption(text: str) -> str:
@@ -52,9 +46,6 @@ def build(folder: Path) -> dict[str, list[str]]:
     ours = folder / "go"
     shutil.copytree(REPO / "go", ours, ignore=shutil.ignore_patterns("*_test.go", "lib"))
     (ours / "internal/cabi/lib").symlink_to(REPO / "go/internal/cabi/lib")
-    jsonata = re.search(r"github.com/\w+/jsonata-go \S+", (theirs.parent / "go.mod").read_text())
-    with (ours / "go.mod").open("a") as file:
-        file.write(f"\nrequire {jsonata[0]}\n")
     (ours / "schemaregistry" / "glue_test.go").write_text(GLUE)
     names = {}
     files = [p for pattern in BESIDE for p in theirs.glob(pattern)]
@@ -95,7 +86,7 @@ def test_they_pass_with_our_packages(tmp_path):
         if text:
             print(f"--- {name}\n{text}\n")
     assert [name for name, text in said.items() if text] == []
-    assert len(said) > 90, "most of them are gone"
+    assert len(said) > 100, "most of them are gone"
 
 
 def test_the_page_of_missing_names_is_true():

@@ -1,5 +1,5 @@
 // Package serde is what the serializers of all formats have in common. A program uses those of its
-// packages: avrov2, jsonschema and protobuf.
+// packages: avrov2, avro, jsonschema and protobuf.
 //
 // It owns how a message says its schema, which subject that is of, and in which order rules run. A
 // format owns how a message becomes bytes.

@@ -1,0 +1,237 @@
+package avro
+
+import (
+	"encoding/json"
+	"fmt"
+	"sync"
+
+	"github.com/actgardner/gogen-avro/v10/parser"
+	"github.com/actgardner/gogen-avro/v10/resolver"
+	gogen "github.com/actgardner/gogen-avro/v10/schema"
+
+	"github.com/wellhead-io/wellhead/go/schemaregistry"
+	"github.com/wellhead-io/wellhead/go/schemaregistry/cache"
+	"github.com/wellhead-io/wellhead/go/schemaregistry/internal/scan"
+)
+
+// schemasMax is how many schemas a serializer remembers as they are parsed.
+const schemasMax = 1000
+
+// schemas are those that were parsed. The zero value has none yet, since programs also make a
+// serializer as a struct and call its ConfigureSerializer.
+type schemas struct {
+	first  sync.Once
+	parsed *cache.LRUCache // From schemaText to *schema.
+}
+
+type schemaText struct{ schema, references string }
+
+// schema is one with all that it refers to.
+type schema struct {
+	root gogen.AvroType
+	// text is empty where it would not stand alone.
+	text string
+	// readers has what was compiled to read messages of this schema, by what they are read as.
+	readers sync.Map
+}
+
+// parse returns a schema with those that it refers to, which the registry has.
+func (s *schemas) parse(client schemaregistry.Client,
+	info schemaregistry.SchemaInfo) (made *schema, err error) {
+	if info.SchemaType != "" && info.SchemaType != schemaType {
+		return nil, fmt.Errorf("the schema is of the type %s, and not Avro's", info.SchemaType)
+	}
+	s.first.Do(func() { s.parsed, _ = cache.NewLRUCache(schemasMax) }) // It fails for none.
+	key, text := schemaText{schema: info.Schema}, info.Schema
+	if len(info.References) != 0 {
+		references, err := json.Marshal(info.References)
+		if err != nil {
+			return nil, err
+		}
+		key.references, text = string(references), ""
+	}
+	if known, ok := s.parsed.Get(key); ok {
+		return known.(*schema), nil
+	}
+	defer caught(&err)
+	names := parser.NewNamespace(false)
+	root, err := parseInto(names, map[version]bool{}, client, info)
+	if err != nil {
+		return nil, err
+	}
+	for _, definition := range names.Roots {
+		if err := resolver.ResolveDefinition(definition, names.Definitions); err != nil {
+			return nil, err
+		}
+	}
+	made = &schema{root: root, text: text}
+	s.parsed.Put(key, made)
+	return made, nil
+}
+
+type version struct {
+	subject string
+	number  int
+}
+
+// parseInto parses what a schema refers to first: names is where the schema finds it.
+func parseInto(names *parser.Namespace, seen map[version]bool, client schemaregistry.Client,
+	info schemaregistry.SchemaInfo) (gogen.AvroType, error) {
+	for _, ref := range info.References {
+		if seen[version{ref.Subject, ref.Version}] {
+			continue
+		}
+		seen[version{ref.Subject, ref.Version}] = true
+		found, err := client.GetSchemaMetadataIncludeDeleted(ref.Subject, ref.Version, true)
+		if err != nil {
+			return nil, fmt.Errorf("the schema refers to %s: %w", ref.Name, err)
+		}
+		if _, err := parseInto(names, seen, client, found.SchemaInfo); err != nil {
+			return nil, err
+		}
+	}
+	return names.TypeForSchema([]byte(info.Schema))
+}
+
+// readerOf returns what reads messages of a schema as something, and compiles it the first time.
+func readerOf[R any](writer *schema, as any, compile func() (R, error)) (R, error) {
+	if known, ok := writer.readers.Load(as); ok {
+		return known.(R), nil
+	}
+	made, err := compile()
+	if err == nil {
+		writer.readers.Store(as, made)
+	}
+	return made, err
+}
+
+func (s *schema) fullName() (string, error) {
+	named, ok := s.root.(*gogen.Reference)
+	if !ok {
+		return "", fmt.Errorf("a schema of the type %s has no name that a subject could have",
+			s.root.Name())
+	}
+	return named.Def.AvroName().String(), nil
+}
+
+// check tells whether a message has all that the schema says, and how many bytes beyond that.
+func (s *schema) check(body []byte) (left int, err error) {
+	m := &scan.Message{Rest: body}
+	err = pass(m, s.root, 0)
+	return len(m.Rest), err
+}
+
+// pass goes through the bytes of one value.
+func pass(m *scan.Message, of gogen.AvroType, depth int) error {
+	if err := scan.Depth(depth); err != nil {
+		return err
+	}
+	switch of := of.(type) {
+	case *gogen.Reference:
+		return passNamed(m, of.Def, depth)
+	case *gogen.UnionField:
+		branch, err := m.Branch(len(of.ItemTypes()))
+		if err != nil {
+			return err
+		}
+		return pass(m, of.ItemTypes()[branch], depth+1)
+	case *gogen.ArrayField:
+		return m.Items(func() error { return pass(m, of.ItemType(), depth+1) })
+	case *gogen.MapField:
+		return m.Entries(func() error { return pass(m, of.ItemType(), depth+1) })
+	case *gogen.StringField, *gogen.BytesField:
+		return m.Text()
+	case *gogen.IntField, *gogen.LongField:
+		_, err := m.Long()
+		return err
+	case *gogen.BoolField:
+		return m.Skip(1)
+	case *gogen.FloatField:
+		return m.Skip(4)
+	case *gogen.DoubleField:
+		return m.Skip(8)
+	}
+	return nil // A null.
+}
+
+func passNamed(m *scan.Message, of gogen.Definition, depth int) error {
+	switch of := of.(type) {
+	case *gogen.RecordDefinition:
+		for _, field := range of.Fields() {
+			if err := pass(m, field.Type(), depth+1); err != nil {
+				return err
+			}
+		}
+		return nil
+	case *gogen.FixedDefinition:
+		return m.Skip(int64(of.SizeBytes()))
+	}
+	_, err := m.Long() // The symbol of an enum.
+	return err
+}
+
+// whole returns the schema as one text, with what it refers to in its place.
+func (s *schema) whole() (string, error) {
+	if s.text != "" {
+		return s.text, nil
+	}
+	spelled, err := spell(s.root, map[gogen.QualifiedName]bool{})
+	if err != nil {
+		return "", err
+	}
+	text, err := json.Marshal(spelled)
+	return string(text), err
+}
+
+// spell returns a type as JSON has it, with as much as it takes to read messages that were written
+// with it. The library's own Definition would do, but that it leaves names short: a type that moves
+// into a record of another namespace would then be another type.
+func spell(of gogen.AvroType, seen map[gogen.QualifiedName]bool) (any, error) {
+	var inner []any
+	children := of.Children()
+	named, isNamed := of.(*gogen.Reference)
+	name := ""
+	if isNamed {
+		full := named.Def.AvroName()
+		name = full.Namespace + "." + full.Name // The dot also says that there is no namespace.
+		if seen[full] {
+			return name, nil
+		}
+		seen[full], children = true, named.Def.Children()
+	}
+	for _, child := range children {
+		spelled, err := spell(child, seen)
+		if err != nil {
+			return nil, err
+		}
+		inner = append(inner, spelled)
+	}
+	switch of.(type) {
+	case *gogen.UnionField:
+		return inner, nil
+	case *gogen.ArrayField:
+		return object{"type": "array", "items": inner[0]}, nil
+	case *gogen.MapField:
+		return object{"type": "map", "values": inner[0]}, nil
+	case *gogen.Reference:
+		return spellNamed(named.Def, name, inner), nil
+	}
+	return of.Definition(nil)
+}
+
+type object = map[string]any
+
+// spellNamed is given the types of a record's members.
+func spellNamed(of gogen.Definition, name string, members []any) object {
+	switch of := of.(type) {
+	case *gogen.EnumDefinition:
+		return object{"type": "enum", "name": name, "symbols": of.Symbols()}
+	case *gogen.FixedDefinition:
+		return object{"type": "fixed", "name": name, "size": of.SizeBytes()}
+	}
+	fields := []object{}
+	for i, field := range of.(*gogen.RecordDefinition).Fields() {
+		fields = append(fields, object{"name": field.Name(), "type": members[i]})
+	}
+	return object{"type": "record", "name": name, "fields": fields}
+}

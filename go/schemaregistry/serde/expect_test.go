@@ -1,0 +1,27 @@
+package serde_test
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/wellhead-io/wellhead/go/schemaregistry/serde"
+)
+
+// failures takes the place of a test.
+type failures []string
+
+func (*failures) Helper() {}
+
+func (f *failures) Fatalf(format string, args ...any) {
+	*f = append(*f, fmt.Sprintf(format, args...))
+}
+
+func TestTheHelpersOfTestsFailWhereTheyShould(t *testing.T) {
+	var said failures
+	fail := serde.InitFailFunc(&said)
+	fail("the same", nil, serde.Expect([]int{1}, []int{1}))
+	fail("another", nil, serde.Expect([]int{1}, []int{2}))
+	if len(said) != 1 || said[0] != "another failed: expected: [2], actual: [1]" {
+		t.Fatal(said)
+	}
+}
