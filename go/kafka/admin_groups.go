@@ -75,6 +75,9 @@ type MemberDescription struct {
 	ConsumerID      string
 	Host            string
 	Assignment      MemberAssignment
+	// TargetAssignment is where the broker is moving the member, in groups whose broker assigns the
+	// partitions. It is nil in classic groups, which are all that this client describes so far.
+	TargetAssignment *MemberAssignment
 }
 
 // ConsumerGroupDescription is one group.

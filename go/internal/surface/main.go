@@ -1,5 +1,5 @@
 // Command surface writes docs/confluent-kafka-go.md: the exported names of confluent-kafka-go that
-// ours lack, by package.
+// ours lack, each with its reason.
 //
 // Both are read, not compiled: neither needs its library for that. `go run ./internal/surface` in
 // go/ writes the page, and with -print only shows it. The original comes from the module proxy.
@@ -7,6 +7,7 @@ package main
 
 import (
 	"encoding/json"
+	"errors"
 	"flag"
 	"fmt"
 	"go/ast"
@@ -33,15 +34,29 @@ var leftOut = regexp.MustCompile(
 
 const head = `# What of confluent-kafka-go is not there
 
-Exported names of confluent-kafka-go %s that Wellhead lacks, by package. All others are there
+Exported names of confluent-kafka-go %s that Wellhead lacks, and why. All others are there
 under the same name, with ` + "`github.com/wellhead-io/wellhead/go`" + ` in place of
 ` + "`%s`" + `. ` + "`go run ./internal/surface`" + ` in
 ` + "`go/`" + ` writes this page, and a test keeps it true. Methods that only encoding/json calls
-do not count. [schemas.md](schemas.md) has what takes the place of packages that are not there.
+do not count. [schemas.md](schemas.md) has what behaves differently, and [interop.md](interop.md)
+the calls that are there and refuse, which are those of transactions.
 
-| Package | Missing |
-|---|---|
+| Package | Missing | Why |
+|---|---|---|
 `
+
+// whole stands for all names of a package, and for the packages below it.
+const whole = "the whole package"
+
+// gap is a name of a package that we lack.
+type gap struct{ folder, name string }
+
+// reasons has one for each gap, and no other: the page is not written otherwise.
+var reasons = map[gap]string{
+	{"kafka", "WriteErrorCodes"}: "it serves the original's build: it writes its file of error codes",
+	{"schemaregistry/rules/encryption", whole}: "not written yet, nor are the key services below " +
+		"it; a message whose schema asks for encryption is refused",
+}
 
 func main() {
 	show := flag.Bool("print", false, "show the page, and write nothing")
@@ -77,26 +92,26 @@ func download() (string, error) {
 
 // compare returns the page for two folders that have the same packages.
 func compare(theirs, ours string) (string, error) {
-	var rows strings.Builder
+	var gaps []gap
 	for _, room := range []string{"kafka", "schemaregistry"} {
 		visit := func(path string, at fs.DirEntry, err error) error {
 			if err != nil || !at.IsDir() {
 				return err
 			}
-			name, err := filepath.Rel(theirs, path)
-			if err != nil || leftOut.MatchString("/"+name) {
+			folder, err := filepath.Rel(theirs, path)
+			if err != nil || leftOut.MatchString("/"+folder) {
 				return err
 			}
 			want, err := exported(path)
 			if err != nil || len(want) == 0 {
 				return err
 			}
-			have, err := exported(filepath.Join(ours, name))
+			have, err := exported(filepath.Join(ours, folder))
 			if err != nil {
 				return err
 			}
-			if said := missing(want, have); said != "" {
-				fmt.Fprintf(&rows, "| `%s` | %s |\n", filepath.ToSlash(name), said)
+			for _, name := range missing(want, have) {
+				gaps = append(gaps, gap{filepath.ToSlash(folder), name})
 			}
 			if len(have) == 0 {
 				return filepath.SkipDir // Nor is there any below it.
@@ -107,24 +122,46 @@ func compare(theirs, ours string) (string, error) {
 			return "", err
 		}
 	}
-	return fmt.Sprintf(head, version, module) + rows.String(), nil
+	text, err := rows(gaps, reasons)
+	return fmt.Sprintf(head, version, module) + text, err
 }
 
-// missing tells what of `want` is not in `have`, as a cell of the table.
-func missing(want, have map[string]bool) string {
-	if len(have) == 0 {
-		return "the whole package"
+// rows returns those of the table. It fails for a gap without a reason, and the other way round.
+func rows(gaps []gap, reasons map[gap]string) (string, error) {
+	var text strings.Builder
+	var wrong []error
+	for _, g := range gaps {
+		if reasons[g] == "" {
+			wrong = append(wrong, fmt.Errorf("%s lacks %s, and `reasons` has none", g.folder, g.name))
+		}
+		name := g.name
+		if name != whole {
+			name = "`" + name + "`"
+		}
+		fmt.Fprintf(&text, "| `%s` | %s | %s |\n", g.folder, name, reasons[g])
 	}
-	var lacks []string
+	for g := range reasons {
+		if !slices.Contains(gaps, g) {
+			wrong = append(wrong, fmt.Errorf("%s does not lack %s: its reason goes", g.folder, g.name))
+		}
+	}
+	return text.String(), errors.Join(wrong...)
+}
+
+// missing returns what of `want` is not in `have`, sorted.
+func missing(want, have map[string]bool) (lacks []string) {
+	if len(have) == 0 {
+		return []string{whole}
+	}
 	for name := range want {
 		outer, inner, member := strings.Cut(name, ".")
 		forJSON := inner == "MarshalJSON" || inner == "UnmarshalJSON"
 		if !have[name] && (!member || have[outer] && !forJSON) {
-			lacks = append(lacks, "`"+name+"`")
+			lacks = append(lacks, name)
 		}
 	}
 	slices.Sort(lacks)
-	return strings.Join(lacks, ", ")
+	return lacks
 }
 
 // exported returns the names that a package in a folder gives to others: `Name` and `Type.Member`.

@@ -3,6 +3,7 @@ package main
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 )
 
@@ -37,11 +38,27 @@ func F() {}`))
 	if err != nil {
 		t.Fatal(err)
 	}
-	if said := missing(theirs, ours); said != "`A`, `Gone`, `T.Do`, `T.F`, `T.U`" {
+	if said := strings.Join(missing(theirs, ours), " "); said != "A Gone T.Do T.F T.U" {
 		t.Fatal(said)
 	}
 	none, err := exported(filepath.Join(t.TempDir(), "none"))
-	if said := missing(theirs, none); err != nil || said != "the whole package" {
+	if said := missing(theirs, none); err != nil || len(said) != 1 || said[0] != whole {
 		t.Fatal(said, err)
+	}
+}
+
+func TestEveryGapHasItsReason(t *testing.T) {
+	name, all := gap{"a", "T.F"}, gap{"b", whole}
+	text, err := rows([]gap{name, all}, map[gap]string{name: "one", all: "two"})
+	if err != nil || text != "| `a` | `T.F` | one |\n| `b` | the whole package | two |\n" {
+		t.Error(text, err)
+	}
+	_, err = rows([]gap{name}, nil)
+	if err == nil || !strings.Contains(err.Error(), "a lacks T.F") {
+		t.Error(err)
+	}
+	_, err = rows(nil, map[gap]string{name: "one"})
+	if err == nil || !strings.Contains(err.Error(), "a does not lack T.F") {
+		t.Error(err)
 	}
 }
