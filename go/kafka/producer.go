@@ -27,7 +27,8 @@ const reportsPerCrossing = 256
 
 // Producer sends messages. Its methods may be called from several goroutines.
 //
-// Two goroutines serve it: one hands buffered messages over, the other brings reports. Both wait without a thread.
+// Two goroutines serve it: one hands buffered messages over, the other brings reports. Both wait
+// without a thread.
 type Producer struct {
 	handle   uint64
 	name     string
@@ -53,7 +54,8 @@ type Producer struct {
 	count  int // messages that Produce took and whose report is not yet out
 	bytes  int
 	fatal  error // of TestFatalError
-	// changed is closed, and forgotten, when count went down or an event was queued; made by who waits.
+	// changed is closed, and forgotten, when count went down or an event was queued; made by who
+	// waits.
 	changed chan struct{}
 
 	eventsMax   int
@@ -84,7 +86,9 @@ func NewProducer(conf *ConfigMap) (*Producer, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &Producer{done: make(chan struct{}), wake: make(chan struct{}, 1), eventsReady: make(chan struct{}, 1)}
+	p := &Producer{
+		done: make(chan struct{}), wake: make(chan struct{}, 1), eventsReady: make(chan struct{}, 1),
+	}
 	if p.forward, err = goKey(s, "go.delivery.reports", true); err != nil {
 		return nil, err
 	}
@@ -115,7 +119,8 @@ func NewProducer(conf *ConfigMap) (*Producer, error) {
 		return nil, err
 	}
 	if onlyErrors {
-		return nil, errorf(ErrUnsupportedFeature, "delivery.report.only.error=true is not supported: reports without an error tell that a message is there")
+		return nil, errorf(ErrUnsupportedFeature, "delivery.report.only.error=true is not supported: "+
+			"reports without an error tell that a message is there")
 	}
 	if err = p.tokens.start(s); err != nil {
 		return nil, err
@@ -184,7 +189,8 @@ func parseFields(text string) (f reportFields, err error) {
 		case "headers":
 			f.headers = true
 		default:
-			return f, errorf(ErrInvalidArg, "go.delivery.report.fields: there is no field %q; expected all, none, key, value, headers", word)
+			return f, errorf(ErrInvalidArg, "go.delivery.report.fields: there is no field %q; "+
+				"expected all, none, key, value, headers", word)
 		}
 	}
 	return f, nil
@@ -199,11 +205,11 @@ func (p *Producer) IsClosed() bool { return p.closed.Load() }
 // Logs is the channel of log lines, nil unless go.logs.channel.enable.
 func (p *Producer) Logs() chan LogEvent { return p.logs }
 
-// Produce queues a message, copying what it holds, and never blocks: ErrQueueFull when queue.buffering.max.messages (or kbytes)
-// are under way. What becomes of it is told by a *Message with TopicPartition.Error, on deliveryChan, or when that is nil on
-// Events(). Reports that a delivery channel has no room for wait for it, and count among those under
-// way until they are read: give it room for one (make(chan Event, 1)) where the program may stop
-// waiting.
+// Produce queues a message, copying what it holds, and never blocks: ErrQueueFull when
+// queue.buffering.max.messages (or kbytes) are under way. What becomes of it is told by a *Message
+// with TopicPartition.Error, on deliveryChan, or when that is nil on Events(). Reports that a
+// delivery channel has no room for wait for it, and count among those under way until they are
+// read: give it room for one (make(chan Event, 1)) where the program may stop waiting.
 func (p *Producer) Produce(msg *Message, deliveryChan chan Event) error {
 	size, err := p.check(msg)
 	if err != nil {
@@ -218,8 +224,8 @@ func (p *Producer) Produce(msg *Message, deliveryChan chan Event) error {
 	return err
 }
 
-// ProduceBatch is Produce of several messages, which costs less than a call for each. It returns how many were queued, in order; when
-// these are not all, the error is that of the next one.
+// ProduceBatch is Produce of several messages, which costs less than a call for each. It returns
+// how many were queued, in order; when these are not all, the error is that of the next one.
 func (p *Producer) ProduceBatch(msgs []*Message, deliveryChan chan Event) (n int, err error) {
 	const together = 64 // under the lock, so that others get their turn
 	for n < len(msgs) && err == nil {
@@ -253,13 +259,15 @@ func (p *Producer) check(msg *Message) (size int, err error) {
 		size += len(msg.Headers[i].Key) + len(msg.Headers[i].Value)
 	}
 	if size > p.limits.messageBytes {
-		return 0, errorf(ErrMsgSizeTooLarge, "the message has %d bytes, message.max.bytes is %d", size, p.limits.messageBytes)
+		return 0, errorf(ErrMsgSizeTooLarge, "the message has %d bytes, message.max.bytes is %d",
+			size, p.limits.messageBytes)
 	}
 	return size, nil
 }
 
 // bufferLocked takes a message in, and tells whether the buffer was empty.
-func (p *Producer) bufferLocked(msg *Message, size int, deliveryChan chan Event) (first bool, err error) {
+func (p *Producer) bufferLocked(msg *Message, size int,
+	deliveryChan chan Event) (first bool, err error) {
 	if p.closed.Load() {
 		return false, errClosed
 	}
@@ -283,8 +291,10 @@ func (p *Producer) awake() {
 	}
 }
 
-// ProduceContext is Produce that waits for room instead of returning ErrQueueFull, until the context ends.
-func (p *Producer) ProduceContext(ctx context.Context, msg *Message, deliveryChan chan Event) error {
+// ProduceContext is Produce that waits for room instead of returning ErrQueueFull, until the
+// context ends.
+func (p *Producer) ProduceContext(ctx context.Context, msg *Message,
+	deliveryChan chan Event) error {
 	err := p.Produce(msg, deliveryChan)
 	for {
 		if e, ok := err.(Error); !ok || e.code != ErrQueueFull {
@@ -305,8 +315,8 @@ func (p *Producer) ProduceContext(ctx context.Context, msg *Message, deliveryCha
 	}
 }
 
-// ProduceSync produces and waits for the report, which it returns with its error. When the context ends first, the message may
-// still be delivered.
+// ProduceSync produces and waits for the report, which it returns with its error. When the context
+// ends first, the message may still be delivered.
 func (p *Producer) ProduceSync(ctx context.Context, msg *Message) (*Message, error) {
 	delivery := make(chan Event, 1)
 	if err := p.ProduceContext(ctx, msg, delivery); err != nil {
@@ -323,7 +333,8 @@ func (p *Producer) ProduceSync(ctx context.Context, msg *Message) (*Message, err
 	}
 }
 
-// ProduceChannel is another way to Produce: messages put there are sent, waiting for room; their reports go to Events().
+// ProduceChannel is another way to Produce: messages put there are sent, waiting for room; their
+// reports go to Events().
 func (p *Producer) ProduceChannel() chan *Message {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -375,9 +386,10 @@ func (p *Producer) lenLocked() int {
 	return underWay + p.unreadLocked() + len(p.events)
 }
 
-// Flush waits up to timeoutMs until every message is delivered or failed and every event read, and returns how many are left. A negative
-// timeout lasts as long as messages do (message.timeout.ms), and then as long as somebody reads their reports. While nobody has called
-// Events(), the reports meant for it do not count.
+// Flush waits up to timeoutMs until every message is delivered or failed and every event read, and
+// returns how many are left. A negative timeout lasts as long as messages do (message.timeout.ms),
+// and then as long as somebody reads their reports. While nobody has called Events(), the reports
+// meant for it do not count.
 func (p *Producer) Flush(timeoutMs int) int {
 	if timeoutMs >= 0 {
 		n, _ := p.flush(context.Background(), deadlineOf(timeoutMs))
@@ -399,12 +411,14 @@ func (p *Producer) Flush(timeoutMs int) int {
 // unreadFor is how long an unread report is waited for while no other is read either.
 const unreadFor = time.Second
 
-// FlushContext is Flush until the context ends; it then returns how many are left, and the context's error.
+// FlushContext is Flush until the context ends; it then returns how many are left, and the
+// context's error.
 func (p *Producer) FlushContext(ctx context.Context) (int, error) {
 	return p.flush(ctx, time.Time{})
 }
 
-// flushAgain is how often a flush says so to the library, for messages that were produced meanwhile, and looks at channels.
+// flushAgain is how often a flush says so to the library, for messages that were produced
+// meanwhile, and looks at channels.
 const flushAgain = 20 * time.Millisecond
 
 func (p *Producer) flush(ctx context.Context, deadline time.Time) (int, error) {
@@ -441,8 +455,8 @@ func (p *Producer) flush(ctx context.Context, deadline time.Time) (int, error) {
 	}
 }
 
-// Purge fails messages that were not sent yet (PurgeQueue) and, when asked, those in flight (PurgeInFlight). Their reports have
-// ErrPurgeQueue and ErrPurgeInflight.
+// Purge fails messages that were not sent yet (PurgeQueue) and, when asked, those in flight
+// (PurgeInFlight). Their reports have ErrPurgeQueue and ErrPurgeInflight.
 func (p *Producer) Purge(flags int) error {
 	if p.closed.Load() {
 		return errClosed
@@ -465,7 +479,8 @@ func (p *Producer) GetMetadata(topic *string, allTopics bool, timeoutMs int) (*M
 }
 
 // QueryWatermarkOffsets asks the broker for a partition's first and next offset.
-func (p *Producer) QueryWatermarkOffsets(topic string, partition int32, timeoutMs int) (low, high int64, err error) {
+func (p *Producer) QueryWatermarkOffsets(topic string, partition int32,
+	timeoutMs int) (low, high int64, err error) {
 	a, err := NewAdminClientFromProducer(p)
 	if err != nil {
 		return 0, 0, err
@@ -474,8 +489,10 @@ func (p *Producer) QueryWatermarkOffsets(topic string, partition int32, timeoutM
 	return a.watermarks(topic, partition, timeoutMs)
 }
 
-// OffsetsForTimes looks up, for each partition, the first offset whose timestamp is at or after its Offset (milliseconds).
-func (p *Producer) OffsetsForTimes(times []TopicPartition, timeoutMs int) ([]TopicPartition, error) {
+// OffsetsForTimes looks up, for each partition, the first offset whose timestamp is at or after its
+// Offset (milliseconds).
+func (p *Producer) OffsetsForTimes(times []TopicPartition,
+	timeoutMs int) ([]TopicPartition, error) {
 	a, err := NewAdminClientFromProducer(p)
 	if err != nil {
 		return nil, err
@@ -498,8 +515,8 @@ func (p *Producer) GetFatalError() error {
 	return check(cabi.FatalError(p.handle))
 }
 
-// TestFatalError is for tests of programs: from here on the producer is as after a fatal error of this code, which it also tells on
-// Events(). ErrPrevInProgress when it has one already.
+// TestFatalError is for tests of programs: from here on the producer is as after a fatal error of
+// this code, which it also tells on Events(). ErrPrevInProgress when it has one already.
 func (p *Producer) TestFatalError(code ErrorCode, str string) ErrorCode {
 	if p.GetFatalError() != nil {
 		return ErrPrevInProgress
@@ -514,8 +531,8 @@ func (p *Producer) TestFatalError(code ErrorCode, str string) ErrorCode {
 	return ErrNoError
 }
 
-// Close stops the producer at once: what is not delivered is purged (Flush first). It returns when nothing of it runs any more;
-// the channel of Events() is closed. A second call does nothing.
+// Close stops the producer at once: what is not delivered is purged (Flush first). It returns when
+// nothing of it runs any more; the channel of Events() is closed. A second call does nothing.
 func (p *Producer) Close() {
 	p.mu.Lock()
 	if p.closed.Swap(true) {
@@ -572,7 +589,8 @@ func (p *Producer) InitTransactions(ctx context.Context) error { return p.noTran
 func (p *Producer) BeginTransaction() error { return p.noTransactions() }
 
 // SendOffsetsToTransaction returns ErrNotImplemented: transactions are not served yet.
-func (p *Producer) SendOffsetsToTransaction(ctx context.Context, offsets []TopicPartition, meta *ConsumerGroupMetadata) error {
+func (p *Producer) SendOffsetsToTransaction(ctx context.Context, offsets []TopicPartition,
+	meta *ConsumerGroupMetadata) error {
 	return p.noTransactions()
 }
 
