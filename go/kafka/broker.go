@@ -3,6 +3,7 @@
 package kafka
 
 import (
+	"context"
 	"maps"
 	"sync"
 
@@ -15,6 +16,7 @@ type Broker struct {
 	handle    uint64
 	bootstrap string
 	registry  string
+	closeErr  error
 }
 
 // NewBroker opens the broker of a data directory, which is made when it is not there. conf (may be
@@ -62,14 +64,18 @@ func (b *Broker) BootstrapServers() string { return b.bootstrap }
 // empty unless registry.listeners in conf says where one answers ("127.0.0.1:0" takes a free port).
 func (b *Broker) RegistryURL() string { return b.registry }
 
-// Close stops the broker; it blocks until everything is on disk. A second call does nothing.
+// Close stops the broker; it blocks until everything is on disk. A second call does nothing, and
+// returns what the first one did.
 func (b *Broker) Close() error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.handle == 0 {
-		return nil
+		return b.closeErr
 	}
-	e := cabi.BrokerClose(b.handle)
-	b.handle = 0
-	return check(e)
+	b.handle, b.closeErr = 0, check(cabi.BrokerClose(b.handle))
+	return b.closeErr
 }
+
+// CloseContext is Close until the context ends. The broker goes on stopping then: Close waits for
+// that, and tells how it ended.
+func (b *Broker) CloseContext(ctx context.Context) error { return closing(ctx, b.Close) }

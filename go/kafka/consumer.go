@@ -280,8 +280,8 @@ func (c *Consumer) commit(ctx context.Context, offsets []TopicPartition) ([]Topi
 			return nil, err
 		}
 	}
-	return blocking(ctx, func() ([]TopicPartition, error) {
-		b, e := cabi.ConsumerCommit(c.handle, l, millisOf(ctx, commitTimeoutMs*time.Millisecond))
+	return bounded(ctx, func(timeoutMs int) ([]TopicPartition, error) {
+		b, e := cabi.ConsumerCommit(c.handle, l, timeoutMs)
 		if e != nil {
 			return nil, check(e)
 		}
@@ -300,19 +300,30 @@ func (c *Consumer) CommitContext(ctx context.Context) ([]TopicPartition, error) 
 
 // CommitMessage commits the offset after this message, and waits.
 func (c *Consumer) CommitMessage(m *Message) ([]TopicPartition, error) {
+	return c.CommitMessageContext(context.Background(), m)
+}
+
+// CommitMessageContext is CommitMessage until the context ends.
+func (c *Consumer) CommitMessageContext(ctx context.Context, m *Message) ([]TopicPartition, error) {
 	tp, err := after(m)
 	if err != nil {
 		return nil, err
 	}
-	return c.commit(context.Background(), tp)
+	return c.commit(ctx, tp)
 }
 
 // CommitOffsets commits these offsets (each is that of the next message to read), and waits.
 func (c *Consumer) CommitOffsets(offsets []TopicPartition) ([]TopicPartition, error) {
+	return c.CommitOffsetsContext(context.Background(), offsets)
+}
+
+// CommitOffsetsContext is CommitOffsets until the context ends.
+func (c *Consumer) CommitOffsetsContext(ctx context.Context,
+	offsets []TopicPartition) ([]TopicPartition, error) {
 	if offsets == nil {
 		offsets = []TopicPartition{}
 	}
-	return c.commit(context.Background(), offsets)
+	return c.commit(ctx, offsets)
 }
 
 func after(m *Message) ([]TopicPartition, error) {
@@ -367,7 +378,7 @@ func (c *Consumer) StoreMessage(m *Message) ([]TopicPartition, error) {
 	return c.StoreOffsets(tp)
 }
 
-// Seek goes on from partition.Offset. The timeout is that of the library when it is not positive.
+// Seek goes on from partition.Offset. It does not wait for a broker, whatever the timeout.
 func (c *Consumer) Seek(partition TopicPartition, timeoutMs int) error {
 	if timeoutMs <= 0 {
 		timeoutMs = commitTimeoutMs
@@ -530,12 +541,19 @@ func NewTestConsumerGroupMetadata(groupID string) (*ConsumerGroupMetadata, error
 // enable.auto.commit is on, leaves the group, and stops. A Poll on another goroutine returns. It
 // may be called from the rebalance callback, which is then not called again. A second call returns
 // ErrState.
-func (c *Consumer) Close() (err error) {
+func (c *Consumer) Close() error { return c.CloseContext(context.Background()) }
+
+// CloseContext is Close until the context ends. The consumer is closed all the same then, and goes
+// on to commit and to leave its group. The rebalance callback runs on this goroutine, to its end.
+func (c *Consumer) CloseContext(ctx context.Context) (err error) {
 	if !c.closing.CompareAndSwap(false, true) {
 		return errClosed
 	}
 	// Also when the callback panics.
-	defer func() { err = c.end() }()
+	defer func() {
+		c.closed.Store(true)
+		err = closing(ctx, c.end)
+	}()
 	c.giveBack()
 	return nil
 }
@@ -556,7 +574,6 @@ func (c *Consumer) giveBack() {
 }
 
 func (c *Consumer) end() error {
-	c.closed.Store(true)
 	close(c.done)
 	c.control.Stop()
 	c.waiter.close()

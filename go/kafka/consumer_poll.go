@@ -60,19 +60,29 @@ func (c *Consumer) ReadMessageContext(ctx context.Context) (*Message, error) {
 // memory then, at most limit: for programs that work on many at a time. Rebalances and errors come
 // between calls; an error is never beside messages.
 func (c *Consumer) ReadMessages(limit int, timeout time.Duration) ([]*Message, error) {
-	if limit < 1 {
-		return nil, errorf(ErrInvalidArg, "at most %d messages cannot be waited for", limit)
+	return c.readMessages(context.Background(), limit, timeout)
+}
+
+// ReadMessagesContext is ReadMessages until the context ends, whose error it then returns.
+func (c *Consumer) ReadMessagesContext(ctx context.Context, limit int) ([]*Message, error) {
+	return c.readMessages(ctx, limit, -1)
+}
+
+func (c *Consumer) readMessages(ctx context.Context, most int,
+	timeout time.Duration) ([]*Message, error) {
+	if most < 1 {
+		return nil, errorf(ErrInvalidArg, "at most %d messages cannot be waited for", most)
 	}
-	first, err := c.ReadMessage(timeout)
+	first, err := c.readMessage(ctx, &limit{timeout: timeout})
 	if err != nil {
 		return nil, err
 	}
-	out := append(make([]*Message, 0, min(limit, recordsPerCrossing)), first)
+	out := append(make([]*Message, 0, min(most, recordsPerCrossing)), first)
 	if !c.turn.try() {
 		return out, nil // Another goroutine takes the next ones.
 	}
 	defer c.leave()
-	for len(out) < limit && !c.closed.Load() {
+	for len(out) < most && !c.closed.Load() {
 		m := c.inbox.message()
 		if m == nil {
 			break

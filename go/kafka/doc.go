@@ -9,8 +9,11 @@
 // once into Go's memory, so Key, Value and header values share it: copy what you keep for long.
 // Waiting costs no thread: a descriptor of the library is waited for by Go's own poller.
 //
-// Every blocking call has a variant with a context.Context: ReadMessageContext, PollContext,
-// ProduceContext, FlushContext.
+// A call that waits for a broker takes a context.Context, or has a form that does: the same name
+// with Context at its end, the context first, and no time-out. When the context ends first, the
+// call returns the context's error, and what it asked for may happen all the same. Reading,
+// producing and flushing wait as long as the context lasts; a question to the cluster ends with
+// an Error after a minute.
 //
 // What the library has to say to a person, as that no broker can be reached, is written to standard
 // error; SetLogLevel turns it down.

@@ -486,7 +486,8 @@ func (p *Producer) QueryWatermarkOffsets(topic string, partition int32,
 		return 0, 0, err
 	}
 	defer a.Close()
-	return a.watermarks(topic, partition, timeoutMs)
+	low, high, err = a.watermarks(topic, partition, timeoutMs)
+	return low, high, asTimeout(err)
 }
 
 // OffsetsForTimes looks up, for each partition, the first offset whose timestamp is at or after its
@@ -498,7 +499,16 @@ func (p *Producer) OffsetsForTimes(times []TopicPartition,
 		return nil, err
 	}
 	defer a.Close()
-	return a.offsetsForTimes(times, timeoutMs)
+	found, err := a.offsetsForTimes(times, timeoutMs)
+	return found, asTimeout(err)
+}
+
+// asTimeout is for calls that make a context of their time-out: who gave none expects an Error.
+func asTimeout(err error) error {
+	if err == context.DeadlineExceeded {
+		return errorOf(ErrTimedOut).Because(err)
+	}
+	return err
 }
 
 // GetFatalError is what stopped this producer, nil while it runs.

@@ -192,13 +192,13 @@ func (a *App) open() (uint64, error) {
 	return a.handle.Load(), nil
 }
 
-// callTimeout bounds calls without a context.
-const callTimeout = int(30 * time.Second / time.Millisecond)
-
 // Table is what a table holds in this process, sorted by key: key and value columns, and last
 // _timestamp. Of a windowed table that is open windows, and closed ones until the next is whole:
 // t.ToStream().ToTable() keeps them for ever. Sessions and sliding windows go when they are closed.
-func (a *App) Table(t *Table) (*Batch, error) {
+func (a *App) Table(t *Table) (*Batch, error) { return a.TableContext(context.Background(), t) }
+
+// TableContext is Table until the context ends.
+func (a *App) TableContext(ctx context.Context, t *Table) (*Batch, error) {
 	if err := a.b.mine(t); err != nil {
 		return nil, err
 	}
@@ -206,11 +206,27 @@ func (a *App) Table(t *Table) (*Batch, error) {
 	if err != nil {
 		return nil, err
 	}
-	columns, rows, e := cabi.StreamsTable(h, t.at.id, callTimeout)
-	if e != nil {
-		return nil, a.calls.errorOf(e)
+	columns, rows, err := a.ask(ctx, func(timeoutMs int) ([]*cabi.Column, int, *cabi.Error) {
+		return cabi.StreamsTable(h, t.at.id, timeoutMs)
+	})
+	if err != nil {
+		return nil, err
 	}
 	return a.b.batchOf(t, columns, rows)
+}
+
+// ask is bounded for a call that gives rows.
+func (a *App) ask(ctx context.Context,
+	call func(timeoutMs int) ([]*cabi.Column, int, *cabi.Error)) ([]*cabi.Column, int, error) {
+	type answer struct {
+		columns []*cabi.Column
+		rows    int
+	}
+	got, err := bounded(ctx, func(timeoutMs int) (answer, error) {
+		columns, rows, e := call(timeoutMs)
+		return answer{columns, rows}, a.calls.errorOf(e)
+	})
+	return got.columns, got.rows, err
 }
 
 func (b *Builder) mine(t *Table) error {
@@ -221,12 +237,17 @@ func (b *Builder) mine(t *Table) error {
 }
 
 // Metrics are the program's figures.
-func (a *App) Metrics() (Metrics, error) {
+func (a *App) Metrics() (Metrics, error) { return a.MetricsContext(context.Background()) }
+
+// MetricsContext is Metrics until the context ends.
+func (a *App) MetricsContext(ctx context.Context) (Metrics, error) {
 	h, err := a.open()
 	if err != nil {
 		return Metrics{}, err
 	}
-	return metricsOf(cabi.StreamsMetrics(h, callTimeout))
+	return bounded(ctx, func(timeoutMs int) (Metrics, error) {
+		return metricsOf(cabi.StreamsMetrics(h, timeoutMs))
+	})
 }
 
 func metricsOf(text []byte, e *cabi.Error) (Metrics, error) {
@@ -248,14 +269,17 @@ func (a *App) Commit(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	ms := callTimeout
-	if deadline, ok := ctx.Deadline(); ok {
-		ms = min(ms, int(max(time.Until(deadline), 0)/time.Millisecond))
-	}
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	return a.calls.errorOf(cabi.StreamsCommit(h, ms))
+	_, err = bounded(ctx, func(timeoutMs int) (any, error) {
+		return nil, a.calls.errorOf(cabi.StreamsCommit(h, timeoutMs))
+	})
+	if err == context.DeadlineExceeded {
+		// Programs look for either.
+		return kafka.NewError(kafka.ErrTimedOut, "the commit did not end in time", false).Because(err)
+	}
+	return err
 }
 
 // Stop commits, leaves the group and ends the program. It returns the error by which the program

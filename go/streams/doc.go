@@ -26,5 +26,9 @@
 // errors.Is(app.Wait(ctx), err) finds what was returned. They cannot call their own App or
 // TestDriver.
 //
-// Errors are of type kafka.Error.
+// A call that waits takes a context.Context, or has a form that does, with Context at the end of
+// its name. A question to a program that runs ends with kafka.ErrTimedOut after 30 seconds, unless
+// the context ends before.
+//
+// Errors are of type kafka.Error, but for those of a context.
 package streams

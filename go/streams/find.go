@@ -3,6 +3,7 @@
 package streams
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"iter"
@@ -180,7 +181,7 @@ func (b *Builder) batchOf(t Queryable, columns []*cabi.Column, rows int) (*Batch
 	return &Batch{columns: columns, rows: rows, json: of.json}, nil
 }
 
-func (a *App) finder() finder {
+func (a *App) finder(ctx context.Context) finder {
 	return func(t Queryable, k []byte) ([]*cabi.Column, int, error) {
 		if err := a.b.owns(t); err != nil {
 			return nil, 0, err
@@ -189,12 +190,14 @@ func (a *App) finder() finder {
 		if err != nil {
 			return nil, 0, err
 		}
-		columns, rows, e := cabi.StreamsFind(h, t.place().id, k, callTimeout)
-		return columns, rows, a.calls.errorOf(e)
+		return a.ask(ctx, func(timeoutMs int) ([]*cabi.Column, int, *cabi.Error) {
+			return cabi.StreamsFind(h, t.place().id, k, timeoutMs)
+		})
 	}
 }
 
-func (d *TestDriver) finder() finder {
+// A driver waits for nothing, and so needs no context.
+func (d *TestDriver) finder(context.Context) finder {
 	return func(t Queryable, k []byte) ([]*cabi.Column, int, error) {
 		h, err := d.open()
 		if err != nil {
@@ -218,32 +221,49 @@ func (b *Builder) owns(t Queryable) error {
 // Get is the row of a key, nil when there is none; a windowed table's window is its start: Get(t,
 // "ann", start). What is read is what the program has processed so far, committed or not. Table
 // tells how long a closed window can be asked for; GetAs gives a struct.
-func (a *App) Get(t Queryable, key ...any) (map[string]any, error) { return a.finder().get(t, key) }
+func (a *App) Get(t Queryable, key ...any) (map[string]any, error) {
+	return a.GetContext(context.Background(), t, key...)
+}
+
+// GetContext is Get until the context ends.
+func (a *App) GetContext(ctx context.Context, t Queryable, key ...any) (map[string]any, error) {
+	return a.finder(ctx).get(t, key)
+}
 
 // Range are the rows from one key to another, both included, sorted by key. Keys may name the first
 // columns alone, and nil is no bound: Range(t, KeyOf{"ann", from}, KeyOf{"ann", to}) are windows of
 // a key by their starts.
 func (a *App) Range(t Queryable, from, to KeyOf) (*Batch, error) {
-	return a.finder().rows(t, keys{From: plain(from), To: plain(to)})
+	return a.RangeContext(context.Background(), t, from, to)
+}
+
+// RangeContext is Range until the context ends.
+func (a *App) RangeContext(ctx context.Context, t Queryable, from, to KeyOf) (*Batch, error) {
+	return a.finder(ctx).rows(t, keys{From: plain(from), To: plain(to)})
 }
 
 // Scan are all rows sorted by key, in pages of so many (10,000 with 0). Each page is of its own
 // moment, and the program goes on between them.
 func (a *App) Scan(t Queryable, pageRows int) iter.Seq2[*Batch, error] {
-	return a.finder().scan(a.b, t, pageRows)
+	return a.ScanContext(context.Background(), t, pageRows)
+}
+
+// ScanContext is Scan until the context ends, whose error then comes in place of a page.
+func (a *App) ScanContext(ctx context.Context, t Queryable, pageRows int) iter.Seq2[*Batch, error] {
+	return a.finder(ctx).scan(a.b, t, pageRows)
 }
 
 // Get is as App.Get.
 func (d *TestDriver) Get(t Queryable, key ...any) (map[string]any, error) {
-	return d.finder().get(t, key)
+	return d.finder(context.Background()).get(t, key)
 }
 
 // Range is as App.Range.
 func (d *TestDriver) Range(t Queryable, from, to KeyOf) (*Batch, error) {
-	return d.finder().rows(t, keys{From: plain(from), To: plain(to)})
+	return d.finder(context.Background()).rows(t, keys{From: plain(from), To: plain(to)})
 }
 
 // Scan is as App.Scan.
 func (d *TestDriver) Scan(t Queryable, pageRows int) iter.Seq2[*Batch, error] {
-	return d.finder().scan(d.b, t, pageRows)
+	return d.finder(context.Background()).scan(d.b, t, pageRows)
 }

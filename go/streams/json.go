@@ -4,6 +4,7 @@ package streams
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"fmt"
 	"math"
@@ -121,11 +122,16 @@ func RowsAs[T any](b *Batch) ([]T, error) {
 }
 
 // Source is what can be asked for a row: an *App or a *TestDriver.
-type Source interface{ finder() finder }
+type Source interface{ finder(context.Context) finder }
 
 // GetAs is Get with the row as a struct, as RowsAs makes it; nil when there is none.
 func GetAs[T any](from Source, t Queryable, key ...any) (*T, error) {
-	b, err := from.finder().one(t, key)
+	return GetAsContext[T](context.Background(), from, t, key...)
+}
+
+// GetAsContext is GetAs until the context ends.
+func GetAsContext[T any](ctx context.Context, from Source, t Queryable, key ...any) (*T, error) {
+	b, err := from.finder(ctx).one(t, key)
 	if err != nil || b.Len() == 0 {
 		return nil, err
 	}

@@ -3,6 +3,7 @@
 package streams
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 
@@ -100,6 +101,12 @@ func (b *Builder) Named(name string) (Rows, error) {
 // made, for the builder to go on with. A mistake tells its line and column and leaves the builder
 // as it was.
 func (b *Builder) SQL(statements string) (*Result, error) {
+	return b.SQLContext(context.Background(), statements)
+}
+
+// SQLContext is SQL until the context ends, which leaves the builder as it was. Statements wait
+// where they ask a schema registry for the columns of a topic.
+func (b *Builder) SQLContext(ctx context.Context, statements string) (*Result, error) {
 	plan, err := b.plan()
 	if err != nil {
 		return nil, err
@@ -111,9 +118,12 @@ func (b *Builder) SQL(statements string) (*Result, error) {
 				fmt.Sprintf("the catalog cannot be written: %v", err), false)
 		}
 	}
-	text, e := cabi.StreamsSQL(plan, catalog, statements)
-	if e != nil {
-		return nil, errorOf(e)
+	text, err := bounded(ctx, func(int) ([]byte, error) {
+		text, e := cabi.StreamsSQL(plan, catalog, statements)
+		return text, check(e)
+	})
+	if err != nil {
+		return nil, err
 	}
 	var ran struct {
 		Plan struct {

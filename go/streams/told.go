@@ -3,6 +3,7 @@
 package streams
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"strings"
@@ -104,14 +105,19 @@ func toldOf(text []byte, e *cabi.Error) (Told, error) {
 // Told is what is in no answer of this process since the program began, and why: rows that could
 // not be read, came late or were skipped. The first of each kind is logged, too. It can be asked
 // after Stop.
-func (a *App) Told() (Told, error) {
+func (a *App) Told() (Told, error) { return a.ToldContext(context.Background()) }
+
+// ToldContext is Told until the context ends.
+func (a *App) ToldContext(ctx context.Context) (Told, error) {
 	if err := a.calls.outside("program"); err != nil {
 		return nil, err
 	}
 	if end := a.end.Load(); end != nil {
 		return end.told, nil
 	}
-	told, err := toldOf(cabi.StreamsTold(a.handle.Load(), callTimeout))
+	told, err := bounded(ctx, func(timeoutMs int) (Told, error) {
+		return toldOf(cabi.StreamsTold(a.handle.Load(), timeoutMs))
+	})
 	if end := a.end.Load(); end != nil {
 		return end.told, nil
 	}
