@@ -31,14 +31,18 @@ KNOWN = {
         "TestTransactionalProducer",
         "TestTransactionalSendOffsets",
     ],
-    "admins are not told yet which operations they are allowed": [
-        "TestIntegration/TestAdminClient_DescribeCluster",
-        "TestIntegration/TestAdminClient_DescribeConsumerGroupsAuthorizedOperations",
-        "TestIntegration/TestAdminClient_DescribeTopics",
-    ],
     "it looks for lines of librdkafka's own debug log": ["TestConsumerLog"],
     "it skips itself where librdkafka is linked into the program": ["TestConfigPluginPaths"],
 }
+
+# These make access control entries. The first one counts and deletes all that the node has, so
+# they run one after the other.
+WITH_ENTRIES = [
+    "TestIntegration/TestAdminACLs",
+    "TestIntegration/TestAdminClient_DescribeCluster",
+    "TestIntegration/TestAdminClient_DescribeConsumerGroupsAuthorizedOperations",
+    "TestIntegration/TestAdminClient_DescribeTopics",
+]
 
 # Names inside their package that their tests use, told by ours.
 GLUE = """package kafka
@@ -88,7 +92,8 @@ def arranged(name: str, text: str, nowhere: str) -> str:
     for pattern, ours in TEXTS:
         if "ConfigMap" not in pattern or name == "adminapi_test.go":
             text = re.sub(pattern, ours, text)
-    text = re.sub(r'"(127\.0\.0\.1|localhost):65533"', '"NOWHERE"', text).replace("NOWHERE", nowhere)
+    text = re.sub(r'"(127\.0\.0\.1|localhost):65533"', '"NOWHERE"', text)
+    text = text.replace("NOWHERE", nowhere)
     return text.replace(
         "github.com/testcontainers/testcontainers-go/modules/compose",
         "github.com/wellhead-io/wellhead/go/internal/compose",
@@ -151,7 +156,9 @@ def node(tmp_path):
 
     authorizer = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
     settings = ["-c", f"authorizer.class.name={authorizer}"]
-    settings += ["-c", "super.users=User:ANONYMOUS;User:testuser"]
+    # As on their brokers, that user may do all until an entry speaks of a resource: the tests make
+    # one, and look which operations are left. Nothing would bind a super user.
+    settings += ["-c", "super.users=User:ANONYMOUS", "-c", "allow.everyone.if.no.acl.found=true"]
     s = Both(tmp_path / "data", settings, scheme="SASL_PLAINTEXT://127.0.0.1:0,PLAINTEXT://")
     add = [WELLHEAD, "user", "add", "testuser", "--data", s.data, "-b", s.plain]
     subprocess.run(add, input=b"testpass\n", check=True, timeout=60)
@@ -190,8 +197,11 @@ def test_they_pass_with_our_package(node, tmp_path):
     with socket.socket() as nobody:
         nobody.bind(("127.0.0.1", 0))  # Held and not listened to: who connects is refused.
         program, names = build(tmp_path, f"127.0.0.1:{nobody.getsockname()[1]}")
+        others = [n for n in names if n not in WITH_ENTRIES]
         with ThreadPoolExecutor(4) as pool:
-            said = dict(zip(names, pool.map(lambda n: run(program, n, node), names)))
+            in_turn = pool.submit(lambda: {n: run(program, n, node) for n in WITH_ENTRIES})
+            said = dict(zip(others, pool.map(lambda n: run(program, n, node), others)))
+            said |= in_turn.result()
     known = {name for names in KNOWN.values() for name in names}
     for name, text in said.items():
         if text and name not in known:
