@@ -3,6 +3,7 @@
 package streams
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 
@@ -28,7 +29,8 @@ func (r *Result) Stream() (*Stream, error) {
 	if s, ok := r.Rows.(*Stream); ok {
 		return s, nil
 	}
-	return nil, kafka.NewError(kafka.ErrInvalidArg, fmt.Sprintf("the statements made %s, and no stream", made(r.Rows)), false)
+	return nil, kafka.NewError(kafka.ErrInvalidArg,
+		fmt.Sprintf("the statements made %s, and no stream", made(r.Rows)), false)
 }
 
 // Table is the table that was made; an error when it is none.
@@ -36,7 +38,8 @@ func (r *Result) Table() (*Table, error) {
 	if t, ok := r.Rows.(*Table); ok {
 		return t, nil
 	}
-	return nil, kafka.NewError(kafka.ErrInvalidArg, fmt.Sprintf("the statements made %s, and no table", made(r.Rows)), false)
+	return nil, kafka.NewError(kafka.ErrInvalidArg,
+		fmt.Sprintf("the statements made %s, and no table", made(r.Rows)), false)
 }
 
 func made(r Rows) string {
@@ -56,7 +59,8 @@ type entry struct {
 	Node int    `json:"node"`
 }
 
-// Name gives rows a name for SQL, for all statements from here on. Topics that the builder reads are known by their own names without it.
+// Name gives rows a name for SQL, for all statements from here on. Topics that the builder reads
+// are known by their own names without it.
 func (b *Builder) Name(name string, rows Rows) error {
 	if rows == nil || rows.place().b != b {
 		return kafka.NewError(kafka.ErrInvalidArg, name+" is of another builder", false)
@@ -74,7 +78,8 @@ func (b *Builder) Name(name string, rows Rows) error {
 	return nil
 }
 
-// Named is what SQL knows by this name: a topic of CREATE STREAM or CREATE TABLE, or what a query made.
+// Named is what SQL knows by this name: a topic of CREATE STREAM or CREATE TABLE, or what a query
+// made.
 func (b *Builder) Named(name string) (Rows, error) {
 	quoted := ""
 	for _, c := range name {
@@ -90,10 +95,18 @@ func (b *Builder) Named(name string) (Rows, error) {
 	return r.Rows, nil
 }
 
-// SQL runs statements over the streams and tables that there are: those that Name named, topics that are read already, and what earlier
-// statements made: CREATE STREAM or TABLE [AS], SELECT, INSERT INTO, SHOW, DESCRIBE, EXPLAIN and DROP. It returns what the last SELECT or
-// CREATE ... AS made, for the builder to go on with. A mistake tells its line and column and leaves the builder as it was.
+// SQL runs statements over the streams and tables that there are: those that Name named, topics
+// that are read already, and what earlier statements made: CREATE STREAM or TABLE [AS], SELECT,
+// INSERT INTO, SHOW, DESCRIBE, EXPLAIN and DROP. It returns what the last SELECT or CREATE ... AS
+// made, for the builder to go on with. A mistake tells its line and column and leaves the builder
+// as it was.
 func (b *Builder) SQL(statements string) (*Result, error) {
+	return b.SQLContext(context.Background(), statements)
+}
+
+// SQLContext is SQL until the context ends, which leaves the builder as it was. Statements wait
+// where they ask a schema registry for the columns of a topic.
+func (b *Builder) SQLContext(ctx context.Context, statements string) (*Result, error) {
 	plan, err := b.plan()
 	if err != nil {
 		return nil, err
@@ -101,12 +114,16 @@ func (b *Builder) SQL(statements string) (*Result, error) {
 	catalog := []byte("[]")
 	if len(b.catalog) > 0 {
 		if catalog, err = json.Marshal(b.catalog); err != nil {
-			return nil, kafka.NewError(kafka.ErrInvalidArg, fmt.Sprintf("the catalog cannot be written: %v", err), false)
+			return nil, kafka.NewError(kafka.ErrInvalidArg,
+				fmt.Sprintf("the catalog cannot be written: %v", err), false)
 		}
 	}
-	text, e := cabi.StreamsSQL(plan, catalog, statements)
-	if e != nil {
-		return nil, errorOf(e)
+	text, err := bounded(ctx, func(int) ([]byte, error) {
+		text, e := cabi.StreamsSQL(plan, catalog, statements)
+		return text, check(e)
+	})
+	if err != nil {
+		return nil, err
 	}
 	var ran struct {
 		Plan struct {
@@ -126,7 +143,8 @@ func (b *Builder) SQL(statements string) (*Result, error) {
 		}
 	}
 	if err := json.Unmarshal(text, &ran); err != nil {
-		return nil, kafka.NewError(kafka.ErrBadMsg, fmt.Sprintf("the answer cannot be read: %v", err), false)
+		return nil, kafka.NewError(kafka.ErrBadMsg,
+			fmt.Sprintf("the answer cannot be read: %v", err), false)
 	}
 	for _, n := range ran.Plan.Nodes[len(b.nodes):] {
 		inputs := n.Inputs
