@@ -448,6 +448,24 @@ enum wh_code {
   WH_ERR_SHARE_SESSION_LIMIT_REACHED = 133,
 };
 
+// An offset: the first record that a partition has.
+#define WH_OFFSET_BEGINNING -2
+
+// An offset: the next record that will come.
+#define WH_OFFSET_END -1
+
+// An offset: what the group committed.
+#define WH_OFFSET_STORED -1000
+
+// No offset.
+#define WH_OFFSET_INVALID -1001
+
+// Offsets below this count back from the end: see WH_OFFSET_TAIL.
+#define WH_OFFSET_TAIL_BASE -2000
+
+// No partition: the producer chooses one.
+#define WH_PARTITION_ANY -1
+
 // Records of one partition: `first` and `count` are rows of the records table.
 #define WH_EVENT_RECORDS 1
 
@@ -487,10 +505,10 @@ enum wh_code {
 // wh_consumer_assign: nothing is assigned any more; the list is not read.
 #define WH_ASSIGN_NONE 3
 
-// wh_consumer_offsets: what the group committed; -1001 where nothing.
+// wh_consumer_offsets: what the group committed; WH_OFFSET_INVALID where nothing.
 #define WH_OFFSETS_COMMITTED 0
 
-// wh_consumer_offsets: one past the last record polled; -1001 before the first. Does not block.
+// wh_consumer_offsets: one past the last record polled; WH_OFFSET_INVALID before the first. Does not block.
 #define WH_OFFSETS_POSITION 1
 
 // wh_consumer_offsets: the first offset at or after each entry's `offset`, which is a time in milliseconds; -1 when there is none.
@@ -584,7 +602,7 @@ typedef struct wh_event {
   uint32_t topic_len;
   // RECORDS: of the leader that wrote them; -1 where not known.
   int32_t leader_epoch;
-  // RECORDS: of the first record; EOF: of the end; ERROR: of what cannot be read, -1001 where that is none.
+  // RECORDS: of the first record; EOF: of the end; ERROR: of what cannot be read, WH_OFFSET_INVALID where that is none.
   int64_t offset;
   uint32_t first;
   uint32_t count;
@@ -616,7 +634,7 @@ typedef struct wh_partition {
   uint64_t topic_offset;
   uint32_t topic_len;
   int32_t partition;
-  // -2 the beginning, -1 the end, -1000 what the group committed, -1001 none, -2000 - n: n before the end.
+  // A record's offset, or one of WH_OFFSET_...
   int64_t offset;
   // -1 where not known.
   int32_t leader_epoch;
@@ -860,7 +878,7 @@ int32_t wh_consumer_subscribe(uint64_t consumer,
 // `batch` points to a uint64_t, `view` is null or points to a wh_view; `err` is null or points to a wh_error.
 int32_t wh_consumer_subscription(uint64_t consumer, uint64_t *batch, struct wh_view *view, struct wh_error *err);
 
-// Changes the assignment: `how` is WH_ASSIGN_... The offset of an entry may be special; -1001 means the committed one, else
+// Changes the assignment: `how` is WH_ASSIGN_... The offset of an entry may be special; WH_OFFSET_INVALID means the committed one, else
 // auto.offset.reset.
 //
 // # Safety
@@ -1434,6 +1452,9 @@ int32_t wh_streams_close(uint64_t program, int32_t timeout_ms, struct wh_error *
 
 /* wh_property properties[] = {WH_PROPERTY("bootstrap.servers", address), WH_PROPERTY("group.id", "me")}; */
 #define WH_PROPERTY(name, value) {WH_TEXT(name), WH_TEXT(value)}
+
+/* The offset that is n records before a partition's end. */
+#define WH_OFFSET_TAIL(n) (WH_OFFSET_TAIL_BASE - (int64_t)(n))
 
 /* What a struct begins as: any partition, no key and no value; no offset, epoch or metadata. */
 #define WH_SEND_INIT {0, 0, 0, -1, -1, 0, 0, 0, 0, -1, 0}
