@@ -79,6 +79,11 @@ impl Mock {
     pub fn get(&self, path: &str) -> Value {
         serde_json::from_str(&decide(&self.state, "GET", path, b"").1).expect("JSON")
     }
+    /// So that it can be restored.
+    pub fn delete(&self, subject: &str, version: u32) {
+        let path = format!("/subjects/{subject}/versions/{version}");
+        assert_eq!(decide(&self.state, "DELETE", &path, b"").0, 200);
+    }
     /// Any change is taken from now on.
     pub fn takes_everything(&self) {
         assert_eq!(decide(&self.state, "PUT", "/config", br#"{"compatibility":"NONE"}"#).0, 200);

@@ -155,18 +155,26 @@ impl Registry {
     }
     /// The newest versions of a subject, the newest last. None: there is no such subject.
     pub fn of_subject(&self, subject: &str) -> Result<Option<Vec<Arc<RegisteredSchema>>>> {
+        let all = self.versions(subject, "")?;
+        Ok((!all.is_empty()).then_some(all))
+    }
+    /// Those that were deleted and can be restored. Records that name them may still be there.
+    pub fn deleted_of(&self, subject: &str) -> Result<Vec<Arc<RegisteredSchema>>> {
+        self.versions(subject, "?deleted=true&deletedOnly=true")
+    }
+    fn versions(&self, subject: &str, query: &str) -> Result<Vec<Arc<RegisteredSchema>>> {
         let path = format!("/subjects/{}/versions", encoded(subject));
-        let Some(versions) = self.get(&path)? else { return Ok(None) };
+        let versions = self.get(&format!("{path}{query}"))?.unwrap_or_default();
         let versions: Vec<i64> = versions.as_array().into_iter().flatten().filter_map(Value::as_i64).collect();
         let mut out = Vec::new();
         for version in &versions[versions.len().saturating_sub(VERSIONS_MAX)..] {
             // One that was deleted meanwhile is none.
-            let Some(found) = self.get(&format!("{path}/{version}"))? else { continue };
+            let Some(found) = self.get(&format!("{path}/{version}{query}"))? else { continue };
             let id = found["id"].as_u64().and_then(|id| u32::try_from(id).ok());
             let id = id.ok_or_else(|| self.failed(Code::BAD_MSG, &format!("version {version} of {subject} has no id")))?;
             out.push(self.read(context(subject), id, &found)?);
         }
-        Ok((!out.is_empty()).then_some(out))
+        Ok(out)
     }
     /// Registers a schema, or finds it there; its id.
     pub fn register(&self, subject: &str, kind: SchemaKind, schema: &str) -> Result<u32> {

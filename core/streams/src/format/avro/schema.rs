@@ -75,6 +75,10 @@ pub(crate) struct Schema {
 const COLUMNS_MAX: usize = 4096;
 
 impl Schema {
+    /// Whether a time in it has digits that a timestamp column has not.
+    pub fn has_finer_times(&self) -> bool {
+        self.nodes.iter().any(|n| matches!(n, Node::Time(per_ms) if *per_ms > 1))
+    }
     pub fn parse(text: &str) -> Result<Schema> {
         let json: Value = serde_json::from_str(text).map_err(|e| Error::invalid_arg(format!("the Avro schema is not JSON: {e}")))?;
         let mut p = Parser { nodes: Vec::new(), names: HashMap::new(), named: HashMap::new(), extras: HashMap::new() };

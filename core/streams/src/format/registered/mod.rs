@@ -79,7 +79,36 @@ impl Registered {
         if self.schemas.is_empty() {
             return Err(Error::invalid_arg(format!("{} has no schema of the kind {}", self.subject, self.kind())));
         }
+        match registry.deleted_of(&self.subject) {
+            Ok(deleted) => deleted.iter().rev().for_each(|s| self.add_deleted(s)),
+            Err(e) => tracing::warn!("deleted versions of {} give no columns: {}", self.subject, e.message()),
+        }
+        if !declared && self.has_finer_times() {
+            tracing::warn!(
+                "{} has times finer than a millisecond, and a timestamp column has no more than \
+                 that: declare such a column as string for all digits",
+                self.subject
+            );
+        }
         Ok(self)
+    }
+    /// A deleted version brings the columns that only it has. One that would change a column's
+    /// type was most likely deleted for that, and is left to the records that name it.
+    fn add_deleted(&mut self, deleted: &RegisteredSchema) {
+        if deleted.kind != self.kind() || self.schemas.iter().any(|s| s.id == deleted.id) {
+            return;
+        }
+        let columns = |of: &Registered| of.fields("value").ok().flatten().unwrap_or_default();
+        let before = columns(self);
+        self.schemas.insert(0, deleted.clone());
+        let after = columns(self);
+        if after.len() <= before.len() || !before.iter().all(|f| after.contains(f)) {
+            self.schemas.remove(0);
+        }
+    }
+    fn has_finer_times(&self) -> bool {
+        let finer = |s: &RegisteredSchema| avro::Schema::parse(&s.schema).is_ok_and(|s| s.has_finer_times());
+        self.kind() == SchemaKind::Avro && self.schemas.iter().any(finer)
     }
     /// The schemas of a subject, of the kind that is read: the newest one's, unless it was said.
     fn take(&mut self, all: &[Arc<RegisteredSchema>]) {

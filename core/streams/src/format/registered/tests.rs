@@ -204,3 +204,50 @@ fn records_as_people_read_them() {
     assert!(said(b"plain").is_none() && said(b"").is_none());
     assert!(said(&records[0][..6]).expect("framed").is_err());
 }
+
+#[test]
+fn a_deleted_version_keeps_its_columns_and_changes_no_other() {
+    let mock = Mock::new();
+    mock.takes_everything();
+    let mistake = SECOND.replace("\"long\"", "\"string\"").replace("price", "prize");
+    for schema in [FIRST, SECOND, &mistake] {
+        mock.register("orders-value", &json!({ "schema": schema }));
+    }
+    mock.delete("orders-value", 1);
+    mock.delete("orders-value", 3);
+    let found = Registered::value(&mock.url(), "orders").found().expect("a subject");
+    assert_eq!(found.schemas.iter().map(|s| s.id).collect::<Vec<_>>(), [1, 2], "2 is written");
+    let columns = found.fields("value").expect("schemas").expect("columns");
+    assert_eq!(columns, fields(&["id int", "price float", "note string"]));
+}
+
+#[test]
+fn times_that_a_column_cuts_are_noticed() {
+    let mock = Mock::new();
+    for (unit, finer) in [("millis", false), ("micros", true), ("nanos", true)] {
+        let time = json!({ "type": "long", "logicalType": format!("timestamp-{unit}") });
+        let schema = FIRST.replace("\"string\"", &time.to_string());
+        mock.register(&format!("{unit}-value"), &json!({ "schema": schema }));
+        let found = Registered::value(&mock.url(), unit).found().expect("a subject");
+        assert_eq!(found.has_finer_times(), finer, "{unit}");
+    }
+}
+
+#[test]
+fn what_is_no_record_is_shown_as_json() {
+    let mock = Mock::new();
+    let mut whole = Whole::new(&mock.url()).expect("an address");
+    let letters = r#"{"type":"enum","name":"E","symbols":["A","B"]}"#;
+    let cases: [(&str, &[u8], &str); 5] = [
+        (r#""string""#, b"\x04h\"", r#""h\"""#),
+        (r#"["null","string"]"#, b"\x02\x027", r#""7""#),
+        (r#"["null","string"]"#, b"\x00", "null"),
+        (letters, b"\x02", r#""B""#),
+        (r#""long""#, b"\x0e", "7"),
+    ];
+    for (n, (schema, bytes, shown)) in cases.into_iter().enumerate() {
+        let id = mock.register(&n.to_string(), &json!({ "schema": schema }));
+        let record = [&[0], &id.to_be_bytes()[..], bytes].concat();
+        assert_eq!(whole.json("", &record).expect("an answer"), Some(Ok(shown.to_owned())));
+    }
+}

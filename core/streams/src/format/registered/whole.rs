@@ -18,7 +18,9 @@ pub struct Whole {
 enum Shown {
     /// As one column.
     By(Box<dyn Decoder>),
-    /// The same for each message of the schema.
+    /// As a column of text, which is put in quotes.
+    Text(Box<dyn Decoder>),
+    /// As one column for each message of the schema.
     Messages(Vec<(protobuf::Set, Box<dyn Decoder>)>),
     AsItIs,
     /// A schema of nothing but bytes.
@@ -41,15 +43,17 @@ impl Whole {
             };
             self.ids.insert(id, shown);
         }
-        let one = |d: Decoded| match d.bad.into_iter().next() {
+        let text = |d: Decoded| match d.bad.into_iter().next() {
             Some((_, why)) => Err(why),
-            None => Ok(d.columns.first().filter(|c| c.is_valid(0)).map_or("null".to_owned(), |c| c.as_string::<i32>().value(0).to_owned())),
+            None => Ok(d.columns.first().filter(|c| c.is_valid(0)).map(|c| c.as_string::<i32>().value(0).to_owned())),
         };
+        let one = |d: Decoded| text(d).map(|json| json.unwrap_or_else(|| "null".to_owned()));
         Ok(Some(match self.ids.get_mut(&id).expect("it was just looked up") {
             Shown::Not(why) => Err(why.clone()),
             Shown::AsItIs => String::from_utf8(rest.to_vec()).map_err(|_| "it is not UTF-8".to_owned()),
             Shown::Bytes => Ok(format!("\"{}\"", base64_of(rest))),
             Shown::By(decoder) => one(decoder.decode(&[Some(rest)])),
+            Shown::Text(decoder) => text(decoder.decode(&[Some(rest)])).map(|t| serde_json::Value::from(t).to_string()),
             Shown::Messages(all) => match all.iter_mut().find_map(|(set, decoder)| Some((set.pass(rest).ok()?, decoder))) {
                 None => Err("its message is none of its schema".to_owned()),
                 Some((message, decoder)) => one(decoder.decode(&[Some(&protobuf::wrapped(message))])),
@@ -66,7 +70,14 @@ fn shown(s: &RegisteredSchema) -> Result<Shown> {
         SchemaKind::Avro => {
             // A record around it adds no byte, and makes one column of it.
             let schema = format!("{{\"type\":\"record\",\"name\":\"_\",\"fields\":[{{\"name\":\"value\",\"type\":{}}}]}}", s.schema);
-            Shown::By(Format::Avro { schema, framed: false, schema_id: None }.decoder(&field)?)
+            let format = Format::Avro { schema, framed: false, schema_id: None };
+            // As a column of JSON a string would have to hold JSON.
+            let text = [Field::new("value", Type::String)];
+            if format.fields("value").is_ok_and(|own| own.is_some_and(|own| own == text)) {
+                Shown::Text(format.decoder(&text)?)
+            } else {
+                Shown::By(format.decoder(&field)?)
+            }
         }
         SchemaKind::Protobuf => {
             let one = |set: protobuf::Set| {
