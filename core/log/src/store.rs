@@ -228,12 +228,17 @@ impl Store {
             // durable. If it cannot be written, only a restart of the machine shows what the disk
             // has.
             let mark = self.path.join(files::SYNC_FAILED);
-            if let Err(e) = self.disk.open(&mark, OpenMode::Create) {
-                tracing::error!(
+            match self.disk.open(&mark, OpenMode::Create) {
+                Ok(_) => {}
+                Err(e) if e.kind() == io::ErrorKind::NotFound => tracing::error!(
+                    "{} was removed or moved while its broker ran: close the broker first",
+                    self.path.display()
+                ),
+                Err(e) => tracing::error!(
                     "{} cannot be written ({e}): restart the machine before this directory is used \
                      again",
                     mark.display()
-                );
+                ),
             }
             (self.on_offline)();
         }
