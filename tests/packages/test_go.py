@@ -59,7 +59,6 @@ def test_a_program_links_with_the_installed_library(sdk: Path, tmp_path: Path) -
         skip("packages for Go: pkg-config is not installed")
     env: dict[str, str | Path] = {
         "PKG_CONFIG_PATH": sdk / "lib" / "pkgconfig",
-        "LD_LIBRARY_PATH": sdk / "lib",
         "GOFLAGS": "-mod=mod",
     }
     command = [sdk / "bin" / "wellhead"]

@@ -47,9 +47,7 @@ def test_a_c_program_finds_the_library_by_pkg_config(
     with serving([unpacked / "bin" / "wellhead"], tmp_path / "data") as address:
         (tmp_path / "hello.c").write_text(at_home(REPO / "examples/hello/c/hello.c", address))
         run(["sh", "-c", build], cwd=tmp_path, env=env)
-        if not static:
-            env["LD_LIBRARY_PATH"] = unpacked / "lib"
-        assert run([tmp_path / "hello"], env=env) == "Hello Kafka!\n"
+        assert run([tmp_path / "hello"]) == "Hello Kafka!\n"
 
 
 def test_the_deb_holds_a_service_and_its_settings(tmp_path: Path) -> None:
