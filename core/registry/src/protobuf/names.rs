@@ -91,19 +91,23 @@ impl<'a> Names<'a> {
         self.types.get(full).copied()
     }
 
-    /// What a name means in a scope: the innermost type of that name.
+    /// What a name means in a scope: the innermost type of that name that is declared. Those that
+    /// everybody has are known only by how their names begin, so that within their packages any
+    /// name would do for one: they come last, and the outermost counts.
     pub fn resolve(&self, scope: &str, name: &str) -> Option<String> {
         if let Some(full) = name.strip_prefix('.') {
             return self.get(full).map(|_| full.to_owned());
         }
-        let mut scope = scope;
+        let (mut scope, mut known) = (scope, None);
         loop {
             let full = within(scope, name);
-            if self.get(&full).is_some() {
-                return Some(full);
+            match self.get(&full) {
+                Some(Type::Known { .. }) => known = Some(full),
+                Some(_) => return Some(full),
+                None => {}
             }
             if scope.is_empty() {
-                return None;
+                return known;
             }
             scope = scope.rsplit_once('.').map_or("", |(outer, _)| outer);
         }

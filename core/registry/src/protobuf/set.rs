@@ -119,4 +119,27 @@ mod tests {
         let Wire::Bytes(last) = files.last().expect("files").1 else { panic!("a file") };
         assert!(last.windows(5).any(|w| w == b"Order"));
     }
+
+    /// Within the packages of Google and Confluent every name was taken for one of the innermost
+    /// scope, such as `Struct.FieldsEntry.Value`.
+    #[test]
+    fn names_within_the_packages_that_everybody_has() {
+        let text = r#"syntax = "proto3"; package confluent.shop;
+            import "google/protobuf/struct.proto";
+            message M { google.protobuf.Struct meta = 1; map<string, N> all = 2; } message N {}"#;
+        let set = crate::descriptor_set(text, &[]).expect("a set");
+        let set = String::from_utf8_lossy(&set);
+        let mut named: Vec<&str> = set
+            .split(|c: char| c != '.' && !c.is_ascii_alphabetic())
+            .filter_map(|w| w.strip_prefix(".google.protobuf.").or(w.strip_prefix(".confluent.")))
+            // The key of the field that follows may be a capital letter.
+            .map(|w| w.strip_suffix('B').unwrap_or(w))
+            .collect();
+        named.sort_unstable();
+        named.dedup();
+        assert_eq!(
+            named.join(" "),
+            "ListValue NullValue Struct Struct.FieldsEntry Value shop.M.AllEntry shop.N"
+        );
+    }
 }
