@@ -71,6 +71,11 @@ impl State {
             Schema::read(&asked.kind, &asked.schema, &texts, new && !imports).map_err(wrong)?;
         let normalize = normalize && !imports;
         let text = if normalize { schema.normal() } else { schema.canonical() }.map_err(wrong)?;
+        if let Schema::Protobuf(_) = schema {
+            // A descriptor may have names and values that no file can.
+            Schema::read(&asked.kind, &text, &texts, false)
+                .map_err(|why| wrong(format!("it cannot be kept as a .proto file: {why}")))?;
+        }
         if normalize {
             order::sort(&mut references, |a, b| {
                 (&a.subject, a.version).cmp(&(&b.subject, b.version))

@@ -432,3 +432,39 @@ fn records_that_make_no_sense_change_nothing() {
     }
     assert_eq!(r.get("/subjects/a/versions"), "[1]");
 }
+
+const PROTOBUF: &str = r#","schemaType":"PROTOBUF""#;
+
+/// The text that is kept of a descriptor of protoc's. The file that it was made of, and the
+/// descriptor that is given out, are the same schema.
+fn kept(descriptor: &str, file: &str) -> String {
+    let mut r = Registry::default();
+    let (status, answer) = r.ask("POST", "/subjects/a/versions", &body(descriptor, PROTOBUF));
+    assert_eq!(status, 200, "{answer}");
+    let text = r.get("/schemas/ids/1/schema");
+    let given = r.of("/schemas/ids/1?format=serialized", "schema");
+    for same in [file, &text, given.trim_matches('"')] {
+        let (status, answer) = r.ask("POST", "/subjects/a", &body(same, PROTOBUF));
+        assert_eq!(status, 200, "{same}: {answer}");
+    }
+    text
+}
+fn refusal_of(protobuf: &str) -> String {
+    let sent = body(protobuf, PROTOBUF);
+    let (status, answer) = Registry::default().ask("POST", "/subjects/a/versions", &sent);
+    assert_eq!(status, 422, "{answer}");
+    answer
+}
+
+/// Defaults of bytes were kept without quotation marks, which nobody could read again.
+#[test]
+fn what_is_kept_of_protobuf_can_be_read() {
+    let file = r#"message M { optional bytes a = 1 [default = ""];
+        optional bytes b = 2 [default = "x \"\\\0001\377"]; }"#;
+    let descriptor = "\
+        CgdhLnByb3RvIiwKAU0SCwoBYRgBIAEoDDoAEhoKAWIYAiABKAw6D3ggXCJcXFwwMDAxXDM3Nw==";
+    let text = kept(descriptor, file);
+    assert!(text.contains(r#"[default = "x \"\\\0001\377"]"#), "{text}");
+    // A message with the name "a b".
+    assert!(refusal_of("IgUKA2EgYg==").contains("cannot be kept as a .proto file"));
+}

@@ -43,6 +43,10 @@ fn differences(kind: &str, lines: &str) -> Vec<String> {
             continue;
         }
         differ("text", &new.canonical().unwrap(), &text(&line, "canonical").unwrap());
+        for kept in [new.canonical().unwrap(), new.normal().unwrap()] {
+            let again = Schema::read(kind, &kept, &references, false);
+            differ("reading again", &again.err(), &None::<String>);
+        }
         if let Some(normal) = text(&line, "normalized") {
             differ("normal form", &new.normal().unwrap(), &normal);
         }

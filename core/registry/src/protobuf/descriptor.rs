@@ -1,6 +1,7 @@
 //! From a `FileDescriptorProto`, which some clients send, to what the file declares; and the
 //! numbers of the options that both ways know.
 
+use super::token::Tokens;
 use super::wire::{Wire, fields};
 use super::{
     Call, Constant, Enum, Extend, Field, File, Kind, Label, Message, NESTED_MAX, Oneof, Service,
@@ -218,6 +219,10 @@ fn field(bytes: &[u8], proto3: bool) -> Read<(Field, Option<usize>, String)> {
     }
     let plain = || TYPES.iter().find(|(_, n)| *n == kind).map(|(t, _)| (*t).to_owned());
     f.kind = Kind::Of(named.or_else(plain).ok_or("a descriptor has a field without a type")?);
+    // Those of bytes alone are escaped as in a file.
+    if let Some(default) = f.default.as_mut().filter(|_| f.kind.text() == "bytes") {
+        *default = Tokens::read(&format!("\"{default}\""))?.text()?;
+    }
     let oneof = oneof.filter(|_| !optional);
     f.label = match label {
         3 => Some(Label::Repeated),

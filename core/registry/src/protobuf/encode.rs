@@ -8,6 +8,7 @@ use super::descriptor::{
 };
 use super::names::{Names, Type};
 use super::wire::Writer;
+use super::write::octal;
 use super::{
     Enum, Extend, Field, File, Group, Kind, Label, Message, Service, Setting, Span, Value,
 };
@@ -156,7 +157,11 @@ fn plain(f: &Field, oneof: Option<usize>) -> Writer {
     let mut out = Writer::default();
     out.text(1, &f.name);
     out.number(3, f.number.into());
-    f.default.iter().for_each(|d| out.text(7, d));
+    match &f.default {
+        Some(bytes) if f.kind.text() == "bytes" => out.text(7, &octal(bytes)),
+        Some(other) => out.text(7, other),
+        None => {}
+    }
     out.filled(8, &settings(&f.options, OF_FIELD));
     oneof.iter().for_each(|i| out.number(9, *i as i64));
     f.json_name.iter().for_each(|n| out.text(10, n));

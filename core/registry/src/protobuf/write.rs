@@ -1,6 +1,7 @@
 //! From declarations to the text that the original registry keeps: no comments, a fixed order of
 //! sections, two spaces a level.
 
+use super::token::{Token, Tokens};
 use super::{
     Call, Constant, Enum, Extend, Field, File, Group, Kind, Message, NUMBER_MAX, Oneof, Service,
     Setting, Span, Value,
@@ -137,11 +138,15 @@ fn field(f: &Field) -> String {
     let label = f.label.map(|l| format!("{} ", l.name())).unwrap_or_default();
     let mut all = f.options.clone();
     if let Some(default) = &f.default {
-        let text = f.kind == Kind::Of("string".into());
-        all.push(Setting::plain(
-            "default",
-            if text { Value::Text(default.clone()) } else { Value::Word(default.clone()) },
-        ));
+        // The original quotes only strings, and cannot read what is not one word without.
+        let word = Tokens::read(default)
+            .is_ok_and(|t| matches!(t.peek(), Token::Word(word) if word == default));
+        let value = match &*f.kind.text() {
+            "bytes" if !word => Value::Word(format!("\"{}\"", octal(default))),
+            kind if word && kind != "string" => Value::Word(default.clone()),
+            _ => Value::Text(default.clone()),
+        };
+        all.push(Setting::plain("default", value));
     }
     all.extend(f.json_name.as_ref().map(|n| Setting::plain("json_name", Value::Text(n.clone()))));
     format!("{label}{} {} = {}{};\n", f.kind.text(), f.name, f.number, options(&all))
@@ -217,6 +222,19 @@ fn escaped(text: &str) -> String {
             }
         };
         out.extend(['\\', short]);
+    }
+    out
+}
+
+/// Bytes, a character each, as they stand between quotation marks and in a descriptor.
+pub fn octal(bytes: &str) -> String {
+    let mut out = String::new();
+    for c in escaped(bytes).chars() {
+        if matches!(c, '\0'..' ' | '\u{7f}'..='\u{ff}') {
+            let _ = write!(out, "\\{:03o}", u32::from(c));
+        } else {
+            out.push(c);
+        }
     }
     out
 }
