@@ -67,9 +67,10 @@ impl State {
         };
         let (mut references, texts) =
             self.resolve(&asked.subject, &asked.references, !new).map_err(wrong)?;
-        let schema =
-            Schema::read(&asked.kind, &asked.schema, &texts, new && !imports).map_err(wrong)?;
         let normalize = normalize && !imports;
+        // As in the original, only who asks for the normal form is held to all of Avro's rules.
+        let schema =
+            Schema::read(&asked.kind, &asked.schema, &texts, new && normalize).map_err(wrong)?;
         let text = if normalize { schema.normal() } else { schema.canonical() }.map_err(wrong)?;
         if let Schema::Protobuf(_) = schema {
             // A descriptor may have names and values that no file can.

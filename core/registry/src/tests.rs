@@ -468,3 +468,24 @@ fn what_is_kept_of_protobuf_can_be_read() {
     // A message with the name "a b".
     assert!(refusal_of("IgUKA2EgYg==").contains("cannot be kept as a .proto file"));
 }
+
+/// Schemas that the original takes, and that are in use, were refused.
+#[test]
+fn defaults_of_avro_are_checked_only_for_the_normal_form() {
+    for (type_, default, normalized) in [
+        (r#""string""#, "null", 422),
+        (r#"["null","int"]"#, r#""null""#, 422),
+        (r#""int""#, r#""0""#, 422),
+        (r#""double""#, r#""NaN""#, 200),
+    ] {
+        let loose = format!(r#"{INT},{{"name":"b","type":{type_},"default":{default}}}"#);
+        let (plain, loose) = (record("R", INT), record("R", &loose));
+        let mut r = Registry::default();
+        let answer = r.ask("POST", "/subjects/n/versions?normalize=true", &body(&loose, ""));
+        assert_eq!(answer.0, normalized, "{answer:?}");
+        r.id("a", &loose);
+        assert_eq!(r.get("/subjects/a/versions/1/schema"), loose);
+        assert_eq!(fits("AVRO", &[&plain], &loose), ALL);
+        assert_eq!(fits("AVRO", &[&loose], &plain), ALL);
+    }
+}

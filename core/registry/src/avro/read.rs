@@ -99,7 +99,10 @@ impl Avro {
             Node::Plain(Plain::Boolean, _) => value.as_bool().is_some(),
             Node::Plain(Plain::Int, _) => whole(i32::MIN.into(), i32::MAX.into()),
             Node::Plain(Plain::Long, _) => whole(i64::MIN, i64::MAX),
-            Node::Plain(Plain::Float | Plain::Double, _) => matches!(value, Json::Number(_)),
+            Node::Plain(Plain::Float | Plain::Double, _) => {
+                matches!(value, Json::Number(_))
+                    || matches!(value.as_str(), Some("NaN" | "Infinity" | "-Infinity"))
+            }
             Node::Plain(Plain::Bytes | Plain::String, _) => value.as_str().is_some(),
             Node::Array(inner, _) => {
                 matches!(value, Json::List(_))
