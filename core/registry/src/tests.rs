@@ -489,3 +489,26 @@ fn defaults_of_avro_are_checked_only_for_the_normal_form() {
         assert_eq!(fits("AVRO", &[&loose], &plain), ALL);
     }
 }
+
+/// A group became a field with a message, which stands otherwise on the wire.
+#[test]
+fn a_group_of_a_descriptor_stays_one_or_is_refused() {
+    let file = "message M { message N {} repeated group G = 1 { optional int32 a = 2; }
+        optional group H = 3 {} }";
+    let descriptor = "\
+        CgdhLnByb3RvIj8KAU0SDwoBZxgBIAMoCjIELk0uRxIPCgFoGAMgASgKMgQuTS5IGgMKAU4aDgoBRxIJCgFhGAIg\
+        ASgFGgMKAUg=";
+    assert!(kept(descriptor, file).contains("repeated group G = 1 {"));
+    for descriptor in [
+        // message M { oneof o { group G = 1 {} } }
+        "CgdhLnByb3RvIiAKAU0SEQoBZxgBIAEoCjIELk0uR0gAGgMKAUdCAwoBbw==",
+        // message M { optional group G = 1 {} message N {} }
+        "CgdhLnByb3RvIh4KAU0SDwoBZxgBIAEoCjIELk0uRxoDCgFHGgMKAU4=",
+        // message M { optional group G = 1 { optional group H = 2 {} } }
+        "CgdhLnByb3RvIjEKAU0SDwoBZxgBIAEoCjIELk0uRxobCgFHEhEKAWgYAiABKAoyBi5NLkcuSBoDCgFI",
+        // message M { extensions 1; } extend M { optional group G = 1 {} }
+        "CgdhLnByb3RvIgkKAU0qBAgBEAIiAwoBRzoUCgFnEgIuTRgBIAEoCjICLkdSAWc=",
+    ] {
+        assert!(refusal_of(descriptor).contains("the group g is not supported"));
+    }
+}

@@ -1,11 +1,12 @@
 //! From a `FileDescriptorProto`, which some clients send, to what the file declares; and the
 //! numbers of the options that both ways know.
 
+use super::names::entry;
 use super::token::Tokens;
 use super::wire::{Wire, fields};
 use super::{
-    Call, Constant, Enum, Extend, Field, File, Kind, Label, Message, NESTED_MAX, Oneof, Service,
-    Setting, Span, Value,
+    Call, Constant, Enum, Extend, Field, File, Group, Kind, Label, Message, NESTED_MAX, Oneof,
+    Service, Setting, Span, Value,
 };
 use crate::order;
 
@@ -171,9 +172,12 @@ fn message(bytes: &[u8], proto3: bool, depth: usize) -> Read<Message> {
             _ => {}
         }
     }
+    let mut groups = Vec::new();
     for (_, wire) in fields(bytes)?.into_iter().filter(|(n, _)| *n == 2) {
-        let (one, oneof, _) = field(inner(wire)?, proto3)?;
+        let (one, oneof, _, group) = field(inner(wire)?, proto3)?;
         match oneof {
+            Some(_) if group => return Err(no_group(&one)),
+            None if group => groups.push(one),
             Some(i) => m
                 .oneofs
                 .get_mut(i)
@@ -183,10 +187,35 @@ fn message(bytes: &[u8], proto3: bool, depth: usize) -> Read<Message> {
             None => m.fields.push(one),
         }
     }
+    for field in groups.iter().rev() {
+        let group = group(field, &mut m.messages).ok_or_else(|| no_group(field))?;
+        m.groups.insert(0, group);
+    }
     m.oneofs.retain(|o| !o.fields.is_empty());
     // Numbers that are reserved stand before names.
     order::sort_by_key(&mut m.reserved, |r| matches!(r[..], [Span::Name(_)]));
     Ok(m)
+}
+
+/// Makes one of a group's field and its message. That is the last one but for those of maps:
+/// records name a message by its place, which must not change for any other.
+fn group(field: &Field, messages: &mut Vec<Message>) -> Option<Group> {
+    let m = messages.remove(messages.iter().rposition(|m| entry(m).is_none())?);
+    let plain =
+        m.oneofs.is_empty() && m.groups.is_empty() && m.messages.is_empty() && m.enums.is_empty();
+    (plain && field.kind.text().rsplit('.').next() == Some(&m.name)).then_some(Group {
+        label: field.label,
+        name: m.name,
+        number: field.number,
+        fields: m.fields,
+    })
+}
+fn no_group(field: &Field) -> String {
+    format!(
+        "the group {} is not supported: a group has only plain fields, stands in no oneof or \
+         extend, and comes after the messages that are declared beside it",
+        field.name
+    )
 }
 
 /// `past` is 1 where the end does not belong to the range.
@@ -197,8 +226,8 @@ fn span(bytes: &[u8], past: i32) -> Read<Span> {
     Ok(if first == last { Span::One(first) } else { Span::Range(first, last) })
 }
 
-/// A field, the oneof that it is in, and the message that it extends.
-fn field(bytes: &[u8], proto3: bool) -> Read<(Field, Option<usize>, String)> {
+/// A field, the oneof that it is in, the message that it extends, and whether it is a group.
+fn field(bytes: &[u8], proto3: bool) -> Read<(Field, Option<usize>, String, bool)> {
     let (mut f, mut label, mut kind, mut named) = (Field::default(), 0, 0, None);
     let (mut oneof, mut optional, mut extended) = (None, false, String::new());
     for (field, wire) in fields(bytes)? {
@@ -231,11 +260,14 @@ fn field(bytes: &[u8], proto3: bool) -> Read<(Field, Option<usize>, String)> {
         2 => Some(Label::Required),
         _ => Some(Label::Optional),
     };
-    Ok((f, oneof, extended))
+    Ok((f, oneof, extended, kind == 10))
 }
 
 fn extend(all: &mut Vec<Extend>, bytes: &[u8], proto3: bool) -> Read<()> {
-    let (field, _, name) = field(bytes, proto3)?;
+    let (field, _, name, group) = field(bytes, proto3)?;
+    if group {
+        return Err(no_group(&field));
+    }
     match all.iter_mut().find(|e| e.name == name) {
         Some(same) => same.fields.push(field),
         None => all.push(Extend { name, fields: vec![field] }),
