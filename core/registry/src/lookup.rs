@@ -68,9 +68,11 @@ impl State {
         let (mut references, texts) =
             self.resolve(&asked.subject, &asked.references, !new).map_err(wrong)?;
         let normalize = normalize && !imports;
-        // As in the original, only who asks for the normal form is held to all of Avro's rules.
+        // Older versions of the original let loose Avro through, and so it is in use.
+        let strict =
+            normalize || !imports && self.config_in_scope(&asked.subject).is("validateNewSchemas");
         let schema =
-            Schema::read(&asked.kind, &asked.schema, &texts, new && normalize).map_err(wrong)?;
+            Schema::read(&asked.kind, &asked.schema, &texts, new && strict).map_err(wrong)?;
         let text = if normalize { schema.normal() } else { schema.canonical() }.map_err(wrong)?;
         if let Schema::Protobuf(_) = schema {
             // A descriptor may have names and values that no file can.

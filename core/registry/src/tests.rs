@@ -469,9 +469,9 @@ fn what_is_kept_of_protobuf_can_be_read() {
     assert!(refusal_of("IgUKA2EgYg==").contains("cannot be kept as a .proto file"));
 }
 
-/// Schemas that the original takes, and that are in use, were refused.
+/// Schemas that older versions of the original take, and that are in use, were refused.
 #[test]
-fn defaults_of_avro_are_checked_only_for_the_normal_form() {
+fn defaults_of_avro_are_checked_only_where_that_is_asked_for() {
     for (type_, default, normalized) in [
         (r#""string""#, "null", 422),
         (r#"["null","int"]"#, r#""null""#, 422),
@@ -483,6 +483,8 @@ fn defaults_of_avro_are_checked_only_for_the_normal_form() {
         let mut r = Registry::default();
         let answer = r.ask("POST", "/subjects/n/versions?normalize=true", &body(&loose, ""));
         assert_eq!(answer.0, normalized, "{answer:?}");
+        r.ask("PUT", "/config/v", r#"{"validateNewSchemas":true}"#);
+        assert_eq!(r.register("v", &loose).0, normalized);
         r.id("a", &loose);
         assert_eq!(r.get("/subjects/a/versions/1/schema"), loose);
         assert_eq!(fits("AVRO", &[&plain], &loose), ALL);
