@@ -67,10 +67,18 @@ impl State {
         };
         let (mut references, texts) =
             self.resolve(&asked.subject, &asked.references, !new).map_err(wrong)?;
-        let schema =
-            Schema::read(&asked.kind, &asked.schema, &texts, new && !imports).map_err(wrong)?;
         let normalize = normalize && !imports;
+        // Older versions of the original let loose Avro through, and so it is in use.
+        let strict =
+            normalize || !imports && self.config_in_scope(&asked.subject).is("validateNewSchemas");
+        let schema =
+            Schema::read(&asked.kind, &asked.schema, &texts, new && strict).map_err(wrong)?;
         let text = if normalize { schema.normal() } else { schema.canonical() }.map_err(wrong)?;
+        if let Schema::Protobuf(_) = schema {
+            // A descriptor may have names and values that no file can.
+            Schema::read(&asked.kind, &text, &texts, false)
+                .map_err(|why| wrong(format!("it cannot be kept as a .proto file: {why}")))?;
+        }
         if normalize {
             order::sort(&mut references, |a, b| {
                 (&a.subject, a.version).cmp(&(&b.subject, b.version))

@@ -432,3 +432,85 @@ fn records_that_make_no_sense_change_nothing() {
     }
     assert_eq!(r.get("/subjects/a/versions"), "[1]");
 }
+
+const PROTOBUF: &str = r#","schemaType":"PROTOBUF""#;
+
+/// The text that is kept of a descriptor of protoc's. The file that it was made of, and the
+/// descriptor that is given out, are the same schema.
+fn kept(descriptor: &str, file: &str) -> String {
+    let mut r = Registry::default();
+    let (status, answer) = r.ask("POST", "/subjects/a/versions", &body(descriptor, PROTOBUF));
+    assert_eq!(status, 200, "{answer}");
+    let text = r.get("/schemas/ids/1/schema");
+    let given = r.of("/schemas/ids/1?format=serialized", "schema");
+    for same in [file, &text, given.trim_matches('"')] {
+        let (status, answer) = r.ask("POST", "/subjects/a", &body(same, PROTOBUF));
+        assert_eq!(status, 200, "{same}: {answer}");
+    }
+    text
+}
+fn refusal_of(protobuf: &str) -> String {
+    let sent = body(protobuf, PROTOBUF);
+    let (status, answer) = Registry::default().ask("POST", "/subjects/a/versions", &sent);
+    assert_eq!(status, 422, "{answer}");
+    answer
+}
+
+/// Defaults of bytes were kept without quotation marks, which nobody could read again.
+#[test]
+fn what_is_kept_of_protobuf_can_be_read() {
+    let file = r#"message M { optional bytes a = 1 [default = ""];
+        optional bytes b = 2 [default = "x \"\\\0001\377"]; }"#;
+    let descriptor = "\
+        CgdhLnByb3RvIiwKAU0SCwoBYRgBIAEoDDoAEhoKAWIYAiABKAw6D3ggXCJcXFwwMDAxXDM3Nw==";
+    let text = kept(descriptor, file);
+    assert!(text.contains(r#"[default = "x \"\\\0001\377"]"#), "{text}");
+    // A message with the name "a b".
+    assert!(refusal_of("IgUKA2EgYg==").contains("cannot be kept as a .proto file"));
+}
+
+/// Schemas that older versions of the original take, and that are in use, were refused.
+#[test]
+fn defaults_of_avro_are_checked_only_where_that_is_asked_for() {
+    for (type_, default, normalized) in [
+        (r#""string""#, "null", 422),
+        (r#"["null","int"]"#, r#""null""#, 422),
+        (r#""int""#, r#""0""#, 422),
+        (r#""double""#, r#""NaN""#, 200),
+    ] {
+        let loose = format!(r#"{INT},{{"name":"b","type":{type_},"default":{default}}}"#);
+        let (plain, loose) = (record("R", INT), record("R", &loose));
+        let mut r = Registry::default();
+        let answer = r.ask("POST", "/subjects/n/versions?normalize=true", &body(&loose, ""));
+        assert_eq!(answer.0, normalized, "{answer:?}");
+        r.ask("PUT", "/config/v", r#"{"validateNewSchemas":true}"#);
+        assert_eq!(r.register("v", &loose).0, normalized);
+        r.id("a", &loose);
+        assert_eq!(r.get("/subjects/a/versions/1/schema"), loose);
+        assert_eq!(fits("AVRO", &[&plain], &loose), ALL);
+        assert_eq!(fits("AVRO", &[&loose], &plain), ALL);
+    }
+}
+
+/// A group became a field with a message, which stands otherwise on the wire.
+#[test]
+fn a_group_of_a_descriptor_stays_one_or_is_refused() {
+    let file = "message M { message N {} repeated group G = 1 { optional int32 a = 2; }
+        optional group H = 3 {} }";
+    let descriptor = "\
+        CgdhLnByb3RvIj8KAU0SDwoBZxgBIAMoCjIELk0uRxIPCgFoGAMgASgKMgQuTS5IGgMKAU4aDgoBRxIJCgFhGAIg\
+        ASgFGgMKAUg=";
+    assert!(kept(descriptor, file).contains("repeated group G = 1 {"));
+    for descriptor in [
+        // message M { oneof o { group G = 1 {} } }
+        "CgdhLnByb3RvIiAKAU0SEQoBZxgBIAEoCjIELk0uR0gAGgMKAUdCAwoBbw==",
+        // message M { optional group G = 1 {} message N {} }
+        "CgdhLnByb3RvIh4KAU0SDwoBZxgBIAEoCjIELk0uRxoDCgFHGgMKAU4=",
+        // message M { optional group G = 1 { optional group H = 2 {} } }
+        "CgdhLnByb3RvIjEKAU0SDwoBZxgBIAEoCjIELk0uRxobCgFHEhEKAWgYAiABKAoyBi5NLkcuSBoDCgFI",
+        // message M { extensions 1; } extend M { optional group G = 1 {} }
+        "CgdhLnByb3RvIgkKAU0qBAgBEAIiAwoBRzoUCgFnEgIuTRgBIAEoCjICLkdSAWc=",
+    ] {
+        assert!(refusal_of(descriptor).contains("the group g is not supported"));
+    }
+}
