@@ -69,10 +69,16 @@ impl State {
             self.resolve(&asked.subject, &asked.references, !new).map_err(wrong)?;
         let normalize = normalize && !imports;
         // Older versions of the original let loose Avro through, and so it is in use.
-        let strict =
-            normalize || !imports && self.config_in_scope(&asked.subject).is("validateNewSchemas");
-        let schema =
-            Schema::read(&asked.kind, &asked.schema, &texts, new && strict).map_err(wrong)?;
+        let config = self.config_in_scope(&asked.subject);
+        let loose = config.get("validateNewSchemas").and_then(Json::as_bool) == Some(false);
+        let strict = new && !imports && !loose;
+        let read = |strict| Schema::read(&asked.kind, &asked.schema, &texts, strict);
+        let schema = read(strict).map_err(|why| {
+            if strict && read(false).is_ok() {
+                return wrong(format!("{why} (validateNewSchemas=false in /config lets it in)"));
+            }
+            wrong(why)
+        })?;
         let text = if normalize { schema.normal() } else { schema.canonical() }.map_err(wrong)?;
         if let Schema::Protobuf(_) = schema {
             // A descriptor may have names and values that no file can.

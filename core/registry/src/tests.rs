@@ -469,10 +469,10 @@ fn what_is_kept_of_protobuf_can_be_read() {
     assert!(refusal_of("IgUKA2EgYg==").contains("cannot be kept as a .proto file"));
 }
 
-/// Schemas that older versions of the original take, and that are in use, were refused.
+/// Older versions of the original take such schemas, and so they are in use.
 #[test]
-fn defaults_of_avro_are_checked_only_where_that_is_asked_for() {
-    for (type_, default, normalized) in [
+fn loose_defaults_of_avro_are_taken_where_that_is_asked_for() {
+    for (type_, default, strict) in [
         (r#""string""#, "null", 422),
         (r#"["null","int"]"#, r#""null""#, 422),
         (r#""int""#, r#""0""#, 422),
@@ -481,14 +481,15 @@ fn defaults_of_avro_are_checked_only_where_that_is_asked_for() {
         let loose = format!(r#"{INT},{{"name":"b","type":{type_},"default":{default}}}"#);
         let (plain, loose) = (record("R", INT), record("R", &loose));
         let mut r = Registry::default();
-        let answer = r.ask("POST", "/subjects/n/versions?normalize=true", &body(&loose, ""));
-        assert_eq!(answer.0, normalized, "{answer:?}");
-        r.ask("PUT", "/config/v", r#"{"validateNewSchemas":true}"#);
-        assert_eq!(r.register("v", &loose).0, normalized);
+        let (status, why) = r.register("v", &loose);
+        assert_eq!((status, why.contains("validateNewSchemas")), (strict, strict == 422));
+        r.ask("PUT", "/config", r#"{"validateNewSchemas":false}"#);
         r.id("a", &loose);
         assert_eq!(r.get("/subjects/a/versions/1/schema"), loose);
-        assert_eq!(fits("AVRO", &[&plain], &loose), ALL);
-        assert_eq!(fits("AVRO", &[&loose], &plain), ALL);
+        r.ask("PUT", "/config/a", r#"{"compatibility":"FULL_TRANSITIVE"}"#);
+        r.id("a", &plain);
+        let fits = r.ask("POST", "/compatibility/subjects/a/versions/latest", &body(&loose, ""));
+        assert_eq!(fits, (200, r#"{"is_compatible":true}"#.to_owned()));
     }
 }
 

@@ -188,6 +188,9 @@ fn value(schema: &Schema, id: Id, v: &Value, out: &mut Vec<u8>, depth: u32) -> R
         (Node::Int | Node::Long | Node::Date | Node::Time(_), Value::Number(n)) => long(n.as_i64().ok_or_else(wrong)?, out),
         (Node::Float, Value::Number(n)) => out.extend_from_slice(&(n.as_f64().ok_or_else(wrong)? as f32).to_le_bytes()),
         (Node::Double, Value::Number(n)) => out.extend_from_slice(&n.as_f64().ok_or_else(wrong)?.to_le_bytes()),
+        // JSON has no number for NaN and the infinities.
+        (Node::Float, Value::String(s)) => out.extend(s.parse::<f32>().map_err(|_| wrong())?.to_le_bytes()),
+        (Node::Double, Value::String(s)) => out.extend(s.parse::<f64>().map_err(|_| wrong())?.to_le_bytes()),
         (Node::String, Value::String(s)) => prefixed(s.as_bytes(), out),
         (Node::Bytes | Node::Fixed(_) | Node::Decimal { .. }, Value::String(s)) => {
             let bytes = s.chars().map(|c| u8::try_from(u32::from(c)).map_err(|_| wrong())).collect::<Result<Vec<_>, _>>()?;

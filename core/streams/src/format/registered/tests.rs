@@ -251,3 +251,18 @@ fn what_is_no_record_is_shown_as_json() {
         assert_eq!(whole.json("", &record).expect("an answer"), Some(Ok(shown.to_owned())));
     }
 }
+
+#[test]
+fn a_default_may_be_what_json_has_no_number_for() {
+    let mock = Mock::new();
+    let second = SECOND.replace("1.5", "\"NaN\"");
+    let ids = [FIRST, &second].map(|s| mock.register("orders-value", &json!({ "schema": s })));
+    let found = Registered::value(&mock.url(), "orders").found().expect("a subject");
+    let old = fields(&["id int", "note string"]);
+    let records = written(&avro(FIRST, ids[0]), &old, &[json!({"id": 1, "note": "a"})]);
+    let decoder = Format::Registered(found).decoder(&fields(&["price float"]));
+    let d = decoder.expect("a decoder").decode(&some(&records));
+    assert_eq!(d.bad, []);
+    let prices = d.columns[0].as_any().downcast_ref::<arrow_array::Float64Array>();
+    assert!(prices.expect("floats").value(0).is_nan());
+}
