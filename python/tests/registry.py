@@ -16,6 +16,7 @@ class Served:
         self.registry = Registry()
         self.refusals = []
         self.asked = []
+        self.peers = []
         self.login = None
         served = self
 
@@ -26,6 +27,7 @@ class Served:
                 pass
 
             def answer(self):
+                served.peers.append(self.client_address)
                 size = int(self.headers.get("Content-Length") or 0)
                 body = self.rfile.read(size) if size else None
                 if body and "json" in self.headers.get("Content-Type", ""):

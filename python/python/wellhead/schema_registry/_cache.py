@@ -8,6 +8,7 @@ import time
 from collections import OrderedDict
 from typing import Any, Dict, Generic, Hashable, Optional, Tuple, TypeVar
 
+from ._fork import PerProcess
 from ._model import RegisteredSchema, Schema
 
 V = TypeVar("V")
@@ -19,11 +20,11 @@ class Recent(Generic[V]):
     def __init__(self, capacity: int, ttl: Optional[float] = None) -> None:
         self._capacity = max(capacity, 1)
         self._ttl = ttl
-        self._lock = threading.Lock()
+        self._lock = PerProcess(threading.Lock)
         self._kept: "OrderedDict[Hashable, Tuple[float, V]]" = OrderedDict()
 
     def get(self, key: Hashable) -> Optional[V]:
-        with self._lock:
+        with self._lock.own():
             found = self._kept.get(key)
             if found is None:
                 return None
@@ -35,7 +36,7 @@ class Recent(Generic[V]):
             return value
 
     def put(self, key: Hashable, value: V) -> None:
-        with self._lock:
+        with self._lock.own():
             self._kept[key] = (time.monotonic(), value)
             self._kept.move_to_end(key)
             if len(self._kept) > self._capacity:
@@ -43,13 +44,13 @@ class Recent(Generic[V]):
 
     def drop_subject(self, subject: str) -> None:
         """Forgets what is kept under a subject, or under a tuple that begins with it."""
-        with self._lock:
+        with self._lock.own():
             for key in list(self._kept):
                 if (key[0] if isinstance(key, tuple) else key) == subject:
                     del self._kept[key]
 
     def clear(self) -> None:
-        with self._lock:
+        with self._lock.own():
             self._kept.clear()
 
 
@@ -59,11 +60,11 @@ class SchemaCache:
     `fmt` is the form that was asked for: the text of a schema is another in each."""
 
     def __init__(self) -> None:
-        self._lock = threading.Lock()
+        self._lock = PerProcess(threading.Lock)
         self.clear()
 
     def clear(self) -> None:
-        with self._lock:
+        with self._lock.own():
             self._schemas: Dict[Tuple[Any, ...], Tuple[Optional[str], Schema]] = {}
             self._guids: Dict[Tuple[str, Optional[str]], Schema] = {}
             self._ids: Dict[Tuple[Optional[str], Schema], int] = {}
@@ -77,7 +78,7 @@ class SchemaCache:
         schema: Schema,
         fmt: Optional[str] = None,
     ) -> None:
-        with self._lock:
+        with self._lock.own():
             if id is not None:
                 self._schemas[subject, id, fmt] = (guid, schema)
                 self._ids[subject, schema] = id
@@ -90,7 +91,7 @@ class SchemaCache:
         """`schema` is the text that was asked for, which may differ from the registry's."""
         subject, id = registered.subject, registered.schema_id
         self.set_schema(subject, id, registered.guid, schema, fmt)
-        with self._lock:
+        with self._lock.own():
             self._registered[subject, "id", id, fmt] = registered
             self._registered[subject, "version", registered.version, fmt] = registered
             self._registered[subject, "schema", schema, None] = registered
@@ -114,7 +115,7 @@ class SchemaCache:
 
     def drop(self, subject: str, version: Optional[int] = None) -> None:
         """Forgets a subject, or one version of it."""
-        with self._lock:
+        with self._lock.own():
             gone = [r for k, r in self._registered.items() if k[0] == subject]
             ids = {r.schema_id for r in gone if version is None or r.version == version}
 

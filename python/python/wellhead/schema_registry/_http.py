@@ -11,6 +11,8 @@ import urllib.request
 from typing import Any, Dict, List, Optional, Tuple, Union
 from urllib.parse import SplitResult, unquote, urlencode, urlsplit
 
+from ._fork import PerProcess
+
 #: Connections that wait for the next request; more may be busy.
 IDLE_MAX = 8
 #: An answer longer than this is none of a registry's.
@@ -56,7 +58,7 @@ def with_query(url: str, params: Optional[Dict[str, Any]]) -> str:
 
 
 class Session:
-    """Threads may share it."""
+    """Threads may share it. The child of a fork makes connections of its own."""
 
     def __init__(
         self,
@@ -69,8 +71,8 @@ class Session:
         self._context = context
         self._proxy = proxy
         self._timeout = timeout
-        self._lock = threading.Lock()
-        self._idle: Dict[_Key, List[http.client.HTTPConnection]] = {}
+        self._lock = PerProcess(threading.Lock)
+        self._idle: PerProcess[Dict[_Key, List[http.client.HTTPConnection]]] = PerProcess(dict)
 
     def request(
         self,
@@ -101,15 +103,16 @@ class Session:
         return self._exchange(key, self._connect(at, proxy), method, target, body, sent)
 
     def close(self) -> None:
-        with self._lock:
-            idle, self._idle = self._idle, {}
-        for connections in idle.values():
+        with self._lock.own():
+            idle = list(self._idle.own().values())
+            self._idle.own().clear()
+        for connections in idle:
             for connection in connections:
                 connection.close()
 
     def _take(self, key: _Key) -> Optional[http.client.HTTPConnection]:
-        with self._lock:
-            idle = self._idle.get(key)
+        with self._lock.own():
+            idle = self._idle.own().get(key)
             return idle.pop() if idle else None
 
     def _proxy_for(self, at: SplitResult) -> Optional[SplitResult]:
@@ -155,8 +158,8 @@ class Session:
         except BaseException:
             connection.close()
             raise
-        with self._lock:
-            idle = self._idle.setdefault(key, [])
+        with self._lock.own():
+            idle = self._idle.own().setdefault(key, [])
             keep = not answer.will_close and answer.isclosed() and len(idle) < IDLE_MAX
             if keep:
                 idle.append(connection)

@@ -11,6 +11,7 @@ from urllib.parse import unquote
 
 from ._client import AsyncSchemaRegistryClient, SchemaRegistryClient
 from ._drive import blocking
+from ._fork import PerProcess
 from ._model import Schema
 from ._rest import _AsyncRestClient, _RestClient
 from .error import SchemaRegistryError
@@ -40,7 +41,7 @@ class Registry:
     """A registry without a network: `answer` is one request. Refusals are raised."""
 
     def __init__(self) -> None:
-        self._lock = threading.Lock()
+        self._lock = PerProcess(threading.Lock)
         self._schemas: List[Body] = []  # the one with the id n is at n - 1
         self._versions: Dict[str, List[Body]] = {}
         self._configs: Dict[str, Body] = {"": {"compatibilityLevel": "BACKWARD"}}
@@ -80,7 +81,7 @@ class Registry:
             match = re.fullmatch(pattern, path.strip("/")) if known == method else None
             if match:
                 parts = [None if p is None else unquote(p) for p in match.groups()]
-                with self._lock:
+                with self._lock.own():
                     try:
                         return answer(query, body, *parts)
                     except KeyError as e:

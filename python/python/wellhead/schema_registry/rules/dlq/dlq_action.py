@@ -16,6 +16,7 @@ from ....serialization import SerializationError
 from ... import _rules
 from ..._extra import needs
 from ..._fields import FieldContext, FieldType
+from ..._fork import PerProcess
 from ..._model import RuleKind
 from ..._rules import FieldRuleExecutor, FieldTransform, RuleAction, RuleContext
 from ...rule_registry import RuleRegistry
@@ -71,8 +72,9 @@ class DlqAction(RuleAction):
     def __init__(self, conf: Optional[Dict[str, Any]] = None) -> None:
         self._conf: Dict[str, Any] = {}
         self._producer_conf = {k: v for k, v in (conf or {}).items() if not self._is_own(k)}
-        self._lock = threading.Lock()
-        self._made: Optional[Producer] = None
+        self._lock = PerProcess(threading.Lock)
+        #: The producer, once there is one.
+        self._made: PerProcess[List[Producer]] = PerProcess(list)
         self.configure({}, conf or {})
 
     def type(self) -> str:
@@ -113,10 +115,11 @@ class DlqAction(RuleAction):
 
     def close(self) -> None:
         """Waits until the dead letters are delivered."""
-        with self._lock:
-            made, self._made = self._made, None
-        if made is not None:
-            made.close()
+        with self._lock.own():
+            made = self._made.own()
+            producer = made.pop() if made else None
+        if producer is not None:
+            producer.close()
         if self._conf.get(self.PRODUCER) is not None:
             self._conf[self.PRODUCER].flush()
 
@@ -133,12 +136,13 @@ class DlqAction(RuleAction):
     def _producer(self) -> Any:
         if self._conf.get(self.PRODUCER) is not None:
             return self._conf[self.PRODUCER]
-        with self._lock:
-            if self._made is None:
+        with self._lock.own():
+            made = self._made.own()
+            if not made:
                 if not self._producer_conf:
                     raise ValueError("DlqAction needs bootstrap.servers, or a producer")
-                self._made = Producer(self._producer_conf)
-            return self._made
+                made.append(Producer(self._producer_conf))
+            return made[0]
 
     def _bytes(self, ctx: RuleContext, value: Any) -> Optional[bytes]:
         if value is None or isinstance(value, (bytes, bytearray, memoryview)):
