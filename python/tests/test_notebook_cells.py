@@ -83,6 +83,27 @@ def test_a_directory(cells):
     cells("%load_ext wellhead")
 
 
+@pytest.mark.parametrize(
+    "line, folder",
+    [
+        ("./data   # a broker's directory", "data"),
+        ("./a#b", "a#b"),
+        ("'./a #b'  # in 'quotes'", "a #b"),
+        ("./ann's # and not bob's", "ann's"),
+    ],
+)
+def test_a_comment_is_no_part_of_a_directory(cells, tmp_path, line, folder):
+    assert repr(cells(f"%wellhead {line}")) == f"a broker on ./{folder}: 0 topics"
+    assert {p.name for p in tmp_path.iterdir()} - {"ipython"} == {folder}
+
+
+def test_a_comment_may_end_any_first_line(orders):
+    assert "orders" in orders.html(orders("%wellhead # what is there"))
+    orders("%%wellhead total  # of --all\nSELECT sum(n) AS n FROM orders")
+    assert orders.shell.user_ns["total"].to_pylist() == [{"n": 5}]
+    assert orders("%wellhead SELECT 'a #b' AS t # a text").to_pylist() == [{"t": "a #b"}]
+
+
 def test_a_broker_of_the_notebook(cells, broker):
     cells.shell.user_ns["mine"] = broker
     cells("%wellhead mine")

@@ -34,6 +34,8 @@ PATIENCE_S = 5.0
 _ADDRESS = re.compile(r"(\[[0-9a-fA-F:]+\]|[\w.-]+):\d{1,5}(,(\[[0-9a-fA-F:]+\]|[\w.-]+):\d{1,5})*")
 _QUESTION = re.compile(r"(SELECT|WITH|VALUES|FROM|COPY|EXPLAIN)\b\s*[^.]", re.I)
 _PLACE = re.compile(r"\(line (\d+), column (\d+)[^)]*\)")
+#: A text in quotes, or else the `#` that begins a comment. An apostrophe in a word opens nothing.
+_COMMENT = re.compile(r"""(?<!\w)(?:"[^"]*"|'[^']*')|(?<!\S)(#)""")
 #: What the engine says before it says something.
 _PREFIX = re.compile(
     r"\A((DataFusion|Schema|SQL|Execution) error|Error during planning"
@@ -63,7 +65,7 @@ class Wellhead(Magics):  # type: ignore[misc,unused-ignore]
     @line_cell_magic  # type: ignore[misc,unused-ignore]
     def wellhead(self, line: str, cell: Optional[str] = None) -> Any:
         """%wellhead ADDRESS-or-DIRECTORY says where the cells ask; %%wellhead [NAME] asks SQL."""
-        line = line.strip()
+        line = _uncommented(line.strip())
         try:
             if cell is not None:
                 return self._ask(cell, line.split())
@@ -145,6 +147,12 @@ class Wellhead(Magics):  # type: ignore[misc,unused-ignore]
         """A table of this notebook, as `FROM frame` means it where no topic is called so."""
         found = self._notebook.user_ns.get(name)
         return found if hasattr(found, "__arrow_c_stream__") else None
+
+
+def _uncommented(line: str) -> str:
+    """A line without its comment: a `#` within a word or within quotes begins none."""
+    end = next((found.start() for found in _COMMENT.finditer(line) if found[1]), len(line))
+    return line[:end].rstrip()
 
 
 def _options(words: List[str]) -> Any:
