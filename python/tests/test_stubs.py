@@ -52,3 +52,25 @@ for b in c.batches():
     out = mypy("mypy", "--strict", "--cache-dir", str(tmp_path / "cache"), "program.py", cwd=tmp_path)
     assert out.returncode == 1 and "incompatible type" in out.stdout
     assert (PACKAGE / "py.typed").exists()
+
+
+def test_a_commit_that_waits_gives_a_list(tmp_path):
+    (tmp_path / "program.py").write_text(
+        """
+from typing_extensions import assert_type
+from wellhead import AsyncConsumer, Batch, Consumer, TopicPartition
+Done = list[TopicPartition]
+async def commits(c: Consumer, a: AsyncConsumer, b: Batch, either: bool) -> None:
+    assert_type(c.commit(asynchronous=False), Done)
+    assert_type(c.commit(None, [], False), Done)
+    assert_type(c.commit(), Done | None)
+    assert_type(c.commit(asynchronous=either), Done | None)
+    assert_type(await a.commit(offsets=[], asynchronous=False), Done)
+    assert_type(await a.commit(None, [], False), Done)
+    assert_type(await a.commit(), Done | None)
+    assert_type(b.commit(), Done)
+    assert_type(b.commit(either), Done | None)
+"""
+    )
+    out = mypy("mypy", "--strict", "program.py", cwd=tmp_path)
+    assert out.returncode == 0, out.stdout + out.stderr

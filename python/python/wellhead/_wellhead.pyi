@@ -1,7 +1,23 @@
 """The border to the engine. Use the classes of `wellhead`."""
 
 import os
-from typing import Any, Callable, ClassVar, Dict, Iterable, List, Mapping, Optional, Sequence, Tuple, TypeVar, Union, final, overload
+from typing import (
+    Any,
+    Callable,
+    ClassVar,
+    Dict,
+    Iterable,
+    List,
+    Literal,
+    Mapping,
+    Optional,
+    Sequence,
+    Tuple,
+    TypeVar,
+    Union,
+    final,
+    overload,
+)
 
 from typing_extensions import disjoint_base
 
@@ -346,7 +362,14 @@ class Batch:
     def num_rows(self) -> int: ...
     def messages(self) -> List[Message]: ...
     def next_offsets(self) -> List[TopicPartition]: ...
-    def commit(self, asynchronous: bool = False, timeout: float = -1.0) -> Optional[List[TopicPartition]]: ...
+    @overload
+    def commit(
+        self, asynchronous: Literal[False] = False, timeout: float = -1.0
+    ) -> List[TopicPartition]: ...
+    @overload
+    def commit(
+        self, asynchronous: bool, timeout: float = -1.0
+    ) -> Optional[List[TopicPartition]]: ...
     def __len__(self) -> int: ...
     @overload
     def __getitem__(self, key: int, /) -> Message: ...
@@ -438,6 +461,24 @@ class _Consumer:
     def _next_now(self) -> Optional[Message]: ...
     def _some_now(self) -> Optional[bool]: ...
     def _batch_now(self, max_rows: int, over: bool) -> Optional[Batch]: ...
+    @overload
+    def commit(
+        self,
+        message: Optional[Message] = None,
+        offsets: Optional[Iterable[TopicPartition]] = None,
+        *,
+        asynchronous: Literal[False],
+        timeout: float = -1.0,
+    ) -> List[TopicPartition]: ...
+    @overload
+    def commit(
+        self,
+        message: Optional[Message],
+        offsets: Optional[Iterable[TopicPartition]],
+        asynchronous: Literal[False],
+        timeout: float = -1.0,
+    ) -> List[TopicPartition]: ...
+    @overload
     def commit(
         self,
         message: Optional[Message] = None,

@@ -3,7 +3,21 @@ across an `await`, so that a call which is cancelled loses none, and one of a pa
 
 import asyncio
 import inspect
-from typing import Any, AsyncIterator, Callable, Iterable, List, Mapping, Optional, Sequence, Tuple, Type, TypeVar
+from typing import (
+    Any,
+    AsyncIterator,
+    Callable,
+    Iterable,
+    List,
+    Literal,
+    Mapping,
+    Optional,
+    Sequence,
+    Tuple,
+    Type,
+    TypeVar,
+    overload,
+)
 
 from .._clients import Consumer, ConsumerGroupMetadata
 from .._wellhead import Batch, Message, TopicPartition
@@ -170,6 +184,34 @@ class AsyncConsumer:
         return self._consumer.memberid()
 
     # Offsets
+
+    @overload
+    async def commit(
+        self,
+        message: Optional[Message] = None,
+        offsets: Optional[Iterable[TopicPartition]] = None,
+        *,
+        asynchronous: Literal[False],
+        timeout: float = -1,
+    ) -> List[TopicPartition]: ...
+
+    @overload
+    async def commit(
+        self,
+        message: Optional[Message],
+        offsets: Optional[Iterable[TopicPartition]],
+        asynchronous: Literal[False],
+        timeout: float = -1,
+    ) -> List[TopicPartition]: ...
+
+    @overload
+    async def commit(
+        self,
+        message: Optional[Message] = None,
+        offsets: Optional[Iterable[TopicPartition]] = None,
+        asynchronous: bool = True,
+        timeout: float = -1,
+    ) -> Optional[List[TopicPartition]]: ...
 
     async def commit(
         self,
