@@ -305,15 +305,25 @@ def test_nothing_of_it_is_loaded_by_wellhead_itself():
     assert out.stdout.strip() == "[]"
 
 
-def test_a_missing_library_names_its_extra():
-    script = """
+@pytest.mark.parametrize(
+    "ours, theirs, package, extra",
+    [
+        ("avro", "fastavro", "fastavro", "avro"),
+        ("protobuf", "google", "protobuf", "protobuf"),
+        ("rules.cel.cel_executor", "celpy", "cel-python", "rules"),
+        ("rules.jsonata.jsonata_executor", "jsonata", "jsonata-python", "rules"),
+    ],
+)
+def test_a_missing_library_names_its_package_and_its_extra(ours, theirs, package, extra):
+    script = f"""
 import sys
-sys.modules["fastavro"] = None
+sys.modules["{theirs}"] = None
 try:
-    import wellhead.schema_registry.avro
+    import wellhead.schema_registry.{ours}
 except ImportError as e:
     print(e)
 """
     out = subprocess.run([sys.executable, "-c", script], capture_output=True, text=True, check=True)
-    assert "pip install 'wellhead[avro]'" in out.stdout
+    assert out.stdout.startswith(f"{package} is not installed")
+    assert f"pip install 'wellhead[{extra}]'" in out.stdout
     assert wellhead.__version__

@@ -49,7 +49,8 @@ from .cimpl import (
 from .deserializing_consumer import DeserializingConsumer
 from .serializing_producer import SerializingProducer
 
-if _TYPE_CHECKING:
+if _TYPE_CHECKING:  # freezers such as PyInstaller follow these statements, too
+    from . import _frozen as _frozen
     from ._load import Loaded, load
     from ._sql import sql
     from ._table import TopicTable, table
@@ -144,12 +145,9 @@ def __dir__() -> list[str]:
 
 def load_ipython_extension(shell: _Any) -> None:
     """`%load_ext wellhead`: `%wellhead`, `%%wellhead` and what `wellhead.notebook` says of them."""
-    from . import notebook
-
-    notebook.load(shell)
+    # By name: a frozen program is to have no IPython, pandas and matplotlib because of this.
+    _importlib.import_module(".notebook", __name__).load(shell)
 
 
 def unload_ipython_extension(shell: _Any) -> None:
-    from . import notebook
-
-    notebook.unload(shell)
+    _importlib.import_module(".notebook", __name__).unload(shell)

@@ -5,10 +5,9 @@ Loaded by `TopicTable.dataset` alone, as it wants pyarrow.
 
 from typing import TYPE_CHECKING, Any, Iterator, List, Optional, Union
 
-import pyarrow as pa  # type: ignore[import-untyped,import-not-found,unused-ignore]
-import pyarrow.compute as pc  # type: ignore[import-untyped,import-not-found,unused-ignore]
-import pyarrow.dataset as ds  # type: ignore[import-untyped,import-not-found,unused-ignore]
-
+from ._large import pyarrow as pa
+from ._large import pyarrow_compute as pc
+from ._large import pyarrow_dataset as ds
 from ._progress import counted
 
 if TYPE_CHECKING:

@@ -10,11 +10,9 @@ import json
 from functools import partial
 from typing import Any, Callable, Dict, List, Optional, Set, Tuple, Union
 
-import datafusion
-import pyarrow as pa  # type: ignore[import-untyped,import-not-found,unused-ignore]
-from datafusion.catalog import CatalogProvider, SchemaProvider, Table
-
 from ._files import FileTable
+from ._large import datafusion
+from ._large import pyarrow as pa
 from .streams._polars import typed
 from ._table import OF_EVERY_RECORD, TopicTable, declared
 from ._wellhead import _compute, _Frame, _panes, _sql_names, _sql_ready
@@ -28,7 +26,7 @@ SETTINGS = {
 Columns = List[Tuple[str, str]]
 
 
-class _Names(SchemaProvider):
+class _Names(datafusion.catalog.SchemaProvider):
     """The tables of one statement, by names that may have dots."""
 
     def __init__(self, tables: Dict[str, Any]) -> None:
@@ -37,15 +35,15 @@ class _Names(SchemaProvider):
     def table_names(self) -> Set[str]:
         return set()
 
-    def table(self, name: str) -> Optional[Table]:
+    def table(self, name: str) -> Optional[datafusion.catalog.Table]:
         found = self._tables.get(name)
-        return None if found is None else Table(found)
+        return None if found is None else datafusion.catalog.Table(found)
 
     def table_exist(self, name: str) -> bool:
         return name in self._tables
 
 
-class _Schemas(CatalogProvider):
+class _Schemas(datafusion.catalog.CatalogProvider):
     def __init__(self, tables: Dict[str, Any]) -> None:
         self._tables = tables
 

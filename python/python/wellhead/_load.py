@@ -174,7 +174,7 @@ def _sources(source: Any) -> List[Tuple[str, Any]]:
 
 def _of_pandas(frame: Any) -> Any:
     """A table; rows where a column has values of several kinds, as Arrow has no type for it."""
-    import pyarrow  # type: ignore[import-untyped,import-not-found,unused-ignore]
+    from ._large import pyarrow
 
     try:
         return pyarrow.Table.from_pandas(frame)

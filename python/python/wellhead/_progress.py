@@ -157,13 +157,12 @@ def notebook_display() -> Optional[Callable[..., Any]]:
     """IPython's display, where there is a notebook to show something in."""
     if "IPython" not in sys.modules:
         return None
-    from IPython import get_ipython  # type: ignore[import-not-found,unused-ignore]
-    from IPython.display import display  # type: ignore[import-not-found,unused-ignore]
+    from ._large import IPython, ipython_display
 
-    shell = get_ipython()
+    shell = IPython.get_ipython()
     if shell is None or not hasattr(shell, "kernel"):
         return None
-    found: Callable[..., Any] = display
+    found: Callable[..., Any] = ipython_display.display
     return found
 
 
@@ -172,7 +171,7 @@ def counted(name: str, rows: Any, share: Callable[[Reading], Optional[float]]) -
     shown = _watch
     if shown is None:
         return rows
-    import pyarrow  # type: ignore[import-untyped,import-not-found,unused-ignore]
+    from ._large import pyarrow
 
     def passing() -> Iterator[Any]:
         reading = Reading(name, share)

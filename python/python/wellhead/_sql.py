@@ -11,7 +11,7 @@ from ._table import table
 from ._wellhead import KafkaException
 
 if TYPE_CHECKING:
-    import datafusion
+    from ._large import datafusion
 
 #: How the names of files end: who misspelt one asks for no topic.
 FILES = (".csv", ".tsv", ".json", ".jsonl", ".ndjson", ".parquet", ".avro", ".gz", ".zst", ".zip")

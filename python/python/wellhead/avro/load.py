@@ -5,8 +5,9 @@ from typing import Any
 from ..schema_registry._extra import needs
 from .error import ClientError
 
-_schema = needs("avro.schema", "avro")
-_errors = needs("avro.errors", "avro")
+with needs("avro"):
+    import avro.errors as _errors
+    import avro.schema as _schema
 
 
 def _hash(self: Any) -> int:

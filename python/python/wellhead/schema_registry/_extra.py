@@ -1,17 +1,30 @@
-"""Libraries that only some programs need: loaded when they are used, and named when they lack."""
+"""Libraries that only some programs need: named when they lack.
 
-import importlib
-from typing import Any
+They are imported by statements, and not by name, so that freezers such as PyInstaller find them."""
+
+from contextlib import contextmanager
+from typing import Iterator
+
+#: What people install, where a module is called otherwise. The first that fits counts.
+_PACKAGES = {
+    "google.type": "googleapis-common-protos",
+    "google": "protobuf",
+    "celpy": "cel-python",
+    "jsonata": "jsonata-python",
+}
 
 
-def needs(module: str, extra: str) -> Any:
-    """The module; ImportError that says which extra brings it."""
+@contextmanager
+def needs(extra: str) -> Iterator[None]:
+    """Around imports: their ImportError says which package lacks, and which extra brings it."""
     try:
-        return importlib.import_module(module)
+        yield
     except ImportError as e:
-        missing = (e.name or module).partition(".")[0]
+        if e.name is None:
+            raise
+        known = (p for module, p in _PACKAGES.items() if f"{e.name}.".startswith(f"{module}."))
         raise ImportError(
-            f"{missing} is not installed, and wellhead's {extra} schemas need it: "
-            f"pip install 'wellhead[{extra}]'",
+            f"{next(known, e.name.partition('.')[0])} is not installed, and wellhead's {extra} "
+            f"schemas need it: pip install 'wellhead[{extra}]'",
             name=e.name,
         ) from e

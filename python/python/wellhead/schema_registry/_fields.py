@@ -4,6 +4,8 @@ Owns the walk, and which members a rule's tags mean. A message stays as it is: w
 new one. Members are told apart by their place, so that a rule may name them. `checks` gives
 the rules that the schema itself has, each with its value; where there is no value there is none."""
 
+# mypy: disable-error-code="import-untyped"
+
 from dataclasses import dataclass
 from enum import Enum
 from typing import Any, Callable, Dict, Iterator, List, Optional, Set, Tuple
@@ -373,7 +375,9 @@ class ProtobufFields:
         descriptor = self._named(message.DESCRIPTOR.full_name) or message.DESCRIPTOR
         if descriptor is not message.DESCRIPTOR:
             # Rules call the members as their schema does, which may be newer than the class.
-            kind = needs("google.protobuf.message_factory", "protobuf").GetMessageClass(descriptor)
+            with needs("protobuf"):
+                from google.protobuf import message_factory
+            kind = message_factory.GetMessageClass(descriptor)
             message = kind.FromString(message.SerializeToString())
         return _protobuf_checks(message, "")
 

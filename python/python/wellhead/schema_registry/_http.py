@@ -181,7 +181,7 @@ def default_context() -> ssl.SSLContext:
     paths = ssl.get_default_verify_paths()
     if not context.get_ca_certs() and paths.cafile is None and paths.capath is None:
         try:
-            certifi: Any = __import__("certifi")
+            import certifi  # type: ignore[import-not-found,unused-ignore]
         except ImportError:
             return context
         context.load_verify_locations(cafile=certifi.where())

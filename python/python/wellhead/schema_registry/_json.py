@@ -4,7 +4,8 @@ import json
 from typing import Any, Union
 
 try:
-    _orjson: Any = __import__("orjson")
+    import orjson as _orjson  # type: ignore[import-not-found,unused-ignore]
+
     _HAS_ORJSON = True
 except Exception:  # a library that does not load is one that is not there
     _HAS_ORJSON = False

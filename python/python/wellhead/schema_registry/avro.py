@@ -29,8 +29,11 @@ from .common.avro import (
 )
 from .rule_registry import RuleRegistry
 
-_fastavro = needs("fastavro", "avro")
-_schemas = needs("fastavro.schema", "avro")
+with needs("avro"):
+    import fastavro as _fastavro
+    import fastavro.schema
+
+_schemas: Any = fastavro.schema  # it has types in part only
 
 __all__ = [
     "AsyncAvroDeserializer",

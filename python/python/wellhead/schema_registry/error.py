@@ -10,7 +10,9 @@ __all__ = ["OAuthTokenError", "RegistryUnreachableError", "SchemaRegistryError"]
 def __getattr__(name: str) -> Any:
     # What fastavro says of a schema that is none: programs look for its errors here.
     if name in ("SchemaParseException", "UnknownType"):
-        return getattr(needs("fastavro.schema", "avro"), name)
+        with needs("avro"):
+            import fastavro.schema
+        return getattr(fastavro.schema, name)
     raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
 
 

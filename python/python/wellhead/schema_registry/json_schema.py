@@ -3,6 +3,8 @@
     pip install 'wellhead[json]'
 """
 
+# mypy: disable-error-code="import-untyped"
+
 from typing import Any, Callable, Dict, NamedTuple, Optional, Union
 
 from ..serialization import DeserializerBuilder, SerializationError, SerializerBuilder
@@ -26,8 +28,11 @@ from .common.json_schema import (
 )
 from .rule_registry import RuleRegistry
 
-_jsonschema = needs("jsonschema", "json")
-_referencing = needs("referencing", "json")
+with needs("json"):
+    import jsonschema as _jsonschema
+    import referencing
+
+_referencing: Any = referencing  # type checkers do not see the arguments of its classes
 
 __all__ = [
     "AsyncJSONDeserializer",

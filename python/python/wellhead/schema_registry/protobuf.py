@@ -3,10 +3,12 @@
     pip install 'wellhead[protobuf]'
 """
 
+# mypy: disable-error-code="import-untyped"
+
 import base64
 import binascii
 import importlib
-from typing import Any, Dict, List, Optional
+from typing import TYPE_CHECKING, Any, Dict, List, Optional
 
 from ..serialization import DeserializerBuilder, SerializationError, SerializerBuilder
 from ._base import AsyncBaseDeserializer, AsyncBaseSerializer, BaseDeserializer, BaseSerializer
@@ -31,11 +33,15 @@ from .common.protobuf import (
 )
 from .rule_registry import RuleRegistry
 
-_descriptors = needs("google.protobuf.descriptor_pb2", "protobuf")
-_json_format = needs("google.protobuf.json_format", "protobuf")
-_pools = needs("google.protobuf.descriptor_pool", "protobuf")
-_classes = needs("google.protobuf.message_factory", "protobuf")
-_messages = needs("google.protobuf.message", "protobuf")
+with needs("protobuf"):
+    import google.protobuf.descriptor_pb2 as _descriptors
+    import google.protobuf.descriptor_pool as _pools
+    import google.protobuf.json_format as _json_format
+    import google.protobuf.message as _messages
+    import google.protobuf.message_factory as _classes
+
+if TYPE_CHECKING:  # for freezers
+    from . import _frozen as _frozen
 
 __all__ = [
     "AsyncProtobufDeserializer",
@@ -89,7 +95,8 @@ def _builtin_file(name: str) -> Any:
     try:
         if name.startswith("confluent/"):
             return importlib.import_module(f"{__package__}.{module}").DESCRIPTOR
-        return needs(module, "protobuf").DESCRIPTOR
+        with needs("protobuf"):
+            return importlib.import_module(module).DESCRIPTOR
     except ImportError as e:
         raise SerializationError(f"the schema imports {name}, which is not known here: {e}") from e
 

@@ -2,9 +2,9 @@
 
 import datetime as _dt
 import json as _json
-from importlib import import_module
 from typing import Any, Dict, Iterator, List, Optional, Tuple
 
+from .. import _large
 from .._wellhead import _Frame
 from ._polars import typed
 from ._times import datetime_of_ms, is_moment, moment_ms
@@ -117,17 +117,17 @@ class Frame:
 
     def to_pyarrow(self) -> Any:
         """A `pyarrow.Table`. ImportError without pyarrow."""
-        return import_module("pyarrow").table(self)
+        return _large.pyarrow.table(self)
 
     to_arrow = to_pyarrow
 
     def to_polars(self) -> Any:
         """A `polars.DataFrame`. ImportError without polars."""
-        return import_module("polars").DataFrame(self)
+        return _large.polars.DataFrame(self)
 
     def to_pandas(self) -> Any:
         """A `pandas.DataFrame`. ImportError without pandas and pyarrow."""
-        import_module("pandas")  # whoever lacks it is told its name and not pyarrow's
+        _large.pandas  # whoever lacks it is told its name and not pyarrow's
         return self.to_pyarrow().to_pandas()
 
     def __arrow_c_stream__(self, requested_schema: Optional[object] = None) -> object:

@@ -105,12 +105,11 @@ class _Html:
 def _notebook() -> Optional[Callable[..., Any]]:
     """IPython's display, where there is a notebook to show something in."""
     try:
-        from IPython import get_ipython  # type: ignore[import-not-found,unused-ignore]
-        from IPython.display import display  # type: ignore[import-not-found,unused-ignore]
+        from .._large import IPython, ipython_display
     except ImportError:
         return None
-    shell = get_ipython()
+    shell = IPython.get_ipython()
     if shell is None or not hasattr(shell, "kernel"):
         return None
-    found: Callable[..., Any] = display
+    found: Callable[..., Any] = ipython_display.display
     return found

@@ -9,7 +9,8 @@ from ..cached_schema_registry_client import plain
 from ..error import ClientError
 from . import KeySerializerError, SerializerError, ValueSerializerError
 
-_fastavro = needs("fastavro", "avro")
+with needs("avro"):
+    import fastavro as _fastavro
 
 MAGIC_BYTE = 0
 #: Whether fastavro does the format: here it always does.

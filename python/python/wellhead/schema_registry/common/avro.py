@@ -14,8 +14,13 @@ from .._rules import FieldTransform, RuleContext, by_kind
 from .._validation import ValidationRuleError, ValidationRuleExecutor, violations
 from ..confluent.type.variant_utils import Variant
 
-_schemas = needs("fastavro.schema", "avro")
-_repository = needs("fastavro.repository", "avro")
+with needs("avro"):
+    import fastavro.read as _read
+    import fastavro.repository as _repository
+    import fastavro.schema
+    import fastavro.write as _write
+
+_schemas: Any = fastavro.schema  # its own types want a subclass where any repository does
 
 __all__ = [
     "AvroMessage",
@@ -114,5 +119,5 @@ def _write_variant(data: Any, schema: Any) -> Any:
     return {"metadata": data.metadata, "value": data.standalone_value_bytes()}
 
 
-needs("fastavro.read", "avro").LOGICAL_READERS["record-variant"] = _read_variant
-needs("fastavro.write", "avro").LOGICAL_WRITERS["record-variant"] = _write_variant
+_read.LOGICAL_READERS["record-variant"] = _read_variant
+_write.LOGICAL_WRITERS["record-variant"] = _write_variant

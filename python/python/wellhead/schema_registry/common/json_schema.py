@@ -2,6 +2,8 @@
 
 `ref_registry` and `ref_resolver` are those of the library `referencing`."""
 
+# mypy: disable-error-code="import-untyped"
+
 from decimal import Decimal
 from typing import Any, Dict, List, Optional, Set, Union
 
@@ -10,7 +12,9 @@ from .._fields import JSON_TYPES, FieldType, JSONFields
 from .._rules import FieldTransform, RuleContext, by_kind
 from .._validation import ValidationRuleError, ValidationRuleExecutor, violations
 
-_validators = needs("jsonschema.validators", "json")
+with needs("json"):
+    import jsonschema.validators as _validators
+    import referencing.jsonschema as _drafts
 
 __all__ = [
     "DEFAULT_SPEC",
@@ -26,7 +30,7 @@ JSON_TYPE = "JSON"
 JsonMessage = Union[None, str, float, int, Decimal, bool, List[Any], Dict[str, Any]]
 JsonSchema = Union[bool, Dict[str, Any]]
 #: The draft of a reference that names none.
-DEFAULT_SPEC = needs("referencing.jsonschema", "json").DRAFT7
+DEFAULT_SPEC = _drafts.DRAFT7
 
 
 def _fields(schema: JsonSchema, registry: Any, resolver: Any) -> JSONFields:

@@ -2,13 +2,16 @@
 
 They go into Protobuf's common pool, where a name is one file: one that is there already stays."""
 
+# mypy: disable-error-code="import-untyped"
+
 from typing import Any, Sequence, Tuple
 
 from .._extra import needs
 
-_descriptor = needs("google.protobuf.descriptor_pb2", "protobuf")
-_pools = needs("google.protobuf.descriptor_pool", "protobuf")
-_classes = needs("google.protobuf.message_factory", "protobuf")
+with needs("protobuf"):
+    import google.protobuf.descriptor_pb2 as _descriptor
+    import google.protobuf.descriptor_pool as _pools
+    import google.protobuf.message_factory as _classes
 
 #: Name, number and type; "*" before a type is any number of them, and "." begins a message's name.
 Field = Tuple[str, int, str]

@@ -18,8 +18,12 @@ from ..._model import RuleKind
 from ..._rules import RuleContext, RuleExecutor
 from ...rule_registry import RuleRegistry
 
-_celpy = needs("celpy", "rules")
-_types = needs("celpy.celtypes", "rules")
+with needs("rules"):
+    import celpy.celtypes
+
+# Its own types are narrower than what it takes.
+_celpy: Any = celpy
+_types: Any = celpy.celtypes
 
 _EPOCH = datetime.datetime(1970, 1, 1, tzinfo=datetime.timezone.utc)
 _PART = r"(?!-)[A-Za-z0-9-]{1,63}(?<!-)"
@@ -70,7 +74,7 @@ class _Asked(str):
     """The name of a member within `has()`."""
 
 
-class _Members(_types.MapType):  # type: ignore[name-defined,misc]
+class _Members(_types.MapType):  # type: ignore[misc]
     """A message of Protobuf. Members that are not set have their defaults, but for `has()`."""
 
     def __init__(self, message: Any) -> None:

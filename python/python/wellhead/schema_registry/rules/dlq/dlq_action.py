@@ -3,6 +3,8 @@
 Owns the bytes and headers of a dead letter, and that members which were to be encrypted are not in
 it. What was being read goes there as it came; what was being written, as JSON."""
 
+# mypy: disable-error-code="import-untyped"
+
 import dataclasses
 import json
 import logging
@@ -155,7 +157,9 @@ class DlqAction(RuleAction):
             return struct.pack(">q", value)
         value = self._redacted(ctx, value)
         if hasattr(value, "DESCRIPTOR"):
-            text: str = needs("google.protobuf.json_format", "protobuf").MessageToJson(value)
+            with needs("protobuf"):
+                from google.protobuf import json_format
+            text: str = json_format.MessageToJson(value)
             return text.encode()
         return json.dumps(value, default=_as_text).encode()
 

@@ -1,12 +1,15 @@
 """`JSONATA`: the whole message through an expression, mostly from one version to another."""
 
+# mypy: disable-error-code="import-untyped"
+
 from typing import Any, Dict
 
 from ..._extra import needs
 from ..._rules import RuleContext, RuleExecutor
 from ...rule_registry import RuleRegistry
 
-_jsonata = needs("jsonata", "rules")
+with needs("rules"):
+    import jsonata as _jsonata
 
 
 class JsonataExecutor(RuleExecutor):

@@ -1,0 +1,11 @@
+from typing import Any
+
+import datafusion as datafusion
+
+IPython: Any
+ipython_display: Any
+pandas: Any
+polars: Any
+pyarrow: Any
+pyarrow_compute: Any
+pyarrow_dataset: Any
