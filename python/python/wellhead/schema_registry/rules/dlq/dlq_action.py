@@ -3,6 +3,8 @@
 Owns the bytes and headers of a dead letter, and that members which were to be encrypted are not in
 it. What was being read goes there as it came; what was being written, as JSON."""
 
+# mypy: disable-error-code="import-untyped"
+
 import dataclasses
 import json
 import logging
@@ -16,6 +18,7 @@ from ....serialization import SerializationError
 from ... import _rules
 from ..._extra import needs
 from ..._fields import FieldContext, FieldType
+from ..._fork import PerProcess
 from ..._model import RuleKind
 from ..._rules import FieldRuleExecutor, FieldTransform, RuleAction, RuleContext
 from ...rule_registry import RuleRegistry
@@ -71,8 +74,9 @@ class DlqAction(RuleAction):
     def __init__(self, conf: Optional[Dict[str, Any]] = None) -> None:
         self._conf: Dict[str, Any] = {}
         self._producer_conf = {k: v for k, v in (conf or {}).items() if not self._is_own(k)}
-        self._lock = threading.Lock()
-        self._made: Optional[Producer] = None
+        self._lock = PerProcess(threading.Lock)
+        #: The producer, once there is one.
+        self._made: PerProcess[List[Producer]] = PerProcess(list)
         self.configure({}, conf or {})
 
     def type(self) -> str:
@@ -113,10 +117,11 @@ class DlqAction(RuleAction):
 
     def close(self) -> None:
         """Waits until the dead letters are delivered."""
-        with self._lock:
-            made, self._made = self._made, None
-        if made is not None:
-            made.close()
+        with self._lock.own():
+            made = self._made.own()
+            producer = made.pop() if made else None
+        if producer is not None:
+            producer.close()
         if self._conf.get(self.PRODUCER) is not None:
             self._conf[self.PRODUCER].flush()
 
@@ -133,12 +138,13 @@ class DlqAction(RuleAction):
     def _producer(self) -> Any:
         if self._conf.get(self.PRODUCER) is not None:
             return self._conf[self.PRODUCER]
-        with self._lock:
-            if self._made is None:
+        with self._lock.own():
+            made = self._made.own()
+            if not made:
                 if not self._producer_conf:
                     raise ValueError("DlqAction needs bootstrap.servers, or a producer")
-                self._made = Producer(self._producer_conf)
-            return self._made
+                made.append(Producer(self._producer_conf))
+            return made[0]
 
     def _bytes(self, ctx: RuleContext, value: Any) -> Optional[bytes]:
         if value is None or isinstance(value, (bytes, bytearray, memoryview)):
@@ -151,7 +157,9 @@ class DlqAction(RuleAction):
             return struct.pack(">q", value)
         value = self._redacted(ctx, value)
         if hasattr(value, "DESCRIPTOR"):
-            text: str = needs("google.protobuf.json_format", "protobuf").MessageToJson(value)
+            with needs("protobuf"):
+                from google.protobuf import json_format
+            text: str = json_format.MessageToJson(value)
             return text.encode()
         return json.dumps(value, default=_as_text).encode()
 
