@@ -1,6 +1,6 @@
 """The partition that a key goes to, as the partitioners of the name choose it (`consistent` is CRC-32)."""
 
-import zlib
+import binascii  # its CRC-32 is that of zlib, which not every build of Python has
 
 
 def _checked(partition_count: int) -> int:
@@ -11,7 +11,7 @@ def _checked(partition_count: int) -> int:
 
 def consistent(key: bytes, partition_count: int) -> int:
     """CRC-32 of the key; librdkafka's default for keyed records."""
-    return zlib.crc32(memoryview(key)) % _checked(partition_count)
+    return binascii.crc32(memoryview(key)) % _checked(partition_count)
 
 
 def fnv1a(key: bytes, partition_count: int) -> int:
