@@ -31,3 +31,11 @@ def test_every_name_is_there_and_no_other() -> None:
     assert said("from wellhead import *; print(table.__module__)") == "wellhead._table"
     with pytest.raises(AttributeError, match="no attribute 'tabel'"):
         wellhead.tabel
+
+
+def test_the_messages_that_come_with_the_package_can_be_pickled() -> None:
+    script = (
+        "import pickle; from wellhead.schema_registry.confluent.type.decimal_pb2 import Decimal;"
+        "print(pickle.loads(pickle.dumps(Decimal(scale=2))).scale)"
+    )
+    assert said(script) == "2"

@@ -88,6 +88,8 @@ def file(name: str) -> Any:
         return pool.FindFileByName(name)
 
 
-def message(of: Any, name: str) -> Any:
-    """The class of a message."""
-    return _classes.GetMessageClass(of.message_types_by_name[name])
+def message(of: Any, name: str, module: str) -> Any:
+    """The class of a message, which `module` has under that name: pickle looks for it there."""
+    made = _classes.GetMessageClass(of.message_types_by_name[name])
+    made.__module__ = made.__module__ or module
+    return made

@@ -3,4 +3,4 @@
 from .._files import file, message
 
 DESCRIPTOR = file("confluent/type/decimal.proto")
-Decimal = message(DESCRIPTOR, "Decimal")
+Decimal = message(DESCRIPTOR, "Decimal", __name__)

@@ -3,4 +3,4 @@
 from .._files import file, message
 
 DESCRIPTOR = file("confluent/type/variant.proto")
-Variant = message(DESCRIPTOR, "Variant")
+Variant = message(DESCRIPTOR, "Variant", __name__)
