@@ -88,7 +88,7 @@ def file(name: str) -> Any:
         return pool.FindFileByName(name)
 
 
-def message(of: Any, name: str, module: str) -> Any:
+def message(of: Any, name: str, module: str = __name__) -> Any:
     """The class of a message, which `module` has under that name: pickle looks for it there."""
     made = _classes.GetMessageClass(of.message_types_by_name[name])
     made.__module__ = made.__module__ or module
