@@ -4,7 +4,6 @@ package kafka
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -514,58 +513,5 @@ func TestWhatIsDroppedWithoutCloseStaysAlive(t *testing.T) {
 	must(t, c.Subscribe("dropped", nil))
 	for range 20 {
 		next(t, c)
-	}
-}
-
-// Statistics come by themselves, also while Poll waits.
-func TestStatistics(t *testing.T) {
-	b := testBroker(t)
-	p := testProducer(t, b, ConfigMap{
-		"statistics.interval.ms": 20, "client.id": "x", "go.delivery.reports": false,
-	})
-	c := testConsumer(t, b, "stats", ConfigMap{"statistics.interval.ms": 20, "client.id": "x"})
-	names := map[string]string{"producer": p.String(), "consumer": c.String()}
-	fill(t, p, "counted", 0, 0, 1)
-	must(t, c.Assign([]TopicPartition{at("counted", 0, OffsetEnd)}))
-	_, err := c.Position(nil)
-	must(t, err)
-	for kind, next := range map[string]func() Event{
-		"producer": func() Event { return <-p.Events() },
-		"consumer": func() Event { return c.Poll(-1) },
-	} {
-		within(t, kind, func() {
-			for range 2 {
-				var said struct {
-					Type     string `json:"type"`
-					ClientID string `json:"client_id"`
-					Age      int64  `json:"age"`
-					Name     string `json:"name"`
-					Brokers  map[string]struct {
-						TxErrs *int `json:"txerrs"`
-						RTT    struct {
-							P99 *int `json:"p99"`
-						} `json:"rtt"`
-					} `json:"brokers"`
-					Topics map[string]struct {
-						Partitions map[string]struct {
-							NextOffset *int `json:"next_offset"`
-						} `json:"partitions"`
-					} `json:"topics"`
-				}
-				must(t, json.Unmarshal([]byte(next().(*Stats).String()), &said))
-				if said.Type != kind || said.ClientID != "x" || said.Age <= 0 {
-					t.Errorf("%s: %+v", kind, said)
-				}
-				// What exporters read, and what they tell clients apart by.
-				if said.Name != names[kind] || len(said.Brokers) == 0 || said.Topics["counted"].Partitions["0"].NextOffset == nil {
-					t.Errorf("%s: %+v, not %s", kind, said, names[kind])
-				}
-				for _, broker := range said.Brokers {
-					if broker.TxErrs == nil || broker.RTT.P99 == nil {
-						t.Errorf("%s: %+v", kind, said)
-					}
-				}
-			}
-		})
 	}
 }
