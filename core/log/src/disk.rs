@@ -9,7 +9,7 @@ use std::fs::{File, OpenOptions};
 use std::io;
 use std::os::unix::fs::{DirBuilderExt, FileExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 use wellhead_base::env::{Disk, DiskFile, OpenMode};
 use wellhead_base::process::Ours;
@@ -18,7 +18,7 @@ use wellhead_base::process::Ours;
 /// less the umask. Below the data directory folders may be links, as in Kafka; a single file is not
 /// reached through one, and nothing but regular files is read or written.
 pub fn real_disk() -> Arc<dyn Disk> {
-    Arc::new(RealDisk { spare: Mutex::new(spare_file()) })
+    Arc::new(RealDisk::new())
 }
 
 /// Files that this process may have open.
@@ -58,11 +58,39 @@ fn not_followed() -> io::Error {
 /// file it is nothing.
 const FLAGS: OFlags = OFlags::NOFOLLOW.union(OFlags::NONBLOCK);
 
+/// A folder must be opened to be synced, and a sync that did not happen takes the whole data
+/// directory offline. So there are two ways to sync one when no file may be opened any more.
 #[derive(Debug)]
 struct RealDisk {
-    /// Kept open to be closed when a directory is to be synced and no file may be opened any more.
-    /// A sync that did not happen would take the whole data directory offline.
+    /// Kept open to be closed then. Another thread may be quicker to take its place.
     spare: Mutex<Option<File>>,
+    /// The directories that are locked, by which their whole file system can be synced. Each is
+    /// open for this alone, since the system tells an error once to each open file.
+    roots: Mutex<Vec<Weak<Ours<File>>>>,
+}
+
+impl RealDisk {
+    fn new() -> Self {
+        Self { spare: Mutex::new(spare_file()), roots: Mutex::default() }
+    }
+
+    /// The outer error is of the open, the inner one of the sync.
+    fn sync_dir_by_spare(&self, path: &Path) -> io::Result<io::Result<()>> {
+        let mut spare = self.spare.lock();
+        *spare = None;
+        let done = File::open(path).map(|f| f.sync_all());
+        *spare = spare_file();
+        done
+    }
+
+    /// Syncs all of the file system that has `path`, which takes no descriptor. None where no
+    /// locked directory is on it, or the system would not tell of a failure.
+    fn sync_dir_by_root(&self, path: &Path) -> Option<io::Result<()>> {
+        let device = path.metadata().ok().filter(|_| syncfs_tells())?.dev();
+        let on_it = |root: &Arc<Ours<File>>| root.io.metadata().is_ok_and(|m| m.dev() == device);
+        let root = self.roots.lock().iter().filter_map(Weak::upgrade).find(on_it)?;
+        Some(syncfs(&root.io).map_err(io::Error::from))
+    }
 }
 
 fn spare_file() -> Option<File> {
@@ -82,6 +110,8 @@ struct RealFile {
     /// It is a lock, which ends with this object: by itself the system would keep it until every
     /// process has closed what it inherited.
     locks: bool,
+    /// Of a lock: its directory, one of [`RealDisk::roots`] for as long as it is held.
+    _root: Option<Arc<Ours<File>>>,
 }
 
 impl Drop for RealFile {
@@ -115,7 +145,7 @@ impl Disk for RealDisk {
         if !f.metadata()?.is_file() {
             return Err(io::Error::new(io::ErrorKind::InvalidInput, "it is not a regular file"));
         }
-        Ok(Arc::new(RealFile { file: Ours::new(f), locks: false }))
+        Ok(Arc::new(RealFile { file: Ours::new(f), locks: false, _root: None }))
     }
     fn create_dir_all(&self, path: &Path) -> io::Result<()> {
         std::fs::DirBuilder::new().recursive(true).mode(0o700).create(path)
@@ -157,17 +187,20 @@ impl Disk for RealDisk {
     }
     fn sync_dir(&self, path: &Path) -> io::Result<()> {
         let mut done = File::open(path).map(|f| f.sync_all());
+        if done.is_ok() {
+            let mut spare = self.spare.lock();
+            *spare = spare.take().or_else(spare_file);
+        }
         for _ in 0..SHORTAGE_TRIES {
             if !done.as_ref().is_err_and(is_shortage) {
                 break;
             }
-            let mut spare = self.spare.lock();
-            *spare = None;
-            done = File::open(path).map(|f| f.sync_all());
-            *spare = spare_file();
-            drop(spare);
+            done = self.sync_dir_by_spare(path);
             if done.as_ref().is_err_and(is_shortage) {
-                // Others took it. They give something back, too.
+                if let Some(synced) = self.sync_dir_by_root(path) {
+                    return synced;
+                }
+                // Others took the spare's place. They give something back, too.
                 std::thread::sleep(SHORTAGE_PAUSE);
             }
         }
@@ -183,7 +216,11 @@ impl Disk for RealDisk {
             .custom_flags(FLAGS.bits() as i32);
         let f = o.open(path).map_err(|e| if is_link(path) { not_followed() } else { e })?;
         flock(&f, FlockOperation::NonBlockingLockExclusive)?;
-        Ok(Arc::new(RealFile { file: Ours::new(f), locks: true }))
+        let root = path.parent().and_then(|p| File::open(p).ok()).map(|f| Arc::new(Ours::new(f)));
+        let mut roots = self.roots.lock();
+        roots.retain(|root| root.strong_count() > 0);
+        roots.extend(root.as_ref().map(Arc::downgrade));
+        Ok(Arc::new(RealFile { file: Ours::new(f), locks: true, _root: root }))
     }
 }
 
@@ -229,6 +266,36 @@ mod tests {
         drop(lock);
         drop(disk.lock(&path).unwrap());
         drop(inherited);
+    }
+
+    /// Appends had taken every descriptor, the spare one too, and waited for the commit that needed
+    /// one for a folder. The directory went offline.
+    #[test]
+    fn a_folder_is_synced_when_every_descriptor_is_taken() {
+        const ALONE: &str = "WELLHEAD_TEST_ALONE";
+        if std::env::var_os(ALONE).is_none() {
+            // The limit is the whole process's.
+            let name = "disk::tests::a_folder_is_synced_when_every_descriptor_is_taken";
+            let mut again = std::process::Command::new(std::env::current_exe().unwrap());
+            let out = again.args(["--exact", name]).env(ALONE, "1").output().unwrap();
+            let said = String::from_utf8_lossy(&out.stdout);
+            assert!(out.status.success() && said.contains(" 1 passed"), "{said}");
+            return;
+        }
+        let dir = tempfile::tempdir().unwrap();
+        let folder = dir.path().join("t-0");
+        let disk = RealDisk::new();
+        disk.create_dir_all(&folder).unwrap();
+        let _lock = disk.lock(&dir.path().join(".lock")).unwrap();
+        let maximum = getrlimit(Resource::Nofile).maximum;
+        setrlimit(Resource::Nofile, Rlimit { current: Some(64), maximum }).unwrap();
+        let mut taken: Vec<File> = std::iter::from_fn(spare_file).collect();
+        disk.sync_dir(&folder).unwrap();
+        taken.push(disk.spare.lock().take().expect("it is given back"));
+        assert_eq!(disk.sync_dir(&folder).is_ok(), syncfs_tells());
+        taken.clear();
+        disk.sync_dir(&folder).unwrap();
+        assert!(disk.spare.lock().is_some(), "the spare is back for the next time");
     }
 
     #[test]

@@ -26,19 +26,27 @@ pub(crate) struct FilePool {
     disk: Arc<dyn Disk>,
     max: usize,
     open: Mutex<VecDeque<Weak<LogFile>>>,
+    /// The process has run out of descriptors, and the pool is still above its bound. Files are
+    /// then closed as they come to rest and not at the next open, since connections need some, too.
+    short: AtomicBool,
 }
 
 impl FilePool {
     pub(crate) fn new(disk: Arc<dyn Disk>, max: usize) -> Arc<Self> {
-        Arc::new(Self { disk, max: max.max(1), open: Mutex::new(VecDeque::new()) })
+        Arc::new(Self { disk, max: max.max(1), open: Mutex::default(), short: false.into() })
     }
 
-    /// Notes that `file` was opened, and closes the ones that are open the longest and not pinned.
+    /// Notes that `file` was opened.
     fn opened(&self, file: &Arc<LogFile>) {
+        self.open.lock().push_back(Arc::downgrade(file));
+        self.trim();
+    }
+
+    /// Closes files beyond the bound: those that are open the longest and not pinned.
+    fn trim(&self) {
         let mut closed = Vec::new();
         {
             let mut open = self.open.lock();
-            open.push_back(Arc::downgrade(file));
             let mut looks = open.len().min(LOOKS_MAX);
             while open.len() > self.max && looks > 0 {
                 looks -= 1;
@@ -50,18 +58,22 @@ impl FilePool {
                     closed.push(f);
                 }
             }
+            if open.len() <= self.max {
+                self.short.store(false, Ordering::Release);
+            }
         }
         for f in &closed {
             f.close();
         }
     }
 
-    /// Closes every file that is not pinned.
-    pub(crate) fn close_idle(&self) {
+    /// Closes every file that is not pinned: the process has no descriptor left.
+    fn close_idle(&self) {
         let all: Vec<Weak<LogFile>> = self.open.lock().drain(..).collect();
         let (pinned, idle): (Vec<_>, Vec<_>) =
             all.iter().filter_map(Weak::upgrade).partition(|f| f.pins.load(Ordering::Acquire) > 0);
         self.open.lock().extend(pinned.iter().map(Arc::downgrade));
+        self.short.store(true, Ordering::Release);
         for f in &idle {
             f.close();
         }
@@ -189,7 +201,10 @@ impl LogFile {
         self.pins.fetch_add(1, Ordering::AcqRel);
     }
     pub(crate) fn unpin(&self) {
-        self.pins.fetch_sub(1, Ordering::AcqRel);
+        let last = self.pins.fetch_sub(1, Ordering::AcqRel) == 1;
+        if last && self.pool.short.load(Ordering::Acquire) {
+            self.pool.trim();
+        }
     }
 
     /// Drops the handle: the path holds a new file now.
@@ -308,5 +323,34 @@ pub(crate) fn remove_if_there(disk: &dyn Disk, path: &Path) -> Result<(), LogErr
     match disk.remove_file(path) {
         Err(e) if e.kind() != io::ErrorKind::NotFound => Err(LogError::io("removing", path, e)),
         _ => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::sim::SimDisk;
+
+    #[test]
+    fn after_a_shortage_files_are_closed_as_they_come_to_rest() {
+        let sim = SimDisk::new();
+        let disk: Arc<dyn Disk> = Arc::new(sim.clone());
+        let path = |i: usize| PathBuf::from(format!("/data/{i}"));
+        disk.create_dir_all(Path::new("/data")).unwrap();
+        sim.set_open_files_max(8);
+        let pool = FilePool::new(disk.clone(), 2);
+        let written: Vec<_> = (0..)
+            .map_while(|i| {
+                drop(disk.open(&path(i), OpenMode::Create));
+                let file = LogFile::existing(&pool, path(i));
+                file.pin();
+                file.get().ok().map(|_| file)
+            })
+            .collect();
+        assert_eq!(written.len(), 8);
+        written.iter().for_each(|file| file.unpin());
+        let others: Vec<_> =
+            (0..).map_while(|_| disk.open(&path(0), OpenMode::Read).ok()).collect();
+        assert!(others.len() >= 5, "only {} descriptors came back", others.len());
     }
 }
