@@ -7,17 +7,8 @@
 use std::io;
 use wellhead_base::bugs::{self, Bug};
 use wellhead_base::env::DiskFile;
-use wellhead_record::{BatchRef, HEADER_LEN, LOG_OVERHEAD, MAGIC, crc32c};
-
-const MAGIC_AT: usize = 16;
-/// Where a batch's CRC stands, and where what it covers begins.
-const CRC_AT: usize = 17;
-const CRC_FROM: usize = 21;
-
-const LOG_APPEND_TIME: i16 = 0x08;
-const TRANSACTIONAL: i16 = 0x10;
-const CONTROL: i16 = 0x20;
-const DELETE_HORIZON: i16 = 0x40;
+use wellhead_record::layout::*;
+use wellhead_record::{BatchRef, crc32c};
 
 /// One batch's header.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -42,30 +33,31 @@ impl Header {
     /// The header that `buf` begins with, if it can be one.
     pub(crate) fn parse(buf: &[u8]) -> Option<Self> {
         let h = buf.first_chunk::<HEADER_LEN>()?;
-        let i64_at = |at: usize| i64::from_be_bytes(h[at..at + 8].try_into().expect("8 bytes"));
-        let i32_at = |at: usize| i32::from_be_bytes(h[at..at + 4].try_into().expect("4 bytes"));
-        let i16_at = |at: usize| i16::from_be_bytes(h[at..at + 2].try_into().expect("2 bytes"));
-        let length = i32_at(8);
-        let (attributes, base_timestamp, max_timestamp) = (i16_at(21), i64_at(27), i64_at(35));
+        let i64_at = |at: usize| i64::from_be_bytes(field(h, at));
+        let i32_at = |at: usize| i32::from_be_bytes(field(h, at));
+        let i16_at = |at: usize| i16::from_be_bytes(field(h, at));
+        let length = i32_at(AT_LENGTH);
+        let (attributes, base_timestamp, max_timestamp) =
+            (i16_at(AT_ATTRIBUTES), i64_at(AT_BASE_TIMESTAMP), i64_at(AT_MAX_TIMESTAMP));
         let header = Self {
-            base_offset: i64_at(0),
+            base_offset: i64_at(AT_BASE_OFFSET),
             len: u64::try_from(length).ok()? + LOG_OVERHEAD as u64,
-            leader_epoch: i32_at(12),
+            leader_epoch: i32_at(AT_LEADER_EPOCH),
             attributes,
-            last_offset_delta: i32_at(23),
+            last_offset_delta: i32_at(AT_LAST_OFFSET_DELTA),
             base_timestamp,
             // With one of these flags the base is not a record's time.
-            max_timestamp: if attributes & (LOG_APPEND_TIME | DELETE_HORIZON) == 0 {
+            max_timestamp: if attributes & (ATTR_LOG_APPEND_TIME | ATTR_DELETE_HORIZON) == 0 {
                 max_timestamp.max(base_timestamp)
             } else {
                 max_timestamp
             },
-            producer_id: i64_at(43),
-            producer_epoch: i16_at(51),
-            base_sequence: i32_at(53),
-            record_count: i32_at(57),
+            producer_id: i64_at(AT_PRODUCER_ID),
+            producer_epoch: i16_at(AT_PRODUCER_EPOCH),
+            base_sequence: i32_at(AT_BASE_SEQUENCE),
+            record_count: i32_at(AT_RECORD_COUNT),
         };
-        let sound = h[MAGIC_AT] as i8 == MAGIC
+        let sound = h[AT_MAGIC] as i8 == MAGIC
             && header.len >= HEADER_LEN as u64
             && header.base_offset >= 0
             && header.last_offset_delta >= 0
@@ -88,14 +80,14 @@ impl Header {
         }
     }
     pub(crate) fn is_control(&self) -> bool {
-        self.attributes & CONTROL != 0
+        self.attributes & ATTR_CONTROL != 0
     }
     pub(crate) fn is_transactional(&self) -> bool {
-        self.attributes & TRANSACTIONAL != 0
+        self.attributes & ATTR_TRANSACTIONAL != 0
     }
     /// The time at which the batch begins: under LogAppendTime the one that all its records have.
     pub(crate) fn first_timestamp(&self) -> i64 {
-        if self.attributes & LOG_APPEND_TIME == 0 {
+        if self.attributes & ATTR_LOG_APPEND_TIME == 0 {
             self.base_timestamp
         } else {
             self.max_timestamp
@@ -106,14 +98,14 @@ impl Header {
 /// Whether a batch may begin where `bytes` do, which are a header's length at least. For searches:
 /// it looks at one byte.
 pub(crate) fn may_begin(bytes: &[u8]) -> bool {
-    bytes[MAGIC_AT] as i8 == MAGIC
+    bytes[AT_MAGIC] as i8 == MAGIC
 }
 
 /// Of the beginning of a batch, a header's length at least: the CRC of the bytes so far, and the
 /// one that the header names for all of them.
 pub(crate) fn crcs(head: &[u8]) -> (u32, u32) {
-    let named = head[CRC_AT..CRC_FROM].try_into().expect("four bytes");
-    (crc32c(&head[CRC_FROM..]), u32::from_be_bytes(named))
+    let named = head[AT_CRC..AT_ATTRIBUTES].try_into().expect("four bytes");
+    (crc32c(&head[AT_ATTRIBUTES..]), u32::from_be_bytes(named))
 }
 
 /// Why a scan cannot go on.

@@ -1,66 +1,9 @@
-//! A batch borrowed from a buffer. The header's layout is here and nowhere else.
+//! A batch borrowed from a buffer.
 
 use crate::codec::{self, Codec};
-use crate::records::Records;
+use crate::layout::*;
+use crate::records::{BatchMeta, Records, TimestampType};
 use crate::{BatchError, crc32c};
-
-/// Bytes of a batch before its records.
-pub const HEADER_LEN: usize = 61;
-/// Base offset and length: the part that the length field does not count.
-pub const LOG_OVERHEAD: usize = 12;
-/// The only message format there is here.
-pub const MAGIC: i8 = 2;
-pub const NO_PRODUCER_ID: i64 = -1;
-pub const NO_EPOCH: i16 = -1;
-pub const NO_SEQUENCE: i32 = -1;
-pub const NO_TIMESTAMP: i64 = -1;
-
-// Where each field begins. All integers are big-endian.
-pub(crate) const AT_BASE_OFFSET: usize = 0;
-pub(crate) const AT_LENGTH: usize = 8;
-pub(crate) const AT_LEADER_EPOCH: usize = 12;
-pub(crate) const AT_MAGIC: usize = 16;
-pub(crate) const AT_CRC: usize = 17;
-/// The CRC covers everything from the attributes to the batch's end.
-pub(crate) const AT_ATTRIBUTES: usize = 21;
-pub(crate) const AT_LAST_OFFSET_DELTA: usize = 23;
-pub(crate) const AT_BASE_TIMESTAMP: usize = 27;
-pub(crate) const AT_MAX_TIMESTAMP: usize = 35;
-pub(crate) const AT_PRODUCER_ID: usize = 43;
-pub(crate) const AT_PRODUCER_EPOCH: usize = 51;
-pub(crate) const AT_BASE_SEQUENCE: usize = 53;
-pub(crate) const AT_RECORD_COUNT: usize = 57;
-const _: () = assert!(AT_RECORD_COUNT + 4 == HEADER_LEN);
-
-pub(crate) const ATTR_CODEC: i16 = 0x07;
-pub(crate) const ATTR_LOG_APPEND_TIME: i16 = 0x08;
-pub(crate) const ATTR_TRANSACTIONAL: i16 = 0x10;
-pub(crate) const ATTR_CONTROL: i16 = 0x20;
-pub(crate) const ATTR_DELETE_HORIZON: i16 = 0x40;
-
-/// The least a record takes: one byte each for length, attributes, two deltas, key and value length, and header count.
-pub(crate) const RECORD_LEN_MIN: usize = 7;
-
-/// Whose clock made the timestamps.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Hash)]
-pub enum TimestampType {
-    /// The producer's, record by record.
-    #[default]
-    CreateTime,
-    /// The broker's at the append: one for the whole batch, kept in its max timestamp.
-    LogAppendTime,
-}
-
-/// What of a batch's header its records need: keep it beside the decompressed bytes to iterate again later.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct BatchMeta {
-    pub base_offset: i64,
-    pub last_offset_delta: i32,
-    pub record_count: i32,
-    pub base_timestamp: i64,
-    pub max_timestamp: i64,
-    pub timestamp_type: TimestampType,
-}
 
 /// One whole batch at the start of a slice, borrowed. Its length, counts and flags fit each other and its bytes; its CRC and its
 /// records have not been looked at.
@@ -68,13 +11,6 @@ pub struct BatchMeta {
 pub struct BatchRef<'a> {
     head: &'a [u8; HEADER_LEN],
     bytes: &'a [u8],
-}
-
-#[inline(always)]
-fn field<const N: usize>(head: &[u8; HEADER_LEN], at: usize) -> [u8; N] {
-    let mut out = [0; N];
-    out.copy_from_slice(&head[at..at + N]);
-    out
 }
 
 impl<'a> BatchRef<'a> {

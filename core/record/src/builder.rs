@@ -1,9 +1,9 @@
 //! Builds a batch: records are encoded straight into the buffer that goes out, so that `append` is the only copy of a record's bytes
 //! when nothing is compressed.
 
-use crate::batch::*;
 use crate::codec::{self, Codec, LEVEL_DEFAULT};
-use crate::records::RecordRef;
+use crate::layout::*;
+use crate::records::{RecordRef, TimestampType};
 use crate::{BatchError, crc32c, varint};
 
 /// What a batch's header says beside its records.

@@ -14,6 +14,7 @@ mod codec;
 pub mod control;
 mod crc;
 mod error;
+pub mod layout;
 mod old;
 pub mod patch;
 mod records;
@@ -21,15 +22,16 @@ mod validate;
 mod varint;
 mod walk;
 
-pub use batch::{BatchMeta, BatchRef, Batches, HEADER_LEN, LOG_OVERHEAD, MAGIC, NO_EPOCH, NO_PRODUCER_ID, NO_SEQUENCE, NO_TIMESTAMP, TimestampType};
+pub use batch::{BatchRef, Batches};
 pub use builder::{BatchBuilder, BuilderOptions, NO_HEADERS, record_size_max};
 pub use codec::{Codec, LEVEL_DEFAULT, compress, decompress};
 pub use control::{ControlType, EndTxnMarker};
 pub use crc::{Crc32c, crc32c};
 pub use error::BatchError;
+pub use layout::{HEADER_LEN, LOG_OVERHEAD, MAGIC, NO_EPOCH, NO_PRODUCER_ID, NO_SEQUENCE, NO_TIMESTAMP};
 pub use old::{OldMessage, Stored, StoredBatches};
 pub use patch::{set_base_offset, set_leader_epoch, set_max_timestamp, set_producer};
-pub use records::{Headers, RecordRef, Records, header_key_str};
+pub use records::{BatchMeta, Headers, RecordRef, Records, TimestampType, header_key_str};
 pub use validate::{Blame, Produced, ProducedRules};
 
 #[cfg(test)]

@@ -6,8 +6,8 @@
 //!
 //! Does not own: how much may be opened in all, and how deep (who reads counts that).
 
-use crate::batch::{AT_MAGIC, BatchRef, LOG_OVERHEAD, MAGIC, TimestampType};
-use crate::{BatchError, Codec, codec};
+use crate::layout::{AT_MAGIC, LOG_OVERHEAD, MAGIC};
+use crate::{BatchError, BatchRef, Codec, TimestampType, codec};
 use crc_fast::{CrcAlgorithm, checksum};
 
 // Behind offset and length: CRC-32 of what follows it, magic, attributes, in format 1 the timestamp, key and value.

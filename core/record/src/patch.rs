@@ -3,8 +3,8 @@
 //! Each takes exactly one batch that [`crate::BatchRef::parse`] accepted, as long as its length field says; anything else is an
 //! error of the caller and panics.
 
-use crate::batch::*;
-use crate::crc32c;
+use crate::layout::*;
+use crate::{TimestampType, crc32c};
 
 fn put<const N: usize>(batch: &mut [u8], at: usize, v: [u8; N]) {
     batch[at..at + N].copy_from_slice(&v);

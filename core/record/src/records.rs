@@ -1,8 +1,29 @@
 //! The records of one batch, decoded as borrowed slices. The hot loop of every consumer: `next` costs some nanoseconds per record
 //! (benches/batch.rs) and allocates nothing.
 
-use crate::batch::{BatchMeta, RECORD_LEN_MIN, TimestampType};
+use crate::layout::RECORD_LEN_MIN;
 use crate::{BatchError, varint};
+
+/// Whose clock made the timestamps.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Hash)]
+pub enum TimestampType {
+    /// The producer's, record by record.
+    #[default]
+    CreateTime,
+    /// The broker's at the append: one for the whole batch, kept in its max timestamp.
+    LogAppendTime,
+}
+
+/// What of a batch's header its records need: keep it beside the decompressed bytes to iterate again later.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct BatchMeta {
+    pub base_offset: i64,
+    pub last_offset_delta: i32,
+    pub record_count: i32,
+    pub base_timestamp: i64,
+    pub max_timestamp: i64,
+    pub timestamp_type: TimestampType,
+}
 
 /// One record, borrowed from its batch or from the scratch it was decompressed into.
 #[derive(Clone, Copy, Debug)]

@@ -4,10 +4,10 @@
 //! The batch is opened, and each of its records walked once by its lengths ([`crate::walk`]), in the same pass over memory as the
 //! checksum. Invariants: nothing is allocated for a record that is right; a batch that decompresses to much takes little memory.
 
-use crate::batch::*;
 use crate::codec::{self, Codec};
+use crate::layout::*;
 use crate::walk::{Glimpse, Pieces, Slice, Source, Walk};
-use crate::{BatchError, BatchRef, Crc32c};
+use crate::{BatchError, BatchMeta, BatchRef, Crc32c, TimestampType};
 use std::cell::RefCell;
 use wellhead_base::limits::{DECOMPRESSED_BATCH_BYTES_MAX, OPENED_WHOLE_BYTES_MAX, RECORDS_PER_BATCH_MAX};
 
