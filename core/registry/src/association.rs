@@ -1,10 +1,11 @@
-//! Which subject the keys or values of a topic belong to, where it is not the topic's name that says
-//! it. Owns: the records of associations, and what may be bound to what. Current clients ask for them
-//! before their first record of a topic.
+//! Which subject the keys or values of a topic belong to, where it is not the topic's name that
+//! says it. Owns: what may be bound to what. Current clients ask for associations before their
+//! first record of a topic.
 
 use crate::answer::Answer;
+use crate::bound::{Association, Place, STRONG, WEAK};
 use crate::change::{Decision, Ways};
-use crate::json::{Fractions, Json, Members};
+use crate::json::{Json, Members};
 use crate::lookup::asked;
 use crate::model::{guid_text, text_of};
 use crate::query::Query;
@@ -15,89 +16,12 @@ use crate::subject;
 use wellhead_base::md5::md5;
 
 const TOPIC: &str = "topic";
-const STRONG: &str = "STRONG";
-const WEAK: &str = "WEAK";
 /// Stands for every namespace in a question.
 const ANYWHERE: &str = "-";
 /// The most that one answer lists.
 const LISTED_MAX: usize = 1_000;
 
-/// What is bound: the keys or the values of a resource.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Default)]
-pub struct Place {
-    pub name: String,
-    pub namespace: String,
-    /// `topic` is the only type there is.
-    pub resource: String,
-    /// `key` or `value`.
-    pub part: String,
-    pub subject: String,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Association {
-    pub place: Place,
-    /// The resource's, which a topic made anew under its name has not.
-    pub id: String,
-    pub guid: String,
-    /// The subject belongs to this resource alone, and may go with it.
-    pub strong: bool,
-    pub frozen: bool,
-}
-
-impl Place {
-    pub fn read(json: &Json) -> Place {
-        let text = |name| text_of(json, name).unwrap_or_default();
-        Place {
-            name: text("resourceName"),
-            namespace: text("resourceNamespace"),
-            resource: text("resourceType"),
-            part: text("associationType"),
-            subject: text("subject"),
-        }
-    }
-    pub fn text(&self) -> String {
-        Members::default()
-            .text("keytype", "ASSOC")
-            .text("tenant", "default")
-            .text("resourceName", &*self.name)
-            .text("resourceNamespace", &*self.namespace)
-            .text("resourceType", &*self.resource)
-            .text("associationType", &*self.part)
-            .text("subject", &*self.subject)
-            .int("magic", 0)
-            .done()
-            .to_text(Fractions::Exact)
-    }
-}
-
 impl Association {
-    pub fn read(json: &Json) -> Association {
-        Association {
-            place: Place::read(json),
-            id: text_of(json, "resourceId").unwrap_or_default(),
-            guid: text_of(json, "guid").unwrap_or_default(),
-            strong: text_of(json, "lifecycle").as_deref() == Some(STRONG),
-            frozen: json.get("frozen").and_then(Json::as_bool).unwrap_or_default(),
-        }
-    }
-    fn lifecycle(&self) -> &'static str {
-        if self.strong { STRONG } else { WEAK }
-    }
-    fn members(&self, tenant: Option<&str>) -> Json {
-        Members::default()
-            .text("subject", &*self.place.subject)
-            .text("guid", &*self.guid)
-            .text("tenant", tenant)
-            .text("resourceName", &*self.place.name)
-            .text("resourceNamespace", &*self.place.namespace)
-            .text("resourceId", &*self.id)
-            .text("resourceType", &*self.place.resource)
-            .text("associationType", &*self.place.part)
-            .text("lifecycle", self.lifecycle())
-            .add("frozen", Json::Bool(self.frozen))
-            .done()
-    }
     fn record(&self) -> Record {
         Key::Association(self.place.clone()).with(self.members(Some("default")))
     }
@@ -177,8 +101,8 @@ impl State {
         })
     }
 
-    /// Makes what a request asks for, all or nothing. `id` is the path's, which may also change what
-    /// is there.
+    /// Makes what a request asks for, all or nothing. `id` is the path's, which may also change
+    /// what is there.
     pub fn associate(&self, request: &Json, id: Option<&str>, dry: bool) -> Granted<Decision> {
         let given = text_of(request, "resourceId").filter(|i| !i.is_empty());
         if let (Some(path), Some(body)) = (id, &given)

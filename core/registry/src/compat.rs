@@ -2,18 +2,7 @@
 //! Does not own: what a format finds (`format` and below it).
 
 use crate::format::Schema;
-
-/// What messages call the two schemas that are compared.
-#[derive(Debug, Clone, Copy)]
-pub struct Sides {
-    /// The one that reads.
-    pub update: &'static str,
-    /// The one that wrote.
-    pub original: &'static str,
-}
-
-const NEW_READS: Sides = Sides { update: "new", original: "old" };
-const OLD_READS: Sides = Sides { update: "old", original: "new" };
+use crate::sides::{NEW_READS, OLD_READS};
 
 /// How a subject's schemas may change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -1,9 +1,9 @@
 //! The three formats behind one door.
 
 use crate::avro::Avro;
-use crate::compat::Sides;
 use crate::json_schema::JsonSchema;
 use crate::protobuf::Proto;
+use crate::sides::Sides;
 
 pub const AVRO: &str = "AVRO";
 pub const JSON: &str = "JSON";

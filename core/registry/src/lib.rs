@@ -7,6 +7,7 @@
 mod answer;
 mod association;
 mod avro;
+mod bound;
 mod change;
 mod compat;
 mod format;
@@ -21,6 +22,7 @@ mod record;
 mod refusal;
 mod rest;
 mod settings;
+mod sides;
 mod state;
 mod subject;
 #[cfg(test)]

@@ -1,7 +1,7 @@
 //! The records of `_schemas`, byte for byte as the original writes them, so that a topic can move
 //! both ways. Owns: keys and values. Does not own: what follows from them (`state`).
 
-use crate::association::Place;
+use crate::bound::Place;
 use crate::json::{Fractions, Json, Members};
 use crate::model::{Metadata, Reference, Rules, int_of, text_of};
 

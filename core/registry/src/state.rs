@@ -4,7 +4,7 @@
 //! It changes by [`State::replay`] alone, record by record in the topic's order, so that whoever
 //! reads the same topic has the same state.
 
-use crate::association::{Association, Place};
+use crate::bound::{Association, Place};
 use crate::format::{References, Schema};
 use crate::json::Json;
 use crate::model::{Reference, guid};

@@ -2,8 +2,8 @@
 //! promotions, unions, defaults, symbols. Each thing in the way is said with its place.
 
 use super::{Avro, Field, Named, Node, Plain, Shape};
-use crate::compat::Sides;
 use crate::order;
+use crate::sides::Sides;
 use std::collections::HashMap;
 
 /// Pairs of types within each other: types that go round in circles of different lengths make many.

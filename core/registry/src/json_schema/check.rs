@@ -7,8 +7,8 @@
 
 use super::said::say;
 use super::{How, Id, JsonSchema, Node, Number, Shape, Text};
-use crate::compat::Sides;
 use crate::json::{Fractions, Json};
+use crate::sides::Sides;
 use std::collections::{HashMap, HashSet};
 
 /// Pairs within each other. Schemas that refer to each other make long rows of them.

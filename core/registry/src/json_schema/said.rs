@@ -1,6 +1,6 @@
 //! What stands between two schemas, in the original's words.
 
-use crate::compat::Sides;
+use crate::sides::Sides;
 
 /// What is to be said of a kind, by how its name ends or begins; `{r}` and `{w}` are the schemas,
 /// `{at}` the place.

@@ -3,8 +3,8 @@
 
 use super::names::{Names, Type, entry};
 use super::{Field, Kind, Label, Message, Proto};
-use crate::compat::Sides;
 use crate::order;
+use crate::sides::Sides;
 use std::collections::{BTreeMap, HashSet};
 
 /// Messages within each other, by their place or by an import.
