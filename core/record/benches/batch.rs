@@ -17,7 +17,8 @@ fn fill(b: &mut BatchBuilder, keyed: bool, headers: bool) {
         let key = keyed.then_some(key.as_slice());
         let ts = 1_700_000_000_000 + i as i64 / 10;
         if headers {
-            let h: [(&[u8], Option<&[u8]>); 2] = [(b"trace", Some(b"0123456789abcdef")), (b"kind", Some(b"test"))];
+            let h: [(&[u8], Option<&[u8]>); 2] =
+                [(b"trace", Some(b"0123456789abcdef")), (b"kind", Some(b"test"))];
             b.append(ts, key, Some(&value), h.into_iter()).expect("it fits");
         } else {
             b.append(ts, key, Some(&value), NO_HEADERS).expect("it fits");
@@ -28,7 +29,9 @@ fn fill(b: &mut BatchBuilder, keyed: bool, headers: bool) {
 fn benches(c: &mut Criterion) {
     let mut g = c.benchmark_group("record");
     g.throughput(Throughput::Elements(RECORDS as u64));
-    for (name, keyed, headers) in [("plain", false, false), ("keyed", true, false), ("headers", true, true)] {
+    for (name, keyed, headers) in
+        [("plain", false, false), ("keyed", true, false), ("headers", true, true)]
+    {
         let mut b = BatchBuilder::new(options(Codec::None));
         g.bench_function(format!("build/{name}"), |t| {
             let mut out = Vec::new();
@@ -49,12 +52,16 @@ fn benches(c: &mut Criterion) {
             let mut sum = 0usize;
             for r in batch.records(&mut Vec::new(), 0).expect("records") {
                 let r = r.expect("a record");
-                sum += r.value.map_or(0, <[u8]>::len) + r.key.map_or(0, <[u8]>::len) + r.offset as usize;
+                sum += r.value.map_or(0, <[u8]>::len)
+                    + r.key.map_or(0, <[u8]>::len)
+                    + r.offset as usize;
             }
             sum
         };
         g.bench_function(format!("iterate/{name}"), |t| t.iter(|| read(black_box(&bytes), false)));
-        g.bench_function(format!("iterate+crc/{name}"), |t| t.iter(|| read(black_box(&bytes), true)));
+        g.bench_function(format!("iterate+crc/{name}"), |t| {
+            t.iter(|| read(black_box(&bytes), true))
+        });
     }
     for codec in [Codec::Gzip, Codec::Snappy, Codec::Lz4, Codec::Zstd] {
         let mut b = BatchBuilder::new(options(codec));
@@ -73,7 +80,11 @@ fn benches(c: &mut Criterion) {
         g.bench_function(format!("iterate/{}", codec.name()), |t| {
             t.iter(|| {
                 let batch = BatchRef::parse(black_box(&bytes)).expect("our own batch");
-                batch.records(&mut scratch, 1 << 20).expect("records").map(|r| r.expect("a record").offset).sum::<i64>()
+                batch
+                    .records(&mut scratch, 1 << 20)
+                    .expect("records")
+                    .map(|r| r.expect("a record").offset)
+                    .sum::<i64>()
             });
         });
     }

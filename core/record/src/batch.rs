@@ -5,8 +5,8 @@ use crate::layout::*;
 use crate::records::{BatchMeta, Records, TimestampType};
 use crate::{BatchError, crc32c};
 
-/// One whole batch at the start of a slice, borrowed. Its length, counts and flags fit each other and its bytes; its CRC and its
-/// records have not been looked at.
+/// One whole batch at the start of a slice, borrowed. Its length, counts and flags fit each other
+/// and its bytes; its CRC and its records have not been looked at.
 #[derive(Clone, Copy)]
 pub struct BatchRef<'a> {
     head: &'a [u8; HEADER_LEN],
@@ -14,28 +14,40 @@ pub struct BatchRef<'a> {
 }
 
 impl<'a> BatchRef<'a> {
-    /// Reads the header of the batch that `buf` begins with; `buf` may go on behind it. Nothing is copied.
+    /// Reads the header of the batch that `buf` begins with; `buf` may go on behind it. Nothing is
+    /// copied.
     pub fn parse(buf: &'a [u8]) -> Result<Self, BatchError> {
-        // The magic is looked at first: the fields behind it, and what the length means, depend on it.
+        // The magic is looked at first: the fields behind it, and what the length means, depend on
+        // it.
         match buf.get(AT_MAGIC) {
             None => return Err(BatchError::Incomplete { need: HEADER_LEN }),
             Some(&m) if m as i8 != MAGIC => return Err(BatchError::BadMagic(m as i8)),
             Some(_) => {}
         }
-        let Some(head) = buf.first_chunk::<HEADER_LEN>() else { return Err(BatchError::Incomplete { need: HEADER_LEN }) };
+        let Some(head) = buf.first_chunk::<HEADER_LEN>() else {
+            return Err(BatchError::Incomplete { need: HEADER_LEN });
+        };
         let length = i32::from_be_bytes(field(head, AT_LENGTH));
         let total = match usize::try_from(length) {
-            Ok(n) if n >= HEADER_LEN - LOG_OVERHEAD && n <= i32::MAX as usize - LOG_OVERHEAD => n + LOG_OVERHEAD,
+            Ok(n) if n >= HEADER_LEN - LOG_OVERHEAD && n <= i32::MAX as usize - LOG_OVERHEAD => {
+                n + LOG_OVERHEAD
+            }
             _ => return Err(BatchError::BadLength(length)),
         };
-        let Some(bytes) = buf.get(..total) else { return Err(BatchError::Incomplete { need: total }) };
+        let Some(bytes) = buf.get(..total) else {
+            return Err(BatchError::Incomplete { need: total });
+        };
         let batch = Self { head, bytes };
         let bits = (batch.attributes() & ATTR_CODEC) as u8;
         let codec = Codec::from_bits(bits).ok_or(BatchError::UnknownCodec(bits))?;
         let (records, last_offset_delta) = (batch.record_count(), batch.last_offset_delta());
         let bad_count = BatchError::BadCount { records, last_offset_delta };
-        // Compaction leaves gaps, so that the count may be below the offsets spanned, down to an empty batch; never above.
-        if records < 0 || last_offset_delta < 0 || i64::from(records) > i64::from(last_offset_delta) + 1 {
+        // Compaction leaves gaps, so that the count may be below the offsets spanned, down to an
+        // empty batch; never above.
+        if records < 0
+            || last_offset_delta < 0
+            || i64::from(records) > i64::from(last_offset_delta) + 1
+        {
             return Err(bad_count);
         }
         if codec == Codec::None && records as usize > batch.body().len() / RECORD_LEN_MIN {
@@ -57,7 +69,8 @@ impl<'a> BatchRef<'a> {
     pub fn base_offset(&self) -> i64 {
         i64::from_be_bytes(field(self.head, AT_BASE_OFFSET))
     }
-    /// The offset of the last record there ever was in the batch, also when compaction has removed it.
+    /// The offset of the last record there ever was in the batch, also when compaction has removed
+    /// it.
     pub fn last_offset(&self) -> i64 {
         self.base_offset() + i64::from(self.last_offset_delta())
     }
@@ -78,10 +91,15 @@ impl<'a> BatchRef<'a> {
         i16::from_be_bytes(field(self.head, AT_ATTRIBUTES))
     }
     pub fn codec(&self) -> Codec {
-        Codec::from_bits((self.attributes() & ATTR_CODEC) as u8).expect("parse refused codecs that do not exist")
+        Codec::from_bits((self.attributes() & ATTR_CODEC) as u8)
+            .expect("parse refused codecs that do not exist")
     }
     pub fn timestamp_type(&self) -> TimestampType {
-        if self.attributes() & ATTR_LOG_APPEND_TIME == 0 { TimestampType::CreateTime } else { TimestampType::LogAppendTime }
+        if self.attributes() & ATTR_LOG_APPEND_TIME == 0 {
+            TimestampType::CreateTime
+        } else {
+            TimestampType::LogAppendTime
+        }
     }
     pub fn is_transactional(&self) -> bool {
         self.attributes() & ATTR_TRANSACTIONAL != 0
@@ -90,7 +108,8 @@ impl<'a> BatchRef<'a> {
     pub fn is_control(&self) -> bool {
         self.attributes() & ATTR_CONTROL != 0
     }
-    /// The base timestamp is the time at which compaction may drop this batch's tombstones and markers.
+    /// The base timestamp is the time at which compaction may drop this batch's tombstones and
+    /// markers.
     pub fn has_delete_horizon(&self) -> bool {
         self.attributes() & ATTR_DELETE_HORIZON != 0
     }
@@ -118,7 +137,9 @@ impl<'a> BatchRef<'a> {
     pub fn last_sequence(&self) -> i32 {
         match self.base_sequence() {
             NO_SEQUENCE => NO_SEQUENCE,
-            base => (i64::from(base) + i64::from(self.last_offset_delta())).rem_euclid(1 << 31) as i32,
+            base => {
+                (i64::from(base) + i64::from(self.last_offset_delta())).rem_euclid(1 << 31) as i32
+            }
         }
     }
     /// Bytes of the whole batch, header included.
@@ -145,9 +166,14 @@ impl<'a> BatchRef<'a> {
         }
     }
 
-    /// The records, borrowed: from the batch itself, or from `scratch`, whose content is replaced by the decompressed records.
-    /// More than `bytes_max` of those is [`BatchError::TooLarge`]. Without compression `scratch` is not touched.
-    pub fn records<'s>(&self, scratch: &'s mut Vec<u8>, bytes_max: usize) -> Result<Records<'s>, BatchError>
+    /// The records, borrowed: from the batch itself, or from `scratch`, whose content is replaced
+    /// by the decompressed records. More than `bytes_max` of those is [`BatchError::TooLarge`].
+    /// Without compression `scratch` is not touched.
+    pub fn records<'s>(
+        &self,
+        scratch: &'s mut Vec<u8>,
+        bytes_max: usize,
+    ) -> Result<Records<'s>, BatchError>
     where
         'a: 's,
     {
@@ -156,7 +182,11 @@ impl<'a> BatchRef<'a> {
     }
 
     /// The records' bytes, decompressed into `scratch` if need be; for [`Records::new`].
-    pub fn plain_body<'s>(&self, scratch: &'s mut Vec<u8>, bytes_max: usize) -> Result<&'s [u8], BatchError>
+    pub fn plain_body<'s>(
+        &self,
+        scratch: &'s mut Vec<u8>,
+        bytes_max: usize,
+    ) -> Result<&'s [u8], BatchError>
     where
         'a: 's,
     {
@@ -184,8 +214,9 @@ impl std::fmt::Debug for BatchRef<'_> {
     }
 }
 
-/// The batches that follow each other in a buffer: a fetch response's records, or a piece of a segment. It ends at a batch that is
-/// cut off at the buffer's end (a broker may cut there), and after the first error.
+/// The batches that follow each other in a buffer: a fetch response's records, or a piece of a
+/// segment. It ends at a batch that is cut off at the buffer's end (a broker may cut there), and
+/// after the first error.
 #[derive(Clone, Debug)]
 pub struct Batches<'a> {
     buf: &'a [u8],

@@ -1,5 +1,5 @@
-//! Builds a batch: records are encoded straight into the buffer that goes out, so that `append` is the only copy of a record's bytes
-//! when nothing is compressed.
+//! Builds a batch: records are encoded straight into the buffer that goes out, so that `append` is
+//! the only copy of a record's bytes when nothing is compressed.
 
 use crate::codec::{self, Codec, LEVEL_DEFAULT};
 use crate::layout::*;
@@ -47,10 +47,16 @@ impl Default for BuilderOptions {
 /// For `append` without headers.
 pub const NO_HEADERS: std::iter::Empty<(&'static [u8], Option<&'static [u8]>)> = std::iter::empty();
 
-/// An upper bound of the bytes that a record takes in a batch, for deciding whether it fits; `header_bytes` is the sum of the keys'
-/// and values' lengths.
-pub fn record_size_max(key_len: usize, value_len: usize, header_count: usize, header_bytes: usize) -> usize {
-    // Length 5, attributes 1, timestamp delta 10, offset delta 5, key and value length 5 each, header count 5; a header's two lengths.
+/// An upper bound of the bytes that a record takes in a batch, for deciding whether it fits;
+/// `header_bytes` is the sum of the keys' and values' lengths.
+pub fn record_size_max(
+    key_len: usize,
+    value_len: usize,
+    header_count: usize,
+    header_bytes: usize,
+) -> usize {
+    // Length 5, attributes 1, timestamp delta 10, offset delta 5, key and value length 5 each,
+    // header count 5; a header's two lengths.
     36 + key_len + value_len + header_count * 10 + header_bytes
 }
 
@@ -71,7 +77,15 @@ pub struct BatchBuilder {
 
 impl BatchBuilder {
     pub fn new(options: BuilderOptions) -> Self {
-        Self { options, buf: Vec::new(), count: 0, base_timestamp: NO_TIMESTAMP, max_timestamp: NO_TIMESTAMP, last_offset_delta: -1, capacity: 0 }
+        Self {
+            options,
+            buf: Vec::new(),
+            count: 0,
+            base_timestamp: NO_TIMESTAMP,
+            max_timestamp: NO_TIMESTAMP,
+            last_offset_delta: -1,
+            capacity: 0,
+        }
     }
 
     /// Forgets the records; keeps options and memory.
@@ -116,7 +130,8 @@ impl BatchBuilder {
         self.max_timestamp
     }
 
-    /// Adds a record behind the last one and gives its offset delta. The headers are walked twice, hence `Clone`.
+    /// Adds a record behind the last one and gives its offset delta. The headers are walked twice,
+    /// hence `Clone`.
     #[inline]
     pub fn append<'h>(
         &mut self,
@@ -125,7 +140,10 @@ impl BatchBuilder {
         value: Option<&[u8]>,
         headers: impl Iterator<Item = (&'h [u8], Option<&'h [u8]>)> + Clone,
     ) -> Result<i32, BatchError> {
-        let delta = self.last_offset_delta.checked_add(1).ok_or(BatchError::TooLarge { max: i32::MAX as usize })?;
+        let delta = self
+            .last_offset_delta
+            .checked_add(1)
+            .ok_or(BatchError::TooLarge { max: i32::MAX as usize })?;
         self.append_at(delta, timestamp_ms, key, value, headers)?;
         Ok(delta)
     }
@@ -154,9 +172,11 @@ impl BatchBuilder {
         Ok(())
     }
 
-    /// Adds a record of another batch at its own offset, which is counted from this batch's base offset.
+    /// Adds a record of another batch at its own offset, which is counted from this batch's base
+    /// offset.
     pub fn append_record(&mut self, record: &RecordRef<'_>) -> Result<(), BatchError> {
-        let delta = record.offset.checked_sub(self.options.base_offset).and_then(|d| i32::try_from(d).ok());
+        let delta =
+            record.offset.checked_sub(self.options.base_offset).and_then(|d| i32::try_from(d).ok());
         let delta = delta.ok_or(BatchError::BadRecord("its offset is not within the batch"))?;
         let (n, bytes) = (record.header_count as i32, record.header_bytes);
         self.begin_record(delta, record.timestamp, record.key, record.value, n, bytes.len())?;
@@ -184,7 +204,9 @@ impl BatchBuilder {
         }
         let timestamp_delta = timestamp_ms.wrapping_sub(self.base_timestamp);
         let len = [
-            1 + varint::size(timestamp_delta) + varint::size(i64::from(offset_delta)) + varint::size(i64::from(header_count)),
+            1 + varint::size(timestamp_delta)
+                + varint::size(i64::from(offset_delta))
+                + varint::size(i64::from(header_count)),
             sized(key),
             sized(value),
             header_len,
@@ -209,7 +231,8 @@ impl BatchBuilder {
         suffix.put_i32(header_count);
         self.buf.extend_from_slice(suffix.as_slice());
         self.last_offset_delta = offset_delta;
-        self.max_timestamp = if self.count == 0 { timestamp_ms } else { self.max_timestamp.max(timestamp_ms) };
+        self.max_timestamp =
+            if self.count == 0 { timestamp_ms } else { self.max_timestamp.max(timestamp_ms) };
         self.count += 1;
         Ok(())
     }
@@ -222,7 +245,8 @@ impl BatchBuilder {
         }
     }
 
-    /// Makes the batch span offsets up to `base_offset + delta` although its last records are gone, as compaction must.
+    /// Makes the batch span offsets up to `base_offset + delta` although its last records are gone,
+    /// as compaction must.
     pub fn set_last_offset_delta(&mut self, delta: i32) -> Result<(), BatchError> {
         if delta < 0 || delta < self.last_offset_delta {
             return Err(BatchError::BadRecord("the last offset is below a record's"));
@@ -231,7 +255,8 @@ impl BatchBuilder {
         Ok(())
     }
 
-    /// The batch, compressed and with its CRC; the builder is empty again. Without compression this gives its buffer away: no copy.
+    /// The batch, compressed and with its CRC; the builder is empty again. Without compression this
+    /// gives its buffer away: no copy.
     pub fn finish(&mut self) -> Result<Vec<u8>, BatchError> {
         self.start();
         if self.options.codec != Codec::None {
@@ -286,8 +311,16 @@ impl BatchBuilder {
         if o.delete_horizon_ms.is_some() {
             attributes |= ATTR_DELETE_HORIZON;
         }
-        let max_timestamp = if o.timestamp_type == TimestampType::LogAppendTime { o.log_append_time_ms } else { self.max_timestamp };
-        let base_timestamp = if self.count == 0 { o.delete_horizon_ms.unwrap_or(max_timestamp) } else { self.base_timestamp };
+        let max_timestamp = if o.timestamp_type == TimestampType::LogAppendTime {
+            o.log_append_time_ms
+        } else {
+            self.max_timestamp
+        };
+        let base_timestamp = if self.count == 0 {
+            o.delete_horizon_ms.unwrap_or(max_timestamp)
+        } else {
+            self.base_timestamp
+        };
         let length = (batch.len() - LOG_OVERHEAD) as i32;
         let h = &mut batch[..HEADER_LEN];
         let mut put = |at: usize, v: &[u8]| h[at..at + v.len()].copy_from_slice(v);
@@ -308,7 +341,8 @@ impl BatchBuilder {
     }
 }
 
-/// Bytes that a nullable byte string takes with its length. Lengths beyond `i32` come out as more than a batch may hold.
+/// Bytes that a nullable byte string takes with its length. Lengths beyond `i32` come out as more
+/// than a batch may hold.
 #[inline(always)]
 fn sized(bytes: Option<&[u8]>) -> usize {
     bytes.map_or(1, |b| varint::size(b.len() as i64).saturating_add(b.len()))

@@ -1,4 +1,5 @@
-//! The codecs of Kafka's batches. Decompression is bounded by its caller: what claims or yields more is an error before it is memory.
+//! The codecs of Kafka's batches. Decompression is bounded by its caller: what claims or yields
+//! more is an error before it is memory.
 
 use crate::BatchError;
 use flate2::bufread::GzDecoder;
@@ -49,13 +50,15 @@ impl Codec {
     }
 }
 
-/// Xerial's framing, which Java's snappy clients write: this header, then blocks with a big-endian length each.
+/// Xerial's framing, which Java's snappy clients write: this header, then blocks with a big-endian
+/// length each.
 const XERIAL_MAGIC: [u8; 8] = [0x82, b'S', b'N', b'A', b'P', b'P', b'Y', 0];
 const XERIAL_HEADER_LEN: usize = 16;
 const XERIAL_BLOCK: usize = 32 * 1024;
 /// No snappy element yields more than 64 bytes from 2, so that a claim beyond this is a lie.
 const SNAPPY_RATIO_MAX: usize = 32;
-/// zstd claims beyond this are not believed in advance: such a frame is decompressed piece by piece.
+/// zstd claims beyond this are not believed in advance: such a frame is decompressed piece by
+/// piece.
 const ZSTD_RATIO_BELIEVED: usize = 64;
 const PIECE: usize = 64 * 1024;
 
@@ -65,23 +68,36 @@ thread_local! {
     static ZSTD_OUT: RefCell<Option<zstd_safe::DCtx<'static>>> = const { RefCell::new(None) };
 }
 
-/// Compresses `input` and appends the result to `out`. `level` is the codec's own; [`LEVEL_DEFAULT`] lets it choose.
-pub fn compress(codec: Codec, level: i32, input: &[u8], out: &mut Vec<u8>) -> Result<(), BatchError> {
+/// Compresses `input` and appends the result to `out`. `level` is the codec's own;
+/// [`LEVEL_DEFAULT`] lets it choose.
+pub fn compress(
+    codec: Codec,
+    level: i32,
+    input: &[u8],
+    out: &mut Vec<u8>,
+) -> Result<(), BatchError> {
     match codec {
         Codec::None => {
             out.extend_from_slice(input);
             Ok(())
         }
         Codec::Gzip => {
-            let level = if level == LEVEL_DEFAULT { flate2::Compression::default() } else { flate2::Compression::new(level.clamp(0, 9) as u32) };
+            let level = if level == LEVEL_DEFAULT {
+                flate2::Compression::default()
+            } else {
+                flate2::Compression::new(level.clamp(0, 9) as u32)
+            };
             let mut w = flate2::write::GzEncoder::new(out, level);
-            w.write_all(input).and_then(|()| w.try_finish()).map_err(|_| BatchError::BadCompression("gzip"))
+            w.write_all(input)
+                .and_then(|()| w.try_finish())
+                .map_err(|_| BatchError::BadCompression("gzip"))
         }
         Codec::Snappy => compress_snappy(input, out),
         Codec::Lz4 => {
             // What Java's reader takes: independent blocks of 64 kB, no content size.
-            let info =
-                lz4_flex::frame::FrameInfo::new().block_size(lz4_flex::frame::BlockSize::Max64KB).block_mode(lz4_flex::frame::BlockMode::Independent);
+            let info = lz4_flex::frame::FrameInfo::new()
+                .block_size(lz4_flex::frame::BlockSize::Max64KB)
+                .block_mode(lz4_flex::frame::BlockMode::Independent);
             let mut w = lz4_flex::frame::FrameEncoder::with_frame_info(info, out);
             w.write_all(input).map_err(|_| BatchError::BadCompression("lz4"))?;
             w.try_finish().map_err(|_| BatchError::BadCompression("lz4"))
@@ -90,9 +106,15 @@ pub fn compress(codec: Codec, level: i32, input: &[u8], out: &mut Vec<u8>) -> Re
     }
 }
 
-/// Decompresses `input` into `out`, whose content is replaced. More than `bytes_max` is [`BatchError::TooLarge`]; `out` then holds
-/// something of no use and no more than about that many bytes.
-pub fn decompress(codec: Codec, input: &[u8], out: &mut Vec<u8>, bytes_max: usize) -> Result<(), BatchError> {
+/// Decompresses `input` into `out`, whose content is replaced. More than `bytes_max` is
+/// [`BatchError::TooLarge`]; `out` then holds something of no use and no more than about that many
+/// bytes.
+pub fn decompress(
+    codec: Codec,
+    input: &[u8],
+    out: &mut Vec<u8>,
+    bytes_max: usize,
+) -> Result<(), BatchError> {
     out.clear();
     match codec {
         Codec::None => {
@@ -104,13 +126,15 @@ pub fn decompress(codec: Codec, input: &[u8], out: &mut Vec<u8>, bytes_max: usiz
         }
         Codec::Gzip => read_all(Gzip::new(input), "gzip", input.len(), out, bytes_max),
         Codec::Snappy => decompress_snappy(input, out, bytes_max),
-        Codec::Lz4 => read_all(lz4_flex::frame::FrameDecoder::new(input), "lz4", input.len(), out, bytes_max),
+        Codec::Lz4 => {
+            read_all(lz4_flex::frame::FrameDecoder::new(input), "lz4", input.len(), out, bytes_max)
+        }
         Codec::Zstd => decompress_zstd(input, out, bytes_max),
     }
 }
 
-/// Gzip as Java's clients and librdkafka read it: one member after the other, and what follows the last one is no matter. Some
-/// producers fill up with zeros.
+/// Gzip as Java's clients and librdkafka read it: one member after the other, and what follows the
+/// last one is no matter. Some producers fill up with zeros.
 struct Gzip<'i>(Option<GzDecoder<&'i [u8]>>);
 impl<'i> Gzip<'i> {
     const MAGIC: [u8; 2] = [0x1f, 0x8b];
@@ -132,7 +156,8 @@ impl Read for Gzip<'_> {
     }
 }
 
-/// Whether an lz4 frame has its end mark. Our decoder does not miss it, and Java's stops there with an error.
+/// Whether an lz4 frame has its end mark. Our decoder does not miss it, and Java's stops there with
+/// an error.
 pub(crate) fn lz4_ends(frame: &[u8]) -> bool {
     let Some(&flags) = frame.get(4) else { return false };
     let (size, dictionary, block_sums) = (flags & 8 != 0, flags & 1 != 0, flags & 16 != 0);
@@ -148,9 +173,12 @@ pub(crate) fn lz4_ends(frame: &[u8]) -> bool {
     false
 }
 
-/// The decompressed bytes one after the other, for what would take much memory at once. None: the codec cannot do that; what it gives
-/// is at most some ten times its input, so that it need not.
-pub(crate) fn reader<'i>(codec: Codec, input: &'i [u8]) -> Result<Option<Box<dyn Read + 'i>>, BatchError> {
+/// The decompressed bytes one after the other, for what would take much memory at once. None: the
+/// codec cannot do that; what it gives is at most some ten times its input, so that it need not.
+pub(crate) fn reader<'i>(
+    codec: Codec,
+    input: &'i [u8],
+) -> Result<Option<Box<dyn Read + 'i>>, BatchError> {
     Ok(match codec {
         Codec::None => Some(Box::new(input)),
         Codec::Gzip => Some(Box::new(Gzip::new(input))),
@@ -165,7 +193,13 @@ pub(crate) fn reader<'i>(codec: Codec, input: &'i [u8]) -> Result<Option<Box<dyn
     })
 }
 
-fn read_all(r: impl Read, codec: &'static str, input_len: usize, out: &mut Vec<u8>, bytes_max: usize) -> Result<(), BatchError> {
+fn read_all(
+    r: impl Read,
+    codec: &'static str,
+    input_len: usize,
+    out: &mut Vec<u8>,
+    bytes_max: usize,
+) -> Result<(), BatchError> {
     out.reserve(input_len.saturating_mul(2).min(bytes_max));
     r.take(bytes_max as u64 + 1).read_to_end(out).map_err(|_| BatchError::BadCompression(codec))?;
     if out.len() > bytes_max { Err(BatchError::TooLarge { max: bytes_max }) } else { Ok(()) }
@@ -180,7 +214,9 @@ fn compress_snappy(input: &[u8], out: &mut Vec<u8>) -> Result<(), BatchError> {
     for block in input.chunks(XERIAL_BLOCK) {
         let at = out.len();
         out.resize(at + 4 + snap::raw::max_compress_len(block.len()), 0);
-        let n = encoder.compress(block, &mut out[at + 4..]).map_err(|_| BatchError::BadCompression("snappy"))?;
+        let n = encoder
+            .compress(block, &mut out[at + 4..])
+            .map_err(|_| BatchError::BadCompression("snappy"))?;
         out[at..at + 4].copy_from_slice(&(n as i32).to_be_bytes());
         out.truncate(at + 4 + n);
     }
@@ -200,7 +236,10 @@ fn decompress_snappy(input: &[u8], out: &mut Vec<u8>, bytes_max: usize) -> Resul
             continue;
         }
         let (len, tail) = rest.split_first_chunk::<4>().ok_or(BAD)?;
-        let (block, tail) = usize::try_from(i32::from_be_bytes(*len)).ok().and_then(|n| tail.split_at_checked(n)).ok_or(BAD)?;
+        let (block, tail) = usize::try_from(i32::from_be_bytes(*len))
+            .ok()
+            .and_then(|n| tail.split_at_checked(n))
+            .ok_or(BAD)?;
         snappy_block(block, out, bytes_max)?;
         rest = tail;
     }
@@ -225,7 +264,11 @@ fn snappy_block(block: &[u8], out: &mut Vec<u8>, bytes_max: usize) -> Result<(),
 
 fn compress_zstd(level: i32, input: &[u8], out: &mut Vec<u8>) -> Result<(), BatchError> {
     const BAD: BatchError = BatchError::BadCompression("zstd");
-    let level = if level == LEVEL_DEFAULT { zstd_safe::CLEVEL_DEFAULT } else { level.clamp(zstd_safe::min_c_level(), zstd_safe::max_c_level()) };
+    let level = if level == LEVEL_DEFAULT {
+        zstd_safe::CLEVEL_DEFAULT
+    } else {
+        level.clamp(zstd_safe::min_c_level(), zstd_safe::max_c_level())
+    };
     ZSTD_IN.with_borrow_mut(|slot| {
         if slot.is_none() {
             *slot = zstd_safe::CCtx::try_create();
@@ -237,15 +280,24 @@ fn compress_zstd(level: i32, input: &[u8], out: &mut Vec<u8>) -> Result<(), Batc
         let at = out.len();
         let mut dst = zstd_safe::OutBuffer::around_pos(out, at);
         let mut src = zstd_safe::InBuffer::around(input);
-        // With room for the bound one call does it all, and zstd writes the content size into the frame.
-        let left = ctx.compress_stream2(&mut dst, &mut src, zstd_safe::zstd_sys::ZSTD_EndDirective::ZSTD_e_end).map_err(|_| BAD)?;
+        // With room for the bound one call does it all, and zstd writes the content size into the
+        // frame.
+        let left = ctx
+            .compress_stream2(
+                &mut dst,
+                &mut src,
+                zstd_safe::zstd_sys::ZSTD_EndDirective::ZSTD_e_end,
+            )
+            .map_err(|_| BAD)?;
         if left == 0 { Ok(()) } else { Err(BAD) }
     })
 }
 
 fn decompress_zstd(input: &[u8], out: &mut Vec<u8>, bytes_max: usize) -> Result<(), BatchError> {
     const BAD: BatchError = BatchError::BadCompression("zstd");
-    let claimed = zstd_safe::get_frame_content_size(input).map_err(|_| BAD)?.map(|n| usize::try_from(n).unwrap_or(usize::MAX));
+    let claimed = zstd_safe::get_frame_content_size(input)
+        .map_err(|_| BAD)?
+        .map(|n| usize::try_from(n).unwrap_or(usize::MAX));
     if claimed.is_some_and(|n| n > bytes_max) {
         return Err(BatchError::TooLarge { max: bytes_max });
     }
@@ -255,7 +307,8 @@ fn decompress_zstd(input: &[u8], out: &mut Vec<u8>, bytes_max: usize) -> Result<
         }
         let done = decompress_zstd_with(slot.as_mut().ok_or(BAD)?, claimed, input, out, bytes_max);
         if slot.as_ref().is_some_and(|ctx| ctx.sizeof() > ZSTD_CONTEXT_KEPT_BYTES) {
-            // A few bytes can claim a window of 128 MiB, and every thread that opens batches has a context.
+            // A few bytes can claim a window of 128 MiB, and every thread that opens batches has a
+            // context.
             *slot = None;
         }
         done
@@ -299,7 +352,8 @@ fn decompress_zstd_with(
             return Err(BatchError::TooLarge { max: bytes_max });
         }
         if src.pos == input.len() && (hint == 0 || out.len() < out.capacity()) {
-            // All of the input is read and the output is flushed: a frame that has not ended is cut off.
+            // All of the input is read and the output is flushed: a frame that has not ended is cut
+            // off.
             return if hint == 0 { Ok(()) } else { Err(BAD) };
         }
     }

@@ -1,4 +1,5 @@
-//! Control records: what the log writes for itself. Only the transaction markers are written here; the others are recognised.
+//! Control records: what the log writes for itself. Only the transaction markers are written here;
+//! the others are recognised.
 
 use crate::{BatchBuilder, BatchError, BuilderOptions, NO_HEADERS};
 
@@ -60,14 +61,21 @@ impl EndTxnMarker {
         Ok(Some(Self { commit, coordinator_epoch: i32::from_be_bytes([e0, e1, e2, e3]) }))
     }
 
-    /// The marker as a whole batch of one control record; offset 0 and leader epoch -1 until it is appended.
+    /// The marker as a whole batch of one control record; offset 0 and leader epoch -1 until it is
+    /// appended.
     pub fn to_batch(self, producer_id: i64, producer_epoch: i16, timestamp_ms: i64) -> Vec<u8> {
-        let mut b =
-            BatchBuilder::new(BuilderOptions { producer_id, producer_epoch, transactional: true, control: true, ..BuilderOptions::default() });
+        let mut b = BatchBuilder::new(BuilderOptions {
+            producer_id,
+            producer_epoch,
+            transactional: true,
+            control: true,
+            ..BuilderOptions::default()
+        });
         let key = [0, 0, 0, u8::from(self.commit)];
         let e = self.coordinator_epoch.to_be_bytes();
         let value = [0, 0, e[0], e[1], e[2], e[3]];
-        b.append(timestamp_ms, Some(&key), Some(&value), NO_HEADERS).expect("a record of ten bytes fits");
+        b.append(timestamp_ms, Some(&key), Some(&value), NO_HEADERS)
+            .expect("a record of ten bytes fits");
         b.finish().expect("one record without compression")
     }
 }

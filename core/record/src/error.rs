@@ -6,9 +6,11 @@ use wellhead_base::Code;
 /// Why bytes are not a batch that may be used, or why a batch cannot be built.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum BatchError {
-    /// The bytes end before the batch does; with `need` bytes in all the next step can be taken (the header, or the whole batch).
+    /// The bytes end before the batch does; with `need` bytes in all the next step can be taken
+    /// (the header, or the whole batch).
     Incomplete { need: usize },
-    /// Not format 2: 0 and 1 are the message sets of before Kafka 0.11, which only clients read; others do not exist.
+    /// Not format 2: 0 and 1 are the message sets of before Kafka 0.11, which only clients read;
+    /// others do not exist.
     BadMagic(i8),
     /// The length field is below a header's rest or beyond what a batch may have.
     BadLength(i32),
@@ -36,10 +38,15 @@ impl BatchError {
     /// The code that a broker answers and a client reports.
     pub fn code(self) -> Code {
         match self {
-            Self::Incomplete { .. } | Self::BadLength(_) | Self::BadCrc { .. } | Self::BadCompression(_) => Code::INVALID_MSG,
+            Self::Incomplete { .. }
+            | Self::BadLength(_)
+            | Self::BadCrc { .. }
+            | Self::BadCompression(_) => Code::INVALID_MSG,
             Self::BadMagic(_) => Code::UNSUPPORTED_FOR_MESSAGE_FORMAT,
             Self::UnknownCodec(_) => Code::UNSUPPORTED_COMPRESSION_TYPE,
-            Self::BadCount { .. } | Self::BadHeader(_) | Self::BadRecord(_) | Self::Empty => Code::INVALID_RECORD,
+            Self::BadCount { .. } | Self::BadHeader(_) | Self::BadRecord(_) | Self::Empty => {
+                Code::INVALID_RECORD
+            }
             Self::TooLarge { .. } | Self::TooManyRecords { .. } => Code::MSG_SIZE_TOO_LARGE,
         }
     }
@@ -48,24 +55,45 @@ impl BatchError {
 impl fmt::Display for BatchError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match *self {
-            Self::Incomplete { need } => write!(f, "the record batch is cut off: {need} bytes are needed"),
+            Self::Incomplete { need } => {
+                write!(f, "the record batch is cut off: {need} bytes are needed")
+            }
             Self::BadMagic(m @ (0 | 1)) => {
-                write!(f, "message format {m} of before Kafka 0.11 is not supported; only record batches of format 2 are")
+                write!(
+                    f,
+                    "message format {m} of before Kafka 0.11 is not supported; only record batches \
+                     of format 2 are"
+                )
             }
             Self::BadMagic(m) => write!(f, "{m} is no message format"),
             Self::BadLength(n) => write!(f, "a record batch cannot have the length {n}"),
             Self::BadCrc { stored, computed } => {
-                write!(f, "the record batch is damaged: its CRC-32C is {computed:08x} and {stored:08x} is stored")
+                write!(
+                    f,
+                    "the record batch is damaged: its CRC-32C is {computed:08x} and {stored:08x} \
+                     is stored"
+                )
             }
             Self::UnknownCodec(c) => write!(f, "{c} is no compression codec"),
             Self::BadCount { records, last_offset_delta } => {
-                write!(f, "the record count {records} does not fit the batch's bytes and last offset delta {last_offset_delta}")
+                write!(
+                    f,
+                    "the record count {records} does not fit the batch's bytes and last offset \
+                     delta {last_offset_delta}"
+                )
             }
-            Self::TooManyRecords { records, max } => write!(f, "the batch has {records} records, and no reader takes more than {max} in one"),
+            Self::TooManyRecords { records, max } => write!(
+                f,
+                "the batch has {records} records, and no reader takes more than {max} in one"
+            ),
             Self::BadHeader(what) => write!(f, "the record batch's header is wrong: {what}"),
             Self::BadRecord(what) => write!(f, "a record is wrong: {what}"),
-            Self::BadCompression(codec) => write!(f, "the {codec} data of the record batch is damaged"),
-            Self::TooLarge { max } => write!(f, "the records take more than the {max} bytes that are allowed"),
+            Self::BadCompression(codec) => {
+                write!(f, "the {codec} data of the record batch is damaged")
+            }
+            Self::TooLarge { max } => {
+                write!(f, "the records take more than the {max} bytes that are allowed")
+            }
             Self::Empty => f.write_str("a record batch needs records"),
         }
     }

@@ -36,7 +36,8 @@ pub const ATTR_TRANSACTIONAL: i16 = 0x10;
 pub const ATTR_CONTROL: i16 = 0x20;
 pub const ATTR_DELETE_HORIZON: i16 = 0x40;
 
-/// The least a record takes: one byte each for length, attributes, two deltas, key and value length, and header count.
+/// The least a record takes: one byte each for length, attributes, two deltas, key and value
+/// length, and header count.
 pub(crate) const RECORD_LEN_MIN: usize = 7;
 
 /// The bytes of the field that begins at one of the `AT_` places.

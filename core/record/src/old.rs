@@ -1,8 +1,9 @@
-//! Messages of before Kafka 0.11 (formats 0 and 1), which brokers up to 3.x hand out as they stored them. Read only: nobody writes them
-//! here, and no log of ours holds them.
+//! Messages of before Kafka 0.11 (formats 0 and 1), which brokers up to 3.x hand out as they stored
+//! them. Read only: nobody writes them here, and no log of ours holds them.
 //!
-//! A message is its own set, or a wrapper: then its value is a compressed set, whose offsets count from the wrapper's first (format 1)
-//! or stand as they are (format 0). A wrapper's own offset is that of its last message.
+//! A message is its own set, or a wrapper: then its value is a compressed set, whose offsets count
+//! from the wrapper's first (format 1) or stand as they are (format 0). A wrapper's own offset is
+//! that of its last message.
 //!
 //! Does not own: how much may be opened in all, and how deep (who reads counts that).
 
@@ -10,7 +11,8 @@ use crate::layout::{AT_MAGIC, LOG_OVERHEAD, MAGIC};
 use crate::{BatchError, BatchRef, Codec, TimestampType, codec};
 use crc_fast::{CrcAlgorithm, checksum};
 
-// Behind offset and length: CRC-32 of what follows it, magic, attributes, in format 1 the timestamp, key and value.
+// Behind offset and length: CRC-32 of what follows it, magic, attributes, in format 1 the
+// timestamp, key and value.
 const AT_CRC: usize = LOG_OVERHEAD;
 const AT_ATTRIBUTES: usize = AT_MAGIC + 1;
 const AT_REST: usize = AT_ATTRIBUTES + 1;
@@ -38,12 +40,15 @@ pub struct OldMessage<'a> {
 impl<'a> OldMessage<'a> {
     /// Reads the message that `buf` begins with; `buf` may go on behind it.
     pub fn parse(buf: &'a [u8]) -> Result<Self, BatchError> {
-        let Some(&magic) = buf.get(AT_MAGIC) else { return Err(BatchError::Incomplete { need: LOG_OVERHEAD + LENGTH_MIN }) };
+        let Some(&magic) = buf.get(AT_MAGIC) else {
+            return Err(BatchError::Incomplete { need: LOG_OVERHEAD + LENGTH_MIN });
+        };
         if !(0..MAGIC).contains(&(magic as i8)) {
             return Err(BatchError::BadMagic(magic as i8));
         }
         let mut head = buf;
-        let (offset, length) = (i64::from_be_bytes(take(&mut head)?), i32::from_be_bytes(take(&mut head)?));
+        let (offset, length) =
+            (i64::from_be_bytes(take(&mut head)?), i32::from_be_bytes(take(&mut head)?));
         let total = match usize::try_from(length) {
             Ok(n) if n >= LENGTH_MIN && n <= i32::MAX as usize - LOG_OVERHEAD => n + LOG_OVERHEAD,
             _ => return Err(BatchError::BadLength(length)),
@@ -60,7 +65,9 @@ impl<'a> OldMessage<'a> {
         if !rest.is_empty() {
             return Err(BatchError::BadRecord("bytes follow its value"));
         }
-        let codec = Codec::from_bits(attributes & 7).filter(|c| *c != Codec::Zstd).ok_or(BatchError::UnknownCodec(attributes & 7))?;
+        let codec = Codec::from_bits(attributes & 7)
+            .filter(|c| *c != Codec::Zstd)
+            .ok_or(BatchError::UnknownCodec(attributes & 7))?;
         // The next offset must be one too.
         if !(0..i64::MAX).contains(&offset) {
             return Err(BatchError::BadHeader("its offset is none"));
@@ -79,8 +86,8 @@ impl<'a> OldMessage<'a> {
         if stored == computed { Ok(()) } else { Err(BatchError::BadCrc { stored, computed }) }
     }
 
-    /// Decompresses a wrapper's set into `out`, whose content is replaced; for [`Self::messages`]. More than `bytes_max` is
-    /// [`BatchError::TooLarge`].
+    /// Decompresses a wrapper's set into `out`, whose content is replaced; for [`Self::messages`].
+    /// More than `bytes_max` is [`BatchError::TooLarge`].
     pub fn open(&self, out: &mut Vec<u8>, bytes_max: usize) -> Result<(), BatchError> {
         let value = self.value.ok_or(BatchError::BadRecord("it is compressed and has no value"))?;
         if self.codec == Codec::Lz4 && self.timestamp_type.is_none() {
@@ -89,8 +96,13 @@ impl<'a> OldMessage<'a> {
         codec::decompress(self.codec, value, out, bytes_max)
     }
 
-    /// The messages of a wrapper that was opened into `set`, with the offsets and the times that they have in the log.
-    pub fn messages<'s>(&self, set: &'s [u8]) -> Result<impl Iterator<Item = Result<OldMessage<'s>, BatchError>> + use<'s>, BatchError> {
+    /// The messages of a wrapper that was opened into `set`, with the offsets and the times that
+    /// they have in the log.
+    pub fn messages<'s>(
+        &self,
+        set: &'s [u8],
+    ) -> Result<impl Iterator<Item = Result<OldMessage<'s>, BatchError>> + use<'s>, BatchError>
+    {
         let mut last = None;
         let mut rest = set;
         while !rest.is_empty() {
@@ -107,7 +119,10 @@ impl<'a> OldMessage<'a> {
         if base < 0 || (!relative && last > self.offset) {
             return Err(BatchError::BadRecord("its messages go beyond its offset"));
         }
-        let appended = self.timestamp_type.filter(|t| *t == TimestampType::LogAppendTime).map(|_| self.timestamp);
+        let appended = self
+            .timestamp_type
+            .filter(|t| *t == TimestampType::LogAppendTime)
+            .map(|_| self.timestamp);
         let mut rest = set;
         Ok(std::iter::from_fn(move || {
             if rest.is_empty() {
@@ -224,13 +239,14 @@ fn take<const N: usize>(buf: &mut &[u8]) -> Result<[u8; N], BatchError> {
 }
 fn take_nullable<'a>(buf: &mut &'a [u8]) -> Result<Option<&'a [u8]>, BatchError> {
     let Ok(len) = usize::try_from(i32::from_be_bytes(take(buf)?)) else { return Ok(None) };
-    let (bytes, rest) = buf.split_at_checked(len).ok_or(BatchError::BadRecord("a length is beyond the record"))?;
+    let (bytes, rest) =
+        buf.split_at_checked(len).ok_or(BatchError::BadRecord("a length is beyond the record"))?;
     *buf = rest;
     Ok(Some(bytes))
 }
 
-/// Writers of format 0 summed an lz4 frame's header together with the frame's magic number in front of it. The frame with the sum that
-/// its format asks for.
+/// Writers of format 0 summed an lz4 frame's header together with the frame's magic number in front
+/// of it. The frame with the sum that its format asks for.
 fn with_lz4_checksum(frame: &[u8]) -> Result<Vec<u8>, BatchError> {
     const BAD: BatchError = BatchError::BadCompression("lz4");
     let flags = *frame.get(4).ok_or(BAD)?;

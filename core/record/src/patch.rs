@@ -1,7 +1,8 @@
-//! Changes to a batch where it lies: what a broker assigns on append and an idempotent producer just before it sends.
+//! Changes to a batch where it lies: what a broker assigns on append and an idempotent producer
+//! just before it sends.
 //!
-//! Each takes exactly one batch that [`crate::BatchRef::parse`] accepted, as long as its length field says; anything else is an
-//! error of the caller and panics.
+//! Each takes exactly one batch that [`crate::BatchRef::parse`] accepted, as long as its length
+//! field says; anything else is an error of the caller and panics.
 
 use crate::layout::*;
 use crate::{TimestampType, crc32c};
@@ -11,8 +12,16 @@ fn put<const N: usize>(batch: &mut [u8], at: usize, v: [u8; N]) {
 }
 
 fn check(batch: &[u8]) {
-    assert!(batch.len() >= HEADER_LEN && batch[AT_MAGIC] as i8 == MAGIC, "a whole batch of format 2");
-    let length = i32::from_be_bytes([batch[AT_LENGTH], batch[AT_LENGTH + 1], batch[AT_LENGTH + 2], batch[AT_LENGTH + 3]]);
+    assert!(
+        batch.len() >= HEADER_LEN && batch[AT_MAGIC] as i8 == MAGIC,
+        "a whole batch of format 2"
+    );
+    let length = i32::from_be_bytes([
+        batch[AT_LENGTH],
+        batch[AT_LENGTH + 1],
+        batch[AT_LENGTH + 2],
+        batch[AT_LENGTH + 3],
+    ]);
     assert_eq!(length as usize + LOG_OVERHEAD, batch.len(), "exactly one batch");
 }
 
@@ -28,7 +37,8 @@ pub fn set_leader_epoch(batch: &mut [u8], epoch: i32) {
     put(batch, AT_LEADER_EPOCH, epoch.to_be_bytes());
 }
 
-/// Sets the timestamp type and the max timestamp (ms) and computes the CRC again: one pass over the batch.
+/// Sets the timestamp type and the max timestamp (ms) and computes the CRC again: one pass over the
+/// batch.
 pub fn set_max_timestamp(batch: &mut [u8], timestamp_type: TimestampType, max_timestamp: i64) {
     check(batch);
     let mut attributes = i16::from_be_bytes([batch[AT_ATTRIBUTES], batch[AT_ATTRIBUTES + 1]]);
@@ -41,7 +51,8 @@ pub fn set_max_timestamp(batch: &mut [u8], timestamp_type: TimestampType, max_ti
     set_crc(batch);
 }
 
-/// Sets the idempotent producer's identity and first sequence and computes the CRC again: one pass over the batch.
+/// Sets the idempotent producer's identity and first sequence and computes the CRC again: one pass
+/// over the batch.
 pub fn set_producer(batch: &mut [u8], producer_id: i64, producer_epoch: i16, base_sequence: i32) {
     check(batch);
     put(batch, AT_PRODUCER_ID, producer_id.to_be_bytes());

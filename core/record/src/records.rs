@@ -1,5 +1,5 @@
-//! The records of one batch, decoded as borrowed slices. The hot loop of every consumer: `next` costs some nanoseconds per record
-//! (benches/batch.rs) and allocates nothing.
+//! The records of one batch, decoded as borrowed slices. The hot loop of every consumer: `next`
+//! costs some nanoseconds per record (benches/batch.rs) and allocates nothing.
 
 use crate::layout::RECORD_LEN_MIN;
 use crate::{BatchError, varint};
@@ -14,7 +14,8 @@ pub enum TimestampType {
     LogAppendTime,
 }
 
-/// What of a batch's header its records need: keep it beside the decompressed bytes to iterate again later.
+/// What of a batch's header its records need: keep it beside the decompressed bytes to iterate
+/// again later.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct BatchMeta {
     pub base_offset: i64,
@@ -58,7 +59,8 @@ pub struct Headers<'a> {
     bytes: &'a [u8],
 }
 impl<'a> Headers<'a> {
-    /// Headers whose bytes were checked before, as [`Headers::as_bytes`] gave them; bytes that are not such end the iteration.
+    /// Headers whose bytes were checked before, as [`Headers::as_bytes`] gave them; bytes that are
+    /// not such end the iteration.
     pub fn new(count: u32, bytes: &'a [u8]) -> Self {
         Self { left: count, bytes }
     }
@@ -86,8 +88,8 @@ impl<'a> Iterator for Headers<'a> {
 }
 impl ExactSizeIterator for Headers<'_> {}
 
-/// Iterates the records of one batch in offset order. It ends after the first error, and gives an error when the bytes do not end
-/// with the last record.
+/// Iterates the records of one batch in offset order. It ends after the first error, and gives an
+/// error when the bytes do not end with the last record.
 #[derive(Clone, Debug)]
 pub struct Records<'a> {
     rest: &'a [u8],
@@ -101,11 +103,22 @@ pub struct Records<'a> {
 impl<'a> Records<'a> {
     /// The records of the batch that `meta` is from; `body` is its records' bytes, decompressed.
     pub fn new(meta: &BatchMeta, body: &'a [u8]) -> Result<Self, BatchError> {
-        let count = u32::try_from(meta.record_count).ok().filter(|&n| n as usize <= body.len() / RECORD_LEN_MIN);
+        let count = u32::try_from(meta.record_count)
+            .ok()
+            .filter(|&n| n as usize <= body.len() / RECORD_LEN_MIN);
         let Some(left) = count else {
-            return Err(BatchError::BadCount { records: meta.record_count, last_offset_delta: meta.last_offset_delta });
+            return Err(BatchError::BadCount {
+                records: meta.record_count,
+                last_offset_delta: meta.last_offset_delta,
+            });
         };
-        Ok(Self { rest: body, left, delta_next: 0, meta: *meta, append_time: meta.timestamp_type == TimestampType::LogAppendTime })
+        Ok(Self {
+            rest: body,
+            left,
+            delta_next: 0,
+            meta: *meta,
+            append_time: meta.timestamp_type == TimestampType::LogAppendTime,
+        })
     }
 
     /// The same records with the offsets that their places give them, whatever they say themselves.
@@ -118,7 +131,8 @@ impl<'a> Records<'a> {
         const CUT: BatchError = BatchError::BadRecord("it is cut off");
         let mut rest = self.rest;
         let len = varint::take_i32(&mut rest).ok_or(CUT)?;
-        let Some((mut r, rest)) = usize::try_from(len).ok().and_then(|n| rest.split_at_checked(n)) else {
+        let Some((mut r, rest)) = usize::try_from(len).ok().and_then(|n| rest.split_at_checked(n))
+        else {
             return Err(BatchError::BadRecord("its length is beyond the batch"));
         };
         self.rest = rest;
@@ -141,7 +155,11 @@ impl<'a> Records<'a> {
         }
         Ok(RecordRef {
             offset: self.meta.base_offset + offset_delta,
-            timestamp: if self.append_time { self.meta.max_timestamp } else { self.meta.base_timestamp.wrapping_add(timestamp_delta) },
+            timestamp: if self.append_time {
+                self.meta.max_timestamp
+            } else {
+                self.meta.base_timestamp.wrapping_add(timestamp_delta)
+            },
             key,
             value,
             header_count: header_count as u32,
@@ -184,7 +202,8 @@ impl<'a> Iterator for Records<'a> {
 }
 impl std::iter::FusedIterator for Records<'_> {}
 
-/// A length and that many bytes. Null is written as -1; Kafka takes every length below 0 for it, and so does this.
+/// A length and that many bytes. Null is written as -1; Kafka takes every length below 0 for it,
+/// and so does this.
 #[inline(always)]
 fn take_nullable<'a>(buf: &mut &'a [u8]) -> Result<Option<&'a [u8]>, BatchError> {
     let len = varint::take_i32(buf).ok_or(BatchError::BadRecord("it is cut off"))?;
@@ -199,9 +218,12 @@ fn take_nullable<'a>(buf: &mut &'a [u8]) -> Result<Option<&'a [u8]>, BatchError>
 }
 
 fn check_headers(count: i32, mut bytes: &[u8]) -> Result<(), BatchError> {
-    // A header takes two bytes at least, so that a count beyond the bytes ends here and not in a long loop.
+    // A header takes two bytes at least, so that a count beyond the bytes ends here and not in a
+    // long loop.
     if usize::try_from(count).map_or(true, |n| n > bytes.len() / 2) {
-        return Err(BatchError::BadRecord("its header count is beyond the record, or bytes follow its headers"));
+        return Err(BatchError::BadRecord(
+            "its header count is beyond the record, or bytes follow its headers",
+        ));
     }
     for _ in 0..count {
         take_nullable(&mut bytes)?.ok_or(BatchError::BadRecord("a header's key is null"))?;

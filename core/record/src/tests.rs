@@ -19,7 +19,12 @@ pub(crate) struct Owned {
 
 impl Owned {
     pub(crate) fn value(v: &[u8]) -> Self {
-        Self { timestamp: 1_700_000_000_000, key: None, value: Some(v.to_vec()), headers: Vec::new() }
+        Self {
+            timestamp: 1_700_000_000_000,
+            key: None,
+            value: Some(v.to_vec()),
+            headers: Vec::new(),
+        }
     }
     pub(crate) fn of(r: &RecordRef<'_>) -> Self {
         Self {
@@ -31,7 +36,8 @@ impl Owned {
     }
     pub(crate) fn append(&self, b: &mut BatchBuilder) {
         let headers = self.headers.iter().map(|(k, v)| (k.as_slice(), v.as_deref()));
-        b.append(self.timestamp, self.key.as_deref(), self.value.as_deref(), headers).expect("a small record fits");
+        b.append(self.timestamp, self.key.as_deref(), self.value.as_deref(), headers)
+            .expect("a small record fits");
     }
 }
 

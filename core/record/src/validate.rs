@@ -1,22 +1,26 @@
-//! What a broker asks of a producer's batch before it appends it: the rules of Kafka's `LogValidator`, and that every reader of ours
-//! can read what is acknowledged.
+//! What a broker asks of a producer's batch before it appends it: the rules of Kafka's
+//! `LogValidator`, and that every reader of ours can read what is acknowledged.
 //!
-//! The batch is opened, and each of its records walked once by its lengths ([`crate::walk`]), in the same pass over memory as the
-//! checksum. Invariants: nothing is allocated for a record that is right; a batch that decompresses to much takes little memory.
+//! The batch is opened, and each of its records walked once by its lengths ([`crate::walk`]), in
+//! the same pass over memory as the checksum. Invariants: nothing is allocated for a record that is
+//! right; a batch that decompresses to much takes little memory.
 
 use crate::codec::{self, Codec};
 use crate::layout::*;
 use crate::walk::{Glimpse, Pieces, Slice, Source, Walk};
 use crate::{BatchError, BatchMeta, BatchRef, Crc32c, TimestampType};
 use std::cell::RefCell;
-use wellhead_base::limits::{DECOMPRESSED_BATCH_BYTES_MAX, OPENED_WHOLE_BYTES_MAX, RECORDS_PER_BATCH_MAX};
+use wellhead_base::limits::{
+    DECOMPRESSED_BATCH_BYTES_MAX, OPENED_WHOLE_BYTES_MAX, RECORDS_PER_BATCH_MAX,
+};
 
 /// What a topic asks of the records, beyond being well formed.
 #[derive(Clone, Copy, Debug)]
 pub struct ProducedRules {
     /// Every record has a key: the topic compacts.
     pub keys_required: bool,
-    /// The least and the greatest time a record may have, in ms; one without a time (-1) always passes.
+    /// The least and the greatest time a record may have, in ms; one without a time (-1) always
+    /// passes.
     pub timestamp_min: i64,
     pub timestamp_max: i64,
     /// What the records may decompress to.
@@ -33,12 +37,13 @@ pub enum Blame {
 /// What the records of a produced batch are together.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Produced {
-    /// The greatest of the records' own times; -1 where none is above it. The header may say otherwise.
+    /// The greatest of the records' own times; -1 where none is above it. The header may say
+    /// otherwise.
     pub max_timestamp: i64,
     /// Bytes of the records uncompressed.
     pub plain_bytes: u64,
-    /// The batch can be read but has to be written anew, by [`BatchRef::rewritten`]: offsets that are not 0, 1, 2..., nulls or flags that
-    /// some reader would stumble over.
+    /// The batch can be read but has to be written anew, by [`BatchRef::rewritten`]: offsets that
+    /// are not 0, 1, 2..., nulls or flags that some reader would stumble over.
     pub odd: bool,
     /// Records that break a rule, by their places in the batch; the first of them.
     pub blamed: Vec<(u32, Blame)>,
@@ -46,7 +51,8 @@ pub struct Produced {
 
 /// No more records of a batch are named than this.
 const BLAMED_MAX: usize = 100;
-/// The checksum goes ahead of the walk by so much, so that the walk finds the bytes in a near cache.
+/// The checksum goes ahead of the walk by so much, so that the walk finds the bytes in a near
+/// cache.
 const PIECE: usize = 128 * 1024;
 
 thread_local! {
@@ -55,8 +61,9 @@ thread_local! {
 }
 
 impl BatchRef<'_> {
-    /// The rules for the header of a batch that a producer sends: offsets from 0, as many records as offsets and at least one, no
-    /// control records, and a sequence where there is a producer id. Does not open the batch, nor look at its CRC.
+    /// The rules for the header of a batch that a producer sends: offsets from 0, as many records
+    /// as offsets and at least one, no control records, and a sequence where there is a producer
+    /// id. Does not open the batch, nor look at its CRC.
     pub fn check_produced_header(&self) -> Result<(), BatchError> {
         let (records, last_offset_delta) = (self.record_count(), self.last_offset_delta());
         // parse() keeps the delta at 0 or above, so that an empty batch fails here as well.
@@ -81,13 +88,23 @@ impl BatchRef<'_> {
         Ok(())
     }
 
-    /// Checks the CRC and every record. An error comes with the place of the record that it is about, where it is about one.
-    pub fn open_produced(&self, rules: &ProducedRules) -> Result<Produced, (BatchError, Option<u32>)> {
-        let mut sum = Produced { max_timestamp: NO_TIMESTAMP, plain_bytes: 0, odd: self.has_delete_horizon(), blamed: Vec::new() };
+    /// Checks the CRC and every record. An error comes with the place of the record that it is
+    /// about, where it is about one.
+    pub fn open_produced(
+        &self,
+        rules: &ProducedRules,
+    ) -> Result<Produced, (BatchError, Option<u32>)> {
+        let mut sum = Produced {
+            max_timestamp: NO_TIMESTAMP,
+            plain_bytes: 0,
+            odd: self.has_delete_horizon(),
+            blamed: Vec::new(),
+        };
         let mut each = |r: Glimpse| {
             sum.max_timestamp = sum.max_timestamp.max(r.timestamp);
             sum.odd |= r.odd;
-            let untimely = (r.timestamp > rules.timestamp_max || r.timestamp < rules.timestamp_min) && r.timestamp != NO_TIMESTAMP;
+            let untimely = (r.timestamp > rules.timestamp_max || r.timestamp < rules.timestamp_min)
+                && r.timestamp != NO_TIMESTAMP;
             if (r.keyless && rules.keys_required) || untimely {
                 blame(&mut sum.blamed, r, rules.keys_required);
             }
@@ -95,7 +112,9 @@ impl BatchRef<'_> {
         let mut walk = Walk::new(&self.meta());
         let done = match self.codec() {
             Codec::None => self.open_plain(&mut walk, &mut each),
-            codec => self.verify_crc().and_then(|()| self.open_compressed(codec, rules.bytes_max, &mut walk, &mut each)),
+            codec => self
+                .verify_crc()
+                .and_then(|()| self.open_compressed(codec, rules.bytes_max, &mut walk, &mut each)),
         };
         match done {
             Ok(plain_bytes) => {
@@ -107,8 +126,13 @@ impl BatchRef<'_> {
         }
     }
 
-    /// The checksum and the walk in turns, a piece at a time. What is damaged is called that, whatever the walk made of it.
-    fn open_plain(&self, walk: &mut Walk, mut each: impl FnMut(Glimpse)) -> Result<u64, BatchError> {
+    /// The checksum and the walk in turns, a piece at a time. What is damaged is called that,
+    /// whatever the walk made of it.
+    fn open_plain(
+        &self,
+        walk: &mut Walk,
+        mut each: impl FnMut(Glimpse),
+    ) -> Result<u64, BatchError> {
         let (body, mut source) = (self.body(), Slice::new(self.body()));
         if self.len() <= 2 * PIECE {
             self.verify_crc()?;
@@ -134,7 +158,13 @@ impl BatchRef<'_> {
         Ok(body.len() as u64)
     }
 
-    fn open_compressed(&self, codec: Codec, bytes_max: usize, walk: &mut Walk, mut each: impl FnMut(Glimpse)) -> Result<u64, BatchError> {
+    fn open_compressed(
+        &self,
+        codec: Codec,
+        bytes_max: usize,
+        walk: &mut Walk,
+        mut each: impl FnMut(Glimpse),
+    ) -> Result<u64, BatchError> {
         if codec == Codec::Lz4 && !codec::lz4_ends(self.body()) {
             return Err(BatchError::BadCompression(codec.name()));
         }
@@ -143,14 +173,22 @@ impl BatchRef<'_> {
             done => return done,
         }
         // Seldom: most batches are small, and are opened faster in one piece.
-        let Some(reader) = codec::reader(codec, self.body())? else { return self.open_whole(codec, bytes_max, walk, &mut each) };
+        let Some(reader) = codec::reader(codec, self.body())? else {
+            return self.open_whole(codec, bytes_max, walk, &mut each);
+        };
         let mut source = Pieces::new(reader, codec.name(), bytes_max);
         walk.go(&mut source, u64::MAX, each)?;
         walk.finish(&mut source)?;
         Ok(source.position())
     }
 
-    fn open_whole(&self, codec: Codec, bytes_max: usize, walk: &mut Walk, each: &mut impl FnMut(Glimpse)) -> Result<u64, BatchError> {
+    fn open_whole(
+        &self,
+        codec: Codec,
+        bytes_max: usize,
+        walk: &mut Walk,
+        each: &mut impl FnMut(Glimpse),
+    ) -> Result<u64, BatchError> {
         SCRATCH.with_borrow_mut(|scratch| {
             let done = codec::decompress(codec, self.body(), scratch, bytes_max).and_then(|()| {
                 let mut source = Slice::new(scratch);
@@ -165,16 +203,24 @@ impl BatchRef<'_> {
         })
     }
 
-    /// Whether every record of a stored batch can be read, as far as a consumer of ours goes. Takes as much memory as one.
+    /// Whether every record of a stored batch can be read, as far as a consumer of ours goes. Takes
+    /// as much memory as one.
     pub fn is_readable(&self) -> bool {
-        let records = |scratch: &mut Vec<u8>| self.records(scratch, DECOMPRESSED_BATCH_BYTES_MAX)?.try_for_each(|r| r.map(drop));
+        let records = |scratch: &mut Vec<u8>| {
+            self.records(scratch, DECOMPRESSED_BATCH_BYTES_MAX)?.try_for_each(|r| r.map(drop))
+        };
         self.record_count() <= RECORDS_PER_BATCH_MAX && records(&mut Vec::new()).is_ok()
     }
 
-    /// The same records in a batch as a producer should have sent it: offsets by their places, their own times. For a batch that
-    /// [`Self::check_produced_header`] and [`Self::open_produced`] accepted; `bytes_max` bounds what its
-    /// records decompress to.
-    pub fn rewritten(&self, codec: Codec, level: i32, bytes_max: usize) -> Result<Vec<u8>, BatchError> {
+    /// The same records in a batch as a producer should have sent it: offsets by their places,
+    /// their own times. For a batch that [`Self::check_produced_header`] and
+    /// [`Self::open_produced`] accepted; `bytes_max` bounds what its records decompress to.
+    pub fn rewritten(
+        &self,
+        codec: Codec,
+        level: i32,
+        bytes_max: usize,
+    ) -> Result<Vec<u8>, BatchError> {
         let mut scratch = Vec::new();
         let body = self.plain_body(&mut scratch, bytes_max)?;
         let meta = BatchMeta { timestamp_type: TimestampType::CreateTime, ..self.meta() };
@@ -198,6 +244,9 @@ impl BatchRef<'_> {
 #[cold]
 fn blame(list: &mut Vec<(u32, Blame)>, r: Glimpse, keys_required: bool) {
     if list.len() < BLAMED_MAX {
-        list.push((r.index, if r.keyless && keys_required { Blame::NoKey } else { Blame::Timestamp(r.timestamp) }));
+        list.push((
+            r.index,
+            if r.keyless && keys_required { Blame::NoKey } else { Blame::Timestamp(r.timestamp) },
+        ));
     }
 }

@@ -1,4 +1,5 @@
-//! Zigzag varints, as records use them: 7 bits a byte, the lowest first, at most 5 bytes for 32 bits and 10 for 64.
+//! Zigzag varints, as records use them: 7 bits a byte, the lowest first, at most 5 bytes for 32
+//! bits and 10 for 64.
 
 /// Takes a 32-bit varint off the front. `None`: cut off, or more bits than 32.
 #[inline(always)]
@@ -31,7 +32,8 @@ pub(crate) fn take_i64(buf: &mut &[u8]) -> Option<i64> {
     Some((v >> 1) as i64 ^ -((v & 1) as i64))
 }
 
-/// The value of a varint that has two bytes, as most lengths of records and values do; nothing is taken where it has more.
+/// The value of a varint that has two bytes, as most lengths of records and values do; nothing is
+/// taken where it has more.
 #[inline(always)]
 fn take_two<'a>(first: u8, rest: &'a [u8], buf: &mut &'a [u8]) -> Option<u16> {
     let (&second, rest) = rest.split_first().filter(|(b, _)| **b < 0x80)?;
@@ -54,7 +56,8 @@ fn take_long(buf: &mut &[u8], bytes_max: usize) -> Option<u64> {
     None
 }
 
-/// A few varints in a row on the stack, so that a record's prefix goes into the batch with one copy.
+/// A few varints in a row on the stack, so that a record's prefix goes into the batch with one
+/// copy.
 pub(crate) struct Scratch {
     bytes: [u8; 48],
     len: usize,

@@ -1,9 +1,11 @@
-//! Walks a batch's records by their lengths alone: what a broker has to know of records that it only passes on. Nothing is given out,
-//! copied or allocated; the bytes of keys, values and headers are stepped over.
+//! Walks a batch's records by their lengths alone: what a broker has to know of records that it
+//! only passes on. Nothing is given out, copied or allocated; the bytes of keys, values and headers
+//! are stepped over.
 //!
-//! One set of rules for records that lie in memory ([`Slice`]) and for those that a codec gives piece by piece ([`Pieces`]), so that a
-//! small batch of much content is checked in little memory. What passes here is read by [`crate::Records`], but for offsets that are
-//! not in order: these are counted and not refused.
+//! One set of rules for records that lie in memory ([`Slice`]) and for those that a codec gives
+//! piece by piece ([`Pieces`]), so that a small batch of much content is checked in little memory.
+//! What passes here is read by [`crate::Records`], but for offsets that are not in order: these are
+//! counted and not refused.
 
 use crate::varint;
 use crate::{BatchError, BatchMeta};
@@ -19,15 +21,17 @@ pub(crate) trait Source {
     fn take_i64(&mut self) -> Result<i64, BatchError>;
     fn skip(&mut self, n: usize) -> Result<(), BatchError>;
     fn ended(&mut self) -> Result<bool, BatchError>;
-    /// Takes the next record if it is as most are: short lengths, no headers, its offset its place. Gives its timestamp delta and
-    /// whether it has no key. None takes nothing, and the long way finds out what there is.
+    /// Takes the next record if it is as most are: short lengths, no headers, its offset its place.
+    /// Gives its timestamp delta and whether it has no key. None takes nothing, and the long way
+    /// finds out what there is.
     #[inline(always)]
     fn take_usual(&mut self, _place: u32) -> Option<(i64, bool)> {
         None
     }
 }
 
-/// The varint of at most two bytes at `at`, zigzag and all, and where it ends. The mask is the compiler's proof of the bound.
+/// The varint of at most two bytes at `at`, zigzag and all, and where it ends. The mask is the
+/// compiler's proof of the bound.
 #[inline(always)]
 fn short<const N: usize>(bytes: &[u8; N], at: usize) -> Option<(u32, usize)> {
     const { assert!(N.is_power_of_two()) };
@@ -72,7 +76,8 @@ impl Source for Slice<'_> {
     }
     #[inline(always)]
     fn take_usual(&mut self, place: u32) -> Option<(i64, bool)> {
-        // Length, attributes, timestamp and offset delta and the key's length are 9 bytes at most here.
+        // Length, attributes, timestamp and offset delta and the key's length are 9 bytes at most
+        // here.
         let head = self.rest.first_chunk::<16>()?;
         let (len, at) = short(head, 0)?;
         let end = at + (len >> 1) as usize;
@@ -84,7 +89,10 @@ impl Source for Slice<'_> {
         let at = at + if keyless { 0 } else { (key >> 1) as usize };
         let (value, taken) = short(self.rest.get(at..)?.first_chunk::<2>()?, 0)?;
         let last = at + taken + (value >> 1) as usize;
-        let usual = (len | value) & 1 == 0 && (key & 1 == 0 || keyless) && offset == place << 1 && last + 1 == end;
+        let usual = (len | value) & 1 == 0
+            && (key & 1 == 0 || keyless)
+            && offset == place << 1
+            && last + 1 == end;
         if !usual || *self.rest.get(last)? != 0 {
             return None;
         }
@@ -111,7 +119,15 @@ impl<R: Read> Pieces<R> {
     const VARINT_MAX: usize = 10;
 
     pub(crate) fn new(from: R, codec: &'static str, bytes_max: usize) -> Self {
-        Self { from, codec, bytes_max: bytes_max as u64, buf: Vec::with_capacity(Self::BYTES), at: 0, given: 0, dry: false }
+        Self {
+            from,
+            codec,
+            bytes_max: bytes_max as u64,
+            buf: Vec::with_capacity(Self::BYTES),
+            at: 0,
+            given: 0,
+            dry: false,
+        }
     }
 
     /// Reads on until there are `want` bytes in memory, or no more to come.
@@ -124,7 +140,10 @@ impl<R: Read> Pieces<R> {
         while self.buf.len() < want && !self.dry {
             let have = self.buf.len();
             self.buf.resize(Self::BYTES, 0);
-            let n = self.from.read(&mut self.buf[have..]).map_err(|_| BatchError::BadCompression(self.codec))?;
+            let n = self
+                .from
+                .read(&mut self.buf[have..])
+                .map_err(|_| BatchError::BadCompression(self.codec))?;
             self.buf.truncate(have + n);
             self.given += n as u64;
             self.dry = n == 0;
@@ -180,7 +199,8 @@ pub(crate) struct Glimpse {
     /// The record's own time, whatever type the batch says.
     pub timestamp: i64,
     pub keyless: bool,
-    /// It can be read, but not by every client: its offset is not its place, or a null is written as another length than -1.
+    /// It can be read, but not by every client: its offset is not its place, or a null is written
+    /// as another length than -1.
     pub odd: bool,
 }
 
@@ -194,20 +214,36 @@ pub(crate) struct Walk {
 impl Walk {
     /// `meta.record_count` was found to be above 0.
     pub(crate) fn new(meta: &BatchMeta) -> Self {
-        Self { count: meta.record_count.max(0) as u32, seen: 0, base_timestamp: meta.base_timestamp }
+        Self {
+            count: meta.record_count.max(0) as u32,
+            seen: 0,
+            base_timestamp: meta.base_timestamp,
+        }
     }
 
     /// Walks the records that begin before `until`, a position in the source.
     #[inline(always)]
-    pub(crate) fn go<S: Source>(&mut self, s: &mut S, until: u64, mut each: impl FnMut(Glimpse)) -> Result<(), BatchError> {
+    pub(crate) fn go<S: Source>(
+        &mut self,
+        s: &mut S,
+        until: u64,
+        mut each: impl FnMut(Glimpse),
+    ) -> Result<(), BatchError> {
         while self.seen < self.count && s.position() < until {
             if let Some((delta, keyless)) = s.take_usual(self.seen) {
-                each(Glimpse { index: self.seen, timestamp: self.base_timestamp.wrapping_add(delta), keyless, odd: false });
+                each(Glimpse {
+                    index: self.seen,
+                    timestamp: self.base_timestamp.wrapping_add(delta),
+                    keyless,
+                    odd: false,
+                });
                 self.seen += 1;
                 continue;
             }
             let len = s.take_i32()?;
-            let end = s.position() + u64::try_from(len).map_err(|_| BatchError::BadRecord("its length is negative"))?;
+            let end = s.position()
+                + u64::try_from(len)
+                    .map_err(|_| BatchError::BadRecord("its length is negative"))?;
             // The attributes byte has no meaning yet.
             s.skip(1)?;
             let timestamp = self.base_timestamp.wrapping_add(s.take_i64()?);
@@ -235,12 +271,16 @@ impl Walk {
         if self.seen < self.count {
             return Err(BatchError::BadRecord("the batch has fewer records than its header says"));
         }
-        if s.ended()? { Ok(()) } else { Err(BatchError::BadRecord("bytes follow the batch's last record")) }
+        if s.ended()? {
+            Ok(())
+        } else {
+            Err(BatchError::BadRecord("bytes follow the batch's last record"))
+        }
     }
 }
 
-/// Whether a value is null in another way than Kafka's clients write. Each header takes two bytes at least, so that a count beyond the
-/// bytes ends with them.
+/// Whether a value is null in another way than Kafka's clients write. Each header takes two bytes
+/// at least, so that a count beyond the bytes ends with them.
 #[inline]
 fn walk_headers<S: Source>(s: &mut S, count: i32) -> Result<bool, BatchError> {
     if count < 0 {
@@ -248,7 +288,8 @@ fn walk_headers<S: Source>(s: &mut S, count: i32) -> Result<bool, BatchError> {
     }
     let mut odd = false;
     for _ in 0..count {
-        let name = usize::try_from(s.take_i32()?).map_err(|_| BatchError::BadRecord("a header has no name"))?;
+        let name = usize::try_from(s.take_i32()?)
+            .map_err(|_| BatchError::BadRecord("a header has no name"))?;
         s.skip(name)?;
         let value = s.take_i32()?;
         s.skip(value.max(0) as usize)?;

@@ -1,19 +1,36 @@
-//! Bytes from outside: cut off, flipped, lying, bombs. Nothing panics, nothing allocates on a claim.
+//! Bytes from outside: cut off, flipped, lying, bombs. Nothing panics, nothing allocates on a
+//! claim.
 
 use super::{Owned, build, read};
 use crate::*;
 
 /// No more is asked of records than that they can be read.
-pub(super) const ANY: ProducedRules = ProducedRules { keys_required: false, timestamp_min: i64::MIN, timestamp_max: i64::MAX, bytes_max: 1 << 24 };
+pub(super) const ANY: ProducedRules = ProducedRules {
+    keys_required: false,
+    timestamp_min: i64::MIN,
+    timestamp_max: i64::MAX,
+    bytes_max: 1 << 24,
+};
 
 fn sample(codec: Codec) -> Vec<u8> {
-    let mut r = Owned::value(b"a value of some bytes, a value of some bytes, a value of some bytes");
+    let mut r =
+        Owned::value(b"a value of some bytes, a value of some bytes, a value of some bytes");
     r.key = Some(b"key".to_vec());
     r.headers = vec![(b"h".to_vec(), Some(b"v".to_vec())), (b"h".to_vec(), None)];
-    build(BuilderOptions { codec, producer_id: 3, producer_epoch: 0, base_sequence: 0, ..BuilderOptions::default() }, &[r.clone(), r])
+    build(
+        BuilderOptions {
+            codec,
+            producer_id: 3,
+            producer_epoch: 0,
+            base_sequence: 0,
+            ..BuilderOptions::default()
+        },
+        &[r.clone(), r],
+    )
 }
 
-/// Changes the bytes behind the header and makes length and CRC right again, so that only the records are wrong.
+/// Changes the bytes behind the header and makes length and CRC right again, so that only the
+/// records are wrong.
 fn with_body(batch: &[u8], body: &[u8]) -> Vec<u8> {
     let mut out = [&batch[..HEADER_LEN], body].concat();
     let len = (out.len() - LOG_OVERHEAD) as i32;
@@ -28,7 +45,9 @@ fn cut_anywhere_is_incomplete() {
         let batch = sample(codec);
         for n in 0..batch.len() {
             match BatchRef::parse(&batch[..n]) {
-                Err(BatchError::Incomplete { need }) => assert!(need > n && need <= batch.len(), "{n}: {need}"),
+                Err(BatchError::Incomplete { need }) => {
+                    assert!(need > n && need <= batch.len(), "{n}: {need}")
+                }
                 other => panic!("cut at {n}: {other:?}"),
             }
         }
@@ -41,13 +60,21 @@ fn a_body_cut_anywhere_is_an_error() {
         let batch = sample(codec);
         let body = &batch[HEADER_LEN..];
         for n in 0..body.len() {
-            // An lz4 frame without its end mark still holds every record; the CRC is what covers the mark.
+            // An lz4 frame without its end mark still holds every record; the CRC is what covers
+            // the mark.
             let lacks_end_mark_only = codec == Codec::Lz4 && n >= body.len() - 4;
-            assert!(lacks_end_mark_only || read(&with_body(&batch, &body[..n])).is_err(), "{codec:?} cut at {n}");
+            assert!(
+                lacks_end_mark_only || read(&with_body(&batch, &body[..n])).is_err(),
+                "{codec:?} cut at {n}"
+            );
         }
         // Gzip and lz4 say themselves where they end; readers stop there, as Java's do.
         let ends_itself = matches!(codec, Codec::Gzip | Codec::Lz4);
-        assert!(ends_itself || read(&with_body(&batch, &[body, b"bytes behind the frame"].concat())).is_err(), "{codec:?} with junk behind it");
+        assert!(
+            ends_itself
+                || read(&with_body(&batch, &[body, b"bytes behind the frame"].concat())).is_err(),
+            "{codec:?} with junk behind it"
+        );
     }
 }
 
@@ -88,7 +115,11 @@ fn random_bodies_never_panic() {
                 // A frame that has lost its end mark is refused, and still read where it lies.
                 continue;
             }
-            assert_eq!(opened.as_ref().is_ok_and(|o| !o.odd || there.is_ok()), there.is_ok(), "seed 0x5eed, round {round}: {opened:?} {there:?}");
+            assert_eq!(
+                opened.as_ref().is_ok_and(|o| !o.odd || there.is_ok()),
+                there.is_ok(),
+                "seed 0x5eed, round {round}: {opened:?} {there:?}"
+            );
         }
     }
 }
@@ -107,12 +138,21 @@ fn headers_that_lie_are_refused() {
     for length in [-1, 0, 48, i32::MIN, i32::MAX] {
         assert_eq!(patched(8, &length.to_be_bytes()), Err(BatchError::BadLength(length)));
     }
-    assert!(matches!(patched(8, &1_000_000i32.to_be_bytes()), Err(BatchError::Incomplete { need: 1_000_012 })));
+    assert!(matches!(
+        patched(8, &1_000_000i32.to_be_bytes()),
+        Err(BatchError::Incomplete { need: 1_000_012 })
+    ));
     for count in [-1, i32::MIN, i32::MAX, 3] {
-        assert!(matches!(patched(57, &count.to_be_bytes()), Err(BatchError::BadCount { .. })), "{count}");
+        assert!(
+            matches!(patched(57, &count.to_be_bytes()), Err(BatchError::BadCount { .. })),
+            "{count}"
+        );
     }
     for delta in [-1, 0, i32::MIN] {
-        assert!(matches!(patched(23, &delta.to_be_bytes()), Err(BatchError::BadCount { .. })), "{delta}");
+        assert!(
+            matches!(patched(23, &delta.to_be_bytes()), Err(BatchError::BadCount { .. })),
+            "{delta}"
+        );
     }
     for codec in 5..8 {
         assert_eq!(patched(21, &[0, codec]), Err(BatchError::UnknownCodec(codec)));
@@ -121,7 +161,8 @@ fn headers_that_lie_are_refused() {
     for base in [i64::MAX, i64::MAX - 1] {
         assert!(matches!(patched(0, &base.to_be_bytes()), Err(BatchError::BadHeader(_))), "{base}");
     }
-    // A claim of two billion records in a few bytes, compressed so that the header alone cannot tell.
+    // A claim of two billion records in a few bytes, compressed so that the header alone cannot
+    // tell.
     let mut b = sample(Codec::Zstd);
     b[23..27].copy_from_slice(&(i32::MAX - 1).to_be_bytes());
     b[57..61].copy_from_slice(&i32::MAX.to_be_bytes());
@@ -133,7 +174,8 @@ fn headers_that_lie_are_refused() {
 fn records_that_lie_are_refused() {
     let base = build(BuilderOptions::default(), &[Owned::value(b"")]);
     let read_body = |body: &[u8]| read(&with_body(&base, body));
-    // Length, attributes, timestamp delta, offset delta, key, value, headers; zigzag, so that 0x01 is -1 and 0x0c is 6.
+    // Length, attributes, timestamp delta, offset delta, key, value, headers; zigzag, so that 0x01
+    // is -1 and 0x0c is 6.
     let good = [0x0c, 0, 0, 0, 0x01, 0, 0];
     assert_eq!(read_body(&good).unwrap().len(), 1);
     for (what, body) in [
@@ -171,8 +213,16 @@ fn bombs_end_in_an_error_and_not_in_memory() {
         assert!(packed.len() < zeroes.len() / 15, "{codec:?} packs zeroes into {}", packed.len());
         for max in [0, 1_000, 1 << 20] {
             let mut out = Vec::new();
-            assert_eq!(decompress(codec, &packed, &mut out, max), Err(BatchError::TooLarge { max }), "{codec:?}");
-            assert!(out.capacity() <= 8 * max.max(64 << 10), "{codec:?} took {} for {max}", out.capacity());
+            assert_eq!(
+                decompress(codec, &packed, &mut out, max),
+                Err(BatchError::TooLarge { max }),
+                "{codec:?}"
+            );
+            assert!(
+                out.capacity() <= 8 * max.max(64 << 10),
+                "{codec:?} took {} for {max}",
+                out.capacity()
+            );
         }
         // The bound itself is allowed.
         let mut out = Vec::new();
@@ -186,10 +236,16 @@ fn claims_of_size_are_not_believed() {
     // Raw snappy that claims 4 GB less one byte in six bytes.
     let mut out = Vec::new();
     let claim = [0xff, 0xff, 0xff, 0xff, 0x0f, 0x00];
-    assert_eq!(decompress(Codec::Snappy, &claim, &mut out, 1 << 40), Err(BatchError::BadCompression("snappy")));
+    assert_eq!(
+        decompress(Codec::Snappy, &claim, &mut out, 1 << 40),
+        Err(BatchError::BadCompression("snappy"))
+    );
     // A zstd frame header that claims a terabyte.
     let claim = [0x28, 0xb5, 0x2f, 0xfd, 0xe0, 0, 0, 0, 0, 0, 1, 0, 0, 1, 0, 0];
-    assert_eq!(decompress(Codec::Zstd, &claim, &mut out, 1 << 20), Err(BatchError::TooLarge { max: 1 << 20 }));
+    assert_eq!(
+        decompress(Codec::Zstd, &claim, &mut out, 1 << 20),
+        Err(BatchError::TooLarge { max: 1 << 20 })
+    );
     assert!(decompress(Codec::Zstd, &claim, &mut out, usize::MAX).is_err());
     assert!(out.capacity() < 1 << 20, "{}", out.capacity());
     for codec in [Codec::Gzip, Codec::Zstd] {
@@ -197,17 +253,25 @@ fn claims_of_size_are_not_believed() {
     }
 }
 
-/// Five bytes that claim a window of 128 MiB are read, as Java reads them; the context that this takes is not kept by the thread.
+/// Five bytes that claim a window of 128 MiB are read, as Java reads them; the context that this
+/// takes is not kept by the thread.
 #[test]
 fn large_zstd_windows_are_bounded_and_their_memory_is_given_back() {
-    let frame = |window_bits: u8| [&[0x28, 0xb5, 0x2f, 0xfd, 0, (window_bits - 10) << 3, 5 << 3 | 1, 0, 0][..], b"hello"].concat();
+    let frame = |window_bits: u8| {
+        [&[0x28, 0xb5, 0x2f, 0xfd, 0, (window_bits - 10) << 3, 5 << 3 | 1, 0, 0][..], b"hello"]
+            .concat()
+    };
     let mut out = Vec::new();
     for (bits, kept) in [(17, true), (27, false), (20, true)] {
         decompress(Codec::Zstd, &frame(bits), &mut out, 100).unwrap();
         assert_eq!((out.as_slice(), codec::zstd_context_kept()), (&b"hello"[..], kept), "2^{bits}");
     }
     for bits in [28, 31] {
-        assert_eq!(decompress(Codec::Zstd, &frame(bits), &mut out, 100), Err(BatchError::BadCompression("zstd")), "2^{bits}");
+        assert_eq!(
+            decompress(Codec::Zstd, &frame(bits), &mut out, 100),
+            Err(BatchError::BadCompression("zstd")),
+            "2^{bits}"
+        );
     }
 }
 
@@ -223,7 +287,8 @@ fn snappy_is_read_raw_framed_and_joined() {
         decompress(Codec::Snappy, form, &mut out, plain.len()).unwrap();
         assert_eq!(out, plain);
     }
-    decompress(Codec::Snappy, &[framed.as_slice(), &framed].concat(), &mut out, plain.len() * 2).unwrap();
+    decompress(Codec::Snappy, &[framed.as_slice(), &framed].concat(), &mut out, plain.len() * 2)
+        .unwrap();
     assert_eq!(out, [plain.as_slice(), &plain].concat());
     let mut cut = framed.clone();
     cut.truncate(framed.len() - 1);
@@ -236,16 +301,27 @@ fn a_brokers_rules_for_producers() {
     BatchRef::parse(&ok).unwrap().check_produced_header().unwrap();
     let refused = |options: BuilderOptions| {
         let b = build(options, &[Owned::value(b"x")]);
-        BatchRef::parse(&b).unwrap().check_produced_header().expect_err("refused").code().bare_name()
+        BatchRef::parse(&b)
+            .unwrap()
+            .check_produced_header()
+            .expect_err("refused")
+            .code()
+            .bare_name()
     };
     let d = BuilderOptions::default;
     assert_eq!(refused(BuilderOptions { base_offset: 5, ..d() }), "INVALID_RECORD");
     assert_eq!(refused(BuilderOptions { control: true, ..d() }), "INVALID_RECORD");
     assert_eq!(refused(BuilderOptions { transactional: true, ..d() }), "INVALID_RECORD");
-    assert_eq!(refused(BuilderOptions { producer_id: 1, producer_epoch: 0, ..d() }), "INVALID_RECORD");
+    assert_eq!(
+        refused(BuilderOptions { producer_id: 1, producer_epoch: 0, ..d() }),
+        "INVALID_RECORD"
+    );
     let mut damaged = ok.clone();
     *damaged.last_mut().unwrap() ^= 1;
-    assert_eq!(BatchRef::parse(&damaged).unwrap().open_produced(&ANY).unwrap_err().0.code().bare_name(), "INVALID_MSG");
+    assert_eq!(
+        BatchRef::parse(&damaged).unwrap().open_produced(&ANY).unwrap_err().0.code().bare_name(),
+        "INVALID_MSG"
+    );
 
     // Opened: gaps, missing keys and untimely records are seen, and the greatest time is found.
     let mut b = BatchBuilder::new(d());
@@ -257,8 +333,18 @@ fn a_brokers_rules_for_producers() {
     let g = BatchRef::parse(&gaps).unwrap();
     let sum = g.open_produced(&ANY).unwrap();
     assert_eq!((sum.max_timestamp, sum.odd, sum.blamed), (30, true, vec![]));
-    let sum = g.open_produced(&ProducedRules { keys_required: true, timestamp_min: 10, timestamp_max: 29, ..ANY }).unwrap();
-    assert_eq!(sum.blamed, [(0, Blame::Timestamp(30)), (1, Blame::NoKey), (2, Blame::Timestamp(30))]);
+    let sum = g
+        .open_produced(&ProducedRules {
+            keys_required: true,
+            timestamp_min: 10,
+            timestamp_max: 29,
+            ..ANY
+        })
+        .unwrap();
+    assert_eq!(
+        sum.blamed,
+        [(0, Blame::Timestamp(30)), (1, Blame::NoKey), (2, Blame::Timestamp(30))]
+    );
     assert!(matches!(g.check_produced_header(), Err(BatchError::BadCount { .. })));
 }
 

@@ -22,7 +22,13 @@ fn members_are_joined_and_what_follows_the_last_is_no_matter() {
     }
     // A second member that breaks off is a loss, and no filling.
     let cut = [&one[..], &two[..two.len() - 1]].concat();
-    assert_eq!(decompress(Codec::Gzip, &cut, &mut out, 100), Err(BatchError::BadCompression("gzip")));
+    assert_eq!(
+        decompress(Codec::Gzip, &cut, &mut out, 100),
+        Err(BatchError::BadCompression("gzip"))
+    );
     let nothing = [0; 20];
-    assert_eq!(decompress(Codec::Gzip, &nothing, &mut out, 100), Err(BatchError::BadCompression("gzip")));
+    assert_eq!(
+        decompress(Codec::Gzip, &nothing, &mut out, 100),
+        Err(BatchError::BadCompression("gzip"))
+    );
 }

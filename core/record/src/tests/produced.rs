@@ -1,4 +1,5 @@
-//! Batches as producers send them: opened in one piece and in many, and written anew where a reader would stumble.
+//! Batches as producers send them: opened in one piece and in many, and written anew where a reader
+//! would stumble.
 
 use super::bounds::ANY;
 use super::{Owned, build, read};
@@ -12,7 +13,8 @@ fn large(codec: Codec, bytes: usize) -> Vec<u8> {
     while left > 0 {
         let len = left.min(if i % 3 == 0 { 300_000 } else { 50 + i % 900 });
         let headers: [(&[u8], Option<&[u8]>); 2] = [(b"h", Some(b"1")), (b"", None)];
-        b.append(1000 + i as i64, Some(b"key"), Some(&vec![i as u8; len]), headers.into_iter()).unwrap();
+        b.append(1000 + i as i64, Some(b"key"), Some(&vec![i as u8; len]), headers.into_iter())
+            .unwrap();
         (left, i) = (left - len, i + 1);
     }
     b.finish().unwrap()
@@ -25,12 +27,19 @@ fn a_batch_of_much_content_is_opened_in_pieces() {
         let b = BatchRef::parse(&batch).unwrap();
         let sum = b.open_produced(&ANY).unwrap();
         assert_eq!(sum.max_timestamp, 999 + i64::from(b.record_count()), "{codec:?}");
-        assert!(sum.plain_bytes > OPENED_WHOLE_BYTES_MAX as u64 && !sum.odd && sum.blamed.is_empty(), "{codec:?}");
+        assert!(
+            sum.plain_bytes > OPENED_WHOLE_BYTES_MAX as u64 && !sum.odd && sum.blamed.is_empty(),
+            "{codec:?}"
+        );
         if codec == Codec::None {
             continue;
         }
         let small = ProducedRules { bytes_max: OPENED_WHOLE_BYTES_MAX + 50_000, ..ANY };
-        assert!(matches!(b.open_produced(&small), Err((BatchError::TooLarge { max }, None)) if max == small.bytes_max), "{codec:?}");
+        let opened = b.open_produced(&small);
+        assert!(
+            matches!(opened, Err((BatchError::TooLarge { max }, None)) if max == small.bytes_max),
+            "{codec:?}"
+        );
         // One record more than there are, found at the end of the last piece.
         let mut more = batch.clone();
         let count = b.record_count() + 1;
@@ -38,27 +47,58 @@ fn a_batch_of_much_content_is_opened_in_pieces() {
         more[57..61].copy_from_slice(&count.to_be_bytes());
         patch::set_crc(&mut more);
         let e = BatchRef::parse(&more).unwrap().open_produced(&ANY).unwrap_err();
-        assert_eq!((e.0.code().bare_name(), e.1), ("INVALID_RECORD", Some(count as u32 - 1)), "{codec:?}");
+        assert_eq!(
+            (e.0.code().bare_name(), e.1),
+            ("INVALID_RECORD", Some(count as u32 - 1)),
+            "{codec:?}"
+        );
     }
 }
 
 #[test]
 fn records_of_every_length_are_walked() {
-    // Lengths around those where a varint grows, null and empty parts, times that go back, more than 8,192 records.
-    let lengths = [None, Some(0), Some(1), Some(63), Some(64), Some(120), Some(8_190), Some(8_191), Some(8_192), Some(9_000)];
+    // Lengths around those where a varint grows, null and empty parts, times that go back, more
+    // than 8,192 records.
+    let lengths = [
+        None,
+        Some(0),
+        Some(1),
+        Some(63),
+        Some(64),
+        Some(120),
+        Some(8_190),
+        Some(8_191),
+        Some(8_192),
+        Some(9_000),
+    ];
     let mut b = BatchBuilder::new(BuilderOptions::default());
     let pairs = lengths.iter().flat_map(|k| lengths.iter().map(move |v| (k, v))).cycle();
     for (i, (key, value)) in (0_i64..8_500).zip(pairs) {
         let part = |n: &Option<usize>| n.map(|n| vec![0x80; if i < 200 { n } else { n.min(3) }]);
         let headers: [(&[u8], Option<&[u8]>); 1] = [(b"h", None)];
         let time = 1_000_000 - i * (i % 7);
-        b.append(time, part(key).as_deref(), part(value).as_deref(), headers.into_iter().take(usize::from(i % 50 == 0))).unwrap();
+        b.append(
+            time,
+            part(key).as_deref(),
+            part(value).as_deref(),
+            headers.into_iter().take(usize::from(i % 50 == 0)),
+        )
+        .unwrap();
     }
     let batch = b.finish().unwrap();
     let b = BatchRef::parse(&batch).unwrap();
     let sum = b.open_produced(&ProducedRules { keys_required: true, ..ANY }).unwrap();
-    let keyless: Vec<u32> = read(&batch).unwrap().iter().filter(|r| r.1.key.is_none()).map(|r| r.0 as u32).take(100).collect();
-    assert_eq!((sum.max_timestamp, sum.odd, sum.blamed.iter().map(|b| b.0).collect::<Vec<_>>()), (1_000_000, false, keyless));
+    let keyless: Vec<u32> = read(&batch)
+        .unwrap()
+        .iter()
+        .filter(|r| r.1.key.is_none())
+        .map(|r| r.0 as u32)
+        .take(100)
+        .collect();
+    assert_eq!(
+        (sum.max_timestamp, sum.odd, sum.blamed.iter().map(|b| b.0).collect::<Vec<_>>()),
+        (1_000_000, false, keyless)
+    );
 }
 
 #[test]
@@ -75,7 +115,10 @@ fn an_uncompressed_batch_is_summed_while_it_is_walked() {
     // Wrong records under a right checksum are the producer's.
     damaged[HEADER_LEN] ^= 0x10;
     patch::set_crc(&mut damaged);
-    assert!(matches!(BatchRef::parse(&damaged).unwrap().open_produced(&ANY), Err((BatchError::BadRecord(_), Some(0)))));
+    assert!(matches!(
+        BatchRef::parse(&damaged).unwrap().open_produced(&ANY),
+        Err((BatchError::BadRecord(_), Some(0)))
+    ));
 }
 
 #[test]
@@ -83,7 +126,8 @@ fn what_a_reader_would_stumble_over_is_written_anew() {
     let records = [Owned::value(b"a"), Owned::value(b"b"), Owned::value(b"c")];
     for codec in Codec::ALL {
         let plain = build(BuilderOptions::default(), &records);
-        // Each record has 10 bytes: length, attributes, two deltas, null key, value with its length, no headers; all deltas become 0.
+        // Each record has 10 bytes: length, attributes, two deltas, null key, value with its
+        // length, no headers; all deltas become 0.
         let mut body = plain[HEADER_LEN..].to_vec();
         let len = body.len() / 3;
         for i in 0..3 {
@@ -102,7 +146,8 @@ fn what_a_reader_would_stumble_over_is_written_anew() {
         assert!(b.open_produced(&ANY).unwrap().odd && read(&packed).is_err(), "{codec:?}");
         let new = b.rewritten(codec, LEVEL_DEFAULT, 1 << 20).unwrap();
         assert!(!BatchRef::parse(&new).unwrap().open_produced(&ANY).unwrap().odd);
-        let want: Vec<_> = records.iter().cloned().enumerate().map(|(i, r)| (i as i64, r)).collect();
+        let want: Vec<_> =
+            records.iter().cloned().enumerate().map(|(i, r)| (i as i64, r)).collect();
         assert_eq!(read(&new).unwrap(), want, "{codec:?}");
     }
 }
@@ -110,11 +155,17 @@ fn what_a_reader_would_stumble_over_is_written_anew() {
 #[test]
 fn an_lz4_frame_without_its_end_is_refused() {
     // Our readers take it and Java's do not.
-    let good = build(BuilderOptions { codec: Codec::Lz4, ..BuilderOptions::default() }, &[Owned::value(&vec![7; 200_000])]);
+    let good = build(
+        BuilderOptions { codec: Codec::Lz4, ..BuilderOptions::default() },
+        &[Owned::value(&vec![7; 200_000])],
+    );
     BatchRef::parse(&good).unwrap().open_produced(&ANY).unwrap();
     let mut cut = good[..good.len() - 4].to_vec();
     let length = (cut.len() - LOG_OVERHEAD) as i32;
     cut[8..12].copy_from_slice(&length.to_be_bytes());
     patch::set_crc(&mut cut);
-    assert_eq!(BatchRef::parse(&cut).unwrap().open_produced(&ANY), Err((BatchError::BadCompression("lz4"), None)));
+    assert_eq!(
+        BatchRef::parse(&cut).unwrap().open_produced(&ANY),
+        Err((BatchError::BadCompression("lz4"), None))
+    );
 }

@@ -11,25 +11,39 @@ fn bytes(max: usize) -> impl Strategy<Value = Vec<u8>> {
     prop_oneof![vec(any::<u8>(), 0..max), (any::<u8>(), 0..max).prop_map(|(b, n)| vec![b; n])]
 }
 fn record() -> impl Strategy<Value = Owned> {
-    let timestamp = prop_oneof![4 => 1_600_000_000_000..1_800_000_000_000i64, 1 => any::<i64>(), 1 => Just(-1)];
+    let timestamp =
+        prop_oneof![4 => 1_600_000_000_000..1_800_000_000_000i64, 1 => any::<i64>(), 1 => Just(-1)];
     let headers = vec((bytes(12), option::of(bytes(40))), 0..4);
-    (timestamp, option::of(bytes(300)), option::of(bytes(2_000)), headers).prop_map(|(timestamp, key, value, headers)| Owned {
-        timestamp,
-        key,
-        value,
-        headers,
-    })
+    (timestamp, option::of(bytes(300)), option::of(bytes(2_000)), headers)
+        .prop_map(|(timestamp, key, value, headers)| Owned { timestamp, key, value, headers })
 }
 fn codec() -> impl Strategy<Value = Codec> {
     proptest::sample::select(&Codec::ALL[..])
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 96, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig {
+        cases: 96,
+        failure_persistence: None,
+        ..ProptestConfig::default()
+    })]
 
     #[test]
-    fn any_records_round_trip(records in vec(record(), 1..40), codec in codec(), base in 0..i64::MAX / 2, transactional: bool) {
-        let options = BuilderOptions { codec, base_offset: base, producer_id: 7, producer_epoch: 1, base_sequence: i32::MAX - 3, transactional, ..BuilderOptions::default() };
+    fn any_records_round_trip(
+        records in vec(record(), 1..40),
+        codec in codec(),
+        base in 0..i64::MAX / 2,
+        transactional: bool,
+    ) {
+        let options = BuilderOptions {
+            codec,
+            base_offset: base,
+            producer_id: 7,
+            producer_epoch: 1,
+            base_sequence: i32::MAX - 3,
+            transactional,
+            ..BuilderOptions::default()
+        };
         let batch = build(options, &records);
         let b = BatchRef::parse(&batch).unwrap();
         prop_assert_eq!(b.record_count() as usize, records.len());
@@ -45,10 +59,16 @@ proptest! {
     }
 
     #[test]
-    fn compaction_keeps_offsets_and_headers(records in vec(record(), 2..30), keep: u64, codec in codec()) {
-        let whole = build(BuilderOptions { base_offset: 1_000, ..BuilderOptions::default() }, &records);
+    fn compaction_keeps_offsets_and_headers(
+        records in vec(record(), 2..30),
+        keep: u64,
+        codec in codec(),
+    ) {
+        let options = BuilderOptions { base_offset: 1_000, ..BuilderOptions::default() };
+        let whole = build(options.clone(), &records);
         let from = BatchRef::parse(&whole).unwrap();
-        let mut b = BatchBuilder::new(BuilderOptions { codec, base_offset: 1_000, delete_horizon_ms: Some(5_000), ..BuilderOptions::default() });
+        let options = BuilderOptions { codec, delete_horizon_ms: Some(5_000), ..options };
+        let mut b = BatchBuilder::new(options);
         let mut scratch = Vec::new();
         for r in from.records(&mut scratch, 0).unwrap() {
             let r = r.unwrap();
@@ -61,7 +81,8 @@ proptest! {
         let c = BatchRef::parse(&compacted).unwrap();
         prop_assert_eq!(c.last_offset(), from.last_offset());
         prop_assert_eq!(c.delete_horizon_ms(), Some(5_000));
-        let expected: Vec<_> = read(&whole).unwrap().into_iter().filter(|(o, _)| keep >> (o % 64) & 1 == 1).collect();
+        let expected: Vec<_> =
+            read(&whole).unwrap().into_iter().filter(|(o, _)| keep >> (o % 64) & 1 == 1).collect();
         prop_assert_eq!(read(&compacted).unwrap(), expected);
     }
 
@@ -85,9 +106,11 @@ proptest! {
         b.append(0, None, None, NO_HEADERS).unwrap();
         let before = b.size_estimate();
         let headers = r.headers.iter().map(|(k, v)| (k.as_slice(), v.as_deref()));
-        b.append_at(delta.max(1), r.timestamp, r.key.as_deref(), r.value.as_deref(), headers).unwrap();
-        let header_bytes = r.headers.iter().map(|(k, v)| k.len() + v.as_ref().map_or(0, Vec::len)).sum();
-        let bound = record_size_max(r.key.as_ref().map_or(0, Vec::len), r.value.as_ref().map_or(0, Vec::len), r.headers.len(), header_bytes);
+        let (key, value) = (r.key.as_deref(), r.value.as_deref());
+        b.append_at(delta.max(1), r.timestamp, key, value, headers).unwrap();
+        let len = |bytes: Option<&[u8]>| bytes.map_or(0, <[u8]>::len);
+        let header_bytes = r.headers.iter().map(|(k, v)| k.len() + len(v.as_deref())).sum();
+        let bound = record_size_max(len(key), len(value), r.headers.len(), header_bytes);
         prop_assert!(b.size_estimate() - before <= bound);
     }
 }
@@ -108,7 +131,10 @@ fn patches_change_what_they_say_and_keep_the_crc_right() {
         assert_eq!((b.producer_id(), b.producer_epoch(), b.base_sequence()), (12, 3, i32::MAX));
         assert_eq!(b.last_sequence(), 0, "sequences wrap to 0");
         let got = read(&batch).unwrap();
-        assert!(got.iter().all(|(_, r)| r.timestamp == 99), "the append time is every record's: {got:?}");
+        assert!(
+            got.iter().all(|(_, r)| r.timestamp == 99),
+            "the append time is every record's: {got:?}"
+        );
         assert_eq!(got[1].0, 4_712);
         set_max_timestamp(&mut batch, TimestampType::CreateTime, 1_700_000_000_000);
         assert_eq!(read(&batch).unwrap()[0].1, records[0], "the times of creation are still there");
@@ -127,14 +153,19 @@ fn a_builder_is_used_again() {
     Owned::value(b"second").append(&mut b);
     let mut both = first.clone();
     b.finish_into(&mut both).unwrap();
-    let batches: Vec<_> = Batches::new(&both).map(|b| read(b.unwrap().bytes()).unwrap()[0].1.value.clone().unwrap()).collect();
+    let batches: Vec<_> = Batches::new(&both)
+        .map(|b| read(b.unwrap().bytes()).unwrap()[0].1.value.clone().unwrap())
+        .collect();
     assert_eq!(batches, [b"first".to_vec(), b"second".to_vec()]);
     // A batch that compaction emptied keeps its header: its producer's sequence is still needed.
     b.set_producer(5, 0, 17);
     b.set_last_offset_delta(4).unwrap();
     let empty = b.finish().unwrap();
     let e = BatchRef::parse(&empty).unwrap();
-    assert_eq!((e.len(), e.record_count(), e.last_offset_delta(), e.last_sequence()), (HEADER_LEN, 0, 4, 21));
+    assert_eq!(
+        (e.len(), e.record_count(), e.last_offset_delta(), e.last_sequence()),
+        (HEADER_LEN, 0, 4, 21)
+    );
     assert_eq!(read(&empty).unwrap(), []);
     assert!(e.check_produced_header().is_err(), "a producer may not send an empty batch");
 }

@@ -1,4 +1,5 @@
-//! Batches that Kafka's own classes wrote, read and written again. `WELLHEAD_VECTORS=DIR` takes them from `DIR/batches.jsonl`.
+//! Batches that Kafka's own classes wrote, read and written again. `WELLHEAD_VECTORS=DIR` takes
+//! them from `DIR/batches.jsonl`.
 
 use super::Owned;
 use crate::*;
@@ -6,17 +7,25 @@ use serde_json::Value;
 
 fn hex(s: &str) -> Vec<u8> {
     assert!(s.len().is_multiple_of(2), "{s}");
-    (0..s.len()).step_by(2).map(|i| u8::from_str_radix(&s[i..i + 2], 16).expect("hex digits")).collect()
+    (0..s.len())
+        .step_by(2)
+        .map(|i| u8::from_str_radix(&s[i..i + 2], 16).expect("hex digits"))
+        .collect()
 }
 fn nullable(v: &Value) -> Option<Vec<u8>> {
     v.as_str().map(hex)
 }
 
 fn vectors() -> Vec<Value> {
-    let dir = std::env::var("WELLHEAD_VECTORS").unwrap_or_else(|_| concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/vectors").to_owned());
+    let dir = std::env::var("WELLHEAD_VECTORS")
+        .unwrap_or_else(|_| concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/vectors").to_owned());
     let path = std::path::Path::new(&dir).join("batches.jsonl");
     let text = std::fs::read_to_string(&path).unwrap_or_else(|e| panic!("{}: {e}", path.display()));
-    let all: Vec<Value> = text.lines().filter(|l| !l.trim().is_empty()).map(|l| serde_json::from_str(l).expect("a JSON line")).collect();
+    let all: Vec<Value> = text
+        .lines()
+        .filter(|l| !l.trim().is_empty())
+        .map(|l| serde_json::from_str(l).expect("a JSON line"))
+        .collect();
     assert!(!all.is_empty(), "{} holds no vectors", path.display());
     all
 }
@@ -26,11 +35,23 @@ fn expected(v: &Value) -> Vec<(i64, Owned)> {
     records
         .iter()
         .map(|r| {
-            let headers = r["headers"]
-                .as_array()
-                .map_or(Vec::new(), |hs| hs.iter().map(|h| (h[0].as_str().expect("a header key").as_bytes().to_vec(), nullable(&h[1]))).collect());
+            let headers = r["headers"].as_array().map_or(Vec::new(), |hs| {
+                hs.iter()
+                    .map(|h| {
+                        (h[0].as_str().expect("a header key").as_bytes().to_vec(), nullable(&h[1]))
+                    })
+                    .collect()
+            });
             let timestamp = r["timestamp"].as_i64().expect("timestamp");
-            (r["offset"].as_i64().expect("offset"), Owned { timestamp, key: nullable(&r["key"]), value: nullable(&r["value"]), headers })
+            (
+                r["offset"].as_i64().expect("offset"),
+                Owned {
+                    timestamp,
+                    key: nullable(&r["key"]),
+                    value: nullable(&r["value"]),
+                    headers,
+                },
+            )
         })
         .collect()
 }
@@ -50,7 +71,11 @@ fn kafkas_batches_are_read_and_written_again() {
         assert_eq!(i64::from(b.crc()), int("crc"), "{what}");
         assert_eq!(i64::from(b.leader_epoch()), int("leader_epoch"), "{what}");
         assert_eq!(b.max_timestamp(), int("max_timestamp"), "{what}");
-        assert_eq!(format!("{:?}", b.timestamp_type()), v["timestamp_type"].as_str().expect("a type"), "{what}");
+        assert_eq!(
+            format!("{:?}", b.timestamp_type()),
+            v["timestamp_type"].as_str().expect("a type"),
+            "{what}"
+        );
         assert_eq!(b.producer_id(), int("producer_id"), "{what}");
         assert_eq!(i64::from(b.producer_epoch()), int("producer_epoch"), "{what}");
         assert_eq!(i64::from(b.base_sequence()), int("base_sequence"), "{what}");
@@ -61,9 +86,14 @@ fn kafkas_batches_are_read_and_written_again() {
         if !flag("valid") {
             continue;
         }
-        assert_eq!(super::read(&bytes).unwrap_or_else(|e| panic!("{what}: {e}")), expected, "{what}");
+        assert_eq!(
+            super::read(&bytes).unwrap_or_else(|e| panic!("{what}: {e}")),
+            expected,
+            "{what}"
+        );
 
-        // With LogAppendTime the records keep deltas to the times they were made at: what the batch said before its append.
+        // With LogAppendTime the records keep deltas to the times they were made at: what the batch
+        // said before its append.
         let mut created = bytes.clone();
         set_max_timestamp(&mut created, TimestampType::CreateTime, b.max_timestamp());
         let mut builder = BatchBuilder::new(BuilderOptions {
@@ -85,7 +115,11 @@ fn kafkas_batches_are_read_and_written_again() {
         if b.timestamp_type() == TimestampType::LogAppendTime {
             set_max_timestamp(&mut again, TimestampType::LogAppendTime, b.max_timestamp());
         }
-        assert_eq!(super::read(&again).unwrap_or_else(|e| panic!("{what}, written again: {e}")), expected, "{what}");
+        assert_eq!(
+            super::read(&again).unwrap_or_else(|e| panic!("{what}, written again: {e}")),
+            expected,
+            "{what}"
+        );
         let a = BatchRef::parse(&again).expect("our own batch");
         assert_eq!(a.attributes(), b.attributes(), "{what}");
         assert_eq!(a.meta(), b.meta(), "{what}");
@@ -107,7 +141,9 @@ fn transaction_markers_are_kafkas() {
         let b = BatchRef::parse(&bytes).expect("a batch");
         let mut scratch = Vec::new();
         let r = b.records(&mut scratch, 0).expect("records").next().expect("one").expect("whole");
-        let marker = EndTxnMarker::parse(r.key, r.value).expect("a control record").expect("a transaction marker");
+        let marker = EndTxnMarker::parse(r.key, r.value)
+            .expect("a control record")
+            .expect("a transaction marker");
         assert_eq!(marker.commit, v["what"].as_str().expect("what").contains("commit"));
         let mut ours = marker.to_batch(b.producer_id(), b.producer_epoch(), r.timestamp);
         set_base_offset(&mut ours, b.base_offset());
