@@ -60,7 +60,7 @@ fn benches(c: &mut Criterion) {
         };
         g.bench_function(format!("iterate/{name}"), |t| t.iter(|| read(black_box(&bytes), false)));
         g.bench_function(format!("iterate+crc/{name}"), |t| {
-            t.iter(|| read(black_box(&bytes), true))
+            t.iter(|| read(black_box(&bytes), true));
         });
     }
     for codec in [Codec::Gzip, Codec::Snappy, Codec::Lz4, Codec::Zstd] {

@@ -46,7 +46,7 @@ fn cut_anywhere_is_incomplete() {
         for n in 0..batch.len() {
             match BatchRef::parse(&batch[..n]) {
                 Err(BatchError::Incomplete { need }) => {
-                    assert!(need > n && need <= batch.len(), "{n}: {need}")
+                    assert!(need > n && need <= batch.len(), "{n}: {need}");
                 }
                 other => panic!("cut at {n}: {other:?}"),
             }
