@@ -270,3 +270,21 @@ func TestReferencesAreTheSchemasOwn(t *testing.T) {
 		equal(t, read, msg)
 	}
 }
+
+func TestAStructWithoutAnyMemberIsRefused(t *testing.T) {
+	_, s, d := serdes(t, nil)
+	bytes, err := s.Serialize("t", &Node{Name: "a"})
+	must(t, err)
+	var forJSON struct {
+		Name string `json:"name"`
+	}
+	err = d.DeserializeInto("t", bytes, &forJSON)
+	if err == nil || !strings.Contains(err.Error(), `tags such as `+"`"+`avro:"`) {
+		t.Fatalf("read %+v, and the error is %v", forJSON, err)
+	}
+	var part struct {
+		Name string `avro:"name"`
+	}
+	must(t, d.DeserializeInto("t", bytes, &part))
+	equal(t, part.Name, "a")
+}

@@ -154,6 +154,9 @@ func (s *Serde) unmarshal(schema, writer avro.Schema, body []byte, into any) (er
 	if err := check(writer, body); err != nil {
 		return err
 	}
+	if err := meets(schema, into); err != nil {
+		return err
+	}
 	reader := avro.NewReader(nil, 0, avro.WithReaderConfig(s.api)).Reset(body)
 	if reader.ReadVal(schema, into); errors.Is(reader.Error, io.EOF) {
 		return scan.ErrEnds

@@ -132,6 +132,35 @@ func has(record *avro.RecordSchema, v reflect.Value) bool {
 	return true
 }
 
+// meets refuses a struct that has none of a record's members: the codec would leave it empty
+// without a word. Mostly its fields have tags for JSON alone.
+func meets(schema avro.Schema, into any) error {
+	record, ok := actual(schema).(*avro.RecordSchema)
+	of := reflect.TypeOf(into)
+	for of != nil && of.Kind() == reflect.Pointer {
+		of = of.Elem()
+	}
+	if !ok || len(record.Fields()) == 0 || of == nil || of.Kind() != reflect.Struct {
+		return nil
+	}
+	fields := flow.FieldsOf(of, "avro")
+	if len(fields) == 0 {
+		return nil
+	}
+	for _, f := range record.Fields() {
+		if _, ok := fields[f.Name()]; ok {
+			return nil
+		}
+		for _, alias := range f.Aliases() {
+			if _, ok := fields[alias]; ok {
+				return nil
+			}
+		}
+	}
+	return fmt.Errorf("%s has none of the members of %s: its fields need tags such as `avro:%q`",
+		of, record.FullName(), record.Fields()[0].Name())
+}
+
 // fits tells whether a value may be of a schema, by its Go type.
 func fits(schema avro.Schema, v reflect.Value) bool {
 	kind := v.Kind()
