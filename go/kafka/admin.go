@@ -230,11 +230,7 @@ func countOrDefault(n int) int {
 	return n
 }
 
-func (a *AdminClient) createTopics(topics []TopicSpecification, o adminOptions) ([]TopicResult, error) {
-	return a.createTopicsContext(context.Background(), topics, o)
-}
-
-func (a *AdminClient) createTopicsContext(ctx context.Context, topics []TopicSpecification, o adminOptions) ([]TopicResult, error) {
+func (a *AdminClient) createTopics(ctx context.Context, topics []TopicSpecification, o adminOptions) ([]TopicResult, error) {
 	list := make([]object, len(topics))
 	for i, t := range topics {
 		if len(t.ReplicaAssignment) > 0 && t.ReplicationFactor > 0 {
@@ -254,7 +250,7 @@ func (a *AdminClient) createTopicsContext(ctx context.Context, topics []TopicSpe
 
 // CreateTopics creates topics; each one's outcome is in its result.
 func (a *AdminClient) CreateTopics(ctx context.Context, topics []TopicSpecification, options ...CreateTopicsAdminOption) ([]TopicResult, error) {
-	return a.createTopicsContext(ctx, topics, gather(options))
+	return a.createTopics(ctx, topics, gather(options))
 }
 
 // DeleteTopics deletes topics; each one's outcome is in its result.

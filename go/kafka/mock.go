@@ -3,6 +3,7 @@
 package kafka
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"sync"
@@ -63,6 +64,12 @@ func (m *MockCluster) BootstrapServers() string { return m.address }
 
 // CreateTopic makes a topic. The replication factor must be 1, there being one broker.
 func (m *MockCluster) CreateTopic(topic string, partitions, replicationFactor int) error {
+	return m.CreateTopicContext(context.Background(), topic, partitions, replicationFactor)
+}
+
+// CreateTopicContext is CreateTopic that also ends with its context, and returns ctx.Err() then.
+func (m *MockCluster) CreateTopicContext(ctx context.Context, topic string,
+	partitions, replicationFactor int) error {
 	a, err := NewAdminClient(&ConfigMap{"bootstrap.servers": m.address})
 	if err != nil {
 		return err
@@ -72,7 +79,7 @@ func (m *MockCluster) CreateTopic(topic string, partitions, replicationFactor in
 		Topic: topic, NumPartitions: partitions, ReplicationFactor: replicationFactor,
 	}
 	options := adminOptions{requestTimeout: 10 * time.Second}
-	results, err := a.createTopics([]TopicSpecification{wanted}, options)
+	results, err := a.createTopics(ctx, []TopicSpecification{wanted}, options)
 	if err != nil {
 		return err
 	}

@@ -3,6 +3,8 @@
 package kafka
 
 import (
+	"context"
+	"errors"
 	"testing"
 	"time"
 )
@@ -47,5 +49,17 @@ func TestMockClusterAnswersLater(t *testing.T) {
 	m.Close()
 	if err := m.SetRoundtripDuration(1, late); err == nil {
 		t.Fatal("the cluster is closed")
+	}
+}
+
+func TestMakingAMockTopicEndsWithItsContext(t *testing.T) {
+	m, err := NewMockCluster(1)
+	must(t, err)
+	defer m.Close()
+	must(t, m.SetRoundtripDuration(1, time.Hour))
+	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Millisecond)
+	defer cancel()
+	if err := m.CreateTopicContext(ctx, "never", 1, 1); !errors.Is(err, context.DeadlineExceeded) {
+		t.Fatal(err)
 	}
 }
