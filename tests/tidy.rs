@@ -1,6 +1,9 @@
 //! The layout holds itself: arrows between rooms, fences of unsafe, the Env seam, file sizes, and the words that must not stand
 //! in the repository. Each rule is a function from the tree to its offences, so that `rules_can_fail` can show every one failing.
 
+#[path = "tidy/paper.rs"]
+mod paper;
+
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};

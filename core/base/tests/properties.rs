@@ -320,15 +320,15 @@ broker runs, as with `kafka-configs.sh --alter`.
     for (name, why) in DIFFERENCES {
         writeln!(text, "| `{name}` | {why} |").unwrap();
     }
-    text.push_str("\n## Without effect\nThese are checked as Kafka checks them and change nothing. What is set of them is said in the log at the\nstart, and for a topic when it is set.\n\nTopic:\n");
+    text.push_str("\n## Without effect\nThese are checked as Kafka checks them and change nothing. What is set of them is said in the log\nat the start, and for a topic when it is set.\n\nTopic:\n");
     names(&mut text, topic::TABLE.iter().filter(|p| !p.effect).map(|p| p.name));
     text.push_str("Broker:\n");
     let all = || broker::TABLE.iter().chain(broker::UNUSED).filter(|p| !p.effect).map(|p| p.name);
     names(&mut text, all().filter(|n| !broker::security_relevant(n)));
     text.push_str(
         "## Refused
-A broker does not start without what was asked for, and these would change who may connect. So they are
-refused unless they say Kafka's default:\n",
+A broker does not start without what was asked for, and these would change who may connect. So they
+are refused unless they say Kafka's default:\n",
     );
     names(&mut text, all().filter(|n| broker::security_relevant(n)));
     fresh("docs/properties.md", &format!("{}\n", text.trim_end()));
