@@ -10,7 +10,7 @@ use crate::output::{Out, note, say};
 use rustix::termios::{LocalModes, OptionalActions, tcgetattr, tcsetattr};
 use serde_json::json;
 use std::io::{self, BufRead, IsTerminal, Write};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 use wellhead::admin::{Acl, AclFilter, ScramChange};
 use wellhead::{Admin, Broker, Code};
@@ -274,18 +274,6 @@ fn create(cluster: &Cluster, admin: &Admin, wanted: &[Acl]) -> Done {
         })?;
     }
     Ok(())
-}
-
-/// What a client needs to know of a node that was started with --tls or --login.
-pub fn clients_need(protocol: &str, authority: Option<&Path>) -> Vec<String> {
-    let mut lines = vec![format!("clients need security.protocol={protocol}")];
-    if let Some(path) = authority {
-        lines.push(format!("  ssl.ca.location={} (copy the file to them)", path.display()));
-    }
-    if protocol.starts_with("SASL") {
-        lines.push("  sasl.mechanism=SCRAM-SHA-512, sasl.username and sasl.password (`wellhead user add NAME` makes users)".to_owned());
-    }
-    lines
 }
 
 #[cfg(test)]

@@ -1,9 +1,8 @@
 //! The cluster that a command talks to, and what to say when it cannot.
 
+use crate::address::{is_loopback, try_connect};
 use crate::args::Global;
-use crate::doctor::is_loopback;
 use crate::fail::{Done, Failure, Result};
-use std::net::{TcpStream, ToSocketAddrs};
 use std::path::Path;
 use std::time::Duration;
 use wellhead::{Admin, Broker, Code, Error};
@@ -197,26 +196,6 @@ impl Offers {
 pub fn no_majority() -> Failure {
     Failure::new("Too few of the nodes that decide about topics and leaders are up: the cluster takes no changes")
         .hint("`wellhead cluster status` shows the nodes.")
-}
-
-pub fn try_connect(address: &str, timeout: Duration) -> std::result::Result<(), String> {
-    let bare = address.split_once("://").map_or(address, |(_, a)| a);
-    // A bare IPv6 address has colons and no port.
-    let has_port = bare
-        .rsplit_once(':')
-        .is_some_and(|(host, port)| !port.is_empty() && port.bytes().all(|b| b.is_ascii_digit()) && (!host.contains(':') || host.ends_with(']')));
-    let full = if has_port { bare.to_owned() } else { format!("{bare}:9092") };
-    let all = full.to_socket_addrs().map_err(|e| format!("the name cannot be resolved ({e})"))?;
-    let mut why = "the name has no address".to_owned();
-    for a in all {
-        match TcpStream::connect_timeout(&a, timeout) {
-            Ok(_) => return Ok(()),
-            Err(e) if e.kind() == std::io::ErrorKind::ConnectionRefused => "connection refused".clone_into(&mut why),
-            Err(e) if e.kind() == std::io::ErrorKind::TimedOut => "no answer".clone_into(&mut why),
-            Err(e) => why = e.to_string(),
-        }
-    }
-    Err(why)
 }
 
 #[cfg(test)]

@@ -6,6 +6,7 @@
 //! closes the pipe ends the command quietly; what was read from an input is sent, or told as not sent, whatever ends the command.
 
 mod access;
+mod address;
 mod args;
 mod bench;
 mod cluster;

@@ -1,8 +1,8 @@
 //! `wellhead serve`: a node until SIGTERM or SIGINT, or until its disk fails.
 
-use crate::access::clients_need as clients_need_of;
+use crate::address::{host, is_anywhere, is_loopback};
 use crate::args::Serve;
-use crate::doctor::{host, is_loopback};
+use crate::connect::DATA;
 use crate::fail::{Done, Failure, Result};
 use crate::{output, properties, stop};
 use rustix::process::{DumpableBehavior, set_dumpable_behavior};
@@ -104,8 +104,8 @@ impl Plan {
     }
 }
 
-/// The listeners as --tls and --login want them.
-fn protected(listen: &str, protocol: &str) -> String {
+/// The same listeners, the plain ones with this protocol.
+fn speaking(listen: &str, protocol: &str) -> String {
     let one = |l: &str| match l.split_once("://") {
         Some((name, _)) if !name.eq_ignore_ascii_case("PLAINTEXT") => l.to_owned(),
         Some((_, rest)) => format!("{protocol}://{rest}"),
@@ -120,8 +120,7 @@ fn names(listen: &str, advertised: Option<&str>) -> Vec<String> {
     let of_machine = rustix::system::uname().nodename().to_string_lossy().into_owned();
     let told = advertised.unwrap_or_default().split(',').chain(listen.split(',')).map(|l| host(l.trim()).to_owned());
     for name in told.chain([of_machine, "localhost".into(), "127.0.0.1".into(), "::1".into()]) {
-        let anywhere = name.is_empty() || name.parse::<std::net::IpAddr>().is_ok_and(|ip| ip.is_unspecified());
-        if !anywhere && !names.contains(&name) {
+        if !is_anywhere(&name) && !names.contains(&name) {
             names.push(name);
         }
     }
@@ -133,25 +132,7 @@ pub fn plan(args: &Serve) -> Result<Plan> {
     let mut properties = args.config.as_deref().map(properties::read).transpose()?.unwrap_or_default();
     let of_file = properties.len();
     properties.extend(args.property.iter().cloned());
-    let last = |properties: &[(String, String)], names: &[&str]| {
-        properties.iter().rev().find(|(k, v)| names.contains(&k.as_str()) && !v.is_empty()).map(|(_, v)| v.clone())
-    };
-    let dirs = last(&properties, &["log.dirs"]).or_else(|| last(&properties, &["log.dir"])).unwrap_or_default();
-    let mut dirs = dirs.split(',').map(str::trim).filter(|d| !d.is_empty()).map(PathBuf::from);
-    let data = match &args.data {
-        Some(d) => {
-            if !dirs.any(|dir| dir == *d) {
-                // Another place than the file's: nothing of that is to be touched.
-                let mut at = 0..;
-                properties.retain(|(k, _)| {
-                    let in_file = at.next() < Some(of_file);
-                    !(matches!(k.as_str(), "log.dirs" | "log.dir") || in_file && k == "metadata.log.dir")
-                });
-            }
-            d.clone()
-        }
-        None => dirs.next().unwrap_or_else(|| PathBuf::from("wellhead-data")),
-    };
+    let data = data(args, &mut properties, of_file);
     if args.config.is_none() && !properties.iter().any(|(k, _)| k.starts_with("log.retention.")) && kafkas(&data) {
         properties.push(("log.retention.ms".to_owned(), "-1".to_owned()));
         tracing::warn!(
@@ -164,30 +145,80 @@ pub fn plan(args: &Serve) -> Result<Plan> {
         Some(l) => l.clone(),
         None => last(&properties, &["listeners"]).unwrap_or_else(|| "127.0.0.1:9092".to_owned()),
     };
-    let mut clients_need = Vec::new();
-    let listen = match (args.login, args.tls) {
-        (false, false) => listen,
-        (login, tls) => {
-            let protocol = if login { if tls { "SASL_SSL" } else { "SASL_PLAINTEXT" } } else { "SSL" };
-            let mut authority = None;
-            if tls && last(&properties, &["ssl.keystore.location", "ssl.keystore.key"]).is_none() {
-                let made = Broker::certificate(&data, &names(&listen, last(&properties, &["advertised.listeners"]).as_deref()))?;
-                properties.push(("ssl.keystore.location".to_owned(), made.identity.display().to_string()));
-                authority = Some(std::fs::canonicalize(&made.authority).unwrap_or(made.authority));
-            }
-            clients_need = clients_need_of(protocol, authority.as_deref());
-            protected(&listen, protocol)
-        }
-    };
+    let (listen, clients_need) = protect(args, &data, listen, &mut properties)?;
     properties.retain(|(k, _)| k != "listeners");
     properties.push(("listeners".to_owned(), listen.clone()));
+    let joins = join(args, &data, &mut properties)?;
+    properties.extend(args.admin.iter().map(|a| ("wellhead.admin.listener".to_owned(), a.clone())));
+    properties.extend(args.registry.iter().map(|r| ("registry.listeners".to_owned(), r.clone())));
+    let name = "wellhead.durability";
+    let durability = last(&properties, &[name]).or_else(|| props::find(broker::TABLE, name).map(|p| p.default.to_owned())).unwrap_or_default();
+    Ok(Plan { data, listen, properties, durability, joins, clients_need })
+}
+
+/// The last value that one of these names was given, and that is not empty.
+fn last(properties: &[(String, String)], names: &[&str]) -> Option<String> {
+    properties.iter().rev().find(|(k, v)| names.contains(&k.as_str()) && !v.is_empty()).map(|(_, v)| v.clone())
+}
+
+/// The data directory. The first `of_file` of the properties are those of --config.
+fn data(args: &Serve, properties: &mut Vec<(String, String)>, of_file: usize) -> PathBuf {
+    let dirs = last(properties, &["log.dirs"]).or_else(|| last(properties, &["log.dir"])).unwrap_or_default();
+    let mut dirs = dirs.split(',').map(str::trim).filter(|d| !d.is_empty()).map(PathBuf::from);
+    match &args.data {
+        Some(d) => {
+            if !dirs.any(|dir| dir == *d) {
+                // Another place than the file's: nothing of that is to be touched.
+                let mut at = 0..;
+                properties.retain(|(k, _)| {
+                    let in_file = at.next() < Some(of_file);
+                    !(matches!(k.as_str(), "log.dirs" | "log.dir") || in_file && k == "metadata.log.dir")
+                });
+            }
+            d.clone()
+        }
+        None => dirs.next().unwrap_or_else(|| PathBuf::from(DATA)),
+    }
+}
+
+/// The listeners as --tls and --login want them, and what their clients need. A certificate is made where none is named.
+fn protect(args: &Serve, data: &Path, listen: String, properties: &mut Vec<(String, String)>) -> Result<(String, Vec<String>)> {
+    let protocol = match (args.login, args.tls) {
+        (false, false) => return Ok((listen, Vec::new())),
+        (false, true) => "SSL",
+        (true, false) => "SASL_PLAINTEXT",
+        (true, true) => "SASL_SSL",
+    };
+    let mut authority = None;
+    if args.tls && last(properties, &["ssl.keystore.location", "ssl.keystore.key"]).is_none() {
+        let made = Broker::certificate(data, &names(&listen, last(properties, &["advertised.listeners"]).as_deref()))?;
+        properties.push(("ssl.keystore.location".to_owned(), made.identity.display().to_string()));
+        authority = Some(std::fs::canonicalize(&made.authority).unwrap_or(made.authority));
+    }
+    Ok((speaking(&listen, protocol), clients_need(protocol, authority.as_deref())))
+}
+
+/// What a client needs to know of a node that was started with --tls or --login.
+fn clients_need(protocol: &str, authority: Option<&Path>) -> Vec<String> {
+    let mut lines = vec![format!("clients need security.protocol={protocol}")];
+    if let Some(path) = authority {
+        lines.push(format!("  ssl.ca.location={} (copy the file to them)", path.display()));
+    }
+    if protocol.starts_with("SASL") {
+        lines.push("  sasl.mechanism=SCRAM-SHA-512, sasl.username and sasl.password (`wellhead user add NAME` makes users)".to_owned());
+    }
+    lines
+}
+
+/// Adds what a node joins a cluster with. Whether it has no data yet, and is to ask that cluster who it is.
+fn join(args: &Serve, data: &Path, properties: &mut Vec<(String, String)>) -> Result<bool> {
     if let Some(join) = &args.join {
         properties.push(("wellhead.join".to_owned(), join.clone()));
     }
     // A token in the arguments would be in the list of processes.
     let token = std::env::var("WELLHEAD_TOKEN").ok().filter(|t| !t.trim().is_empty());
-    let place = last(&properties, &["metadata.log.dir"]).map_or_else(|| data.clone(), PathBuf::from);
-    let (new, join) = (!place.join("meta.properties").exists(), last(&properties, &["wellhead.join"]));
+    let place = last(properties, &["metadata.log.dir"]).map_or_else(|| data.to_owned(), PathBuf::from);
+    let (new, join) = (!place.join("meta.properties").exists(), last(properties, &["wellhead.join"]));
     match (token, &join) {
         (Some(token), Some(_)) => properties.push(("wellhead.cluster.token".to_owned(), token)),
         // A disk that is not there, on a node of a cluster.
@@ -200,11 +231,7 @@ pub fn plan(args: &Serve) -> Result<Plan> {
         }
         _ => {}
     }
-    properties.extend(args.admin.iter().map(|a| ("wellhead.admin.listener".to_owned(), a.clone())));
-    properties.extend(args.registry.iter().map(|r| ("registry.listeners".to_owned(), r.clone())));
-    let name = "wellhead.durability";
-    let durability = last(&properties, &[name]).or_else(|| props::find(broker::TABLE, name).map(|p| p.default.to_owned())).unwrap_or_default();
-    Ok(Plan { data, listen, properties, durability, joins: new && join.is_some(), clients_need })
+    Ok(new && join.is_some())
 }
 
 /// Whether a broker of Kafka's ran on the directory: this file is its controller's alone.

@@ -4,7 +4,7 @@ pub mod moving;
 mod plan;
 
 use crate::args::{Cluster as Asked, Global};
-use crate::connect::Cluster;
+use crate::connect::{Cluster, DATA};
 use crate::fail::{Done, Failure};
 use crate::output::{Out, note};
 use serde_json::{Value, json};
@@ -22,7 +22,7 @@ pub fn run(global: &Global, command: Asked) -> Done {
     let mut out = Out::stdout(global.json);
     match command {
         Asked::Token { data } => {
-            let data = data.unwrap_or_else(|| PathBuf::from("wellhead-data"));
+            let data = data.unwrap_or_else(|| PathBuf::from(DATA));
             let token = Broker::cluster_token(&data)?;
             note("Whoever has this token can join the cluster and read everything in it. On the other machine:");
             note("  WELLHEAD_TOKEN=... wellhead serve --listen HOST:9092 --join THIS-HOST:9092");

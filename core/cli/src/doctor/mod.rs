@@ -13,7 +13,6 @@ mod report;
 use crate::args::{Doctor, Global};
 use crate::fail::{Done, Failure};
 use crate::serve;
-pub use network::{host, is_loopback};
 use report::{Findings, Level};
 
 pub fn run(global: &Global, args: &Doctor) -> Done {

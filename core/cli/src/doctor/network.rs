@@ -1,23 +1,13 @@
 //! Where a broker listens, and a cluster as its clients see it.
 
 use super::report::Findings;
+use crate::address::{host, is_anywhere, is_loopback, try_connect};
 use crate::args::Global;
-use crate::connect::{Cluster, try_connect};
-use std::net::{IpAddr, ToSocketAddrs};
+use crate::connect::Cluster;
+use std::net::ToSocketAddrs;
 use std::time::{Duration, Instant};
 use wellhead::admin::{ConfigResource, ResourceType};
-
-/// The host of `HOST:PORT` or `NAME://HOST:PORT`.
-pub fn host(listener: &str) -> &str {
-    let bare = listener.split_once("://").map_or(listener, |(_, a)| a);
-    bare.rsplit_once(':').map_or(bare, |(h, _)| h).trim_start_matches('[').trim_end_matches(']')
-}
-pub fn is_loopback(host: &str) -> bool {
-    host.eq_ignore_ascii_case("localhost") || host.parse::<IpAddr>().is_ok_and(|a| a.is_loopback())
-}
-fn is_anywhere(host: &str) -> bool {
-    host.is_empty() || host.parse::<IpAddr>().is_ok_and(|a| a.is_unspecified())
-}
+use wellhead::{Admin, Metadata};
 
 pub fn listeners(found: &mut Findings, listeners: &str, advertised: Option<&str>) {
     let open = listeners.split(',').map(str::trim).find(|l| !is_loopback(host(l)));
@@ -73,6 +63,13 @@ pub fn cluster(found: &mut Findings, global: &Global) {
             metadata.topics.len()
         ),
     );
+    advertised(found, &cluster, &metadata);
+    partitions(found, &metadata);
+    durability(found, &cluster, &admin, metadata.originating_broker.id);
+}
+
+/// Whether each broker is reached where it says that it is.
+fn advertised(found: &mut Findings, cluster: &Cluster, metadata: &Metadata) {
     let far = !cluster.bootstrap.split(',').all(|a| is_loopback(host(a.trim())) || a.trim().starts_with("embedded:"));
     for b in metadata.brokers.iter().filter(|b| b.port > 0) {
         let address = format!("{}:{}", b.host, b.port);
@@ -91,6 +88,9 @@ pub fn cluster(found: &mut Findings, global: &Global) {
             found.ok("advertised address", format!("{address} is reached"));
         }
     }
+}
+
+fn partitions(found: &mut Findings, metadata: &Metadata) {
     let partitions = || metadata.topics.iter().flat_map(|t| t.partitions.iter().map(move |p| (t, p)));
     let broken: Vec<String> = partitions().filter(|(_, p)| p.leader < 0).map(|(t, p)| format!("{} [{}]", t.name, p.id)).collect();
     match broken.first() {
@@ -105,7 +105,10 @@ pub fn cluster(found: &mut Findings, global: &Global) {
             "A broker is down or slow; a second failure may lose what acks=1 acknowledged.",
         );
     }
-    let resource = ConfigResource { kind: ResourceType::Broker, name: metadata.originating_broker.id.to_string() };
+}
+
+fn durability(found: &mut Findings, cluster: &Cluster, admin: &Admin, broker: i32) {
+    let resource = ConfigResource { kind: ResourceType::Broker, name: broker.to_string() };
     if let Ok(described) = admin.describe_configs(&[resource], cluster.timeout) {
         let durability = described.into_iter().filter_map(|(_, r)| r.ok()).flatten().find(|e| e.name == "wellhead.durability").and_then(|e| e.value);
         match durability.as_deref() {
