@@ -6,7 +6,8 @@
 use crate::args::{AclCommand, Global, Grant, Own, UserCommand};
 use crate::connect::{Cluster, DATA, says_who};
 use crate::fail::{Done, Failure, Result};
-use crate::output::{Out, note, say};
+use crate::output::Out;
+use crate::tell::{note, say};
 use rustix::termios::{LocalModes, OptionalActions, tcgetattr, tcsetattr};
 use serde_json::json;
 use std::io::{self, BufRead, IsTerminal, Write};

@@ -4,7 +4,8 @@
 use crate::args::{Bench, BenchArgs, Global};
 use crate::connect::Cluster;
 use crate::fail::{Done, Failure, Result};
-use crate::output::{Out, grouped, progress};
+use crate::output::{Out, grouped};
+use crate::tell::progress;
 use crate::{stop, topic};
 use serde_json::json;
 use std::path::{Path, PathBuf};

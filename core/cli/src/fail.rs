@@ -1,6 +1,6 @@
 //! How a command fails: one sentence, and what to do about it.
 
-use crate::output::note;
+use crate::tell::note;
 use std::io;
 
 /// Why a command ends early.

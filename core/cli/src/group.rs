@@ -3,7 +3,8 @@
 use crate::args::{Global, Group, Reset};
 use crate::connect::{Cluster, Offer, Offers};
 use crate::fail::{Done, Failure, Result};
-use crate::output::{Out, note, say};
+use crate::output::Out;
+use crate::tell::{note, say};
 use crate::{time, topic};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, HashMap, HashSet};

@@ -28,6 +28,7 @@ mod schemas;
 mod serve;
 mod sql;
 mod stop;
+mod tell;
 mod time;
 mod topic;
 
@@ -79,7 +80,7 @@ fn dispatch(cli: Cli) -> Done {
     if let Some(file) = file.filter(|_| !matches!(cli.command, Command::Serve(_))) {
         let properties::OfClient { known: mut all, foreign } = properties::of_client(&file)?;
         if !foreign.is_empty() {
-            output::note(format_args!("{}: without effect here: {}", file.display(), foreign.join(", ")));
+            tell::note(format_args!("{}: without effect here: {}", file.display(), foreign.join(", ")));
         }
         all.append(&mut global.property);
         global.property = all;

@@ -3,7 +3,7 @@
 //! Owns: what becomes of those that cannot be shown so: they stay as they are, and each reason is told once.
 
 use crate::fail::Result;
-use crate::output::note;
+use crate::tell::note;
 use std::collections::BTreeSet;
 use wellhead::RecordRef;
 use wellhead::streams::format::Whole;

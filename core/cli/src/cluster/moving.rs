@@ -4,7 +4,8 @@
 use super::plan::{Layout, Moves};
 use crate::connect::{Cluster, no_majority};
 use crate::fail::{Done, Failure, Result};
-use crate::output::{Out, note, progress};
+use crate::output::Out;
+use crate::tell::{note, progress};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -7,7 +7,8 @@
 
 use super::print::{self, Rows};
 use super::session::{Mistake, Session};
-use crate::output::{Out, note};
+use crate::output::Out;
+use crate::tell::note;
 use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;

@@ -6,7 +6,7 @@ use super::history::History;
 use super::read_file;
 use super::session::Session;
 use crate::fail::{Done, Failure};
-use crate::output::say;
+use crate::tell::say;
 use rustix::termios::{OptionalActions, Termios, tcgetattr, tcsetattr};
 use rustyline::completion::Completer;
 use rustyline::error::ReadlineError;

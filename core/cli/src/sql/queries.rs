@@ -5,7 +5,7 @@
 
 use super::session::{Mistake, Session};
 use crate::fail::{Done, Failure};
-use crate::output::say;
+use crate::tell::say;
 use std::collections::BTreeSet;
 use std::time::Duration;
 use wellhead::streams::ops::Functions;

@@ -8,7 +8,7 @@ use super::queries::{PREFIX, Running};
 use super::{Signals, print};
 use crate::connect::Cluster;
 use crate::fail::{Done, Failure, Result};
-use crate::output::say;
+use crate::tell::say;
 use std::path::PathBuf;
 use wellhead::admin::NewTopic;
 use wellhead::streams::plan::{Plan, SourceKind};
