@@ -14,6 +14,7 @@ mod connect;
 mod consume;
 mod doctor;
 mod fail;
+mod fnv;
 mod format;
 mod group;
 mod lines;

@@ -4,6 +4,7 @@
 //! partition ended. Who comes after it skips those rows, and looks at what was appended since: a row whose record is there is not sent again.
 //! Only records that somebody else wrote at that time, with the same key and value, could be taken for ours.
 
+use crate::fnv::Fnv;
 use std::collections::HashMap;
 use std::hash::{Hash, Hasher};
 use std::io::{Read, Seek, SeekFrom};
@@ -14,24 +15,6 @@ use wellhead::{Admin, Consumer, Event, Result, TopicPartition, TopicPartitionOff
 
 /// Bytes at a file's beginning and end by which it is known again, together with its size.
 const LOOK_BYTES: u64 = 64 * 1024;
-
-/// FNV-1a: the same on every machine and in every version.
-pub struct Fnv(u64);
-impl Default for Fnv {
-    fn default() -> Self {
-        Fnv(0xcbf2_9ce4_8422_2325)
-    }
-}
-impl Hasher for Fnv {
-    fn write(&mut self, bytes: &[u8]) {
-        for b in bytes {
-            self.0 = (self.0 ^ u64::from(*b)).wrapping_mul(0x0100_0000_01b3);
-        }
-    }
-    fn finish(&self) -> u64 {
-        self.0
-    }
-}
 
 /// A file's own mark: its size, beginning and end, and what is made of its rows.
 pub fn mark(path: &Path, shape: &str) -> Option<u64> {

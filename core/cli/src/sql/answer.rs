@@ -5,15 +5,16 @@
 //! behind. Without, it is a question that ends: the engine that `answer_by` was given answers it, or that of the feature `sql`, and
 //! where neither is there the streams engine, as far as it gives what SQL does. How rows look is `print`'s.
 
+use super::mistake::Outcome;
 use super::print::{self, Rows};
-use super::session::{Mistake, Session};
-use crate::output::Out;
+use super::queries::{Queries, sources};
+use super::signals::Signals;
+use crate::connect::Cluster;
 use crate::tell::note;
-use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use wellhead::streams::array::ArrayRef;
-use wellhead::streams::plan::{NodeOp, Plan};
+use wellhead::streams::plan::Plan;
 use wellhead::streams::run::{Query, Until};
 use wellhead::streams::sql::{self, Answer, Catalog, Item, Question, Statement};
 use wellhead::streams::{Chunk, Schema};
@@ -84,38 +85,39 @@ mod built_in {
     }
 }
 
-/// The engine of a session, made when the first question needs it.
-#[derive(Default)]
-#[expect(clippy::option_option, reason = "it was not asked for yet, or there is none")]
-pub(super) struct Lazy(Option<Option<Box<dyn Engine>>>);
+/// Answers the questions of a session.
+pub struct Questions {
+    cluster: Cluster,
+    json: bool,
+    signals: Signals,
+    /// Made when the first question needs it.
+    #[expect(clippy::option_option, reason = "it was not asked for yet, or there is none")]
+    engine: Option<Option<Box<dyn Engine>>>,
+}
 
-impl Session {
+impl Questions {
+    pub fn new(cluster: Cluster, json: bool, signals: Signals) -> Questions {
+        Questions { cluster, json, signals, engine: None }
+    }
+
     /// A question that ends.
-    pub(super) fn ask(&mut self, q: &Question) -> std::result::Result<(), Mistake> {
-        self.settle(&q.topics(&self.catalog))?;
-        if self.engine.0.is_none() {
-            self.engine.0 = Some(engine(&self.cluster.properties(&[]), self.cluster.timeout).map_err(|e| self.cluster.failure(&e))?);
+    pub fn ask(&mut self, q: &Question, catalog: &Catalog, queries: &mut Queries) -> Outcome {
+        queries.settle(&q.topics(catalog))?;
+        if self.engine.is_none() {
+            self.engine = Some(engine(&self.cluster.properties(&[]), self.cluster.timeout).map_err(|e| self.cluster.failure(&e))?);
         }
-        let Some(Some(engine)) = &self.engine.0 else { return self.by_streams(q) };
+        let Some(Some(engine)) = &self.engine else { return self.by_streams(q, catalog, queries) };
         if q.explains() {
-            let text = engine.explain(q, &self.catalog)?;
-            let mut out = Out::stdout(self.json);
-            if self.json {
-                out.value(&serde_json::json!({ "plan": text }))?;
-            } else {
-                out.line(text.trim_end())?;
-            }
-            return Ok(out.flush()?);
+            return Ok(print::plan(self.json, &engine.explain(q, catalog)?)?);
         }
-        let mut answer = engine.ask(q, &self.catalog)?;
+        let mut answer = engine.ask(q, catalog)?;
         let schema = answer.schema();
         if q.describes {
             let columns: Vec<Vec<String>> = schema.fields().iter().map(|f| vec![f.name.clone(), f.ty.to_string()]).collect();
             return Ok(print::list(self.json, &["COLUMN", "TYPE"], &columns)?);
         }
         let mut rows = Rows::new(&schema, self.json)?;
-        let (begun, signals) = (self.signals.interrupts(), self.signals.clone());
-        let mut go_on = || signals.interrupts() == begun && !signals.asked_to_end();
+        let mut go_on = self.signals.go_on();
         while let Some(columns) = answer.next(&mut go_on)? {
             let n = columns.first().map_or(0, |c| c.len());
             rows.more(&Chunk::new(schema.clone(), columns, vec![0; n]), u64::MAX)?;
@@ -129,7 +131,7 @@ impl Session {
     }
 
     /// What the streams engine gives as SQL does: rows that are read one by one, and groups of them without a window.
-    fn by_streams(&mut self, question: &Question) -> std::result::Result<(), Mistake> {
+    fn by_streams(&self, question: &Question, catalog: &Catalog, queries: &mut Queries) -> Outcome {
         let no = || {
             Error::invalid_arg(
                 "this command was built without the engine of questions that end: `pip install wellhead[sql]` brings one, and with \
@@ -141,27 +143,24 @@ impl Session {
         if q.window.is_some() || !q.joins.is_empty() || (q.group_by.is_empty() && q.items.iter().any(aggregates)) {
             return Err(no().into());
         }
-        self.select(&q)
+        self.select(&q, catalog, queries)
     }
 
     /// What the streams engine answers.
-    pub(super) fn select(&mut self, q: &sql::Query) -> std::result::Result<(), Mistake> {
+    pub fn select(&self, q: &sql::Query, catalog: &Catalog, queries: &mut Queries) -> Outcome {
         let limit = q.limit.unwrap_or(u64::MAX);
         let q = sql::Query { limit: None, ..q.clone() };
         let until = if q.emit.is_some() { Until::Dropped } else { Until::Now };
         let mut plan = Plan::default();
-        let answer = self.catalog.clone().execute(&mut plan, &Statement::Select(q))?;
+        let answer = catalog.clone().execute(&mut plan, &Statement::Select(q))?;
         let Answer::Query(node) = answer else { return Ok(()) };
-        let reads: BTreeSet<String> =
-            plan.nodes.iter().filter_map(|n| if let NodeOp::Source(s) = &n.op { Some(s.topic.clone()) } else { None }).collect();
         if until == Until::Now {
-            self.settle(&reads)?;
+            queries.settle(&sources(&plan))?;
         }
         let query = Query::open(&plan, node, &self.cluster.properties(&[]), until, self.cluster.timeout);
         let mut query = query.map_err(|e| self.cluster.failure(&e))?;
         let mut rows = Rows::new(query.schema(), self.json)?;
-        let (begun, signals) = (self.signals.interrupts(), self.signals.clone());
-        let go_on = || signals.interrupts() == begun && !signals.asked_to_end();
+        let go_on = self.signals.go_on();
         if until == Until::Now {
             // An engine that takes rows back has the last ones only at the end.
             let whole = query.finish(usize::try_from(limit).unwrap_or(usize::MAX), go_on).map_err(|e| self.cluster.failure(&e))?;
@@ -177,7 +176,7 @@ impl Session {
                 rows.more(&c, limit)?;
             }
             rows.flush()?;
-            self.failed()?;
+            queries.failed()?;
         }
         query.told().entries().iter().for_each(note);
         Ok(())

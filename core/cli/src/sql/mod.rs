@@ -1,30 +1,30 @@
 //! `wellhead sql`: statements from a prompt, a file, standard input or the command line.
 //!
-//! Owns: where statements come from, signals, and how a session ends. What statements do is `session`'s, what a
+//! Owns: where statements come from, and how a session ends. What statements do is `session`'s, what a
 //! SELECT gives is `answer`'s, how rows look is `print`'s.
 
 mod answer;
 mod habits;
 mod history;
 mod insert;
+mod mistake;
 mod print;
 mod prompt;
 mod queries;
 mod session;
+mod signals;
 
 pub use answer::{Answers, Engine, Maker, answer_by};
 
 use crate::args::{Global, Sql};
 use crate::connect::Cluster;
 use crate::fail::{Done, Failure, Result};
-use crate::stop;
 use crate::tell::say;
 use session::Session;
+use signals::Signals;
 use std::io::{IsTerminal, Read, stdin, stdout};
 use std::path::Path;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use wellhead::Broker;
 
 /// The longest script: it is read whole before the first statement runs, and an input may have no end.
@@ -57,7 +57,7 @@ pub fn run(global: &Global, args: &Sql) -> Done {
         }
     };
     // A session ends its queries at any rate; what went wrong first is what is told.
-    let stopped = session.stop();
+    let stopped = session.queries.stop();
     drop(session);
     let closed = embedded.map_or(Ok(()), |b| b.close().map_err(Failure::from));
     done.and(stopped).and(closed)
@@ -91,60 +91,18 @@ fn read_file(path: &Path) -> Result<String> {
 /// What a script started has worked on everything that was there when the script ended, or goes on until it is told to stop.
 fn finish(session: &mut Session, keep_running: bool, signals: &Signals) -> Done {
     if !keep_running {
-        return if signals.asked_to_end() || signals.interrupts() > 0 { Ok(()) } else { session.catch_up() };
+        return if signals.asked_to_end() || signals.interrupts() > 0 { Ok(()) } else { session.queries.catch_up() };
     }
-    if session.queries() == 0 {
+    if session.queries.count() == 0 {
         return Err(
             Failure::new("There is no query to keep running").hint("CREATE STREAM or TABLE ... AS SELECT, and INSERT INTO ... SELECT, begin one.")
         );
     }
-    let before = signals.interrupts();
-    while !signals.asked_to_end() && signals.interrupts() == before {
-        session.failed()?;
+    let go_on = signals.go_on();
+    while go_on() {
+        session.queries.failed()?;
         // A signal comes on another thread; nobody waits longer than this for it.
         std::thread::sleep(Duration::from_millis(200));
     }
     Ok(())
-}
-
-/// Ctrl-C ends what is being read, and a second one within a second the command; SIGTERM ends the session in order.
-#[derive(Clone)]
-pub struct Signals {
-    interrupts: Arc<AtomicU32>,
-    terminated: Arc<AtomicBool>,
-}
-impl Signals {
-    fn listen() -> Result<Signals> {
-        let signals = Signals { interrupts: Arc::default(), terminated: Arc::default() };
-        let told = signals.clone();
-        let runtime = wellhead::runtime().map_err(|e| Failure::new(format!("Cannot start threads: {e}")))?;
-        let _in = runtime.enter();
-        let mut all = stop::Signals::new()?;
-        runtime.spawn(async move {
-            let mut last: Option<Instant> = None;
-            loop {
-                let number = std::future::poll_fn(|cx| all.poll(cx)).await;
-                if stop::Signals::is_interrupt(number) {
-                    told.interrupts.fetch_add(1, Ordering::Relaxed);
-                } else {
-                    told.terminated.store(true, Ordering::Relaxed);
-                }
-                if stop::Signals::is_hangup(number) {
-                    continue;
-                }
-                let now = Instant::now();
-                if last.is_some_and(|t| now - t < Duration::from_secs(1)) {
-                    std::process::exit(128 + number);
-                }
-                last = Some(now);
-            }
-        });
-        Ok(signals)
-    }
-    pub fn interrupts(&self) -> u32 {
-        self.interrupts.load(Ordering::Relaxed)
-    }
-    pub fn asked_to_end(&self) -> bool {
-        self.terminated.load(Ordering::Relaxed)
-    }
 }

@@ -175,3 +175,14 @@ pub fn list(json: bool, head: &[&str], rows: &[Vec<String>]) -> Done {
     }
     out.flush()
 }
+
+/// What EXPLAIN gives.
+pub fn plan(json: bool, text: &str) -> Done {
+    let mut out = Out::stdout(json);
+    if json {
+        out.value(&serde_json::json!({ "plan": text }))?;
+    } else {
+        out.line(text.trim_end())?;
+    }
+    out.flush()
+}

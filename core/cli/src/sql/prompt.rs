@@ -216,13 +216,13 @@ pub fn run(session: &mut Session) -> Done {
                 break;
             }
         }
-        session.tell_failed();
+        session.queries.tell_failed();
         if session.asked_to_end() {
             break;
         }
     }
-    if session.queries() > 0 {
-        tell(format_args!("Ending {} queries; the same statements go on where they stopped.", session.queries()));
+    if session.queries.count() > 0 {
+        tell(format_args!("Ending {} queries; the same statements go on where they stopped.", session.queries.count()));
     }
     Ok(())
 }

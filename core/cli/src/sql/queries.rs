@@ -1,33 +1,42 @@
 //! The queries of a session: each is a program of its own between topics.
 //!
-//! Owns: how a CREATE ... AS or an INSERT INTO ... SELECT begins and ends, and what goes with it when it is dropped or replaced. What it
+//! Owns: how a CREATE ... AS or an INSERT INTO ... SELECT begins and ends, and what goes with it when it is replaced. What it
 //! makes is read from its topic, as by anybody else.
 
-use super::session::{Mistake, Session};
+use super::mistake::{Mistake, Outcome};
+use crate::connect::Cluster;
 use crate::fail::{Done, Failure};
+use crate::fnv::Fnv;
 use crate::tell::say;
 use std::collections::BTreeSet;
+use std::hash::Hasher;
+use std::path::PathBuf;
 use std::time::Duration;
 use wellhead::streams::ops::Functions;
 use wellhead::streams::plan::{NodeOp, Plan};
 use wellhead::streams::run::{App, Config, Former, State, Told};
-use wellhead::streams::sql::{Answer, Kind, Statement};
+use wellhead::streams::sql::{Catalog, Statement};
 use wellhead::{Code, Error};
 use wellhead_base::props::nearest;
 
 /// How the groups and internal topics of queries begin.
-pub(super) const PREFIX: &str = "wellhead-sql-";
+pub const PREFIX: &str = "wellhead-sql-";
 
-type Outcome<T = ()> = Result<T, Mistake>;
+/// The queries that run, in the order in which they were begun.
+pub struct Queries {
+    cluster: Cluster,
+    state_dir: Option<PathBuf>,
+    running: Vec<Running>,
+}
 
-pub(super) struct Running {
-    pub id: String,
-    pub text: String,
+struct Running {
+    id: String,
+    text: String,
     /// The stream or table that it made; None for INSERT.
     made: Option<String>,
     into: String,
     reads: BTreeSet<String>,
-    pub app: App,
+    app: App,
     /// Its failure was told.
     told: bool,
     /// The rows that are in none of its answers, as far as they were told.
@@ -35,7 +44,7 @@ pub(super) struct Running {
 }
 impl Running {
     /// What its rows came to that are in no answer. Nothing where it does not run.
-    pub fn left_out(&self) -> Told {
+    fn left_out(&self) -> Told {
         let wait = Duration::from_secs(1);
         if self.app.state() == State::Running { self.app.told(wait).unwrap_or_default() } else { self.left_out.clone() }
     }
@@ -50,7 +59,7 @@ impl Running {
 }
 
 /// What a plan reads and fills.
-pub(super) fn sources(plan: &Plan) -> BTreeSet<String> {
+pub fn sources(plan: &Plan) -> BTreeSet<String> {
     plan.nodes.iter().filter_map(|n| if let NodeOp::Source(s) = &n.op { Some(s.topic.clone()) } else { None }).collect()
 }
 fn sink(plan: &Plan) -> String {
@@ -58,11 +67,33 @@ fn sink(plan: &Plan) -> String {
     sink.expect("a query that runs writes to a topic")
 }
 
-impl Session {
-    /// A query that runs for as long as the session.
-    pub(super) fn begin(&mut self, s: &Statement, former: Former) -> Outcome {
+impl Queries {
+    pub fn new(cluster: Cluster, state_dir: Option<PathBuf>) -> Queries {
+        Queries { cluster, state_dir, running: Vec::new() }
+    }
+    pub fn count(&self) -> usize {
+        self.running.len()
+    }
+    pub fn ids(&self) -> impl Iterator<Item = &String> {
+        self.running.iter().map(|q| &q.id)
+    }
+    /// A row for each: its id, its state, its statement and what it left out.
+    pub fn rows(&self) -> Vec<Vec<String>> {
+        let state = |q: &Running| match q.app.state() {
+            State::Starting => "starting".to_owned(),
+            State::Restoring => "restoring".to_owned(),
+            State::Running => "running".to_owned(),
+            State::Stopped => "stopped".to_owned(),
+            State::Failed(e) => format!("failed: {}", e.message()),
+        };
+        let left_out = |q: &Running| q.left_out().to_string().replace('\n', "; ");
+        self.running.iter().map(|q| vec![q.id.clone(), state(q), q.text.clone(), left_out(q)]).collect()
+    }
+
+    /// A query that runs for as long as the session. What it makes comes into the catalog once it runs. Gives what is to be said of it.
+    pub fn begin(&mut self, catalog: &mut Catalog, s: &Statement, former: Former) -> Outcome<String> {
         let text = s.to_string();
-        if let Some(q) = self.queries.iter().find(|q| q.text == text) {
+        if let Some(q) = self.running.iter().find(|q| q.text == text) {
             return Err(Error::invalid_arg(format!("{} does that already", q.id)).into());
         }
         let made = match s {
@@ -70,7 +101,7 @@ impl Session {
             _ => None,
         };
         let mut plan = Plan::default();
-        let mut next = self.catalog.clone();
+        let mut next = catalog.clone();
         next.execute(&mut plan, s)?;
         let into = sink(&plan);
         // The same statement over the same topics is the same program, with its state and its place in them.
@@ -92,45 +123,45 @@ impl Session {
         let word = if made.is_some() { "made" } else { "insert" };
         let base = format!("{word}_{into}").replace(['.', '-'], "_");
         // One more than there are queries is enough to have one free.
-        let id = (1..=self.queries.len() + 1).map(|n| format!("{base}_{n}")).find(|id| !self.queries.iter().any(|q| q.id == *id));
+        let id = (1..=self.running.len() + 1).map(|n| format!("{base}_{n}")).find(|id| !self.running.iter().any(|q| q.id == *id));
         let id = id.unwrap_or(base);
         next.detach();
-        self.catalog = next;
+        *catalog = next;
         let what = made.map_or_else(|| format!("rows go into {into}"), |m| format!("{m} is made"));
-        self.say(&format!("{what}, by the query {id}"));
+        let line = format!("{what}, by the query {id}");
         let made = made.map(str::to_owned);
-        self.queries.push(Running { id, text, made, into, reads: sources(&plan), app, told: false, left_out: Told::default() });
-        Ok(())
+        self.running.push(Running { id, text, made, into, reads: sources(&plan), app, told: false, left_out: Told::default() });
+        Ok(line)
     }
 
     /// CREATE OR REPLACE ... AS: the rows and the state of the former query go, and it begins anew.
-    pub(super) fn begin_anew(&mut self, s: &Statement, name: &str) -> Outcome {
+    pub fn begin_anew(&mut self, catalog: &mut Catalog, s: &Statement, name: &str) -> Outcome<String> {
         // A statement that is wrong replaces nothing.
         let mut plan = Plan::default();
-        self.catalog.clone().execute(&mut plan, &Statement::Replace(Box::new(s.clone())))?;
+        catalog.clone().execute(&mut plan, &Statement::Replace(Box::new(s.clone())))?;
         self.end_made(name, &sink(&plan))?;
-        self.catalog.forget(name);
-        self.begin(s, Former::Replaced)
+        catalog.forget(name);
+        self.begin(catalog, s, Former::Replaced)
     }
 
     /// Ends the queries that made a stream or table; an error where others use its topic.
-    fn end_made(&mut self, name: &str, topic: &str) -> Outcome {
+    pub fn end_made(&mut self, name: &str, topic: &str) -> Outcome {
         let of_it = |q: &Running| q.made.as_deref() == Some(name);
-        if let Some(q) = self.queries.iter().find(|q| !of_it(q) && (q.into == topic || q.reads.contains(topic))) {
+        if let Some(q) = self.running.iter().find(|q| !of_it(q) && (q.into == topic || q.reads.contains(topic))) {
             return Err(Error::invalid_arg(format!("{} reads or fills {name}: TERMINATE {} first", q.id, q.id)).into());
         }
-        while let Some(at) = self.queries.iter().position(of_it) {
+        while let Some(at) = self.running.iter().position(of_it) {
             self.end(at)?;
         }
         Ok(())
     }
 
     /// Waits until the session's queries that feed these topics have worked on everything that was there.
-    pub(super) fn settle(&self, reads: &BTreeSet<String>) -> Done {
+    pub fn settle(&self, reads: &BTreeSet<String>) -> Done {
         let mut wanted = reads.clone();
         let mut feeding: Vec<&Running> = Vec::new();
         // One feeds another only where it was begun first.
-        for q in self.queries.iter().rev().filter(|q| q.app.state() == State::Running) {
+        for q in self.running.iter().rev().filter(|q| q.app.state() == State::Running) {
             if wanted.contains(&q.into) {
                 wanted.extend(q.reads.iter().cloned());
                 feeding.push(q);
@@ -143,49 +174,32 @@ impl Session {
     }
     /// The same for every query.
     pub fn catch_up(&self) -> Done {
-        for q in &self.queries {
+        for q in &self.running {
             q.app.catch_up(self.cluster.timeout).map_err(|e| Failure::new(format!("{}: {}", q.id, e.message())))?;
         }
         Ok(())
     }
 
-    pub(super) fn query(&self, id: &str) -> Outcome<usize> {
-        self.queries.iter().position(|q| q.id == id).ok_or_else(|| {
-            let near = nearest(self.queries.iter().map(|q| q.id.as_str()), id).map(|n| format!("; did you mean {n}?")).unwrap_or_default();
-            Error::invalid_arg(format!("there is no query {id}{near}")).into()
-        })
+    /// TERMINATE.
+    pub fn terminate(&mut self, id: &str) -> Outcome {
+        let Some(at) = self.running.iter().position(|q| q.id == id) else {
+            let near = nearest(self.running.iter().map(|q| q.id.as_str()), id).map(|n| format!("; did you mean {n}?")).unwrap_or_default();
+            return Err(Error::invalid_arg(format!("there is no query {id}{near}")).into());
+        };
+        Ok(self.end(at)?)
     }
-    pub(super) fn end(&mut self, at: usize) -> Done {
-        let mut q = self.queries.remove(at);
+    fn end(&mut self, at: usize) -> Done {
+        let mut q = self.running.remove(at);
         q.tell(true);
         match q.app.stop(self.cluster.timeout) {
             Err(e) if !q.told => Err(Failure::new(format!("{} had failed: {}", q.id, e.message()))),
             _ => Ok(()),
         }
     }
-    /// DROP.
-    pub(super) fn remove(&mut self, name: &str, kind: Kind, if_exists: bool, delete_topic: bool) -> Outcome {
-        let mut next = self.catalog.clone();
-        let entry = next.find(name).ok().map(|(e, _, _)| e.clone());
-        let drop = Statement::Drop { kind, name: name.to_owned(), if_exists, delete_topic: false };
-        let Answer::Done(line) = next.execute(&mut Plan::default(), &drop)? else { return Ok(()) };
-        if let Some(e) = &entry {
-            let topic = e.sink.as_ref().map(|s| s.topic.clone()).unwrap_or_default();
-            self.end_made(&e.name, &topic)?;
-            if delete_topic && !topic.is_empty() {
-                for (_, outcome) in self.admin.delete_topics(&[&topic], self.cluster.timeout).map_err(|e| self.cluster.failure(&e))? {
-                    outcome.map_err(|e| self.cluster.topic_failure(&self.admin, &topic, &e))?;
-                }
-            }
-        }
-        self.catalog = next;
-        self.say(&line);
-        Ok(())
-    }
 
     /// The first query that failed.
     pub fn failed(&mut self) -> Done {
-        for q in &mut self.queries {
+        for q in &mut self.running {
             if let (State::Failed(e), false) = (q.app.state(), q.told) {
                 q.told = true;
                 return Err(Failure::new(format!("The query {} failed: {}", q.id, e.message())));
@@ -195,7 +209,7 @@ impl Session {
     }
     /// What went wrong in the queries since it was last told.
     pub fn tell_failed(&mut self) {
-        self.queries.iter_mut().for_each(|q| q.tell(false));
+        self.running.iter_mut().for_each(|q| q.tell(false));
         while let Err(e) = self.failed() {
             say(e);
         }
@@ -203,14 +217,16 @@ impl Session {
     /// Ends all queries, the last first. They commit, so that the same statements go on there.
     pub fn stop(&mut self) -> Done {
         let mut outcome = Ok(());
-        while !self.queries.is_empty() {
-            outcome = outcome.and(self.end(self.queries.len() - 1));
+        while !self.running.is_empty() {
+            outcome = outcome.and(self.end(self.running.len() - 1));
         }
         outcome
     }
 }
 
-/// FNV-1a: the name of a program's group outlives versions of this one.
+/// The name of a program's group outlives versions of this one.
 fn hash(text: &str) -> u64 {
-    text.bytes().fold(0xcbf2_9ce4_8422_2325, |h, b| (h ^ u64::from(b)).wrapping_mul(0x0100_0000_01b3))
+    let mut hash = Fnv::default();
+    hash.write(text.as_bytes());
+    hash.finish()
 }

@@ -3,31 +3,32 @@
 //! Owns: the names that statements gave, and the topics that they stand for. Queries that run are `queries`', what a SELECT gives is
 //! `answer`'s, rows by hand are `insert`'s.
 
-use super::answer::Lazy;
-use super::queries::{PREFIX, Running};
-use super::{Signals, print};
+use super::answer::Questions;
+use super::mistake::{Mistake, Outcome};
+use super::queries::{PREFIX, Queries};
+use super::signals::Signals;
+use super::{insert, print};
 use crate::connect::Cluster;
 use crate::fail::{Done, Failure, Result};
 use crate::tell::say;
 use std::path::PathBuf;
 use wellhead::admin::NewTopic;
 use wellhead::streams::plan::{Plan, SourceKind};
-use wellhead::streams::run::{Former, State, settings_of};
-use wellhead::streams::sql::{self, Answer, Catalog, Show, Statement};
+use wellhead::streams::run::{Former, settings_of};
+use wellhead::streams::sql::{self, Answer, Catalog, Kind, Show, Statement};
 use wellhead::{Admin, Code, Error};
 use wellhead_base::props::nearest;
 
 pub struct Session {
-    pub(super) cluster: Cluster,
-    pub(super) admin: Admin,
-    pub(super) catalog: Catalog,
-    pub(super) queries: Vec<Running>,
-    pub(super) json: bool,
+    cluster: Cluster,
+    admin: Admin,
+    pub catalog: Catalog,
+    pub queries: Queries,
+    questions: Questions,
+    json: bool,
     /// Nothing is said of what was done, as nobody looks.
     pub quiet: bool,
-    pub(super) signals: Signals,
-    pub(super) engine: Lazy,
-    pub(super) state_dir: Option<PathBuf>,
+    signals: Signals,
     /// A broker answered: before that it is asked with each statement that needs one, and a client does not wait for it.
     reached: bool,
 }
@@ -35,18 +36,9 @@ pub struct Session {
 impl Session {
     pub fn new(cluster: Cluster, json: bool, signals: Signals, state_dir: Option<PathBuf>) -> Result<Session> {
         let admin = Admin::new(cluster.properties(&[]))?;
-        Ok(Session {
-            cluster,
-            admin,
-            catalog: Catalog::new(),
-            queries: Vec::new(),
-            json,
-            quiet: false,
-            signals,
-            engine: Lazy::default(),
-            state_dir,
-            reached: false,
-        })
+        let queries = Queries::new(cluster.clone(), state_dir);
+        let questions = Questions::new(cluster.clone(), json, signals.clone());
+        Ok(Session { cluster, admin, catalog: Catalog::new(), queries, questions, json, quiet: false, signals, reached: false })
     }
     /// Fails at once where no broker is.
     pub fn reach(&mut self) -> Done {
@@ -60,15 +52,12 @@ impl Session {
         &self.cluster.bootstrap
     }
     pub fn names(&self) -> Vec<String> {
-        self.catalog.entries().map(|e| e.name.clone()).chain(self.queries.iter().map(|q| q.id.clone())).collect()
-    }
-    pub fn queries(&self) -> usize {
-        self.queries.len()
+        self.catalog.entries().map(|e| e.name.clone()).chain(self.queries.ids().cloned()).collect()
     }
     pub fn asked_to_end(&self) -> bool {
         self.signals.asked_to_end()
     }
-    pub(super) fn say(&self, line: &str) {
+    fn say(&self, line: &str) {
         if !self.quiet {
             say(line);
         }
@@ -76,9 +65,9 @@ impl Session {
 
     /// Runs all statements of a text, which is read whole before the first is run. The first that fails ends it.
     pub fn script(&mut self, text: &str) -> Done {
-        let interrupts = self.signals.interrupts();
+        let go_on = self.signals.go_on();
         for (statement, place) in sql::parse_script(text)? {
-            if self.signals.interrupts() != interrupts || self.signals.asked_to_end() {
+            if !go_on() {
                 break;
             }
             self.run(&statement).map_err(|e| match e {
@@ -89,7 +78,7 @@ impl Session {
         Ok(())
     }
 
-    fn run(&mut self, s: &Statement) -> std::result::Result<(), Mistake> {
+    fn run(&mut self, s: &Statement) -> Outcome {
         if !matches!(s, Statement::Ask(q) if q.topics(&self.catalog).is_empty()) {
             self.reach()?;
         }
@@ -105,56 +94,30 @@ impl Session {
                 self.begin(s, Former::Refused)
             }
             Statement::Replace(new) => match &**new {
-                Statement::CreateAs { name, .. } => self.begin_anew(new, name),
+                Statement::CreateAs { name, .. } => {
+                    let line = self.queries.begin_anew(&mut self.catalog, new, name)?;
+                    self.say(&line);
+                    Ok(())
+                }
                 Statement::Create { name, .. } => self.create(s, name),
                 other => self.run(other),
             },
             Statement::Insert { .. } => self.begin(s, Former::Joined),
-            Statement::Values { into, columns, rows } => self.values(into, columns.as_deref(), rows),
-            Statement::Select(q) => self.select(q),
-            Statement::Ask(q) => self.ask(q),
+            Statement::Values { into, columns, rows } => {
+                self.say(&insert::values(&self.cluster, &self.admin, &self.catalog, into, columns.as_deref(), rows)?);
+                Ok(())
+            }
+            Statement::Select(q) => self.questions.select(q, &self.catalog, &mut self.queries),
+            Statement::Ask(q) => self.questions.ask(q, &self.catalog, &mut self.queries),
             Statement::Explain(_) => {
                 let Answer::Text(text) = self.catalog.clone().execute(&mut Plan::default(), s)? else { return Ok(()) };
-                let mut out = crate::output::Out::stdout(self.json);
-                if self.json {
-                    out.value(&serde_json::json!({ "plan": text }))?;
-                } else {
-                    out.line(text.trim_end())?;
-                }
-                Ok(out.flush()?)
+                Ok(print::plan(self.json, &text)?)
             }
-            Statement::Show(Show::Topics) => {
-                let mut topics = self.admin.metadata(None, self.cluster.timeout).map_err(|e| self.cluster.failure(&e))?.topics;
-                // What the queries of sessions keep is theirs.
-                topics.retain(|t| !t.internal && !t.name.starts_with(PREFIX));
-                topics.sort_by(|a, b| a.name.cmp(&b.name));
-                let rows: Vec<Vec<String>> = topics.iter().map(|t| vec![t.name.to_string(), t.partitions.len().to_string()]).collect();
-                Ok(print::list(self.json, &["TOPIC", "PARTITIONS"], &rows)?)
-            }
-            Statement::Show(Show::Queries) => {
-                let state = |q: &Running| match q.app.state() {
-                    State::Starting => "starting".to_owned(),
-                    State::Restoring => "restoring".to_owned(),
-                    State::Running => "running".to_owned(),
-                    State::Stopped => "stopped".to_owned(),
-                    State::Failed(e) => format!("failed: {}", e.message()),
-                };
-                let left_out = |q: &Running| q.left_out().to_string().replace('\n', "; ");
-                let rows: Vec<Vec<String>> = self.queries.iter().map(|q| vec![q.id.clone(), state(q), q.text.clone(), left_out(q)]).collect();
-                Ok(print::list(self.json, &["QUERY", "STATE", "STATEMENT", "LEFT_OUT"], &rows)?)
-            }
-            Statement::Show(_) | Statement::Describe(_) => {
-                let Answer::Rows(rows) = self.catalog.execute(&mut Plan::default(), s)? else { return Ok(()) };
-                if rows.is_empty() {
-                    self.say(&self.nothing(s));
-                }
-                let rows: Vec<Vec<String>> = rows.into_iter().map(|(a, b)| vec![a, b]).collect();
-                let head = if matches!(s, Statement::Describe(_)) { ["COLUMN", "TYPE"] } else { ["NAME", "WHAT"] };
-                Ok(print::list(self.json, &head, &rows)?)
-            }
+            Statement::Show(Show::Topics) => self.show_topics(),
+            Statement::Show(Show::Queries) => Ok(print::list(self.json, &["QUERY", "STATE", "STATEMENT", "LEFT_OUT"], &self.queries.rows())?),
+            Statement::Show(_) | Statement::Describe(_) => self.show(s),
             Statement::Terminate(id) => {
-                let at = self.query(id)?;
-                self.end(at)?;
+                self.queries.terminate(id)?;
                 self.say(&format!("{id} is ended"));
                 Ok(())
             }
@@ -162,6 +125,50 @@ impl Session {
         }
     }
 
+    fn begin(&mut self, s: &Statement, former: Former) -> Outcome {
+        let line = self.queries.begin(&mut self.catalog, s, former)?;
+        self.say(&line);
+        Ok(())
+    }
+
+    /// DROP.
+    fn remove(&mut self, name: &str, kind: Kind, if_exists: bool, delete_topic: bool) -> Outcome {
+        let mut next = self.catalog.clone();
+        let entry = next.find(name).ok().map(|(e, _, _)| e.clone());
+        let drop = Statement::Drop { kind, name: name.to_owned(), if_exists, delete_topic: false };
+        let Answer::Done(line) = next.execute(&mut Plan::default(), &drop)? else { return Ok(()) };
+        if let Some(e) = &entry {
+            let topic = e.sink.as_ref().map(|s| s.topic.clone()).unwrap_or_default();
+            self.queries.end_made(&e.name, &topic)?;
+            if delete_topic && !topic.is_empty() {
+                for (_, outcome) in self.admin.delete_topics(&[&topic], self.cluster.timeout).map_err(|e| self.cluster.failure(&e))? {
+                    outcome.map_err(|e| self.cluster.topic_failure(&self.admin, &topic, &e))?;
+                }
+            }
+        }
+        self.catalog = next;
+        self.say(&line);
+        Ok(())
+    }
+
+    fn show_topics(&self) -> Outcome {
+        let mut topics = self.admin.metadata(None, self.cluster.timeout).map_err(|e| self.cluster.failure(&e))?.topics;
+        // What the queries of sessions keep is theirs.
+        topics.retain(|t| !t.internal && !t.name.starts_with(PREFIX));
+        topics.sort_by(|a, b| a.name.cmp(&b.name));
+        let rows: Vec<Vec<String>> = topics.iter().map(|t| vec![t.name.to_string(), t.partitions.len().to_string()]).collect();
+        Ok(print::list(self.json, &["TOPIC", "PARTITIONS"], &rows)?)
+    }
+    /// What the catalog says to SHOW or DESCRIBE.
+    fn show(&mut self, s: &Statement) -> Outcome {
+        let Answer::Rows(rows) = self.catalog.execute(&mut Plan::default(), s)? else { return Ok(()) };
+        if rows.is_empty() {
+            self.say(&self.nothing(s));
+        }
+        let rows: Vec<Vec<String>> = rows.into_iter().map(|(a, b)| vec![a, b]).collect();
+        let head = if matches!(s, Statement::Describe(_)) { ["COLUMN", "TYPE"] } else { ["NAME", "WHAT"] };
+        Ok(print::list(self.json, &head, &rows)?)
+    }
     /// What is said where SHOW lists nothing: a topic is no table before a statement says what it holds.
     fn nothing(&self, s: &Statement) -> String {
         let (none, others, word) = match s {
@@ -176,7 +183,7 @@ impl Session {
     }
 
     /// A stream or table over a topic, which must be there or is made where it is said with how many partitions.
-    fn create(&mut self, s: &Statement, name: &str) -> std::result::Result<(), Mistake> {
+    fn create(&mut self, s: &Statement, name: &str) -> Outcome {
         let replaces = matches!(s, Statement::Replace(_)) && self.catalog.contains(name);
         let new = replaces || !self.catalog.contains(name);
         let before = replaces.then(|| self.catalog.clone());
@@ -191,7 +198,7 @@ impl Session {
         self.say(&line);
         Ok(())
     }
-    fn topic_of(&self, name: &str) -> std::result::Result<(), Mistake> {
+    fn topic_of(&self, name: &str) -> Outcome {
         let (entry, _, _) = self.catalog.find(name)?;
         let sink = entry.sink.as_ref().expect("what a topic holds can be written");
         if self.partitions(&sink.topic)?.is_some() {
@@ -207,7 +214,7 @@ impl Session {
         Ok(self.make_topic(&sink.topic, partitions, settings_of(table))?)
     }
     /// How many a topic has; None: there is no such topic.
-    pub(super) fn partitions(&self, topic: &str) -> std::result::Result<Option<i32>, Mistake> {
+    fn partitions(&self, topic: &str) -> Outcome<Option<i32>> {
         let found = self.admin.metadata(Some(topic), self.cluster.timeout).map_err(|e| self.cluster.topic_failure(&self.admin, topic, &e))?;
         let there = found.topics.iter().find(|t| *t.name == *topic && (t.error.is_none() || !t.partitions.is_empty()));
         Ok(there.map(|t| t.partitions.len() as i32))
@@ -221,22 +228,6 @@ impl Session {
             }
         }
         Ok(())
-    }
-}
-
-/// What a statement ended by: something that was written, which has a place, or something that happened.
-pub(super) enum Mistake {
-    Sql(Error),
-    Other(Failure),
-}
-impl From<Error> for Mistake {
-    fn from(e: Error) -> Mistake {
-        if e.code == Code::INVALID_ARG { Mistake::Sql(e) } else { Mistake::Other(e.into()) }
-    }
-}
-impl From<Failure> for Mistake {
-    fn from(f: Failure) -> Mistake {
-        Mistake::Other(f)
     }
 }
 

@@ -1,0 +1,54 @@
+//! What signals mean to a session.
+
+use crate::fail::{Failure, Result};
+use crate::stop;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::time::{Duration, Instant};
+
+/// Ctrl-C ends what is being read, and a second one within a second the command; SIGTERM ends the session in order.
+#[derive(Clone)]
+pub struct Signals {
+    interrupts: Arc<AtomicU32>,
+    terminated: Arc<AtomicBool>,
+}
+impl Signals {
+    pub fn listen() -> Result<Signals> {
+        let signals = Signals { interrupts: Arc::default(), terminated: Arc::default() };
+        let told = signals.clone();
+        let runtime = wellhead::runtime().map_err(|e| Failure::new(format!("Cannot start threads: {e}")))?;
+        let _in = runtime.enter();
+        let mut all = stop::Signals::new()?;
+        runtime.spawn(async move {
+            let mut last: Option<Instant> = None;
+            loop {
+                let number = std::future::poll_fn(|cx| all.poll(cx)).await;
+                if stop::Signals::is_interrupt(number) {
+                    told.interrupts.fetch_add(1, Ordering::Relaxed);
+                } else {
+                    told.terminated.store(true, Ordering::Relaxed);
+                }
+                if stop::Signals::is_hangup(number) {
+                    continue;
+                }
+                let now = Instant::now();
+                if last.is_some_and(|t| now - t < Duration::from_secs(1)) {
+                    std::process::exit(128 + number);
+                }
+                last = Some(now);
+            }
+        });
+        Ok(signals)
+    }
+    pub fn interrupts(&self) -> u32 {
+        self.interrupts.load(Ordering::Relaxed)
+    }
+    pub fn asked_to_end(&self) -> bool {
+        self.terminated.load(Ordering::Relaxed)
+    }
+    /// Says whether to go on with what begins now: until the next Ctrl-C, or the session's end.
+    pub fn go_on(&self) -> impl Fn() -> bool + use<> {
+        let (begun, signals) = (self.interrupts(), self.clone());
+        move || signals.interrupts() == begun && !signals.asked_to_end()
+    }
+}
