@@ -162,64 +162,73 @@ pub fn user(global: &Global, command: UserCommand) -> Done {
 }
 
 pub fn acl(global: &Global, command: AclCommand) -> Done {
-    let mut out = Out::stdout(global.json);
     match command {
-        AclCommand::Grant(g) => {
-            let (cluster, admin) = reach(global, &g.own)?;
-            let wanted = entries(&g)?;
-            let first = admin.describe_acls(&AclFilter::default(), cluster.timeout).is_ok_and(|all| all.is_empty());
-            create(&cluster, &admin, &wanted)?;
-            if first {
-                note("From now on nobody may do anything that no entry allows. `wellhead user add NAME --admin` makes users who may do everything.");
-            }
+        AclCommand::Grant(g) => grant(global, &g),
+        AclCommand::Revoke(g) => revoke(global, &g),
+        AclCommand::List { name, own } => list_entries(global, name.as_deref(), &own),
+    }
+}
+
+fn grant(global: &Global, g: &Grant) -> Done {
+    let (cluster, admin) = reach(global, &g.own)?;
+    let wanted = entries(g)?;
+    let first = admin.describe_acls(&AclFilter::default(), cluster.timeout).is_ok_and(|all| all.is_empty());
+    create(&cluster, &admin, &wanted)?;
+    if first {
+        note("From now on nobody may do anything that no entry allows. `wellhead user add NAME --admin` makes users who may do everything.");
+    }
+    Ok(())
+}
+
+fn revoke(global: &Global, g: &Grant) -> Done {
+    let (cluster, admin) = reach(global, &g.own)?;
+    let filters: Vec<AclFilter> = if g.operation.is_none() {
+        vec![AclFilter { principal: Some(principal(&g.name)), ..AclFilter::default() }]
+    } else {
+        let filter = |a: Acl| AclFilter {
+            resource_type: a.resource_type,
+            name: Some(a.name),
+            pattern: a.pattern,
+            principal: Some(a.principal),
+            host: None,
+            operation: a.operation,
+            permission: a.permission,
+        };
+        entries(g)?.into_iter().map(filter).collect()
+    };
+    let mut gone = 0;
+    for done in admin.delete_acls(&filters, cluster.timeout).map_err(|e| cluster.failure(&e))? {
+        if let Some(e) = done.error {
+            return Err(cluster.failure(&e));
         }
-        AclCommand::Revoke(g) => {
-            let (cluster, admin) = reach(global, &g.own)?;
-            let filters: Vec<AclFilter> = if g.operation.is_none() {
-                vec![AclFilter { principal: Some(principal(&g.name)), ..AclFilter::default() }]
-            } else {
-                let filter = |a: Acl| AclFilter {
-                    resource_type: a.resource_type,
-                    name: Some(a.name),
-                    pattern: a.pattern,
-                    principal: Some(a.principal),
-                    host: None,
-                    operation: a.operation,
-                    permission: a.permission,
-                };
-                entries(&g)?.into_iter().map(filter).collect()
-            };
-            let mut gone = 0;
-            for done in admin.delete_acls(&filters, cluster.timeout).map_err(|e| cluster.failure(&e))? {
-                if let Some(e) = done.error {
-                    return Err(cluster.failure(&e));
-                }
-                gone += done.acls.len();
-            }
-            if gone == 0 {
-                return Err(Failure::new("There is no such entry").hint("`wellhead acl list` shows them."));
-            }
-            note(format!("{gone} entries are gone"));
-            if admin.describe_acls(&AclFilter::default(), cluster.timeout).is_ok_and(|all| all.is_empty()) {
-                note("No entry is left: whoever logs in may do everything again, until the next one is made.");
-            }
+        gone += done.acls.len();
+    }
+    if gone == 0 {
+        return Err(Failure::new("There is no such entry").hint("`wellhead acl list` shows them."));
+    }
+    note(format!("{gone} entries are gone"));
+    if admin.describe_acls(&AclFilter::default(), cluster.timeout).is_ok_and(|all| all.is_empty()) {
+        note("No entry is left: whoever logs in may do everything again, until the next one is made.");
+    }
+    Ok(())
+}
+
+/// Those of one user, or all.
+fn list_entries(global: &Global, name: Option<&str>, own: &Own) -> Done {
+    let mut out = Out::stdout(global.json);
+    let (cluster, admin) = reach(global, own)?;
+    let filter = AclFilter { principal: name.map(principal), ..AclFilter::default() };
+    let all = admin.describe_acls(&filter, cluster.timeout).map_err(|e| cluster.failure(&e))?;
+    let resource = |a: &Acl| format!("{}:{}{}", name_of(&KINDS, a.resource_type), a.name, if a.pattern == PREFIXED { "*" } else { "" });
+    let may = |a: &Acl| if a.permission == DENY { "may not" } else { "may" };
+    if out.json {
+        for a in &all {
+            out.value(&json!({ "principal": a.principal, "host": a.host, "permission": may(a), "operation": name_of(&OPERATIONS, a.operation), "resource": resource(a) }))?;
         }
-        AclCommand::List { name, own } => {
-            let (cluster, admin) = reach(global, &own)?;
-            let filter = AclFilter { principal: name.as_deref().map(principal), ..AclFilter::default() };
-            let all = admin.describe_acls(&filter, cluster.timeout).map_err(|e| cluster.failure(&e))?;
-            let resource = |a: &Acl| format!("{}:{}{}", name_of(&KINDS, a.resource_type), a.name, if a.pattern == PREFIXED { "*" } else { "" });
-            let may = |a: &Acl| if a.permission == DENY { "may not" } else { "may" };
-            if out.json {
-                for a in &all {
-                    out.value(&json!({ "principal": a.principal, "host": a.host, "permission": may(a), "operation": name_of(&OPERATIONS, a.operation), "resource": resource(a) }))?;
-                }
-            } else {
-                let row = |a: &Acl| vec![a.principal.clone(), may(a).to_owned(), name_of(&OPERATIONS, a.operation), resource(a), a.host.clone()];
-                let rows: Vec<Vec<String>> = all.iter().map(row).collect();
-                out.table(&["WHO", "", "OPERATION", "RESOURCE", "FROM"], &rows)?;
-            }
-        }
+    } else {
+        let row = |a: &Acl| vec![a.principal.clone(), may(a).to_owned(), name_of(&OPERATIONS, a.operation), resource(a), a.host.clone()];
+        let rows: Vec<Vec<String>> = all.iter().map(row).collect();
+        out.table(&["WHO", "", "OPERATION", "RESOURCE", "FROM"], &rows)?;
     }
     out.flush()
 }

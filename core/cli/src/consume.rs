@@ -285,6 +285,43 @@ fn by_assignment(cluster: &Cluster, args: &Consume, range: Range, mut printer: P
 }
 
 fn in_group(cluster: &Cluster, args: &Consume, group: &str, range: Range, mut printer: Printer) -> Done {
+    let consumer = group_consumer(cluster, args, group, range)?;
+    let stop = stop::listen(|_| {})?;
+    consumer.set_rebalance_events(true);
+    let topics: Vec<&str> = args.topics.iter().map(String::as_str).collect();
+    consumer.subscribe(&topics)?;
+    let mut member = Member { consumer: &consumer, group, watch: Watch::new(cluster, args), assigned: HashMap::new(), joined: false };
+    let done = |member: &Member| args.exit && member.at_end();
+    // A group may keep a new member waiting for minutes, while one that does not answer is still counted in.
+    let give_up = Instant::now() + cluster.timeout;
+    while printer.left > 0 && !stop.asked() && !done(&member) {
+        if args.exit && !member.joined && Instant::now() > give_up {
+            consumer.set_rebalance_events(false);
+            let _ = consumer.close(Duration::from_secs(1));
+            return Err(Failure::new(format!("The group {group} gave this consumer no partitions within {} s", cluster.timeout.as_secs()))
+                .hint(format!("A member of it may not be answering: `wellhead group describe {group}` lists them. --timeout waits longer.")));
+        }
+        member.watch.check()?;
+        for event in consumer.poll(printer.poll_max(), POLL).map_err(|e| cluster.failure(&e))? {
+            member.event(event, &mut printer)?;
+        }
+        printer.out.flush()?;
+        if member.is_halted() {
+            break;
+        }
+    }
+    printer.out.flush()?;
+    // Close would ask this loop about the revocation.
+    consumer.set_rebalance_events(false);
+    consumer.close(cluster.timeout).map_err(|e| cluster.failure(&e))?;
+    if member.watch.ends && printer.left > 0 && !done(&member) {
+        stop.early()?;
+    }
+    member.watch.outcome()
+}
+
+/// A consumer for the group, once it is known that what was asked goes with a group and that its topics are there.
+fn group_consumer(cluster: &Cluster, args: &Consume, group: &str, range: Range) -> Result<Consumer> {
     let reset = match range.start {
         None | Some(Start::Stored | Start::Beginning) => "earliest",
         Some(Start::End) => "latest",
@@ -310,86 +347,75 @@ fn in_group(cluster: &Cluster, args: &Consume, group: &str, range: Range, mut pr
             topic::one(cluster, &admin, name)?;
         }
     }
-    let stop = stop::listen(|_| {})?;
-    let mut watch = Watch::new(cluster, args);
-    consumer.set_rebalance_events(true);
-    let topics: Vec<&str> = args.topics.iter().map(String::as_str).collect();
-    consumer.subscribe(&topics)?;
-    // What is assigned, with whether its end was reached.
-    let mut assigned: HashMap<TopicPartition, bool> = HashMap::new();
-    let mut joined = false;
-    let done = |assigned: &HashMap<TopicPartition, bool>, joined| args.exit && joined && assigned.values().all(|&at_end| at_end);
-    // A group may keep a new member waiting for minutes, while one that does not answer is still counted in.
-    let give_up = Instant::now() + cluster.timeout;
-    while printer.left > 0 && !stop.asked() && !done(&assigned, joined) {
-        if args.exit && !joined && Instant::now() > give_up {
-            consumer.set_rebalance_events(false);
-            let _ = consumer.close(Duration::from_secs(1));
-            return Err(Failure::new(format!("The group {group} gave this consumer no partitions within {} s", cluster.timeout.as_secs()))
-                .hint(format!("A member of it may not be answering: `wellhead group describe {group}` lists them. --timeout waits longer.")));
-        }
-        watch.check()?;
-        for event in consumer.poll(printer.poll_max(), POLL).map_err(|e| cluster.failure(&e))? {
-            match event {
-                Event::Records(set) => {
-                    watch.heard();
-                    printer.records(&set, 0, i64::MAX)?;
-                    let tp = TopicPartition::new(set.topic.clone(), set.partition);
-                    if let Some(at_end) = assigned.get_mut(&tp) {
-                        *at_end = false;
-                    }
-                    // Only what went out is committed: a pipe that breaks here leaves it for the next time.
-                    printer.out.flush()?;
-                    if !set.is_empty() {
-                        let _ = consumer.store_offsets(&[tp.at(set.last_offset() + 1)]);
-                    }
+    Ok(consumer)
+}
+
+/// This reader as a member of its group.
+struct Member<'a> {
+    consumer: &'a Consumer,
+    group: &'a str,
+    watch: Watch<'a>,
+    /// What is assigned, with whether its end was reached.
+    assigned: HashMap<TopicPartition, bool>,
+    joined: bool,
+}
+impl Member<'_> {
+    fn at_end(&self) -> bool {
+        self.joined && self.assigned.values().all(|&at_end| at_end)
+    }
+    /// Nothing more can come.
+    fn is_halted(&self) -> bool {
+        !self.assigned.is_empty() && self.assigned.keys().all(|tp| self.watch.halted.contains(tp))
+    }
+    fn event(&mut self, event: Event, printer: &mut Printer) -> Done {
+        let (consumer, group) = (self.consumer, self.group);
+        match event {
+            Event::Records(set) => {
+                self.watch.heard();
+                printer.records(&set, 0, i64::MAX)?;
+                let tp = TopicPartition::new(set.topic.clone(), set.partition);
+                if let Some(at_end) = self.assigned.get_mut(&tp) {
+                    *at_end = false;
                 }
-                Event::PartitionEof { topic, partition, .. } => {
-                    watch.heard();
-                    assigned.insert(TopicPartition::new(topic, partition), true);
-                }
-                Event::Assign(partitions) => {
-                    joined = true;
-                    assigned.extend(partitions.iter().map(|p| (p.tp(), false)));
-                    if consumer.rebalance_protocol() == "COOPERATIVE" {
-                        consumer.incremental_assign(&partitions)?;
-                    } else {
-                        consumer.assign(&partitions)?;
-                    }
-                }
-                Event::Revoke { partitions, lost } => {
-                    let gone: Vec<TopicPartition> = partitions.iter().map(TopicPartitionOffset::tp).collect();
-                    assigned.retain(|tp, _| !gone.contains(tp));
-                    if !lost {
-                        let _ = consumer.commit(None, cluster.timeout);
-                    }
-                    if consumer.rebalance_protocol() == "COOPERATIVE" { consumer.incremental_unassign(&gone)? } else { consumer.unassign()? }
-                }
-                Event::Committed { error: Some(e), offsets } if offsets.iter().any(|o| o.offset != OFFSET_INVALID) => {
-                    note(format_args!("offsets were not committed: {}", e.message()));
-                }
-                Event::Committed { .. } => {}
-                Event::Error(e) => {
-                    let past = |tp: &TopicPartition, offset| {
-                        let to = format!("--topic {}:{} --to-offset {offset}", tp.topic, tp.partition);
-                        format!("`wellhead group reset {group} {to} --execute` moves the group behind it.")
-                    };
-                    assigned.extend(watch.error(&consumer, &e, past)?.into_iter().map(|tp| (tp, true)));
+                // Only what went out is committed: a pipe that breaks here leaves it for the next time.
+                printer.out.flush()?;
+                if !set.is_empty() {
+                    let _ = consumer.store_offsets(&[tp.at(set.last_offset() + 1)]);
                 }
             }
+            Event::PartitionEof { topic, partition, .. } => {
+                self.watch.heard();
+                self.assigned.insert(TopicPartition::new(topic, partition), true);
+            }
+            Event::Assign(partitions) => {
+                self.joined = true;
+                self.assigned.extend(partitions.iter().map(|p| (p.tp(), false)));
+                if consumer.rebalance_protocol() == "COOPERATIVE" {
+                    consumer.incremental_assign(&partitions)?;
+                } else {
+                    consumer.assign(&partitions)?;
+                }
+            }
+            Event::Revoke { partitions, lost } => {
+                let gone: Vec<TopicPartition> = partitions.iter().map(TopicPartitionOffset::tp).collect();
+                self.assigned.retain(|tp, _| !gone.contains(tp));
+                if !lost {
+                    let _ = consumer.commit(None, self.watch.cluster.timeout);
+                }
+                if consumer.rebalance_protocol() == "COOPERATIVE" { consumer.incremental_unassign(&gone)? } else { consumer.unassign()? }
+            }
+            Event::Committed { error: Some(e), offsets } if offsets.iter().any(|o| o.offset != OFFSET_INVALID) => {
+                note(format_args!("offsets were not committed: {}", e.message()));
+            }
+            Event::Committed { .. } => {}
+            Event::Error(e) => {
+                let past = |tp: &TopicPartition, offset| {
+                    let to = format!("--topic {}:{} --to-offset {offset}", tp.topic, tp.partition);
+                    format!("`wellhead group reset {group} {to} --execute` moves the group behind it.")
+                };
+                self.assigned.extend(self.watch.error(consumer, &e, past)?.into_iter().map(|tp| (tp, true)));
+            }
         }
-        printer.out.flush()?;
-        // Nothing more can come.
-        if !assigned.is_empty() && assigned.keys().all(|tp| watch.halted.contains(tp)) {
-            break;
-        }
+        Ok(())
     }
-    printer.out.flush()?;
-    // Close would ask this loop about the revocation.
-    consumer.set_rebalance_events(false);
-    consumer.close(cluster.timeout).map_err(|e| cluster.failure(&e))?;
-    if watch.ends && printer.left > 0 && !done(&assigned, joined) {
-        stop.early()?;
-    }
-    watch.outcome()
 }

@@ -187,20 +187,7 @@ fn reset(cluster: &Cluster, admin: &Admin, out: &mut Out, args: &Reset) -> Done 
     if members > 0 && args.execute {
         return Err(has_members(&args.name));
     }
-    let mut partitions: Vec<TopicPartition> = Vec::new();
-    for (name, numbers) in &wanted {
-        let t = topic::one(cluster, admin, name)?;
-        let there: HashSet<i32> = t.partitions.iter().map(|p| p.id).collect();
-        if let Some(p) = numbers.iter().find(|p| !there.contains(p)) {
-            return Err(Failure::new(format!("Topic {name} has no partition {p}")));
-        }
-        let numbers: HashSet<i32> = numbers.iter().copied().collect();
-        let chosen = t.partitions.iter().filter(|p| numbers.is_empty() || numbers.contains(&p.id));
-        partitions.extend(chosen.map(|p| TopicPartition::new(t.name.clone(), p.id)));
-    }
-    if wanted.is_empty() {
-        partitions = committed.iter().map(TopicPartitionOffset::tp).collect();
-    }
+    let partitions = if wanted.is_empty() { committed.iter().map(TopicPartitionOffset::tp).collect() } else { chosen(cluster, admin, &wanted)? };
     if partitions.is_empty() {
         return Err(Failure::new(format!("Group {} has committed nothing", args.name)).hint("Name what to set with --topic TOPIC."));
     }
@@ -232,6 +219,27 @@ fn reset(cluster: &Cluster, admin: &Admin, out: &mut Out, args: &Reset) -> Done 
             return Err(group_failure(cluster, admin, &args.name, e));
         }
     }
+    print_reset(out, args, &plan)
+}
+
+/// The partitions that --topic names: those with these numbers, or all of a topic that has none.
+fn chosen(cluster: &Cluster, admin: &Admin, wanted: &[(&str, Vec<i32>)]) -> Result<Vec<TopicPartition>> {
+    let mut partitions: Vec<TopicPartition> = Vec::new();
+    for (name, numbers) in wanted {
+        let t = topic::one(cluster, admin, name)?;
+        let there: HashSet<i32> = t.partitions.iter().map(|p| p.id).collect();
+        if let Some(p) = numbers.iter().find(|p| !there.contains(p)) {
+            return Err(Failure::new(format!("Topic {name} has no partition {p}")));
+        }
+        let numbers: HashSet<i32> = numbers.iter().copied().collect();
+        let chosen = t.partitions.iter().filter(|p| numbers.is_empty() || numbers.contains(&p.id));
+        partitions.extend(chosen.map(|p| TopicPartition::new(t.name.clone(), p.id)));
+    }
+    Ok(partitions)
+}
+
+/// `plan` has the new offsets, each with the one that was committed before.
+fn print_reset(out: &mut Out, args: &Reset, plan: &[(TopicPartitionOffset, Option<i64>)]) -> Done {
     if out.json {
         let rows: Vec<Value> =
             plan.iter().map(|(o, now)| json!({ "topic": &*o.topic, "partition": o.partition, "from": now, "to": o.offset })).collect();

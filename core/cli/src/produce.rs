@@ -88,6 +88,10 @@ impl Tally {
     fn open(&self) -> u64 {
         self.sent - self.delivered - self.failed
     }
+    /// Records that failed, or of which no report came.
+    fn lost(&self) -> u64 {
+        self.failed + self.open()
+    }
     /// Ends what no broker will let in: a wrong login does not get better.
     fn mind_the_door(&mut self, producer: &Producer) {
         for e in producer.take_troubles() {
@@ -109,6 +113,19 @@ impl Tally {
         if self.refused <= REFUSALS_TOLD {
             note(why);
         }
+    }
+    /// Says how it ended: to a program, or to who looks at the terminal.
+    fn print(&self, json: bool, topic: &str) -> Done {
+        let lost = self.lost();
+        if json {
+            let mut out = Out::stdout(true);
+            let failed = lost + self.refused;
+            out.value(&json!({ "topic": topic, "records": self.delivered, "failed": failed, "bytes": self.bytes }))?;
+            out.flush()?;
+        } else if stderr().is_terminal() && lost == 0 {
+            say(format_args!("{} record{} delivered to {}", grouped(self.delivered), if self.delivered == 1 { "" } else { "s" }, topic));
+        }
+        Ok(())
     }
 }
 
@@ -132,6 +149,25 @@ struct Sending<'a> {
 impl Sending<'_> {
     fn over(&self) -> bool {
         self.stop.asked() || self.producer.fatal_error().is_some() || self.tally.shut_out
+    }
+
+    /// Sends the lines of all files; "-" is standard input. Gives the failures of those that could not be read.
+    fn files(&mut self, files: &[&Path]) -> Vec<Failure> {
+        let mut failures = Vec::new();
+        for file in files {
+            if self.over() {
+                break;
+            }
+            let (name, opened): (_, std::io::Result<Box<dyn BufRead>>) = if file.as_os_str() == "-" {
+                ("standard input".to_owned(), Ok(Box::new(BufReader::with_capacity(1 << 16, stdin()))))
+            } else {
+                (file.display().to_string(), File::open(file).map(|f| Box::new(BufReader::with_capacity(1 << 20, f)) as _))
+            };
+            if let Err(e) = opened.and_then(|from| self.input(&name, from)) {
+                failures.push(Failure::new(format!("Cannot read {name}: {e}")));
+            }
+        }
+        failures
     }
 
     /// Sends the lines of one input, up to its end or to what keeps it from being read.
@@ -244,14 +280,7 @@ fn end_while_reading(producer: &Producer, reading: &AtomicBool, stop: &Stop) {
 
 pub fn run(global: &Global, args: &Produce) -> Done {
     let cluster = Cluster::new(global);
-    let headers: Vec<(&str, Option<&[u8]>)> = args
-        .header
-        .iter()
-        .map(|h| match h.split_once('=') {
-            Some((k, v)) => (k, Some(v.as_bytes())),
-            None => (h.as_str(), None),
-        })
-        .collect();
+    let headers: Vec<_> = args.header.iter().map(|h| header(h)).collect();
     let delimiter = unescape(&args.delimiter);
     let key_delimiter = args.key_delimiter.as_deref().map(unescape);
     if delimiter.is_empty() || key_delimiter.as_ref().is_some_and(Vec::is_empty) {
@@ -286,47 +315,16 @@ pub fn run(global: &Global, args: &Produce) -> Done {
         bar: if typed { ProgressBar::hidden() } else { progress("produced", None) },
         tally: Tally::default(),
     };
-    let mut failures = Vec::new();
-    for file in files {
-        if sending.over() {
-            break;
-        }
-        let (name, opened): (_, std::io::Result<Box<dyn BufRead>>) = if file.as_os_str() == "-" {
-            ("standard input".to_owned(), Ok(Box::new(BufReader::with_capacity(1 << 16, stdin()))))
-        } else {
-            (file.display().to_string(), File::open(file).map(|f| Box::new(BufReader::with_capacity(1 << 20, f)) as _))
-        };
-        if let Err(e) = opened.and_then(|from| sending.input(&name, from)) {
-            failures.push(Failure::new(format!("Cannot read {name}: {e}")));
-        }
-    }
+    let mut failures = sending.files(&files);
     sending.finish(|| cluster.admin().ok()?.metadata(Some(&args.topic), ASKED_WHY).err());
     let tally = sending.tally;
 
-    let lost = tally.failed + tally.open();
-    if global.json {
-        let mut out = Out::stdout(true);
-        let failed = lost + tally.refused;
-        out.value(&json!({ "topic": args.topic, "records": tally.delivered, "failed": failed, "bytes": tally.bytes }))?;
-        out.flush()?;
-    } else if stderr().is_terminal() && lost == 0 {
-        say(format_args!("{} record{} delivered to {}", grouped(tally.delivered), if tally.delivered == 1 { "" } else { "s" }, args.topic));
-    }
+    tally.print(global.json, &args.topic)?;
     if tally.refused > REFUSALS_TOLD {
         failures.push(Failure::new(format!("{} lines in all were left out", grouped(tally.refused))));
     }
-    if lost > 0 {
-        let why = tally.why.or_else(|| producer.fatal_error()).unwrap_or_else(|| Error::code(Code::TIMED_OUT));
-        let failure = match cluster.admin() {
-            // What kept them waiting, if it still does.
-            Ok(admin) if why.code == Code::MSG_TIMED_OUT => {
-                let why = admin.metadata(Some(&args.topic), ASKED_WHY).err().filter(|e| e.code != Code::TIMED_OUT).unwrap_or(why);
-                cluster.topic_failure(&admin, &args.topic, &why)
-            }
-            Ok(admin) => cluster.topic_failure(&admin, &args.topic, &why),
-            Err(f) => f,
-        };
-        failures.push(Failure::new(format!("{} of {} records were not delivered: {failure}", grouped(lost), grouped(tally.sent))));
+    if tally.lost() > 0 {
+        failures.push(not_delivered(&cluster, &producer, &args.topic, &tally));
     }
     if stop.asked() && failures.is_empty() {
         tell_ended(tally.delivered, 0);
@@ -334,6 +332,26 @@ pub fn run(global: &Global, args: &Produce) -> Done {
     }
     Failure::each(failures)?;
     if tally.refused > 0 { Err(Failure::told(1)) } else { Ok(()) }
+}
+
+/// `NAME=VALUE`; without "=" the value is null.
+fn header(text: &str) -> (&str, Option<&[u8]>) {
+    text.split_once('=').map_or((text, None), |(name, value)| (name, Some(value.as_bytes())))
+}
+
+/// How many records were lost, and why.
+fn not_delivered(cluster: &Cluster, producer: &Producer, topic: &str, tally: &Tally) -> Failure {
+    let why = tally.why.clone().or_else(|| producer.fatal_error()).unwrap_or_else(|| Error::code(Code::TIMED_OUT));
+    let failure = match cluster.admin() {
+        // What kept them waiting, if it still does.
+        Ok(admin) if why.code == Code::MSG_TIMED_OUT => {
+            let why = admin.metadata(Some(topic), ASKED_WHY).err().filter(|e| e.code != Code::TIMED_OUT).unwrap_or(why);
+            cluster.topic_failure(&admin, topic, &why)
+        }
+        Ok(admin) => cluster.topic_failure(&admin, topic, &why),
+        Err(f) => f,
+    };
+    Failure::new(format!("{} of {} records were not delivered: {failure}", grouped(tally.lost()), grouped(tally.sent)))
 }
 
 #[cfg(test)]
