@@ -4,7 +4,7 @@
 
 use crate::found::{Found, Told, short};
 use crate::options::{As, Options};
-use crate::reader::{Column, Opened, Rows, column};
+use crate::rows::{Column, Opened, Rows, column};
 use arrow_array::cast::AsArray;
 use arrow_array::types::{Float64Type, Int64Type, TimestampMillisecondType};
 use arrow_array::{Array, ArrayRef, RecordBatch, StringArray};

@@ -2,7 +2,7 @@
 
 use crate::found::{Found, Told};
 use crate::options::{As, Options};
-use crate::reader::{Column, Opened, Rows, column};
+use crate::rows::{Column, Opened, Rows, column};
 use crate::source::{Source, plain};
 use arrow_array::ArrayRef;
 use std::io::{self, BufRead, BufReader, Read};

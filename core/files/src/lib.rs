@@ -2,7 +2,7 @@
 //!
 //! `open` finds out what a file is; `Reader::understood` says it, and each of its lines names the option that corrects it. Batches
 //! have the column types of streams. `source` opens and unpacks, `encoding` makes text of bytes, `csv`, `json`, `lines`, `parquet` and `avro`
-//! read rows, `number` and `time` what people write. `together` makes one table of several files, with
+//! read `rows`, `number` and `time` what people write. `together` makes one table of several files, with
 //! what their `folders` say; `pack` writes files. What is ambiguous
 //! is told and never guessed silently.
 //!
@@ -22,7 +22,9 @@ mod options;
 mod pack;
 mod parquet;
 mod paths;
+mod progress;
 mod reader;
+mod rows;
 mod source;
 mod time;
 mod together;
@@ -37,7 +39,9 @@ pub use options::{As, Format, NAMES, Options};
 pub use pack::{ENDINGS as PACKED, Writer};
 pub use parquet::{About, about};
 pub use paths::paths;
-pub use reader::{Column, Reader, Texts, column, open, read, table};
-pub use source::{Packing, Progress};
+pub use progress::Progress;
+pub use reader::{Reader, open, read, table};
+pub use rows::{Column, Texts, column};
+pub use source::Packing;
 pub use time::{Order, epoch};
 pub use together::{Part, Together};

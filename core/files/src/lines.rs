@@ -2,7 +2,7 @@
 
 use crate::found::Told;
 use crate::options::Options;
-use crate::reader::{Column, Opened, Rows, Text};
+use crate::rows::{Column, Opened, Rows, Text};
 use crate::source::plain;
 use arrow_array::{ArrayRef, StringArray};
 use std::io::{BufRead, Read};

@@ -3,8 +3,9 @@
 use crate::arrow::{as_uuid, convert, found, told};
 use crate::found::Told;
 use crate::options::Options;
-use crate::reader::{Column, Opened, Rows};
-use crate::source::{Progress, Source, plain};
+use crate::progress::Progress;
+use crate::rows::{Column, Opened, Rows};
+use crate::source::{Source, plain};
 use arrow_array::ArrayRef;
 use arrow_schema::{DataType, Field, Schema};
 use parquet::arrow::ProjectionMask;

@@ -1,88 +1,26 @@
 //! An opened file: what was understood of it, and its rows in batches of columns.
 //!
-//! Owns how a file's format is found, and what all formats have in common. A format is a `Rows`; what it needs to know of a text is found
+//! Owns how a file's format is found. What a format needs to know of a text is found
 //! from the same head that its rows begin with, so that a pipe is read as a file is.
 
 use crate::encoding::{self, Decode, Why};
 use crate::found::{Found, Told};
 use crate::options::{Format, Options};
-use crate::source::{Progress, Source, plain, spool};
+use crate::progress::Progress;
+use crate::rows::{Column, Opened, Rows, Text, Texts};
+use crate::source::{Source, plain, spool};
 use crate::{arrow, avro, csv, foreign, json, lines, parquet};
-use arrow_array::{ArrayRef, RecordBatch, RecordBatchOptions};
+use arrow_array::{RecordBatch, RecordBatchOptions};
 use arrow_schema::{Schema, SchemaRef};
 use encoding_rs::Encoding;
-use std::io::{self, BufRead, BufReader, Read, Seek};
+use std::io::{self, BufReader, Read, Seek};
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
 use std::time::SystemTime;
 use wellhead_base::{Code, Error, Result};
-use wellhead_streams::types::nearest;
-use wellhead_streams::{Field, Type};
-
-pub use crate::json::Texts;
 
 /// Rows of a batch where no option says otherwise.
 const ROWS: usize = 8_192;
-
-/// A text in UTF-8, from its first byte on.
-pub type Text = Box<dyn BufRead + Send>;
-
-/// A column of a file.
-#[derive(Clone, Debug, PartialEq)]
-pub struct Column {
-    pub field: Field,
-    /// Of a timestamp: the file has days without a time.
-    pub date: bool,
-}
-impl Column {
-    pub fn new(name: &str, ty: Type) -> Column {
-        Column { field: Field::new(name, ty), date: false }
-    }
-}
-
-/// The place of a column, or an error that names what there is.
-pub fn column<'a>(names: impl Iterator<Item = &'a str>, name: &str) -> Result<usize> {
-    let names: Vec<&str> = names.collect();
-    names.iter().position(|n| *n == name).ok_or_else(|| {
-        let near = nearest(name, &names).map(|n| format!("; did you mean \"{n}\"?")).unwrap_or_default();
-        let some: Vec<&str> = names.iter().copied().take(20).collect();
-        let more = if names.len() > some.len() { ", ..." } else { "" };
-        Error::invalid_arg(format!("there is no column \"{name}\" among {}{more}{near}", some.join(", ")))
-    })
-}
-
-/// The rows of a format.
-pub trait Rows: Send {
-    /// Only these columns are wanted, in this order. Asked before the first batch.
-    fn want(&mut self, columns: &[usize]) -> Result<()>;
-    /// The next rows, at most so many: their number and the wanted columns. None at the end.
-    fn next(&mut self, rows: usize, told: &mut Told) -> Result<Option<(usize, Vec<ArrayRef>)>>;
-    /// The texts of the last batch's rows, where the file has them as JSON.
-    fn texts(&self) -> Option<&Texts> {
-        None
-    }
-}
-
-/// What a format gives when it is opened.
-pub struct Opened {
-    pub columns: Vec<Column>,
-    pub found: Vec<Found>,
-    pub rows: Box<dyn Rows>,
-}
-impl Opened {
-    pub fn nothing(columns: Vec<Column>) -> Opened {
-        Opened { columns, found: vec![Found::sure("rows", "none, the file is empty", "file_format")], rows: Box::new(Nothing) }
-    }
-}
-struct Nothing;
-impl Rows for Nothing {
-    fn want(&mut self, _: &[usize]) -> Result<()> {
-        Ok(())
-    }
-    fn next(&mut self, _: usize, _: &mut Told) -> Result<Option<(usize, Vec<ArrayRef>)>> {
-        Ok(None)
-    }
-}
 
 /// An opened file. Its batches come in the file's order; memory does not grow with it.
 pub struct Reader {

@@ -3,61 +3,15 @@
 //! Owns unpacking, which the first bytes decide and never the name. Memory: a head of the content is kept for the guesses, then everything
 //! streams. What can only be read from its end (Parquet, zip) and comes from a reader goes through a temporary file.
 
+use crate::progress::{Counted, Progress};
 use flate2::bufread::GzDecoder;
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Cursor, Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use wellhead_base::{Code, Error, Result};
 
 /// Content that the guesses are made from.
 pub const HEAD_BYTES: usize = 8 << 20;
-
-/// Bytes read of the file as it lies there, and all that it has.
-#[derive(Clone, Debug, Default)]
-pub struct Progress {
-    read: Arc<AtomicU64>,
-    total: Option<u64>,
-}
-impl Progress {
-    pub fn read(&self) -> u64 {
-        self.read.load(Ordering::Relaxed)
-    }
-    /// None for what is no file: a pipe has no size.
-    pub fn total(&self) -> Option<u64> {
-        self.total
-    }
-    pub(crate) fn add(&self, bytes: u64) {
-        self.read.fetch_add(bytes, Ordering::Relaxed);
-    }
-    /// Nothing counts of what was read to open it.
-    pub(crate) fn begin(&self) {
-        self.read.store(0, Ordering::Relaxed);
-    }
-    /// As much as some rows are of all.
-    pub(crate) fn share(&self, rows: u64, of: u64) {
-        let total = self.total.unwrap_or_default();
-        self.read.store((u128::from(total) * u128::from(rows) / u128::from(of)) as u64, Ordering::Relaxed);
-    }
-    pub(crate) fn end(&self) {
-        if let Some(total) = self.total {
-            self.read.store(total, Ordering::Relaxed);
-        }
-    }
-}
-
-pub struct Counted<R> {
-    pub from: R,
-    pub progress: Progress,
-}
-impl<R: Read> Read for Counted<R> {
-    fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
-        let n = self.from.read(out)?;
-        self.progress.add(n as u64);
-        Ok(n)
-    }
-}
 
 /// How a file is packed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -116,8 +70,7 @@ impl Source {
         if about.is_dir() {
             return Err(Error::new(Code::FS, format!("cannot read {name}: it is a folder; name its files, such as {name}/*.csv")));
         }
-        let total = about.is_file().then_some(about.len());
-        let progress = Progress { total, ..Progress::default() };
+        let progress = Progress::of(about.is_file().then_some(about.len()));
         Source::new(name, Some(path.to_owned()), Box::new(Counted { from: file, progress: progress.clone() }), progress)
     }
     pub fn reader(name: &str, from: Box<dyn Read + Send>) -> Result<Source> {

@@ -4,7 +4,7 @@
 //! which one was meant is not guessed.
 
 use crate::options::Format;
-use crate::source::{Counted, Progress};
+use crate::progress::{Counted, Progress};
 use flate2::CrcReader;
 use flate2::read::DeflateDecoder;
 use rawzip::{CompressionMethod, RECOMMENDED_BUFFER_SIZE, ZipArchive};

@@ -11,7 +11,7 @@ mod read;
 use crate::found::{Found, short};
 use crate::number::Decimal;
 use crate::options::{As, Options};
-use crate::reader::{Column, Opened, Text, column};
+use crate::rows::{Column, Opened, Text, column};
 use cell::Cell;
 use csv::ByteRecord;
 use dialect::Dialect;

@@ -7,7 +7,7 @@ use super::cell::Cell;
 use super::dialect::{self, Dialect};
 use crate::found::{Told, short};
 use crate::options::Options;
-use crate::reader::{Rows, Text};
+use crate::rows::{Rows, Text};
 use crate::source::plain;
 use arrow_array::ArrayRef;
 use csv::ByteRecord;

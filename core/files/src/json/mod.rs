@@ -10,7 +10,7 @@ mod within;
 
 use crate::found::{Found, Told, short};
 use crate::options::{As, Options};
-use crate::reader::{Column, Opened, Rows, Text, column};
+use crate::rows::{Column, Opened, Rows, Text, Texts, column};
 use crate::source::plain;
 use arrow_array::{ArrayRef, StringArray};
 use kinds::{Columns, Kind};
@@ -112,55 +112,6 @@ pub fn open(mut head: &str, whole: bool, mut text: Text, options: &Options) -> R
     Ok(Opened { columns: out, found, rows: Box::new(rows) })
 }
 
-/// The texts of a batch's rows.
-#[derive(Default)]
-pub struct Texts {
-    bytes: Vec<u8>,
-    ends: Vec<usize>,
-}
-impl Texts {
-    pub fn len(&self) -> usize {
-        self.ends.len()
-    }
-    pub fn is_empty(&self) -> bool {
-        self.ends.is_empty()
-    }
-    pub fn get(&self, row: usize) -> &[u8] {
-        let from = if row == 0 { 0 } else { self.ends[row - 1] };
-        self.bytes[from..self.ends[row]].trim_ascii()
-    }
-    fn clear(&mut self) {
-        self.bytes.clear();
-        self.ends.clear();
-    }
-    /// Puts null where some rows, whose numbers rise, have numbers that JSON does not have. How many were infinite; None: there is none.
-    fn without_endless(&mut self, rows: &[usize]) -> Option<u64> {
-        let (mut bytes, mut ends, mut found) = (Vec::with_capacity(self.bytes.len()), Vec::with_capacity(self.ends.len()), None);
-        for row in 0..self.len() {
-            match rows.binary_search(&row).ok().and_then(|_| endless::none(self.get(row))) {
-                Some((text, infinite)) => {
-                    bytes.extend_from_slice(&text);
-                    *found.get_or_insert(0) += infinite;
-                }
-                None => bytes.extend_from_slice(self.get(row)),
-            }
-            ends.push(bytes.len());
-        }
-        found?;
-        (self.bytes, self.ends) = (bytes, ends);
-        found
-    }
-    /// Leaves out some rows, whose numbers rise.
-    fn without(&mut self, rows: &[usize]) {
-        let (mut bytes, mut ends) = (Vec::with_capacity(self.bytes.len()), Vec::with_capacity(self.ends.len()));
-        for row in (0..self.len()).filter(|r| rows.binary_search(r).is_err()) {
-            bytes.extend_from_slice(self.get(row));
-            ends.push(bytes.len());
-        }
-        (self.bytes, self.ends) = (bytes, ends);
-    }
-}
-
 struct Json {
     values: Values,
     fields: Vec<Field>,
@@ -206,7 +157,7 @@ impl Rows for Json {
         if !decoded.bad.is_empty() {
             bad_rows(&mut decoded);
             let rows: Vec<usize> = decoded.bad.iter().map(|(row, _)| *row).collect();
-            if let Some(infinite) = self.texts.without_endless(&rows) {
+            if let Some(infinite) = without_endless(&mut self.texts, &rows) {
                 told.endless += infinite;
                 let payloads: Vec<Option<&[u8]>> = (0..lines.len()).map(|r| Some(self.texts.get(r))).collect();
                 decoded = decoder.decode(&payloads);
@@ -228,6 +179,24 @@ impl Rows for Json {
     }
 }
 
+/// Puts null where some rows, whose numbers rise, have numbers that JSON does not have. How many were infinite; None: there is none.
+fn without_endless(texts: &mut Texts, rows: &[usize]) -> Option<u64> {
+    let (mut bytes, mut ends, mut found) = (Vec::with_capacity(texts.bytes.len()), Vec::with_capacity(texts.ends.len()), None);
+    for row in 0..texts.len() {
+        match rows.binary_search(&row).ok().and_then(|_| endless::none(texts.get(row))) {
+            Some((text, infinite)) => {
+                bytes.extend_from_slice(&text);
+                *found.get_or_insert(0) += infinite;
+            }
+            None => bytes.extend_from_slice(texts.get(row)),
+        }
+        ends.push(bytes.len());
+    }
+    found?;
+    (texts.bytes, texts.ends) = (bytes, ends);
+    found
+}
+
 /// Each row that cannot be read once, in their order.
 fn bad_rows(decoded: &mut Decoded) {
     decoded.bad.sort_unstable_by_key(|(row, _)| *row);
@@ -239,7 +208,7 @@ impl Json {
     fn whole(&mut self, lines: &[u64], told: &mut Told) -> Result<Option<(usize, Vec<ArrayRef>)>> {
         let broken = |r: &usize| serde_json::from_slice::<serde::de::IgnoredAny>(self.texts.get(*r)).is_err();
         let rows: Vec<usize> = (0..lines.len()).filter(broken).collect();
-        told.endless += self.texts.without_endless(&rows).unwrap_or(0);
+        told.endless += without_endless(&mut self.texts, &rows).unwrap_or(0);
         let mut bad = Vec::new();
         for row in rows {
             let text = self.texts.get(row);

@@ -3,7 +3,7 @@
 //! Owns where a value begins and ends, and in which line. Whether it is well-formed is for its reader. A value has a limit, so that memory
 //! does not grow with a file that is a single one.
 
-use crate::reader::Text;
+use crate::rows::Text;
 use std::io::{self, BufRead};
 
 /// The most bytes of one value.

@@ -1,0 +1,102 @@
+//! What all formats have in common: columns, and rows in batches of them.
+//!
+//! A format is a `Rows`. It knows nothing of how it was found, nor of the others.
+
+use crate::found::{Found, Told};
+use arrow_array::ArrayRef;
+use std::io::BufRead;
+use wellhead_base::{Error, Result};
+use wellhead_streams::types::nearest;
+use wellhead_streams::{Field, Type};
+
+/// A text in UTF-8, from its first byte on.
+pub type Text = Box<dyn BufRead + Send>;
+
+/// A column of a file.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Column {
+    pub field: Field,
+    /// Of a timestamp: the file has days without a time.
+    pub date: bool,
+}
+impl Column {
+    pub fn new(name: &str, ty: Type) -> Column {
+        Column { field: Field::new(name, ty), date: false }
+    }
+}
+
+/// The place of a column, or an error that names what there is.
+pub fn column<'a>(names: impl Iterator<Item = &'a str>, name: &str) -> Result<usize> {
+    let names: Vec<&str> = names.collect();
+    names.iter().position(|n| *n == name).ok_or_else(|| {
+        let near = nearest(name, &names).map(|n| format!("; did you mean \"{n}\"?")).unwrap_or_default();
+        let some: Vec<&str> = names.iter().copied().take(20).collect();
+        let more = if names.len() > some.len() { ", ..." } else { "" };
+        Error::invalid_arg(format!("there is no column \"{name}\" among {}{more}{near}", some.join(", ")))
+    })
+}
+
+/// The rows of a format.
+pub trait Rows: Send {
+    /// Only these columns are wanted, in this order. Asked before the first batch.
+    fn want(&mut self, columns: &[usize]) -> Result<()>;
+    /// The next rows, at most so many: their number and the wanted columns. None at the end.
+    fn next(&mut self, rows: usize, told: &mut Told) -> Result<Option<(usize, Vec<ArrayRef>)>>;
+    /// The texts of the last batch's rows, where the file has them as JSON.
+    fn texts(&self) -> Option<&Texts> {
+        None
+    }
+}
+
+/// What a format gives when it is opened.
+pub struct Opened {
+    pub columns: Vec<Column>,
+    pub found: Vec<Found>,
+    pub rows: Box<dyn Rows>,
+}
+impl Opened {
+    pub fn nothing(columns: Vec<Column>) -> Opened {
+        Opened { columns, found: vec![Found::sure("rows", "none, the file is empty", "file_format")], rows: Box::new(Nothing) }
+    }
+}
+struct Nothing;
+impl Rows for Nothing {
+    fn want(&mut self, _: &[usize]) -> Result<()> {
+        Ok(())
+    }
+    fn next(&mut self, _: usize, _: &mut Told) -> Result<Option<(usize, Vec<ArrayRef>)>> {
+        Ok(None)
+    }
+}
+
+/// The texts of a batch's rows.
+#[derive(Default)]
+pub struct Texts {
+    pub(crate) bytes: Vec<u8>,
+    pub(crate) ends: Vec<usize>,
+}
+impl Texts {
+    pub fn len(&self) -> usize {
+        self.ends.len()
+    }
+    pub fn is_empty(&self) -> bool {
+        self.ends.is_empty()
+    }
+    pub fn get(&self, row: usize) -> &[u8] {
+        let from = if row == 0 { 0 } else { self.ends[row - 1] };
+        self.bytes[from..self.ends[row]].trim_ascii()
+    }
+    pub(crate) fn clear(&mut self) {
+        self.bytes.clear();
+        self.ends.clear();
+    }
+    /// Leaves out some rows, whose numbers rise.
+    pub(crate) fn without(&mut self, rows: &[usize]) {
+        let (mut bytes, mut ends) = (Vec::with_capacity(self.bytes.len()), Vec::with_capacity(self.ends.len()));
+        for row in (0..self.len()).filter(|r| rows.binary_search(r).is_err()) {
+            bytes.extend_from_slice(self.get(row));
+            ends.push(bytes.len());
+        }
+        (self.bytes, self.ends) = (bytes, ends);
+    }
+}
