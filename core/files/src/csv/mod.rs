@@ -129,7 +129,8 @@ fn named_as_time(name: &str) -> bool {
     ["date", "day", "time", "datum", "dato", "fecha", "data"].iter().any(|w| lower.contains(w)) || lower.ends_with("_at") || lower == "at"
 }
 
-fn found(dialect: &Dialect, guesses: &[Guess], meanings: &[Meaning], options: &Options) -> Vec<Found> {
+/// What is said of how the table is written.
+fn found_of_dialect(dialect: &Dialect, options: &Options) -> Vec<Found> {
     let mut out = Vec::new();
     if dialect.names.len() > 1 {
         let name = match dialect.separator {
@@ -161,6 +162,12 @@ fn found(dialect: &Dialect, guesses: &[Guess], meanings: &[Meaning], options: &O
         let was = if was.is_empty() { "a column without a name".to_owned() } else { format!("another \"{}\"", short(was)) };
         out.push(Found::sure("names", format!("{was} is \"{is}\""), "names"));
     }
+    out
+}
+
+/// All that is said of a table: how it is written, then what its columns hold.
+fn found(dialect: &Dialect, guesses: &[Guess], meanings: &[Meaning], options: &Options) -> Vec<Found> {
+    let mut out = found_of_dialect(dialect, options);
     if meanings.iter().any(|m| m.ty == Type::Float && m.decimal == Decimal::Comma) {
         out.push(Found::sure("decimal sign", "comma", "decimal"));
     }

@@ -53,18 +53,7 @@ pub fn open(mut head: &str, whole: bool, mut text: Text, options: &Options) -> R
         return Err(Error::invalid_arg(format!("there is no array \"{name}\" in an object that is the whole file (member)")));
     }
     let values = |text: Text| if within.is_some() { Values::within(text, line) } else { Values::new(text, layout) };
-    let mut sample = values(Box::new(io::Cursor::new(head.as_bytes().to_vec())));
-    let (mut columns, mut value, mut objects, mut others) = (Columns::default(), Vec::new(), 0u64, 0u64);
-    while let Ok(Some(line)) = sample.next(&mut value) {
-        // The last one may be cut off; it is passed over like any that is broken.
-        if value.trim_ascii_start().starts_with(b"{") {
-            columns.look(&value, line);
-            objects += 1;
-        } else {
-            others += 1;
-        }
-        value.clear();
-    }
+    let (columns, objects, others) = sample(values(Box::new(io::Cursor::new(head.as_bytes().to_vec()))));
     let layout_name = match layout {
         _ if within.is_some() => "an array in an object",
         Layout::Lines => "one value a line",
@@ -86,6 +75,31 @@ pub fn open(mut head: &str, whole: bool, mut text: Text, options: &Options) -> R
         let rows = Json { values: values(text), fields: fields.clone(), decoder: None, texts: Texts::default(), failed: None };
         return Ok(Opened { columns: vec![Column::new("value", Type::Json)], found, rows: Box::new(rows) });
     }
+    let out = typed(&columns, options, &mut found)?;
+    let fields: Vec<Field> = out.iter().map(|c| c.field.clone()).collect();
+    let decoder = Some(Format::Json.decoder(&fields)?);
+    let rows = Json { values: values(text), fields, decoder, texts: Texts::default(), failed: None };
+    Ok(Opened { columns: out, found, rows: Box::new(rows) })
+}
+
+/// Looks at the values of the head: the members of its objects, how many objects there are, and how many other values.
+fn sample(mut values: Values) -> (Columns, u64, u64) {
+    let (mut columns, mut value, mut objects, mut others) = (Columns::default(), Vec::new(), 0u64, 0u64);
+    while let Ok(Some(line)) = values.next(&mut value) {
+        // The last one may be cut off; it is passed over like any that is broken.
+        if value.trim_ascii_start().starts_with(b"{") {
+            columns.look(&value, line);
+            objects += 1;
+        } else {
+            others += 1;
+        }
+        value.clear();
+    }
+    (columns, objects, others)
+}
+
+/// The columns with the types that were found or that options say. What is to be said of them is added to `found`.
+fn typed(columns: &Columns, options: &Options, found: &mut Vec<Found>) -> Result<Vec<Column>> {
     let mut out: Vec<Column> = Vec::new();
     for (i, (name, kind)) in columns.columns.iter().enumerate() {
         out.push(Column { field: Field::new(name, kind.ty()), date: matches!(kind, Kind::Time(true)) });
@@ -106,10 +120,7 @@ pub fn open(mut head: &str, whole: bool, mut text: Text, options: &Options) -> R
         out[i].field.ty = ty.clone();
         found.retain(|f| f.what != *name);
     }
-    let fields: Vec<Field> = out.iter().map(|c| c.field.clone()).collect();
-    let decoder = Some(Format::Json.decoder(&fields)?);
-    let rows = Json { values: values(text), fields, decoder, texts: Texts::default(), failed: None };
-    Ok(Opened { columns: out, found, rows: Box::new(rows) })
+    Ok(out)
 }
 
 struct Json {
