@@ -3,7 +3,8 @@
 //! Owns: what the options and the file's name say, and the rows of text formats, which are written as rows are printed and sent: JSON
 //! columns as JSON, times with their date, lists as text in CSV. Parquet is written by the engine.
 
-use crate::engine::{columns, external, ours};
+use crate::columns::{columns, ours};
+use crate::errors::external;
 use datafusion::arrow::array::{ArrayRef, Int64Array, RecordBatch, StringArray};
 use datafusion::arrow::compute::is_not_null;
 use datafusion::arrow::compute::kernels::zip::zip;

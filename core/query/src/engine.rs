@@ -1,12 +1,14 @@
 //! Answers questions by DataFusion: its planner, its optimizer and its operators over our tables, functions and types.
 //!
-//! Owns: the engine's settings and threads, the memory that a question may take, and what its errors say. An answer is given as it is
+//! Owns: the engine's settings and threads, and the memory that a question may take. An answer is given as it is
 //! made; only what SQL cannot do otherwise (a sort, a group, a join) is held, and put on disk where that helps. Nothing of this exists
 //! before the first question.
 
+use crate::columns::{columns, ours};
 use crate::copy::{self, Text};
+use crate::errors::{missing, plain, said};
 use crate::files::{self, FileTable};
-use crate::functions::{self, Meaning, type_of_field};
+use crate::functions::{self, Meaning};
 use crate::limits::{STACK_BYTES, question_bytes_max};
 use crate::parquet::{self, is_parquet};
 use crate::rules;
@@ -16,13 +18,9 @@ use crate::table::TopicTable;
 use crate::told::Told;
 use crate::tree::{self, Known, Ready, SETTINGS};
 use crate::windows;
-use datafusion::arrow::array::{ArrayRef, RecordBatch, StringArray};
-use datafusion::arrow::compute::{CastOptions, cast_with_options};
-use datafusion::arrow::datatypes::{DataType, Field as ArrowField};
-use datafusion::arrow::error::ArrowError;
-use datafusion::arrow::util::display::{ArrayFormatter, FormatOptions};
+use datafusion::arrow::array::ArrayRef;
 use datafusion::catalog::TableProvider;
-use datafusion::common::{Column, DFSchema, DataFusionError, SchemaError, TableReference};
+use datafusion::common::TableReference;
 use datafusion::execution::SendableRecordBatchStream;
 use datafusion::execution::memory_pool::FairSpillPool;
 use datafusion::execution::runtime_env::{RuntimeEnv, RuntimeEnvBuilder};
@@ -41,11 +39,6 @@ use wellhead_streams::{Field, Schema, Type};
 
 /// How often whoever waits for rows looks whether they are still wanted.
 const LOOK: Duration = Duration::from_millis(100);
-
-/// Our error among the engine's, and back (`said`).
-pub fn external(e: Error) -> DataFusionError {
-    DataFusionError::External(Box::new(e))
-}
 
 pub struct Engine {
     runtime: tokio::runtime::Runtime,
@@ -109,7 +102,7 @@ impl Engine {
             let plan = sums::exact(context.state().statement_to_plan(parsed).await?)?;
             let names = plan.schema().clone();
             let plan = context.state().create_physical_plan(&plan).await?;
-            Ok::<_, DataFusionError>((names, execute_stream(plan, context.task_ctx())?))
+            Ok::<_, datafusion::common::DataFusionError>((names, execute_stream(plan, context.task_ctx())?))
         }));
         let (names, stream) = begun.expect("it is not cancelled").map_err(|e| said(&e, q))?;
         Ok(Answer { runtime: self.runtime.handle().clone(), schema: columns(&names)?, stream, told: Told::default() })
@@ -232,125 +225,5 @@ impl Answer {
     /// What could not be read; whole behind the last rows.
     pub fn told(&self) -> &Told {
         &self.told
-    }
-}
-
-/// The columns in the types that streams have.
-pub fn ours(schema: &Schema, batch: &RecordBatch) -> Result<Vec<ArrayRef>> {
-    let one = |(c, f): (&ArrayRef, &Field)| -> Result<ArrayRef> {
-        let to = f.ty.arrow();
-        if *c.data_type() == to {
-            return Ok(c.clone());
-        }
-        if f.ty == Type::Json {
-            return wellhead_files::convert(c, &ArrowField::new(&f.name, c.data_type().clone(), true), &Type::Json);
-        }
-        if Type::of_arrow(c.data_type()).is_some() && !is_date(c.data_type()) {
-            return whole(c, &to).map_err(|e| Error::invalid_arg(format!("column \"{}\": {e}", f.name)));
-        }
-        let options = FormatOptions::default();
-        let texts = ArrayFormatter::try_new(c, &options).map_err(wellhead_streams::chunk::kernel)?;
-        Ok(Arc::new((0..c.len()).map(|i| c.is_valid(i).then(|| texts.value(i).to_string())).collect::<StringArray>()))
-    };
-    batch.columns().iter().zip(schema.fields()).map(one).collect()
-}
-
-/// A column in another type that has to hold each of its values: none becomes null.
-pub fn whole(c: &ArrayRef, to: &DataType) -> std::result::Result<ArrayRef, ArrowError> {
-    cast_with_options(c, to, &CastOptions { safe: false, ..CastOptions::default() })
-}
-
-pub fn is_date(t: &DataType) -> bool {
-    matches!(t, DataType::Date32 | DataType::Date64)
-}
-
-/// The names and types of an answer's columns. Of two of one name the second has its table's name before it.
-pub fn columns(s: &DFSchema) -> Result<Arc<Schema>> {
-    let mut fields: Vec<Field> = Vec::new();
-    for (of, f) in s.iter() {
-        let taken = |n: &str| fields.iter().any(|f| f.name == n);
-        let mut name = f.name().clone();
-        if taken(&name)
-            && let Some(of) = of
-        {
-            name = format!("{}_{name}", of.table());
-        }
-        let base = name.clone();
-        let mut n = 1;
-        while taken(&name) {
-            name = format!("{base}_{n}");
-            n += 1;
-        }
-        // What streams have no type for is shown as JSON where it is nested or nothing, else as text, and a day as a day.
-        let other = if f.data_type().is_nested() || f.data_type().is_null() { Type::Json } else { Type::String };
-        let ty = type_of_field(f).filter(|_| !is_date(f.data_type())).unwrap_or(other);
-        fields.push(Field::new(name, ty));
-    }
-    Schema::new(fields, 0)
-}
-
-/// The column that is not there, and those that are.
-fn missing(e: &DataFusionError) -> Option<(String, Vec<Column>)> {
-    match e.find_root() {
-        DataFusionError::SchemaError(s, _) => match &**s {
-            SchemaError::FieldNotFound { field, valid_fields } => Some((field.name.clone(), valid_fields.clone())),
-            _ => None,
-        },
-        _ => None,
-    }
-}
-
-/// What the engine says, without the words that nobody typed.
-fn plain(e: &DataFusionError) -> String {
-    const HEADS: [&str; 5] = ["Error during planning: ", "This feature is not implemented: ", "Schema error: ", "Execution error: ", "SQL error: "];
-    let text = e.strip_backtrace();
-    let text = HEADS.iter().fold(text.as_str(), |t, head| t.strip_prefix(head).unwrap_or(t));
-    text.replace("datafusion.public.", "").replace("'datafusion.", "'").replace('\n', " ")
-}
-
-/// An error in the words of this house, with its place where it has one.
-fn said(e: &DataFusionError, q: &Question) -> Error {
-    if let Some((name, valid)) = missing(e) {
-        let names: Vec<&str> = valid.iter().map(|c| c.name.as_str()).filter(|n| !n.starts_with("wellhead_")).collect();
-        let near = wellhead_streams::types::nearest(&name, &names).map(|n| format!("; did you mean \"{n}\"?")).unwrap_or_default();
-        let among = if names.is_empty() { String::new() } else { format!(" among {}", names.join(", ")) };
-        return tree::place(q, &name).of(&Error::invalid_arg(format!("there is no column \"{name}\"{among}{near}")));
-    }
-    match e.find_root() {
-        DataFusionError::External(inner) => match inner.downcast_ref::<Error>() {
-            Some(ours) if ours.code == Code::INVALID_ARG => q.place.of(ours),
-            Some(ours) => ours.clone(),
-            None => Error::new(Code::FAIL, inner.to_string()),
-        },
-        DataFusionError::ResourcesExhausted(why) => Error::new(
-            Code::FAIL,
-            format!(
-                "the question needs more memory than the {} MB that it may take, half of this machine's: ask for fewer columns, filter before a join, \
-                 or let a query that goes on (CREATE TABLE ... AS) prepare it ({})",
-                question_bytes_max() / 1_000_000,
-                why.lines().next().unwrap_or_default()
-            ),
-        ),
-        root => {
-            let text = root.strip_backtrace();
-            if text.contains("unnest() can only be applied") {
-                let why = "unnest() takes a list: say of JSON what is in it, as unnest(CAST(tags AS string[]))";
-                return q.place.of(&Error::invalid_arg(why));
-            }
-            if text.contains("OuterReferenceColumn") {
-                let why = "a subquery that goes by the rows around it can have no LIMIT, and no aggregate over several of them: number the rows, as \
-                           row_number() OVER (PARTITION BY ... ORDER BY ...), and join";
-                return q.place.of(&Error::invalid_arg(why));
-            }
-            let text = plain(root);
-            if text.contains("Physical plan does not support logical expression") {
-                let why =
-                    "a subquery that goes by the rows around it compares them by = alone, and stands in WHERE or as a value: join what it reads";
-                return q.place.of(&Error::invalid_arg(why));
-            }
-            // A function that is not there has a place, if a name in the text is one of the question.
-            let place = text.strip_prefix("Invalid function '").and_then(|t| t.split('\'').next()).map_or(q.place, |n| tree::place(q, n));
-            place.of(&Error::invalid_arg(text))
-        }
     }
 }

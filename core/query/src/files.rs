@@ -3,7 +3,7 @@
 //! Owns: that a file is read anew for each scan, and what is written behind its name. What files are like is found out by `wellhead-files`,
 //! which tells their rows that cannot be read. Parquet is `parquet`'s, what is written `copy`'s.
 
-use crate::engine::external;
+use crate::errors::external;
 use crate::scan::schema;
 use crate::told::Told;
 use crate::walk::{Look, walk};

@@ -4,8 +4,10 @@
 //! same code. Left to the engine are comparisons, LIKE, IN, CASE and the logic between conditions, which mean the same in both, and all
 //! that streams have not. Does not own: what the functions do.
 
-use crate::engine::{external, is_date, whole};
-use crate::scan::{EXTENSION, JSON, normal};
+use crate::columns::{is_date, type_of_field, whole};
+use crate::errors::external;
+use crate::scan::normal;
+use crate::tree::CAST;
 use datafusion::arrow::array::{Array, ArrayRef};
 use datafusion::arrow::datatypes::{DataType, Field as ArrowField, FieldRef, IntervalMonthDayNano, TimeUnit};
 use datafusion::common::{DFSchema, DataFusionError, Result, ScalarValue};
@@ -19,9 +21,6 @@ use std::sync::Arc;
 use wellhead_streams::expr::{self as ours, Bound, Scalar, functions};
 use wellhead_streams::sql::type_of;
 use wellhead_streams::{Chunk, Field, Schema, Type};
-
-/// CAST as a function: its second argument is the name of the type.
-pub const CAST: &str = "wellhead_cast";
 
 /// A function or an operator of the streams engine.
 #[derive(Debug, PartialEq, Eq, Hash)]
@@ -44,14 +43,6 @@ pub fn all() -> Vec<Arc<ScalarUDF>> {
         Some(Ours::new(name, f.aliases))
     });
     named.chain([Ours::new(CAST, &[])]).map(|f| Arc::new(ScalarUDF::new_from_impl(f))).collect()
-}
-
-/// The streams' type of a column; None where they have none.
-pub fn type_of_field(f: &ArrowField) -> Option<Type> {
-    if f.metadata().get(EXTENSION).is_some_and(|e| e == JSON) {
-        return Some(Type::Json);
-    }
-    Type::of_arrow(f.data_type())
 }
 
 fn constant(v: &ScalarValue, ty: &Type) -> Option<Scalar> {

@@ -3,7 +3,8 @@
 //! Owns: that such a sum is added up as a decimal, which has room for every topic, and is null where it is no int of 64 bits, as it is in a
 //! query that goes on.
 
-use crate::functions::{CAST, call};
+use crate::functions::call;
+use crate::tree::CAST;
 use datafusion::arrow::datatypes::DataType;
 use datafusion::common::tree_node::Transformed;
 use datafusion::common::{Column, DFSchema, Result};

@@ -5,7 +5,7 @@
 //! question is planned.
 
 use crate::decode::{Decoding, Test};
-use crate::engine::external;
+use crate::errors::external;
 use crate::latest::Latest;
 use crate::scan::{Cluster, Part, Range, Reader, Topic, schema};
 use crate::told::Told;

@@ -20,7 +20,7 @@ use wellhead_streams::expr::{PSEUDO, functions};
 use wellhead_streams::plan::Source;
 use wellhead_streams::sql::{Catalog, Entry, Place, Question, WINDOWS, like_pattern, type_of};
 
-/// What stands for CAST, by `functions`.
+/// What stands for CAST, by `functions`: its second argument is the name of the type.
 pub const CAST: &str = "wellhead_cast";
 /// The start of the window that a row is in: `wellhead_window('HOP', time, size, advance)`. An engine has to know which rows there are
 /// beside it, so that this is no function of a row; `windows` puts something else in its place.

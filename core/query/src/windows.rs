@@ -4,7 +4,7 @@
 //! it). For the others a plan gets, below its aggregate, a column with the start of a window for each row and window: of hopping windows
 //! from the row alone, of sessions and sliding windows from the rows of the group, by time. No row is late, as the question ends.
 
-use crate::engine::external;
+use crate::errors::external;
 use crate::panes::{hop, hops, sessions, slides, within};
 use datafusion::arrow::array::{ArrayRef, AsArray, ListBuilder, TimestampMillisecondArray, TimestampMillisecondBuilder};
 use datafusion::arrow::datatypes::{DataType, Field, FieldRef, TimeUnit, TimestampMillisecondType};

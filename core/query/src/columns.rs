@@ -1,0 +1,74 @@
+//! DataFusion's columns as those of streams: their names, their types and their values.
+
+use crate::scan::{EXTENSION, JSON};
+use datafusion::arrow::array::{ArrayRef, RecordBatch, StringArray};
+use datafusion::arrow::compute::{CastOptions, cast_with_options};
+use datafusion::arrow::datatypes::{DataType, Field as ArrowField};
+use datafusion::arrow::error::ArrowError;
+use datafusion::arrow::util::display::{ArrayFormatter, FormatOptions};
+use datafusion::common::DFSchema;
+use std::sync::Arc;
+use wellhead_base::{Error, Result};
+use wellhead_streams::{Field, Schema, Type};
+
+/// The streams' type of a column; None where they have none.
+pub fn type_of_field(f: &ArrowField) -> Option<Type> {
+    if f.metadata().get(EXTENSION).is_some_and(|e| e == JSON) {
+        return Some(Type::Json);
+    }
+    Type::of_arrow(f.data_type())
+}
+
+/// The columns in the types that streams have.
+pub fn ours(schema: &Schema, batch: &RecordBatch) -> Result<Vec<ArrayRef>> {
+    let one = |(c, f): (&ArrayRef, &Field)| -> Result<ArrayRef> {
+        let to = f.ty.arrow();
+        if *c.data_type() == to {
+            return Ok(c.clone());
+        }
+        if f.ty == Type::Json {
+            return wellhead_files::convert(c, &ArrowField::new(&f.name, c.data_type().clone(), true), &Type::Json);
+        }
+        if Type::of_arrow(c.data_type()).is_some() && !is_date(c.data_type()) {
+            return whole(c, &to).map_err(|e| Error::invalid_arg(format!("column \"{}\": {e}", f.name)));
+        }
+        let options = FormatOptions::default();
+        let texts = ArrayFormatter::try_new(c, &options).map_err(wellhead_streams::chunk::kernel)?;
+        Ok(Arc::new((0..c.len()).map(|i| c.is_valid(i).then(|| texts.value(i).to_string())).collect::<StringArray>()))
+    };
+    batch.columns().iter().zip(schema.fields()).map(one).collect()
+}
+
+/// A column in another type that has to hold each of its values: none becomes null.
+pub fn whole(c: &ArrayRef, to: &DataType) -> std::result::Result<ArrayRef, ArrowError> {
+    cast_with_options(c, to, &CastOptions { safe: false, ..CastOptions::default() })
+}
+
+pub fn is_date(t: &DataType) -> bool {
+    matches!(t, DataType::Date32 | DataType::Date64)
+}
+
+/// The names and types of an answer's columns. Of two of one name the second has its table's name before it.
+pub fn columns(s: &DFSchema) -> Result<Arc<Schema>> {
+    let mut fields: Vec<Field> = Vec::new();
+    for (of, f) in s.iter() {
+        let taken = |n: &str| fields.iter().any(|f| f.name == n);
+        let mut name = f.name().clone();
+        if taken(&name)
+            && let Some(of) = of
+        {
+            name = format!("{}_{name}", of.table());
+        }
+        let base = name.clone();
+        let mut n = 1;
+        while taken(&name) {
+            name = format!("{base}_{n}");
+            n += 1;
+        }
+        // What streams have no type for is shown as JSON where it is nested or nothing, else as text, and a day as a day.
+        let other = if f.data_type().is_nested() || f.data_type().is_null() { Type::Json } else { Type::String };
+        let ty = type_of_field(f).filter(|_| !is_date(f.data_type())).unwrap_or(other);
+        fields.push(Field::new(name, ty));
+    }
+    Schema::new(fields, 0)
+}
