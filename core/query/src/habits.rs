@@ -3,7 +3,7 @@
 //! Owns: forms that mean the same as another one (`FROM orders`, `read_csv('a.csv')`), those that databases read differently and that are
 //! refused with the way out, and that a long chain of conditions is no deep tree.
 
-use crate::tree::{args, binary, called};
+use crate::nodes::{args, binary, called, text_of};
 use crate::walk::{Each, Look, walk, walk_expr, walk_items};
 use sqlparser::ast::{
     AccessExpr, BinaryOperator, CopySource, Expr, FunctionArg, FunctionArgExpr, FunctionArguments, Ident, LimitClause, ObjectName, Query, Select,
@@ -122,7 +122,7 @@ impl Look for Habits {
             return ControlFlow::Continue(());
         }
         let file = given.as_ref().and_then(|g| match g.args.as_slice() {
-            [FunctionArg::Unnamed(FunctionArgExpr::Expr(e))] => text(e),
+            [FunctionArg::Unnamed(FunctionArgExpr::Expr(e))] => text_of(e),
             _ => None,
         });
         let Some(file) = file else {
@@ -147,7 +147,7 @@ impl Look for Habits {
             Expr::BinaryOp { op: BinaryOperator::BitwiseXor, .. } => "a ^ b is a power to some databases and bits to others: write pow(a, b)",
             Expr::SimilarTo { .. } => "databases read the pattern of SIMILAR TO differently: write regexp_matches(text, 'pattern')",
             Expr::Function(f)
-                if called(f).is_some_and(|n| n == "to_char") && args(f).get(1).and_then(|p| text(p)).is_some_and(|p| !p.contains('%')) =>
+                if called(f).is_some_and(|n| n == "to_char") && args(f).get(1).and_then(|p| text_of(p)).is_some_and(|p| !p.contains('%')) =>
             {
                 "a time's pattern has its letters behind %: strftime(time, '%Y-%m-%d %H:%M:%S')"
             }
@@ -206,16 +206,6 @@ fn apart(e: &mut Expr) {
             }
         }
         _ => {}
-    }
-}
-
-pub fn text(e: &Expr) -> Option<String> {
-    match e {
-        Expr::Value(v) => match &v.value {
-            Value::SingleQuotedString(s) => Some(s.clone()),
-            _ => None,
-        },
-        _ => None,
     }
 }
 

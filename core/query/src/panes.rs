@@ -3,8 +3,8 @@
 //! Owns: where those windows begin, and, for an engine that is not ours, how a question asks for them: below what it groups each row gets
 //! the starts of its windows by a function of the group's times, and is there once for each. Pure.
 
-use crate::habits::text;
-use crate::tree::{WINDOW, args, called};
+use crate::nodes::{args, called, text_of};
+use crate::tree::WINDOW;
 use crate::walk::{Each, Look, walk, walk_expr, walk_items};
 use sqlparser::ast::{
     Expr, GroupByExpr, Ident, OrderByKind, Query, Select, SelectItem, SetExpr, Statement, TableAlias, TableFactor, TableWithJoins, Value,
@@ -130,7 +130,7 @@ impl Below {
     fn place(&mut self, s: &mut Select, start: &Expr) -> Result<()> {
         let Expr::Function(f) = start else { return Ok(()) };
         let given = args(f);
-        let (kind, time) = (given.first().and_then(|e| text(e)).unwrap_or_default(), given[1].clone());
+        let (kind, time) = (given.first().and_then(|e| text_of(e)).unwrap_or_default(), given[1].clone());
         let ms = |i: usize| match given.get(i) {
             Some(Expr::Value(v)) => {
                 if let Value::Number(n, _) = &v.value {

@@ -1,38 +1,39 @@
 //! A question's tree in the words that an engine of SQL knows.
 //!
-//! Owns: names that nobody gave (`sum(x)` is called `sum_x`, as in a query that goes on), what a window in GROUP BY is, WITHIN of a join,
-//! aggregates that have another name or go by event time, CAST, and the order of rows where none was asked for. Does not own: what is
+//! Owns: WITHIN of a join, aggregates that have another name or go by event time, CAST, and the order of rows where none was asked for;
+//! below it `names` has those that nobody gave, `window` what a window in GROUP BY is, and `stars` what `*` means. Does not own: what is
 //! computed. Nothing here knows a type, so that whoever has an engine can ask it the tree's text.
 
+mod from;
+mod lookup;
+mod names;
+mod stars;
+mod window;
+
+pub use from::Known;
+pub use lookup::{but_for_case, named, place, relations_of, rename};
+pub use window::WINDOW;
+
 use crate::habits;
+use crate::nodes::{binary, call, called, number, text};
 use crate::using;
 use crate::walk::{Each, Look, walk, walk_expr, walk_items};
+use from::{Relation, relation, relations};
+use names::names;
 use sqlparser::ast::{
-    BinaryOperator, DataType, DuplicateTreatment, ExcludeSelectItem, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArgumentClause,
-    FunctionArgumentList, FunctionArguments, GroupByExpr, Ident, JoinConstraint, JoinOperator, NullTreatment, ObjectName, OrderBy, OrderByExpr,
-    OrderByKind, OrderByOptions, OrderBySort, Query, Select, SelectItem, SelectItemQualifiedWildcardKind, SetExpr, Statement, TableFactor,
-    UnaryOperator, Value, WildcardAdditionalOptions,
+    BinaryOperator, DataType, DuplicateTreatment, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArgumentClause, FunctionArguments,
+    GroupByExpr, Ident, JoinConstraint, JoinOperator, NullTreatment, ObjectName, OrderBy, OrderByExpr, OrderByKind, OrderByOptions, OrderBySort,
+    Query, Select, SelectItem, SetExpr, Statement, UnaryOperator,
 };
+use stars::Stars;
 use std::ops::ControlFlow;
 use wellhead_base::{Error, Result};
 use wellhead_streams::agg;
 use wellhead_streams::expr::{PSEUDO, functions};
-use wellhead_streams::plan::Source;
-use wellhead_streams::sql::{Catalog, Entry, Place, Question, WINDOWS, like_pattern, type_of};
+use wellhead_streams::sql::{Place, Question, WINDOWS, like_pattern, type_of};
 
 /// What stands for CAST, by `functions`: its second argument is the name of the type.
 pub const CAST: &str = "wellhead_cast";
-/// The start of the window that a row is in: `wellhead_window('HOP', time, size, advance)`. An engine has to know which rows there are
-/// beside it, so that this is no function of a row; `windows` puts something else in its place.
-pub const WINDOW: &str = "wellhead_window";
-
-/// A stream or table that a name stands for.
-#[derive(Clone, Debug, Default)]
-pub struct Known {
-    /// It has a row for each key.
-    pub table: bool,
-    pub key: Vec<String>,
-}
 
 /// A tree that is ready to be planned.
 #[derive(Debug)]
@@ -61,91 +62,6 @@ pub fn ready(q: &Question, known: &dyn Fn(&str) -> Option<Known>) -> Result<Read
         let _ = walk(&mut tree, &mut Stars { known, ctes: &ctes });
     }
     Ok(Ready { tree, pseudo, in_order })
-}
-
-/// What is read in a FROM, by the name that stands before the dot.
-pub(crate) struct Relation {
-    pub shown: Ident,
-    known: Option<Known>,
-    place: Place,
-}
-
-fn relation(t: &TableFactor, known: &dyn Fn(&str) -> Option<Known>, ctes: &[String]) -> Option<Relation> {
-    match t {
-        TableFactor::Table { name, alias, args: None, .. } => {
-            let last = name.0.last()?.as_ident()?.clone();
-            let at = last.span.start;
-            let known = if name.0.len() == 1 && !ctes.contains(&last.value) { known(&last.value) } else { None };
-            let shown = alias.as_ref().map_or(last, |a| a.name.clone());
-            Some(Relation { shown, known, place: Place { line: at.line, column: at.column } })
-        }
-        TableFactor::Derived { alias: Some(a), .. } => Some(Relation { shown: a.name.clone(), known: None, place: Place::default() }),
-        _ => None,
-    }
-}
-fn relations(s: &Select, known: &dyn Fn(&str) -> Option<Known>, ctes: &[String]) -> Vec<Relation> {
-    let factors = s.from.iter().flat_map(|f| std::iter::once(&f.relation).chain(f.joins.iter().map(|j| &j.relation)));
-    factors.filter_map(|t| relation(t, known, ctes)).collect()
-}
-
-fn ident(name: &str) -> Expr {
-    Expr::Identifier(Ident::new(name))
-}
-fn number(n: i64) -> Expr {
-    Expr::Value(Value::Number(n.to_string(), false).into())
-}
-fn text(s: &str) -> Expr {
-    Expr::Value(Value::SingleQuotedString(s.to_owned()).into())
-}
-pub(crate) fn binary(left: Expr, op: BinaryOperator, right: Expr) -> Expr {
-    Expr::BinaryOp { left: Box::new(left), op, right: Box::new(right) }
-}
-pub(crate) fn call(name: &str, args: Vec<Expr>) -> Expr {
-    let args = args.into_iter().map(|e| FunctionArg::Unnamed(FunctionArgExpr::Expr(e))).collect();
-    Expr::Function(Function {
-        name: ObjectName::from(vec![Ident::new(name)]),
-        uses_odbc_syntax: false,
-        parameters: FunctionArguments::None,
-        args: FunctionArguments::List(FunctionArgumentList { duplicate_treatment: None, args, clauses: Vec::new() }),
-        within_group: Vec::new(),
-        filter: None,
-        null_treatment: None,
-        over: None,
-    })
-}
-/// The function's name in lower case, where it is one word.
-pub(crate) fn called(f: &Function) -> Option<String> {
-    if let [part] = f.name.0.as_slice() { Some(part.as_ident()?.value.to_ascii_lowercase()) } else { None }
-}
-pub(crate) fn args(f: &Function) -> Vec<&Expr> {
-    let FunctionArguments::List(l) = &f.args else { return Vec::new() };
-    l.args.iter().filter_map(|a| if let FunctionArg::Unnamed(FunctionArgExpr::Expr(e)) = a { Some(e) } else { None }).collect()
-}
-
-/// What a column is called that nobody named. A column is called as it is.
-fn default_name(e: &Expr, place: usize, relations: &[Relation]) -> Option<String> {
-    match e {
-        Expr::Identifier(_) => None,
-        Expr::CompoundIdentifier(parts) if parts.len() == 2 && relations.iter().any(|r| r.shown.value == parts[0].value) => None,
-        Expr::Function(f) => {
-            let name = called(f)?;
-            if agg::named(&name).is_none() && functions::lookup(&name).is_some() {
-                return Some(format!("col{place}"));
-            }
-            let distinct = matches!(&f.args, FunctionArguments::List(l) if matches!(l.duplicate_treatment, Some(DuplicateTreatment::Distinct)));
-            let name = match agg::named(&name) {
-                Some("count") if distinct => "count_distinct",
-                Some(known) => known,
-                None => &name,
-            };
-            Some(match args(f).first() {
-                Some(Expr::Identifier(c)) => format!("{name}_{}", c.value),
-                Some(Expr::CompoundIdentifier(parts)) => format!("{name}_{}", parts.last()?.value),
-                _ => name.to_owned(),
-            })
-        }
-        _ => Some(format!("col{place}")),
-    }
 }
 
 struct Writer<'a> {
@@ -213,13 +129,14 @@ impl Writer<'_> {
 
     fn select(&mut self, s: &mut Select, order: &mut Option<OrderBy>, relations: &[Relation], outermost: bool) -> Result<()> {
         self.joins(s, relations);
-        using::settle(s, order, relations)?;
+        let sides: Vec<Ident> = relations.iter().map(|r| r.shown.clone()).collect();
+        using::settle(s, order, &sides)?;
         let GroupByExpr::Expressions(groups, _) = &s.group_by else {
             names(s, relations);
             return Ok(());
         };
-        let window = |e: &Expr| matches!(e, Expr::Function(f) if called(f).is_some_and(|n| WINDOWS.iter().any(|w| w.eq_ignore_ascii_case(&n))));
-        let found: Vec<usize> = (0..groups.len()).filter(|i| window(&groups[*i])).collect();
+        let is_window = |e: &Expr| matches!(e, Expr::Function(f) if called(f).is_some_and(|n| WINDOWS.iter().any(|w| w.eq_ignore_ascii_case(&n))));
+        let found: Vec<usize> = (0..groups.len()).filter(|i| is_window(&groups[*i])).collect();
         let at = match found.as_slice() {
             [] => {
                 names(s, relations);
@@ -228,76 +145,7 @@ impl Writer<'_> {
             [at] => *at,
             _ => return Err(Error::invalid_arg("a query has one window")),
         };
-        Self::window(s, at, order, relations, outermost)
-    }
-
-    /// Takes the window out of GROUP BY and puts the start of each row's windows there.
-    fn window(s: &mut Select, at: usize, order: &mut Option<OrderBy>, relations: &[Relation], outermost: bool) -> Result<()> {
-        let GroupByExpr::Expressions(groups, _) = &mut s.group_by else { return Ok(()) };
-        let Expr::Function(f) = groups[at].clone() else { return Ok(()) };
-        let kind = called(&f).unwrap_or_default().to_ascii_uppercase();
-        let mut given: Vec<Expr> = args(&f).into_iter().cloned().collect();
-        if given.len() == if kind == "HOP" { 2 } else { 1 } {
-            let Some(first) = relations.first() else { return Err(Error::invalid_arg(format!("{kind} wants a stream to read"))) };
-            if first.known.is_none() {
-                return Err(Error::invalid_arg(format!("{kind} goes by a time: name its column, as {kind}(at, '10 seconds')")));
-            }
-            given.insert(0, Expr::CompoundIdentifier(vec![first.shown.clone(), Ident::new(PSEUDO[0].0)]));
-        }
-        let (time, size) = (given[0].clone(), given[1].clone());
-        let start = if kind == "TUMBLE" {
-            call("time_bucket", vec![size.clone(), time.clone()])
-        } else {
-            call(WINDOW, std::iter::once(text(&kind)).chain(given).collect())
-        };
-        let end = if kind == "SESSION" { call("max", vec![time]) } else { binary(start.clone(), BinaryOperator::Plus, size) };
-        groups[at] = start.clone();
-        let groups: Vec<Expr> = groups.iter().enumerate().filter(|(i, _)| *i != at).map(|(_, e)| e.clone()).collect();
-        // An ordinal means a column as it was written.
-        let items = s.projection.clone();
-        let ordinal = |e: &Expr| -> Option<Expr> {
-            let Expr::Value(v) = e else { return None };
-            let Value::Number(n, _) = &v.value else { return None };
-            match items.get(n.parse::<usize>().ok()?.checked_sub(1)?)? {
-                SelectItem::UnnamedExpr(e) | SelectItem::ExprWithAlias { expr: e, .. } => Some(e.clone()),
-                _ => None,
-            }
-        };
-        if let Some(OrderBy { kind: OrderByKind::Expressions(list), .. }) = order {
-            list.iter_mut().for_each(|o| o.expr = ordinal(&o.expr).unwrap_or_else(|| o.expr.clone()));
-        }
-        if outermost && !s.projection.iter().any(|i| matches!(i, SelectItem::Wildcard(_) | SelectItem::QualifiedWildcard(..))) {
-            whole_key(s, groups.iter().map(|g| ordinal(g).unwrap_or_else(|| g.clone())));
-        }
-        names(s, relations);
-        let mut bounds = Each(|e: &mut Expr| {
-            let name = match e {
-                Expr::Identifier(i) => i.value.as_str(),
-                Expr::CompoundIdentifier(parts) => parts.last().map_or("", |p| p.value.as_str()),
-                _ => "",
-            };
-            match name {
-                "window_start" => *e = start.clone(),
-                "window_end" => *e = Expr::Nested(Box::new(end.clone())),
-                _ => {}
-            }
-        });
-        for i in &mut s.projection {
-            if let SelectItem::UnnamedExpr(Expr::Identifier(n)) = i
-                && (n.value == "window_start" || n.value == "window_end")
-            {
-                *i = SelectItem::ExprWithAlias { expr: Expr::Identifier(n.clone()), alias: n.clone() };
-            }
-        }
-        let _ = walk_items(&mut s.projection, &mut bounds);
-        let mut others: Vec<&mut Expr> = s.having.iter_mut().collect();
-        if let Some(OrderBy { kind: OrderByKind::Expressions(list), .. }) = order {
-            others.extend(list.iter_mut().map(|o| &mut o.expr));
-        }
-        for e in others {
-            let _ = walk_expr(e, &mut bounds);
-        }
-        Ok(())
+        window::window(s, at, order, relations, outermost)
     }
 
     /// `JOIN b WITHIN '10s' ON ...`: the right row's time is so near to the left one's.
@@ -491,108 +339,6 @@ fn plain(s: &Select) -> bool {
     !grouped && !aggregated && s.distinct.is_none() && s.from.len() == 1 && s.from[0].joins.is_empty()
 }
 
-/// Gives each column a name of its own.
-fn names(s: &mut Select, relations: &[Relation]) {
-    let mut taken: Vec<String> = Vec::new();
-    for (place, item) in s.projection.iter_mut().enumerate() {
-        let SelectItem::UnnamedExpr(e) = item else {
-            if let SelectItem::ExprWithAlias { alias, .. } = item {
-                taken.push(alias.value.clone());
-            }
-            continue;
-        };
-        let given = default_name(e, place, relations);
-        let own = match e {
-            Expr::Identifier(i) => i.value.clone(),
-            Expr::CompoundIdentifier(parts) => parts.last().map(|p| p.value.clone()).unwrap_or_default(),
-            _ => String::new(),
-        };
-        let wanted = given.clone().unwrap_or_else(|| own.clone());
-        let mut name = wanted.clone();
-        if taken.contains(&name)
-            && let Expr::CompoundIdentifier(parts) = e
-            && given.is_none()
-        {
-            name = format!("{}_{own}", parts[0].value);
-        }
-        let mut n = 1;
-        while taken.contains(&name) {
-            name = format!("{wanted}_{n}");
-            n += 1;
-        }
-        taken.push(name.clone());
-        if given.is_some() || name != own {
-            *item = SelectItem::ExprWithAlias { expr: e.clone(), alias: Ident::with_quote('"', name) };
-        }
-    }
-}
-
-/// The columns of groups by windows are there without being asked for: the groups, and the windows' bounds.
-fn whole_key(s: &mut Select, groups: impl Iterator<Item = Expr>) {
-    let mut rest = std::mem::take(&mut s.projection);
-    let mut key = Vec::new();
-    let bounds = ["window_start", "window_end"].map(ident);
-    for (i, g) in groups.chain(bounds).enumerate() {
-        let same = |item: &SelectItem| match item {
-            SelectItem::UnnamedExpr(e) => *e == g,
-            SelectItem::ExprWithAlias { expr, alias } => *expr == g || matches!(&g, Expr::Identifier(i) if i.value == alias.value),
-            _ => false,
-        };
-        key.push(match rest.iter().position(same) {
-            Some(at) => rest.remove(at),
-            None if matches!(g, Expr::Identifier(_) | Expr::CompoundIdentifier(_)) => SelectItem::UnnamedExpr(g),
-            None => SelectItem::ExprWithAlias { expr: g, alias: Ident::new(format!("group{i}")) },
-        });
-    }
-    key.extend(rest);
-    s.projection = key;
-}
-
-/// Makes `*` mean the declared columns, where those of every record are there too.
-struct Stars<'a> {
-    known: &'a dyn Fn(&str) -> Option<Known>,
-    ctes: &'a [String],
-}
-impl Look for Stars<'_> {
-    fn pre_visit_select(&mut self, s: &mut Select) -> ControlFlow<Error> {
-        let relations = relations(s, self.known, self.ctes);
-        let but = || ExcludeSelectItem::Multiple(PSEUDO.iter().map(|(n, _)| ObjectName::from(vec![Ident::new(*n)])).collect());
-        let of = |r: &Relation| {
-            let opt_exclude = r.known.is_some().then(but);
-            let name = ObjectName::from(vec![r.shown.clone()]);
-            SelectItem::QualifiedWildcard(
-                SelectItemQualifiedWildcardKind::ObjectName(name),
-                WildcardAdditionalOptions { opt_exclude, ..WildcardAdditionalOptions::default() },
-            )
-        };
-        let mut items = Vec::new();
-        for item in std::mem::take(&mut s.projection) {
-            match item {
-                SelectItem::Wildcard(o) if o.opt_exclude.is_none() && o.opt_except.is_none() => items.extend(relations.iter().map(of)),
-                // What USING put there leaves out more than those of every record.
-                SelectItem::QualifiedWildcard(SelectItemQualifiedWildcardKind::ObjectName(n), mut o) if o.opt_exclude.is_some() => {
-                    let topic = relations
-                        .iter()
-                        .any(|r| r.known.is_some() && n.0.last().and_then(|p| p.as_ident()).is_some_and(|i| i.value == r.shown.value));
-                    if let (true, Some(ExcludeSelectItem::Multiple(names)), ExcludeSelectItem::Multiple(more)) = (topic, &mut o.opt_exclude, but()) {
-                        names.extend(more);
-                    }
-                    items.push(SelectItem::QualifiedWildcard(SelectItemQualifiedWildcardKind::ObjectName(n), o));
-                }
-                SelectItem::QualifiedWildcard(SelectItemQualifiedWildcardKind::ObjectName(n), o) if o.opt_exclude.is_none() => {
-                    match relations.iter().find(|r| n.0.last().and_then(|p| p.as_ident()).is_some_and(|i| i.value == r.shown.value)) {
-                        Some(r) => items.push(of(r)),
-                        None => items.push(SelectItem::QualifiedWildcard(SelectItemQualifiedWildcardKind::ObjectName(n), o)),
-                    }
-                }
-                other => items.push(other),
-            }
-        }
-        s.projection = items;
-        ControlFlow::Continue(())
-    }
-}
-
 /// The settings of DataFusion with which a question means what it means in streams; whoever has one of his own sets them too.
 pub const SETTINGS: [(&str, &str); 4] = [
     ("datafusion.sql_parser.enable_ident_normalization", "false"),
@@ -600,80 +346,3 @@ pub const SETTINGS: [(&str, &str); 4] = [
     ("datafusion.execution.parquet.schema_force_view_types", "false"),
     ("datafusion.catalog.information_schema", "false"),
 ];
-
-/// What a name stands for in a catalog: as it is written, else the only one that is equal but for case.
-pub fn named(catalog: &Catalog, name: &str) -> Option<(String, Source)> {
-    let source = |e: &Entry| e.source.clone().map(|s| (e.name.clone(), s));
-    if let Some(e) = catalog.entries().find(|e| e.name == name) {
-        return source(e);
-    }
-    let meant = but_for_case(name, catalog.entries().map(|e| e.name.as_str()))?;
-    catalog.entries().find(|e| e.name == meant).and_then(source)
-}
-/// The only one of `names` that is equal but for case.
-pub fn but_for_case<'a>(name: &str, names: impl Iterator<Item = &'a str>) -> Option<String> {
-    let mut found: Vec<&str> = names.filter(|n| *n != name && n.eq_ignore_ascii_case(name)).collect();
-    found.dedup();
-    if let [one] = found.as_slice() { Some((*one).to_owned()) } else { None }
-}
-
-/// The names in FROM that are no subquery's, each once, and where they stand.
-pub fn relations_of(tree: &Statement) -> Vec<(String, Place)> {
-    struct Names(Vec<String>, Vec<(String, Place)>);
-    impl Look for Names {
-        fn pre_visit_query(&mut self, q: &mut Query) -> ControlFlow<Error> {
-            self.0.extend(q.with.iter().flat_map(|w| w.cte_tables.iter().map(|c| c.alias.name.value.clone())));
-            ControlFlow::Continue(())
-        }
-        fn pre_visit_table_factor(&mut self, t: &mut TableFactor) -> ControlFlow<Error> {
-            if let TableFactor::Table { name, args: None, .. } = t
-                && let [part] = name.0.as_slice()
-                && let Some(i) = part.as_ident()
-                && !self.0.contains(&i.value)
-                && !self.1.iter().any(|(n, _)| *n == i.value)
-            {
-                self.1.push((i.value.clone(), Place { line: i.span.start.line, column: i.span.start.column }));
-            }
-            ControlFlow::Continue(())
-        }
-    }
-    let mut names = Names(Vec::new(), Vec::new());
-    let _ = walk(&mut tree.clone(), &mut names);
-    names.1
-}
-
-/// Writes a name without quotes otherwise; whether there was one.
-pub fn rename(tree: &mut Statement, name: &str, to: &str) -> bool {
-    let mut found = false;
-    let mut one = |i: &mut Ident| {
-        if i.value == name && i.quote_style.is_none() {
-            *i = Ident { value: to.to_owned(), quote_style: None, span: i.span };
-            found = true;
-        }
-    };
-    let each = |e: &mut Expr| match e {
-        Expr::Identifier(i) => one(i),
-        Expr::CompoundIdentifier(parts) => parts.iter_mut().for_each(&mut one),
-        _ => {}
-    };
-    let _ = walk(tree, &mut Each(each));
-    found
-}
-
-/// Where the name of a column or function stands in a question.
-pub fn place(q: &Question, name: &str) -> Place {
-    let mut at = None;
-    let one = |e: &mut Expr| {
-        let part = match e {
-            Expr::Identifier(i) => Some(&*i).filter(|i| i.value == name),
-            Expr::CompoundIdentifier(parts) => parts.iter().find(|i| i.value == name),
-            Expr::Function(f) => f.name.0.iter().filter_map(|p| p.as_ident()).find(|i| i.value.eq_ignore_ascii_case(name)),
-            _ => None,
-        };
-        if let Some(i) = part.filter(|i| i.span.start.line > 0) {
-            at.get_or_insert(Place { line: i.span.start.line, column: i.span.start.column });
-        }
-    };
-    let _ = walk(&mut (*q.tree).clone(), &mut Each(one));
-    at.unwrap_or(q.place)
-}

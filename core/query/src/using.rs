@@ -2,7 +2,7 @@
 //!
 //! Owns: that it is so also where the first side has no row. The engine takes the first side's column for it.
 
-use crate::tree::{Relation, call};
+use crate::nodes::call;
 use crate::walk::{Look, walk_expr, walk_items};
 use sqlparser::ast::{
     ExcludeSelectItem, Expr, GroupByExpr, Ident, JoinConstraint, JoinOperator, ObjectName, OrderBy, OrderByKind, Query, Select, SelectItem,
@@ -11,11 +11,30 @@ use sqlparser::ast::{
 use std::ops::ControlFlow;
 use wellhead_base::{Error, Result};
 
-/// `relations` are those of FROM, in their order.
-pub fn settle(s: &mut Select, order: &mut Option<OrderBy>, relations: &[Relation]) -> Result<()> {
-    let [from] = s.from.as_slice() else { return Ok(()) };
-    if relations.len() != from.joins.len() + 1 {
+/// `sides` are the names of what FROM reads, in their order.
+pub fn settle(s: &mut Select, order: &mut Option<OrderBy>, sides: &[Ident]) -> Result<()> {
+    let shared = shared(s, sides)?;
+    if shared.is_empty() {
         return Ok(());
+    }
+    in_order_by(order, &s.projection, &shared);
+    in_projection(s, sides, &shared);
+    let mut names = Names { shared: &shared, depth: 0 };
+    let mut others: Vec<&mut Expr> = s.selection.iter_mut().chain(&mut s.having).collect();
+    if let GroupByExpr::Expressions(groups, _) = &mut s.group_by {
+        others.extend(groups);
+    }
+    for e in others {
+        let _ = walk_expr(e, &mut names);
+    }
+    Ok(())
+}
+
+/// The columns that outer joins share, each with the expression that has the value of any side.
+fn shared(s: &Select, sides: &[Ident]) -> Result<Vec<(Ident, Expr)>> {
+    let [from] = s.from.as_slice() else { return Ok(Vec::new()) };
+    if sides.len() != from.joins.len() + 1 {
+        return Ok(Vec::new());
     }
     let mut shared: Vec<(Ident, Expr)> = Vec::new();
     for (i, join) in from.joins.iter().enumerate() {
@@ -29,11 +48,11 @@ pub fn settle(s: &mut Select, order: &mut Option<OrderBy>, relations: &[Relation
         }
         let JoinConstraint::Using(names) = constraint else { continue };
         for name in names.iter().filter_map(|n| n.0.last()).filter_map(|p| p.as_ident()) {
-            let side = |r: &Relation| Expr::CompoundIdentifier(vec![r.shown.clone(), name.clone()]);
+            let side = |of: &Ident| Expr::CompoundIdentifier(vec![of.clone(), name.clone()]);
             let known = shared.iter().position(|(n, _)| n.value == name.value);
-            let left = known.map_or_else(|| side(&relations[0]), |at| shared[at].1.clone());
+            let left = known.map_or_else(|| side(&sides[0]), |at| shared[at].1.clone());
             if outer {
-                let both = call("coalesce", vec![left, side(&relations[i + 1])]);
+                let both = call("coalesce", vec![left, side(&sides[i + 1])]);
                 match known {
                     Some(at) => shared[at].1 = both,
                     None => shared.push((name.clone(), both)),
@@ -41,12 +60,13 @@ pub fn settle(s: &mut Select, order: &mut Option<OrderBy>, relations: &[Relation
             }
         }
     }
-    if shared.is_empty() {
-        return Ok(());
-    }
-    // What is selected under that name goes first in ORDER BY.
+    Ok(shared)
+}
+
+/// What is selected under that name goes first in ORDER BY.
+fn in_order_by(order: &mut Option<OrderBy>, projection: &[SelectItem], shared: &[(Ident, Expr)]) {
     let selected = |i: &Ident| {
-        s.projection.iter().any(|p| match p {
+        projection.iter().any(|p| match p {
             SelectItem::Wildcard(_) => true,
             SelectItem::UnnamedExpr(Expr::Identifier(n)) | SelectItem::ExprWithAlias { alias: n, .. } => n.value == i.value,
             _ => false,
@@ -62,16 +82,19 @@ pub fn settle(s: &mut Select, order: &mut Option<OrderBy>, relations: &[Relation
             }
         }
     }
-    // `*` has them first, and the others behind.
-    let (mut items, mut names) = (Vec::new(), Names { shared: &shared, depth: 0 });
+}
+
+/// `*` has them first, and the others behind.
+fn in_projection(s: &mut Select, sides: &[Ident], shared: &[(Ident, Expr)]) {
+    let (mut items, mut names) = (Vec::new(), Names { shared, depth: 0 });
     for item in std::mem::take(&mut s.projection) {
         match item {
             SelectItem::Wildcard(o) if o == WildcardAdditionalOptions::default() => {
                 items.extend(shared.iter().map(|(n, e)| SelectItem::ExprWithAlias { expr: e.clone(), alias: n.clone() }));
                 let but: Vec<ObjectName> = shared.iter().map(|(n, _)| ObjectName::from(vec![n.clone()])).collect();
                 // By their names, as the engine finds a column of several ambiguous otherwise.
-                items.extend(relations.iter().map(|r| {
-                    let of = SelectItemQualifiedWildcardKind::ObjectName(ObjectName::from(vec![r.shown.clone()]));
+                items.extend(sides.iter().map(|side| {
+                    let of = SelectItemQualifiedWildcardKind::ObjectName(ObjectName::from(vec![side.clone()]));
                     SelectItem::QualifiedWildcard(
                         of,
                         WildcardAdditionalOptions { opt_exclude: Some(ExcludeSelectItem::Multiple(but.clone())), ..o.clone() },
@@ -91,14 +114,6 @@ pub fn settle(s: &mut Select, order: &mut Option<OrderBy>, relations: &[Relation
         }
     }
     s.projection = items;
-    let mut others: Vec<&mut Expr> = s.selection.iter_mut().chain(&mut s.having).collect();
-    if let GroupByExpr::Expressions(groups, _) = &mut s.group_by {
-        others.extend(groups);
-    }
-    for e in others {
-        let _ = walk_expr(e, &mut names);
-    }
-    Ok(())
 }
 
 /// Puts both sides in the place of a column that they share. A subquery has names of its own.

@@ -1,0 +1,85 @@
+//! Names that a question has: what they stand for, where they stand, and how they may have been meant.
+
+use crate::walk::{Each, Look, walk};
+use sqlparser::ast::{Expr, Ident, Query, Statement, TableFactor};
+use std::ops::ControlFlow;
+use wellhead_base::Error;
+use wellhead_streams::plan::Source;
+use wellhead_streams::sql::{Catalog, Entry, Place, Question};
+
+/// What a name stands for in a catalog: as it is written, else the only one that is equal but for case.
+pub fn named(catalog: &Catalog, name: &str) -> Option<(String, Source)> {
+    let source = |e: &Entry| e.source.clone().map(|s| (e.name.clone(), s));
+    if let Some(e) = catalog.entries().find(|e| e.name == name) {
+        return source(e);
+    }
+    let meant = but_for_case(name, catalog.entries().map(|e| e.name.as_str()))?;
+    catalog.entries().find(|e| e.name == meant).and_then(source)
+}
+/// The only one of `names` that is equal but for case.
+pub fn but_for_case<'a>(name: &str, names: impl Iterator<Item = &'a str>) -> Option<String> {
+    let mut found: Vec<&str> = names.filter(|n| *n != name && n.eq_ignore_ascii_case(name)).collect();
+    found.dedup();
+    if let [one] = found.as_slice() { Some((*one).to_owned()) } else { None }
+}
+
+/// The names in FROM that are no subquery's, each once, and where they stand.
+pub fn relations_of(tree: &Statement) -> Vec<(String, Place)> {
+    struct Names(Vec<String>, Vec<(String, Place)>);
+    impl Look for Names {
+        fn pre_visit_query(&mut self, q: &mut Query) -> ControlFlow<Error> {
+            self.0.extend(q.with.iter().flat_map(|w| w.cte_tables.iter().map(|c| c.alias.name.value.clone())));
+            ControlFlow::Continue(())
+        }
+        fn pre_visit_table_factor(&mut self, t: &mut TableFactor) -> ControlFlow<Error> {
+            if let TableFactor::Table { name, args: None, .. } = t
+                && let [part] = name.0.as_slice()
+                && let Some(i) = part.as_ident()
+                && !self.0.contains(&i.value)
+                && !self.1.iter().any(|(n, _)| *n == i.value)
+            {
+                self.1.push((i.value.clone(), Place { line: i.span.start.line, column: i.span.start.column }));
+            }
+            ControlFlow::Continue(())
+        }
+    }
+    let mut names = Names(Vec::new(), Vec::new());
+    let _ = walk(&mut tree.clone(), &mut names);
+    names.1
+}
+
+/// Writes a name without quotes otherwise; whether there was one.
+pub fn rename(tree: &mut Statement, name: &str, to: &str) -> bool {
+    let mut found = false;
+    let mut one = |i: &mut Ident| {
+        if i.value == name && i.quote_style.is_none() {
+            *i = Ident { value: to.to_owned(), quote_style: None, span: i.span };
+            found = true;
+        }
+    };
+    let each = |e: &mut Expr| match e {
+        Expr::Identifier(i) => one(i),
+        Expr::CompoundIdentifier(parts) => parts.iter_mut().for_each(&mut one),
+        _ => {}
+    };
+    let _ = walk(tree, &mut Each(each));
+    found
+}
+
+/// Where the name of a column or function stands in a question.
+pub fn place(q: &Question, name: &str) -> Place {
+    let mut at = None;
+    let one = |e: &mut Expr| {
+        let part = match e {
+            Expr::Identifier(i) => Some(&*i).filter(|i| i.value == name),
+            Expr::CompoundIdentifier(parts) => parts.iter().find(|i| i.value == name),
+            Expr::Function(f) => f.name.0.iter().filter_map(|p| p.as_ident()).find(|i| i.value.eq_ignore_ascii_case(name)),
+            _ => None,
+        };
+        if let Some(i) = part.filter(|i| i.span.start.line > 0) {
+            at.get_or_insert(Place { line: i.span.start.line, column: i.span.start.column });
+        }
+    };
+    let _ = walk(&mut (*q.tree).clone(), &mut Each(one));
+    at.unwrap_or(q.place)
+}

@@ -1,0 +1,69 @@
+//! The names of an answer's columns: `sum(x)` is called `sum_x`, as in a query that goes on.
+
+use super::from::Relation;
+use crate::nodes::{args, called};
+use sqlparser::ast::{DuplicateTreatment, Expr, FunctionArguments, Ident, Select, SelectItem};
+use wellhead_streams::agg;
+use wellhead_streams::expr::functions;
+
+/// Gives each column a name of its own.
+pub fn names(s: &mut Select, relations: &[Relation]) {
+    let mut taken: Vec<String> = Vec::new();
+    for (place, item) in s.projection.iter_mut().enumerate() {
+        let SelectItem::UnnamedExpr(e) = item else {
+            if let SelectItem::ExprWithAlias { alias, .. } = item {
+                taken.push(alias.value.clone());
+            }
+            continue;
+        };
+        let given = default_name(e, place, relations);
+        let own = match e {
+            Expr::Identifier(i) => i.value.clone(),
+            Expr::CompoundIdentifier(parts) => parts.last().map(|p| p.value.clone()).unwrap_or_default(),
+            _ => String::new(),
+        };
+        let wanted = given.clone().unwrap_or_else(|| own.clone());
+        let mut name = wanted.clone();
+        if taken.contains(&name)
+            && let Expr::CompoundIdentifier(parts) = e
+            && given.is_none()
+        {
+            name = format!("{}_{own}", parts[0].value);
+        }
+        let mut n = 1;
+        while taken.contains(&name) {
+            name = format!("{wanted}_{n}");
+            n += 1;
+        }
+        taken.push(name.clone());
+        if given.is_some() || name != own {
+            *item = SelectItem::ExprWithAlias { expr: e.clone(), alias: Ident::with_quote('"', name) };
+        }
+    }
+}
+
+/// What a column is called that nobody named. A column is called as it is.
+fn default_name(e: &Expr, place: usize, relations: &[Relation]) -> Option<String> {
+    match e {
+        Expr::Identifier(_) => None,
+        Expr::CompoundIdentifier(parts) if parts.len() == 2 && relations.iter().any(|r| r.shown.value == parts[0].value) => None,
+        Expr::Function(f) => {
+            let name = called(f)?;
+            if agg::named(&name).is_none() && functions::lookup(&name).is_some() {
+                return Some(format!("col{place}"));
+            }
+            let distinct = matches!(&f.args, FunctionArguments::List(l) if matches!(l.duplicate_treatment, Some(DuplicateTreatment::Distinct)));
+            let name = match agg::named(&name) {
+                Some("count") if distinct => "count_distinct",
+                Some(known) => known,
+                None => &name,
+            };
+            Some(match args(f).first() {
+                Some(Expr::Identifier(c)) => format!("{name}_{}", c.value),
+                Some(Expr::CompoundIdentifier(parts)) => format!("{name}_{}", parts.last()?.value),
+                _ => name.to_owned(),
+            })
+        }
+        _ => Some(format!("col{place}")),
+    }
+}
