@@ -1,7 +1,7 @@
 //! `wellhead user ...` and `wellhead acl ...`: who may log in, and what he may do.
 //!
-//! With --data the owner of a node's directory needs no user of his own: that is how the first one is
-//! made.
+//! With --data the owner of a node's directory needs no user of his own: that is how the first one
+//! is made.
 
 use crate::args::{AclCommand, Global, Grant, Own, UserCommand};
 use crate::connect::{Cluster, DATA, says_who};
@@ -19,7 +19,8 @@ use wellhead::{Admin, Broker, Code};
 /// A listener that speaks otherwise is noticed within this time.
 const PROBE: Duration = Duration::from_secs(2);
 const MECHANISMS: [(i8, &str); 2] = [(1, "SCRAM-SHA-256"), (2, "SCRAM-SHA-512")];
-const KINDS: [(i8, &str); 5] = [(2, "topic"), (3, "group"), (4, "cluster"), (5, "transactional-id"), (6, "token")];
+const KINDS: [(i8, &str); 5] =
+    [(2, "topic"), (3, "group"), (4, "cluster"), (5, "transactional-id"), (6, "token")];
 const OPERATIONS: [(i8, &str); 11] = [
     (2, "all"),
     (3, "read"),
@@ -39,16 +40,22 @@ const DENY: i8 = 2;
 const ALLOW: i8 = 3;
 
 fn name_of(all: &[(i8, &'static str)], id: i8) -> String {
-    all.iter().find(|(n, _)| *n == id).map_or_else(|| id.to_string(), |(_, name)| (*name).to_owned())
+    all.iter()
+        .find(|(n, _)| *n == id)
+        .map_or_else(|| id.to_string(), |(_, name)| (*name).to_owned())
 }
 
 /// The cluster as the owner of a data directory reaches it, or as -X says.
 fn reach(global: &Global, own: &Own) -> Result<(Cluster, Admin)> {
     let cluster = Cluster::new(global);
     let default = PathBuf::from(DATA);
-    let here = own.data.as_deref().or_else(|| Some(default.as_path()).filter(|d| !says_who(&global.property) && d.join("meta.properties").exists()));
+    let here = own.data.as_deref().or_else(|| {
+        Some(default.as_path())
+            .filter(|d| !says_who(&global.property) && d.join("meta.properties").exists())
+    });
     if let Some(access) = here.map(Broker::owner_access).transpose()?.flatten() {
-        let properties: Vec<(&str, String)> = access.properties.iter().map(|(k, v)| (k.as_str(), v.clone())).collect();
+        let properties: Vec<(&str, String)> =
+            access.properties.iter().map(|(k, v)| (k.as_str(), v.clone())).collect();
         let cluster = cluster.with(properties);
         let admin = cluster.admin()?;
         if admin.metadata(None, PROBE.min(cluster.timeout)).is_ok() {
@@ -69,19 +76,26 @@ fn reach(global: &Global, own: &Own) -> Result<(Cluster, Admin)> {
     }
     let mut last = None;
     for protocol in tries {
-        let mut with = vec![("security.protocol", protocol.to_owned()), ("sasl.mechanism", "SCRAM-SHA-512".to_owned())];
+        let mut with = vec![
+            ("security.protocol", protocol.to_owned()),
+            ("sasl.mechanism", "SCRAM-SHA-512".to_owned()),
+        ];
         with.extend([("sasl.username", user.clone()), ("sasl.password", password.clone())]);
         with.push(("ssl.ca.location", authority.display().to_string()));
-        let cluster = cluster.clone().with(with.into_iter().filter(|(k, _)| *k != "ssl.ca.location" || protocol.ends_with("ssl")));
+        let cluster = cluster.clone().with(
+            with.into_iter().filter(|(k, _)| *k != "ssl.ca.location" || protocol.ends_with("ssl")),
+        );
         let admin = Admin::new(cluster.properties(&[]))?;
         match admin.metadata(None, PROBE.min(cluster.timeout)) {
             Ok(_) => return Ok((cluster, admin)),
             Err(e) => last = Some(cluster.failure(&e)),
         }
     }
-    Err(last
-        .unwrap_or_else(|| Failure::new("The broker does not answer"))
-        .hint(format!("{} may belong to another node; name its directory with --data DIR, or log in as a user with -X.", dir.display())))
+    Err(last.unwrap_or_else(|| Failure::new("The broker does not answer")).hint(format!(
+        "{} may belong to another node; name its directory with --data DIR, or log in as a user \
+         with -X.",
+        dir.display()
+    )))
 }
 
 /// Asks twice at a terminal, without showing it; else the first line of the input is the password.
@@ -106,13 +120,21 @@ fn password(name: &str) -> Result<String> {
         };
         let first = hidden(&format!("Password of {name}: "))?;
         if first != hidden("The same again: ")? {
-            return Err(Failure::new("The two passwords are not the same").hint("Nothing was changed."));
+            return Err(
+                Failure::new("The two passwords are not the same").hint("Nothing was changed.")
+            );
         }
         first
     } else {
-        line().map_err(|e| Failure::new(format!("The password cannot be read: {e}")).hint("Nothing was changed."))?
+        line().map_err(|e| {
+            Failure::new(format!("The password cannot be read: {e}")).hint("Nothing was changed.")
+        })?
     };
-    if typed.is_empty() { Err(Failure::new("The password is empty").hint("Nothing was changed.")) } else { Ok(typed) }
+    if typed.is_empty() {
+        Err(Failure::new("The password is empty").hint("Nothing was changed."))
+    } else {
+        Ok(typed)
+    }
 }
 
 /// A user's name, which principals have behind `User:`.
@@ -127,34 +149,65 @@ pub fn user(global: &Global, command: UserCommand) -> Done {
             let name = bare(name);
             let (cluster, admin) = reach(global, &own)?;
             let password = password(&name)?;
-            admin.set_password(&name, &password, cluster.timeout).map_err(|e| cluster.failure(&e))?;
+            admin
+                .set_password(&name, &password, cluster.timeout)
+                .map_err(|e| cluster.failure(&e))?;
             if all {
                 let kinds = [(2, "*"), (3, "*"), (4, "kafka-cluster"), (5, "*"), (6, "*")];
                 let who = format!("User:{name}");
-                let wanted: Vec<Acl> = kinds.iter().map(|(kind, resource)| entry(&who, *kind, resource, LITERAL, 2, ALLOW)).collect();
+                let wanted: Vec<Acl> = kinds
+                    .iter()
+                    .map(|(kind, resource)| entry(&who, *kind, resource, LITERAL, 2, ALLOW))
+                    .collect();
                 create(&cluster, &admin, &wanted)?;
             }
-            if out.json { out.value(&json!({ "user": name, "admin": all }))? } else { out.line(&format!("{name} can log in."))? }
+            if out.json {
+                out.value(&json!({ "user": name, "admin": all }))?
+            } else {
+                out.line(&format!("{name} can log in."))?
+            }
         }
         UserCommand::List { own } => {
             let (cluster, admin) = reach(global, &own)?;
-            let users = admin.describe_scram(None, cluster.timeout).map_err(|e| cluster.failure(&e))?;
+            let users =
+                admin.describe_scram(None, cluster.timeout).map_err(|e| cluster.failure(&e))?;
             for (name, credentials) in users {
-                let known: Vec<String> = credentials.unwrap_or_default().iter().map(|c| name_of(&MECHANISMS, c.mechanism)).collect();
-                if out.json { out.value(&json!({ "user": name, "mechanisms": known }))? } else { out.line(&name)? }
+                let known: Vec<String> = credentials
+                    .unwrap_or_default()
+                    .iter()
+                    .map(|c| name_of(&MECHANISMS, c.mechanism))
+                    .collect();
+                if out.json {
+                    out.value(&json!({ "user": name, "mechanisms": known }))?
+                } else {
+                    out.line(&name)?
+                }
             }
         }
         UserCommand::Delete { name, own } => {
             let name = bare(name);
             let (cluster, admin) = reach(global, &own)?;
-            let there = admin.describe_scram(Some(&[&name]), cluster.timeout).map_err(|e| cluster.failure(&e))?;
-            let credentials = there.into_iter().next().map_or(Ok(Vec::new()), |(_, c)| c).map_err(|e| cluster.failure(&e))?;
-            let changes: Vec<_> = credentials.iter().map(|c| (name.clone(), ScramChange::Delete { mechanism: c.mechanism })).collect();
-            for (_, done) in admin.alter_scram(&changes, cluster.timeout).map_err(|e| cluster.failure(&e))? {
+            let there = admin
+                .describe_scram(Some(&[&name]), cluster.timeout)
+                .map_err(|e| cluster.failure(&e))?;
+            let credentials = there
+                .into_iter()
+                .next()
+                .map_or(Ok(Vec::new()), |(_, c)| c)
+                .map_err(|e| cluster.failure(&e))?;
+            let changes: Vec<_> = credentials
+                .iter()
+                .map(|c| (name.clone(), ScramChange::Delete { mechanism: c.mechanism }))
+                .collect();
+            for (_, done) in
+                admin.alter_scram(&changes, cluster.timeout).map_err(|e| cluster.failure(&e))?
+            {
                 done.map_err(|e| cluster.failure(&e))?;
             }
             note(format!(
-                "{name} is deleted; connections that he has stay, and so does a password that a node's own properties give him (plain.sasl.jaas.config). What he may do is still there for another of this name: `wellhead acl revoke {name}`"
+                "{name} is deleted; connections that he has stay, and so does a password that a \
+                 node's own properties give him (plain.sasl.jaas.config). What he may do is still \
+                 there for another of this name: `wellhead acl revoke {name}`"
             ));
         }
     }
@@ -172,10 +225,14 @@ pub fn acl(global: &Global, command: AclCommand) -> Done {
 fn grant(global: &Global, g: &Grant) -> Done {
     let (cluster, admin) = reach(global, &g.own)?;
     let wanted = entries(g)?;
-    let first = admin.describe_acls(&AclFilter::default(), cluster.timeout).is_ok_and(|all| all.is_empty());
+    let first =
+        admin.describe_acls(&AclFilter::default(), cluster.timeout).is_ok_and(|all| all.is_empty());
     create(&cluster, &admin, &wanted)?;
     if first {
-        note("From now on nobody may do anything that no entry allows. `wellhead user add NAME --admin` makes users who may do everything.");
+        note(
+            "From now on nobody may do anything that no entry allows. `wellhead user add NAME \
+             --admin` makes users who may do everything.",
+        );
     }
     Ok(())
 }
@@ -208,7 +265,10 @@ fn revoke(global: &Global, g: &Grant) -> Done {
     }
     note(format!("{gone} entries are gone"));
     if admin.describe_acls(&AclFilter::default(), cluster.timeout).is_ok_and(|all| all.is_empty()) {
-        note("No entry is left: whoever logs in may do everything again, until the next one is made.");
+        note(
+            "No entry is left: whoever logs in may do everything again, until the next one is \
+             made.",
+        );
     }
     Ok(())
 }
@@ -219,14 +279,35 @@ fn list_entries(global: &Global, name: Option<&str>, own: &Own) -> Done {
     let (cluster, admin) = reach(global, own)?;
     let filter = AclFilter { principal: name.map(principal), ..AclFilter::default() };
     let all = admin.describe_acls(&filter, cluster.timeout).map_err(|e| cluster.failure(&e))?;
-    let resource = |a: &Acl| format!("{}:{}{}", name_of(&KINDS, a.resource_type), a.name, if a.pattern == PREFIXED { "*" } else { "" });
+    let resource = |a: &Acl| {
+        format!(
+            "{}:{}{}",
+            name_of(&KINDS, a.resource_type),
+            a.name,
+            if a.pattern == PREFIXED { "*" } else { "" }
+        )
+    };
     let may = |a: &Acl| if a.permission == DENY { "may not" } else { "may" };
     if out.json {
         for a in &all {
-            out.value(&json!({ "principal": a.principal, "host": a.host, "permission": may(a), "operation": name_of(&OPERATIONS, a.operation), "resource": resource(a) }))?;
+            out.value(&json!({
+                "principal": a.principal,
+                "host": a.host,
+                "permission": may(a),
+                "operation": name_of(&OPERATIONS, a.operation),
+                "resource": resource(a),
+            }))?;
         }
     } else {
-        let row = |a: &Acl| vec![a.principal.clone(), may(a).to_owned(), name_of(&OPERATIONS, a.operation), resource(a), a.host.clone()];
+        let row = |a: &Acl| {
+            vec![
+                a.principal.clone(),
+                may(a).to_owned(),
+                name_of(&OPERATIONS, a.operation),
+                resource(a),
+                a.host.clone(),
+            ]
+        };
         let rows: Vec<Vec<String>> = all.iter().map(row).collect();
         out.table(&["WHO", "", "OPERATION", "RESOURCE", "FROM"], &rows)?;
     }
@@ -237,22 +318,37 @@ fn principal(name: &str) -> String {
     if name.contains(':') { name.to_owned() } else { format!("User:{name}") }
 }
 
-fn entry(principal: &str, resource_type: i8, name: &str, pattern: i8, operation: i8, permission: i8) -> Acl {
-    Acl { resource_type, name: name.to_owned(), pattern, principal: principal.to_owned(), host: "*".to_owned(), operation, permission }
+fn entry(
+    principal: &str,
+    resource_type: i8,
+    name: &str,
+    pattern: i8,
+    operation: i8,
+    permission: i8,
+) -> Acl {
+    Acl {
+        resource_type,
+        name: name.to_owned(),
+        pattern,
+        principal: principal.to_owned(),
+        host: "*".to_owned(),
+        operation,
+        permission,
+    }
 }
 
 /// What `read orders group:billing-*` means.
 fn entries(g: &Grant) -> Result<Vec<Acl>> {
     let asked = g.operation.as_deref().unwrap_or("all").to_ascii_lowercase().replace('_', "-");
     let known = || OPERATIONS.map(|(_, name)| name).join(", ");
-    let (operation, _) = OPERATIONS
-        .iter()
-        .find(|(_, name)| *name == asked)
-        .ok_or_else(|| Failure::new(format!("There is no operation \"{asked}\"")).hint(format!("There are {}.", known())))?;
+    let (operation, _) = OPERATIONS.iter().find(|(_, name)| *name == asked).ok_or_else(|| {
+        Failure::new(format!("There is no operation \"{asked}\""))
+            .hint(format!("There are {}.", known()))
+    })?;
     if g.resources.is_empty() {
-        return Err(
-            Failure::new("Nothing is named that it is for").hint("Name a topic (orders, or orders-* for all that begin so), group:NAME, or cluster.")
-        );
+        return Err(Failure::new("Nothing is named that it is for").hint(
+            "Name a topic (orders, or orders-* for all that begin so), group:NAME, or cluster.",
+        ));
     }
     let one = |resource: &String| {
         let (kind, name) = match resource.split_once(':') {
@@ -270,7 +366,14 @@ fn entries(g: &Grant) -> Result<Vec<Acl>> {
             Some(beginning) if !beginning.is_empty() => (beginning, PREFIXED),
             _ => (name, LITERAL),
         };
-        Ok(entry(&principal(&g.name), kind, name, pattern, *operation, if g.deny { DENY } else { ALLOW }))
+        Ok(entry(
+            &principal(&g.name),
+            kind,
+            name,
+            pattern,
+            *operation,
+            if g.deny { DENY } else { ALLOW },
+        ))
     };
     g.resources.iter().map(one).collect()
 }
@@ -278,8 +381,13 @@ fn entries(g: &Grant) -> Result<Vec<Acl>> {
 fn create(cluster: &Cluster, admin: &Admin, wanted: &[Acl]) -> Done {
     for done in admin.create_acls(wanted, cluster.timeout).map_err(|e| cluster.failure(&e))? {
         done.map_err(|e| match e.code {
-            Code::SECURITY_DISABLED => Failure::new("Nobody says who he is at this broker, so that entries about users would mean nothing")
-                .hint("Start it with `wellhead serve --login`, and with --tls where others can reach it."),
+            Code::SECURITY_DISABLED => Failure::new(
+                "Nobody says who he is at this broker, so that entries about users would mean \
+                 nothing",
+            )
+            .hint(
+                "Start it with `wellhead serve --login`, and with --tls where others can reach it.",
+            ),
             _ => cluster.failure(&e),
         })?;
     }
@@ -299,10 +407,27 @@ mod tests {
             deny: false,
             own: Own::default(),
         };
-        let all = entries(&grant("read", &["orders", "logs-*", "*", "group:g", "cluster"])).unwrap();
-        let told: Vec<_> = all.iter().map(|a| (a.resource_type, a.name.as_str(), a.pattern, a.operation)).collect();
-        assert_eq!(told, [(2, "orders", 3, 3), (2, "logs-", 4, 3), (2, "*", 3, 3), (3, "g", 3, 3), (4, "kafka-cluster", 3, 3)]);
+        let all =
+            entries(&grant("read", &["orders", "logs-*", "*", "group:g", "cluster"])).unwrap();
+        let told: Vec<_> = all
+            .iter()
+            .map(|a| (a.resource_type, a.name.as_str(), a.pattern, a.operation))
+            .collect();
+        assert_eq!(
+            told,
+            [
+                (2, "orders", 3, 3),
+                (2, "logs-", 4, 3),
+                (2, "*", 3, 3),
+                (3, "g", 3, 3),
+                (4, "kafka-cluster", 3, 3)
+            ]
+        );
         assert_eq!((all[0].principal.as_str(), all[0].permission), ("User:ann", ALLOW));
-        assert!(entries(&grant("reed", &["a"])).is_err() && entries(&grant("read", &[])).is_err() && entries(&grant("read", &["x:y"])).is_err());
+        assert!(
+            entries(&grant("reed", &["a"])).is_err()
+                && entries(&grant("read", &[])).is_err()
+                && entries(&grant("read", &["x:y"])).is_err()
+        );
     }
 }

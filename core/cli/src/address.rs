@@ -1,4 +1,5 @@
-//! Addresses of listeners and brokers, as people write them: whose they are, and whether something listens there.
+//! Addresses of listeners and brokers, as people write them: whose they are, and whether something
+//! listens there.
 
 use std::net::{IpAddr, TcpStream, ToSocketAddrs};
 use std::time::Duration;
@@ -20,16 +21,20 @@ pub fn is_anywhere(host: &str) -> bool {
 pub fn try_connect(address: &str, timeout: Duration) -> Result<(), String> {
     let bare = address.split_once("://").map_or(address, |(_, a)| a);
     // A bare IPv6 address has colons and no port.
-    let has_port = bare
-        .rsplit_once(':')
-        .is_some_and(|(host, port)| !port.is_empty() && port.bytes().all(|b| b.is_ascii_digit()) && (!host.contains(':') || host.ends_with(']')));
+    let has_port = bare.rsplit_once(':').is_some_and(|(host, port)| {
+        !port.is_empty()
+            && port.bytes().all(|b| b.is_ascii_digit())
+            && (!host.contains(':') || host.ends_with(']'))
+    });
     let full = if has_port { bare.to_owned() } else { format!("{bare}:9092") };
     let all = full.to_socket_addrs().map_err(|e| format!("the name cannot be resolved ({e})"))?;
     let mut why = "the name has no address".to_owned();
     for a in all {
         match TcpStream::connect_timeout(&a, timeout) {
             Ok(_) => return Ok(()),
-            Err(e) if e.kind() == std::io::ErrorKind::ConnectionRefused => "connection refused".clone_into(&mut why),
+            Err(e) if e.kind() == std::io::ErrorKind::ConnectionRefused => {
+                "connection refused".clone_into(&mut why)
+            }
             Err(e) if e.kind() == std::io::ErrorKind::TimedOut => "no answer".clone_into(&mut why),
             Err(e) => why = e.to_string(),
         }

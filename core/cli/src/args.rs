@@ -7,10 +7,12 @@ use std::path::PathBuf;
 #[command(
     name = "wellhead",
     version,
-    about = "A durable Kafka-protocol broker in one small binary, and the tools to use it or any Kafka cluster",
+    about = "A durable Kafka-protocol broker in one small binary, and the tools to use it or any \
+             Kafka cluster",
     propagate_version = true,
     max_term_width = 110,
-    after_help = "Start with:\n  wellhead serve\n  echo hello | wellhead produce orders\n  wellhead consume orders -e"
+    after_help = "Start with:\n  wellhead serve\n  echo hello | wellhead produce orders\n  \
+                  wellhead consume orders -e"
 )]
 pub struct Cli {
     #[command(flatten)]
@@ -21,20 +23,35 @@ pub struct Cli {
 
 #[derive(Args, Debug, Clone, Default)]
 pub struct Global {
-    /// The broker to ask, or several with commas between [default: $WELLHEAD_BOOTSTRAP, or localhost:9092]
+    /// The broker to ask, or several with commas between [default: $WELLHEAD_BOOTSTRAP, or
+    /// localhost:9092]
     #[arg(short = 'b', long, global = true, value_name = "HOST:PORT", help_heading = "Everywhere")]
     pub bootstrap: Option<String>,
     /// Print JSON for programs
     #[arg(long, global = true, help_heading = "Everywhere")]
     pub json: bool,
     /// Set a client property, named as in librdkafka; may be repeated
-    #[arg(short = 'X', global = true, value_name = "PROPERTY=VALUE", value_parser = pair, help_heading = "Everywhere")]
+    #[arg(
+        short = 'X',
+        global = true,
+        value_name = "PROPERTY=VALUE",
+        value_parser = pair,
+        help_heading = "Everywhere"
+    )]
     pub property: Vec<(String, String)>,
-    /// Read client properties from a file, as Kafka's client.properties; -X goes before it [default: $WELLHEAD_CLIENT_CONFIG]
+    /// Read client properties from a file, as Kafka's client.properties; -X goes before it
+    /// [default: $WELLHEAD_CLIENT_CONFIG]
     #[arg(short = 'F', long, global = true, value_name = "FILE", help_heading = "Everywhere")]
     pub client_config: Option<PathBuf>,
     /// Seconds to wait for an answer
-    #[arg(long, global = true, value_name = "SECONDS", default_value_t = 15, value_parser = clap::value_parser!(u64).range(1..=86_400), help_heading = "Everywhere")]
+    #[arg(
+        long,
+        global = true,
+        value_name = "SECONDS",
+        default_value_t = 15,
+        value_parser = clap::value_parser!(u64).range(1..=86_400),
+        help_heading = "Everywhere"
+    )]
     pub timeout: u64,
 }
 
@@ -97,7 +114,8 @@ pub struct Serve {
     /// Where to listen; port 0 takes a free one [default: 127.0.0.1:9092]
     #[arg(long, value_name = "HOST:PORT")]
     pub listen: Option<String>,
-    /// Join the cluster of the node there; WELLHEAD_TOKEN has what `wellhead cluster token` printed on one of its nodes
+    /// Join the cluster of the node there; WELLHEAD_TOKEN has what `wellhead cluster token` printed
+    /// on one of its nodes
     #[arg(long, value_name = "HOST:PORT")]
     pub join: Option<String>,
     /// Encrypt connections; a certificate is made if there is none
@@ -112,7 +130,8 @@ pub struct Serve {
     /// Where to answer Confluent's clients as a schema registry over HTTP [default: nowhere]
     #[arg(long, value_name = "HOST:PORT")]
     pub registry: Option<String>,
-    /// How log lines are written to standard error; WELLHEAD_LOG says which (a level, or target=level,...) [default: text]
+    /// How log lines are written to standard error; WELLHEAD_LOG says which (a level, or
+    /// target=level,...) [default: text]
     #[arg(long, value_enum)]
     pub log_format: Option<LogFormat>,
     /// Set a broker property, named as in Kafka; may be repeated
@@ -135,7 +154,8 @@ pub enum LogFormat {
 /// Whose directory it is, for who has no user of his own.
 #[derive(Args, Debug, Clone, Default)]
 pub struct Own {
-    /// Log in as the owner of this node's data directory [default: ./wellhead-data, if it is there and -X names no user]
+    /// Log in as the owner of this node's data directory [default: ./wellhead-data, if it is there
+    /// and -X names no user]
     #[arg(long, value_name = "DIR")]
     pub data: Option<PathBuf>,
 }
@@ -185,7 +205,8 @@ pub struct Grant {
     pub name: String,
     /// read, write, create, delete, alter, describe, describe-configs, alter-configs or all
     pub operation: Option<String>,
-    /// A topic (orders, or orders-* for all that begin so), group:NAME, transactional-id:NAME or cluster
+    /// A topic (orders, or orders-* for all that begin so), group:NAME, transactional-id:NAME or
+    /// cluster
     pub resources: Vec<String>,
     /// Forbid it, whatever else is allowed
     #[arg(long)]
@@ -243,8 +264,20 @@ pub struct Doctor {
 impl Doctor {
     /// What `serve` would be told.
     pub fn as_serve(&self) -> Serve {
-        let (data, property, config) = (self.data.clone(), self.broker_property.clone(), self.config.clone());
-        Serve { data, listen: None, join: None, tls: false, login: false, admin: None, registry: None, log_format: None, property, config }
+        let (data, property, config) =
+            (self.data.clone(), self.broker_property.clone(), self.config.clone());
+        Serve {
+            data,
+            listen: None,
+            join: None,
+            tls: false,
+            login: false,
+            admin: None,
+            registry: None,
+            log_format: None,
+            property,
+            config,
+        }
     }
 }
 
@@ -255,7 +288,12 @@ pub enum Topic {
         #[arg(required = true, value_name = "TOPIC")]
         names: Vec<String>,
         /// Partitions of each [default: the broker's num.partitions]
-        #[arg(long, short = 'p', value_name = "N", value_parser = clap::value_parser!(i32).range(1..))]
+        #[arg(
+            long,
+            short = 'p',
+            value_name = "N",
+            value_parser = clap::value_parser!(i32).range(1..)
+        )]
         partitions: Option<i32>,
         /// Replicas of each partition [default: the broker's default.replication.factor]
         #[arg(long, value_name = "N", value_parser = clap::value_parser!(i32).range(1..=32_767))]
@@ -287,7 +325,12 @@ pub enum Topic {
         #[arg(value_name = "TOPIC")]
         name: String,
         /// The new total
-        #[arg(long, short = 'p', value_name = "N", value_parser = clap::value_parser!(i32).range(1..))]
+        #[arg(
+            long,
+            short = 'p',
+            value_name = "N",
+            value_parser = clap::value_parser!(i32).range(1..)
+        )]
         partitions: Option<i32>,
         /// Copies of each partition, on as many nodes of the cluster
         #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
@@ -339,8 +382,9 @@ pub struct Produce {
 pub struct Consume {
     #[arg(required = true, value_name = "TOPIC")]
     pub topics: Vec<String>,
-    /// Where to begin: beginning, end, stored, an offset, -N (the last N of each partition), s@TIME (from that time on);
-    /// e@TIME ends before that time. TIME is milliseconds or like 2026-01-31T12:00:00Z [default: beginning; with -G: stored]
+    /// Where to begin: beginning, end, stored, an offset, -N (the last N of each partition), s@TIME
+    /// (from that time on); e@TIME ends before that time. TIME is milliseconds or like
+    /// 2026-01-31T12:00:00Z [default: beginning; with -G: stored]
     #[arg(short = 'o', value_name = "OFFSET")]
     pub offset: Vec<String>,
     /// Exit at the end instead of waiting for more
@@ -352,8 +396,8 @@ pub struct Consume {
     /// Only this partition; may be repeated
     #[arg(short = 'p', value_name = "N", value_parser = clap::value_parser!(i32).range(0..))]
     pub partition: Vec<i32>,
-    /// How to print a record: %t topic, %p partition, %o offset, %k key, %s value, %T timestamp, %h headers, %K %S their lengths,
-    /// %% percent, \n \r \t \0 \xNN [default: %s\n]
+    /// How to print a record: %t topic, %p partition, %o offset, %k key, %s value, %T timestamp, %h
+    /// headers, %K %S their lengths, %% percent, \n \r \t \0 \xNN [default: %s\n]
     #[arg(short = 'f', value_name = "FORMAT", conflicts_with = "json")]
     pub format: Option<String>,
     /// Print the key and this before each value
@@ -368,7 +412,8 @@ pub struct Consume {
     /// Read as a member of this group and commit what was printed
     #[arg(short = 'G', long, value_name = "GROUP", conflicts_with = "partition")]
     pub group: Option<String>,
-    /// Print Avro, Protobuf and JSON as JSON, by the schemas of this registry [default: $WELLHEAD_REGISTRY]
+    /// Print Avro, Protobuf and JSON as JSON, by the schemas of this registry [default:
+    /// $WELLHEAD_REGISTRY]
     #[arg(short = 'r', long, value_name = "URL")]
     pub registry: Option<String>,
 }
@@ -376,9 +421,16 @@ pub struct Consume {
 #[derive(Args, Debug)]
 pub struct Sql {
     /// Run these statements and exit; may be repeated
-    #[arg(short = 'e', short_alias = 'c', long, value_name = "STATEMENTS", conflicts_with = "file")]
+    #[arg(
+        short = 'e',
+        short_alias = 'c',
+        long,
+        value_name = "STATEMENTS",
+        conflicts_with = "file"
+    )]
     pub execute: Vec<String>,
-    /// Run the statements of a file; "-" is standard input, which is read too when it is no terminal
+    /// Run the statements of a file; "-" is standard input, which is read too when it is no
+    /// terminal
     #[arg(short = 'f', long, value_name = "FILE")]
     pub file: Option<PathBuf>,
     /// After the statements let the queries that they began run until SIGINT or SIGTERM
@@ -387,10 +439,12 @@ pub struct Sql {
     /// A broker on this directory inside this process, instead of one at --bootstrap
     #[arg(long, value_name = "DIR", conflicts_with = "bootstrap")]
     pub data: Option<PathBuf>,
-    /// Where queries keep snapshots of their state, so that they come back sooner [default: nowhere]
+    /// Where queries keep snapshots of their state, so that they come back sooner [default:
+    /// nowhere]
     #[arg(long, value_name = "DIR")]
     pub state_dir: Option<PathBuf>,
-    /// Where the schemas of Avro, Protobuf and JSON are registered [default: $WELLHEAD_REGISTRY; with --data its own]
+    /// Where the schemas of Avro, Protobuf and JSON are registered [default: $WELLHEAD_REGISTRY;
+    /// with --data its own]
     #[arg(short = 'r', long, value_name = "URL")]
     pub registry: Option<String>,
 }
@@ -408,7 +462,8 @@ pub enum Group {
         #[arg(required = true, value_name = "GROUP")]
         names: Vec<String>,
     },
-    /// Move a group's committed offsets; it must have no members. Only with --execute is anything changed
+    /// Move a group's committed offsets; it must have no members. Only with --execute is anything
+    /// changed
     Reset(Reset),
     /// Delete groups that have no members
     Delete {
@@ -422,14 +477,20 @@ pub enum Group {
 pub struct Reset {
     #[arg(value_name = "GROUP")]
     pub name: String,
-    /// Only this topic, or these partitions of it; may be repeated [default: all that the group has committed]
+    /// Only this topic, or these partitions of it; may be repeated [default: all that the group has
+    /// committed]
     #[arg(long, value_name = "TOPIC[:P,P...]")]
     pub topic: Vec<String>,
     #[arg(long, group = "to")]
     pub to_earliest: bool,
     #[arg(long, group = "to")]
     pub to_latest: bool,
-    #[arg(long, group = "to", value_name = "OFFSET", value_parser = clap::value_parser!(i64).range(0..))]
+    #[arg(
+        long,
+        group = "to",
+        value_name = "OFFSET",
+        value_parser = clap::value_parser!(i64).range(0..)
+    )]
     pub to_offset: Option<i64>,
     /// To the first record at or after a time: milliseconds or like 2026-01-31T12:00:00Z
     #[arg(long, group = "to", value_name = "TIME")]
@@ -460,14 +521,27 @@ pub struct BenchArgs {
     /// How many records [default: 1000000; with --rate ten seconds' worth; for latency 1000]
     #[arg(long, short = 'n', value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     pub records: Option<u64>,
-    /// Records a second at most; each one's latency then runs from the moment it was due (of produce)
+    /// Records a second at most; each one's latency then runs from the moment it was due (of
+    /// produce)
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=100_000_000))]
     pub rate: Option<u64>,
     /// Bytes of a record's value
-    #[arg(long, short = 's', value_name = "BYTES", default_value_t = 100, value_parser = clap::value_parser!(u32).range(..=100_000_000))]
+    #[arg(
+        long,
+        short = 's',
+        value_name = "BYTES",
+        default_value_t = 100,
+        value_parser = clap::value_parser!(u32).range(..=100_000_000)
+    )]
     pub size: u32,
     /// Partitions of the topic, when it is made
-    #[arg(long, short = 'p', value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(i32).range(1..))]
+    #[arg(
+        long,
+        short = 'p',
+        value_name = "N",
+        default_value_t = 1,
+        value_parser = clap::value_parser!(i32).range(1..)
+    )]
     pub partitions: i32,
     /// Whose acknowledgement a producer waits for
     #[arg(long, default_value = "all", value_parser = ["0", "1", "all"])]
@@ -489,17 +563,20 @@ pub struct BenchArgs {
     pub data: Option<PathBuf>,
 }
 
-/// The command line. What follows an option that wants a value is its value, also where it begins with a dash: a statement behind a
-/// comment, a group or a delimiter that is called so.
+/// The command line. What follows an option that wants a value is its value, also where it begins
+/// with a dash: a statement behind a comment, a group or a delimiter that is called so.
 pub fn command() -> clap::Command {
     fn dashes(c: clap::Command) -> clap::Command {
         let takes = |a: &clap::Arg| !a.is_positional() && a.get_action().takes_values();
-        c.mut_args(|a| if takes(&a) { a.allow_hyphen_values(true) } else { a }).mut_subcommands(dashes)
+        c.mut_args(|a| if takes(&a) { a.allow_hyphen_values(true) } else { a })
+            .mut_subcommands(dashes)
     }
     dashes(Cli::command())
 }
 /// Reads a command line, program name included.
-pub fn read(args: impl IntoIterator<Item = impl Into<std::ffi::OsString> + Clone>) -> Result<Cli, clap::Error> {
+pub fn read(
+    args: impl IntoIterator<Item = impl Into<std::ffi::OsString> + Clone>,
+) -> Result<Cli, clap::Error> {
     let mut command = command();
     let matches = command.try_get_matches_from_mut(args)?;
     Cli::from_arg_matches(&matches).map_err(|e| e.format(&mut command))
@@ -531,7 +608,8 @@ mod tests {
         for line in [
             "wellhead serve",
             "wellhead serve --data d --listen 0.0.0.0:0 -c num.partitions=3 -c a=b --config f",
-            "wellhead topic create a --partitions 3 --replication-factor 1 --config retention.ms=-1 --if-not-exists",
+            "wellhead topic create a --partitions 3 --replication-factor 1 --config \
+             retention.ms=-1 --if-not-exists",
             "wellhead topic list --bootstrap h:1",
             "wellhead --bootstrap h:1 topic list --json",
             "wellhead topic describe t --json -b h:1",
@@ -592,25 +670,49 @@ mod tests {
     #[test]
     fn a_value_may_begin_with_a_dash() {
         fn every(c: &clap::Command, path: &str) {
-            for a in c.get_arguments().filter(|a| !a.is_positional() && a.get_action().takes_values()) {
-                assert!(a.is_allow_hyphen_values_set(), "{path} {}: a value that begins with a dash is refused", a.get_id());
+            for a in
+                c.get_arguments().filter(|a| !a.is_positional() && a.get_action().takes_values())
+            {
+                assert!(
+                    a.is_allow_hyphen_values_set(),
+                    "{path} {}: a value that begins with a dash is refused",
+                    a.get_id()
+                );
             }
             c.get_subcommands().for_each(|s| every(s, &format!("{path} {}", s.get_name())));
         }
         let mut all = command();
         all.build();
         every(&all, "wellhead");
-        let Command::Sql(a) = read(["wellhead", "sql", "-e", "-- what there is\nSHOW TOPICS", "-e", "--\n", "--json"]).unwrap().command else {
+        let Command::Sql(a) = read([
+            "wellhead",
+            "sql",
+            "-e",
+            "-- what there is\nSHOW TOPICS",
+            "-e",
+            "--\n",
+            "--json",
+        ])
+        .unwrap()
+        .command
+        else {
             panic!("sql")
         };
         assert_eq!(a.execute, ["-- what there is\nSHOW TOPICS", "--\n"]);
-        let Command::Produce(a) = parse("wellhead produce t -K - -H -a=-b").unwrap().command else { panic!("produce") };
-        assert_eq!((a.key_delimiter.as_deref(), &a.header[..]), (Some("-"), &["-a=-b".to_owned()][..]));
+        let Command::Produce(a) = parse("wellhead produce t -K - -H -a=-b").unwrap().command else {
+            panic!("produce")
+        };
+        assert_eq!(
+            (a.key_delimiter.as_deref(), &a.header[..]),
+            (Some("-"), &["-a=-b".to_owned()][..])
+        );
     }
 
     #[test]
     fn a_negative_offset_is_an_offset() {
-        let Command::Consume(c) = parse("wellhead consume t -o -10 -e").unwrap().command else { panic!("consume") };
+        let Command::Consume(c) = parse("wellhead consume t -o -10 -e").unwrap().command else {
+            panic!("consume")
+        };
         assert_eq!(c.offset, ["-10"]);
         assert!(c.exit);
     }

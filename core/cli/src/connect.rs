@@ -23,7 +23,9 @@ pub const DATA: &str = "wellhead-data";
 
 /// Whether somebody has said how to log in.
 pub fn says_who(properties: &[(String, String)]) -> bool {
-    properties.iter().any(|(k, _)| k.starts_with("sasl.") || k.starts_with("ssl.") || k == "security.protocol")
+    properties
+        .iter()
+        .any(|(k, _)| k.starts_with("sasl.") || k.starts_with("ssl.") || k == "security.protocol")
 }
 
 /// How the owner of a directory reaches its node, if that is the one at this address.
@@ -41,15 +43,27 @@ const REGISTRY: &str = "schema.registry.url";
 
 impl Cluster {
     pub fn new(global: &Global) -> Self {
-        let set = global.property.iter().rev().find(|(k, _)| k == "bootstrap.servers" || k == "metadata.broker.list").map(|(_, v)| v.clone());
+        let set = global
+            .property
+            .iter()
+            .rev()
+            .find(|(k, _)| k == "bootstrap.servers" || k == "metadata.broker.list")
+            .map(|(_, v)| v.clone());
         let env = || std::env::var("WELLHEAD_BOOTSTRAP").ok().filter(|s| !s.is_empty());
-        let bootstrap = global.bootstrap.clone().or(set).or_else(env).unwrap_or_else(|| "localhost:9092".to_owned());
+        let bootstrap = global
+            .bootstrap
+            .clone()
+            .or(set)
+            .or_else(env)
+            .unwrap_or_else(|| "localhost:9092".to_owned());
         Self::at(bootstrap, global)
     }
     pub fn at(bootstrap: String, global: &Global) -> Self {
         let ours = ["bootstrap.servers", "metadata.broker.list", REGISTRY];
-        let properties = global.property.iter().filter(|(k, _)| !ours.contains(&k.as_str())).cloned().collect();
-        let registry = global.property.iter().rev().find(|(k, _)| k == REGISTRY).map(|(_, v)| v.clone());
+        let properties =
+            global.property.iter().filter(|(k, _)| !ours.contains(&k.as_str())).cloned().collect();
+        let registry =
+            global.property.iter().rev().find(|(k, _)| k == REGISTRY).map(|(_, v)| v.clone());
         let mut properties: Vec<_> = properties;
         if !says_who(&properties)
             && let Some(owner) = as_owner(Path::new(DATA), &bootstrap)
@@ -73,7 +87,10 @@ impl Cluster {
 
     /// A client's properties: ours first, then what -X says.
     pub fn properties(&self, ours: &[(&str, &str)]) -> Vec<(String, String)> {
-        let mut all = vec![("bootstrap.servers".to_owned(), self.bootstrap.clone()), ("client.id".to_owned(), "wellhead-cli".to_owned())];
+        let mut all = vec![
+            ("bootstrap.servers".to_owned(), self.bootstrap.clone()),
+            ("client.id".to_owned(), "wellhead-cli".to_owned()),
+        ];
         all.extend(ours.iter().map(|&(k, v)| (k.to_owned(), v.to_owned())));
         all.extend(self.properties.iter().cloned());
         all
@@ -91,9 +108,13 @@ impl Cluster {
                 Err(e) => why = Some((address, e)),
             }
         }
-        let Some((address, e)) = why else { return Err(Failure::new("No broker's address is given").hint("Name one with --bootstrap HOST:PORT.")) };
-        Err(Failure::new(format!("Cannot reach a broker at {address}: {e}"))
-            .hint("Start one there with `wellhead serve`, or name another with --bootstrap HOST:PORT."))
+        let Some((address, e)) = why else {
+            return Err(Failure::new("No broker's address is given")
+                .hint("Name one with --bootstrap HOST:PORT."));
+        };
+        Err(Failure::new(format!("Cannot reach a broker at {address}: {e}")).hint(
+            "Start one there with `wellhead serve`, or name another with --bootstrap HOST:PORT.",
+        ))
     }
 
     pub fn admin(&self) -> Result<Admin> {
@@ -109,23 +130,37 @@ impl Cluster {
                     // It answers, and cannot do it.
                     return no_majority();
                 }
-                let at = if e.message().contains(&self.bootstrap) { String::new() } else { format!(" ({})", self.bootstrap) };
-                let failure = Failure::new(format!("The broker does not answer{at}: {}", e.message()));
+                let at = if e.message().contains(&self.bootstrap) {
+                    String::new()
+                } else {
+                    format!(" ({})", self.bootstrap)
+                };
+                let failure =
+                    Failure::new(format!("The broker does not answer{at}: {}", e.message()));
                 // Some errors know it better.
                 if e.message().contains("security.protocol") {
                     return failure;
                 }
                 failure.hint(
-                    "Is it a Kafka-protocol broker? If it speaks TLS or wants a login: -X security.protocol=SASL_SSL and so on. \
-                     WELLHEAD_LOG=debug shows what happens; --timeout SECONDS waits longer.",
+                    "Is it a Kafka-protocol broker? If it speaks TLS or wants a login: -X \
+                     security.protocol=SASL_SSL and so on. WELLHEAD_LOG=debug shows what happens; \
+                     --timeout SECONDS waits longer.",
                 )
             }
             Code::AUTHENTICATION => {
-                let failure = Failure::new(format!("The broker does not let you in: {}", e.message()));
-                if self.properties.iter().any(|(k, _)| k.starts_with("sasl.") || k == "security.protocol") {
+                let failure =
+                    Failure::new(format!("The broker does not let you in: {}", e.message()));
+                if self
+                    .properties
+                    .iter()
+                    .any(|(k, _)| k.starts_with("sasl.") || k == "security.protocol")
+                {
                     return failure;
                 }
-                failure.hint("Name a user in a file for -F: security.protocol, sasl.mechanism=SCRAM-SHA-512, sasl.username and sasl.password.")
+                failure.hint(
+                    "Name a user in a file for -F: security.protocol, \
+                     sasl.mechanism=SCRAM-SHA-512, sasl.username and sasl.password.",
+                )
             }
             _ => Failure::from(e.clone()),
         }
@@ -137,10 +172,17 @@ impl Cluster {
     }
     fn no_such_topic_of(&self, admin: &Admin, name: &str, offers: &mut Offers) -> Failure {
         let failure = Failure::new(format!("There is no topic \"{name}\""));
-        let all = || admin.metadata(None, self.timeout).map(|m| m.topics.iter().map(|t| t.name.to_string()).collect()).ok();
+        let all = || {
+            admin
+                .metadata(None, self.timeout)
+                .map(|m| m.topics.iter().map(|t| t.name.to_string()).collect())
+                .ok()
+        };
         match offers.nearest(name, all) {
             Offer::Nearest(near) => failure.hint(format!("Did you mean \"{near}\"?")),
-            Offer::Nothing => failure.hint(format!("`wellhead topic list` shows them; `wellhead topic create {name}` makes it.")),
+            Offer::Nothing => failure.hint(format!(
+                "`wellhead topic list` shows them; `wellhead topic create {name}` makes it."
+            )),
             Offer::NotLooked => failure,
         }
     }
@@ -149,17 +191,27 @@ impl Cluster {
         self.topic_failure_of(admin, name, e, &mut Offers::default())
     }
     /// As `topic_failure`, for one of many.
-    pub fn topic_failure_of(&self, admin: &Admin, name: &str, e: &Error, offers: &mut Offers) -> Failure {
+    pub fn topic_failure_of(
+        &self,
+        admin: &Admin,
+        name: &str,
+        e: &Error,
+        offers: &mut Offers,
+    ) -> Failure {
         match e.code {
-            Code::UNKNOWN_TOPIC_OR_PART | Code::UNKNOWN_TOPIC | Code::UNKNOWN_TOPIC_ID => self.no_such_topic_of(admin, name, offers),
-            Code::TOPIC_EXCEPTION => Failure::new(format!("\"{name}\" cannot be a topic's name")).hint("Names have 1 to 249 of a-z A-Z 0-9 . _ -"),
+            Code::UNKNOWN_TOPIC_OR_PART | Code::UNKNOWN_TOPIC | Code::UNKNOWN_TOPIC_ID => {
+                self.no_such_topic_of(admin, name, offers)
+            }
+            Code::TOPIC_EXCEPTION => Failure::new(format!("\"{name}\" cannot be a topic's name"))
+                .hint("Names have 1 to 249 of a-z A-Z 0-9 . _ -"),
             _ => self.failure(e),
         }
     }
 }
 
-/// Offers the nearest of all names for one that is not there. The names are asked for once, and only the first few that are missing
-/// are compared with all of them: a script that cleans up names thousands that are gone.
+/// Offers the nearest of all names for one that is not there. The names are asked for once, and
+/// only the first few that are missing are compared with all of them: a script that cleans up names
+/// thousands that are gone.
 #[derive(Default)]
 pub struct Offers {
     /// None before they were asked for.
@@ -194,8 +246,11 @@ impl Offers {
 
 /// Where nobody can decide what is asked for.
 pub fn no_majority() -> Failure {
-    Failure::new("Too few of the nodes that decide about topics and leaders are up: the cluster takes no changes")
-        .hint("`wellhead cluster status` shows the nodes.")
+    Failure::new(
+        "Too few of the nodes that decide about topics and leaders are up: the cluster takes no \
+         changes",
+    )
+    .hint("`wellhead cluster status` shows the nodes.")
 }
 
 #[cfg(test)]
@@ -206,9 +261,18 @@ mod tests {
     fn a_closed_port_is_named() {
         // A port that was ours a moment ago and that nothing listens on now.
         let port = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
-        let global = Global { bootstrap: Some(format!("127.0.0.1:{port}")), timeout: 5, ..Global::default() };
+        let global = Global {
+            bootstrap: Some(format!("127.0.0.1:{port}")),
+            timeout: 5,
+            ..Global::default()
+        };
         let said = Cluster::new(&global).reach().unwrap_err().to_string();
-        assert!(said.contains(&format!("127.0.0.1:{port}")) && said.contains("connection refused") && said.contains("wellhead serve"), "{said}");
+        assert!(
+            said.contains(&format!("127.0.0.1:{port}"))
+                && said.contains("connection refused")
+                && said.contains("wellhead serve"),
+            "{said}"
+        );
     }
 
     #[test]
@@ -228,20 +292,34 @@ mod tests {
     #[test]
     fn an_open_port_among_several_is_enough() {
         let open = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-        let global = Global { bootstrap: Some(format!("127.0.0.1:1, {}", open.local_addr().unwrap())), timeout: 5, ..Global::default() };
+        let global = Global {
+            bootstrap: Some(format!("127.0.0.1:1, {}", open.local_addr().unwrap())),
+            timeout: 5,
+            ..Global::default()
+        };
         Cluster::new(&global).reach().unwrap();
     }
 
     #[test]
     fn what_is_set_goes_before_what_is_not() {
-        let mut global =
-            Global { timeout: 5, property: vec![("bootstrap.servers".into(), "a:1".into()), ("linger.ms".into(), "7".into())], ..Global::default() };
+        let mut global = Global {
+            timeout: 5,
+            property: vec![
+                ("bootstrap.servers".into(), "a:1".into()),
+                ("linger.ms".into(), "7".into()),
+            ],
+            ..Global::default()
+        };
         assert_eq!(Cluster::new(&global).bootstrap, "a:1");
         global.bootstrap = Some("b:2".into());
         let c = Cluster::new(&global);
         assert_eq!(c.bootstrap, "b:2");
         let p = c.properties(&[("linger.ms", "1")]);
         assert_eq!(p.iter().filter(|(k, _)| k == "bootstrap.servers").count(), 1);
-        assert_eq!(p.last().unwrap(), &("linger.ms".to_owned(), "7".to_owned()), "-X goes last, so that it wins");
+        assert_eq!(
+            p.last().unwrap(),
+            &("linger.ms".to_owned(), "7".to_owned()),
+            "-X goes last, so that it wins"
+        );
     }
 }

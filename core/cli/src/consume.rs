@@ -1,7 +1,8 @@
 //! `wellhead consume`: prints records, by assignment or as a member of a group.
 //!
-//! Invariants: a partition that cannot be read on is told, and the others go on; the exit code then says that not all was printed. A
-//! reader that promised an end (-e, -c, e@TIME) comes to one also when the broker is gone.
+//! Invariants: a partition that cannot be read on is told, and the others go on; the exit code then
+//! says that not all was printed. A reader that promised an end (-e, -c, e@TIME) comes to one also
+//! when the broker is gone.
 
 use crate::args::{Consume, Global};
 use crate::connect::Cluster;
@@ -16,7 +17,9 @@ use std::collections::{BTreeSet, HashMap};
 use std::io::Write;
 use std::time::{Duration, Instant};
 use wellhead::admin::OffsetSpec;
-use wellhead::{Code, Consumer, Error, Event, OFFSET_INVALID, RecordSet, TopicPartition, TopicPartitionOffset};
+use wellhead::{
+    Code, Consumer, Error, Event, OFFSET_INVALID, RecordSet, TopicPartition, TopicPartitionOffset,
+};
 
 const POLL: Duration = Duration::from_millis(200);
 const RECORDS_PER_POLL: usize = 10_000;
@@ -29,8 +32,15 @@ pub fn run(global: &Global, args: &Consume) -> Done {
         Some(f) => Format::parse(f, null)?,
         None => Format::plain(args.key_delimiter.as_deref(), &args.delimiter, null),
     };
-    let schemas = cluster.registry(args.registry.as_ref()).map(|url| Schemas::at(&url)).transpose()?;
-    let printer = Printer { out: Out::stdout(global.json), format, schemas, buf: Vec::new(), left: args.count.unwrap_or(u64::MAX) };
+    let schemas =
+        cluster.registry(args.registry.as_ref()).map(|url| Schemas::at(&url)).transpose()?;
+    let printer = Printer {
+        out: Out::stdout(global.json),
+        format,
+        schemas,
+        buf: Vec::new(),
+        left: args.count.unwrap_or(u64::MAX),
+    };
     if printer.left == 0 {
         return Ok(());
     }
@@ -59,7 +69,12 @@ impl Printer {
                 break;
             }
             self.left -= 1;
-            let shown = self.schemas.as_mut().map(|s| s.show(&set.topic, &r)).transpose()?.unwrap_or_default();
+            let shown = self
+                .schemas
+                .as_mut()
+                .map(|s| s.show(&set.topic, &r))
+                .transpose()?
+                .unwrap_or_default();
             let r = shown.on(r);
             if self.out.json {
                 let mut record = record_json(&set.topic, set.partition, &r);
@@ -88,7 +103,11 @@ struct Span {
 }
 
 /// The partitions to read, with the offset to read from.
-fn plan(cluster: &Cluster, args: &Consume, range: Range) -> Result<Vec<(TopicPartition, i64, Span)>> {
+fn plan(
+    cluster: &Cluster,
+    args: &Consume,
+    range: Range,
+) -> Result<Vec<(TopicPartition, i64, Span)>> {
     let admin = cluster.admin()?;
     let start = range.start.unwrap_or(Start::Beginning);
     if start == Start::Stored {
@@ -100,17 +119,20 @@ fn plan(cluster: &Cluster, args: &Consume, range: Range) -> Result<Vec<(TopicPar
         for &p in &args.partition {
             if !t.partitions.iter().any(|q| q.id == p) {
                 let n = t.partitions.len();
-                return Err(
-                    Failure::new(format!("Topic {name} has no partition {p}")).hint(format!("It has {n}, from 0 to {}.", n.saturating_sub(1)))
-                );
+                return Err(Failure::new(format!("Topic {name} has no partition {p}"))
+                    .hint(format!("It has {n}, from 0 to {}.", n.saturating_sub(1))));
             }
         }
-        let wanted = t.partitions.iter().filter(|p| args.partition.is_empty() || args.partition.contains(&p.id));
+        let wanted = t
+            .partitions
+            .iter()
+            .filter(|p| args.partition.is_empty() || args.partition.contains(&p.id));
         partitions.extend(wanted.map(|p| TopicPartition::new(t.name.clone(), p.id)));
     }
     let bounds = topic::bounds(cluster, &admin, &partitions)?;
     let at_time = |ms| topic::offsets(cluster, &admin, &partitions, OffsetSpec::Timestamp(ms));
-    let starts = if let Start::Time(ms) = start { at_time(ms)? } else { vec![-1; partitions.len()] };
+    let starts =
+        if let Start::Time(ms) = start { at_time(ms)? } else { vec![-1; partitions.len()] };
     let ends = range.end_time.map(at_time).transpose()?;
     if let Start::At(n) = start {
         tell_out_of_range(n, partitions.iter().zip(&bounds));
@@ -135,7 +157,10 @@ fn plan(cluster: &Cluster, args: &Consume, range: Range) -> Result<Vec<(TopicPar
 }
 
 /// An offset that a partition does not have is no mistake where there are several; but it is said.
-fn tell_out_of_range<'a>(asked: i64, partitions: impl Iterator<Item = (&'a TopicPartition, &'a (i64, i64))>) {
+fn tell_out_of_range<'a>(
+    asked: i64,
+    partitions: impl Iterator<Item = (&'a TopicPartition, &'a (i64, i64))>,
+) {
     let (mut before, mut behind) = (Vec::new(), Vec::new());
     for (tp, &(first, next)) in partitions {
         if asked < first {
@@ -146,7 +171,11 @@ fn tell_out_of_range<'a>(asked: i64, partitions: impl Iterator<Item = (&'a Topic
     }
     for (which, what) in [(before, "is not there any more"), (behind, "is not there yet")] {
         if let Some(one) = which.first() {
-            let more = if which.len() > 1 { format!(", and so for {} more", which.len() - 1) } else { String::new() };
+            let more = if which.len() > 1 {
+                format!(", and so for {} more", which.len() - 1)
+            } else {
+                String::new()
+            };
             note(format_args!("Offset {asked} {what}: {one}{more}."));
         }
     }
@@ -164,20 +193,27 @@ struct Watch<'a> {
 }
 impl<'a> Watch<'a> {
     fn new(cluster: &'a Cluster, args: &Consume) -> Self {
-        let ends = args.exit || args.count.is_some() || args.offset.iter().any(|o| o.starts_with("e@"));
+        let ends =
+            args.exit || args.count.is_some() || args.offset.iter().any(|o| o.starts_with("e@"));
         Self { cluster, ends, gone: None, halted: BTreeSet::new() }
     }
     /// Something came.
     fn heard(&mut self) {
         self.gone = None;
     }
-    /// Passing troubles are told once each and waited out, as the client does. Gives the partitions that halt since now. `past` says how
-    /// to read one from an offset on.
-    fn error(&mut self, consumer: &Consumer, e: &Error, past: impl Fn(&TopicPartition, i64) -> String) -> Result<Vec<TopicPartition>> {
+    /// Passing troubles are told once each and waited out, as the client does. Gives the partitions
+    /// that halt since now. `past` says how to read one from an offset on.
+    fn error(
+        &mut self,
+        consumer: &Consumer,
+        e: &Error,
+        past: impl Fn(&TopicPartition, i64) -> String,
+    ) -> Result<Vec<TopicPartition>> {
         if e.code == Code::BAD_MSG {
             let mut new: Vec<_> = consumer.halted();
             new.retain(|o| self.halted.insert(o.tp()));
-            let ways: Vec<String> = new.iter().filter(|o| o.offset >= 0).map(|o| past(&o.tp(), o.offset)).collect();
+            let ways: Vec<String> =
+                new.iter().filter(|o| o.offset >= 0).map(|o| past(&o.tp(), o.offset)).collect();
             let failure = Failure::new(e.message());
             note(if ways.is_empty() { failure } else { failure.hint(ways.join(" ")) });
             return Ok(new.iter().map(TopicPartitionOffset::tp).collect());
@@ -197,7 +233,9 @@ impl<'a> Watch<'a> {
     /// Fails when it promised an end and no broker has answered for --timeout.
     fn check(&self) -> Done {
         match &self.gone {
-            Some((since, e)) if self.ends && since.elapsed() >= self.cluster.timeout => Err(self.cluster.failure(e)),
+            Some((since, e)) if self.ends && since.elapsed() >= self.cluster.timeout => {
+                Err(self.cluster.failure(e))
+            }
             _ => Ok(()),
         }
     }
@@ -207,16 +245,23 @@ impl<'a> Watch<'a> {
     }
 }
 
-/// Retention was faster than this reader, or the log is shorter than it was: goes on where there is something.
+/// Retention was faster than this reader, or the log is shorter than it was: goes on where there is
+/// something.
 fn catch_up(cluster: &Cluster, consumer: &Consumer, open: &HashMap<TopicPartition, Span>) -> Done {
     for o in consumer.halted().into_iter().filter(|o| open.contains_key(&o.tp())) {
         let tp = o.tp();
-        let (first, next) = consumer.query_watermarks(&tp, cluster.timeout).map_err(|e| cluster.failure(&e))?;
-        let position = consumer.position(std::slice::from_ref(&tp)).first().map_or(-1, |p| p.offset);
+        let (first, next) =
+            consumer.query_watermarks(&tp, cluster.timeout).map_err(|e| cluster.failure(&e))?;
+        let position =
+            consumer.position(std::slice::from_ref(&tp)).first().map_or(-1, |p| p.offset);
         if position > next {
-            note(format_args!("{tp} ends at offset {next} now, before {position}, where it was read to."));
+            note(format_args!(
+                "{tp} ends at offset {next} now, before {position}, where it was read to."
+            ));
         } else {
-            note(format_args!("Records of {tp} below offset {first} were deleted before they were read."));
+            note(format_args!(
+                "Records of {tp} below offset {first} were deleted before they were read."
+            ));
         }
         consumer.seek(&tp, if position > next { next } else { first }, cluster.timeout)?;
     }
@@ -235,8 +280,11 @@ fn by_assignment(cluster: &Cluster, args: &Consume, range: Range, mut printer: P
     if open.is_empty() {
         return Ok(());
     }
-    let consumer =
-        Consumer::new(cluster.properties(&[("enable.partition.eof", "true"), ("enable.auto.commit", "false"), ("auto.offset.reset", "error")]))?;
+    let consumer = Consumer::new(cluster.properties(&[
+        ("enable.partition.eof", "true"),
+        ("enable.auto.commit", "false"),
+        ("auto.offset.reset", "error"),
+    ]))?;
     let stop = stop::listen(|_| {})?;
     let mut watch = Watch::new(cluster, args);
     consumer.assign(&assignment)?;
@@ -254,7 +302,8 @@ fn by_assignment(cluster: &Cluster, args: &Consume, range: Range, mut printer: P
                         consumer.incremental_unassign(&[tp])?;
                     }
                 }
-                // Markers and compaction leave offsets without a record, so that the end may be no record's.
+                // Markers and compaction leave offsets without a record, so that the end may be no
+                // record's.
                 Event::PartitionEof { topic, partition, offset } => {
                     watch.heard();
                     let tp = TopicPartition::new(topic, partition);
@@ -262,9 +311,16 @@ fn by_assignment(cluster: &Cluster, args: &Consume, range: Range, mut printer: P
                         open.remove(&tp);
                     }
                 }
-                Event::Error(e) if e.code == Code::AUTO_OFFSET_RESET => catch_up(cluster, &consumer, &open)?,
+                Event::Error(e) if e.code == Code::AUTO_OFFSET_RESET => {
+                    catch_up(cluster, &consumer, &open)?
+                }
                 Event::Error(e) => {
-                    let past = |tp: &TopicPartition, o| format!("`wellhead consume {} -p {} -o {o}` reads on behind it.", tp.topic, tp.partition);
+                    let past = |tp: &TopicPartition, o| {
+                        format!(
+                            "`wellhead consume {} -p {} -o {o}` reads on behind it.",
+                            tp.topic, tp.partition
+                        )
+                    };
                     for tp in watch.error(&consumer, &e, past)? {
                         if open.remove(&tp).is_some() {
                             consumer.incremental_unassign(&[tp])?;
@@ -284,22 +340,41 @@ fn by_assignment(cluster: &Cluster, args: &Consume, range: Range, mut printer: P
     watch.outcome()
 }
 
-fn in_group(cluster: &Cluster, args: &Consume, group: &str, range: Range, mut printer: Printer) -> Done {
+fn in_group(
+    cluster: &Cluster,
+    args: &Consume,
+    group: &str,
+    range: Range,
+    mut printer: Printer,
+) -> Done {
     let consumer = group_consumer(cluster, args, group, range)?;
     let stop = stop::listen(|_| {})?;
     consumer.set_rebalance_events(true);
     let topics: Vec<&str> = args.topics.iter().map(String::as_str).collect();
     consumer.subscribe(&topics)?;
-    let mut member = Member { consumer: &consumer, group, watch: Watch::new(cluster, args), assigned: HashMap::new(), joined: false };
+    let mut member = Member {
+        consumer: &consumer,
+        group,
+        watch: Watch::new(cluster, args),
+        assigned: HashMap::new(),
+        joined: false,
+    };
     let done = |member: &Member| args.exit && member.at_end();
-    // A group may keep a new member waiting for minutes, while one that does not answer is still counted in.
+    // A group may keep a new member waiting for minutes, while one that does not answer is still
+    // counted in.
     let give_up = Instant::now() + cluster.timeout;
     while printer.left > 0 && !stop.asked() && !done(&member) {
         if args.exit && !member.joined && Instant::now() > give_up {
             consumer.set_rebalance_events(false);
             let _ = consumer.close(Duration::from_secs(1));
-            return Err(Failure::new(format!("The group {group} gave this consumer no partitions within {} s", cluster.timeout.as_secs()))
-                .hint(format!("A member of it may not be answering: `wellhead group describe {group}` lists them. --timeout waits longer.")));
+            return Err(Failure::new(format!(
+                "The group {group} gave this consumer no partitions within {} s",
+                cluster.timeout.as_secs()
+            ))
+            .hint(format!(
+                "A member of it may not be answering: `wellhead group describe {group}` lists \
+                 them. --timeout waits longer."
+            )));
         }
         member.watch.check()?;
         for event in consumer.poll(printer.poll_max(), POLL).map_err(|e| cluster.failure(&e))? {
@@ -320,19 +395,27 @@ fn in_group(cluster: &Cluster, args: &Consume, group: &str, range: Range, mut pr
     member.watch.outcome()
 }
 
-/// A consumer for the group, once it is known that what was asked goes with a group and that its topics are there.
-fn group_consumer(cluster: &Cluster, args: &Consume, group: &str, range: Range) -> Result<Consumer> {
+/// A consumer for the group, once it is known that what was asked goes with a group and that its
+/// topics are there.
+fn group_consumer(
+    cluster: &Cluster,
+    args: &Consume,
+    group: &str,
+    range: Range,
+) -> Result<Consumer> {
     let reset = match range.start {
         None | Some(Start::Stored | Start::Beginning) => "earliest",
         Some(Start::End) => "latest",
         Some(_) => {
             return Err(Failure::new("A group begins where it has committed").hint(format!(
-                "Move it with `wellhead group reset {group}`; -o beginning or -o end say where it begins when it has committed nothing."
+                "Move it with `wellhead group reset {group}`; -o beginning or -o end say where it \
+                 begins when it has committed nothing."
             )));
         }
     };
     if range.end_time.is_some() {
-        return Err(Failure::new("A group cannot end at a time").hint("Leave out -G to read by assignment."));
+        return Err(Failure::new("A group cannot end at a time")
+            .hint("Leave out -G to read by assignment."));
     }
     let consumer = Consumer::new(cluster.properties(&[
         ("group.id", group),
@@ -377,7 +460,8 @@ impl Member<'_> {
                 if let Some(at_end) = self.assigned.get_mut(&tp) {
                     *at_end = false;
                 }
-                // Only what went out is committed: a pipe that breaks here leaves it for the next time.
+                // Only what went out is committed: a pipe that breaks here leaves it for the next
+                // time.
                 printer.out.flush()?;
                 if !set.is_empty() {
                     let _ = consumer.store_offsets(&[tp.at(set.last_offset() + 1)]);
@@ -397,23 +481,33 @@ impl Member<'_> {
                 }
             }
             Event::Revoke { partitions, lost } => {
-                let gone: Vec<TopicPartition> = partitions.iter().map(TopicPartitionOffset::tp).collect();
+                let gone: Vec<TopicPartition> =
+                    partitions.iter().map(TopicPartitionOffset::tp).collect();
                 self.assigned.retain(|tp, _| !gone.contains(tp));
                 if !lost {
                     let _ = consumer.commit(None, self.watch.cluster.timeout);
                 }
-                if consumer.rebalance_protocol() == "COOPERATIVE" { consumer.incremental_unassign(&gone)? } else { consumer.unassign()? }
+                if consumer.rebalance_protocol() == "COOPERATIVE" {
+                    consumer.incremental_unassign(&gone)?
+                } else {
+                    consumer.unassign()?
+                }
             }
-            Event::Committed { error: Some(e), offsets } if offsets.iter().any(|o| o.offset != OFFSET_INVALID) => {
+            Event::Committed { error: Some(e), offsets }
+                if offsets.iter().any(|o| o.offset != OFFSET_INVALID) =>
+            {
                 note(format_args!("offsets were not committed: {}", e.message()));
             }
             Event::Committed { .. } => {}
             Event::Error(e) => {
                 let past = |tp: &TopicPartition, offset| {
                     let to = format!("--topic {}:{} --to-offset {offset}", tp.topic, tp.partition);
-                    format!("`wellhead group reset {group} {to} --execute` moves the group behind it.")
+                    format!(
+                        "`wellhead group reset {group} {to} --execute` moves the group behind it."
+                    )
                 };
-                self.assigned.extend(self.watch.error(consumer, &e, past)?.into_iter().map(|tp| (tp, true)));
+                self.assigned
+                    .extend(self.watch.error(consumer, &e, past)?.into_iter().map(|tp| (tp, true)));
             }
         }
         Ok(())

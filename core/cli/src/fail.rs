@@ -55,7 +55,8 @@ impl std::fmt::Display for Failure {
     }
 }
 
-/// Errors of printing: all other files name themselves where they fail. A reader that closed the pipe has what it wanted.
+/// Errors of printing: all other files name themselves where they fail. A reader that closed the
+/// pipe has what it wanted.
 impl From<io::Error> for Failure {
     fn from(e: io::Error) -> Self {
         match e.kind() {
@@ -80,6 +81,9 @@ mod tests {
         assert_eq!(Failure::new("It broke").hint("Mend it.").to_string(), "It broke. Mend it.");
         assert_eq!(Failure::from(io::Error::from(io::ErrorKind::BrokenPipe)).report(), 0);
         assert!(Failure::each(Vec::new()).is_ok());
-        assert_eq!(Failure::each(vec![Failure::new("a"), Failure::new("b")]).unwrap_err().to_string(), "b.");
+        assert_eq!(
+            Failure::each(vec![Failure::new("a"), Failure::new("b")]).unwrap_err().to_string(),
+            "b."
+        );
     }
 }

@@ -58,9 +58,8 @@ impl Format {
                 Some(b'h') => Piece::Headers,
                 other => {
                     let what = other.map_or("%".to_owned(), |c| format!("%{}", c as char));
-                    return Err(
-                        Failure::new(format!("\"{what}\" means nothing in a format")).hint("It may hold %t %p %o %k %K %s %S %R %T %h and %%.")
-                    );
+                    return Err(Failure::new(format!("\"{what}\" means nothing in a format"))
+                        .hint("It may hold %t %p %o %k %K %s %S %R %T %h and %%."));
                 }
             };
             if !text.is_empty() {
@@ -99,7 +98,9 @@ impl Format {
                 Piece::KeyLen => drop(write!(out, "{}", r.key.map_or(-1, |k| k.len() as i64))),
                 Piece::Value => out.extend_from_slice(r.value.unwrap_or(self.null)),
                 Piece::ValueLen => drop(write!(out, "{}", r.value.map_or(-1, |v| v.len() as i64))),
-                Piece::ValueLenBinary => out.extend_from_slice(&r.value.map_or(-1, |v| v.len() as i32).to_be_bytes()),
+                Piece::ValueLenBinary => {
+                    out.extend_from_slice(&r.value.map_or(-1, |v| v.len() as i32).to_be_bytes())
+                }
                 Piece::Timestamp => drop(write!(out, "{}", r.timestamp)),
                 Piece::Headers => {
                     for (i, (name, value)) in r.headers().enumerate() {
@@ -123,10 +124,17 @@ pub fn record_json(topic: &str, partition: i32, r: &RecordRef<'_>) -> Value {
         TimestampType::LogAppendTime => "append",
         TimestampType::NotAvailable => "none",
     };
-    let headers: Vec<Value> = r.headers().map(|(name, value)| json!([name, bytes_json(value)])).collect();
+    let headers: Vec<Value> =
+        r.headers().map(|(name, value)| json!([name, bytes_json(value)])).collect();
     json!({
-        "topic": topic, "partition": partition, "offset": r.offset, "timestamp": r.timestamp, "timestamp_type": kind,
-        "key": bytes_json(r.key), "value": bytes_json(r.value), "headers": headers,
+        "topic": topic,
+        "partition": partition,
+        "offset": r.offset,
+        "timestamp": r.timestamp,
+        "timestamp_type": kind,
+        "key": bytes_json(r.key),
+        "value": bytes_json(r.value),
+        "headers": headers,
     })
 }
 
@@ -142,10 +150,12 @@ pub fn unescape(s: &str) -> Vec<u8> {
             (b'\\', Some(b'r')) => (b'\r', 2),
             (b'\\', Some(b'0')) => (0, 2),
             (b'\\', Some(b'\\')) => (b'\\', 2),
-            (b'\\', Some(b'x')) => match s.get(i + 2..i + 4).and_then(|h| u8::from_str_radix(h, 16).ok()) {
-                Some(v) => (v, 4),
-                None => (b'\\', 1),
-            },
+            (b'\\', Some(b'x')) => {
+                match s.get(i + 2..i + 4).and_then(|h| u8::from_str_radix(h, 16).ok()) {
+                    Some(v) => (v, 4),
+                    None => (b'\\', 1),
+                }
+            }
             (c, _) => (c, 1),
         };
         out.push(byte);

@@ -26,7 +26,12 @@ pub fn run(global: &Global, command: Group) -> Done {
 
 fn no_such_group(cluster: &Cluster, admin: &Admin, name: &str, offers: &mut Offers) -> Failure {
     let failure = Failure::new(format!("There is no group \"{name}\""));
-    let all = || admin.list_groups(&[], &[], cluster.timeout).map(|(all, _)| all.into_iter().map(|g| g.group_id).collect()).ok();
+    let all = || {
+        admin
+            .list_groups(&[], &[], cluster.timeout)
+            .map(|(all, _)| all.into_iter().map(|g| g.group_id).collect())
+            .ok()
+    };
     match offers.nearest(name, all) {
         Offer::Nearest(near) => failure.hint(format!("Did you mean \"{near}\"?")),
         Offer::Nothing => failure.hint("`wellhead group list` shows them."),
@@ -38,7 +43,13 @@ fn group_failure(cluster: &Cluster, admin: &Admin, name: &str, e: &Error) -> Fai
     group_failure_of(cluster, admin, name, e, &mut Offers::default())
 }
 /// As `group_failure`, for one of many.
-fn group_failure_of(cluster: &Cluster, admin: &Admin, name: &str, e: &Error, offers: &mut Offers) -> Failure {
+fn group_failure_of(
+    cluster: &Cluster,
+    admin: &Admin,
+    name: &str,
+    e: &Error,
+    offers: &mut Offers,
+) -> Failure {
     match e.code {
         Code::GROUP_ID_NOT_FOUND => no_such_group(cluster, admin, name, offers),
         Code::NON_EMPTY_GROUP | Code::UNKNOWN_MEMBER_ID => has_members(name),
@@ -51,27 +62,53 @@ fn has_members(name: &str) -> Failure {
 
 fn list(cluster: &Cluster, admin: &Admin, out: &mut Out, states: &[String]) -> Done {
     let states: Vec<&str> = states.iter().map(String::as_str).collect();
-    let (mut groups, errors) = admin.list_groups(&states, &[], cluster.timeout).map_err(|e| cluster.failure(&e))?;
+    let (mut groups, errors) =
+        admin.list_groups(&states, &[], cluster.timeout).map_err(|e| cluster.failure(&e))?;
     for e in &errors {
         note(format_args!("not all brokers answered: {}", e.message()));
     }
     groups.sort_by(|a, b| a.group_id.cmp(&b.group_id));
     if out.json {
-        let values = groups.iter().map(|g| json!({ "group": g.group_id, "state": g.state, "protocol_type": g.protocol_type, "type": g.group_type }));
+        let values = groups.iter().map(|g| {
+            json!({
+                "group": g.group_id,
+                "state": g.state,
+                "protocol_type": g.protocol_type,
+                "type": g.group_type,
+            })
+        });
         return out.value(&Value::Array(values.collect()));
     }
     let or = |s: &str, other: &str| if s.is_empty() { other.to_owned() } else { s.to_owned() };
-    let rows: Vec<Vec<String>> =
-        groups.iter().map(|g| vec![g.group_id.clone(), or(&g.state, "-"), or(&g.protocol_type, "-"), or(&g.group_type, "-")]).collect();
+    let rows: Vec<Vec<String>> = groups
+        .iter()
+        .map(|g| {
+            vec![
+                g.group_id.clone(),
+                or(&g.state, "-"),
+                or(&g.protocol_type, "-"),
+                or(&g.group_type, "-"),
+            ]
+        })
+        .collect();
     out.table(&["GROUP", "STATE", "PROTOCOL", "TYPE"], &rows)
 }
 
 /// The description of a group that exists: it has members, or committed offsets.
-fn known(cluster: &Cluster, admin: &Admin, name: &str) -> Result<(GroupDescription, Vec<TopicPartitionOffset>)> {
-    let mut answers = admin.describe_groups(&[name], cluster.timeout).map_err(|e| group_failure(cluster, admin, name, &e))?;
-    let (_, answer) = answers.pop().ok_or_else(|| no_such_group(cluster, admin, name, &mut Offers::default()))?;
+fn known(
+    cluster: &Cluster,
+    admin: &Admin,
+    name: &str,
+) -> Result<(GroupDescription, Vec<TopicPartitionOffset>)> {
+    let mut answers = admin
+        .describe_groups(&[name], cluster.timeout)
+        .map_err(|e| group_failure(cluster, admin, name, &e))?;
+    let (_, answer) =
+        answers.pop().ok_or_else(|| no_such_group(cluster, admin, name, &mut Offers::default()))?;
     let group = answer.map_err(|e| group_failure(cluster, admin, name, &e))?;
-    let mut committed = admin.list_group_offsets(name, None, false, cluster.timeout).map_err(|e| group_failure(cluster, admin, name, &e))?;
+    let mut committed = admin
+        .list_group_offsets(name, None, false, cluster.timeout)
+        .map_err(|e| group_failure(cluster, admin, name, &e))?;
     committed.retain(|o| o.offset >= 0);
     committed.sort_by(|a, b| (&a.topic, a.partition).cmp(&(&b.topic, b.partition)));
     // Brokers answer Dead for what they do not know.
@@ -85,7 +122,8 @@ fn describe(cluster: &Cluster, admin: &Admin, out: &mut Out, names: &[String]) -
     let mut values = Vec::new();
     for (n, name) in names.iter().enumerate() {
         let (group, committed) = known(cluster, admin, name)?;
-        let mut rows: BTreeMap<TopicPartition, (i64, Option<usize>)> = committed.iter().map(|o| (o.tp(), (o.offset, None))).collect();
+        let mut rows: BTreeMap<TopicPartition, (i64, Option<usize>)> =
+            committed.iter().map(|o| (o.tp(), (o.offset, None))).collect();
         for (m, member) in group.members.iter().enumerate() {
             for tp in &member.assignment {
                 rows.entry(tp.clone()).or_insert((OFFSET_INVALID, None)).1 = Some(m);
@@ -93,7 +131,9 @@ fn describe(cluster: &Cluster, admin: &Admin, out: &mut Out, names: &[String]) -
         }
         let partitions: Vec<TopicPartition> = rows.keys().cloned().collect();
         let ends = ends(cluster, admin, &partitions);
-        let lag = |offset: i64, end: Option<i64>| if offset >= 0 { end.map(|e| (e - offset).max(0)) } else { None };
+        let lag = |offset: i64, end: Option<i64>| {
+            if offset >= 0 { end.map(|e| (e - offset).max(0)) } else { None }
+        };
         if out.json {
             let offsets: Vec<Value> = rows
                 .iter()
@@ -101,19 +141,38 @@ fn describe(cluster: &Cluster, admin: &Admin, out: &mut Out, names: &[String]) -
                 .map(|((tp, &(offset, member)), &end)| {
                     let member = member.map(|m| group.members[m].member_id.as_str());
                     let committed = (offset >= 0).then_some(offset);
-                    json!({ "topic": &*tp.topic, "partition": tp.partition, "committed": committed, "end": end, "lag": lag(offset, end), "member": member })
+                    json!({
+                        "topic": &*tp.topic,
+                        "partition": tp.partition,
+                        "committed": committed,
+                        "end": end,
+                        "lag": lag(offset, end),
+                        "member": member,
+                    })
                 })
                 .collect();
             let members: Vec<Value> = group
                 .members
                 .iter()
                 .map(|m| {
-                    let partitions: Vec<Value> = m.assignment.iter().map(|tp| json!([&*tp.topic, tp.partition])).collect();
-                    json!({ "id": m.member_id, "instance": m.group_instance_id, "client_id": m.client_id, "host": m.client_host, "partitions": partitions })
+                    let partitions: Vec<Value> =
+                        m.assignment.iter().map(|tp| json!([&*tp.topic, tp.partition])).collect();
+                    json!({
+                        "id": m.member_id,
+                        "instance": m.group_instance_id,
+                        "client_id": m.client_id,
+                        "host": m.client_host,
+                        "partitions": partitions,
+                    })
                 })
                 .collect();
             values.push(json!({
-                "group": name, "state": group.state, "protocol": group.protocol, "coordinator": group.coordinator.id, "members": members, "offsets": offsets,
+                "group": name,
+                "state": group.state,
+                "protocol": group.protocol,
+                "coordinator": group.coordinator.id,
+                "members": members,
+                "offsets": offsets,
             }));
             continue;
         }
@@ -121,7 +180,11 @@ fn describe(cluster: &Cluster, admin: &Admin, out: &mut Out, names: &[String]) -
             out.line("")?;
         }
         let members = group.members.len();
-        let assignor = if group.protocol.is_empty() { String::new() } else { format!(", assignor {}", group.protocol) };
+        let assignor = if group.protocol.is_empty() {
+            String::new()
+        } else {
+            format!(", assignor {}", group.protocol)
+        };
         out.line(&format!(
             "{name}: {}, {members} member{}{assignor}, coordinator {}",
             group.state,
@@ -153,18 +216,25 @@ fn describe(cluster: &Cluster, admin: &Admin, out: &mut Out, names: &[String]) -
 /// The next offset of each partition; none where the topic is gone.
 fn ends(cluster: &Cluster, admin: &Admin, partitions: &[TopicPartition]) -> Vec<Option<i64>> {
     let specs: Vec<_> = partitions.iter().map(|tp| (tp.clone(), OffsetSpec::Latest)).collect();
-    let answers = topic::in_portions(&specs, |asked| admin.list_offsets(asked, false, cluster.timeout)).unwrap_or_else(|e| {
-        note(format_args!("where the partitions end is not known, nor the lag: {}", e.message()));
-        Vec::new()
-    });
-    let ends: HashMap<TopicPartition, i64> = answers.into_iter().filter_map(|(tp, a)| Some((tp, a.ok()?.offset))).collect();
+    let answers =
+        topic::in_portions(&specs, |asked| admin.list_offsets(asked, false, cluster.timeout))
+            .unwrap_or_else(|e| {
+                note(format_args!(
+                    "where the partitions end is not known, nor the lag: {}",
+                    e.message()
+                ));
+                Vec::new()
+            });
+    let ends: HashMap<TopicPartition, i64> =
+        answers.into_iter().filter_map(|(tp, a)| Some((tp, a.ok()?.offset))).collect();
     partitions.iter().map(|tp| ends.get(tp).copied()).collect()
 }
 
 /// `TOPIC` or `TOPIC:0,1`.
 fn parse_topic(s: &str) -> Result<(&str, Vec<i32>)> {
     let Some((name, list)) = s.split_once(':') else { return Ok((s, Vec::new())) };
-    let numbers: std::result::Result<Vec<i32>, _> = list.split(',').map(|p| p.trim().parse::<i32>()).collect();
+    let numbers: std::result::Result<Vec<i32>, _> =
+        list.split(',').map(|p| p.trim().parse::<i32>()).collect();
     match numbers {
         Ok(n) if n.iter().all(|&p| p >= 0) => Ok((name, n)),
         _ => Err(Failure::new(format!("\"{s}\" is neither TOPIC nor TOPIC:PARTITION,PARTITION"))),
@@ -175,9 +245,15 @@ fn reset(cluster: &Cluster, admin: &Admin, out: &mut Out, args: &Reset) -> Done 
     let time = args
         .to_datetime
         .as_deref()
-        .map(|t| time::parse(t).ok_or_else(|| Failure::new(format!("\"{t}\" is no time")).hint("Write it like 2026-01-31T12:00:00Z.")))
+        .map(|t| {
+            time::parse(t).ok_or_else(|| {
+                Failure::new(format!("\"{t}\" is no time"))
+                    .hint("Write it like 2026-01-31T12:00:00Z.")
+            })
+        })
         .transpose()?;
-    let wanted: Vec<(&str, Vec<i32>)> = args.topic.iter().map(|t| parse_topic(t)).collect::<Result<_>>()?;
+    let wanted: Vec<(&str, Vec<i32>)> =
+        args.topic.iter().map(|t| parse_topic(t)).collect::<Result<_>>()?;
     // A group that has never committed may be given its first offsets.
     let (members, committed) = match known(cluster, admin, &args.name) {
         Ok((group, committed)) => (group.members.len(), committed),
@@ -187,13 +263,21 @@ fn reset(cluster: &Cluster, admin: &Admin, out: &mut Out, args: &Reset) -> Done 
     if members > 0 && args.execute {
         return Err(has_members(&args.name));
     }
-    let partitions = if wanted.is_empty() { committed.iter().map(TopicPartitionOffset::tp).collect() } else { chosen(cluster, admin, &wanted)? };
+    let partitions = if wanted.is_empty() {
+        committed.iter().map(TopicPartitionOffset::tp).collect()
+    } else {
+        chosen(cluster, admin, &wanted)?
+    };
     if partitions.is_empty() {
-        return Err(Failure::new(format!("Group {} has committed nothing", args.name)).hint("Name what to set with --topic TOPIC."));
+        return Err(Failure::new(format!("Group {} has committed nothing", args.name))
+            .hint("Name what to set with --topic TOPIC."));
     }
     let bounds = topic::bounds(cluster, admin, &partitions)?;
-    let at_time = time.map(|ms| topic::offsets(cluster, admin, &partitions, OffsetSpec::Timestamp(ms))).transpose()?;
-    let committed: HashMap<TopicPartition, i64> = committed.iter().map(|o| (o.tp(), o.offset)).collect();
+    let at_time = time
+        .map(|ms| topic::offsets(cluster, admin, &partitions, OffsetSpec::Timestamp(ms)))
+        .transpose()?;
+    let committed: HashMap<TopicPartition, i64> =
+        committed.iter().map(|o| (o.tp(), o.offset)).collect();
     let mut plan = Vec::new();
     for (i, tp) in partitions.iter().enumerate() {
         let (first, next) = bounds[i];
@@ -207,14 +291,21 @@ fn reset(cluster: &Cluster, admin: &Admin, out: &mut Out, args: &Reset) -> Done 
         } else if let Some(at) = &at_time {
             if at[i] < 0 { next } else { at[i] }
         } else {
-            let Some(now) = now else { return Err(Failure::new(format!("Group {} has no offset of {tp} to shift", args.name))) };
+            let Some(now) = now else {
+                return Err(Failure::new(format!(
+                    "Group {} has no offset of {tp} to shift",
+                    args.name
+                )));
+            };
             now.saturating_add(args.shift_by.unwrap_or(0))
         };
         plan.push((tp.at(to.clamp(first, next)), now));
     }
     if args.execute {
         let offsets: Vec<TopicPartitionOffset> = plan.iter().map(|(o, _)| o.clone()).collect();
-        let answers = admin.alter_group_offsets(&args.name, &offsets, cluster.timeout).map_err(|e| group_failure(cluster, admin, &args.name, &e))?;
+        let answers = admin
+            .alter_group_offsets(&args.name, &offsets, cluster.timeout)
+            .map_err(|e| group_failure(cluster, admin, &args.name, &e))?;
         if let Some(e) = answers.iter().find_map(|o| o.error.as_ref()) {
             return Err(group_failure(cluster, admin, &args.name, e));
         }
@@ -223,7 +314,11 @@ fn reset(cluster: &Cluster, admin: &Admin, out: &mut Out, args: &Reset) -> Done 
 }
 
 /// The partitions that --topic names: those with these numbers, or all of a topic that has none.
-fn chosen(cluster: &Cluster, admin: &Admin, wanted: &[(&str, Vec<i32>)]) -> Result<Vec<TopicPartition>> {
+fn chosen(
+    cluster: &Cluster,
+    admin: &Admin,
+    wanted: &[(&str, Vec<i32>)],
+) -> Result<Vec<TopicPartition>> {
     let mut partitions: Vec<TopicPartition> = Vec::new();
     for (name, numbers) in wanted {
         let t = topic::one(cluster, admin, name)?;
@@ -241,13 +336,30 @@ fn chosen(cluster: &Cluster, admin: &Admin, wanted: &[(&str, Vec<i32>)]) -> Resu
 /// `plan` has the new offsets, each with the one that was committed before.
 fn print_reset(out: &mut Out, args: &Reset, plan: &[(TopicPartitionOffset, Option<i64>)]) -> Done {
     if out.json {
-        let rows: Vec<Value> =
-            plan.iter().map(|(o, now)| json!({ "topic": &*o.topic, "partition": o.partition, "from": now, "to": o.offset })).collect();
-        return out.value(&json!({ "group": args.name, "executed": args.execute, "offsets": rows }));
+        let rows: Vec<Value> = plan
+            .iter()
+            .map(|(o, now)| {
+                json!({
+                    "topic": &*o.topic,
+                    "partition": o.partition,
+                    "from": now,
+                    "to": o.offset,
+                })
+            })
+            .collect();
+        return out
+            .value(&json!({ "group": args.name, "executed": args.execute, "offsets": rows }));
     }
     let rows: Vec<Vec<String>> = plan
         .iter()
-        .map(|(o, now)| vec![o.topic.to_string(), o.partition.to_string(), now.map_or("-".to_owned(), |n| n.to_string()), o.offset.to_string()])
+        .map(|(o, now)| {
+            vec![
+                o.topic.to_string(),
+                o.partition.to_string(),
+                now.map_or("-".to_owned(), |n| n.to_string()),
+                o.offset.to_string(),
+            ]
+        })
         .collect();
     out.table(&["TOPIC", "PARTITION", "FROM", "TO"], &rows)?;
     out.flush()?;

@@ -1,9 +1,11 @@
 //! The `wellhead` command as a library: the binary and the Python package run the same code.
 //!
-//! Owns: what the arguments mean, what is printed, and exit codes (0 done, 1 failed, 2 wrong usage, 128 and a signal's number when that
-//! ended it before it was done). Does not own: anything that a program could do without a terminal; that is in the crate `wellhead`.
-//! Invariants: results go to stdout and everything else to stderr; a failure is one sentence with what to do about it; a reader that
-//! closes the pipe ends the command quietly; what was read from an input is sent, or told as not sent, whatever ends the command.
+//! Owns: what the arguments mean, what is printed, and exit codes (0 done, 1 failed, 2 wrong usage,
+//! 128 and a signal's number when that ended it before it was done). Does not own: anything that a
+//! program could do without a terminal; that is in the crate `wellhead`. Invariants: results go to
+//! stdout and everything else to stderr; a failure is one sentence with what to do about it; a
+//! reader that closes the pipe ends the command quietly; what was read from an input is sent, or
+//! told as not sent, whatever ends the command.
 
 mod access;
 mod address;
@@ -40,8 +42,8 @@ use args::{Cli, Command, LogFormat};
 use fail::Done;
 use std::ffi::OsString;
 
-/// Runs one command line, program name included, and returns its exit code. Blocks until the command is done; `serve` and
-/// `consume` are done when they are told to stop.
+/// Runs one command line, program name included, and returns its exit code. Blocks until the
+/// command is done; `serve` and `consume` are done when they are told to stop.
 pub fn run<I, T>(args: I) -> i32
 where
     I: IntoIterator<Item = T>,
@@ -63,7 +65,8 @@ where
     }
 }
 
-/// Log lines go to standard error: those of a server, and of any command that WELLHEAD_LOG asks for them.
+/// Log lines go to standard error: those of a server, and of any command that WELLHEAD_LOG asks for
+/// them.
 fn log(command: &Command) {
     let wanted = std::env::var("WELLHEAD_LOG").ok();
     let format = match command {
@@ -77,11 +80,17 @@ fn log(command: &Command) {
 fn dispatch(cli: Cli) -> Done {
     log(&cli.command);
     let mut global = cli.global;
-    let file = global.client_config.clone().or_else(|| std::env::var_os("WELLHEAD_CLIENT_CONFIG").filter(|f| !f.is_empty()).map(Into::into));
+    let file = global.client_config.clone().or_else(|| {
+        std::env::var_os("WELLHEAD_CLIENT_CONFIG").filter(|f| !f.is_empty()).map(Into::into)
+    });
     if let Some(file) = file.filter(|_| !matches!(cli.command, Command::Serve(_))) {
         let properties::OfClient { known: mut all, foreign } = properties::of_client(&file)?;
         if !foreign.is_empty() {
-            tell::note(format_args!("{}: without effect here: {}", file.display(), foreign.join(", ")));
+            tell::note(format_args!(
+                "{}: without effect here: {}",
+                file.display(),
+                foreign.join(", ")
+            ));
         }
         all.append(&mut global.property);
         global.property = all;
@@ -107,7 +116,8 @@ fn dispatch(cli: Cli) -> Done {
             out.raw(&text)?;
             out.flush()
         }
-        Command::Man { dir } => clap_mangen::generate_to(args::command(), &dir)
-            .map_err(|e| fail::Failure::new(format!("The pages cannot be written to {}: {e}", dir.display()))),
+        Command::Man { dir } => clap_mangen::generate_to(args::command(), &dir).map_err(|e| {
+            fail::Failure::new(format!("The pages cannot be written to {}: {e}", dir.display()))
+        }),
     }
 }

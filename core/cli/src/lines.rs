@@ -1,4 +1,5 @@
-//! Records out of a stream of bytes: each ends at a delimiter, and none takes more memory than a record may have.
+//! Records out of a stream of bytes: each ends at a delimiter, and none takes more memory than a
+//! record may have.
 
 use std::io::{BufRead, Read, Result};
 
@@ -13,9 +14,15 @@ pub enum Line {
     End,
 }
 
-/// Reads up to `delimiter`, which is not empty. A line of more than `bytes_max` is not kept; `too_long` is called as soon as that is
-/// known, since its end may never come.
-pub fn read(r: &mut impl BufRead, delimiter: &[u8], bytes_max: usize, out: &mut Vec<u8>, too_long: impl FnOnce()) -> Result<Line> {
+/// Reads up to `delimiter`, which is not empty. A line of more than `bytes_max` is not kept;
+/// `too_long` is called as soon as that is known, since its end may never come.
+pub fn read(
+    r: &mut impl BufRead,
+    delimiter: &[u8],
+    bytes_max: usize,
+    out: &mut Vec<u8>,
+    too_long: impl FnOnce(),
+) -> Result<Line> {
     out.clear();
     let last = *delimiter.last().expect("a delimiter is not empty");
     let most = bytes_max.saturating_add(delimiter.len());
@@ -61,13 +68,16 @@ mod tests {
     use super::*;
     use std::io::BufReader;
 
-    /// The lines of a text, "!" for one that is too long, whatever the reader's buffer holds at a time.
+    /// The lines of a text, "!" for one that is too long, whatever the reader's buffer holds at a
+    /// time.
     fn all(text: &[u8], delimiter: &[u8], bytes_max: usize) -> Vec<String> {
         let mut answers = (1..8).map(|capacity| {
-            let (mut r, mut line, mut got) = (BufReader::with_capacity(capacity, text), Vec::new(), Vec::new());
+            let (mut r, mut line, mut got) =
+                (BufReader::with_capacity(capacity, text), Vec::new(), Vec::new());
             loop {
                 let mut told = 0;
-                let read = read(&mut r, delimiter, bytes_max, &mut line, || told += 1).expect("memory can be read");
+                let read = read(&mut r, delimiter, bytes_max, &mut line, || told += 1)
+                    .expect("memory can be read");
                 assert_eq!(told, usize::from(read == Line::TooLong));
                 match read {
                     Line::Whole => got.push(String::from_utf8(line.clone()).expect("text")),

@@ -15,11 +15,17 @@ const DEFAULT: &str = "warn,openraft=off";
 /// Writes log lines to standard error: those that `wanted` names (WELLHEAD_LOG), else warnings.
 pub fn start(format: LogFormat, wanted: Option<&str>) {
     let first = wanted.unwrap_or(DEFAULT).to_owned();
-    let lines = tracing_subscriber::fmt().with_env_filter(EnvFilter::new(&first)).with_writer(std::io::stderr);
+    let lines = tracing_subscriber::fmt()
+        .with_env_filter(EnvFilter::new(&first))
+        .with_writer(std::io::stderr);
     // A host that has set up its own log keeps it, and its levels.
     match format {
         LogFormat::Text => {
-            let lines = lines.with_ansi(std::io::stderr().is_terminal() && coloured(|name| std::env::var_os(name))).with_filter_reloading();
+            let lines = lines
+                .with_ansi(
+                    std::io::stderr().is_terminal() && coloured(|name| std::env::var_os(name)),
+                )
+                .with_filter_reloading();
             let filter = lines.reload_handle();
             if lines.try_init().is_ok() {
                 changeable(first, move |new| drop(filter.reload(new)));
@@ -35,9 +41,11 @@ pub fn start(format: LogFormat, wanted: Option<&str>) {
     }
 }
 
-/// Whether a terminal is to have colours: not where NO_COLOR says something, nor on one that knows none.
+/// Whether a terminal is to have colours: not where NO_COLOR says something, nor on one that knows
+/// none.
 fn coloured(variable: impl Fn(&str) -> Option<OsString>) -> bool {
-    variable("NO_COLOR").is_none_or(|v| v.is_empty()) && variable("TERM").is_none_or(|v| v != "dumb")
+    variable("NO_COLOR").is_none_or(|v| v.is_empty())
+        && variable("TERM").is_none_or(|v| v != "dumb")
 }
 
 /// Lets a broker's clients change levels, on top of what was there first.
@@ -74,18 +82,30 @@ mod tests {
 
     #[test]
     fn no_color_is_honoured() {
-        for (name, value, want) in
-            [("NO_COLOR", "1", false), ("NO_COLOR", "0", false), ("NO_COLOR", "", true), ("TERM", "dumb", false), ("TERM", "xterm", true)]
-        {
+        for (name, value, want) in [
+            ("NO_COLOR", "1", false),
+            ("NO_COLOR", "0", false),
+            ("NO_COLOR", "", true),
+            ("TERM", "dumb", false),
+            ("TERM", "xterm", true),
+        ] {
             assert_eq!(coloured(|n| (n == name).then(|| value.into())), want, "{name}={value}");
         }
     }
 
     #[test]
     fn what_was_set_goes_before_what_was_there() {
-        let set = |pairs: &[(&str, &str)]| pairs.iter().map(|(k, v)| ((*k).to_owned(), (*v).to_owned())).collect();
-        assert_eq!(directives("warn", &set(&[("wellhead_log", "DEBUG"), ("root", "FATAL")])), "warn,error,wellhead_log=debug");
-        let filter = EnvFilter::new(directives("warn,wellhead_log=info", &set(&[("wellhead_log", "DEBUG"), ("root", "INFO")])));
+        let set = |pairs: &[(&str, &str)]| {
+            pairs.iter().map(|(k, v)| ((*k).to_owned(), (*v).to_owned())).collect()
+        };
+        assert_eq!(
+            directives("warn", &set(&[("wellhead_log", "DEBUG"), ("root", "FATAL")])),
+            "warn,error,wellhead_log=debug"
+        );
+        let filter = EnvFilter::new(directives(
+            "warn,wellhead_log=info",
+            &set(&[("wellhead_log", "DEBUG"), ("root", "INFO")]),
+        ));
         assert_eq!(filter.max_level_hint(), Some(tracing_subscriber::filter::LevelFilter::DEBUG));
         assert_eq!(filter.to_string(), "wellhead_log=debug,info");
     }

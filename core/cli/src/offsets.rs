@@ -28,8 +28,10 @@ pub fn parse(given: &[String]) -> Result<Range> {
     let mut range = Range { start: None, end_time: None };
     for text in given {
         let bad = || {
-            Failure::new(format!("\"{text}\" is no offset"))
-                .hint("It may be beginning, end, stored, a number, -N for the last N of each partition, s@TIME to begin or e@TIME to end at a time.")
+            Failure::new(format!("\"{text}\" is no offset")).hint(
+                "It may be beginning, end, stored, a number, -N for the last N of each partition, \
+                 s@TIME to begin or e@TIME to end at a time.",
+            )
         };
         if let Some(t) = text.strip_prefix("e@") {
             range.end_time = Some(time::parse(t).ok_or_else(bad)?);
@@ -50,14 +52,15 @@ pub fn parse(given: &[String]) -> Result<Range> {
             },
         };
         if range.start.replace(start).is_some() {
-            return Err(Failure::new("There are two beginnings").hint("Give -o once, and once more as e@TIME for the end."));
+            return Err(Failure::new("There are two beginnings")
+                .hint("Give -o once, and once more as e@TIME for the end."));
         }
     }
     Ok(range)
 }
 
-/// The offset to begin at in a partition whose first record is `first` and whose next is `next`; `at_time` answers
-/// [`Start::Time`] (`next` where no record is that late).
+/// The offset to begin at in a partition whose first record is `first` and whose next is `next`;
+/// `at_time` answers [`Start::Time`] (`next` where no record is that late).
 pub fn resolve(start: Start, first: i64, next: i64, at_time: Option<i64>) -> i64 {
     match start {
         // `Stored` is for groups, which the consumer resolves.
@@ -93,7 +96,16 @@ mod tests {
         ] {
             assert_eq!(one(text), Some(start), "{text}");
         }
-        for bad in ["", "middle", "1.5", "s@", "s@never", "-", "99999999999999999999", "-9223372036854775808"] {
+        for bad in [
+            "",
+            "middle",
+            "1.5",
+            "s@",
+            "s@never",
+            "-",
+            "99999999999999999999",
+            "-9223372036854775808",
+        ] {
             assert_eq!(one(bad), None, "{bad}");
         }
         let both = parse(&["s@0".into(), "e@1000".into()]).unwrap();

@@ -25,7 +25,11 @@ impl Out {
     }
     /// One object for one thing asked for, an array for several.
     pub fn one_or_many(&mut self, mut values: Vec<Value>) -> Done {
-        if values.len() == 1 { self.value(&values.remove(0)) } else { self.value(&Value::Array(values)) }
+        if values.len() == 1 {
+            self.value(&values.remove(0))
+        } else {
+            self.value(&Value::Array(values))
+        }
     }
     pub fn flush(&mut self) -> Done {
         Ok(self.w.flush()?)
@@ -45,7 +49,8 @@ fn table(head: &[&str], rows: &[Vec<String>]) -> Vec<String> {
         .map(|c| {
             let cells = || rows.iter().map(|r| r[c].as_str());
             let wide = cells().map(width).chain([width(head[c])]).max().unwrap_or(0);
-            let number = |s: &str| s == "-" || (!s.is_empty() && s.bytes().all(|b| b.is_ascii_digit()));
+            let number =
+                |s: &str| s == "-" || (!s.is_empty() && s.bytes().all(|b| b.is_ascii_digit()));
             (wide, !rows.is_empty() && cells().all(number))
         })
         .collect();
@@ -67,7 +72,9 @@ fn table(head: &[&str], rows: &[Vec<String>]) -> Vec<String> {
         out.truncate(out.trim_end().len());
         out
     };
-    std::iter::once(line(head.to_vec())).chain(rows.iter().map(|r| line(r.iter().map(String::as_str).collect()))).collect()
+    std::iter::once(line(head.to_vec()))
+        .chain(rows.iter().map(|r| line(r.iter().map(String::as_str).collect())))
+        .collect()
 }
 
 /// Bytes as JSON: text where they are text, else an object that says so.
@@ -86,9 +93,15 @@ fn base64(bytes: &[u8]) -> String {
     const ALPHABET: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
     let mut out = String::with_capacity(bytes.len().div_ceil(3) * 4);
     for c in bytes.chunks(3) {
-        let n = u32::from(c[0]) << 16 | u32::from(*c.get(1).unwrap_or(&0)) << 8 | u32::from(*c.get(2).unwrap_or(&0));
+        let n = u32::from(c[0]) << 16
+            | u32::from(*c.get(1).unwrap_or(&0)) << 8
+            | u32::from(*c.get(2).unwrap_or(&0));
         for i in 0..4 {
-            out.push(if i <= c.len() { ALPHABET[(n >> (18 - 6 * i) & 63) as usize] as char } else { '=' });
+            out.push(if i <= c.len() {
+                ALPHABET[(n >> (18 - 6 * i) & 63) as usize] as char
+            } else {
+                '='
+            });
         }
     }
     out
@@ -114,7 +127,10 @@ mod tests {
     #[test]
     fn tables_align() {
         let rows = vec![vec!["a".into(), "10".into()], vec!["long name".into(), "9".into()]];
-        assert_eq!(table(&["TOPIC", "N"], &rows), ["TOPIC       N", "a          10", "long name   9"]);
+        assert_eq!(
+            table(&["TOPIC", "N"], &rows),
+            ["TOPIC       N", "a          10", "long name   9"]
+        );
         assert_eq!(table(&["A", "B"], &[]), ["A  B"]);
     }
 
@@ -122,7 +138,12 @@ mod tests {
     fn bytes_are_text_or_base64() {
         assert_eq!(bytes_json(None), Value::Null);
         assert_eq!(bytes_json(Some("grün".as_bytes())), json!("grün"));
-        for (raw, text) in [(&b"\xff"[..], "/w=="), (b"\xff\xfe", "//4="), (b"\xff\xfe\xfd", "//79"), (b"\xff\x00\x00\x00", "/wAAAA==")] {
+        for (raw, text) in [
+            (&b"\xff"[..], "/w=="),
+            (b"\xff\xfe", "//4="),
+            (b"\xff\xfe\xfd", "//79"),
+            (b"\xff\x00\x00\x00", "/wAAAA=="),
+        ] {
             assert_eq!(bytes_json(Some(raw)), json!({ "base64": text }));
         }
     }

@@ -1,10 +1,11 @@
 //! `wellhead produce`: lines of standard input or of files become records.
 //!
-//! Invariant: each line that was read is delivered, or told as not delivered, whatever ends the command: a line or an input that is
-//! no good, a signal, a broker that is gone.
+//! Invariant: each line that was read is delivered, or told as not delivered, whatever ends the
+//! command: a line or an input that is no good, a signal, a broker that is gone.
 //!
-//! Where lines end at line breaks, an input is text: a byte-order mark is no part of its first line, nor a carriage return of any, and
-//! UTF-16 becomes UTF-8. With another delimiter the bytes are taken as they are.
+//! Where lines end at line breaks, an input is text: a byte-order mark is no part of its first
+//! line, nor a carriage return of any, and UTF-16 becomes UTF-8. With another delimiter the bytes
+//! are taken as they are.
 
 use crate::args::{Global, Produce};
 use crate::connect::Cluster;
@@ -43,7 +44,10 @@ struct Cut {
 impl Cut {
     /// Without the delimiter the line is all value.
     fn cut<'a>(&'a self, line: &'a [u8]) -> (Option<&'a [u8]>, Option<&'a [u8]>) {
-        let split = self.delimiter.as_ref().and_then(|d| find(line, d).map(|at| (&line[..at], &line[at + d.len()..])));
+        let split = self
+            .delimiter
+            .as_ref()
+            .and_then(|d| find(line, d).map(|at| (&line[..at], &line[at + d.len()..])));
         let (key, value) = match split {
             Some((k, v)) => (Some(k), v),
             None => (self.key.as_deref(), line),
@@ -120,10 +124,20 @@ impl Tally {
         if json {
             let mut out = Out::stdout(true);
             let failed = lost + self.refused;
-            out.value(&json!({ "topic": topic, "records": self.delivered, "failed": failed, "bytes": self.bytes }))?;
+            out.value(&json!({
+                "topic": topic,
+                "records": self.delivered,
+                "failed": failed,
+                "bytes": self.bytes,
+            }))?;
             out.flush()?;
         } else if stderr().is_terminal() && lost == 0 {
-            say(format_args!("{} record{} delivered to {}", grouped(self.delivered), if self.delivered == 1 { "" } else { "s" }, topic));
+            say(format_args!(
+                "{} record{} delivered to {}",
+                grouped(self.delivered),
+                if self.delivered == 1 { "" } else { "s" },
+                topic
+            ));
         }
         Ok(())
     }
@@ -151,17 +165,25 @@ impl Sending<'_> {
         self.stop.asked() || self.producer.fatal_error().is_some() || self.tally.shut_out
     }
 
-    /// Sends the lines of all files; "-" is standard input. Gives the failures of those that could not be read.
+    /// Sends the lines of all files; "-" is standard input. Gives the failures of those that could
+    /// not be read.
     fn files(&mut self, files: &[&Path]) -> Vec<Failure> {
         let mut failures = Vec::new();
         for file in files {
             if self.over() {
                 break;
             }
-            let (name, opened): (_, std::io::Result<Box<dyn BufRead>>) = if file.as_os_str() == "-" {
-                ("standard input".to_owned(), Ok(Box::new(BufReader::with_capacity(1 << 16, stdin()))))
+            let (name, opened): (_, std::io::Result<Box<dyn BufRead>>) = if file.as_os_str() == "-"
+            {
+                (
+                    "standard input".to_owned(),
+                    Ok(Box::new(BufReader::with_capacity(1 << 16, stdin()))),
+                )
             } else {
-                (file.display().to_string(), File::open(file).map(|f| Box::new(BufReader::with_capacity(1 << 20, f)) as _))
+                (
+                    file.display().to_string(),
+                    File::open(file).map(|f| Box::new(BufReader::with_capacity(1 << 20, f)) as _),
+                )
             };
             if let Err(e) = opened.and_then(|from| self.input(&name, from)) {
                 failures.push(Failure::new(format!("Cannot read {name}: {e}")));
@@ -185,7 +207,10 @@ impl Sending<'_> {
             self.reading.store(true, Ordering::Release);
             let tally = &mut self.tally;
             let read = lines::read(&mut from, &self.delimiter, bytes_max, &mut line, || {
-                tally.refuse(format_args!("Line {number} of {name} is left out: it is longer than message.max.bytes={bytes_max}."));
+                tally.refuse(format_args!(
+                    "Line {number} of {name} is left out: it is longer than \
+                     message.max.bytes={bytes_max}."
+                ));
             });
             self.reading.store(false, Ordering::Release);
             match read? {
@@ -213,9 +238,14 @@ impl Sending<'_> {
                     break;
                 }
                 // It waits for room.
-                Err(e) if e.code == Code::QUEUE_FULL => self.tally.look(self.producer, Duration::from_millis(100)),
+                Err(e) if e.code == Code::QUEUE_FULL => {
+                    self.tally.look(self.producer, Duration::from_millis(100))
+                }
                 Err(e) => {
-                    self.tally.refuse(format_args!("Line {number} of {name} is left out: {}.", e.message().trim_end_matches('.')));
+                    self.tally.refuse(format_args!(
+                        "Line {number} of {name} is left out: {}.",
+                        e.message().trim_end_matches('.')
+                    ));
                     break;
                 }
             }
@@ -226,8 +256,8 @@ impl Sending<'_> {
         }
     }
 
-    /// Waits until every record is delivered or failed; message.timeout.ms bounds it. Where nothing comes through `why` is asked once, for
-    /// what will not get better.
+    /// Waits until every record is delivered or failed; message.timeout.ms bounds it. Where nothing
+    /// comes through `why` is asked once, for what will not get better.
     fn finish(&mut self, why: impl Fn() -> Option<Error>) {
         let (began, mut asked) = (Instant::now(), false);
         let (producer, tally) = (self.producer, &mut self.tally);
@@ -248,8 +278,12 @@ impl Sending<'_> {
             }
             if tally.open() < open {
                 quiet_since = Instant::now();
-            } else if producer.outstanding() == 0 && producer.reports_waiting() == 0 && quiet_since.elapsed() > Duration::from_secs(5) {
-                // Nothing is under way and no report comes: the rest is told as lost instead of waiting for ever.
+            } else if producer.outstanding() == 0
+                && producer.reports_waiting() == 0
+                && quiet_since.elapsed() > Duration::from_secs(5)
+            {
+                // Nothing is under way and no report comes: the rest is told as lost instead of
+                // waiting for ever.
                 break;
             }
         }
@@ -263,8 +297,8 @@ fn tell_ended(delivered: u64, lost: u64) {
     note(format_args!("Ended by a signal: {} records were delivered{lost}.", grouped(delivered)));
 }
 
-/// Ends the process once what was read is delivered: a read of standard input cannot be woken. Where lines are still being sent, they
-/// come to an end by themselves.
+/// Ends the process once what was read is delivered: a read of standard input cannot be woken.
+/// Where lines are still being sent, they come to an end by themselves.
 fn end_while_reading(producer: &Producer, reading: &AtomicBool, stop: &Stop) {
     let until = Instant::now() + LAST_WORDS;
     loop {
@@ -301,12 +335,24 @@ pub fn run(global: &Global, args: &Produce) -> Done {
     let (last, waits) = (producer.clone(), reading.clone());
     let stop = stop::listen(move |stop| end_while_reading(&last, &waits, &stop))?;
 
-    let files: Vec<&Path> = if args.files.is_empty() { vec![Path::new("-")] } else { args.files.iter().map(|f| f.as_path()).collect() };
+    let files: Vec<&Path> = if args.files.is_empty() {
+        vec![Path::new("-")]
+    } else {
+        args.files.iter().map(|f| f.as_path()).collect()
+    };
     let typed = files.iter().any(|f| f.as_os_str() == "-") && stdin().is_terminal();
     let mut sending = Sending {
         producer: &producer,
-        template: ProducerRecord { partition: args.partition.unwrap_or(-1), headers: &headers, ..ProducerRecord::to(&args.topic) },
-        cut: Cut { delimiter: key_delimiter, key: args.key.clone().map(String::into_bytes), null: args.null },
+        template: ProducerRecord {
+            partition: args.partition.unwrap_or(-1),
+            headers: &headers,
+            ..ProducerRecord::to(&args.topic)
+        },
+        cut: Cut {
+            delimiter: key_delimiter,
+            key: args.key.clone().map(String::into_bytes),
+            null: args.null,
+        },
         text: delimiter == b"\n",
         delimiter,
         stop: stop.clone(),
@@ -321,7 +367,8 @@ pub fn run(global: &Global, args: &Produce) -> Done {
 
     tally.print(global.json, &args.topic)?;
     if tally.refused > REFUSALS_TOLD {
-        failures.push(Failure::new(format!("{} lines in all were left out", grouped(tally.refused))));
+        failures
+            .push(Failure::new(format!("{} lines in all were left out", grouped(tally.refused))));
     }
     if tally.lost() > 0 {
         failures.push(not_delivered(&cluster, &producer, &args.topic, &tally));
@@ -341,17 +388,29 @@ fn header(text: &str) -> (&str, Option<&[u8]>) {
 
 /// How many records were lost, and why.
 fn not_delivered(cluster: &Cluster, producer: &Producer, topic: &str, tally: &Tally) -> Failure {
-    let why = tally.why.clone().or_else(|| producer.fatal_error()).unwrap_or_else(|| Error::code(Code::TIMED_OUT));
+    let why = tally
+        .why
+        .clone()
+        .or_else(|| producer.fatal_error())
+        .unwrap_or_else(|| Error::code(Code::TIMED_OUT));
     let failure = match cluster.admin() {
         // What kept them waiting, if it still does.
         Ok(admin) if why.code == Code::MSG_TIMED_OUT => {
-            let why = admin.metadata(Some(topic), ASKED_WHY).err().filter(|e| e.code != Code::TIMED_OUT).unwrap_or(why);
+            let why = admin
+                .metadata(Some(topic), ASKED_WHY)
+                .err()
+                .filter(|e| e.code != Code::TIMED_OUT)
+                .unwrap_or(why);
             cluster.topic_failure(&admin, topic, &why)
         }
         Ok(admin) => cluster.topic_failure(&admin, topic, &why),
         Err(f) => f,
     };
-    Failure::new(format!("{} of {} records were not delivered: {failure}", grouped(tally.lost()), grouped(tally.sent)))
+    Failure::new(format!(
+        "{} of {} records were not delivered: {failure}",
+        grouped(tally.lost()),
+        grouped(tally.sent)
+    ))
 }
 
 #[cfg(test)]
@@ -360,7 +419,11 @@ mod tests {
 
     #[test]
     fn lines_are_cut_into_key_and_value() {
-        let c = |delimiter: Option<&str>, key: Option<&str>, null| Cut { delimiter: delimiter.map(|d| d.into()), key: key.map(|k| k.into()), null };
+        let c = |delimiter: Option<&str>, key: Option<&str>, null| Cut {
+            delimiter: delimiter.map(|d| d.into()),
+            key: key.map(|k| k.into()),
+            null,
+        };
         assert_eq!(c(None, None, false).cut(b"a:b"), (None, Some(&b"a:b"[..])));
         assert_eq!(c(Some(":"), None, false).cut(b"a:b:c"), (Some(&b"a"[..]), Some(&b"b:c"[..])));
         assert_eq!(c(Some("::"), None, false).cut(b"a::b"), (Some(&b"a"[..]), Some(&b"b"[..])));

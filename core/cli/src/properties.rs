@@ -12,26 +12,37 @@ use wellhead_base::props::{client, find};
 /// Reads a broker's properties in their order, each once. Anything wrong is an error that names the
 /// line; a property given twice has its last value, which is said in the log.
 pub fn read(path: &Path) -> Result<Vec<(String, String)>> {
-    let at = |line: usize, why: String| Failure::new(format!("{}, line {line}: {why}", path.display()));
+    let at =
+        |line: usize, why: String| Failure::new(format!("{}, line {line}: {why}", path.display()));
     let all = load(path).map_err(Failure::new)?;
     let given = |name: &str| all.iter().rev().find(|p| p.name == name).map(|p| p.value.clone());
-    let providers = Providers::read(given).map_err(|why| Failure::new(format!("{}: {why}", path.display())))?;
+    let providers =
+        Providers::read(given).map_err(|why| Failure::new(format!("{}: {why}", path.display())))?;
     let mut last: BTreeMap<String, Pair> = BTreeMap::new();
     for mut pair in all {
         if pair.name.starts_with("config.providers") {
             continue;
         }
-        let elsewhere = |path: &Path| Ok(load(path)?.into_iter().map(|p| (p.name, p.value)).collect());
+        let elsewhere =
+            |path: &Path| Ok(load(path)?.into_iter().map(|p| (p.name, p.value)).collect());
         pair.value = providers.resolve(&pair.value, elsewhere).map_err(|why| at(pair.line, why))?;
         let name = check(&pair).map_err(|why| at(pair.line, why))?;
         match last.get(&name) {
             Some(before) if before.value != pair.value && before.name != pair.name => {
-                let why = format!("{}={} says other than {}={} in line {}", pair.name, pair.value, before.name, before.value, before.line);
+                let why = format!(
+                    "{}={} says other than {}={} in line {}",
+                    pair.name, pair.value, before.name, before.value, before.line
+                );
                 return Err(at(pair.line, why));
             }
             Some(before) if before.value != pair.value => {
                 let (file, name) = (path.display(), &pair.name);
-                tracing::warn!("{file}: {name} stands in line {} and in line {}; the last one holds, {}", before.line, pair.line, pair.value);
+                tracing::warn!(
+                    "{file}: {name} stands in line {} and in line {}; the last one holds, {}",
+                    before.line,
+                    pair.line,
+                    pair.value
+                );
             }
             _ => {}
         }
@@ -53,18 +64,23 @@ pub struct OfClient {
 pub fn of_client(path: &Path) -> Result<OfClient> {
     let all = load(path).map_err(Failure::new)?;
     let given = |name: &str| all.iter().rev().find(|p| p.name == name).map(|p| p.value.clone());
-    let providers = Providers::read(given).map_err(|why| Failure::new(format!("{}: {why}", path.display())))?;
+    let providers =
+        Providers::read(given).map_err(|why| Failure::new(format!("{}: {why}", path.display())))?;
     let elsewhere = |path: &Path| Ok(load(path)?.into_iter().map(|p| (p.name, p.value)).collect());
     let mut out = OfClient::default();
     for Pair { line, name, value } in all {
-        if name.starts_with("config.providers") || matches!(name.rsplit('.').next(), Some("class" | "serializer" | "deserializer")) {
+        if name.starts_with("config.providers")
+            || matches!(name.rsplit('.').next(), Some("class" | "serializer" | "deserializer"))
+        {
             continue;
         }
         if find(client::TABLE, &name).is_none() && name != "schema.registry.url" {
             out.foreign.push(name);
             continue;
         }
-        let value = providers.resolve(&value, elsewhere).map_err(|why| Failure::new(format!("{}, line {line}: {why}", path.display())))?;
+        let value = providers
+            .resolve(&value, elsewhere)
+            .map_err(|why| Failure::new(format!("{}, line {line}: {why}", path.display())))?;
         out.known.push((name, value));
     }
     Ok(out)
@@ -90,14 +106,20 @@ fn check(pair: &Pair) -> std::result::Result<String, String> {
     let Pair { name, value, .. } = pair;
     let quoted = |q: char| value.len() > 1 && value.starts_with(q) && value.ends_with(q);
     if quoted('"') || quoted('\'') {
-        return Err(format!("the quotes would be part of {name}; write {name}={}", &value[1..value.len() - 1]));
+        return Err(format!(
+            "the quotes would be part of {name}; write {name}={}",
+            &value[1..value.len() - 1]
+        ));
     }
     let comment = value.find(" #").or_else(|| value.find("\t#"));
     let known = broker::look_up(name, value);
     if let Some(at) = comment
         && (known.is_err() || name.contains("log.dir"))
     {
-        return Err(format!("\"{}\" would be part of {name}; a comment needs a line of its own", value[at..].trim_start()));
+        return Err(format!(
+            "\"{}\" would be part of {name}; a comment needs a line of its own",
+            value[at..].trim_start()
+        ));
     }
     match known {
         Ok(Known::Row(p)) => Ok(p.name.to_owned()),
@@ -111,7 +133,9 @@ fn check(pair: &Pair) -> std::result::Result<String, String> {
 fn decode(bytes: &[u8]) -> std::result::Result<String, &'static str> {
     let utf16 = |unit: fn([u8; 2]) -> u16| {
         let units = bytes[2..].chunks_exact(2).map(|b| unit([b[0], b[1]]));
-        char::decode_utf16(units).collect::<std::result::Result<String, _>>().map_err(|_| "it is damaged UTF-16; save it as UTF-8")
+        char::decode_utf16(units)
+            .collect::<std::result::Result<String, _>>()
+            .map_err(|_| "it is damaged UTF-16; save it as UTF-8")
     };
     let text = match bytes {
         [0xFF, 0xFE, ..] => utf16(u16::from_le_bytes)?,
@@ -179,8 +203,11 @@ fn unescape(s: &str) -> std::result::Result<String, String> {
                 Some('f') => '\u{c}',
                 Some('u') => {
                     let hex: String = chars.by_ref().take(4).collect();
-                    let unit = (hex.len() == 4).then(|| u16::from_str_radix(&hex, 16).ok()).flatten();
-                    units.push(unit.ok_or_else(|| format!("\\u{hex} is no character; a backslash itself is written twice"))?);
+                    let unit =
+                        (hex.len() == 4).then(|| u16::from_str_radix(&hex, 16).ok()).flatten();
+                    units.push(unit.ok_or_else(|| {
+                        format!("\\u{hex} is no character; a backslash itself is written twice")
+                    })?);
                     continue;
                 }
                 Some(c) => c,
@@ -211,9 +238,12 @@ mod tests {
 
     #[test]
     fn javas_forms_are_read() {
-        let text = "# comment\n! comment\n\n a=b\nnum.partitions : 3\nlog.dirs /tmp/x\nlong=one,\\\n   two\nempty=\npath=C\\:\\\\x\nuni=\\u00e4\\ud83d\\ude00\nurl=http://x:1/?a=b\n";
+        let text = "# comment\n! comment\n\n a=b\nnum.partitions : 3\nlog.dirs \
+                    /tmp/x\nlong=one,\\\n   \
+                    two\nempty=\npath=C\\:\\\\x\nuni=\\u00e4\\ud83d\\ude00\nurl=http://x:1/?a=b\n";
         let pairs = parse(text).unwrap();
-        let got: Vec<(usize, &str, &str)> = pairs.iter().map(|p| (p.line, p.name.as_str(), p.value.as_str())).collect();
+        let got: Vec<(usize, &str, &str)> =
+            pairs.iter().map(|p| (p.line, p.name.as_str(), p.value.as_str())).collect();
         assert_eq!(
             got,
             [
@@ -264,17 +294,42 @@ mod tests {
         std::fs::write(dir.path().join("rack"), "r7\n").unwrap();
         std::fs::write(dir.path().join("more.properties"), "parts: 12\n").unwrap();
         let classes = "config.providers=env, file,dir\n\
-            config.providers.env.class=org.apache.kafka.common.config.provider.EnvVarConfigProvider\n\
-            config.providers.file.class=org.apache.kafka.common.config.provider.FileConfigProvider\n\
-            config.providers.dir.class=org.apache.kafka.common.config.provider.DirectoryConfigProvider\n";
+            config.providers.env.class=\
+            org.apache.kafka.common.config.provider.EnvVarConfigProvider\n\
+            config.providers.file.class=\
+            org.apache.kafka.common.config.provider.FileConfigProvider\n\
+            config.providers.dir.class=\
+            org.apache.kafka.common.config.provider.DirectoryConfigProvider\n";
         let said = |text: &str| told(format!("{classes}{text}").as_bytes());
-        assert_eq!(said(&format!("num.partitions=${{file:{here}/more.properties:parts}}")), "num.partitions=12\n");
-        assert_eq!(said(&format!("broker.rack=a-${{dir:{here}:rack}}-${{other:x}}")), "broker.rack=a-r7-${other:x}\n");
-        assert_eq!(said("log.dirs=${env:CARGO_MANIFEST_DIR}/x"), format!("log.dirs={}/x\n", env!("CARGO_MANIFEST_DIR")));
-        assert_eq!(said("log.dirs=${env:NO_SUCH_NAME}"), "F, line 5: the environment has no NO_SUCH_NAME.");
-        let fenced = format!("config.providers.dir.param.allowed.paths={here}/inner\nbroker.rack=${{dir:{here}:rack}}");
-        assert!(said(&fenced).contains("outside of the provider's allowed.paths"), "{}", said(&fenced));
-        assert!(told(b"config.providers=v\nconfig.providers.v.class=com.example.Vault").contains("com.example.Vault is Java"));
+        assert_eq!(
+            said(&format!("num.partitions=${{file:{here}/more.properties:parts}}")),
+            "num.partitions=12\n"
+        );
+        assert_eq!(
+            said(&format!("broker.rack=a-${{dir:{here}:rack}}-${{other:x}}")),
+            "broker.rack=a-r7-${other:x}\n"
+        );
+        assert_eq!(
+            said("log.dirs=${env:CARGO_MANIFEST_DIR}/x"),
+            format!("log.dirs={}/x\n", env!("CARGO_MANIFEST_DIR"))
+        );
+        assert_eq!(
+            said("log.dirs=${env:NO_SUCH_NAME}"),
+            "F, line 5: the environment has no NO_SUCH_NAME."
+        );
+        let fenced = format!(
+            "config.providers.dir.param.allowed.paths={here}/inner\n\
+             broker.rack=${{dir:{here}:rack}}"
+        );
+        assert!(
+            said(&fenced).contains("outside of the provider's allowed.paths"),
+            "{}",
+            said(&fenced)
+        );
+        assert!(
+            told(b"config.providers=v\nconfig.providers.v.class=com.example.Vault")
+                .contains("com.example.Vault is Java")
+        );
     }
 
     #[test]
@@ -282,18 +337,39 @@ mod tests {
         for (text, said) in [
             (
                 "num.partitions=3\nnum.partitons=4\n",
-                "F, line 2: No such configuration property: \"num.partitons\" (did you mean \"num.partitions\"?).",
+                "F, line 2: No such configuration property: \"num.partitons\" (did you mean \
+                 \"num.partitions\"?).",
             ),
             ("a\\\n b\nbroker.rack=\"r1\"", "F, line 1: No such configuration property: \"ab\"."),
-            ("broker.rack=\"r1\"", "F, line 1: the quotes would be part of broker.rack; write broker.rack=r1."),
-            ("\nlog.dirs=/data # here", "F, line 2: \"# here\" would be part of log.dirs; a comment needs a line of its own."),
-            ("num.partitions=3 # three", "F, line 1: \"# three\" would be part of num.partitions; a comment needs a line of its own."),
-            ("broker.id=0\nnode.id=1", "F, line 2: node.id=1 says other than broker.id=0 in line 1."),
-            ("log.dirs=C:\\users", "F, line 1: \\users is no character; a backslash itself is written twice."),
+            (
+                "broker.rack=\"r1\"",
+                "F, line 1: the quotes would be part of broker.rack; write broker.rack=r1.",
+            ),
+            (
+                "\nlog.dirs=/data # here",
+                "F, line 2: \"# here\" would be part of log.dirs; a comment needs a line of its \
+                 own.",
+            ),
+            (
+                "num.partitions=3 # three",
+                "F, line 1: \"# three\" would be part of num.partitions; a comment needs a line of \
+                 its own.",
+            ),
+            (
+                "broker.id=0\nnode.id=1",
+                "F, line 2: node.id=1 says other than broker.id=0 in line 1.",
+            ),
+            (
+                "log.dirs=C:\\users",
+                "F, line 1: \\users is no character; a backslash itself is written twice.",
+            ),
             ("log.dirs=/a\0", "F: it is no text; save it as UTF-8."),
         ] {
             assert_eq!(told(text.as_bytes()), said);
         }
-        assert_eq!(told(b"num.partitions=3\nbroker.id=1\nnum.partitions=4\nnode.id=1"), "num.partitions=4\nnode.id=1\n");
+        assert_eq!(
+            told(b"num.partitions=3\nbroker.id=1\nnum.partitions=4\nnode.id=1"),
+            "num.partitions=4\nnode.id=1\n"
+        );
     }
 }

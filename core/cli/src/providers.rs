@@ -32,28 +32,42 @@ impl Providers {
         let mut all = BTreeMap::new();
         for name in list(get("config.providers")) {
             let key = format!("config.providers.{name}.class");
-            let class = get(&key).ok_or_else(|| format!("config.providers has {name}, and there is no {key}"))?;
+            let class = get(&key)
+                .ok_or_else(|| format!("config.providers has {name}, and there is no {key}"))?;
             let source = match class.rsplit('.').next() {
                 Some("EnvVarConfigProvider") => Source::Environment,
                 Some("FileConfigProvider") => Source::Properties,
                 Some("DirectoryConfigProvider") => Source::Directory,
                 _ => {
-                    let known = "EnvVarConfigProvider, FileConfigProvider and DirectoryConfigProvider";
-                    return Err(format!("{key}: {class} is Java and is not run here; there are {known}"));
+                    let known =
+                        "EnvVarConfigProvider, FileConfigProvider and DirectoryConfigProvider";
+                    return Err(format!(
+                        "{key}: {class} is Java and is not run here; there are {known}"
+                    ));
                 }
             };
             let pattern = format!("config.providers.{name}.param.allowlist.pattern");
             if get(&pattern).is_some() {
-                return Err(format!("{pattern} is not supported yet, and without it more would be read than was allowed"));
+                return Err(format!(
+                    "{pattern} is not supported yet, and without it more would be read than was \
+                     allowed"
+                ));
             }
-            let allowed = list(get(&format!("config.providers.{name}.param.allowed.paths"))).into_iter().map(PathBuf::from).collect();
+            let allowed = list(get(&format!("config.providers.{name}.param.allowed.paths")))
+                .into_iter()
+                .map(PathBuf::from)
+                .collect();
             all.insert(name, Provider { source, allowed });
         }
         Ok(Providers(all))
     }
 
     /// `value` with everything put in. What names no provider stays as it stands, as in Kafka.
-    pub fn resolve(&self, value: &str, properties: impl Fn(&Path) -> Result<Vec<(String, String)>>) -> Result<String> {
+    pub fn resolve(
+        &self,
+        value: &str,
+        properties: impl Fn(&Path) -> Result<Vec<(String, String)>>,
+    ) -> Result<String> {
         let (mut out, mut rest) = (String::new(), value);
         while let Some((before, from)) = rest.split_once("${") {
             out.push_str(before);
@@ -74,10 +88,19 @@ impl Providers {
 }
 
 impl Provider {
-    fn get(&self, what: &str, properties: impl Fn(&Path) -> Result<Vec<(String, String)>>) -> Result<String> {
-        let place = || what.rsplit_once(':').ok_or_else(|| format!("${{...:{what}}} names a path and no key behind it"));
+    fn get(
+        &self,
+        what: &str,
+        properties: impl Fn(&Path) -> Result<Vec<(String, String)>>,
+    ) -> Result<String> {
+        let place = || {
+            what.rsplit_once(':')
+                .ok_or_else(|| format!("${{...:{what}}} names a path and no key behind it"))
+        };
         match self.source {
-            Source::Environment => std::env::var(what).map_err(|_| format!("the environment has no {what}")),
+            Source::Environment => {
+                std::env::var(what).map_err(|_| format!("the environment has no {what}"))
+            }
             Source::Properties => {
                 let (path, key) = place()?;
                 let path = self.allowed(Path::new(path))?;
@@ -87,7 +110,8 @@ impl Provider {
             Source::Directory => {
                 let (path, key) = place()?;
                 let path = self.allowed(&Path::new(path).join(key))?;
-                let text = std::fs::read_to_string(&path).map_err(|e| format!("cannot read {}: {e}", path.display()))?;
+                let text = std::fs::read_to_string(&path)
+                    .map_err(|e| format!("cannot read {}: {e}", path.display()))?;
                 Ok(text.trim_end_matches(['\r', '\n']).to_owned())
             }
         }
@@ -95,7 +119,8 @@ impl Provider {
 
     /// The path without links and dots, if it may be read.
     fn allowed(&self, path: &Path) -> Result<PathBuf> {
-        let real = path.canonicalize().map_err(|e| format!("cannot read {}: {e}", path.display()))?;
+        let real =
+            path.canonicalize().map_err(|e| format!("cannot read {}: {e}", path.display()))?;
         let within = |a: &PathBuf| a.canonicalize().is_ok_and(|a| real.starts_with(a));
         if self.allowed.is_empty() || self.allowed.iter().any(within) {
             Ok(real)
@@ -106,5 +131,10 @@ impl Provider {
 }
 
 fn list(text: Option<String>) -> Vec<String> {
-    text.unwrap_or_default().split(',').map(str::trim).filter(|s| !s.is_empty()).map(str::to_owned).collect()
+    text.unwrap_or_default()
+        .split(',')
+        .map(str::trim)
+        .filter(|s| !s.is_empty())
+        .map(str::to_owned)
+        .collect()
 }

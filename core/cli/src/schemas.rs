@@ -1,6 +1,7 @@
 //! Keys and values whose schema a registry has, as JSON to print.
 //!
-//! Owns: what becomes of those that cannot be shown so: they stay as they are, and each reason is told once.
+//! Owns: what becomes of those that cannot be shown so: they stay as they are, and each reason is
+//! told once.
 
 use crate::fail::Result;
 use crate::tell::note;
@@ -36,16 +37,27 @@ impl Schemas {
     }
     /// Fails where the registry does not answer.
     pub fn show(&mut self, topic: &str, r: &RecordRef<'_>) -> Result<Shown> {
-        Ok(Shown { key: self.one(topic, "key", r.key, r.offset)?, value: self.one(topic, "value", r.value, r.offset)? })
+        Ok(Shown {
+            key: self.one(topic, "key", r.key, r.offset)?,
+            value: self.one(topic, "value", r.value, r.offset)?,
+        })
     }
-    fn one(&mut self, topic: &str, part: &str, payload: Option<&[u8]>, offset: i64) -> Result<Option<String>> {
+    fn one(
+        &mut self,
+        topic: &str,
+        part: &str,
+        payload: Option<&[u8]>,
+        offset: i64,
+    ) -> Result<Option<String>> {
         let Some(payload) = payload else { return Ok(None) };
         match self.whole.json(&format!("{topic}-{part}"), payload)? {
             None => Ok(None),
             Some(Ok(text)) => Ok(Some(text)),
             Some(Err(why)) => {
                 if self.told.len() < TOLD_MAX && self.told.insert(why.clone()) {
-                    note(format_args!("The {part} at offset {offset} of {topic} is printed as it is: {why}"));
+                    note(format_args!(
+                        "The {part} at offset {offset} of {topic} is printed as it is: {why}"
+                    ));
                 }
                 Ok(None)
             }

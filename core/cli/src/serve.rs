@@ -19,7 +19,8 @@ pub fn run(args: &Serve) -> Done {
     keep_to_itself();
     let broker = open(&plan, &signal)?;
     let listens = broker.bootstrap_servers();
-    let others: Vec<String> = broker.listen_addrs().iter().skip(1).map(|a| format!(", {a}")).collect();
+    let others: Vec<String> =
+        broker.listen_addrs().iter().skip(1).map(|a| format!(", {a}")).collect();
     let open = plan.open_to_others();
     let data = std::fs::canonicalize(&plan.data).unwrap_or_else(|_| plan.data.clone());
     let mut out = output::Out::stdout(false);
@@ -35,7 +36,10 @@ pub fn run(args: &Serve) -> Done {
         let _ = out.line(line);
     }
     if let Some(l) = open {
-        tracing::warn!("{l} can be reached by others, who may read, write and delete everything: add --tls --login (`wellhead doctor` explains it)");
+        tracing::warn!(
+            "{l} can be reached by others, who may read, write and delete everything: add --tls \
+             --login (`wellhead doctor` explains it)"
+        );
     }
     if let Some(admin) = broker.admin_addr() {
         let _ = out.line(&format!("http://{admin}/metrics is answered, /healthz and /readyz too"));
@@ -44,8 +48,15 @@ pub fn run(args: &Serve) -> Done {
         let _ = out.line(&format!("{url} is a schema registry"));
     }
     if std::io::stdout().is_terminal() {
-        let at = if listens.ends_with(":9092") && plan.listen.starts_with("127.0.0.1") { String::new() } else { format!(" -b {listens}") };
-        let _ = out.line(&format!("next: echo hello | wellhead produce orders{at}; wellhead consume orders{at} -o beginning -e"));
+        let at = if listens.ends_with(":9092") && plan.listen.starts_with("127.0.0.1") {
+            String::new()
+        } else {
+            format!(" -b {listens}")
+        };
+        let _ = out.line(&format!(
+            "next: echo hello | wellhead produce orders{at}; wellhead consume orders{at} -o \
+             beginning -e"
+        ));
     }
     let _ = out.flush();
     drop(out);
@@ -56,8 +67,8 @@ pub fn run(args: &Serve) -> Done {
     broker.failure().map_or(Ok(()), |_| Err(Failure::told(1)))
 }
 
-/// Keys, passwords and the cluster's token are in this process's memory: no core dump has them, nor may another process of the same user
-/// look at them.
+/// Keys, passwords and the cluster's token are in this process's memory: no core dump has them, nor
+/// may another process of the same user look at them.
 fn keep_to_itself() {
     if let Err(e) = set_dumpable_behavior(DumpableBehavior::NotDumpable) {
         tracing::warn!("a core dump of this process would have its keys: {e}");
@@ -73,7 +84,11 @@ fn open(plan: &Plan, signal: &stop::Signal) -> Result<Broker> {
         loop {
             match wait.recv_timeout(std::time::Duration::from_millis(50)) {
                 Ok(opened) => break opened,
-                Err(std::sync::mpsc::RecvTimeoutError::Timeout) if !plan.data.join("meta.properties").exists() => signal.early()?,
+                Err(std::sync::mpsc::RecvTimeoutError::Timeout)
+                    if !plan.data.join("meta.properties").exists() =>
+                {
+                    signal.early()?
+                }
                 Err(std::sync::mpsc::RecvTimeoutError::Timeout) => {}
                 Err(e) => return Err(Failure::new(e.to_string())),
             }
@@ -99,8 +114,13 @@ pub struct Plan {
 impl Plan {
     /// A listener that other machines reach, and where nobody says who he is.
     fn open_to_others(&self) -> Option<&str> {
-        let plain = |l: &&str| l.split_once("://").is_none_or(|(name, _)| name.eq_ignore_ascii_case("PLAINTEXT"));
-        self.listen.split(',').map(str::trim).find(|l| !l.is_empty() && plain(l) && !is_loopback(host(l)))
+        let plain = |l: &&str| {
+            l.split_once("://").is_none_or(|(name, _)| name.eq_ignore_ascii_case("PLAINTEXT"))
+        };
+        self.listen
+            .split(',')
+            .map(str::trim)
+            .find(|l| !l.is_empty() && plain(l) && !is_loopback(host(l)))
     }
 }
 
@@ -111,14 +131,24 @@ fn speaking(listen: &str, protocol: &str) -> String {
         Some((_, rest)) => format!("{protocol}://{rest}"),
         None => format!("{protocol}://{l}"),
     };
-    listen.split(',').map(str::trim).filter(|l| !l.is_empty()).map(one).collect::<Vec<_>>().join(",")
+    listen
+        .split(',')
+        .map(str::trim)
+        .filter(|l| !l.is_empty())
+        .map(one)
+        .collect::<Vec<_>>()
+        .join(",")
 }
 
 /// The names by which clients may reach this machine.
 fn names(listen: &str, advertised: Option<&str>) -> Vec<String> {
     let mut names: Vec<String> = Vec::new();
     let of_machine = rustix::system::uname().nodename().to_string_lossy().into_owned();
-    let told = advertised.unwrap_or_default().split(',').chain(listen.split(',')).map(|l| host(l.trim()).to_owned());
+    let told = advertised
+        .unwrap_or_default()
+        .split(',')
+        .chain(listen.split(','))
+        .map(|l| host(l.trim()).to_owned());
     for name in told.chain([of_machine, "localhost".into(), "127.0.0.1".into(), "::1".into()]) {
         if !is_anywhere(&name) && !names.contains(&name) {
             names.push(name);
@@ -129,15 +159,20 @@ fn names(listen: &str, advertised: Option<&str>) -> Vec<String> {
 
 /// What the arguments and the file come to. An argument goes before -c, and -c before the file.
 pub fn plan(args: &Serve) -> Result<Plan> {
-    let mut properties = args.config.as_deref().map(properties::read).transpose()?.unwrap_or_default();
+    let mut properties =
+        args.config.as_deref().map(properties::read).transpose()?.unwrap_or_default();
     let of_file = properties.len();
     properties.extend(args.property.iter().cloned());
     let data = data(args, &mut properties, of_file);
-    if args.config.is_none() && !properties.iter().any(|(k, _)| k.starts_with("log.retention.")) && kafkas(&data) {
+    if args.config.is_none()
+        && !properties.iter().any(|(k, _)| k.starts_with("log.retention."))
+        && kafkas(&data)
+    {
         properties.push(("log.retention.ms".to_owned(), "-1".to_owned()));
         tracing::warn!(
-            "{} was Apache Kafka's, whose server.properties says how long records are kept. Until it is given with --config, or \
-             log.retention.hours with -c, none is deleted for its age, but where a topic says so itself",
+            "{} was Apache Kafka's, whose server.properties says how long records are kept. Until \
+             it is given with --config, or log.retention.hours with -c, none is deleted for its \
+             age, but where a topic says so itself",
             data.display()
         );
     }
@@ -152,18 +187,26 @@ pub fn plan(args: &Serve) -> Result<Plan> {
     properties.extend(args.admin.iter().map(|a| ("wellhead.admin.listener".to_owned(), a.clone())));
     properties.extend(args.registry.iter().map(|r| ("registry.listeners".to_owned(), r.clone())));
     let name = "wellhead.durability";
-    let durability = last(&properties, &[name]).or_else(|| props::find(broker::TABLE, name).map(|p| p.default.to_owned())).unwrap_or_default();
+    let durability = last(&properties, &[name])
+        .or_else(|| props::find(broker::TABLE, name).map(|p| p.default.to_owned()))
+        .unwrap_or_default();
     Ok(Plan { data, listen, properties, durability, joins, clients_need })
 }
 
 /// The last value that one of these names was given, and that is not empty.
 fn last(properties: &[(String, String)], names: &[&str]) -> Option<String> {
-    properties.iter().rev().find(|(k, v)| names.contains(&k.as_str()) && !v.is_empty()).map(|(_, v)| v.clone())
+    properties
+        .iter()
+        .rev()
+        .find(|(k, v)| names.contains(&k.as_str()) && !v.is_empty())
+        .map(|(_, v)| v.clone())
 }
 
 /// The data directory. The first `of_file` of the properties are those of --config.
 fn data(args: &Serve, properties: &mut Vec<(String, String)>, of_file: usize) -> PathBuf {
-    let dirs = last(properties, &["log.dirs"]).or_else(|| last(properties, &["log.dir"])).unwrap_or_default();
+    let dirs = last(properties, &["log.dirs"])
+        .or_else(|| last(properties, &["log.dir"]))
+        .unwrap_or_default();
     let mut dirs = dirs.split(',').map(str::trim).filter(|d| !d.is_empty()).map(PathBuf::from);
     match &args.data {
         Some(d) => {
@@ -172,7 +215,8 @@ fn data(args: &Serve, properties: &mut Vec<(String, String)>, of_file: usize) ->
                 let mut at = 0..;
                 properties.retain(|(k, _)| {
                     let in_file = at.next() < Some(of_file);
-                    !(matches!(k.as_str(), "log.dirs" | "log.dir") || in_file && k == "metadata.log.dir")
+                    !(matches!(k.as_str(), "log.dirs" | "log.dir")
+                        || in_file && k == "metadata.log.dir")
                 });
             }
             d.clone()
@@ -181,8 +225,14 @@ fn data(args: &Serve, properties: &mut Vec<(String, String)>, of_file: usize) ->
     }
 }
 
-/// The listeners as --tls and --login want them, and what their clients need. A certificate is made where none is named.
-fn protect(args: &Serve, data: &Path, listen: String, properties: &mut Vec<(String, String)>) -> Result<(String, Vec<String>)> {
+/// The listeners as --tls and --login want them, and what their clients need. A certificate is made
+/// where none is named.
+fn protect(
+    args: &Serve,
+    data: &Path,
+    listen: String,
+    properties: &mut Vec<(String, String)>,
+) -> Result<(String, Vec<String>)> {
     let protocol = match (args.login, args.tls) {
         (false, false) => return Ok((listen, Vec::new())),
         (false, true) => "SSL",
@@ -191,7 +241,10 @@ fn protect(args: &Serve, data: &Path, listen: String, properties: &mut Vec<(Stri
     };
     let mut authority = None;
     if args.tls && last(properties, &["ssl.keystore.location", "ssl.keystore.key"]).is_none() {
-        let made = Broker::certificate(data, &names(&listen, last(properties, &["advertised.listeners"]).as_deref()))?;
+        let made = Broker::certificate(
+            data,
+            &names(&listen, last(properties, &["advertised.listeners"]).as_deref()),
+        )?;
         properties.push(("ssl.keystore.location".to_owned(), made.identity.display().to_string()));
         authority = Some(std::fs::canonicalize(&made.authority).unwrap_or(made.authority));
     }
@@ -205,29 +258,40 @@ fn clients_need(protocol: &str, authority: Option<&Path>) -> Vec<String> {
         lines.push(format!("  ssl.ca.location={} (copy the file to them)", path.display()));
     }
     if protocol.starts_with("SASL") {
-        lines.push("  sasl.mechanism=SCRAM-SHA-512, sasl.username and sasl.password (`wellhead user add NAME` makes users)".to_owned());
+        lines.push(
+            "  sasl.mechanism=SCRAM-SHA-512, sasl.username and sasl.password (`wellhead user add \
+             NAME` makes users)"
+                .to_owned(),
+        );
     }
     lines
 }
 
-/// Adds what a node joins a cluster with. Whether it has no data yet, and is to ask that cluster who it is.
+/// Adds what a node joins a cluster with. Whether it has no data yet, and is to ask that cluster
+/// who it is.
 fn join(args: &Serve, data: &Path, properties: &mut Vec<(String, String)>) -> Result<bool> {
     if let Some(join) = &args.join {
         properties.push(("wellhead.join".to_owned(), join.clone()));
     }
     // A token in the arguments would be in the list of processes.
     let token = std::env::var("WELLHEAD_TOKEN").ok().filter(|t| !t.trim().is_empty());
-    let place = last(properties, &["metadata.log.dir"]).map_or_else(|| data.to_owned(), PathBuf::from);
-    let (new, join) = (!place.join("meta.properties").exists(), last(properties, &["wellhead.join"]));
+    let place =
+        last(properties, &["metadata.log.dir"]).map_or_else(|| data.to_owned(), PathBuf::from);
+    let (new, join) =
+        (!place.join("meta.properties").exists(), last(properties, &["wellhead.join"]));
     match (token, &join) {
         (Some(token), Some(_)) => properties.push(("wellhead.cluster.token".to_owned(), token)),
         // A disk that is not there, on a node of a cluster.
         (Some(_), None) if new => {
             return Err(Failure::new(format!(
-                "{} has no data, and WELLHEAD_TOKEN is the token of a cluster: this node would begin another one",
+                "{} has no data, and WELLHEAD_TOKEN is the token of a cluster: this node would \
+                 begin another one",
                 place.display()
             ))
-            .hint("Name a node of the cluster with --join HOST:PORT, or look why the disk is empty. To begin a new cluster, unset WELLHEAD_TOKEN."));
+            .hint(
+                "Name a node of the cluster with --join HOST:PORT, or look why the disk is empty. \
+                 To begin a new cluster, unset WELLHEAD_TOKEN.",
+            ));
         }
         _ => {}
     }
@@ -243,33 +307,49 @@ fn kafkas(data: &Path) -> bool {
 fn explain(plan: &Plan, message: &str) -> Failure {
     let said = message.to_ascii_lowercase();
     let dir = plan.data.display();
-    let full = |what: &str| if message.contains(what) { String::new() } else { format!(" ({what})") };
+    let full =
+        |what: &str| if message.contains(what) { String::new() } else { format!(" ({what})") };
     if said.contains("choose another") || said.contains("no node of the cluster") {
         return Failure::new(message);
     }
     let (at_dir, at_port) = (full(&dir.to_string()), full(&plan.listen));
     if said.contains("address already in use") || said.contains("address in use") {
-        return Failure::new(format!("{message}{at_port}"))
-            .hint("Something else uses that port; choose another with --listen HOST:PORT (port 0 takes a free one).");
+        return Failure::new(format!("{message}{at_port}")).hint(
+            "Something else uses that port; choose another with --listen HOST:PORT (port 0 takes a \
+             free one).",
+        );
     }
     if said.contains("cannot assign requested address") || said.contains("resolve") {
-        return Failure::new(format!("{message}{at_port}")).hint("--listen takes an address of this machine, as HOST:PORT.");
+        return Failure::new(format!("{message}{at_port}"))
+            .hint("--listen takes an address of this machine, as HOST:PORT.");
     }
     if said.contains("lock") || said.contains("another process") {
-        return Failure::new(format!("{message}{at_dir}")).hint("Stop the other process, or choose another directory with --data DIR.");
+        return Failure::new(format!("{message}{at_dir}"))
+            .hint("Stop the other process, or choose another directory with --data DIR.");
     }
-    if said.contains("permission denied") || said.contains("read-only") || said.contains("cannot open the data directory") {
+    if said.contains("permission denied")
+        || said.contains("read-only")
+        || said.contains("cannot open the data directory")
+    {
         // A port below 1024 is refused in the same words.
-        let privileged = plan.listen.rsplit(':').next().and_then(|p| p.parse::<u16>().ok()).is_some_and(|p| (1..1024).contains(&p))
+        let privileged = plan
+            .listen
+            .rsplit(':')
+            .next()
+            .and_then(|p| p.parse::<u16>().ok())
+            .is_some_and(|p| (1..1024).contains(&p))
             && !message.contains(&dir.to_string());
         return if privileged {
-            Failure::new(format!("{message}{at_port}")).hint("Ports below 1024 need more rights; choose another with --listen HOST:PORT.")
+            Failure::new(format!("{message}{at_port}"))
+                .hint("Ports below 1024 need more rights; choose another with --listen HOST:PORT.")
         } else {
-            Failure::new(format!("{message}{at_dir}")).hint("Choose a directory that you may write with --data DIR.")
+            Failure::new(format!("{message}{at_dir}"))
+                .hint("Choose a directory that you may write with --data DIR.")
         };
     }
     if said.contains("no space") || said.contains("disk quota") {
-        return Failure::new(format!("{message}{at_dir}")).hint("Make room on that disk, or choose a directory on another with --data DIR.");
+        return Failure::new(format!("{message}{at_dir}"))
+            .hint("Make room on that disk, or choose a directory on another with --data DIR.");
     }
     Failure::new(message)
 }
@@ -305,7 +385,10 @@ mod tests {
     #[test]
     fn defaults_are_local() {
         let p = plan(&args()).unwrap();
-        assert_eq!((p.data.as_path(), p.listen.as_str(), p.durability.as_str()), (Path::new("wellhead-data"), "127.0.0.1:9092", "fsync"));
+        assert_eq!(
+            (p.data.as_path(), p.listen.as_str(), p.durability.as_str()),
+            (Path::new("wellhead-data"), "127.0.0.1:9092", "fsync")
+        );
         assert_eq!(get(&p, "listeners"), ["127.0.0.1:9092"]);
     }
 
@@ -313,12 +396,24 @@ mod tests {
     fn tls_and_logins_need_one_word_each() {
         let dir = tempfile::tempdir().unwrap();
         let data = Some(dir.path().join("d"));
-        let p = plan(&Serve { data: data.clone(), tls: true, login: true, listen: Some("0.0.0.0:9092".into()), ..args() }).unwrap();
+        let p = plan(&Serve {
+            data: data.clone(),
+            tls: true,
+            login: true,
+            listen: Some("0.0.0.0:9092".into()),
+            ..args()
+        })
+        .unwrap();
         assert_eq!((p.listen.as_str(), p.open_to_others()), ("SASL_SSL://0.0.0.0:9092", None));
-        assert!(dir.path().join("d/tls.pem").exists() && p.clients_need.join(" ").contains("ssl.ca.location=/"));
+        assert!(
+            dir.path().join("d/tls.pem").exists()
+                && p.clients_need.join(" ").contains("ssl.ca.location=/")
+        );
         let p = plan(&Serve { data: data.clone(), login: true, ..args() }).unwrap();
         assert_eq!(get(&p, "listeners"), ["SASL_PLAINTEXT://127.0.0.1:9092"]);
-        let p = plan(&Serve { data, listen: Some("127.0.0.1:1,PLAINTEXT://:9092".into()), ..args() }).unwrap();
+        let p =
+            plan(&Serve { data, listen: Some("127.0.0.1:1,PLAINTEXT://:9092".into()), ..args() })
+                .unwrap();
         assert_eq!(p.open_to_others(), Some("PLAINTEXT://:9092"));
     }
 
@@ -326,33 +421,65 @@ mod tests {
     fn the_nearer_word_wins() {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("server.properties");
-        std::fs::write(&file, "listeners=PLAINTEXT://:1\nlog.dirs=/from/file\nnum.partitions=4\nwellhead.durability=page-cache\n").unwrap();
-        let p = plan(&Serve { config: Some(file.clone()), property: vec![("num.partitions".into(), "5".into())], ..args() }).unwrap();
+        std::fs::write(
+            &file,
+            "listeners=PLAINTEXT://:1\nlog.dirs=/from/file\nnum.partitions=4\n\
+            wellhead.durability=page-cache\n",
+        )
+        .unwrap();
+        let p = plan(&Serve {
+            config: Some(file.clone()),
+            property: vec![("num.partitions".into(), "5".into())],
+            ..args()
+        })
+        .unwrap();
         assert_eq!(p.data, Path::new("/from/file"));
         assert_eq!(get(&p, "listeners"), ["PLAINTEXT://:1"]);
         assert_eq!(get(&p, "num.partitions").last(), Some(&"5"));
         assert_eq!(p.durability, "page-cache");
-        let p = plan(&Serve { config: Some(file.clone()), data: Some("/from/file".into()), ..args() }).unwrap();
+        let p =
+            plan(&Serve { config: Some(file.clone()), data: Some("/from/file".into()), ..args() })
+                .unwrap();
         assert_eq!(get(&p, "log.dirs"), ["/from/file"]);
-        let p = plan(&Serve { config: Some(file), data: Some("/d".into()), listen: Some("h:2".into()), ..args() }).unwrap();
+        let p = plan(&Serve {
+            config: Some(file),
+            data: Some("/d".into()),
+            listen: Some("h:2".into()),
+            ..args()
+        })
+        .unwrap();
         assert_eq!((p.data.as_path(), get(&p, "listeners")), (Path::new("/d"), vec!["h:2"]));
         assert!(get(&p, "log.dirs").is_empty());
-        let missing = plan(&Serve { config: Some(dir.path().join("none")), ..args() }).unwrap_err().to_string();
+        let missing = plan(&Serve { config: Some(dir.path().join("none")), ..args() })
+            .unwrap_err()
+            .to_string();
         assert!(missing.contains("none"), "{missing}");
     }
 
     #[test]
     fn several_directories_are_the_brokers_to_open() {
         let property = |k: &str, v: &str| (k.to_owned(), v.to_owned());
-        let given = vec![property("log.dir", "/x"), property("log.dirs", "/a, /b"), property("metadata.log.dir", "/m")];
+        let given = vec![
+            property("log.dir", "/x"),
+            property("log.dirs", "/a, /b"),
+            property("metadata.log.dir", "/m"),
+        ];
         let p = plan(&Serve { property: given.clone(), ..args() }).unwrap();
-        assert_eq!((p.data.as_path(), get(&p, "log.dirs"), get(&p, "metadata.log.dir")), (Path::new("/a"), vec!["/a, /b"], vec!["/m"]));
+        assert_eq!(
+            (p.data.as_path(), get(&p, "log.dirs"), get(&p, "metadata.log.dir")),
+            (Path::new("/a"), vec!["/a, /b"], vec!["/m"])
+        );
         // What stands beside --data is meant for it.
         let p = plan(&Serve { property: given, data: Some("/copy".into()), ..args() }).unwrap();
-        assert_eq!((p.data.as_path(), get(&p, "log.dirs"), get(&p, "metadata.log.dir")), (Path::new("/copy"), vec![], vec!["/m"]));
+        assert_eq!(
+            (p.data.as_path(), get(&p, "log.dirs"), get(&p, "metadata.log.dir")),
+            (Path::new("/copy"), vec![], vec!["/m"])
+        );
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(file.path(), "log.dirs=/a,/b\nmetadata.log.dir=/m\n").unwrap();
-        let p = plan(&Serve { config: Some(file.path().into()), data: Some("/copy".into()), ..args() }).unwrap();
+        let p =
+            plan(&Serve { config: Some(file.path().into()), data: Some("/copy".into()), ..args() })
+                .unwrap();
         assert_eq!((get(&p, "log.dirs"), get(&p, "metadata.log.dir")), (vec![], vec![]));
     }
 
@@ -361,9 +488,20 @@ mod tests {
     fn records_of_kafkas_are_not_deleted_before_somebody_says_when() {
         let dir = tempfile::tempdir().unwrap();
         let retention = |property: &[(&str, &str)], config: Option<&Path>| {
-            let property = property.iter().map(|(k, v)| ((*k).to_owned(), (*v).to_owned())).collect();
-            let p = plan(&Serve { data: Some(dir.path().into()), property, config: config.map(Path::to_owned), ..args() }).unwrap();
-            p.properties.into_iter().filter(|(k, _)| k.starts_with("log.retention.")).map(|(k, v)| format!("{k}={v}")).collect::<Vec<_>>()
+            let property =
+                property.iter().map(|(k, v)| ((*k).to_owned(), (*v).to_owned())).collect();
+            let p = plan(&Serve {
+                data: Some(dir.path().into()),
+                property,
+                config: config.map(Path::to_owned),
+                ..args()
+            })
+            .unwrap();
+            p.properties
+                .into_iter()
+                .filter(|(k, _)| k.starts_with("log.retention."))
+                .map(|(k, v)| format!("{k}={v}"))
+                .collect::<Vec<_>>()
         };
         assert!(retention(&[], None).is_empty());
         std::fs::create_dir(dir.path().join("__cluster_metadata-0")).unwrap();
@@ -377,7 +515,12 @@ mod tests {
 
     #[test]
     fn failures_say_what_to_do() {
-        let p = plan(&Serve { data: Some("/d".into()), listen: Some("127.0.0.1:9092".into()), ..args() }).unwrap();
+        let p = plan(&Serve {
+            data: Some("/d".into()),
+            listen: Some("127.0.0.1:9092".into()),
+            ..args()
+        })
+        .unwrap();
         for (message, place, advice) in [
             ("Address already in use (os error 98)", "127.0.0.1:9092", "--listen"),
             ("the data directory is locked by another process", "/d", "--data"),

@@ -1,6 +1,6 @@
-//! Signals that ask a command to end: Ctrl-C (SIGINT), SIGTERM, and SIGHUP, which is a terminal that was closed. The first asks, a
-//! second one ends it; but a SIGHUP only ever asks, as it comes from the shell and from the kernel at once, and from systemd behind each
-//! SIGTERM.
+//! Signals that ask a command to end: Ctrl-C (SIGINT), SIGTERM, and SIGHUP, which is a terminal
+//! that was closed. The first asks, a second one ends it; but a SIGHUP only ever asks, as it comes
+//! from the shell and from the kernel at once, and from systemd behind each SIGTERM.
 
 use crate::fail::{Done, Failure};
 use std::sync::Arc;
@@ -16,7 +16,8 @@ impl Stop {
     pub fn asked(&self) -> bool {
         self.exit_code() != 0
     }
-    /// What a command exits with that was ended before it was done: 128 and the signal's number, as shells say it. 0: it was not.
+    /// What a command exits with that was ended before it was done: 128 and the signal's number, as
+    /// shells say it. 0: it was not.
     pub fn exit_code(&self) -> i32 {
         self.0.load(Ordering::Relaxed)
     }
@@ -33,7 +34,9 @@ impl Signals {
     pub fn new() -> Result<Self, Failure> {
         let mut kinds = vec![SignalKind::interrupt(), SignalKind::terminate()];
         // `nohup` promised that a closed terminal ends nothing.
-        if !std::fs::read_to_string("/proc/self/status").is_ok_and(|s| ignored(&s, SignalKind::hangup())) {
+        if !std::fs::read_to_string("/proc/self/status")
+            .is_ok_and(|s| ignored(&s, SignalKind::hangup()))
+        {
             kinds.push(SignalKind::hangup());
         }
         let listen = |kind: SignalKind| signal(kind).map(|s| (kind.as_raw_value(), s));
@@ -43,7 +46,11 @@ impl Signals {
     /// The number of one that came.
     pub fn poll(&mut self, cx: &mut Context<'_>) -> Poll<i32> {
         // All are asked, so that all stay subscribed.
-        let came: Vec<i32> = self.0.iter_mut().filter_map(|(n, s)| s.poll_recv(cx).is_ready().then_some(*n)).collect();
+        let came: Vec<i32> = self
+            .0
+            .iter_mut()
+            .filter_map(|(n, s)| s.poll_recv(cx).is_ready().then_some(*n))
+            .collect();
         came.first().map_or(Poll::Pending, |n| Poll::Ready(*n))
     }
     pub fn is_interrupt(number: i32) -> bool {
@@ -56,7 +63,10 @@ impl Signals {
 
 /// Reads the mask of ignored signals in `/proc/self/status`: signal 1 is bit 0.
 fn ignored(status: &str, kind: SignalKind) -> bool {
-    let mask = status.lines().find_map(|l| l.strip_prefix("SigIgn:")).and_then(|m| u64::from_str_radix(m.trim(), 16).ok());
+    let mask = status
+        .lines()
+        .find_map(|l| l.strip_prefix("SigIgn:"))
+        .and_then(|m| u64::from_str_radix(m.trim(), 16).ok());
     mask.is_some_and(|m| m >> (kind.as_raw_value() - 1) & 1 == 1)
 }
 
@@ -64,7 +74,8 @@ fn ignored(status: &str, kind: SignalKind) -> bool {
 pub fn listen(then: impl FnOnce(Stop) + Send + 'static) -> Result<Stop, Failure> {
     let stop = Stop::default();
     let told = stop.clone();
-    let runtime = wellhead::runtime().map_err(|e| Failure::new(format!("Cannot start threads: {e}")))?;
+    let runtime =
+        wellhead::runtime().map_err(|e| Failure::new(format!("Cannot start threads: {e}")))?;
     let _in = runtime.enter();
     let mut signals = Signals::new()?;
     runtime.spawn(async move {
@@ -120,8 +131,14 @@ mod tests {
     #[test]
     fn what_nohup_ignores_is_read_from_the_mask() {
         for (status, ignores) in [
-            ("SigBlk:\t0000000000000001\nSigIgn:\t0000000000000001\nSigCgt:\t0000000000000000\n", true),
-            ("SigBlk:\t0000000000000001\nSigIgn:\t0000000000001006\nSigCgt:\t0000000000000001\n", false),
+            (
+                "SigBlk:\t0000000000000001\nSigIgn:\t0000000000000001\nSigCgt:\t0000000000000000\n",
+                true,
+            ),
+            (
+                "SigBlk:\t0000000000000001\nSigIgn:\t0000000000001006\nSigCgt:\t0000000000000001\n",
+                false,
+            ),
             ("", false),
         ] {
             assert_eq!(ignored(status, SignalKind::hangup()), ignores, "{status}");

@@ -2,8 +2,8 @@
 
 use wellhead::streams::calendar;
 
-/// Milliseconds since the epoch from digits, or from a date and perhaps a time: `2026-01-31`, `2026-01-31T12:00`,
-/// `2026-01-31 12:00:00.250+02:00`. Without a zone it is UTC.
+/// Milliseconds since the epoch from digits, or from a date and perhaps a time: `2026-01-31`,
+/// `2026-01-31T12:00`, `2026-01-31 12:00:00.250+02:00`. Without a zone it is UTC.
 pub fn parse(s: &str) -> Option<i64> {
     let s = s.trim();
     if !s.is_empty() && s.bytes().all(|b| b.is_ascii_digit()) {
@@ -23,7 +23,8 @@ pub fn parse(s: &str) -> Option<i64> {
     if !clock.is_empty() {
         let (whole, fraction) = clock.split_once(['.', ',']).unwrap_or((clock, ""));
         let mut parts = whole.splitn(3, ':').map(|p| number(p, 2));
-        let (hour, minute, second) = (parts.next()??, parts.next().unwrap_or(Some(0))?, parts.next().unwrap_or(Some(0))?);
+        let (hour, minute, second) =
+            (parts.next()??, parts.next().unwrap_or(Some(0))?, parts.next().unwrap_or(Some(0))?);
         if hour > 23 || minute > 59 || second > 59 {
             return None;
         }

@@ -7,7 +7,9 @@ use crate::fail::{Done, Failure, Result};
 use crate::output::Out;
 use serde_json::{Value, json};
 use std::collections::{HashMap, HashSet};
-use wellhead::admin::{AlterOp, ConfigChange, ConfigEntry, ConfigResource, NewTopic, OffsetSpec, ResourceType};
+use wellhead::admin::{
+    AlterOp, ConfigChange, ConfigEntry, ConfigResource, NewTopic, OffsetSpec, ResourceType,
+};
 use wellhead::{Admin, Code, TopicMetadata, TopicPartition};
 
 pub fn run(global: &Global, command: Topic) -> Done {
@@ -38,8 +40,15 @@ pub fn run(global: &Global, command: Topic) -> Done {
     out.flush()
 }
 
-fn create(cluster: &Cluster, admin: &Admin, out: &mut Out, new: &[NewTopic], if_not_exists: bool) -> Done {
-    let outcomes = admin.create_topics(new, cluster.timeout, false).map_err(|e| cluster.failure(&e))?;
+fn create(
+    cluster: &Cluster,
+    admin: &Admin,
+    out: &mut Out,
+    new: &[NewTopic],
+    if_not_exists: bool,
+) -> Done {
+    let outcomes =
+        admin.create_topics(new, cluster.timeout, false).map_err(|e| cluster.failure(&e))?;
     let (mut failures, mut offers) = (Vec::new(), Offers::default());
     for (name, outcome) in outcomes {
         let created = match outcome {
@@ -48,7 +57,8 @@ fn create(cluster: &Cluster, admin: &Admin, out: &mut Out, new: &[NewTopic], if_
             Err(e) => {
                 failures.push(match e.code {
                     Code::TOPIC_ALREADY_EXISTS => {
-                        Failure::new(format!("There is a topic \"{name}\" already")).hint("--if-not-exists takes that for done.")
+                        Failure::new(format!("There is a topic \"{name}\" already"))
+                            .hint("--if-not-exists takes that for done.")
                     }
                     _ => cluster.topic_failure_of(admin, &name, &e, &mut offers),
                 });
@@ -72,12 +82,21 @@ fn list(cluster: &Cluster, admin: &Admin, out: &mut Out, all: bool, long: bool) 
     topics.retain(|t| all || !t.internal);
     topics.sort_by(|a, b| a.name.cmp(&b.name));
     if out.json {
-        let values =
-            topics.iter().map(|t| json!({ "topic": &*t.name, "id": t.id.to_string(), "internal": t.internal, "partitions": t.partitions.len() }));
+        let values = topics.iter().map(|t| {
+            json!({
+                "topic": &*t.name,
+                "id": t.id.to_string(),
+                "internal": t.internal,
+                "partitions": t.partitions.len(),
+            })
+        });
         return out.value(&Value::Array(values.collect()));
     }
     if long {
-        let rows: Vec<Vec<String>> = topics.iter().map(|t| vec![t.name.to_string(), t.partitions.len().to_string(), t.id.to_string()]).collect();
+        let rows: Vec<Vec<String>> = topics
+            .iter()
+            .map(|t| vec![t.name.to_string(), t.partitions.len().to_string(), t.id.to_string()])
+            .collect();
         return out.table(&["TOPIC", "PARTITIONS", "ID"], &rows);
     }
     for t in &topics {
@@ -108,11 +127,14 @@ fn existing(cluster: &Cluster, admin: &Admin, names: &[String]) -> Result<Vec<To
 
 /// One topic that must exist.
 pub fn one(cluster: &Cluster, admin: &Admin, name: &str) -> Result<TopicMetadata> {
-    existing(cluster, admin, &[name.to_owned()])?.pop().ok_or_else(|| cluster.no_such_topic(admin, name))
+    existing(cluster, admin, &[name.to_owned()])?
+        .pop()
+        .ok_or_else(|| cluster.no_such_topic(admin, name))
 }
 
-/// So many partitions are asked about within one --timeout. It is for a broker that does not answer:
-/// one that opens the files of each of 300,000 partitions for the first time works, and takes longer.
+/// So many partitions are asked about within one --timeout. It is for a broker that does not
+/// answer: one that opens the files of each of 300,000 partitions for the first time works, and
+/// takes longer.
 const ASKED_AT_ONCE: usize = 20_000;
 
 /// Asks about partitions, as many at once as a broker has time for.
@@ -128,31 +150,58 @@ pub fn in_portions<T>(
 }
 
 /// First and next offset of each partition, in the order given.
-pub fn bounds(cluster: &Cluster, admin: &Admin, partitions: &[TopicPartition]) -> Result<Vec<(i64, i64)>> {
+pub fn bounds(
+    cluster: &Cluster,
+    admin: &Admin,
+    partitions: &[TopicPartition],
+) -> Result<Vec<(i64, i64)>> {
     let first = offsets(cluster, admin, partitions, OffsetSpec::Earliest)?;
     let next = offsets(cluster, admin, partitions, OffsetSpec::Latest)?;
     Ok(first.into_iter().zip(next).collect())
 }
 
 /// One offset of each partition, in the order given; -1 where no record answers.
-pub fn offsets(cluster: &Cluster, admin: &Admin, partitions: &[TopicPartition], spec: OffsetSpec) -> Result<Vec<i64>> {
+pub fn offsets(
+    cluster: &Cluster,
+    admin: &Admin,
+    partitions: &[TopicPartition],
+    spec: OffsetSpec,
+) -> Result<Vec<i64>> {
     let specs: Vec<_> = partitions.iter().map(|tp| (tp.clone(), spec)).collect();
-    let answers = in_portions(&specs, |asked| admin.list_offsets(asked, false, cluster.timeout)).map_err(|e| cluster.failure(&e))?;
+    let answers = in_portions(&specs, |asked| admin.list_offsets(asked, false, cluster.timeout))
+        .map_err(|e| cluster.failure(&e))?;
     let mut found = HashMap::new();
     for (tp, answer) in answers {
         let offset = answer.map_err(|e| cluster.topic_failure(admin, &tp.topic, &e))?.offset;
         found.insert(tp, offset);
     }
-    partitions.iter().map(|tp| found.get(tp).copied().ok_or_else(|| Failure::new(format!("The broker did not tell the offsets of {tp}")))).collect()
+    partitions
+        .iter()
+        .map(|tp| {
+            found
+                .get(tp)
+                .copied()
+                .ok_or_else(|| Failure::new(format!("The broker did not tell the offsets of {tp}")))
+        })
+        .collect()
 }
 
-fn configs(cluster: &Cluster, admin: &Admin, topics: &[TopicMetadata]) -> Result<Vec<Vec<ConfigEntry>>> {
-    let resources: Vec<ConfigResource> = topics.iter().map(|t| ConfigResource { kind: ResourceType::Topic, name: t.name.to_string() }).collect();
+fn configs(
+    cluster: &Cluster,
+    admin: &Admin,
+    topics: &[TopicMetadata],
+) -> Result<Vec<Vec<ConfigEntry>>> {
+    let resources: Vec<ConfigResource> = topics
+        .iter()
+        .map(|t| ConfigResource { kind: ResourceType::Topic, name: t.name.to_string() })
+        .collect();
     if resources.is_empty() {
         return Ok(Vec::new());
     }
-    let answers = admin.describe_configs(&resources, cluster.timeout).map_err(|e| cluster.failure(&e))?;
-    let mut entries: HashMap<String, Vec<ConfigEntry>> = answers.into_iter().filter_map(|(r, a)| Some((r.name, a.ok()?))).collect();
+    let answers =
+        admin.describe_configs(&resources, cluster.timeout).map_err(|e| cluster.failure(&e))?;
+    let mut entries: HashMap<String, Vec<ConfigEntry>> =
+        answers.into_iter().filter_map(|(r, a)| Some((r.name, a.ok()?))).collect();
     Ok(topics.iter().map(|t| entries.remove(&*t.name).unwrap_or_default()).collect())
 }
 
@@ -165,38 +214,72 @@ pub fn config(cluster: &Cluster, admin: &Admin, topic: &str, name: &str) -> Opti
 
 fn describe(cluster: &Cluster, admin: &Admin, out: &mut Out, names: &[String]) -> Done {
     let topics = existing(cluster, admin, names)?;
-    let partitions: Vec<TopicPartition> =
-        topics.iter().flat_map(|t| t.partitions.iter().map(|p| TopicPartition::new(t.name.clone(), p.id))).collect();
+    let partitions: Vec<TopicPartition> = topics
+        .iter()
+        .flat_map(|t| t.partitions.iter().map(|p| TopicPartition::new(t.name.clone(), p.id)))
+        .collect();
     // Nobody knows the offsets of those without a leader.
-    let led: HashSet<(&str, i32)> = topics.iter().flat_map(|t| t.partitions.iter().filter(|p| p.leader >= 0).map(|p| (&*t.name, p.id))).collect();
-    let asked: Vec<TopicPartition> = partitions.iter().filter(|tp| led.contains(&(&*tp.topic, tp.partition))).cloned().collect();
+    let led: HashSet<(&str, i32)> = topics
+        .iter()
+        .flat_map(|t| t.partitions.iter().filter(|p| p.leader >= 0).map(|p| (&*t.name, p.id)))
+        .collect();
+    let asked: Vec<TopicPartition> =
+        partitions.iter().filter(|tp| led.contains(&(&*tp.topic, tp.partition))).cloned().collect();
     let mut known = bounds(cluster, admin, &asked)?.into_iter();
-    let mut bounds = partitions.iter().map(|tp| if led.contains(&(&*tp.topic, tp.partition)) { known.next() } else { None });
+    let mut bounds = partitions
+        .iter()
+        .map(|tp| if led.contains(&(&*tp.topic, tp.partition)) { known.next() } else { None });
     let configs = configs(cluster, admin, &topics)?;
     let mut values = Vec::new();
     for (n, (t, entries)) in topics.iter().zip(&configs).enumerate() {
-        let set: Vec<(&str, &str)> =
-            entries.iter().filter(|e| e.source == 1).map(|e| (e.name.as_str(), e.value.as_deref().unwrap_or("(hidden)"))).collect();
+        let set: Vec<(&str, &str)> = entries
+            .iter()
+            .filter(|e| e.source == 1)
+            .map(|e| (e.name.as_str(), e.value.as_deref().unwrap_or("(hidden)")))
+            .collect();
         let rows: Vec<_> = t.partitions.iter().map(|p| (p, bounds.next().flatten())).collect();
         if out.json {
             let partitions: Vec<Value> = rows
                 .iter()
                 .map(|(p, bounds)| {
                     let (first, next) = bounds.unzip();
-                    json!({ "partition": p.id, "leader": p.leader, "leader_epoch": p.leader_epoch, "replicas": p.replicas, "isr": p.isr, "first_offset": first, "next_offset": next })
+                    json!({
+                        "partition": p.id,
+                        "leader": p.leader,
+                        "leader_epoch": p.leader_epoch,
+                        "replicas": p.replicas,
+                        "isr": p.isr,
+                        "first_offset": first,
+                        "next_offset": next,
+                    })
                 })
                 .collect();
-            let set: serde_json::Map<String, Value> = set.iter().map(|&(k, v)| (k.to_owned(), Value::from(v))).collect();
-            values.push(json!({ "topic": &*t.name, "id": t.id.to_string(), "internal": t.internal, "partitions": partitions, "config": set }));
+            let set: serde_json::Map<String, Value> =
+                set.iter().map(|&(k, v)| (k.to_owned(), Value::from(v))).collect();
+            values.push(json!({
+                "topic": &*t.name,
+                "id": t.id.to_string(),
+                "internal": t.internal,
+                "partitions": partitions,
+                "config": set,
+            }));
             continue;
         }
         if n > 0 {
             out.line("")?;
         }
-        let durability = entries.iter().find(|e| e.name == "wellhead.durability").and_then(|e| e.value.as_deref());
+        let durability = entries
+            .iter()
+            .find(|e| e.name == "wellhead.durability")
+            .and_then(|e| e.value.as_deref());
         let durability = durability.map_or(String::new(), |d| format!(", durability {d}"));
         let count = t.partitions.len();
-        out.line(&format!("{} (id {}): {count} partition{}{durability}", t.name, t.id, if count == 1 { "" } else { "s" }))?;
+        out.line(&format!(
+            "{} (id {}): {count} partition{}{durability}",
+            t.name,
+            t.id,
+            if count == 1 { "" } else { "s" }
+        ))?;
         for (k, v) in set {
             out.line(&format!("  {k}={v}"))?;
         }
@@ -204,13 +287,24 @@ fn describe(cluster: &Cluster, admin: &Admin, out: &mut Out, names: &[String]) -
         let rows: Vec<Vec<String>> = rows
             .iter()
             .map(|(p, bounds)| {
-                let told = |offset: Option<i64>| offset.map_or_else(|| "?".to_owned(), |o| o.to_string());
+                let told =
+                    |offset: Option<i64>| offset.map_or_else(|| "?".to_owned(), |o| o.to_string());
                 let (first, next) = bounds.unzip();
                 let leader = if p.leader < 0 { "none".to_owned() } else { p.leader.to_string() };
-                vec![p.id.to_string(), leader, ids(&p.replicas), ids(&p.isr), told(first), told(next)]
+                vec![
+                    p.id.to_string(),
+                    leader,
+                    ids(&p.replicas),
+                    ids(&p.isr),
+                    told(first),
+                    told(next),
+                ]
             })
             .collect();
-        out.table(&["PARTITION", "LEADER", "REPLICAS", "IN SYNC", "FIRST OFFSET", "NEXT OFFSET"], &rows)?;
+        out.table(
+            &["PARTITION", "LEADER", "REPLICAS", "IN SYNC", "FIRST OFFSET", "NEXT OFFSET"],
+            &rows,
+        )?;
     }
     if out.json {
         // Asked for one: one object.
@@ -230,21 +324,32 @@ fn alter(
     delete_config: Vec<String>,
 ) -> Done {
     one(cluster, admin, name)?;
-    let mut changes: Vec<ConfigChange> =
-        configs.into_iter().map(|(name, value)| ConfigChange { name, op: AlterOp::Set, value: Some(value) }).collect();
-    changes.extend(delete_config.into_iter().map(|name| ConfigChange { name, op: AlterOp::Delete, value: None }));
+    let mut changes: Vec<ConfigChange> = configs
+        .into_iter()
+        .map(|(name, value)| ConfigChange { name, op: AlterOp::Set, value: Some(value) })
+        .collect();
+    changes.extend(delete_config.into_iter().map(|name| ConfigChange {
+        name,
+        op: AlterOp::Delete,
+        value: None,
+    }));
     if changes.is_empty() && partitions.is_none() && replicas.is_none() {
-        return Err(Failure::new("There is nothing to change").hint("Give --partitions, --replicas, --config or --delete-config."));
+        return Err(Failure::new("There is nothing to change")
+            .hint("Give --partitions, --replicas, --config or --delete-config."));
     }
     if !changes.is_empty() {
         let resource = ConfigResource { kind: ResourceType::Topic, name: name.to_owned() };
-        let answers = admin.incremental_alter_configs(&[(resource, changes)], cluster.timeout, false).map_err(|e| cluster.failure(&e))?;
+        let answers = admin
+            .incremental_alter_configs(&[(resource, changes)], cluster.timeout, false)
+            .map_err(|e| cluster.failure(&e))?;
         for (_, answer) in answers {
             answer.map_err(|e| cluster.topic_failure(admin, name, &e))?;
         }
     }
     if let Some(total) = partitions {
-        let answers = admin.create_partitions(&[(name, total, Vec::new())], cluster.timeout, false).map_err(|e| cluster.failure(&e))?;
+        let answers = admin
+            .create_partitions(&[(name, total, Vec::new())], cluster.timeout, false)
+            .map_err(|e| cluster.failure(&e))?;
         for (_, answer) in answers {
             answer.map_err(|e| cluster.topic_failure(admin, name, &e))?;
         }
@@ -252,7 +357,11 @@ fn alter(
     if let Some(factor) = replicas {
         moving::replicate(cluster, admin, out, name, usize::from(factor))?;
     }
-    if out.json { out.value(&json!({ "topic": name, "changed": true })) } else { out.line(&format!("Changed topic {name}.")) }
+    if out.json {
+        out.value(&json!({ "topic": name, "changed": true }))
+    } else {
+        out.line(&format!("Changed topic {name}."))
+    }
 }
 
 fn delete(cluster: &Cluster, admin: &Admin, out: &mut Out, names: &[String]) -> Done {

@@ -9,7 +9,12 @@ use std::process::{Child, Command, Output, Stdio};
 
 fn serve(data: &Path) -> Server {
     let s = Server::start(&mut serving(data, &[]));
-    assert!(s.said.contains("durability fsync") && s.said.contains(data.file_name().unwrap().to_str().unwrap()), "{}", s.said);
+    assert!(
+        s.said.contains("durability fsync")
+            && s.said.contains(data.file_name().unwrap().to_str().unwrap()),
+        "{}",
+        s.said
+    );
     s
 }
 
@@ -42,7 +47,9 @@ impl Server {
     }
     fn terminate(&mut self) {
         let pid = self.process.id().to_string();
-        assert!(Command::new("kill").args(["-TERM", &pid]).status().expect("kill is there").success());
+        assert!(
+            Command::new("kill").args(["-TERM", &pid]).status().expect("kill is there").success()
+        );
         assert_eq!(self.process.wait().expect("it ends").code(), Some(0), "a stop is clean");
     }
 }
@@ -76,26 +83,66 @@ fn a_newcomers_session() {
     s.produce(&["produce", "orders"], "a\nb\nc\n");
     assert_eq!(sorted(&s.ok(&["consume", "orders", "-e"])), ["a", "b", "c"]);
     assert_eq!(sorted(&s.ok(&["consume", "orders", "-o", "beginning", "-e"])), ["a", "b", "c"]);
-    s.produce(&["produce", "orders", "-K", ":", "-p", "1", "-z", "zstd", "-H", "kind=test", "-H", "none"], "k1:v1\nk2:v2\n");
-    let f = s.ok(&["consume", "orders", "-p", "1", "-e", "-o", "-2", "-f", "%t/%p %k=%s [%h] %K %S\\n"]);
-    assert_eq!(f, "orders/1 k1=v1 [kind=test,none=NULL] 2 2\norders/1 k2=v2 [kind=test,none=NULL] 2 2\n");
+    s.produce(
+        &["produce", "orders", "-K", ":", "-p", "1", "-z", "zstd", "-H", "kind=test", "-H", "none"],
+        "k1:v1\nk2:v2\n",
+    );
+    let f = s.ok(&[
+        "consume",
+        "orders",
+        "-p",
+        "1",
+        "-e",
+        "-o",
+        "-2",
+        "-f",
+        "%t/%p %k=%s [%h] %K %S\\n",
+    ]);
+    assert_eq!(
+        f,
+        "orders/1 k1=v1 [kind=test,none=NULL] 2 2\norders/1 k2=v2 [kind=test,none=NULL] 2 2\n"
+    );
     let line = s.ok(&["consume", "orders", "-p", "1", "-e", "-o", "-1", "--json"]);
     let record = json(&line);
     assert_eq!((record["key"].as_str(), record["value"].as_str()), (Some("k2"), Some("v2")));
     assert_eq!(record["headers"], serde_json::json!([["kind", "test"], ["none", null]]));
     assert!(record["timestamp"].as_i64().is_some_and(|t| t > 1_600_000_000_000), "{line}");
-    assert_eq!(s.ok(&["consume", "orders", "-c", "2"]).lines().count(), 2, "a count ends it without -e");
+    assert_eq!(
+        s.ok(&["consume", "orders", "-c", "2"]).lines().count(),
+        2,
+        "a count ends it without -e"
+    );
     assert_eq!(s.ok(&["consume", "orders", "-o", "end", "-e"]), "");
     assert_eq!(s.ok(&["consume", "orders", "-o", "s@2020-01-01", "-e"]).lines().count(), 5);
     assert_eq!(s.ok(&["consume", "orders", "-o", "s@2099-01-01", "-e"]), "");
-    assert_eq!(s.ok(&["consume", "orders", "-o", "e@2020-01-01"]), "", "nothing is before that time");
+    assert_eq!(
+        s.ok(&["consume", "orders", "-o", "e@2020-01-01"]),
+        "",
+        "nothing is before that time"
+    );
 
     let d = json(&s.ok(&["topic", "describe", "orders", "--json"]));
-    assert_eq!((d["topic"].as_str(), d["config"]["retention.ms"].as_str()), (Some("orders"), Some("-1")));
+    assert_eq!(
+        (d["topic"].as_str(), d["config"]["retention.ms"].as_str()),
+        (Some("orders"), Some("-1"))
+    );
     assert_eq!(d["partitions"].as_array().map(Vec::len), Some(3));
-    let held: i64 = d["partitions"].as_array().expect("partitions").iter().map(|p| p["next_offset"].as_i64().expect("an offset")).sum();
+    let held: i64 = d["partitions"]
+        .as_array()
+        .expect("partitions")
+        .iter()
+        .map(|p| p["next_offset"].as_i64().expect("an offset"))
+        .sum();
     assert_eq!(held, 5);
-    s.ok(&["topic", "alter", "orders", "--partitions", "4", "--config", "wellhead.durability=page-cache"]);
+    s.ok(&[
+        "topic",
+        "alter",
+        "orders",
+        "--partitions",
+        "4",
+        "--config",
+        "wellhead.durability=page-cache",
+    ]);
     let d = s.ok(&["topic", "describe", "orders"]);
     assert!(d.contains("4 partitions") && d.contains("durability page-cache"), "{d}");
 
@@ -117,10 +164,26 @@ fn groups_are_read_shown_and_moved() {
     s.produce(&["produce", "t", "-p", "0"], lines);
     assert_eq!(s.ok(&["consume", "t", "-G", "g", "-c", "4"]), "0\n1\n2\n3\n");
     let d = json(&s.ok(&["group", "describe", "g", "--json"]));
-    assert_eq!((d["state"].as_str(), d["members"].as_array().map(Vec::len)), (Some("Empty"), Some(0)));
-    let p0 = d["offsets"].as_array().expect("offsets").iter().find(|o| o["partition"] == 0).expect("partition 0").clone();
-    assert_eq!((p0["committed"].as_i64(), p0["end"].as_i64(), p0["lag"].as_i64()), (Some(4), Some(10), Some(6)));
-    assert_eq!(s.ok(&["consume", "t", "-G", "g", "-e"]), "4\n5\n6\n7\n8\n9\n", "the group goes on where it was, and -e ends it");
+    assert_eq!(
+        (d["state"].as_str(), d["members"].as_array().map(Vec::len)),
+        (Some("Empty"), Some(0))
+    );
+    let p0 = d["offsets"]
+        .as_array()
+        .expect("offsets")
+        .iter()
+        .find(|o| o["partition"] == 0)
+        .expect("partition 0")
+        .clone();
+    assert_eq!(
+        (p0["committed"].as_i64(), p0["end"].as_i64(), p0["lag"].as_i64()),
+        (Some(4), Some(10), Some(6))
+    );
+    assert_eq!(
+        s.ok(&["consume", "t", "-G", "g", "-e"]),
+        "4\n5\n6\n7\n8\n9\n",
+        "the group goes on where it was, and -e ends it"
+    );
     assert!(s.ok(&["group", "list"]).contains('g'));
 
     let plan = s.ok(&["group", "reset", "g", "--topic", "t:0", "--shift-by", "-3"]);
@@ -139,7 +202,8 @@ fn groups_are_read_shown_and_moved() {
     assert!(s.fails(&["consume", "t", "-o", "stored", "-e"]).contains("-G"));
 }
 
-/// A group keeps a new member waiting while an old one does not answer, for as long as that one's session lasts. `-e` promises an end.
+/// A group keeps a new member waiting while an old one does not answer, for as long as that one's
+/// session lasts. `-e` promises an end.
 #[test]
 fn a_group_that_gives_nothing_is_not_waited_for_without_end() {
     let dir = tempfile::tempdir().expect("a directory");
@@ -147,8 +211,18 @@ fn a_group_that_gives_nothing_is_not_waited_for_without_end() {
     s.produce(&["produce", "t"], "a\n");
     let mut member = s.run(&["consume", "t", "-G", "g"]);
     let mut line = String::new();
-    BufReader::new(member.stdout.as_mut().expect("piped")).read_line(&mut line).expect("it has the partition");
-    let signal = |name: &str| assert!(Command::new("kill").args([name, &member.id().to_string()]).status().expect("kill is there").success());
+    BufReader::new(member.stdout.as_mut().expect("piped"))
+        .read_line(&mut line)
+        .expect("it has the partition");
+    let signal = |name: &str| {
+        assert!(
+            Command::new("kill")
+                .args([name, &member.id().to_string()])
+                .status()
+                .expect("kill is there")
+                .success()
+        )
+    };
     signal("-STOP");
     let said = s.fails(&["consume", "t", "-G", "g", "-e", "--timeout", "1"]);
     signal("-KILL");
@@ -162,11 +236,17 @@ fn mistakes_are_told_in_a_sentence() {
     let data = dir.path().join("data");
     let s = serve(&data);
     let run = |args: &[&str]| {
-        let o = Command::new(BIN).args(args).stdin(Stdio::null()).output().expect("the binary runs");
+        let o =
+            Command::new(BIN).args(args).stdin(Stdio::null()).output().expect("the binary runs");
         text(&o, args, 1)
     };
     // A port that was free a moment ago.
-    let port = std::net::TcpListener::bind("127.0.0.1:0").expect("a port").local_addr().expect("its address").port().to_string();
+    let port = std::net::TcpListener::bind("127.0.0.1:0")
+        .expect("a port")
+        .local_addr()
+        .expect("its address")
+        .port()
+        .to_string();
     for command in [["topic", "list"], ["consume", "t"], ["produce", "t"], ["group", "list"]] {
         let said = run(&[command[0], command[1], "--bootstrap", &format!("127.0.0.1:{port}")]);
         assert!(said.contains(&format!("127.0.0.1:{port}")) && said.lines().count() == 1, "{said}");
@@ -208,10 +288,17 @@ fn a_data_directory_that_everybody_may_write_to_is_worth_a_warning() {
             .spawn()
             .expect("the binary was built for this test");
         let mut line = String::new();
-        BufReader::new(process.stdout.take().expect("piped")).read_line(&mut line).expect("one line on start");
+        BufReader::new(process.stdout.take().expect("piped"))
+            .read_line(&mut line)
+            .expect("one line on start");
         process.kill().expect("it runs");
-        let said = String::from_utf8(process.wait_with_output().expect("it ends").stderr).expect("text");
-        let told = said.lines().any(|l| l.contains("WARN") && l.contains("may write") && l.contains(data.to_str().expect("text")));
+        let said =
+            String::from_utf8(process.wait_with_output().expect("it ends").stderr).expect("text");
+        let told = said.lines().any(|l| {
+            l.contains("WARN")
+                && l.contains("may write")
+                && l.contains(data.to_str().expect("text"))
+        });
         assert_eq!(told, warned, "{mode:o}: {said}");
     }
 }
@@ -233,29 +320,60 @@ fn a_closed_pipe_ends_quietly() {
     BufReader::new(child.stdout.take().expect("piped")).read_line(&mut first).expect("a line");
     assert!(first.starts_with("a line"), "{first}");
     let o = child.wait_with_output().expect("it ends by itself");
-    assert_eq!((o.status.code(), o.stderr.as_slice()), (Some(0), &b""[..]), "{}", String::from_utf8_lossy(&o.stderr));
+    assert_eq!(
+        (o.status.code(), o.stderr.as_slice()),
+        (Some(0), &b""[..]),
+        "{}",
+        String::from_utf8_lossy(&o.stderr)
+    );
     assert_eq!(s.ok(&["consume", "t", "-e"]), lines, "one partition keeps the order of the lines");
 }
 
 #[test]
 fn benches_say_what_ran() {
     for what in ["produce", "consume", "latency"] {
-        let o = Command::new(BIN).args(["bench", what, "--embedded", "-n", "200", "--durability", "page-cache", "--json"]).output().expect("it runs");
+        let o = Command::new(BIN)
+            .args([
+                "bench",
+                what,
+                "--embedded",
+                "-n",
+                "200",
+                "--durability",
+                "page-cache",
+                "--json",
+            ])
+            .output()
+            .expect("it runs");
         let said = json(&text(&o, &[what], 0));
         assert_eq!(
             (said["bench"].as_str(), said["durability"].as_str(), said["broker"].as_str()),
             (Some(what), Some("page-cache"), Some("embedded"))
         );
-        assert!(said["records"].as_u64().is_some_and(|n| n >= 200) && said["records_per_s"].as_f64().is_some_and(|r| r > 0.0), "{said}");
+        assert!(
+            said["records"].as_u64().is_some_and(|n| n >= 200)
+                && said["records_per_s"].as_f64().is_some_and(|r| r > 0.0),
+            "{said}"
+        );
     }
     let args = ["bench", "consume", "--embedded", "--rate", "1000"];
-    assert!(text(&Command::new(BIN).args(args).output().expect("it runs"), &args, 1).contains("--rate"));
+    assert!(
+        text(&Command::new(BIN).args(args).output().expect("it runs"), &args, 1).contains("--rate")
+    );
     // At a rate, which the run cannot be faster than.
-    let args = ["bench", "produce", "--embedded", "-n", "300", "--rate", "1000", "-p", "3", "--json"];
+    let args =
+        ["bench", "produce", "--embedded", "-n", "300", "--rate", "1000", "-p", "3", "--json"];
     let said = json(&text(&Command::new(BIN).args(args).output().expect("it runs"), &args, 0));
     let due = &said["latency"]["due"];
-    assert!(said["records"] == 300 && said["seconds"].as_f64().is_some_and(|s| s >= 0.299), "{said}");
-    assert!(due["p50_us"].as_u64() <= due["p999_us"].as_u64() && due["max_us"].as_u64().is_some_and(|us| us > 0), "{said}");
+    assert!(
+        said["records"] == 300 && said["seconds"].as_f64().is_some_and(|s| s >= 0.299),
+        "{said}"
+    );
+    assert!(
+        due["p50_us"].as_u64() <= due["p999_us"].as_u64()
+            && due["max_us"].as_u64().is_some_and(|us| us > 0),
+        "{said}"
+    );
 }
 
 #[test]
@@ -268,5 +386,8 @@ fn completions_are_printed() {
     assert_eq!(text(&o, &[], 0).trim(), concat!("wellhead ", env!("CARGO_PKG_VERSION")));
     let o = Command::new(BIN).arg("serv").output().expect("it runs");
     assert_eq!(o.status.code(), Some(2));
-    assert!(String::from_utf8_lossy(&o.stderr).contains("serve"), "clap offers the nearest command");
+    assert!(
+        String::from_utf8_lossy(&o.stderr).contains("serve"),
+        "clap offers the nearest command"
+    );
 }

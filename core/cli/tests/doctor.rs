@@ -1,5 +1,6 @@
-//! `wellhead doctor` says what `wellhead serve` will say: a directory is damaged in every way that an operator meets, doctor is asked,
-//! and then the server. What doctor calls whole must be served whole; what is not must be named.
+//! `wellhead doctor` says what `wellhead serve` will say: a directory is damaged in every way that
+//! an operator meets, doctor is asked, and then the server. What doctor calls whole must be served
+//! whole; what is not must be named.
 
 use std::fs::{self, OpenOptions};
 use std::io::{BufRead, BufReader, Write};
@@ -44,11 +45,18 @@ fn wellhead(address: &str, args: &[&str], input: &str) -> Output {
 /// Runs `f` with the address of a server on `data`; None: the server refuses.
 fn with_server<T>(data: &Path, f: impl FnOnce(&str) -> T) -> Option<T> {
     let mut serve = Command::new(BIN);
-    serve.args(["serve", "--listen", "127.0.0.1:0", "-c", "log.segment.bytes=1048576", "--data"]).arg(data);
+    serve
+        .args(["serve", "--listen", "127.0.0.1:0", "-c", "log.segment.bytes=1048576", "--data"])
+        .arg(data);
     let mut server = serve.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().expect("it runs");
     let mut said = String::new();
-    BufReader::new(server.stdout.take().expect("piped")).read_line(&mut said).expect("one line or none");
-    let address = said.split_whitespace().find(|w| w.starts_with("127.0.0.1:")).map(|a| a.trim_end_matches(',').to_owned());
+    BufReader::new(server.stdout.take().expect("piped"))
+        .read_line(&mut said)
+        .expect("one line or none");
+    let address = said
+        .split_whitespace()
+        .find(|w| w.starts_with("127.0.0.1:"))
+        .map(|a| a.trim_end_matches(',').to_owned());
     let got = address.map(|a| f(&a));
     let pid = server.id().to_string();
     let _ = Command::new("kill").args(["-TERM", &pid]).status();
@@ -62,18 +70,31 @@ fn read(address: &str) -> Vec<String> {
         let o = wellhead(address, args, "");
         format!("{} {}", o.status.success(), String::from_utf8_lossy(&o.stdout))
     };
-    vec![run(&["consume", "t", "-e", "-f", "%p %o %s\n"]), run(&["consume", "other", "-e"]), run(&["group", "describe", "g", "--json"])]
+    vec![
+        run(&["consume", "t", "-e", "-f", "%p %o %s\n"]),
+        run(&["consume", "other", "-e"]),
+        run(&["group", "describe", "g", "--json"]),
+    ]
 }
 
 fn make(data: &Path) -> Vec<String> {
     let made = with_server(data, |address| {
         for topic in ["t", "other"] {
-            assert!(wellhead(address, &["topic", "create", topic, "-c", "retention.ms=-1"], "").status.success());
+            assert!(
+                wellhead(address, &["topic", "create", topic, "-c", "retention.ms=-1"], "")
+                    .status
+                    .success()
+            );
         }
         // A segment takes some of them; each in a batch of its own.
         for i in 0..RECORDS / 10 {
-            let lines: Vec<String> = (0..10).map(|j| format!("{} {}\n", i * 10 + j, "x".repeat(40_000))).collect();
-            assert!(wellhead(address, &["produce", "t", "-X", "batch.size=50000"], &lines.concat()).status.success());
+            let lines: Vec<String> =
+                (0..10).map(|j| format!("{} {}\n", i * 10 + j, "x".repeat(40_000))).collect();
+            assert!(
+                wellhead(address, &["produce", "t", "-X", "batch.size=50000"], &lines.concat())
+                    .status
+                    .success()
+            );
         }
         assert!(wellhead(address, &["produce", "other"], "one\ntwo\n").status.success());
         assert!(wellhead(address, &["consume", "t", "-G", "g", "-c", "7"], "").status.success());
@@ -86,18 +107,29 @@ fn copy(from: &Path, to: &Path) {
     fs::create_dir_all(to).unwrap();
     for entry in fs::read_dir(from).unwrap() {
         let (at, name) = (entry.as_ref().unwrap().path(), entry.as_ref().unwrap().file_name());
-        if at.is_dir() { copy(&at, &to.join(name)) } else { fs::copy(&at, to.join(name)).map(drop).unwrap() }
+        if at.is_dir() {
+            copy(&at, &to.join(name))
+        } else {
+            fs::copy(&at, to.join(name)).map(drop).unwrap()
+        }
     }
 }
 
 /// The files of a folder with this ending, in order.
 fn files(dir: &Path, ending: &str) -> Vec<PathBuf> {
-    let mut all: Vec<_> = fs::read_dir(dir).unwrap().map(|e| e.unwrap().path()).filter(|p| p.to_string_lossy().ends_with(ending)).collect();
+    let mut all: Vec<_> = fs::read_dir(dir)
+        .unwrap()
+        .map(|e| e.unwrap().path())
+        .filter(|p| p.to_string_lossy().ends_with(ending))
+        .collect();
     all.sort();
     all
 }
 fn first(dir: &Path, ending: &str) -> PathBuf {
-    files(dir, ending).first().unwrap_or_else(|| panic!("{} has no {ending}", dir.display())).clone()
+    files(dir, ending)
+        .first()
+        .unwrap_or_else(|| panic!("{} has no {ending}", dir.display()))
+        .clone()
 }
 fn last(dir: &Path, ending: &str) -> PathBuf {
     files(dir, ending).last().unwrap_or_else(|| panic!("{} has no {ending}", dir.display())).clone()
@@ -123,7 +155,9 @@ fn unclean(data: &Path) {
 }
 fn groups(data: &Path) -> PathBuf {
     let all = fs::read_dir(data).unwrap().map(|e| e.unwrap().path());
-    all.filter(|p| p.to_string_lossy().contains("__consumer_offsets-")).find(|p| first(p, ".log").metadata().unwrap().len() > 0).unwrap()
+    all.filter(|p| p.to_string_lossy().contains("__consumer_offsets-"))
+        .find(|p| first(p, ".log").metadata().unwrap().len() > 0)
+        .unwrap()
 }
 
 type Fault = (&'static str, Says, fn(&Path));
@@ -131,11 +165,17 @@ type Fault = (&'static str, Says, fn(&Path));
 const FAULTS: &[Fault] = &[
     ("none", Whole, |_| {}),
     ("not closed cleanly", Whole, unclean),
-    ("garbage behind the log after a crash", Whole, |d| (unclean(d), append(&last(&d.join("t-0"), ".log"), &[7; 300])).1),
+    ("garbage behind the log after a crash", Whole, |d| {
+        (unclean(d), append(&last(&d.join("t-0"), ".log"), &[7; 300])).1
+    }),
     ("index missing", Whole, |d| fs::remove_file(first(&d.join("t-0"), ".index")).unwrap()),
     ("index damaged", Whole, |d| fs::write(last(&d.join("t-0"), ".index"), [0xff; 64]).unwrap()),
-    ("time index damaged", Whole, |d| fs::write(first(&d.join("t-0"), ".timeindex"), [0xff; 24]).unwrap()),
-    ("epochs damaged", Whole, |d| fs::write(d.join("t-0/leader-epoch-checkpoint"), "0\nx").unwrap()),
+    ("time index damaged", Whole, |d| {
+        fs::write(first(&d.join("t-0"), ".timeindex"), [0xff; 24]).unwrap()
+    }),
+    ("epochs damaged", Whole, |d| {
+        fs::write(d.join("t-0/leader-epoch-checkpoint"), "0\nx").unwrap()
+    }),
     ("producers' snapshot damaged", Whole, |d| flip(&last(&d.join("t-0"), ".snapshot"), 3)),
     ("partition on another disk", Whole, |d| {
         let elsewhere = d.with_extension("disk2");
@@ -152,10 +192,14 @@ const FAULTS: &[Fault] = &[
         fs::write(d.join("t-0"), "").unwrap();
     }),
     ("first segment missing", Wrong, |d| fs::remove_file(first(&d.join("t-0"), ".log")).unwrap()),
-    ("segment in the middle missing", Wrong, |d| fs::remove_file(&files(&d.join("t-0"), ".log")[1]).unwrap()),
+    ("segment in the middle missing", Wrong, |d| {
+        fs::remove_file(&files(&d.join("t-0"), ".log")[1]).unwrap()
+    }),
     ("last segment missing", Wrong, |d| fs::remove_file(last(&d.join("t-0"), ".log")).unwrap()),
     ("last segment cut", Wrong, |d| cut(&last(&d.join("t-0"), ".log"), 10)),
-    ("last segment cut, not closed cleanly", Wrong, |d| (unclean(d), cut(&last(&d.join("t-0"), ".log"), 10)).1),
+    ("last segment cut, not closed cleanly", Wrong, |d| {
+        (unclean(d), cut(&last(&d.join("t-0"), ".log"), 10)).1
+    }),
     ("first segment cut", Wrong, |d| cut(&first(&d.join("t-0"), ".log"), 10)),
     ("segment of a small topic cut", Wrong, |d| cut(&first(&d.join("other-0"), ".log"), 10)),
     ("segment empty", Wrong, |d| fs::write(first(&d.join("other-0"), ".log"), "").unwrap()),
@@ -168,29 +212,54 @@ const FAULTS: &[Fault] = &[
     }),
     ("metadata missing", Wrong, |d| fs::remove_dir_all(d.join("__cluster_metadata-0")).unwrap()),
     ("metadata cut", Wrong, |d| cut(&last(&d.join("__cluster_metadata-0"), ".log"), 10)),
-    ("bit flipped in the metadata", Wrong, |d| flip(&first(&d.join("__cluster_metadata-0"), ".log"), 80)),
-    ("another node's", Wrong, |d| edit(&d.join("meta.properties"), |s| s.replace("node.id=1", "node.id=2"))),
-    ("of a later version", Wrong, |d| edit(&d.join("meta.properties"), |s| s + "wellhead.format=99\n")),
+    ("bit flipped in the metadata", Wrong, |d| {
+        flip(&first(&d.join("__cluster_metadata-0"), ".log"), 80)
+    }),
+    ("another node's", Wrong, |d| {
+        edit(&d.join("meta.properties"), |s| s.replace("node.id=1", "node.id=2"))
+    }),
+    ("of a later version", Wrong, |d| {
+        edit(&d.join("meta.properties"), |s| s + "wellhead.format=99\n")
+    }),
     ("meta.properties missing", Worth, |d| fs::remove_file(d.join("meta.properties")).unwrap()),
     ("recovery points of a later moment", Worth, |d| {
         edit(&d.join("recovery-point-offset-checkpoint"), |s| s.replace("other 0 2", "other 0 9"));
     }),
-    ("recovery points damaged", Whole, |d| fs::write(d.join("recovery-point-offset-checkpoint"), "0\n9\nx").unwrap()),
-    ("recovery points missing", Whole, |d| fs::remove_file(d.join("recovery-point-offset-checkpoint")).unwrap()),
+    ("recovery points damaged", Whole, |d| {
+        fs::write(d.join("recovery-point-offset-checkpoint"), "0\n9\nx").unwrap()
+    }),
+    ("recovery points missing", Whole, |d| {
+        fs::remove_file(d.join("recovery-point-offset-checkpoint")).unwrap()
+    }),
 ];
 
 /// Whether doctor finds nothing wrong with the directory, and what it says.
 fn doctor(data: &Path) -> (bool, String) {
-    let o = Command::new(BIN).args(["doctor", "--json", "-b", "127.0.0.1:1", "--timeout", "1", "--data"]).arg(data).output().expect("it runs");
-    let said: serde_json::Value = serde_json::from_slice(&o.stdout).unwrap_or_else(|e| panic!("{e}: {}", String::from_utf8_lossy(&o.stderr)));
+    let o = Command::new(BIN)
+        .args(["doctor", "--json", "-b", "127.0.0.1:1", "--timeout", "1", "--data"])
+        .arg(data)
+        .output()
+        .expect("it runs");
+    let said: serde_json::Value = serde_json::from_slice(&o.stdout)
+        .unwrap_or_else(|e| panic!("{e}: {}", String::from_utf8_lossy(&o.stderr)));
     // A broker is asked for where there is none, and this machine may be short of something.
     let others = ["broker", "free space", "file system", "sync", "memory", "open files", "clock"];
-    let about_data = said.as_array().expect("a list").iter().filter(|f| !others.contains(&f["about"].as_str().unwrap_or_default()));
-    let wrong: Vec<String> = about_data.filter(|f| f["level"] != "ok").map(|f| f["seen"].to_string()).collect();
+    let about_data = said
+        .as_array()
+        .expect("a list")
+        .iter()
+        .filter(|f| !others.contains(&f["about"].as_str().unwrap_or_default()));
+    let wrong: Vec<String> =
+        about_data.filter(|f| f["level"] != "ok").map(|f| f["seen"].to_string()).collect();
     (wrong.is_empty(), wrong.join("; "))
 }
 
-fn check(dir: &Path, good: &Path, promised: &[String], (name, says, fault): Fault) -> Result<(), String> {
+fn check(
+    dir: &Path,
+    good: &Path,
+    promised: &[String],
+    (name, says, fault): Fault,
+) -> Result<(), String> {
     let data = dir.join(name.replace(' ', "-"));
     copy(good, &data);
     fault(&data);
@@ -205,7 +274,11 @@ fn check(dir: &Path, good: &Path, promised: &[String], (name, says, fault): Faul
         "in part"
     };
     let told = if ok { "nothing" } else { &told };
-    if (ok, whole) == (says == Whole, says != Wrong) { Ok(()) } else { Err(format!("{name}: doctor says {told}; it is served: {served}")) }
+    if (ok, whole) == (says == Whole, says != Wrong) {
+        Ok(())
+    } else {
+        Err(format!("{name}: doctor says {told}; it is served: {served}"))
+    }
 }
 
 #[test]
@@ -213,7 +286,11 @@ fn doctor_says_what_serve_will_say() {
     let dir = tempfile::tempdir().unwrap();
     let good = dir.path().join("good");
     let promised = make(&good);
-    assert!(promised.iter().all(|p| p.starts_with("true")) && files(&good.join("t-0"), ".log").len() > 2, "{promised:?}");
+    assert!(
+        promised.iter().all(|p| p.starts_with("true"))
+            && files(&good.join("t-0"), ".log").len() > 2,
+        "{promised:?}"
+    );
     let (todo, wrong) = (Mutex::new(FAULTS.iter()), Mutex::new(Vec::new()));
     std::thread::scope(|scope| {
         for _ in 0..AT_ONCE {
@@ -228,7 +305,8 @@ fn doctor_says_what_serve_will_say() {
     assert!(wrong.is_empty(), "{} of {}:\n{}", wrong.len(), FAULTS.len(), wrong.join("\n"));
 }
 
-/// The way past a damaged record: told first, done when asked for, with a copy of what is taken out.
+/// The way past a damaged record: told first, done when asked for, with a copy of what is taken
+/// out.
 #[test]
 fn what_cannot_be_read_is_given_up_when_it_is_asked_for() {
     let dir = tempfile::tempdir().unwrap();
@@ -237,13 +315,21 @@ fn what_cannot_be_read_is_given_up_when_it_is_asked_for() {
     flip(&first(&data.join("t-0"), ".log"), 5_000);
     let before = fs::read(first(&data.join("t-0"), ".log")).unwrap();
     let give_up = |more: &[&str]| {
-        let o = Command::new(BIN).args(["doctor", "--give-up", "t-0", "--data"]).arg(&data).args(more).output().expect("it runs");
+        let o = Command::new(BIN)
+            .args(["doctor", "--give-up", "t-0", "--data"])
+            .arg(&data)
+            .args(more)
+            .output()
+            .expect("it runs");
         assert!(o.status.success(), "{}", String::from_utf8_lossy(&o.stderr));
         String::from_utf8(o.stdout).unwrap()
     };
     let told = give_up(&[]);
     assert!(told.starts_with("t-0 would lose offset 0; its damaged bytes are kept in "), "{told}");
-    assert!(fs::read(first(&data.join("t-0"), ".log")).unwrap() == before && !doctor(&data).0, "nothing was changed");
+    assert!(
+        fs::read(first(&data.join("t-0"), ".log")).unwrap() == before && !doctor(&data).0,
+        "nothing was changed"
+    );
     let done = give_up(&["--execute"]);
     assert_eq!(done.replace("has lost", "would lose"), told);
     let kept = done.trim().rsplit(' ').next().unwrap();
@@ -251,5 +337,9 @@ fn what_cannot_be_read_is_given_up_when_it_is_asked_for() {
     assert_eq!(doctor(&data), (true, String::new()));
     let read = with_server(&data, read).expect("it is served");
     let but_the_first = promised[0].split_once('\n').unwrap().1;
-    assert_eq!(read[0].split_once(' ').unwrap().1, but_the_first, "all the others are there, under their offsets");
+    assert_eq!(
+        read[0].split_once(' ').unwrap().1,
+        but_the_first,
+        "all the others are there, under their offsets"
+    );
 }

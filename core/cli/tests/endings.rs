@@ -1,5 +1,5 @@
-//! How commands end: whatever happens to their output, their input, their terminal or their broker, in one sentence and with the exit
-//! code that says it. Each test runs every command of its table.
+//! How commands end: whatever happens to their output, their input, their terminal or their broker,
+//! in one sentence and with the exit code that says it. Each test runs every command of its table.
 
 mod common;
 
@@ -19,14 +19,22 @@ fn world() -> (tempfile::TempDir, Server) {
 impl Server {
     fn command(&self, args: &[&str]) -> Command {
         let mut c = Command::new(BIN);
-        c.args(args).env("WELLHEAD_BOOTSTRAP", &self.address).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
+        c.args(args)
+            .env("WELLHEAD_BOOTSTRAP", &self.address)
+            .stdin(Stdio::null())
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped());
         c
     }
     fn run(&self, args: &[&str]) -> Output {
         self.command(args).output().expect("the binary was built for this test")
     }
     fn produce(&self, topic: &str, args: &[&str], input: &[u8]) -> Output {
-        let mut child = self.command(&[&["produce", topic], args].concat()).stdin(Stdio::piped()).spawn().expect("it runs");
+        let mut child = self
+            .command(&[&["produce", topic], args].concat())
+            .stdin(Stdio::piped())
+            .spawn()
+            .expect("it runs");
         // Who refuses the input may be gone before all of it is written.
         let _ = child.stdin.take().expect("piped").write_all(input);
         child.wait_with_output().expect("it ends")
@@ -122,7 +130,8 @@ fn a_closed_standard_error_changes_no_exit_code() {
 
 const SIGNALS: [(&str, i32); 3] = [("-INT", 2), ("-TERM", 15), ("-HUP", 1)];
 
-/// Ctrl-C, a stop and a closed terminal. Who reads for ever is done then; who promised an end and has not come to it says so.
+/// Ctrl-C, a stop and a closed terminal. Who reads for ever is done then; who promised an end and
+/// has not come to it says so.
 #[test]
 fn signals_end_readers_with_the_code_that_says_whether_they_were_done() {
     let (_dir, s) = world();
@@ -137,11 +146,17 @@ fn signals_end_readers_with_the_code_that_says_whether_they_were_done() {
         ] {
             let mut child = s.command(args).spawn().expect("it runs");
             let mut line = String::new();
-            BufReader::new(child.stdout.as_mut().expect("piped")).read_line(&mut line).expect("the record");
+            BufReader::new(child.stdout.as_mut().expect("piped"))
+                .read_line(&mut line)
+                .expect("the record");
             assert_eq!(line, "a\n", "{args:?}");
             signal(&child, name);
             let o = child.wait_with_output().expect("it ends");
-            assert_eq!((o.status.code(), o.status.signal(), said(&o).as_str()), (Some(code), None, ""), "{args:?} {name}");
+            assert_eq!(
+                (o.status.code(), o.status.signal(), said(&o).as_str()),
+                (Some(code), None, ""),
+                "{args:?} {name}"
+            );
         }
     }
 }
@@ -176,7 +191,10 @@ fn a_closed_terminal_does_not_end_what_nohup_started() {
     with_a_record(&s);
     let script = format!("trap '' HUP; exec {BIN} consume t -c 2");
     let mut c = Command::new("sh");
-    c.args(["-c", &script]).env("WELLHEAD_BOOTSTRAP", &s.address).stdin(Stdio::null()).stdout(Stdio::piped());
+    c.args(["-c", &script])
+        .env("WELLHEAD_BOOTSTRAP", &s.address)
+        .stdin(Stdio::null())
+        .stdout(Stdio::piped());
     let mut child = c.spawn().expect("a shell");
     let mut out = BufReader::new(child.stdout.take().expect("piped"));
     let mut line = String::new();
@@ -191,16 +209,23 @@ fn a_closed_terminal_does_not_end_what_nohup_started() {
 fn a_broker_that_goes_away_ends_who_promised_an_end() {
     let (_dir, mut s) = world();
     with_a_record(&s);
-    let reads: Vec<Child> = [&["consume", "t", "-c", "2"][..], &["consume", "t", "-G", "x", "-c", "2"]]
-        .iter()
-        .map(|args| {
-            let mut child = s.command(args).args(["--timeout", "1"]).spawn().expect("it runs");
-            let mut line = String::new();
-            BufReader::new(child.stdout.as_mut().expect("piped")).read_line(&mut line).expect("the record");
-            child
-        })
-        .collect();
-    let mut writes = s.command(&["produce", "t", "-X", "message.timeout.ms=1000"]).stdin(Stdio::piped()).spawn().expect("it runs");
+    let reads: Vec<Child> =
+        [&["consume", "t", "-c", "2"][..], &["consume", "t", "-G", "x", "-c", "2"]]
+            .iter()
+            .map(|args| {
+                let mut child = s.command(args).args(["--timeout", "1"]).spawn().expect("it runs");
+                let mut line = String::new();
+                BufReader::new(child.stdout.as_mut().expect("piped"))
+                    .read_line(&mut line)
+                    .expect("the record");
+                child
+            })
+            .collect();
+    let mut writes = s
+        .command(&["produce", "t", "-X", "message.timeout.ms=1000"])
+        .stdin(Stdio::piped())
+        .spawn()
+        .expect("it runs");
     let mut input = writes.stdin.take().expect("piped");
     input.write_all(b"b\n").expect("it reads");
     while s.lines("t").len() < 2 {}
@@ -237,19 +262,41 @@ fn bad_input_takes_no_other_line_with_it() {
     let cases: [Case; 7] = [
         ("a missing file", vec![&one, none, &two], b"", vec![none, "No such file"]),
         ("a folder", vec![&one, &folder, &two], b"", vec![&folder, "directory"]),
-        ("a long line", vec![], &long, vec!["Line 3 of standard input", "message.max.bytes=1000000"]),
-        ("a line that has no end", vec!["-X", "message.max.bytes=1000"], &large[..20_004], vec!["Line 3 of", "message.max.bytes=1000"]),
-        ("a record above the topic's limit", vec![], &large, vec!["1 of 4 records", "max.message.bytes is 10000"]),
+        (
+            "a long line",
+            vec![],
+            &long,
+            vec!["Line 3 of standard input", "message.max.bytes=1000000"],
+        ),
+        (
+            "a line that has no end",
+            vec!["-X", "message.max.bytes=1000"],
+            &large[..20_004],
+            vec!["Line 3 of", "message.max.bytes=1000"],
+        ),
+        (
+            "a record above the topic's limit",
+            vec![],
+            &large,
+            vec!["1 of 4 records", "max.message.bytes is 10000"],
+        ),
         ("a partition that is not there", vec!["-p", "7"], b"1\n", vec!["no partition 7"]),
         ("bytes that are no text", vec![], b"\xff\xfd\n\0\n", vec![]),
     ];
     for (i, (what, args, input, parts)) in cases.into_iter().enumerate() {
         let topic = format!("t{i}");
-        assert!(s.run(&["topic", "create", &topic, "-c", "max.message.bytes=10000"]).status.success());
+        assert!(
+            s.run(&["topic", "create", &topic, "-c", "max.message.bytes=10000"]).status.success()
+        );
         let o = s.produce(&topic, &[&["-X", "linger.ms=200"], &args[..]].concat(), input);
         let there = s.run(&["consume", &topic, "-e"]).stdout;
         if parts.is_empty() {
-            assert_eq!((o.status.code(), there.as_slice()), (Some(0), input), "{what}: {}", said(&o));
+            assert_eq!(
+                (o.status.code(), there.as_slice()),
+                (Some(0), input),
+                "{what}: {}",
+                said(&o)
+            );
             continue;
         }
         assert_eq!(o.status.code(), Some(1), "{what}: {}", said(&o));
@@ -267,13 +314,23 @@ fn bad_input_takes_no_other_line_with_it() {
 #[test]
 fn an_input_without_end_takes_no_memory() {
     let (_dir, s) = world();
-    let mut child = s.command(&["produce", "t"]).stdin(File::open("/dev/zero").expect("Linux has it")).spawn().expect("it runs");
+    let mut child = s
+        .command(&["produce", "t"])
+        .stdin(File::open("/dev/zero").expect("Linux has it"))
+        .spawn()
+        .expect("it runs");
     let mut line = String::new();
-    BufReader::new(child.stderr.as_mut().expect("piped")).read_line(&mut line).expect("it says so at once");
+    BufReader::new(child.stderr.as_mut().expect("piped"))
+        .read_line(&mut line)
+        .expect("it says so at once");
     assert!(line.contains("Line 1") && line.contains("message.max.bytes"), "{line}");
     signal(&child, "-INT");
     assert_eq!(child.wait().expect("it ends").code(), Some(130));
-    let o = s.command(&["sql"]).stdin(File::open("/dev/zero").expect("Linux has it")).output().expect("it runs");
+    let o = s
+        .command(&["sql"])
+        .stdin(File::open("/dev/zero").expect("Linux has it"))
+        .output()
+        .expect("it runs");
     assert_eq!(o.status.code(), Some(1));
     sentence(&o, &["standard input", "16 MB"]);
 }
@@ -288,9 +345,14 @@ fn an_offset_that_is_not_there_begins_nowhere_else() {
     assert_eq!((o.status.code(), o.stdout.as_slice()), (Some(0), &b"0:5 0:6 0:7 "[..]));
     sentence(&o, &["Offset 5 is not there yet", "t [1] ends at 2"]);
     // Without an end it waits for that offset, and prints nothing that comes before it.
-    let mut child = s.command(&["consume", "t", "-p", "1", "-o", "5", "-c", "1", "-f", "%o"]).spawn().expect("it runs");
+    let mut child = s
+        .command(&["consume", "t", "-p", "1", "-o", "5", "-c", "1", "-f", "%o"])
+        .spawn()
+        .expect("it runs");
     let mut line = String::new();
-    BufReader::new(child.stderr.as_mut().expect("piped")).read_line(&mut line).expect("it says what it waits for");
+    BufReader::new(child.stderr.as_mut().expect("piped"))
+        .read_line(&mut line)
+        .expect("it says what it waits for");
     s.produce("t", &["-p", "1"], b"2\n3\n4\n5\n");
     let mut printed = String::new();
     child.stdout.take().expect("piped").read_to_string(&mut printed).expect("text");
@@ -303,7 +365,8 @@ fn names_that_are_gone_are_each_told() {
     assert!(s.run(&["topic", "create", "gone-0x"]).status.success());
     let gone: Vec<String> = (0..20).map(|i| format!("gone-{i}")).collect();
     for what in ["topic", "group"] {
-        let args: Vec<&str> = [what, "delete"].into_iter().chain(gone.iter().map(String::as_str)).collect();
+        let args: Vec<&str> =
+            [what, "delete"].into_iter().chain(gone.iter().map(String::as_str)).collect();
         let o = s.run(&args);
         assert_eq!((o.status.code(), said(&o).lines().count()), (Some(1), 20), "{}", said(&o));
         assert!(gone.iter().all(|g| said(&o).contains(&format!("\"{g}\""))));
@@ -314,8 +377,11 @@ fn names_that_are_gone_are_each_told() {
 fn arguments_that_are_no_text_are_wrong_usage() {
     use std::os::unix::ffi::OsStrExt;
     let bad = std::ffi::OsStr::from_bytes(b"\xff");
-    for args in [&["topic", "create"][..], &["produce"], &["consume"], &["group", "delete"], &["sql", "-e"]] {
-        let o = Command::new(BIN).args(args).arg(bad).stdin(Stdio::null()).output().expect("it runs");
+    for args in
+        [&["topic", "create"][..], &["produce"], &["consume"], &["group", "delete"], &["sql", "-e"]]
+    {
+        let o =
+            Command::new(BIN).args(args).arg(bad).stdin(Stdio::null()).output().expect("it runs");
         assert!(o.status.code() == Some(2) && said(&o).contains("UTF-8"), "{args:?}: {}", said(&o));
     }
 }

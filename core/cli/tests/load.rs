@@ -1,5 +1,5 @@
-//! `wellhead load` and `wellhead produce` from outside: files as Windows, spreadsheets and other systems save them, into a topic and back
-//! by SQL.
+//! `wellhead load` and `wellhead produce` from outside: files as Windows, spreadsheets and other
+//! systems save them, into a topic and back by SQL.
 
 mod common;
 
@@ -15,7 +15,14 @@ struct Desk {
 impl Desk {
     fn new() -> Desk {
         let dir = tempfile::tempdir().expect("a directory");
-        let args = ["-c", "wellhead.durability=page-cache", "-c", "group.initial.rebalance.delay.ms=0", "-c", "num.partitions=2"];
+        let args = [
+            "-c",
+            "wellhead.durability=page-cache",
+            "-c",
+            "group.initial.rebalance.delay.ms=0",
+            "-c",
+            "num.partitions=2",
+        ];
         let server = Server::start(&mut serving(&dir.path().join("data"), &args));
         assert!(server.said.contains("durability page-cache"), "{}", server.said);
         Desk { server, dir }
@@ -27,24 +34,32 @@ impl Desk {
     }
     fn run(&self, args: &[&str]) -> Output {
         let mut c = Command::new(BIN);
-        c.args(args).env("WELLHEAD_BOOTSTRAP", &self.server.address).current_dir(self.dir.path()).stdin(Stdio::null());
+        c.args(args)
+            .env("WELLHEAD_BOOTSTRAP", &self.server.address)
+            .current_dir(self.dir.path())
+            .stdin(Stdio::null());
         c.output().expect("it ends")
     }
     /// What it printed and what it said.
     fn ok(&self, args: &[&str]) -> (String, String) {
         let o = self.run(args);
-        let (out, said) = (String::from_utf8_lossy(&o.stdout).into_owned(), String::from_utf8_lossy(&o.stderr).into_owned());
+        let (out, said) = (
+            String::from_utf8_lossy(&o.stdout).into_owned(),
+            String::from_utf8_lossy(&o.stderr).into_owned(),
+        );
         assert_eq!(o.status.code(), Some(0), "{args:?}\n{out}\n{said}");
         (out, said)
     }
     fn values(&self, topic: &str) -> Vec<String> {
-        let mut all: Vec<String> = self.ok(&["consume", topic, "-e"]).0.lines().map(str::to_owned).collect();
+        let mut all: Vec<String> =
+            self.ok(&["consume", topic, "-e"]).0.lines().map(str::to_owned).collect();
         all.sort();
         all
     }
 }
 
-const CITIES: &str = "city;people;since\r\nTromsø;77.544;31.12.1794\r\nOslo;717.710,0;01.01.1048\r\n";
+const CITIES: &str =
+    "city;people;since\r\nTromsø;77.544;31.12.1794\r\nOslo;717.710,0;01.01.1048\r\n";
 
 #[test]
 fn a_file_becomes_a_topic_that_sql_reads() {
@@ -52,7 +67,10 @@ fn a_file_becomes_a_topic_that_sql_reads() {
     let file = desk.file("cities.csv", CITIES.as_bytes());
     let (shown, said) = desk.ok(&["load", "--dry-run", &file]);
     assert!(
-        shown.contains("city") && shown.contains("Oslo") && said.contains("separator: semicolon") && said.contains("--separator"),
+        shown.contains("city")
+            && shown.contains("Oslo")
+            && said.contains("separator: semicolon")
+            && said.contains("--separator"),
         "{shown}{said}"
     );
     assert!(!desk.ok(&["topic", "list"]).0.contains("cities"), "a dry run makes nothing");
@@ -61,10 +79,23 @@ fn a_file_becomes_a_topic_that_sql_reads() {
     assert!(said.contains("cities has 2 rows of"), "{said}");
     assert_eq!(
         desk.values("cities"),
-        [r#"{"city":"Oslo","people":717710.0,"since":"1048-01-01"}"#, r#"{"city":"Tromsø","people":77544.0,"since":"1794-12-31"}"#]
+        [
+            r#"{"city":"Oslo","people":717710.0,"since":"1048-01-01"}"#,
+            r#"{"city":"Tromsø","people":77544.0,"since":"1794-12-31"}"#
+        ]
     );
-    let asked = desk.ok(&["sql", "--json", "-e", &format!("{statement} SELECT city, people FROM cities WHERE people > 100000")]).0;
-    assert!(asked.contains("Oslo") && asked.contains("717710") && !asked.contains("Troms"), "{asked}");
+    let asked = desk
+        .ok(&[
+            "sql",
+            "--json",
+            "-e",
+            &format!("{statement} SELECT city, people FROM cities WHERE people > 100000"),
+        ])
+        .0;
+    assert!(
+        asked.contains("Oslo") && asked.contains("717710") && !asked.contains("Troms"),
+        "{asked}"
+    );
     // A second time nothing is doubled, unless it is asked for.
     assert!(desk.ok(&["load", &file, "--key", "city"]).1.contains("--again"));
     assert_eq!(desk.values("cities").len(), 2);
@@ -80,8 +111,14 @@ fn rows_that_cannot_be_read_are_named() {
     let file = desk.file("sales.csv", text.replace("\n1999,4\n", "\n1999,about 4\n").as_bytes());
     let o = desk.run(&["load", &file, "--strict"]);
     let said = String::from_utf8_lossy(&o.stderr).into_owned();
-    assert!(o.status.code() == Some(1) && said.contains("line 2001") && said.contains("about 4"), "{said}");
-    assert!(!desk.ok(&["topic", "list"]).0.contains("sales"), "a strict load that fails makes nothing");
+    assert!(
+        o.status.code() == Some(1) && said.contains("line 2001") && said.contains("about 4"),
+        "{said}"
+    );
+    assert!(
+        !desk.ok(&["topic", "list"]).0.contains("sales"),
+        "a strict load that fails makes nothing"
+    );
     let said = desk.ok(&["load", &file]).1;
     assert!(said.contains("Line 2,001") && said.contains("2,999 rows"), "{said}");
     assert_eq!(desk.values("sales").len(), 2_999);
@@ -92,10 +129,16 @@ fn rows_that_cannot_be_read_are_named() {
 fn an_interrupted_load_goes_on() {
     let desk = Desk::new();
     let rows = 250_000;
-    let text: String = std::iter::once("id,name\n".to_owned()).chain((0..rows).map(|i| format!("{i},n{}\n", i % 10))).collect();
+    let text: String = std::iter::once("id,name\n".to_owned())
+        .chain((0..rows).map(|i| format!("{i},n{}\n", i % 10)))
+        .collect();
     let file = desk.file("many.csv", text.as_bytes());
     let mut c = Command::new(BIN);
-    c.args(["load", &file]).env("WELLHEAD_BOOTSTRAP", &desk.server.address).stdin(Stdio::null()).stderr(Stdio::null()).stdout(Stdio::null());
+    c.args(["load", &file])
+        .env("WELLHEAD_BOOTSTRAP", &desk.server.address)
+        .stdin(Stdio::null())
+        .stderr(Stdio::null())
+        .stdout(Stdio::null());
     let mut child = c.spawn().expect("it starts");
     while !Path::new(&desk.dir.path().join("data").join("many-0")).exists() {
         assert!(child.try_wait().expect("a child").is_none(), "it ended before it made its topic");
@@ -111,18 +154,26 @@ fn an_interrupted_load_goes_on() {
     assert_eq!(ids.len(), rows);
 }
 
-/// Lines of a file that Windows saved are the lines, whatever stands at their ends and before the first.
+/// Lines of a file that Windows saved are the lines, whatever stands at their ends and before the
+/// first.
 #[test]
 fn produce_takes_lines_of_other_systems() {
     let desk = Desk::new();
-    let utf16: Vec<u8> = "\u{feff}Tromsø,1\r\nOslo,2\r\n".encode_utf16().flat_map(u16::to_le_bytes).collect();
-    for (topic, bytes) in [("plain", "Tromsø,1\nOslo,2\n".as_bytes().to_vec()), ("windows", "\u{feff}Tromsø,1\r\nOslo,2\r\n".into()), ("wide", utf16)]
-    {
+    let utf16: Vec<u8> =
+        "\u{feff}Tromsø,1\r\nOslo,2\r\n".encode_utf16().flat_map(u16::to_le_bytes).collect();
+    for (topic, bytes) in [
+        ("plain", "Tromsø,1\nOslo,2\n".as_bytes().to_vec()),
+        ("windows", "\u{feff}Tromsø,1\r\nOslo,2\r\n".into()),
+        ("wide", utf16),
+    ] {
         let file = desk.file(topic, &bytes);
         desk.ok(&["topic", "create", topic, "-p", "1"]);
         desk.ok(&["produce", topic, &file]);
         assert_eq!(desk.values(topic), ["Oslo,2", "Tromsø,1"], "{topic}");
-        let asked = format!("CREATE STREAM {topic} (city string, n int) WITH (format = 'csv'); SELECT n FROM {topic} WHERE city = 'Tromsø'");
+        let asked = format!(
+            "CREATE STREAM {topic} (city string, n int) WITH (format = 'csv'); SELECT n FROM \
+             {topic} WHERE city = 'Tromsø'"
+        );
         assert_eq!(desk.ok(&["sql", "--json", "-e", &asked]).0, "{\"n\":1}\n", "{topic}");
     }
     // With another delimiter the bytes are taken as they are.

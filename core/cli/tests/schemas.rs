@@ -1,4 +1,5 @@
-//! Topics whose schemas a registry has, from the command line: a file goes in as Avro, and comes back as JSON and by SQL without a schema.
+//! Topics whose schemas a registry has, from the command line: a file goes in as Avro, and comes
+//! back as JSON and by SQL without a schema.
 
 use std::process::{Command, Stdio};
 use wellhead::Broker;
@@ -12,13 +13,17 @@ struct Desk {
 impl Desk {
     fn new() -> Desk {
         let dir = tempfile::tempdir().expect("a directory");
-        let free = ["listeners", "registry.listeners"].map(|name| (name.to_owned(), "127.0.0.1:0".to_owned()));
+        let free = ["listeners", "registry.listeners"]
+            .map(|name| (name.to_owned(), "127.0.0.1:0".to_owned()));
         let broker = Broker::open(&dir.path().join("data"), &free).expect("a broker");
         Desk { broker, dir }
     }
     fn run(&self, registry: Option<&str>, args: &[&str]) -> (i32, String, String) {
         let mut c = Command::new(BIN);
-        c.args(args).env("WELLHEAD_BOOTSTRAP", self.broker.bootstrap_servers()).current_dir(self.dir.path()).stdin(Stdio::null());
+        c.args(args)
+            .env("WELLHEAD_BOOTSTRAP", self.broker.bootstrap_servers())
+            .current_dir(self.dir.path())
+            .stdin(Stdio::null());
         match registry {
             Some(url) => c.env("WELLHEAD_REGISTRY", url),
             None => c.env_remove("WELLHEAD_REGISTRY"),
@@ -38,18 +43,23 @@ fn a_file_goes_in_as_avro_and_comes_back() {
         assert_eq!(code, 0, "{args:?}\n{out}\n{said}");
         out
     };
-    std::fs::write(desk.dir.path().join("sales.csv"), "id,city,price\n1,Oslo,2.5\n2,Rome,\n").expect("a file");
+    std::fs::write(desk.dir.path().join("sales.csv"), "id,city,price\n1,Oslo,2.5\n2,Rome,\n")
+        .expect("a file");
     let (code, _, said) = desk.run(None, &["load", "sales.csv", "--format", "avro"]);
     assert!(code != 0 && said.contains("--registry"), "{said}");
     ok(None, &["load", "sales.csv", "--format", "avro", "--registry", &url, "-p", "1"]);
 
-    let rows = ["{\"id\":1,\"city\":\"Oslo\",\"price\":2.5}", "{\"id\":2,\"city\":\"Rome\",\"price\":null}"];
+    let rows = [
+        "{\"id\":1,\"city\":\"Oslo\",\"price\":2.5}",
+        "{\"id\":2,\"city\":\"Rome\",\"price\":null}",
+    ];
     assert_eq!(ok(None, &["consume", "sales", "-e", "-r", &url]).lines().collect::<Vec<_>>(), rows);
     let whole = ok(Some(&url), &["--json", "consume", "sales", "-e", "-c", "1"]);
     assert!(whole.contains("\"value\":{\"city\":\"Oslo\""), "{whole}");
     assert!(!ok(None, &["consume", "sales", "-e"]).contains('{'), "without a registry it is bytes");
 
-    let text = "CREATE STREAM sales WITH (format = 'avro'); SELECT city, price FROM sales ORDER BY id";
+    let text =
+        "CREATE STREAM sales WITH (format = 'avro'); SELECT city, price FROM sales ORDER BY id";
     let answer = ["{\"city\":\"Oslo\",\"price\":2.5}", "{\"city\":\"Rome\",\"price\":null}"];
     assert_eq!(ok(Some(&url), &["sql", "-e", text]).lines().collect::<Vec<_>>(), answer);
     let (code, _, said) = desk.run(None, &["sql", "-e", text]);
@@ -59,7 +69,16 @@ fn a_file_goes_in_as_avro_and_comes_back() {
     let Desk { broker, dir } = desk;
     broker.close().expect("closed");
     let mut c = Command::new(BIN);
-    c.args(["sql", "--data"]).arg(dir.path().join("data")).args(["-e", text]).env_remove("WELLHEAD_REGISTRY").stdin(Stdio::null());
+    c.args(["sql", "--data"])
+        .arg(dir.path().join("data"))
+        .args(["-e", text])
+        .env_remove("WELLHEAD_REGISTRY")
+        .stdin(Stdio::null());
     let o = c.output().expect("it ends");
-    assert_eq!(String::from_utf8_lossy(&o.stdout).lines().collect::<Vec<_>>(), answer, "{}", String::from_utf8_lossy(&o.stderr));
+    assert_eq!(
+        String::from_utf8_lossy(&o.stdout).lines().collect::<Vec<_>>(),
+        answer,
+        "{}",
+        String::from_utf8_lossy(&o.stderr)
+    );
 }

@@ -1,4 +1,5 @@
-//! `wellhead sql` from outside: a server process, and sessions that end by themselves or are told to.
+//! `wellhead sql` from outside: a server process, and sessions that end by themselves or are told
+//! to.
 
 mod common;
 
@@ -10,7 +11,10 @@ use std::path::Path;
 use std::process::{Child, Command, Output, Stdio};
 
 fn serve(data: &Path) -> Server {
-    let s = Server::start(&mut serving(data, &["-c", "wellhead.durability=page-cache", "-c", "group.initial.rebalance.delay.ms=0"]));
+    let s = Server::start(&mut serving(
+        data,
+        &["-c", "wellhead.durability=page-cache", "-c", "group.initial.rebalance.delay.ms=0"],
+    ));
     assert!(s.said.contains("durability page-cache"), "{}", s.said);
     s
 }
@@ -18,7 +22,11 @@ fn serve(data: &Path) -> Server {
 impl Server {
     fn command(&self, args: &[&str]) -> Command {
         let mut c = Command::new(BIN);
-        c.args(args).env("WELLHEAD_BOOTSTRAP", &self.address).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
+        c.args(args)
+            .env("WELLHEAD_BOOTSTRAP", &self.address)
+            .stdin(Stdio::null())
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped());
         c
     }
     fn sql(&self, text: &str) -> Output {
@@ -27,7 +35,13 @@ impl Server {
     /// Statements that hold; what they printed.
     fn ok(&self, text: &str) -> String {
         let o = self.sql(text);
-        assert_eq!(o.status.code(), Some(0), "{text}\n{}\n{}", String::from_utf8_lossy(&o.stdout), String::from_utf8_lossy(&o.stderr));
+        assert_eq!(
+            o.status.code(),
+            Some(0),
+            "{text}\n{}\n{}",
+            String::from_utf8_lossy(&o.stdout),
+            String::from_utf8_lossy(&o.stderr)
+        );
         String::from_utf8(o.stdout).expect("text")
     }
     /// Statements of which one does not; what was said.
@@ -39,10 +53,17 @@ impl Server {
     }
 }
 fn signal(child: &Child, name: &str) {
-    assert!(Command::new("kill").args([name, &child.id().to_string()]).status().expect("kill is there").success());
+    assert!(
+        Command::new("kill")
+            .args([name, &child.id().to_string()])
+            .status()
+            .expect("kill is there")
+            .success()
+    );
 }
 
-const ORDERS: &str = "CREATE STREAM orders (customer string KEY, amount int, at timestamp) WITH (timestamp = 'at', partitions = 2);";
+const ORDERS: &str = "CREATE STREAM orders (customer string KEY, amount int, at timestamp) WITH \
+                      (timestamp = 'at', partitions = 2);";
 
 #[test]
 fn a_session_from_the_command_line() {
@@ -51,20 +72,27 @@ fn a_session_from_the_command_line() {
     // Rows by hand, and the answers that are there: of a stream, a group, windows, a join.
     let script = format!(
         "{ORDERS}
-         INSERT INTO orders VALUES ('ann', 10, 1000), ('bob', 7, 2000), ('ann', 5, 12000), ('cyd', 1, 13000);
+         INSERT INTO orders VALUES ('ann', 10, 1000), ('bob', 7, 2000), ('ann', 5, 12000), \
+             ('cyd', 1, 13000);
          SELECT * FROM orders WHERE amount > 5;
          SELECT customer, sum(amount) AS total FROM orders GROUP BY customer;
-         SELECT customer, count(*) AS n FROM orders GROUP BY customer, TUMBLE(at, '10s') HAVING count(*) > 0;
-         CREATE TABLE people (id string KEY, name string, since timestamp) WITH (timestamp = 'since', partitions = 2);
+         SELECT customer, count(*) AS n FROM orders \
+             GROUP BY customer, TUMBLE(at, '10s') HAVING count(*) > 0;
+         CREATE TABLE people (id string KEY, name string, since timestamp) \
+             WITH (timestamp = 'since', partitions = 2);
          INSERT INTO people VALUES ('ann', 'Ann', 1), ('bob', 'Bob', 2);
-         SELECT o.customer, amount, name FROM orders o JOIN people p ON o.customer = p.id WHERE amount < 10;
+         SELECT o.customer, amount, name FROM orders o JOIN people p ON o.customer = p.id \
+             WHERE amount < 10;
          SELECT * FROM people WHERE id = 'bob'"
     );
     let out = s.ok(&script);
     let mut lines: Vec<&str> = out.lines().collect();
     // A stream's rows come in the order of their partitions.
     lines[..2].sort_unstable();
-    let joined = lines.iter().position(|l| l.contains("\"name\"") && l.contains("\"amount\"")).expect("the join");
+    let joined = lines
+        .iter()
+        .position(|l| l.contains("\"name\"") && l.contains("\"amount\""))
+        .expect("the join");
     lines[joined..joined + 2].sort_unstable();
     assert_eq!(
         lines,
@@ -83,14 +111,18 @@ fn a_session_from_the_command_line() {
             r#"{"id":"bob","name":"Bob","since":2}"#,
         ]
     );
-    let declared = "CREATE STREAM orders (customer string KEY, amount int, at timestamp) WITH (timestamp = 'at');";
-    // Queries that run: one fills a table, another reads that one; what they were given is there when they are asked.
+    let declared = "CREATE STREAM orders (customer string KEY, amount int, at timestamp) WITH \
+                    (timestamp = 'at');";
+    // Queries that run: one fills a table, another reads that one; what they were given is there
+    // when they are asked.
     let queries = format!(
-        "{declared} CREATE TABLE totals AS SELECT customer, sum(amount) AS total FROM orders GROUP BY customer;
+        "{declared} CREATE TABLE totals AS SELECT customer, sum(amount) AS total \
+            FROM orders GROUP BY customer;
          CREATE STREAM large AS SELECT customer, total FROM totals WHERE total > 5;"
     );
     let out = s.ok(&format!(
-        "{queries} SELECT * FROM totals; INSERT INTO orders VALUES ('cyd', 9, 14000); SELECT * FROM totals WHERE customer = 'cyd'; SHOW QUERIES"
+        "{queries} SELECT * FROM totals; INSERT INTO orders VALUES ('cyd', 9, 14000); SELECT * \
+         FROM totals WHERE customer = 'cyd'; SHOW QUERIES"
     ));
     let lines: Vec<&str> = out.lines().collect();
     assert_eq!(
@@ -102,20 +134,48 @@ fn a_session_from_the_command_line() {
             r#"{"customer":"cyd","total":10}"#
         ]
     );
-    assert!(lines[4].contains(r#""query":"made_totals_1","state":"running""#) && lines[5].contains("made_large_1"), "{out}");
-    // A table without a key is one row, and its changes stay in order in a topic of several partitions.
-    let all = format!("{declared} CREATE TABLE whole WITH (partitions = 3) AS SELECT count(*) AS n FROM orders; SELECT * FROM whole;");
-    assert_eq!(s.ok(&format!("{all} INSERT INTO orders VALUES ('dan', 1, 15000); SELECT n FROM whole")), "{\"n\":5}\n{\"n\":6}\n");
+    assert!(
+        lines[4].contains(r#""query":"made_totals_1","state":"running""#)
+            && lines[5].contains("made_large_1"),
+        "{out}"
+    );
+    // A table without a key is one row, and its changes stay in order in a topic of several
+    // partitions.
+    let all = format!(
+        "{declared} CREATE TABLE whole WITH (partitions = 3) AS SELECT count(*) AS n FROM orders; \
+         SELECT * FROM whole;"
+    );
+    assert_eq!(
+        s.ok(&format!("{all} INSERT INTO orders VALUES ('dan', 1, 15000); SELECT n FROM whole")),
+        "{\"n\":5}\n{\"n\":6}\n"
+    );
     // The same statements in another session go on: nothing is counted twice.
-    assert_eq!(s.ok(&format!("{queries} SELECT total FROM totals WHERE customer = 'cyd'")).trim(), r#"{"total":10}"#);
-    let out =
-        s.ok(&format!("{queries} TERMINATE made_large_1; DROP STREAM large DELETE TOPIC; SHOW TABLES; SHOW STREAMS; SHOW TOPICS; DESCRIBE totals"));
-    assert!(out.contains(r#"{"name":"totals","what":"TABLE on topic totals"}"#) && !out.contains("large"), "{out}");
-    assert!(out.contains(r#"{"topic":"orders","partitions":2}"#) && out.contains(r#"{"column":"total","type":"int"}"#), "{out}");
+    assert_eq!(
+        s.ok(&format!("{queries} SELECT total FROM totals WHERE customer = 'cyd'")).trim(),
+        r#"{"total":10}"#
+    );
+    let out = s.ok(&format!(
+        "{queries} TERMINATE made_large_1; DROP STREAM large DELETE TOPIC; SHOW TABLES; SHOW \
+         STREAMS; SHOW TOPICS; DESCRIBE totals"
+    ));
+    assert!(
+        out.contains(r#"{"name":"totals","what":"TABLE on topic totals"}"#)
+            && !out.contains("large"),
+        "{out}"
+    );
+    assert!(
+        out.contains(r#"{"topic":"orders","partitions":2}"#)
+            && out.contains(r#"{"column":"total","type":"int"}"#),
+        "{out}"
+    );
     // Queries by hand leave no group and no topic behind.
     let o = s.command(&["group", "list"]).output().expect("it runs");
     let groups = String::from_utf8_lossy(&o.stdout).into_owned();
-    assert!(groups.lines().filter(|l| l.contains("wellhead-sql-")).count() <= 3 && !groups.contains("query"), "{groups}");
+    assert!(
+        groups.lines().filter(|l| l.contains("wellhead-sql-")).count() <= 3
+            && !groups.contains("query"),
+        "{groups}"
+    );
 }
 
 #[test]
@@ -133,19 +193,31 @@ fn mistakes_say_where_and_what_is_near() {
         ("TERMINATE made_x_1", "there is no query made_x_1"),
         ("INSERT INTO orders VALUES ('a', 'many')", "no value of the column amount"),
         ("CREATE TABLE t AS SELECT customer, amount FROM orders", "t would be a stream"),
-        ("CREATE STREAM t AS SELECT amount FROM orders; DROP STREAM orders", "TERMINATE made_t_1 first"),
+        (
+            "CREATE STREAM t AS SELECT amount FROM orders; DROP STREAM orders",
+            "TERMINATE made_t_1 first",
+        ),
         // What a query that goes on has not, wherever it stands.
-        ("SELECT _timestamp AT TIME ZONE 'Europe/Berlin' AS x FROM orders EMIT CHANGES", "line 2, column 8"),
+        (
+            "SELECT _timestamp AT TIME ZONE 'Europe/Berlin' AS x FROM orders EMIT CHANGES",
+            "line 2, column 8",
+        ),
         ("SELECT customer SIMILAR TO 'a%' AS x FROM orders EMIT CHANGES", "line 2, column 8"),
         ("SELECT (SELECT 1) AS x FROM orders EMIT CHANGES", "line 2, column 8"),
         ("SELECT [1, 2] AS x FROM orders EMIT CHANGES", "line 2, column 8"),
-        ("SELECT customer FROM orders WHERE _timestamp > now() EMIT CHANGES", "its time is _timestamp"),
+        (
+            "SELECT customer FROM orders WHERE _timestamp > now() EMIT CHANGES",
+            "its time is _timestamp",
+        ),
     ] {
         let said = s.fails(&format!("{declared}{text}"));
         assert!(said.contains(part), "{text}: \"{said}\" does not say \"{part}\"");
     }
     // A statement that cannot be read keeps those before it from being run.
-    assert!(s.fails("CREATE STREAM later (n int) WITH (partitions = 1); SELECT n FORM later").contains("line 1, column 66"));
+    assert!(
+        s.fails("CREATE STREAM later (n int) WITH (partitions = 1); SELECT n FORM later")
+            .contains("line 1, column 66")
+    );
     assert!(!s.ok("SHOW TOPICS").contains("later"));
 }
 
@@ -154,11 +226,19 @@ fn rows_come_until_somebody_says_enough() {
     let dir = tempfile::tempdir().expect("a directory");
     let s = serve(&dir.path().join("data"));
     s.ok(&format!("{ORDERS} INSERT INTO orders VALUES ('ann', 1, 1000)"));
-    let declared = "CREATE STREAM orders (customer string KEY, amount int, at timestamp) WITH (timestamp = 'at');";
+    let declared = "CREATE STREAM orders (customer string KEY, amount int, at timestamp) WITH \
+                    (timestamp = 'at');";
     // LIMIT ends it.
-    assert_eq!(s.ok(&format!("{declared} SELECT amount FROM orders EMIT CHANGES LIMIT 1")), "{\"customer\":\"ann\",\"amount\":1}\n");
-    // Rows that are written while it reads, and Ctrl-C, after which the script goes no further and ends well.
-    let query = format!("{declared} SELECT customer, sum(amount) AS total FROM orders GROUP BY customer EMIT CHANGES; SHOW TOPICS");
+    assert_eq!(
+        s.ok(&format!("{declared} SELECT amount FROM orders EMIT CHANGES LIMIT 1")),
+        "{\"customer\":\"ann\",\"amount\":1}\n"
+    );
+    // Rows that are written while it reads, and Ctrl-C, after which the script goes no further and
+    // ends well.
+    let query = format!(
+        "{declared} SELECT customer, sum(amount) AS total FROM orders GROUP BY customer EMIT \
+         CHANGES; SHOW TOPICS"
+    );
     let mut reader = s.command(&["sql", "-e", &query]).spawn().expect("it runs");
     let mut lines = BufReader::new(reader.stdout.take().expect("piped")).lines();
     let mut next = || lines.next().map(|l| l.expect("text"));
@@ -168,33 +248,45 @@ fn rows_come_until_somebody_says_enough() {
     signal(&reader, "-INT");
     assert_eq!(next(), None);
     assert_eq!(reader.wait().expect("it ends").code(), Some(0));
-    // A script from standard input whose query is to run on: its rows come, and SIGTERM ends it in order.
-    let mut running = s.command(&["sql", "--keep-running"]).stdin(Stdio::piped()).spawn().expect("it runs");
-    let text = format!("{declared} CREATE STREAM doubled AS SELECT amount * 2 AS twice FROM orders;");
+    // A script from standard input whose query is to run on: its rows come, and SIGTERM ends it in
+    // order.
+    let mut running =
+        s.command(&["sql", "--keep-running"]).stdin(Stdio::piped()).spawn().expect("it runs");
+    let text =
+        format!("{declared} CREATE STREAM doubled AS SELECT amount * 2 AS twice FROM orders;");
     running.stdin.take().expect("piped").write_all(text.as_bytes()).expect("it reads");
     let doubled = "CREATE STREAM doubled (customer string KEY, twice int)";
     loop {
         // The topic is there once the query has begun.
         let o = s.sql(&format!("{doubled}; SELECT twice FROM doubled EMIT CHANGES LIMIT 2"));
         if o.status.success() {
-            assert_eq!(String::from_utf8_lossy(&o.stdout), "{\"customer\":\"ann\",\"twice\":2}\n{\"customer\":\"ann\",\"twice\":4}\n");
+            assert_eq!(
+                String::from_utf8_lossy(&o.stdout),
+                "{\"customer\":\"ann\",\"twice\":2}\n{\"customer\":\"ann\",\"twice\":4}\n"
+            );
             break;
         }
-        assert!(String::from_utf8_lossy(&o.stderr).contains("is not there"), "{}", String::from_utf8_lossy(&o.stderr));
+        assert!(
+            String::from_utf8_lossy(&o.stderr).contains("is not there"),
+            "{}",
+            String::from_utf8_lossy(&o.stderr)
+        );
         assert_eq!(running.try_wait().expect("it is ours"), None, "it ended by itself");
     }
     signal(&running, "-TERM");
     assert_eq!(running.wait().expect("it ends").code(), Some(0));
 }
 
-/// A closed terminal sends SIGHUP from the shell and from the kernel at once, systemd one behind each SIGTERM. The queries leave their groups
-/// nevertheless, so that the same statement goes on at once elsewhere.
+/// A closed terminal sends SIGHUP from the shell and from the kernel at once, systemd one behind
+/// each SIGTERM. The queries leave their groups nevertheless, so that the same statement goes on at
+/// once elsewhere.
 #[test]
 fn a_closed_terminal_ends_queries_in_order() {
     let dir = tempfile::tempdir().expect("a directory");
     let s = serve(&dir.path().join("data"));
     s.ok(ORDERS);
-    let query = "CREATE STREAM orders (customer string KEY, amount int); CREATE STREAM large AS SELECT amount FROM orders WHERE amount > 5";
+    let query = "CREATE STREAM orders (customer string KEY, amount int); CREATE STREAM large AS \
+                 SELECT amount FROM orders WHERE amount > 5";
     let groups = || {
         let o = s.command(&["group", "list", "--json"]).output().expect("it runs");
         String::from_utf8_lossy(&o.stdout).into_owned()
@@ -210,26 +302,35 @@ fn a_closed_terminal_ends_queries_in_order() {
     }
 }
 
-/// A statement is corrected and typed again, as everybody does: what the former one wrote is in no answer of the new one.
+/// A statement is corrected and typed again, as everybody does: what the former one wrote is in no
+/// answer of the new one.
 #[test]
 fn an_edited_statement_answers_for_itself() {
     let dir = tempfile::tempdir().expect("a directory");
     let s = serve(&dir.path().join("data"));
     s.ok(&format!("{ORDERS} INSERT INTO orders VALUES ('ann', 10, 1000), ('bob', 2, 2000)"));
-    let declared = "CREATE STREAM orders (customer string KEY, amount int, at timestamp) WITH (timestamp = 'at');";
+    let declared = "CREATE STREAM orders (customer string KEY, amount int, at timestamp) WITH \
+                    (timestamp = 'at');";
     let best = "TABLE best AS SELECT customer, sum(amount) AS total FROM orders GROUP BY customer";
     s.ok(&format!("{declared} CREATE {best}"));
     let said = s.fails(&format!("{declared} CREATE {best} HAVING sum(amount) > 5"));
     assert!(said.contains("best") && said.contains("CREATE OR REPLACE"), "{said}");
-    let out = s.ok(&format!("{declared} CREATE OR REPLACE {best} HAVING sum(amount) > 5; SELECT * FROM best"));
+    let out = s.ok(&format!(
+        "{declared} CREATE OR REPLACE {best} HAVING sum(amount) > 5; SELECT * FROM best"
+    ));
     assert_eq!(out, "{\"customer\":\"ann\",\"total\":10}\n");
     // Rows that a query cannot read are told, though nobody asked.
     let o = s.sql(
-        "CREATE STREAM texts (n string) WITH (format = 'text', topic = 'mixed', partitions = 1); INSERT INTO texts VALUES ('{\"n\":1}'), ('no');
+        "CREATE STREAM texts (n string) \
+            WITH (format = 'text', topic = 'mixed', partitions = 1); \
+            INSERT INTO texts VALUES ('{\"n\":1}'), ('no');
          CREATE STREAM mixed (n int); CREATE STREAM good AS SELECT n FROM mixed",
     );
     let said = String::from_utf8_lossy(&o.stderr);
-    assert!(o.status.success() && said.contains("made_good_1: 1 row of mixed could not be read"), "{said}");
+    assert!(
+        o.status.success() && said.contains("made_good_1: 1 row of mixed could not be read"),
+        "{said}"
+    );
 }
 
 #[test]
@@ -237,11 +338,20 @@ fn a_thousand_rows_and_a_script_that_begins_with_a_remark() {
     let dir = tempfile::tempdir().expect("a directory");
     let s = serve(&dir.path().join("data"));
     let rows: Vec<String> = (0..1000).map(|i| format!("({i}, 'x')")).collect();
-    let script = format!("-- what there is\nCREATE STREAM t (a int, b string) WITH (partitions = 1); INSERT INTO t VALUES {};", rows.join(", "));
+    let script = format!(
+        "-- what there is\nCREATE STREAM t (a int, b string) WITH (partitions = 1); INSERT INTO t \
+         VALUES {};",
+        rows.join(", ")
+    );
     assert_eq!(s.ok(&format!("{script} SELECT a FROM t WHERE a = 999")), "{\"a\":999}\n");
     // Who comes from psql and duckdb writes -c.
     let o = s.command(&["sql", "-c", "SELECT 1 AS a"]).output().expect("it ends");
-    assert_eq!(String::from_utf8_lossy(&o.stdout), "{\"a\":1}\n", "{}", String::from_utf8_lossy(&o.stderr));
+    assert_eq!(
+        String::from_utf8_lossy(&o.stdout),
+        "{\"a\":1}\n",
+        "{}",
+        String::from_utf8_lossy(&o.stderr)
+    );
 }
 
 #[test]
@@ -249,20 +359,45 @@ fn without_a_server_and_as_tables() {
     let dir = tempfile::tempdir().expect("a directory");
     let data = dir.path().join("data");
     let run = |text: &str| {
-        let o = Command::new(BIN).args(["sql", "--data"]).arg(&data).args(["-e", text]).stdin(Stdio::null()).output().expect("it ends");
+        let o = Command::new(BIN)
+            .args(["sql", "--data"])
+            .arg(&data)
+            .args(["-e", text])
+            .stdin(Stdio::null())
+            .output()
+            .expect("it ends");
         assert_eq!(o.status.code(), Some(0), "{}", String::from_utf8_lossy(&o.stderr));
         String::from_utf8(o.stdout).expect("text")
     };
-    let out = run(
-        "CREATE STREAM s (n int) WITH (partitions = 1); INSERT INTO s VALUES (1), (2); SELECT sum(n) AS n FROM s GROUP BY n % 1; EXPLAIN SELECT n FROM s",
-    );
+    let out = run("CREATE STREAM s (n int) WITH (partitions = 1); INSERT INTO s VALUES (1), (2); \
+                   SELECT sum(n) AS n FROM s GROUP BY n % 1; EXPLAIN SELECT n FROM s");
     assert!(out.starts_with("{\"n\":3}\n{\"plan\":\""), "{out}");
-    assert_eq!(run("CREATE STREAM s (n int); SELECT n FROM s LIMIT 1"), "{\"n\":1}\n", "the directory keeps it");
+    assert_eq!(
+        run("CREATE STREAM s (n int); SELECT n FROM s LIMIT 1"),
+        "{\"n\":1}\n",
+        "the directory keeps it"
+    );
     // A file is a script too.
     let file = dir.path().join("q.sql");
-    std::fs::write(&file, "CREATE STREAM s (n int);\n-- a remark; with a semicolon\nSELECT n FROM s WHERE n > 1;\n").expect("a file");
-    let o = Command::new(BIN).args(["sql", "--data"]).arg(&data).arg("-f").arg(&file).stdin(Stdio::null()).output().expect("it ends");
-    assert_eq!(String::from_utf8_lossy(&o.stdout), "{\"n\":2}\n", "{}", String::from_utf8_lossy(&o.stderr));
+    std::fs::write(
+        &file,
+        "CREATE STREAM s (n int);\n-- a remark; with a semicolon\nSELECT n FROM s WHERE n > 1;\n",
+    )
+    .expect("a file");
+    let o = Command::new(BIN)
+        .args(["sql", "--data"])
+        .arg(&data)
+        .arg("-f")
+        .arg(&file)
+        .stdin(Stdio::null())
+        .output()
+        .expect("it ends");
+    assert_eq!(
+        String::from_utf8_lossy(&o.stdout),
+        "{\"n\":2}\n",
+        "{}",
+        String::from_utf8_lossy(&o.stderr)
+    );
 }
 
 /// A question about files wants no broker; what needs one says so at once.
@@ -271,17 +406,30 @@ fn files_without_a_broker() {
     let dir = tempfile::tempdir().expect("a directory");
     std::fs::write(dir.path().join("a.csv"), "id,name\n1,ann\n").expect("a file");
     // Nobody listens there, nor can anybody begin to.
-    let held = net::socket(net::AddressFamily::INET, net::SocketType::STREAM, None).expect("a socket");
+    let held =
+        net::socket(net::AddressFamily::INET, net::SocketType::STREAM, None).expect("a socket");
     net::bind(&held, &SocketAddrV4::new(Ipv4Addr::LOCALHOST, 0)).expect("a free port");
-    let closed = SocketAddrV4::try_from(net::getsockname(&held).expect("an address")).expect("of IPv4").to_string();
+    let closed = SocketAddrV4::try_from(net::getsockname(&held).expect("an address"))
+        .expect("of IPv4")
+        .to_string();
     let sql = |text: &str| {
         let mut c = Command::new(BIN);
-        c.args(["sql", "-e", text]).env("WELLHEAD_BOOTSTRAP", &closed).current_dir(dir.path()).stdin(Stdio::null());
+        c.args(["sql", "-e", text])
+            .env("WELLHEAD_BOOTSTRAP", &closed)
+            .current_dir(dir.path())
+            .stdin(Stdio::null());
         let o = c.output().expect("it ends");
-        (o.status.code(), String::from_utf8_lossy(&o.stdout).into_owned(), String::from_utf8_lossy(&o.stderr).into_owned())
+        (
+            o.status.code(),
+            String::from_utf8_lossy(&o.stdout).into_owned(),
+            String::from_utf8_lossy(&o.stderr).into_owned(),
+        )
     };
     assert_eq!(sql("SELECT name FROM a.csv").1, "{\"name\":\"ann\"}\n");
-    assert_eq!(sql("DESCRIBE 'a.csv'").1, "{\"column\":\"id\",\"type\":\"int\"}\n{\"column\":\"name\",\"type\":\"string\"}\n");
+    assert_eq!(
+        sql("DESCRIBE 'a.csv'").1,
+        "{\"column\":\"id\",\"type\":\"int\"}\n{\"column\":\"name\",\"type\":\"string\"}\n"
+    );
     let (code, _, said) = sql("SHOW TOPICS");
     assert!(code == Some(1) && said.contains("Cannot reach a broker"), "{said}");
 }

@@ -25,17 +25,26 @@ pub fn run(global: &Global, command: Asked) -> Done {
         Asked::Token { data } => {
             let data = data.unwrap_or_else(|| PathBuf::from(DATA));
             let token = Broker::cluster_token(&data)?;
-            note("Whoever has this token can join the cluster and read everything in it. On the other machine:");
+            note(
+                "Whoever has this token can join the cluster and read everything in it. On the \
+                 other machine:",
+            );
             note("  WELLHEAD_TOKEN=... wellhead serve --listen HOST:9092 --join THIS-HOST:9092");
             if out.json { out.value(&json!({ "token": token }))? } else { out.line(&token)? }
         }
         Asked::Status => {
             let cluster = Cluster::new(global);
             let admin = cluster.admin()?;
-            let metadata = admin.metadata(None, cluster.timeout).map_err(|e| cluster.failure(&e))?;
+            let metadata =
+                admin.metadata(None, cluster.timeout).map_err(|e| cluster.failure(&e))?;
             let keepers = match admin.keepers(cluster.timeout.min(VOTERS_WITHIN)) {
-                // Nodes of Apache Kafka that do nothing but decide are no brokers, and nobody here knows whether they are up.
-                Ok((voters, _)) if voters.iter().all(|v| metadata.brokers.iter().all(|b| b.id != *v)) => Some(Default::default()),
+                // Nodes of Apache Kafka that do nothing but decide are no brokers, and nobody here
+                // knows whether they are up.
+                Ok((voters, _))
+                    if voters.iter().all(|v| metadata.brokers.iter().all(|b| b.id != *v)) =>
+                {
+                    Some(Default::default())
+                }
                 Ok(keepers) => Some(keepers),
                 // A cluster that is too old to say it.
                 Err(e) if e.code == Code::UNSUPPORTED_FEATURE => Some(Default::default()),
@@ -60,9 +69,12 @@ fn status(out: &mut Out, metadata: &Metadata, keepers: Option<&(Vec<i32>, Vec<i3
     let safety = Safety::of(metadata);
     // Also who is down and holds nothing.
     let members = keepers.iter().flat_map(|(voters, others)| voters.iter().chain(others)).copied();
-    let mut held: BTreeMap<i32, [usize; 3]> = metadata.brokers.iter().map(|b| b.id).chain(members).map(|id| (id, [0; 3])).collect();
+    let mut held: BTreeMap<i32, [usize; 3]> =
+        metadata.brokers.iter().map(|b| b.id).chain(members).map(|id| (id, [0; 3])).collect();
     for p in metadata.topics.iter().flat_map(|t| &t.partitions) {
-        let count = |held: &mut BTreeMap<i32, [usize; 3]>, id: i32, what: usize| held.entry(id).or_default()[what] += 1;
+        let count = |held: &mut BTreeMap<i32, [usize; 3]>, id: i32, what: usize| {
+            held.entry(id).or_default()[what] += 1
+        };
         if p.leader >= 0 {
             count(&mut held, p.leader, 0);
         }
@@ -71,64 +83,112 @@ fn status(out: &mut Out, metadata: &Metadata, keepers: Option<&(Vec<i32>, Vec<i3
     }
     if out.json {
         let node = |(id, [leads, replicas, behind]): (&i32, &[usize; 3])| {
-            let at = metadata.brokers.iter().find(|b| b.id == *id).map(|b| format!("{}:{}", b.host, b.port));
-            json!({ "node": id, "address": at, "leads": leads, "replicas": replicas, "behind": behind })
+            let at = metadata
+                .brokers
+                .iter()
+                .find(|b| b.id == *id)
+                .map(|b| format!("{}:{}", b.host, b.port));
+            json!({
+                "node": id,
+                "address": at,
+                "leads": leads,
+                "replicas": replicas,
+                "behind": behind,
+            })
         };
         let nodes: Vec<Value> = held.iter().map(node).collect();
         return out.value(&json!({
-            "cluster": metadata.cluster_id, "controller": metadata.controller_id, "nodes": nodes,
-            "voters": voters, "partitions": safety.partitions, "one_copy": safety.one_copy, "behind": safety.behind, "without_leader": safety.leaderless,
+            "cluster": metadata.cluster_id,
+            "controller": metadata.controller_id,
+            "nodes": nodes,
+            "voters": voters,
+            "partitions": safety.partitions,
+            "one_copy": safety.one_copy,
+            "behind": safety.behind,
+            "without_leader": safety.leaderless,
         }));
     }
     let nodes = metadata.brokers.len();
     let id = metadata.cluster_id.as_deref().unwrap_or("?");
     let headless = headless(metadata, voters);
-    let leads = if headless { "nobody leads its metadata".to_owned() } else { format!("node {} leads its metadata", metadata.controller_id) };
+    let leads = if headless {
+        "nobody leads its metadata".to_owned()
+    } else {
+        format!("node {} leads its metadata", metadata.controller_id)
+    };
     out.line(&format!("Cluster {id}: {nodes} node(s), {leads}"))?;
     let row = |(id, [leads, replicas, behind]): (&i32, &[usize; 3])| {
-        let at = metadata.brokers.iter().find(|b| b.id == *id).map_or_else(|| "down".to_owned(), |b| format!("{}:{}", b.host, b.port));
+        let at = metadata
+            .brokers
+            .iter()
+            .find(|b| b.id == *id)
+            .map_or_else(|| "down".to_owned(), |b| format!("{}:{}", b.host, b.port));
         vec![id.to_string(), at, leads.to_string(), replicas.to_string(), behind.to_string()]
     };
     let rows: Vec<Vec<String>> = held.iter().map(row).collect();
     out.table(&["NODE", "ADDRESS", "LEADS", "REPLICAS", "BEHIND"], &rows)?;
     if headless {
-        let down: Vec<String> = held.keys().filter(|id| metadata.brokers.iter().all(|b| b.id != **id)).map(i32::to_string).collect();
-        let down = if down.is_empty() { String::new() } else { format!(" Down for longer: {}.", down.join(", ")) };
-        return Err(Failure::new("Too few of the nodes that decide about topics and leaders are up: the cluster takes no changes, and what stands here is what was known last")
-            .hint(format!("Start the others.{down}")));
+        let down: Vec<String> = held
+            .keys()
+            .filter(|id| metadata.brokers.iter().all(|b| b.id != **id))
+            .map(i32::to_string)
+            .collect();
+        let down = if down.is_empty() {
+            String::new()
+        } else {
+            format!(" Down for longer: {}.", down.join(", "))
+        };
+        return Err(Failure::new(
+            "Too few of the nodes that decide about topics and leaders are up: the cluster takes \
+             no changes, and what stands here is what was known last",
+        )
+        .hint(format!("Start the others.{down}")));
     }
     let alone = voters.filter(|v| v.len() == 1 && held.len() == 2).map(|v| v[0]);
     for line in safety.say(alone).into_iter().chain(say_voters(metadata, voters)) {
         out.line(&line)?;
     }
     if safety.leaderless > 0 {
-        return Err(
-            Failure::new(format!("{} partition(s) have no leader and take no records", safety.leaderless)).hint("Start the nodes that are down.")
-        );
+        return Err(Failure::new(format!(
+            "{} partition(s) have no leader and take no records",
+            safety.leaderless
+        ))
+        .hint("Start the nodes that are down."));
     }
     Ok(())
 }
 
 /// Whether nobody can decide anything: too few of the voters are up.
 fn headless(metadata: &Metadata, voters: Option<&[i32]>) -> bool {
-    let up = |all: &[i32]| all.iter().filter(|v| metadata.brokers.iter().any(|b| b.id == **v)).count();
-    metadata.controller_id < 0 || voters.is_none_or(|all| !all.is_empty() && up(all) <= all.len() / 2)
+    let up =
+        |all: &[i32]| all.iter().filter(|v| metadata.brokers.iter().any(|b| b.id == **v)).count();
+    metadata.controller_id < 0
+        || voters.is_none_or(|all| !all.is_empty() && up(all) <= all.len() / 2)
 }
 
 /// Who decides about topics and leaders, where that is in danger.
 fn say_voters(metadata: &Metadata, voters: Option<&[i32]>) -> Option<String> {
     let voters = voters?;
-    let down: Vec<String> = voters.iter().filter(|v| metadata.brokers.iter().all(|b| b.id != **v)).map(i32::to_string).collect();
+    let down: Vec<String> = voters
+        .iter()
+        .filter(|v| metadata.brokers.iter().all(|b| b.id != **v))
+        .map(i32::to_string)
+        .collect();
     let (all, up) = (voters.len(), voters.len() - down.len());
     if down.is_empty() || all < 3 {
         return None;
     }
     let more = up.saturating_sub(all / 2 + 1);
     let then = match more {
-        0 => "If one more of them died, the cluster would take no changes and find no new leaders".to_owned(),
+        0 => "If one more of them died, the cluster would take no changes and find no new leaders"
+            .to_owned(),
         n => format!("{n} more of them may die before the cluster takes no changes"),
     };
-    Some(format!("{up} of the {all} nodes that decide about topics and leaders are up; node {} is down. {then}.", down.join(", ")))
+    Some(format!(
+        "{up} of the {all} nodes that decide about topics and leaders are up; node {} is down. \
+         {then}.",
+        down.join(", ")
+    ))
 }
 
 /// What hangs on how many nodes.
@@ -168,21 +228,37 @@ impl Safety {
         let mut said = Vec::new();
         match (self.one_copy, self.partitions) {
             (_, 0) => said.push("There are no records yet.".to_owned()),
-            (0, n) => said.push(format!("If one more node died, nothing would be lost: all {n} partition(s) have further copies in sync.")),
+            (0, n) => said.push(format!(
+                "If one more node died, nothing would be lost: all {n} partition(s) have further \
+                 copies in sync."
+            )),
             (one, n) => {
-                said.push(format!("If one more node died, up to {one} of {n} partition(s) would be lost with it: they have one copy in sync."));
+                said.push(format!(
+                    "If one more node died, up to {one} of {n} partition(s) would be lost with it: \
+                     they have one copy in sync."
+                ));
             }
         }
         if !self.topics.is_empty() {
             let named: Vec<&str> = self.topics.iter().take(NAMED_MAX).map(String::as_str).collect();
-            let more = if self.topics.len() > NAMED_MAX { format!(" and {} more", self.topics.len() - NAMED_MAX) } else { String::new() };
+            let more = if self.topics.len() > NAMED_MAX {
+                format!(" and {} more", self.topics.len() - NAMED_MAX)
+            } else {
+                String::new()
+            };
             said.push(format!("Topics with one replica: {}{more}.", named.join(", ")));
         }
         if self.behind > 0 {
-            said.push(format!("{} partition(s) wait for a replica that is down or catching up.", self.behind));
+            said.push(format!(
+                "{} partition(s) wait for a replica that is down or catching up.",
+                self.behind
+            ));
         }
         if let Some(first) = alone {
-            said.push(format!("With two nodes the cluster takes no changes while node {first} is down; a third node ends that."));
+            said.push(format!(
+                "With two nodes the cluster takes no changes while node {first} is down; a third \
+                 node ends that."
+            ));
         }
         said
     }
@@ -194,14 +270,15 @@ mod tests {
     use wellhead::PartitionMetadata;
 
     fn topic(name: &str, partitions: &[(i32, &[i32], &[i32])]) -> TopicMetadata {
-        let partition = |(i, (leader, replicas, isr)): (usize, &(i32, &[i32], &[i32]))| PartitionMetadata {
-            id: i as i32,
-            leader: *leader,
-            leader_epoch: 0,
-            replicas: replicas.to_vec(),
-            isr: isr.to_vec(),
-            error: None,
-        };
+        let partition =
+            |(i, (leader, replicas, isr)): (usize, &(i32, &[i32], &[i32]))| PartitionMetadata {
+                id: i as i32,
+                leader: *leader,
+                leader_epoch: 0,
+                replicas: replicas.to_vec(),
+                isr: isr.to_vec(),
+                error: None,
+            };
         TopicMetadata {
             name: name.into(),
             partitions: partitions.iter().enumerate().map(partition).collect(),
@@ -214,11 +291,19 @@ mod tests {
     #[test]
     fn it_says_when_one_more_death_would_stop_the_cluster() {
         let broker = |id| wellhead::BrokerMetadata { id, ..wellhead::BrokerMetadata::default() };
-        let up = |ids: &[i32]| Metadata { brokers: ids.iter().map(|id| broker(*id)).collect(), ..Metadata::default() };
+        let up = |ids: &[i32]| Metadata {
+            brokers: ids.iter().map(|id| broker(*id)).collect(),
+            ..Metadata::default()
+        };
         assert_eq!(say_voters(&up(&[1, 2, 3]), Some(&[1, 2, 3])), None);
         assert_eq!(say_voters(&up(&[1]), Some(&[1])), None);
         let said = say_voters(&up(&[1, 3, 4]), Some(&[1, 2, 3])).unwrap();
-        assert!(said.contains("2 of the 3") && said.contains("node 2 is down") && said.contains("If one more"), "{said}");
+        assert!(
+            said.contains("2 of the 3")
+                && said.contains("node 2 is down")
+                && said.contains("If one more"),
+            "{said}"
+        );
         let said = say_voters(&up(&[1, 2, 3, 4]), Some(&[1, 2, 3, 4, 5])).unwrap();
         assert!(said.contains("1 more of them may die"), "{said}");
         assert!(
@@ -235,10 +320,22 @@ mod tests {
         let metadata = |topics: Vec<TopicMetadata>| Metadata { topics, ..Metadata::default() };
         let said = Safety::of(&metadata(vec![safe.clone()])).say(None).join(" ");
         assert!(said.contains("nothing would be lost"), "{said}");
-        let all = vec![safe, topic("lone", &[(2, &[2], &[2])]), topic("late", &[(1, &[1, 3], &[1]), (-1, &[3], &[])])];
+        let all = vec![
+            safe,
+            topic("lone", &[(2, &[2], &[2])]),
+            topic("late", &[(1, &[1, 3], &[1]), (-1, &[3], &[])]),
+        ];
         let safety = Safety::of(&metadata(all));
-        assert_eq!((safety.partitions, safety.one_copy, safety.behind, safety.leaderless), (4, 2, 2, 1));
+        assert_eq!(
+            (safety.partitions, safety.one_copy, safety.behind, safety.leaderless),
+            (4, 2, 2, 1)
+        );
         let said = safety.say(Some(1)).join(" ");
-        assert!(said.contains("2 of 4") && said.contains("Topics with one replica: lone.") && said.contains("third node"), "{said}");
+        assert!(
+            said.contains("2 of 4")
+                && said.contains("Topics with one replica: lone.")
+                && said.contains("third node"),
+            "{said}"
+        );
     }
 }

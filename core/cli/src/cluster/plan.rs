@@ -19,8 +19,13 @@ pub struct Layout {
 
 impl Layout {
     pub fn of(metadata: &Metadata) -> Layout {
-        let mut nodes: BTreeMap<i32, (Option<String>, usize)> = metadata.brokers.iter().map(|b| (b.id, (b.rack.clone(), 0))).collect();
-        let all = metadata.topics.iter().flat_map(|t| t.partitions.iter().map(|p| (TopicPartition::new(t.name.clone(), p.id), p.replicas.clone())));
+        let mut nodes: BTreeMap<i32, (Option<String>, usize)> =
+            metadata.brokers.iter().map(|b| (b.id, (b.rack.clone(), 0))).collect();
+        let all = metadata.topics.iter().flat_map(|t| {
+            t.partitions
+                .iter()
+                .map(|p| (TopicPartition::new(t.name.clone(), p.id), p.replicas.clone()))
+        });
         let partitions: Vec<_> = all.collect();
         for id in partitions.iter().flat_map(|p| &p.1) {
             if let Some(node) = nodes.get_mut(id) {
@@ -30,11 +35,15 @@ impl Layout {
         Layout { nodes, partitions }
     }
 
-    /// The node for one more replica beside `held`: in a rack that has none yet if there is one, and there the one with the fewest.
+    /// The node for one more replica beside `held`: in a rack that has none yet if there is one,
+    /// and there the one with the fewest.
     fn best(&self, held: &[i32], not: i32) -> Option<i32> {
-        let racks: BTreeSet<&str> = held.iter().filter_map(|id| self.nodes.get(id)?.0.as_deref()).collect();
+        let racks: BTreeSet<&str> =
+            held.iter().filter_map(|id| self.nodes.get(id)?.0.as_deref()).collect();
         let free = self.nodes.iter().filter(|(id, _)| !held.contains(id) && **id != not);
-        let order = |(id, (rack, n)): &(&i32, &(Option<String>, usize))| (rack.as_deref().is_some_and(|r| racks.contains(r)), *n, **id);
+        let order = |(id, (rack, n)): &(&i32, &(Option<String>, usize))| {
+            (rack.as_deref().is_some_and(|r| racks.contains(r)), *n, **id)
+        };
         free.min_by_key(order).map(|(id, _)| *id)
     }
     fn count(&mut self, id: i32, by: isize) {
@@ -43,8 +52,8 @@ impl Layout {
         }
     }
 
-    /// Everything that `id` holds goes to others. The second number is of partitions that have one replica less afterwards, as there
-    /// are not enough other nodes.
+    /// Everything that `id` holds goes to others. The second number is of partitions that have one
+    /// replica less afterwards, as there are not enough other nodes.
     pub fn empty(mut self, id: i32) -> (Moves, usize) {
         let (mut moves, mut fewer) = (Moves::new(), 0);
         for (partition, replicas) in std::mem::take(&mut self.partitions) {
@@ -72,7 +81,9 @@ impl Layout {
             return Err(self.nodes.len());
         }
         let mut moves = Moves::new();
-        for (partition, replicas) in std::mem::take(&mut self.partitions).into_iter().filter(|p| *p.0.topic == *topic) {
+        for (partition, replicas) in
+            std::mem::take(&mut self.partitions).into_iter().filter(|p| *p.0.topic == *topic)
+        {
             let mut next = replicas.clone();
             next.truncate(factor.max(1));
             while next.len() < factor {
@@ -87,16 +98,25 @@ impl Layout {
         Ok(moves)
     }
 
-    /// Replicas go from the fullest nodes to the emptiest until no two differ by more than one, then the preferred leaders are spread
-    /// the same way, by the order of the replicas.
+    /// Replicas go from the fullest nodes to the emptiest until no two differ by more than one,
+    /// then the preferred leaders are spread the same way, by the order of the replicas.
     pub fn balance(mut self) -> Moves {
         let before: BTreeMap<TopicPartition, Vec<i32>> = self.partitions.iter().cloned().collect();
         let mut now = std::mem::take(&mut self.partitions);
-        while let Some((full, most)) = self.nodes.iter().max_by_key(|(id, n)| (n.1, -**id)).map(|(id, n)| (*id, n.1)) {
-            let mut poor: Vec<(usize, i32)> = self.nodes.iter().filter(|(_, n)| n.1 + 1 < most).map(|(id, n)| (n.1, *id)).collect();
+        while let Some((full, most)) =
+            self.nodes.iter().max_by_key(|(id, n)| (n.1, -**id)).map(|(id, n)| (*id, n.1))
+        {
+            let mut poor: Vec<(usize, i32)> = self
+                .nodes
+                .iter()
+                .filter(|(_, n)| n.1 + 1 < most)
+                .map(|(id, n)| (n.1, *id))
+                .collect();
             poor.sort_unstable();
             // The first that can give something to the poorest, and so on.
-            let found = poor.iter().find_map(|(_, to)| Some((now.iter().position(|(_, r)| r.contains(&full) && !r.contains(to))?, *to)));
+            let found = poor.iter().find_map(|(_, to)| {
+                Some((now.iter().position(|(_, r)| r.contains(&full) && !r.contains(to))?, *to))
+            });
             let Some((at, to)) = found else { break };
             now[at].1.iter_mut().filter(|r| **r == full).for_each(|r| *r = to);
             self.count(full, -1);
@@ -108,7 +128,8 @@ impl Layout {
         }
         for (_, replicas) in &mut now {
             let Some(&first) = replicas.first() else { continue };
-            let fewest = replicas.iter().copied().filter(|r| leads.contains_key(r)).min_by_key(|r| leads[r]);
+            let fewest =
+                replicas.iter().copied().filter(|r| leads.contains_key(r)).min_by_key(|r| leads[r]);
             if let Some(other) = fewest.filter(|o| leads[o] + 1 < leads[&first]) {
                 let at = replicas.iter().position(|r| *r == other).unwrap_or(0);
                 replicas.swap(0, at);
@@ -116,7 +137,10 @@ impl Layout {
                 *leads.entry(other).or_default() += 1;
             }
         }
-        now.into_iter().filter(|(p, r)| before.get(p) != Some(r)).map(|(p, r)| (p, Some(r))).collect()
+        now.into_iter()
+            .filter(|(p, r)| before.get(p) != Some(r))
+            .map(|(p, r)| (p, Some(r)))
+            .collect()
     }
 }
 
@@ -146,7 +170,11 @@ mod tests {
             internal: false,
             error: None,
         };
-        Layout::of(&Metadata { brokers: nodes.iter().map(broker).collect(), topics: vec![topic], ..Metadata::default() })
+        Layout::of(&Metadata {
+            brokers: nodes.iter().map(broker).collect(),
+            topics: vec![topic],
+            ..Metadata::default()
+        })
     }
     fn lists(moves: &Moves) -> Vec<(i32, Vec<i32>)> {
         moves.iter().map(|(p, r)| (p.partition, r.clone().unwrap())).collect()
@@ -166,7 +194,10 @@ mod tests {
     fn more_copies_go_to_other_racks_first() {
         let racks = [(1, "a"), (2, "a"), (3, "b")];
         assert_eq!(lists(&layout(&racks, &[&[1]]).replicate("t", 2).unwrap()), [(0, vec![1, 3])]);
-        assert_eq!(lists(&layout(&racks, &[&[1, 3, 2]]).replicate("t", 1).unwrap()), [(0, vec![1])]);
+        assert_eq!(
+            lists(&layout(&racks, &[&[1, 3, 2]]).replicate("t", 1).unwrap()),
+            [(0, vec![1])]
+        );
         assert_eq!(layout(&racks, &[&[1]]).replicate("t", 4), Err(3));
         assert!(layout(&racks, &[&[1]]).replicate("other", 2).unwrap().is_empty());
     }

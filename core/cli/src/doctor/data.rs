@@ -1,4 +1,5 @@
-//! What `wellhead serve` will say of the data directories: it is asked, on a disk that does not change.
+//! What `wellhead serve` will say of the data directories: it is asked, on a disk that does not
+//! change.
 
 use super::disk;
 use super::report::{Findings, Level};
@@ -15,15 +16,23 @@ const ABOUT: &str = "data directory";
 /// `quick`: without reading every record.
 pub fn check(found: &mut Findings, plan: &Plan, quick: bool) {
     // What a start would say of wrong properties is said below.
-    let dirs = care::directories(&plan.data, &plan.properties).unwrap_or_else(|_| vec![plan.data.clone()]);
+    let dirs =
+        care::directories(&plan.data, &plan.properties).unwrap_or_else(|_| vec![plan.data.clone()]);
     let in_use: Vec<_> = dirs.iter().filter(|d| is_in_use(d)).collect();
     if in_use.is_empty() {
         let mut refused = String::new();
         match Broker::inspect(&plan.data, &plan.properties) {
-            Ok(said) => said.into_iter().for_each(|what| found.add(Level::Problem, ABOUT, what, None)),
+            Ok(said) => {
+                said.into_iter().for_each(|what| found.add(Level::Problem, ABOUT, what, None))
+            }
             Err(e) => {
                 e.message().clone_into(&mut refused);
-                found.add(Level::Problem, ABOUT, format!("`wellhead serve` refuses to start: {refused}"), None);
+                found.add(
+                    Level::Problem,
+                    ABOUT,
+                    format!("`wellhead serve` refuses to start: {refused}"),
+                    None,
+                );
             }
         }
         for dir in &dirs {
@@ -39,27 +48,44 @@ pub fn check(found: &mut Findings, plan: &Plan, quick: bool) {
 }
 
 fn is_in_use(dir: &Path) -> bool {
-    File::open(dir.join(".lock")).is_ok_and(|lock| flock(&lock, FlockOperation::NonBlockingLockExclusive).is_err())
+    File::open(dir.join(".lock"))
+        .is_ok_and(|lock| flock(&lock, FlockOperation::NonBlockingLockExclusive).is_err())
 }
 
 /// What is damaged, or how the next start will find it. `known` was said already.
 fn contents(found: &mut Findings, dir: &Path, quick: bool, known: &str) {
     let shown = dir.display();
     match fs::metadata(dir) {
-        Err(_) if known.is_empty() => return found.ok(ABOUT, format!("{shown} is not there yet; `wellhead serve` makes it")),
+        Err(_) if known.is_empty() => {
+            return found.ok(ABOUT, format!("{shown} is not there yet; `wellhead serve` makes it"));
+        }
         Ok(m) if m.is_dir() => {}
         _ => return,
     }
     let all = care::findings(dir, !quick);
-    let new = |f: &Finding| known.is_empty() || !(known.contains(&f.what) || f.what.contains(known));
-    let (mended, wrong): (Vec<_>, Vec<_>) = all.into_iter().filter(new).partition(|f| f.severity == Severity::Mended);
-    let partitions = wrong.iter().filter_map(|f| f.partition.as_ref()).collect::<std::collections::BTreeSet<_>>().len();
+    let new =
+        |f: &Finding| known.is_empty() || !(known.contains(&f.what) || f.what.contains(known));
+    let (mended, wrong): (Vec<_>, Vec<_>) =
+        all.into_iter().filter(new).partition(|f| f.severity == Severity::Mended);
+    let partitions = wrong
+        .iter()
+        .filter_map(|f| f.partition.as_ref())
+        .collect::<std::collections::BTreeSet<_>>()
+        .len();
     if !wrong.is_empty() {
-        let seen = format!("not all of {shown} is served: {} thing(s) are wrong in {partitions} partition(s)", wrong.len());
+        let seen = format!(
+            "not all of {shown} is served: {} thing(s) are wrong in {partitions} partition(s)",
+            wrong.len()
+        );
         found.add(Level::Problem, ABOUT, seen, None);
     } else if known.is_empty() {
-        let clean = dir.join(".kafka_cleanshutdown").exists() || !dir.join("meta.properties").exists();
-        let closed = if clean { "" } else { " was not closed cleanly; the next start recovers it, and nothing acknowledged is lost" };
+        let clean =
+            dir.join(".kafka_cleanshutdown").exists() || !dir.join("meta.properties").exists();
+        let closed = if clean {
+            ""
+        } else {
+            " was not closed cleanly; the next start recovers it, and nothing acknowledged is lost"
+        };
         let read = if quick { "; its records were not read (--quick)" } else { "" };
         found.ok(ABOUT, format!("{shown}{closed}{read}"));
     }
@@ -72,10 +98,13 @@ fn contents(found: &mut Findings, dir: &Path, quick: bool, known: &str) {
 }
 
 fn about(f: &Finding) -> String {
-    f.partition.as_ref().map_or_else(|| ABOUT.to_owned(), |(topic, partition)| format!("{topic}-{partition}"))
+    f.partition
+        .as_ref()
+        .map_or_else(|| ABOUT.to_owned(), |(topic, partition)| format!("{topic}-{partition}"))
 }
 
-/// The same words for all of a kind, so that a damaged disk does not fill the screen; `one` partition is named.
+/// The same words for all of a kind, so that a damaged disk does not fill the screen; `one`
+/// partition is named.
 fn advice(f: &Finding, dir: &Path, one: bool) -> String {
     let way = f.way_out.as_deref().unwrap_or("docs/operations.md says what to do");
     let mut way = way.chars();
@@ -83,7 +112,10 @@ fn advice(f: &Finding, dir: &Path, one: bool) -> String {
     match &f.partition {
         Some((topic, partition)) if f.passable => {
             let name = if one { format!("{topic}-{partition}") } else { "TOPIC-NUMBER".to_owned() };
-            format!("{way}. This tells what is lost then: wellhead doctor --data {} --give-up {name}", dir.display())
+            format!(
+                "{way}. This tells what is lost then: wellhead doctor --data {} --give-up {name}",
+                dir.display()
+            )
         }
         _ => format!("{way}."),
     }
@@ -93,18 +125,30 @@ fn advice(f: &Finding, dir: &Path, one: bool) -> String {
 fn place(found: &mut Findings, dir: &Path, several: bool) {
     let shown = dir.display();
     match fs::metadata(dir) {
-        Ok(m) if !m.is_dir() => return found.problem(ABOUT, format!("{shown} is no directory"), "Choose another with --data DIR."),
+        Ok(m) if !m.is_dir() => {
+            return found.problem(
+                ABOUT,
+                format!("{shown} is no directory"),
+                "Choose another with --data DIR.",
+            );
+        }
         Ok(m) if m.permissions().mode() & 0o002 != 0 => {
-            found.warning(ABOUT, format!("every user of this machine may write into {shown}"), format!("chmod o-w {shown}"));
+            found.warning(
+                ABOUT,
+                format!("every user of this machine may write into {shown}"),
+                format!("chmod o-w {shown}"),
+            );
         }
         _ => {}
     }
     if dir.join(".wellhead-sync-failed").exists() {
-        let advice = "Restart the machine: its memory may hold what the disk does not. Then look at the disk's health (smartctl -a, dmesg).";
+        let advice = "Restart the machine: its memory may hold what the disk does not. Then look \
+                      at the disk's health (smartctl -a, dmesg).";
         found.problem(ABOUT, format!("a sync failed in {shown}"), advice);
     }
     // What is not there yet will be made in the nearest one above it that is.
-    let mut above = dir.ancestors().map(|p| if p.as_os_str().is_empty() { Path::new(".") } else { p });
+    let mut above =
+        dir.ancestors().map(|p| if p.as_os_str().is_empty() { Path::new(".") } else { p });
     disk::check(found, above.find(|p| p.exists()).unwrap_or(Path::new(".")), several);
 }
 

@@ -9,36 +9,48 @@ use std::time::{Duration, Instant};
 
 const FREE_MIN: u64 = 1 << 30;
 const SYNCS: usize = 20;
-/// A sync that is quicker did not reach a disk, or one with a battery; one that is slower is felt with every acks=all.
+/// A sync that is quicker did not reach a disk, or one with a battery; one that is slower is felt
+/// with every acks=all.
 const SYNC_TOO_QUICK: Duration = Duration::from_micros(15);
 const SYNC_SLOW: Duration = Duration::from_millis(20);
 
 /// The numbers by which Linux names file systems (linux/magic.h).
 fn file_system(kind: i64) -> Option<(Level, &'static str, &'static str)> {
-    const NETWORK: &str = "Whether a sync there is a sync is up to the other side. A disk of this machine is the safe choice.";
+    const NETWORK: &str = "Whether a sync there is a sync is up to the other side. A disk of this \
+                           machine is the safe choice.";
     Some(match kind & 0xffff_ffff {
-        0x0102_1994 | 0x8584_58f6 => {
-            (Level::Problem, "in memory (tmpfs)", "Everything is gone when the machine restarts. Choose a directory on a disk.")
-        }
+        0x0102_1994 | 0x8584_58f6 => (
+            Level::Problem,
+            "in memory (tmpfs)",
+            "Everything is gone when the machine restarts. Choose a directory on a disk.",
+        ),
         0x6969 => (Level::Warning, "NFS", NETWORK),
         0xff53_4d42 | 0xfe53_4d42 | 0x517b => (Level::Warning, "SMB", NETWORK),
         0x6573_5546 => (Level::Warning, "FUSE", NETWORK),
-        0x794c_7630 => (Level::Warning, "a container's own layer (overlayfs)", "It goes with the container. Mount a volume there."),
+        0x794c_7630 => (
+            Level::Warning,
+            "a container's own layer (overlayfs)",
+            "It goes with the container. Mount a volume there.",
+        ),
         _ => return None,
     })
 }
 
-/// `place` is there: the data directory, or the nearest one above it. It is named where there are `several`.
+/// `place` is there: the data directory, or the nearest one above it. It is named where there are
+/// `several`.
 pub fn check(found: &mut Findings, place: &Path, several: bool) {
     let told = |what: String| if several { format!("{}: {what}", place.display()) } else { what };
     if let Ok(s) = statfs(place) {
         match file_system(s.f_type) {
-            Some((level, name, advice)) => found.add(level, "file system", told(name.to_owned()), Some(advice.to_owned())),
+            Some((level, name, advice)) => {
+                found.add(level, "file system", told(name.to_owned()), Some(advice.to_owned()))
+            }
             None => found.ok("file system", told("on a disk".to_owned())),
         }
         let free = s.f_bavail.saturating_mul(s.f_bsize as u64);
         if free < FREE_MIN {
-            let advice = "A full disk refuses records until there is room again. Make some, or bound topics with retention.bytes.";
+            let advice = "A full disk refuses records until there is room again. Make some, or \
+                          bound topics with retention.bytes.";
             found.warning("free space", told(format!("{} MB", free >> 20)), advice);
         } else {
             found.ok("free space", told(format!("{} GB", free >> 30)));
@@ -53,14 +65,22 @@ pub fn check(found: &mut Findings, place: &Path, several: bool) {
             );
         }
         Ok(median) if median < SYNC_TOO_QUICK => {
-            let advice = "No disk is that quick without a battery: somebody between may answer before the data is safe (a virtual machine's cache mode, a memory disk).";
+            let advice = "No disk is that quick without a battery: somebody between may answer \
+                          before the data is safe (a virtual machine's cache mode, a memory disk).";
             found.warning("sync", told(format!("{} us", median.as_micros())), advice);
         }
         Ok(median) if median > SYNC_SLOW => {
-            let advice = "Every acks=all of class fsync waits that long; many producers share one sync. An SSD takes a tenth of it.";
+            let advice = "Every acks=all of class fsync waits that long; many producers share one \
+                          sync. An SSD takes a tenth of it.";
             found.warning("sync", told(format!("{} ms", median.as_millis())), advice);
         }
-        Ok(median) => found.ok("sync", told(format!("{:.1} ms until a small record is on the disk", median.as_secs_f64() * 1e3))),
+        Ok(median) => found.ok(
+            "sync",
+            told(format!(
+                "{:.1} ms until a small record is on the disk",
+                median.as_secs_f64() * 1e3
+            )),
+        ),
     }
 }
 

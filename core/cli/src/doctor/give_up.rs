@@ -9,11 +9,14 @@ use wellhead::care::{self, Passed};
 
 /// Says which offsets are lost by it, and with `execute` does it.
 pub fn run(global: &Global, plan: &Plan, partition: &str, execute: bool) -> Done {
-    let parsed = partition.rsplit_once('-').and_then(|(topic, n)| Some((topic, n.parse::<i32>().ok()?)));
+    let parsed =
+        partition.rsplit_once('-').and_then(|(topic, n)| Some((topic, n.parse::<i32>().ok()?)));
     let Some((topic, number)) = parsed else {
-        return Err(Failure::new(format!("\"{partition}\" is no partition")).hint("Name it as its folder is named: TOPIC-NUMBER."));
+        return Err(Failure::new(format!("\"{partition}\" is no partition"))
+            .hint("Name it as its folder is named: TOPIC-NUMBER."));
     };
-    let passed = care::give_up(&care::directories(&plan.data, &plan.properties)?, topic, number, execute)?;
+    let passed =
+        care::give_up(&care::directories(&plan.data, &plan.properties)?, topic, number, execute)?;
     let mut out = Out::stdout(global.json);
     if out.json {
         let row = |p: &Passed| json!({ "from": p.first, "to": p.next - 1, "kept": p.kept });
@@ -40,7 +43,9 @@ fn told(partition: &str, p: &Passed, execute: bool) -> String {
         1 => format!("offset {}", p.first),
         _ => format!("offsets {} to {}", p.first, p.next - 1),
     };
-    let kept = p.kept.as_ref().map_or(String::new(), |file| format!("; its damaged bytes are kept in {}", file.display()));
+    let kept = p.kept.as_ref().map_or(String::new(), |file| {
+        format!("; its damaged bytes are kept in {}", file.display())
+    });
     format!("{partition} {} {offsets}{kept}", if execute { "has lost" } else { "would lose" })
 }
 
@@ -54,6 +59,9 @@ mod tests {
         assert_eq!(told("t-0", &passed(5, 6), true), "t-0 has lost offset 5");
         assert_eq!(told("t-0", &passed(5, 8), false), "t-0 would lose offsets 5 to 7");
         let kept = Passed { kept: Some("/d/x.damaged-0".into()), ..passed(5, 5) };
-        assert_eq!(told("t-0", &kept, true), "t-0 has lost no record; its damaged bytes are kept in /d/x.damaged-0");
+        assert_eq!(
+            told("t-0", &kept, true),
+            "t-0 has lost no record; its damaged bytes are kept in /d/x.damaged-0"
+        );
     }
 }

@@ -12,15 +12,25 @@ const MEMORY_MIN: u64 = 256 << 20;
 pub fn check(found: &mut Findings) {
     let limit = getrlimit(Resource::Nofile).maximum.unwrap_or(u64::MAX);
     if limit < FILES_MIN {
-        let advice = "Raise it (ulimit -Hn, LimitNOFILE= of systemd, --ulimit nofile= of a container): segments and connections are files.";
+        let advice = "Raise it (ulimit -Hn, LimitNOFILE= of systemd, --ulimit nofile= of a \
+                      container): segments and connections are files.";
         found.warning("open files", format!("this process may open {limit}"), advice);
     } else {
-        found.ok("open files", if limit == u64::MAX { "no limit".to_owned() } else { format!("up to {limit}") });
+        found.ok(
+            "open files",
+            if limit == u64::MAX { "no limit".to_owned() } else { format!("up to {limit}") },
+        );
     }
-    let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default().as_secs();
+    let now =
+        SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default().as_secs();
     // 2024-01-01; this program is younger.
     if now < 1_704_067_200 {
-        found.problem("clock", "it is in the past", "Set it: records get their time from it, and retention would remove them at once when it jumps.");
+        found.problem(
+            "clock",
+            "it is in the past",
+            "Set it: records get their time from it, and retention would remove them at once when \
+             it jumps.",
+        );
     } else {
         found.ok("clock", "plausible");
     }

@@ -1,7 +1,9 @@
-//! `wellhead doctor`: what is wrong, or will be, with this machine, data directories, a set-up and a cluster as it looks from here.
+//! `wellhead doctor`: what is wrong, or will be, with this machine, data directories, a set-up and
+//! a cluster as it looks from here.
 //!
-//! Owns: the order of the checks and the exit code. Each check gives one finding, good or bad, so that what was looked at can be seen.
-//! Changes nothing, but where `--give-up` is told to: for the time of a sync it writes one file of its own, which it removes.
+//! Owns: the order of the checks and the exit code. Each check gives one finding, good or bad, so
+//! that what was looked at can be seen. Changes nothing, but where `--give-up` is told to: for the
+//! time of a sync it writes one file of its own, which it removes.
 
 mod data;
 mod disk;
@@ -24,11 +26,21 @@ pub fn run(global: &Global, args: &Doctor) -> Done {
     machine::check(&mut found);
     data::check(&mut found, &plan, args.quick);
     if args.config.is_some() {
-        let of = |name: &str| plan.properties.iter().rev().find(|(k, v)| k == name && !v.is_empty()).map(|(_, v)| v.as_str());
+        let of = |name: &str| {
+            plan.properties
+                .iter()
+                .rev()
+                .find(|(k, v)| k == name && !v.is_empty())
+                .map(|(_, v)| v.as_str())
+        };
         network::listeners(&mut found, &plan.listen, of("advertised.listeners"));
     }
     network::cluster(&mut found, global);
     found.say(global)?;
     let (problems, warnings) = (found.count(Level::Problem), found.count(Level::Warning));
-    if problems > 0 { Err(Failure::new(format!("{problems} problem(s), {warnings} warning(s)"))) } else { Ok(()) }
+    if problems > 0 {
+        Err(Failure::new(format!("{problems} problem(s), {warnings} warning(s)")))
+    } else {
+        Ok(())
+    }
 }

@@ -11,24 +11,40 @@ use wellhead::{Admin, Metadata};
 
 pub fn listeners(found: &mut Findings, listeners: &str, advertised: Option<&str>) {
     let open = listeners.split(',').map(str::trim).find(|l| !is_loopback(host(l)));
-    let protocol = |l: &str| l.split_once("://").map_or_else(String::new, |(name, _)| name.to_ascii_uppercase());
+    let protocol = |l: &str| {
+        l.split_once("://").map_or_else(String::new, |(name, _)| name.to_ascii_uppercase())
+    };
     match open {
         Some(l) if protocol(l).contains("SASL") || protocol(l).contains("SSL") => {
-            found.ok("listeners", format!("{l} is reached from other machines, and speaks {}", protocol(l)));
+            found.ok(
+                "listeners",
+                format!("{l} is reached from other machines, and speaks {}", protocol(l)),
+            );
         }
         Some(l) => found.warning(
             "listeners",
             format!("{l} is reached from other machines"),
-            "Whoever reaches the port may read, write and delete everything, and see what others send. `wellhead serve --tls --login` encrypts connections and asks for a user; else a firewall or a private network must keep others out.",
+            "Whoever reaches the port may read, write and delete everything, and see what others \
+             send. `wellhead serve --tls --login` encrypts connections and asks for a user; else a \
+             firewall or a private network must keep others out.",
         ),
         None => found.ok("listeners", format!("{listeners}: this machine alone")),
     }
     for a in advertised.into_iter().flat_map(|a| a.split(',')).map(str::trim) {
         if is_anywhere(host(a)) {
-            found.problem("advertised.listeners", format!("{a} is no address that a client could connect to"), "Name the host as clients reach it.");
+            found.problem(
+                "advertised.listeners",
+                format!("{a} is no address that a client could connect to"),
+                "Name the host as clients reach it.",
+            );
         } else if open.is_some() && is_loopback(host(a)) {
-            let advice = "Clients on other machines are told to connect to themselves. Name the host as they reach it, or leave the property out.";
-            found.problem("advertised.listeners", format!("{a} is each client's own machine"), advice);
+            let advice = "Clients on other machines are told to connect to themselves. Name the \
+                          host as they reach it, or leave the property out.";
+            found.problem(
+                "advertised.listeners",
+                format!("{a} is each client's own machine"),
+                advice,
+            );
         }
     }
 }
@@ -41,7 +57,13 @@ pub fn cluster(found: &mut Findings, global: &Global) {
         return if asked {
             found.problem(ABOUT, e.to_string(), "Is it running, and is this its address?");
         } else {
-            found.ok(ABOUT, format!("none at {}; name one with -b HOST:PORT to have it looked at", cluster.bootstrap));
+            found.ok(
+                ABOUT,
+                format!(
+                    "none at {}; name one with -b HOST:PORT to have it looked at",
+                    cluster.bootstrap
+                ),
+            );
         };
     }
     let answered = cluster.admin().and_then(|admin| {
@@ -51,7 +73,13 @@ pub fn cluster(found: &mut Findings, global: &Global) {
     });
     let (admin, metadata, took) = match answered {
         Ok(all) => all,
-        Err(e) => return found.problem(ABOUT, e.to_string(), "Something listens there that is no Kafka-protocol broker, or wants TLS."),
+        Err(e) => {
+            return found.problem(
+                ABOUT,
+                e.to_string(),
+                "Something listens there that is no Kafka-protocol broker, or wants TLS.",
+            );
+        }
     };
     found.ok(
         ABOUT,
@@ -70,20 +98,33 @@ pub fn cluster(found: &mut Findings, global: &Global) {
 
 /// Whether each broker is reached where it says that it is.
 fn advertised(found: &mut Findings, cluster: &Cluster, metadata: &Metadata) {
-    let far = !cluster.bootstrap.split(',').all(|a| is_loopback(host(a.trim())) || a.trim().starts_with("embedded:"));
+    let far = !cluster
+        .bootstrap
+        .split(',')
+        .all(|a| is_loopback(host(a.trim())) || a.trim().starts_with("embedded:"));
     for b in metadata.brokers.iter().filter(|b| b.port > 0) {
         let address = format!("{}:{}", b.host, b.port);
         if is_anywhere(&b.host) || (far && is_loopback(&b.host)) {
-            let advice = "It sends every client there after the first answer: set advertised.listeners to the host as clients reach it.";
-            found.problem("advertised address", format!("broker {} says that it is at {address}", b.id), advice);
+            let advice = "It sends every client there after the first answer: set \
+                          advertised.listeners to the host as clients reach it.";
+            found.problem(
+                "advertised address",
+                format!("broker {} says that it is at {address}", b.id),
+                advice,
+            );
         } else if let Err(e) = try_connect(&address, cluster.timeout.min(Duration::from_secs(5))) {
             let unknown = (b.host.as_str(), b.port as u16).to_socket_addrs().is_err();
             let advice = if unknown {
-                "That name is not known here: advertised.listeners must be a name that clients know."
+                "That name is not known here: advertised.listeners must be a name that clients \
+                 know."
             } else {
                 "A firewall, or advertised.listeners names another address than clients reach."
             };
-            found.problem("advertised address", format!("broker {} says that it is at {address}, and from here: {e}", b.id), advice);
+            found.problem(
+                "advertised address",
+                format!("broker {} says that it is at {address}, and from here: {e}", b.id),
+                advice,
+            );
         } else {
             found.ok("advertised address", format!("{address} is reached"));
         }
@@ -91,10 +132,18 @@ fn advertised(found: &mut Findings, cluster: &Cluster, metadata: &Metadata) {
 }
 
 fn partitions(found: &mut Findings, metadata: &Metadata) {
-    let partitions = || metadata.topics.iter().flat_map(|t| t.partitions.iter().map(move |p| (t, p)));
-    let broken: Vec<String> = partitions().filter(|(_, p)| p.leader < 0).map(|(t, p)| format!("{} [{}]", t.name, p.id)).collect();
+    let partitions =
+        || metadata.topics.iter().flat_map(|t| t.partitions.iter().map(move |p| (t, p)));
+    let broken: Vec<String> = partitions()
+        .filter(|(_, p)| p.leader < 0)
+        .map(|(t, p)| format!("{} [{}]", t.name, p.id))
+        .collect();
     match broken.first() {
-        Some(first) => found.problem("partitions", format!("{} without a leader, {first} first", broken.len()), "The log of their broker says why."),
+        Some(first) => found.problem(
+            "partitions",
+            format!("{} without a leader, {first} first", broken.len()),
+            "The log of their broker says why.",
+        ),
         None => found.ok("partitions", "each has a leader"),
     }
     let behind = partitions().filter(|(_, p)| p.isr.len() < p.replicas.len()).count();
@@ -110,14 +159,21 @@ fn partitions(found: &mut Findings, metadata: &Metadata) {
 fn durability(found: &mut Findings, cluster: &Cluster, admin: &Admin, broker: i32) {
     let resource = ConfigResource { kind: ResourceType::Broker, name: broker.to_string() };
     if let Ok(described) = admin.describe_configs(&[resource], cluster.timeout) {
-        let durability = described.into_iter().filter_map(|(_, r)| r.ok()).flatten().find(|e| e.name == "wellhead.durability").and_then(|e| e.value);
+        let durability = described
+            .into_iter()
+            .filter_map(|(_, r)| r.ok())
+            .flatten()
+            .find(|e| e.name == "wellhead.durability")
+            .and_then(|e| e.value);
         match durability.as_deref() {
             Some("page-cache") => found.warning(
                 "durability",
                 "page-cache: a power cut may take records that were acknowledged",
-                "That is Kafka's own default, which relies on replicas. With one node set wellhead.durability=fsync.",
+                "That is Kafka's own default, which relies on replicas. With one node set \
+                 wellhead.durability=fsync.",
             ),
-            Some(class) => found.ok("durability", format!("{class}: acknowledged with acks=all means on the disk")),
+            Some(class) => found
+                .ok("durability", format!("{class}: acknowledged with acks=all means on the disk")),
             None => {}
         }
     }
@@ -139,7 +195,10 @@ mod tests {
         assert_eq!(said("127.0.0.1:9092", None), (vec![Ok], vec![]));
         assert_eq!(said("PLAINTEXT://[::1]:9092,localhost:1", None), (vec![Ok], vec![]));
         assert_eq!(said("PLAINTEXT://:9092", None), (vec![Warning], vec![]));
-        assert_eq!(said("0.0.0.0:9092", Some("PLAINTEXT://localhost:9092")), (vec![Warning], vec![Problem]));
+        assert_eq!(
+            said("0.0.0.0:9092", Some("PLAINTEXT://localhost:9092")),
+            (vec![Warning], vec![Problem])
+        );
         assert_eq!(said("0.0.0.0:9092", Some("0.0.0.0:9092")), (vec![Warning], vec![Problem]));
         assert_eq!(said("0.0.0.0:9092", Some("kafka.example:9092")), (vec![Warning], vec![]));
     }

@@ -38,16 +38,32 @@ pub struct Finding {
 pub struct Findings(pub Vec<Finding>);
 
 impl Findings {
-    pub fn add(&mut self, level: Level, about: impl Into<Cow<'static, str>>, seen: impl Into<String>, advice: Option<String>) {
+    pub fn add(
+        &mut self,
+        level: Level,
+        about: impl Into<Cow<'static, str>>,
+        seen: impl Into<String>,
+        advice: Option<String>,
+    ) {
         self.0.push(Finding { level, about: about.into(), seen: seen.into(), advice });
     }
     pub fn ok(&mut self, about: &'static str, seen: impl Into<String>) {
         self.add(Level::Ok, about, seen, None);
     }
-    pub fn warning(&mut self, about: &'static str, seen: impl Into<String>, advice: impl Into<String>) {
+    pub fn warning(
+        &mut self,
+        about: &'static str,
+        seen: impl Into<String>,
+        advice: impl Into<String>,
+    ) {
         self.add(Level::Warning, about, seen, Some(advice.into()));
     }
-    pub fn problem(&mut self, about: &'static str, seen: impl Into<String>, advice: impl Into<String>) {
+    pub fn problem(
+        &mut self,
+        about: &'static str,
+        seen: impl Into<String>,
+        advice: impl Into<String>,
+    ) {
         self.add(Level::Problem, about, seen, Some(advice.into()));
     }
     pub fn count(&self, level: Level) -> usize {
@@ -57,14 +73,23 @@ impl Findings {
     pub fn say(&self, global: &Global) -> Done {
         let mut out = output::Out::stdout(global.json);
         if out.json {
-            let row = |f: &Finding| json!({ "level": f.level.name(), "about": f.about, "seen": f.seen, "advice": f.advice });
+            let row = |f: &Finding| {
+                json!({
+                    "level": f.level.name(),
+                    "about": f.about,
+                    "seen": f.seen,
+                    "advice": f.advice,
+                })
+            };
             out.value(&self.0.iter().map(row).collect())?;
             return out.flush();
         }
         let mut alike = 0;
         for (i, f) in self.0.iter().enumerate() {
             // Many partitions of one damaged disk say the same.
-            let same = |other: Option<&Finding>| other.is_some_and(|o| o.level == f.level && o.advice == f.advice);
+            let same = |other: Option<&Finding>| {
+                other.is_some_and(|o| o.level == f.level && o.advice == f.advice)
+            };
             alike = if i > 0 && same(self.0.get(i - 1)) { alike + 1 } else { 0 };
             if alike < SHOWN_MAX || f.level == Level::Ok {
                 out.line(&format!("{:<8} {}: {}", f.level.name(), f.about, f.seen))?;
@@ -73,7 +98,11 @@ impl Findings {
                 continue;
             }
             if alike >= SHOWN_MAX && f.level != Level::Ok {
-                out.line(&format!("{:<8} and {} more of this kind; --json has all of them", "", alike + 1 - SHOWN_MAX))?;
+                out.line(&format!(
+                    "{:<8} and {} more of this kind; --json has all of them",
+                    "",
+                    alike + 1 - SHOWN_MAX
+                ))?;
             }
             if let Some(advice) = &f.advice {
                 out.line(&format!("{:<8} {advice}", ""))?;

@@ -1,8 +1,11 @@
-//! What is in a topic of a file already, so that a load that was interrupted goes on and does not double its rows.
+//! What is in a topic of a file already, so that a load that was interrupted goes on and does not
+//! double its rows.
 //!
-//! Now and then a load waits until all that it sent is acknowledged, and commits to a group of its own: the rows until there, and where each
-//! partition ended. Who comes after it skips those rows, and looks at what was appended since: a row whose record is there is not sent again.
-//! Only records that somebody else wrote at that time, with the same key and value, could be taken for ours.
+//! Now and then a load waits until all that it sent is acknowledged, and commits to a group of its
+//! own: the rows until there, and where each partition ended. Who comes after it skips those rows,
+//! and looks at what was appended since: a row whose record is there is not sent again. Only
+//! records that somebody else wrote at that time, with the same key and value, could be taken for
+//! ours.
 
 use crate::fnv::Fnv;
 use std::collections::HashMap;
@@ -65,18 +68,45 @@ fn key_of(key: Option<&[u8]>, value: &[u8]) -> (u64, usize) {
 
 impl<'a> Book<'a> {
     /// Reads what was committed for this file and topic.
-    pub fn open(admin: &'a Admin, topic: &str, id: &str, partitions: usize, mark: u64, timeout: Duration) -> Result<Book<'a>> {
+    pub fn open(
+        admin: &'a Admin,
+        topic: &str,
+        id: &str,
+        partitions: usize,
+        mark: u64,
+        timeout: Duration,
+    ) -> Result<Book<'a>> {
         let group = format!("wellhead-load-{topic}-{mark:016x}");
-        let mut book =
-            Book { admin, group, topic: topic.to_owned(), id: id.to_owned(), timeout, ends: Vec::new(), now: Vec::new(), past: Past::Nothing };
-        let all: Vec<TopicPartition> = (0..partitions).map(|p| TopicPartition::new(topic, p as i32)).collect();
-        let (first, last) = (book.offsets(&all, OffsetSpec::Earliest)?, book.offsets(&all, OffsetSpec::Latest)?);
+        let mut book = Book {
+            admin,
+            group,
+            topic: topic.to_owned(),
+            id: id.to_owned(),
+            timeout,
+            ends: Vec::new(),
+            now: Vec::new(),
+            past: Past::Nothing,
+        };
+        let all: Vec<TopicPartition> =
+            (0..partitions).map(|p| TopicPartition::new(topic, p as i32)).collect();
+        let (first, last) =
+            (book.offsets(&all, OffsetSpec::Earliest)?, book.offsets(&all, OffsetSpec::Latest)?);
         let committed = admin.list_group_offsets(&book.group, Some(&all), false, timeout)?;
-        let said: Option<Vec<(i64, Past)>> = committed.iter().map(|c| Some((c.offset, book.read(c.metadata.as_deref()?)?))).collect();
+        let said: Option<Vec<(i64, Past)>> = committed
+            .iter()
+            .map(|c| Some((c.offset, book.read(c.metadata.as_deref()?)?)))
+            .collect();
         // Whatever has no record any more was emptied, and takes the file again.
         let empty = first == last;
         match said.as_deref() {
-            Some([(_, past), ..]) if !empty && said.iter().flatten().zip(&last).all(|((at, p), end)| p == past && at <= end) => {
+            Some([(_, past), ..])
+                if !empty
+                    && said
+                        .iter()
+                        .flatten()
+                        .zip(&last)
+                        .all(|((at, p), end)| p == past && at <= end) =>
+            {
                 book.past = *past;
                 book.ends = said.iter().flatten().map(|(at, _)| *at).collect();
             }
@@ -92,7 +122,11 @@ impl<'a> Book<'a> {
     }
     fn offsets(&self, of: &[TopicPartition], spec: OffsetSpec) -> Result<Vec<i64>> {
         let asked: Vec<_> = of.iter().map(|tp| (tp.clone(), spec)).collect();
-        self.admin.list_offsets(&asked, false, self.timeout)?.into_iter().map(|(_, o)| o.map(|o| o.offset)).collect()
+        self.admin
+            .list_offsets(&asked, false, self.timeout)?
+            .into_iter()
+            .map(|(_, o)| o.map(|o| o.offset))
+            .collect()
     }
     fn read(&self, text: &str) -> Option<Past> {
         let mut words = text.split(' ');
@@ -118,35 +152,54 @@ impl<'a> Book<'a> {
             Past::Partly(rows) => format!("{} rows {rows}", self.id),
             Past::Whole(rows) => format!("{} all {rows}", self.id),
         };
-        let offsets = self
-            .ends
-            .iter()
-            .enumerate()
-            .map(|(p, end)| TopicPartitionOffset { metadata: Some(text.clone()), ..TopicPartitionOffset::new(self.topic.as_str(), p as i32, *end) });
-        let done = self.admin.alter_group_offsets(&self.group, &offsets.collect::<Vec<_>>(), self.timeout)?;
+        let offsets = self.ends.iter().enumerate().map(|(p, end)| TopicPartitionOffset {
+            metadata: Some(text.clone()),
+            ..TopicPartitionOffset::new(self.topic.as_str(), p as i32, *end)
+        });
+        let done = self.admin.alter_group_offsets(
+            &self.group,
+            &offsets.collect::<Vec<_>>(),
+            self.timeout,
+        )?;
         done.into_iter().find_map(|o| o.error).map_or(Ok(()), Err)
     }
 
-    /// What was appended behind the committed ends. Ours are before its end then, whatever is committed next.
+    /// What was appended behind the committed ends. Ours are before its end then, whatever is
+    /// committed next.
     pub fn since(&mut self, properties: &[(String, String)]) -> Result<Sent> {
-        let all: Vec<TopicPartition> = (0..self.ends.len()).map(|p| TopicPartition::new(self.topic.as_str(), p as i32)).collect();
+        let all: Vec<TopicPartition> = (0..self.ends.len())
+            .map(|p| TopicPartition::new(self.topic.as_str(), p as i32))
+            .collect();
         let last = self.offsets(&all, OffsetSpec::Latest)?;
-        let mut open: HashMap<i32, i64> = (0..).zip(self.ends.iter().zip(&last)).filter(|(_, (a, b))| a < b).map(|(p, (_, b))| (p, *b)).collect();
+        let mut open: HashMap<i32, i64> = (0..)
+            .zip(self.ends.iter().zip(&last))
+            .filter(|(_, (a, b))| a < b)
+            .map(|(p, (_, b))| (p, *b))
+            .collect();
         let (mut sent, ends) = (Sent::default(), std::mem::replace(&mut self.ends, last));
         if open.is_empty() {
             return Ok(sent);
         }
-        let ours = [("group.id", self.group.as_str()), ("enable.auto.commit", "false"), ("enable.partition.eof", "true")];
+        let ours = [
+            ("group.id", self.group.as_str()),
+            ("enable.auto.commit", "false"),
+            ("enable.partition.eof", "true"),
+        ];
         let pairs = properties.iter().map(|(k, v)| (k.as_str(), v.as_str())).chain(ours);
         let consumer = Consumer::new(pairs)?;
-        let from = open.keys().map(|p| TopicPartitionOffset::new(self.topic.as_str(), *p, ends[*p as usize]));
+        let from = open
+            .keys()
+            .map(|p| TopicPartitionOffset::new(self.topic.as_str(), *p, ends[*p as usize]));
         consumer.assign(&from.collect::<Vec<_>>())?;
         while !open.is_empty() {
             for event in consumer.poll(10_000, self.timeout)? {
                 match event {
                     Event::Records(set) => {
                         for r in set.iter() {
-                            *sent.0.entry(key_of(r.key, r.value.unwrap_or_default())).or_default() += 1;
+                            *sent
+                                .0
+                                .entry(key_of(r.key, r.value.unwrap_or_default()))
+                                .or_default() += 1;
                         }
                     }
                     Event::PartitionEof { partition, .. } => drop(open.remove(&partition)),

@@ -6,7 +6,8 @@ use wellhead_files::Options;
 
 #[derive(clap::Args, Debug, Default)]
 pub struct Load {
-    /// CSV, TSV, JSON, Parquet, Avro or logs, packed or not; "-" is standard input, "*" stands for any letters
+    /// CSV, TSV, JSON, Parquet, Avro or logs, packed or not; "-" is standard input, "*" stands for
+    /// any letters
     #[arg(value_name = "FILE", required = true)]
     pub files: Vec<PathBuf>,
     /// Where the rows go; the topic is made if it is not there [default: the first file's name]
@@ -71,13 +72,15 @@ pub struct File {
     /// Names of the columns, with commas between
     #[arg(long, value_name = "NAME,...")]
     pub names: Option<String>,
-    /// The type of a column: bool, int, float, string, timestamp, json, or excel for a spreadsheet's day numbers; may be repeated
+    /// The type of a column: bool, int, float, string, timestamp, json, or excel for a
+    /// spreadsheet's day numbers; may be repeated
     #[arg(long = "type", value_name = "COLUMN=TYPE")]
     pub types: Vec<String>,
     /// The order in dates such as 01/02/2024: dmy, mdy, ymd
     #[arg(long, value_name = "ORDER")]
     pub dates: Option<String>,
-    /// The array of rows in an object of JSON, such as features or result.records; none takes the object as the row
+    /// The array of rows in an object of JSON, such as features or result.records; none takes the
+    /// object as the row
     #[arg(long, value_name = "NAME")]
     pub member: Option<String>,
     /// A text that stands for no value; may be repeated
@@ -91,8 +94,11 @@ pub struct File {
 impl File {
     pub fn options(&self) -> Result<Options> {
         let mut options = Options::default();
-        let one = |name, value: &Option<String>| value.iter().map(|v| (name, v.clone())).collect::<Vec<_>>();
-        let many = |name, values: &[String]| values.iter().map(|v| (name, v.clone())).collect::<Vec<_>>();
+        let one = |name, value: &Option<String>| {
+            value.iter().map(|v| (name, v.clone())).collect::<Vec<_>>()
+        };
+        let many =
+            |name, values: &[String]| values.iter().map(|v| (name, v.clone())).collect::<Vec<_>>();
         let all = [
             one("file_format", &self.file_format),
             one("encoding", &self.encoding),

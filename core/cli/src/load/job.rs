@@ -1,7 +1,9 @@
-//! Brings files into a topic. Says nothing by itself: who runs it is told through `Watch`, and gets an `Outcome`.
+//! Brings files into a topic. Says nothing by itself: who runs it is told through `Watch`, and gets
+//! an `Outcome`.
 //!
-//! Invariants: a row is in the topic once, or named as one that is not, whatever ends the job; the rows of a file go in its order. A job
-//! that is begun again after it was interrupted goes on behind what is there (`again`).
+//! Invariants: a row is in the topic once, or named as one that is not, whatever ends the job; the
+//! rows of a file go in its order. A job that is begun again after it was interrupted goes on
+//! behind what is there (`again`).
 
 use super::again::{Book, Past, Sent, mark};
 use super::records::{Maker, Shape};
@@ -13,7 +15,8 @@ use wellhead::streams::{Field, Format, Scalar, Type};
 use wellhead::{Admin, Code, Error, Producer, ProducerRecord, Result};
 use wellhead_files::{BadRow, Column, Options, Reader, Told};
 
-/// Rows between two moments at which all that was sent is acknowledged, and what a later job looks at again at most.
+/// Rows between two moments at which all that was sent is acknowledged, and what a later job looks
+/// at again at most.
 const ROWS_PER_COMMIT: u64 = 100_000;
 /// Rows between two looks at the reports.
 const ROWS_PER_LOOK: u64 = 1_000;
@@ -46,7 +49,8 @@ pub enum Input {
 pub trait Watch {
     /// A file was opened and is understood so.
     fn opened(&mut self, reader: &Reader);
-    /// It goes on, with the reader's next rows or, without it, with waiting for the broker; false asks it to end.
+    /// It goes on, with the reader's next rows or, without it, with waiting for the broker; false
+    /// asks it to end.
     fn goes_on(&mut self, reader: Option<&Reader>) -> bool;
 }
 
@@ -111,7 +115,8 @@ impl Outcome {
         let among = matches!(self.format, Some(Format::Csv { .. }));
         let mut columns = Vec::new();
         for c in &self.columns {
-            let column = |key| SqlColumn { name: c.field.name.clone(), ty: c.field.ty.clone(), key };
+            let column =
+                |key| SqlColumn { name: c.field.name.clone(), ty: c.field.ty.clone(), key };
             columns.push(column(key(c) && !among));
         }
         if among {
@@ -130,7 +135,8 @@ impl Outcome {
                 Some(o) => {
                     let both = [&o.field.ty, &c.field.ty];
                     let numbers = both.iter().all(|t| matches!(t, Type::Int | Type::Float));
-                    o.field = Field::new(&c.field.name, if numbers { Type::Float } else { Type::Json });
+                    o.field =
+                        Field::new(&c.field.name, if numbers { Type::Float } else { Type::Json });
                 }
             }
         }
@@ -143,7 +149,9 @@ fn topic(admin: &Admin, job: &Job) -> Result<(String, usize, bool)> {
         let all = admin.describe_topics(&[job.topic.as_str()], job.timeout)?;
         let Some(t) = all.into_iter().next() else { return Ok(None) };
         match t.error {
-            Some(e) if matches!(e.code, Code::UNKNOWN_TOPIC_OR_PART | Code::UNKNOWN_TOPIC) => Ok(None),
+            Some(e) if matches!(e.code, Code::UNKNOWN_TOPIC_OR_PART | Code::UNKNOWN_TOPIC) => {
+                Ok(None)
+            }
             Some(e) => Err(e),
             None => Ok(Some((t.id.to_string(), t.partitions.len()))),
         }
@@ -153,8 +161,18 @@ fn topic(admin: &Admin, job: &Job) -> Result<(String, usize, bool)> {
     }
     // Rows of a file are kept whatever their time is.
     let configs = vec![("retention.ms".to_owned(), "-1".to_owned())];
-    let new = NewTopic { name: job.topic.clone(), partitions: job.partitions.unwrap_or(-1), replication: -1, configs, ..NewTopic::default() };
-    let made = admin.create_topics(&[new], job.timeout, false)?.into_iter().next().map_or(Ok(()), |(_, made)| made);
+    let new = NewTopic {
+        name: job.topic.clone(),
+        partitions: job.partitions.unwrap_or(-1),
+        replication: -1,
+        configs,
+        ..NewTopic::default()
+    };
+    let made = admin
+        .create_topics(&[new], job.timeout, false)?
+        .into_iter()
+        .next()
+        .map_or(Ok(()), |(_, made)| made);
     match made {
         Err(e) if e.code != Code::TOPIC_ALREADY_EXISTS => return Err(e),
         _ => {}
@@ -199,7 +217,12 @@ pub fn run(job: &Job, inputs: Vec<Input>, watch: &mut dyn Watch) -> Result<Outco
                 // What became of the files before it is told as well.
                 Err(e) => {
                     let name = path.display().to_string();
-                    outcome.files.push(Done { name, why: Some(e), stopped: true, ..Done::default() });
+                    outcome.files.push(Done {
+                        name,
+                        why: Some(e),
+                        stopped: true,
+                        ..Done::default()
+                    });
                     break;
                 }
             },
@@ -214,14 +237,24 @@ pub fn run(job: &Job, inputs: Vec<Input>, watch: &mut dyn Watch) -> Result<Outco
         }
         let (id, partitions, made) = about.as_ref().expect("it was asked for just now");
         outcome.made = *made;
-        let shape = format!("{:?} {:?}", job.shape, Options { strict: false, ..job.options.clone() });
+        let shape =
+            format!("{:?} {:?}", job.shape, Options { strict: false, ..job.options.clone() });
         let book = match path.as_deref().and_then(|p| mark(p, &shape)) {
             // Without its offsets a load is one that cannot go on later, and no failure.
             Some(mark) => Book::open(&admin, &job.topic, id, *partitions, mark, job.timeout).ok(),
             None => None,
         };
         let (done, sent) = (Done::default(), Sent::default());
-        let mut sending = Sending { job, producer: &producer, watch: &mut *watch, book, sent, rows: 0, done, heard: Instant::now() };
+        let mut sending = Sending {
+            job,
+            producer: &producer,
+            watch: &mut *watch,
+            book,
+            sent,
+            rows: 0,
+            done,
+            heard: Instant::now(),
+        };
         let failed = sending.file(&mut reader, &mut maker).err();
         if failed.is_some() {
             // What was sent before it is on its way.
@@ -321,7 +354,11 @@ impl Sending<'_> {
                 Err(e) if e.code == Code::QUEUE_FULL => self.look(Duration::from_millis(100)),
                 Err(e) if matches!(e.code, Code::MSG_SIZE_TOO_LARGE | Code::INVALID_MSG_SIZE) => {
                     let text = String::from_utf8_lossy(record.value.unwrap_or_default());
-                    self.done.refused.add(BadRow { line: self.rows, text: text.chars().take(80).collect(), why: e.message().to_owned() });
+                    self.done.refused.add(BadRow {
+                        line: self.rows,
+                        text: text.chars().take(80).collect(),
+                        why: e.message().to_owned(),
+                    });
                     return Ok(());
                 }
                 Err(e) => return Err(e),
@@ -393,7 +430,10 @@ fn without_login(url: &str) -> String {
     match url.split_once("://") {
         Some((scheme, rest)) => {
             let (authority, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
-            format!("{scheme}://{}{path}", authority.rsplit_once('@').map_or(authority, |(_, host)| host))
+            format!(
+                "{scheme}://{}{path}",
+                authority.rsplit_once('@').map_or(authority, |(_, host)| host)
+            )
         }
         None => url.to_owned(),
     }

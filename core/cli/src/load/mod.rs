@@ -1,7 +1,8 @@
 //! `wellhead load`: files into a topic.
 //!
-//! This file is what a person sees of it. `job` does the work and is what Python runs too, `records` makes records of rows, `again` knows
-//! what is in the topic already, `args` what may be typed.
+//! This file is what a person sees of it. `job` does the work and is what Python runs too,
+//! `records` makes records of rows, `again` knows what is in the topic already, `args` what may be
+//! typed.
 
 mod again;
 mod args;
@@ -41,7 +42,12 @@ const NAMED: usize = 60;
 /// How a file is understood, a line each; the last word of a line corrects it.
 fn understood(reader: &Reader) -> Vec<String> {
     let mut lines = Vec::new();
-    let columns: Vec<String> = reader.columns().iter().take(NAMED).map(|c| format!("{} {}", c.field.name, c.field.ty)).collect();
+    let columns: Vec<String> = reader
+        .columns()
+        .iter()
+        .take(NAMED)
+        .map(|c| format!("{} {}", c.field.name, c.field.ty))
+        .collect();
     let more = reader.columns().len().saturating_sub(NAMED);
     let more = if more > 0 { format!(" and {more} more") } else { String::new() };
     let format = reader.format().map_or("", |f| f.name());
@@ -79,7 +85,9 @@ fn bar() -> ProgressBar {
         return ProgressBar::hidden();
     }
     let bar = ProgressBar::with_draw_target(Some(0), ProgressDrawTarget::stderr_with_hz(8));
-    let style = ProgressStyle::with_template("{wide_bar} {decimal_bytes}/{decimal_total_bytes} {decimal_bytes_per_sec} {eta}");
+    let style = ProgressStyle::with_template(
+        "{wide_bar} {decimal_bytes}/{decimal_total_bytes} {decimal_bytes_per_sec} {eta}",
+    );
     bar.set_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()));
     bar
 }
@@ -98,7 +106,9 @@ fn inputs(args: &Load, options: &Options) -> Result<Vec<Input>> {
     for given in &args.files {
         if given.as_os_str() == "-" {
             let name = "standard input";
-            out.push(Input::Reader(Box::new(wellhead_files::read(name, stdin(), options).map_err(failure)?)));
+            out.push(Input::Reader(Box::new(
+                wellhead_files::read(name, stdin(), options).map_err(failure)?,
+            )));
         } else {
             out.extend(wellhead_files::paths(given).map_err(failure)?.into_iter().map(Input::File));
         }
@@ -123,7 +133,10 @@ pub fn run(global: &Global, args: &Load) -> Done {
     }
     let first = args.files.iter().find(|f| f.as_os_str() != "-");
     let topic = args.topic.clone().or_else(|| first.and_then(|f| topic_of(f)));
-    let Some(topic) = topic else { return Err(Failure::new("There is no name for the topic").hint("--topic NAME says where the rows go.")) };
+    let Some(topic) = topic else {
+        return Err(Failure::new("There is no name for the topic")
+            .hint("--topic NAME says where the rows go."));
+    };
     let cluster = Cluster::new(global);
     cluster.reach()?;
     let mut producer = vec![("message.timeout.ms".to_owned(), "30000".to_owned())];
@@ -135,7 +148,10 @@ pub fn run(global: &Global, args: &Load) -> Done {
         Some("csv") => Some(Format::Csv { delimiter: ',' }),
         Some("text") => Some(Format::Text),
         Some("avro") => {
-            let needed = || Failure::new("Avro's records name their schema by its id in a registry").hint("--registry URL says where one is.");
+            let needed = || {
+                Failure::new("Avro's records name their schema by its id in a registry")
+                    .hint("--registry URL says where one is.")
+            };
             let registry = cluster.registry(args.registry.as_ref()).ok_or_else(needed)?;
             Some(Format::Registered(Registered::value(&registry, &topic)))
         }
@@ -155,7 +171,13 @@ pub fn run(global: &Global, args: &Load) -> Done {
     let mut person = Person { bar: bar(), stop: stop.clone(), quiet: global.json };
     let outcome = run_job(&job, inputs, &mut person);
     person.bar.finish_and_clear();
-    let outcome = outcome.map_err(|e| if matches!(e.code, Code::FS | Code::INVALID_ARG) { failure(e) } else { cluster.failure(&e) })?;
+    let outcome = outcome.map_err(|e| {
+        if matches!(e.code, Code::FS | Code::INVALID_ARG) {
+            failure(e)
+        } else {
+            cluster.failure(&e)
+        }
+    })?;
     tell(global, &job, &outcome, &stop)
 }
 
@@ -172,7 +194,11 @@ fn left_out(told: &Told, file: &str, what: &str, row: &str) {
 }
 
 fn counted(told: &Told) -> Value {
-    let first: Vec<Value> = told.first.iter().map(|b| json!({ "line": b.line, "text": b.text, "reason": b.why })).collect();
+    let first: Vec<Value> = told
+        .first
+        .iter()
+        .map(|b| json!({ "line": b.line, "text": b.text, "reason": b.why }))
+        .collect();
     json!({ "rows": told.count, "first": first })
 }
 
@@ -187,29 +213,66 @@ fn tell(global: &Global, job: &Job, outcome: &Outcome, stop: &Stop) -> Done {
         left_out(&f.unreadable, &f.name, "is left out", "Line");
         left_out(&f.refused, &f.name, "is left out", "Row");
         if f.endless > 0 {
-            note(format_args!("{} of {} are infinite, which JSON does not have: they are null.", grouped(f.endless), f.name));
+            note(format_args!(
+                "{} of {} are infinite, which JSON does not have: they are null.",
+                grouped(f.endless),
+                f.name
+            ));
         }
         if f.changed {
-            note(format_args!("{} was written to while it was read: load it again once it is whole.", f.name));
+            note(format_args!(
+                "{} was written to while it was read: load it again once it is whole.",
+                f.name
+            ));
         }
         if f.stopped {
-            let why = f.why.as_ref().map_or("ended by a signal".to_owned(), |e| e.message().to_owned());
-            let lost = if f.lost > 0 { format!(", {} were not acknowledged", rows(f.lost)) } else { String::new() };
-            let text = format!("{} is not whole in {topic}: {} are there{lost} ({why})", f.name, rows(f.rows + f.there));
+            let why =
+                f.why.as_ref().map_or("ended by a signal".to_owned(), |e| e.message().to_owned());
+            let lost = if f.lost > 0 {
+                format!(", {} were not acknowledged", rows(f.lost))
+            } else {
+                String::new()
+            };
+            let text = format!(
+                "{} is not whole in {topic}: {} are there{lost} ({why})",
+                f.name,
+                rows(f.rows + f.there)
+            );
             failures.push(Failure::new(text).hint("The same command goes on behind them."));
         } else if !global.json {
             let known = if f.known { " already; --again loads them once more" } else { "" };
-            let there = if f.there > 0 && !f.known { format!(", {} were there", grouped(f.there)) } else { String::new() };
-            say(format_args!("{topic} has {} of {}{known}{there}.", rows(f.rows + f.there), f.name));
+            let there = if f.there > 0 && !f.known {
+                format!(", {} were there", grouped(f.there))
+            } else {
+                String::new()
+            };
+            say(format_args!(
+                "{topic} has {} of {}{known}{there}.",
+                rows(f.rows + f.there),
+                f.name
+            ));
         }
     }
     let statement = outcome.statement(job).map(|s| format!("{s};"));
     let mut out = Out::stdout(global.json);
     if global.json {
-        let files: Vec<Value> = outcome.files.iter().map(|f| {
-            json!({ "file": f.name, "rows": f.rows, "already_there": f.there, "unreadable": counted(&f.unreadable), "refused": counted(&f.refused), "lost": f.lost })
-        }).collect();
-        out.value(&json!({ "topic": topic, "created": outcome.made, "files": files, "sql": statement }))?;
+        let files: Vec<Value> = outcome
+            .files
+            .iter()
+            .map(|f| {
+                json!({
+                    "file": f.name,
+                    "rows": f.rows,
+                    "already_there": f.there,
+                    "unreadable": counted(&f.unreadable),
+                    "refused": counted(&f.refused),
+                    "lost": f.lost,
+                })
+            })
+            .collect();
+        out.value(
+            &json!({ "topic": topic, "created": outcome.made, "files": files, "sql": statement }),
+        )?;
     } else if let (Some(s), true) = (&statement, failures.is_empty()) {
         out.line(s)?;
     }
@@ -235,10 +298,30 @@ fn dry(global: &Global, options: &Options, inputs: Vec<Input>) -> Done {
         let first = reader.next_batch().map_err(failure)?;
         while reader.rows() < ROWS_CHECKED && reader.next_batch().map_err(failure)?.is_some() {}
         if global.json {
-            let columns: Vec<Value> = reader.columns().iter().map(|c| json!({ "name": c.field.name, "type": c.field.ty.to_string() })).collect();
-            let found: Vec<Value> =
-                reader.understood().iter().map(|f| json!({ "what": f.what, "found": f.found, "option": f.option, "sure": f.sure })).collect();
-            out.value(&json!({ "file": reader.name(), "format": reader.format().map(|f| f.name()), "columns": columns, "understood": found, "unreadable": counted(reader.unreadable()) }))?;
+            let columns: Vec<Value> = reader
+                .columns()
+                .iter()
+                .map(|c| json!({ "name": c.field.name, "type": c.field.ty.to_string() }))
+                .collect();
+            let found: Vec<Value> = reader
+                .understood()
+                .iter()
+                .map(|f| {
+                    json!({
+                        "what": f.what,
+                        "found": f.found,
+                        "option": f.option,
+                        "sure": f.sure,
+                    })
+                })
+                .collect();
+            out.value(&json!({
+                "file": reader.name(),
+                "format": reader.format().map(|f| f.name()),
+                "columns": columns,
+                "understood": found,
+                "unreadable": counted(reader.unreadable()),
+            }))?;
             continue;
         }
         understood(&reader).iter().for_each(say);
@@ -248,15 +331,23 @@ fn dry(global: &Global, options: &Options, inputs: Vec<Input>) -> Done {
         let Some(batch) = first else { continue };
         let shown = COLUMNS_SHOWN.min(batch.num_columns());
         let style = FormatOptions::default();
-        let cells: std::result::Result<Vec<_>, _> = batch.columns().iter().take(shown).map(|c| ArrayFormatter::try_new(c.as_ref(), &style)).collect();
+        let cells: std::result::Result<Vec<_>, _> = batch
+            .columns()
+            .iter()
+            .take(shown)
+            .map(|c| ArrayFormatter::try_new(c.as_ref(), &style))
+            .collect();
         let cells = cells.map_err(|e| Failure::new(format!("The rows cannot be shown: {e}")))?;
         let value = |text: String| {
-            let head: String = text.replace(['\n', '\r', '\t'], " ").chars().take(VALUE_SHOWN).collect();
+            let head: String =
+                text.replace(['\n', '\r', '\t'], " ").chars().take(VALUE_SHOWN).collect();
             if head.chars().count() < text.chars().count() { format!("{head}...") } else { head }
         };
-        let table: Vec<Vec<String>> =
-            (0..batch.num_rows().min(ROWS_SHOWN)).map(|r| cells.iter().map(|c| value(c.value(r).to_string())).collect()).collect();
-        let names: Vec<&str> = reader.columns().iter().take(shown).map(|c| c.field.name.as_str()).collect();
+        let table: Vec<Vec<String>> = (0..batch.num_rows().min(ROWS_SHOWN))
+            .map(|r| cells.iter().map(|c| value(c.value(r).to_string())).collect())
+            .collect();
+        let names: Vec<&str> =
+            reader.columns().iter().take(shown).map(|c| c.field.name.as_str()).collect();
         out.table(&names, &table)?;
         if shown < batch.num_columns() {
             out.line(&format!("({} more columns)", batch.num_columns() - shown))?;

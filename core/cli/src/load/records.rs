@@ -1,11 +1,16 @@
 //! Rows of a file as records: key, value and time.
 //!
-//! A row of JSON stays as it is written; every other one becomes an object with its columns, or what another format makes of it. Times are
-//! written as people and other programs read them, by ISO 8601, and days without a time as days.
+//! A row of JSON stays as it is written; every other one becomes an object with its columns, or
+//! what another format makes of it. Times are written as people and other programs read them, by
+//! ISO 8601, and days without a time as days.
 
 use std::sync::Arc;
-use wellhead::streams::arrow::arrow_array::types::{Float64Type, Int64Type, TimestampMillisecondType};
-use wellhead::streams::arrow::arrow_array::{Array, ArrayRef, RecordBatch, StringArray, cast::AsArray};
+use wellhead::streams::arrow::arrow_array::types::{
+    Float64Type, Int64Type, TimestampMillisecondType,
+};
+use wellhead::streams::arrow::arrow_array::{
+    Array, ArrayRef, RecordBatch, StringArray, cast::AsArray,
+};
 use wellhead::streams::format::Encoder;
 use wellhead::streams::{Field, Format, Type, calendar};
 use wellhead::{Error, Result};
@@ -55,7 +60,8 @@ impl Records {
 enum Value {
     /// The rows' own texts.
     Texts,
-    /// These columns of the batch; of each whether it is a time that becomes text, and whether it is a day.
+    /// These columns of the batch; of each whether it is a time that becomes text, and whether it
+    /// is a day.
     Columns(Vec<usize>, Vec<Option<bool>>, Box<dyn Encoder>),
 }
 
@@ -73,33 +79,49 @@ impl Maker {
     /// The columns of `reader` are chosen here: it must not have given a batch yet.
     pub fn new(reader: &mut Reader, shape: &Shape) -> Result<Maker> {
         let columns: Vec<Column> = reader.columns().to_vec();
-        let find =
-            |name: &Option<String>| name.as_ref().map(|n| wellhead_files::column(columns.iter().map(|c| c.field.name.as_str()), n)).transpose();
+        let find = |name: &Option<String>| {
+            name.as_ref()
+                .map(|n| wellhead_files::column(columns.iter().map(|c| c.field.name.as_str()), n))
+                .transpose()
+        };
         let (mut key, mut time) = (find(&shape.key)?, find(&shape.time)?);
         if let Some(c) = time.map(|t| &columns[t])
             && !matches!(c.field.ty, Type::Timestamp | Type::Int)
         {
             return Err(Error::invalid_arg(format!(
-                "column \"{}\" is {} and no time: if it holds dates, say how they are written (dates, type {}=timestamp)",
+                "column \"{}\" is {} and no time: if it holds dates, say how they are written \
+                 (dates, type {}=timestamp)",
                 c.field.name, c.field.ty, c.field.name
             )));
         }
         let log = reader.format() == Some(wellhead_files::Format::Text);
         let format = shape.format.clone().unwrap_or(if log { Format::Text } else { Format::Json });
-        let value = if format == Format::Json && reader.format() == Some(wellhead_files::Format::Json) {
-            // Only what is looked at is taken apart.
-            let mut wanted: Vec<usize> = key.into_iter().chain(time).collect();
-            wanted.dedup();
-            reader.project(&wanted)?;
-            time = time.and_then(|t| wanted.iter().position(|w| *w == t));
-            key = key.map(|_| 0);
-            Value::Texts
-        } else {
-            let iso = |c: &Column| (format == Format::Json && c.field.ty == Type::Timestamp).then_some(c.date);
-            let fields = columns.iter().map(|c| Field::new(&c.field.name, if iso(c).is_some() { Type::String } else { c.field.ty.clone() }));
-            let fields: Vec<Field> = fields.collect();
-            Value::Columns((0..columns.len()).collect(), columns.iter().map(iso).collect(), format.encoder(&fields)?)
-        };
+        let value =
+            if format == Format::Json && reader.format() == Some(wellhead_files::Format::Json) {
+                // Only what is looked at is taken apart.
+                let mut wanted: Vec<usize> = key.into_iter().chain(time).collect();
+                wanted.dedup();
+                reader.project(&wanted)?;
+                time = time.and_then(|t| wanted.iter().position(|w| *w == t));
+                key = key.map(|_| 0);
+                Value::Texts
+            } else {
+                let iso = |c: &Column| {
+                    (format == Format::Json && c.field.ty == Type::Timestamp).then_some(c.date)
+                };
+                let fields = columns.iter().map(|c| {
+                    Field::new(
+                        &c.field.name,
+                        if iso(c).is_some() { Type::String } else { c.field.ty.clone() },
+                    )
+                });
+                let fields: Vec<Field> = fields.collect();
+                Value::Columns(
+                    (0..columns.len()).collect(),
+                    columns.iter().map(iso).collect(),
+                    format.encoder(&fields)?,
+                )
+            };
         let key = match key {
             Some(k) => Some((k, Format::Text.encoder(&[reader.columns()[k].field.clone()])?)),
             None => None,
@@ -125,7 +147,9 @@ impl Maker {
                 let made: Vec<ArrayRef> = made.collect();
                 if self.format == Format::Json {
                     let floats = made.iter().filter_map(|c| c.as_primitive_opt::<Float64Type>());
-                    self.endless += floats.map(|c| c.iter().flatten().filter(|x| x.is_infinite()).count() as u64).sum::<u64>();
+                    self.endless += floats
+                        .map(|c| c.iter().flatten().filter(|x| x.is_infinite()).count() as u64)
+                        .sum::<u64>();
                 }
                 encoder.encode(&made, &mut out.values, &mut out.value_ends)?;
             }
@@ -139,7 +163,11 @@ impl Maker {
             let column = batch.column(i);
             out.times = match column.as_primitive_opt::<TimestampMillisecondType>() {
                 Some(times) => times.iter().map(|t| t.unwrap_or(0)).collect(),
-                None => column.as_primitive::<Int64Type>().iter().map(|t| t.map_or(0, wellhead_files::epoch)).collect(),
+                None => column
+                    .as_primitive::<Int64Type>()
+                    .iter()
+                    .map(|t| t.map_or(0, wellhead_files::epoch))
+                    .collect(),
             };
         }
         Ok(out)
@@ -187,7 +215,12 @@ mod tests {
     use super::*;
 
     fn records(name: &str, text: &str, shape: &Shape) -> Vec<(Option<String>, String, i64)> {
-        let mut reader = wellhead_files::read(name, std::io::Cursor::new(text.to_owned()), &wellhead_files::Options::default()).expect("a table");
+        let mut reader = wellhead_files::read(
+            name,
+            std::io::Cursor::new(text.to_owned()),
+            &wellhead_files::Options::default(),
+        )
+        .expect("a table");
         let mut maker = Maker::new(&mut reader, shape).expect("a shape that fits");
         let batch = reader.next_batch().expect("rows").expect("a batch");
         let r = maker.records(&batch, reader.texts()).expect("records");
@@ -197,16 +230,38 @@ mod tests {
 
     #[test]
     fn rows_become_records() {
-        let shape = |key: Option<&str>, time: Option<&str>| Shape { key: key.map(str::to_owned), time: time.map(str::to_owned), format: None };
+        let shape = |key: Option<&str>, time: Option<&str>| Shape {
+            key: key.map(str::to_owned),
+            time: time.map(str::to_owned),
+            format: None,
+        };
         let some = |k: &str, v: &str, t| (Some(k.to_owned()), v.to_owned(), t);
         assert_eq!(
-            records("a.csv", "id,day,at,x\n7,1970-01-02,1970-01-02T00:00:01Z,1.5\n", &shape(Some("id"), Some("day"))),
-            [some("7", r#"{"id":7,"day":"1970-01-02","at":"1970-01-02T00:00:01Z","x":1.5}"#, 86_400_000)]
+            records(
+                "a.csv",
+                "id,day,at,x\n7,1970-01-02,1970-01-02T00:00:01Z,1.5\n",
+                &shape(Some("id"), Some("day"))
+            ),
+            [some(
+                "7",
+                r#"{"id":7,"day":"1970-01-02","at":"1970-01-02T00:00:01Z","x":1.5}"#,
+                86_400_000
+            )]
         );
         assert_eq!(
-            records("a.json", "[{\n \"b\" : \"x \\\" y\",\n \"t\": 1700000000}]", &shape(Some("b"), Some("t"))),
+            records(
+                "a.json",
+                "[{\n \"b\" : \"x \\\" y\",\n \"t\": 1700000000}]",
+                &shape(Some("b"), Some("t"))
+            ),
             [some("x \" y", r#"{"b":"x \" y","t":1700000000}"#, 1_700_000_000_000)]
         );
-        assert_eq!(records("a.log", "one\ntwo\r\n", &Shape::default()).iter().map(|r| r.1.as_str()).collect::<Vec<_>>(), ["one", "two"]);
+        assert_eq!(
+            records("a.log", "one\ntwo\r\n", &Shape::default())
+                .iter()
+                .map(|r| r.1.as_str())
+                .collect::<Vec<_>>(),
+            ["one", "two"]
+        );
     }
 }

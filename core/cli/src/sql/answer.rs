@@ -1,9 +1,11 @@
 //! SELECT: rows for who asked, of a topic as it is now or for as long as somebody reads.
 //!
-//! Owns: who answers a question, that the queries of this session that feed what it reads have worked on everything that was there, and
-//! that what an answer leaves out is told behind it. With EMIT it reads topics for itself, by the streams engine, and leaves nothing
-//! behind. Without, it is a question that ends: the engine that `answer_by` was given answers it, or that of the feature `sql`, and
-//! where neither is there the streams engine, as far as it gives what SQL does. How rows look is `print`'s.
+//! Owns: who answers a question, that the queries of this session that feed what it reads have
+//! worked on everything that was there, and that what an answer leaves out is told behind it. With
+//! EMIT it reads topics for itself, by the streams engine, and leaves nothing behind. Without, it
+//! is a question that ends: the engine that `answer_by` was given answers it, or that of the
+//! feature `sql`, and where neither is there the streams engine, as far as it gives what SQL does.
+//! How rows look is `print`'s.
 
 use super::mistake::Outcome;
 use super::print::{self, Rows};
@@ -30,18 +32,20 @@ pub trait Engine {
 /// The rows of a question, in pieces.
 pub trait Answers {
     fn schema(&self) -> Arc<Schema>;
-    /// The next rows, a column for each field; None behind the last. `go_on` is asked while it waits, and a no ends the answer.
+    /// The next rows, a column for each field; None behind the last. `go_on` is asked while it
+    /// waits, and a no ends the answer.
     fn next(&mut self, go_on: &mut dyn FnMut() -> bool) -> Result<Option<Vec<ArrayRef>>>;
     /// What is in no answer, a sentence each; whole behind the last rows.
     fn told(&self) -> Vec<String>;
 }
 /// Makes an engine for a connection (librdkafka's names); None where there is none after all.
-pub type Maker = dyn Fn(&[(String, String)], Duration) -> Result<Option<Box<dyn Engine>>> + Send + Sync;
+pub type Maker =
+    dyn Fn(&[(String, String)], Duration) -> Result<Option<Box<dyn Engine>>> + Send + Sync;
 
 static MAKER: OnceLock<Box<Maker>> = OnceLock::new();
 
-/// Who answers in place of the engine that this crate may be built with: the Python package gives what is installed beside it, and where
-/// nothing is, there is no engine. The first one counts.
+/// Who answers in place of the engine that this crate may be built with: the Python package gives
+/// what is installed beside it, and where nothing is, there is no engine. The first one counts.
 pub fn answer_by(maker: Box<Maker>) {
     let _ = MAKER.set(maker);
 }
@@ -104,7 +108,10 @@ impl Questions {
     pub fn ask(&mut self, q: &Question, catalog: &Catalog, queries: &mut Queries) -> Outcome {
         queries.settle(&q.topics(catalog))?;
         if self.engine.is_none() {
-            self.engine = Some(engine(&self.cluster.properties(&[]), self.cluster.timeout).map_err(|e| self.cluster.failure(&e))?);
+            self.engine = Some(
+                engine(&self.cluster.properties(&[]), self.cluster.timeout)
+                    .map_err(|e| self.cluster.failure(&e))?,
+            );
         }
         let Some(Some(engine)) = &self.engine else { return self.by_streams(q, catalog, queries) };
         if q.explains() {
@@ -113,7 +120,8 @@ impl Questions {
         let mut answer = engine.ask(q, catalog)?;
         let schema = answer.schema();
         if q.describes {
-            let columns: Vec<Vec<String>> = schema.fields().iter().map(|f| vec![f.name.clone(), f.ty.to_string()]).collect();
+            let columns: Vec<Vec<String>> =
+                schema.fields().iter().map(|f| vec![f.name.clone(), f.ty.to_string()]).collect();
             return Ok(print::list(self.json, &["COLUMN", "TYPE"], &columns)?);
         }
         let mut rows = Rows::new(&schema, self.json)?;
@@ -130,17 +138,23 @@ impl Questions {
         Ok(())
     }
 
-    /// What the streams engine gives as SQL does: rows that are read one by one, and groups of them without a window.
+    /// What the streams engine gives as SQL does: rows that are read one by one, and groups of them
+    /// without a window.
     fn by_streams(&self, question: &Question, catalog: &Catalog, queries: &mut Queries) -> Outcome {
         let no = || {
             Error::invalid_arg(
-                "this command was built without the engine of questions that end: `pip install wellhead[sql]` brings one, and with \
-                 EMIT CHANGES a query goes on and needs none",
+                "this command was built without the engine of questions that end: `pip install \
+                 wellhead[sql]` brings one, and with EMIT CHANGES a query goes on and needs none",
             )
         };
-        let Ok(Statement::Select(q)) = sql::parse_one(&question.text) else { return Err(no().into()) };
+        let Ok(Statement::Select(q)) = sql::parse_one(&question.text) else {
+            return Err(no().into());
+        };
         let aggregates = |i: &Item| matches!(i, Item::Expr { expr, .. } if sql::aggregates(expr));
-        if q.window.is_some() || !q.joins.is_empty() || (q.group_by.is_empty() && q.items.iter().any(aggregates)) {
+        if q.window.is_some()
+            || !q.joins.is_empty()
+            || (q.group_by.is_empty() && q.items.iter().any(aggregates))
+        {
             return Err(no().into());
         }
         self.select(&q, catalog, queries)
@@ -157,13 +171,16 @@ impl Questions {
         if until == Until::Now {
             queries.settle(&sources(&plan))?;
         }
-        let query = Query::open(&plan, node, &self.cluster.properties(&[]), until, self.cluster.timeout);
+        let query =
+            Query::open(&plan, node, &self.cluster.properties(&[]), until, self.cluster.timeout);
         let mut query = query.map_err(|e| self.cluster.failure(&e))?;
         let mut rows = Rows::new(query.schema(), self.json)?;
         let go_on = self.signals.go_on();
         if until == Until::Now {
             // An engine that takes rows back has the last ones only at the end.
-            let whole = query.finish(usize::try_from(limit).unwrap_or(usize::MAX), go_on).map_err(|e| self.cluster.failure(&e))?;
+            let whole = query
+                .finish(usize::try_from(limit).unwrap_or(usize::MAX), go_on)
+                .map_err(|e| self.cluster.failure(&e))?;
             if let Some(c) = whole {
                 rows.more(&c, limit)?;
                 rows.finish()?;
@@ -172,7 +189,11 @@ impl Questions {
             return Ok(());
         }
         while rows.printed < limit && go_on() {
-            for c in query.next(Duration::from_millis(100)).map_err(|e| self.cluster.failure(&e))?.unwrap_or_default() {
+            for c in query
+                .next(Duration::from_millis(100))
+                .map_err(|e| self.cluster.failure(&e))?
+                .unwrap_or_default()
+            {
                 rows.more(&c, limit)?;
             }
             rows.flush()?;

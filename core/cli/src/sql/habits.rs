@@ -16,7 +16,8 @@ pub enum Asked {
 /// None: it is a statement, or the beginning of one.
 pub fn asked(text: &str) -> Option<Asked> {
     let line = text.trim().trim_end_matches(';').trim_end();
-    let (word, rest) = line.split_once(char::is_whitespace).map_or((line, ""), |(w, r)| (w, r.trim()));
+    let (word, rest) =
+        line.split_once(char::is_whitespace).map_or((line, ""), |(w, r)| (w, r.trim()));
     let lower = word.to_ascii_lowercase();
     match (lower.as_str(), rest) {
         ("help" | "?", "") => return Some(Asked::Help),
@@ -29,14 +30,26 @@ pub fn asked(text: &str) -> Option<Asked> {
     match lower[1..].trim_end_matches('+') {
         "q" | "quit" | "exit" => Some(Asked::Exit),
         "h" | "?" | "help" => Some(Asked::Help),
-        "d" | "dt" | "dv" | "dm" | "tables" | "schema" if rest.is_empty() => statements("SHOW TABLES; SHOW STREAMS".to_owned()),
+        "d" | "dt" | "dv" | "dm" | "tables" | "schema" if rest.is_empty() => {
+            statements("SHOW TABLES; SHOW STREAMS".to_owned())
+        }
         "d" | "dt" | "dv" | "dm" | "schema" => statements(format!("DESCRIBE {rest}")),
         "l" | "list" | "databases" | "topics" => statements("SHOW TOPICS".to_owned()),
-        "i" | "ir" | "read" | "include" if !rest.is_empty() => Some(Asked::File(rest.trim_matches('\'').to_owned())),
-        "c" | "connect" | "open" => Some(Asked::No(format!("{word}: another cluster is another session, `wellhead sql --bootstrap HOST:PORT`"))),
-        "x" | "mode" | "json" | "a" => Some(Asked::No(format!("{word}: `wellhead sql --json` prints rows as JSON"))),
-        "copy" | "import" => Some(Asked::No(format!("{word}: `wellhead load FILE` brings files into topics"))),
-        _ => Some(Asked::No(format!("There is no {word} here; help shows what there is, and statements end with ;"))),
+        "i" | "ir" | "read" | "include" if !rest.is_empty() => {
+            Some(Asked::File(rest.trim_matches('\'').to_owned()))
+        }
+        "c" | "connect" | "open" => Some(Asked::No(format!(
+            "{word}: another cluster is another session, `wellhead sql --bootstrap HOST:PORT`"
+        ))),
+        "x" | "mode" | "json" | "a" => {
+            Some(Asked::No(format!("{word}: `wellhead sql --json` prints rows as JSON")))
+        }
+        "copy" | "import" => {
+            Some(Asked::No(format!("{word}: `wellhead load FILE` brings files into topics")))
+        }
+        _ => Some(Asked::No(format!(
+            "There is no {word} here; help shows what there is, and statements end with ;"
+        ))),
     }
 }
 
@@ -68,7 +81,12 @@ mod tests {
         ] {
             assert_eq!(asked(text), want, "{text}");
         }
-        for (text, part) in [("\\x", "--json"), ("\\c other", "--bootstrap"), ("\\timing", "no \\timing here"), (".", "help")] {
+        for (text, part) in [
+            ("\\x", "--json"),
+            ("\\c other", "--bootstrap"),
+            ("\\timing", "no \\timing here"),
+            (".", "help"),
+        ] {
             assert!(matches!(asked(text), Some(Asked::No(m)) if m.contains(part)), "{text}");
         }
     }

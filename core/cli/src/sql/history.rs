@@ -1,5 +1,5 @@
-//! Where the prompt keeps what was typed: in the folder for state that the XDG base directories name. A history of former versions, in the
-//! home folder, is read as long as there is none there.
+//! Where the prompt keeps what was typed: in the folder for state that the XDG base directories
+//! name. A history of former versions, in the home folder, is read as long as there is none there.
 
 use std::ffi::OsString;
 use std::os::unix::fs::DirBuilderExt;
@@ -15,12 +15,20 @@ impl History {
         // A relative path is to be taken for none.
         let folder = |name: &str| variable(name).map(PathBuf::from).filter(|p| p.is_absolute());
         let home = folder("HOME");
-        let state = folder("XDG_STATE_HOME").or_else(|| home.as_ref().map(|h| h.join(".local/state")))?;
-        Some(History { file: state.join("wellhead/sql_history"), former: home.map(|h| h.join(".wellhead_sql_history")) })
+        let state =
+            folder("XDG_STATE_HOME").or_else(|| home.as_ref().map(|h| h.join(".local/state")))?;
+        Some(History {
+            file: state.join("wellhead/sql_history"),
+            former: home.map(|h| h.join(".wellhead_sql_history")),
+        })
     }
     /// The file to begin with.
     pub fn to_read(&self) -> Option<&Path> {
-        if self.file.exists() { Some(&self.file) } else { self.former.as_deref().filter(|f| f.exists()) }
+        if self.file.exists() {
+            Some(&self.file)
+        } else {
+            self.former.as_deref().filter(|f| f.exists())
+        }
     }
     /// The file to write to, in a folder that is there then.
     pub fn to_write(&self) -> std::io::Result<&Path> {
@@ -41,7 +49,10 @@ mod tests {
         let home = dir.path().join("home");
         let at = |state: Option<&str>| {
             let (home, state) = (home.clone().into_os_string(), state.map(OsString::from));
-            History::find(move |name| if name == "HOME" { Some(home.clone()) } else { state.clone() }).unwrap()
+            History::find(
+                move |name| if name == "HOME" { Some(home.clone()) } else { state.clone() },
+            )
+            .unwrap()
         };
         let state = dir.path().join("state");
         assert_eq!(at(state.to_str()).file, state.join("wellhead/sql_history"));

@@ -19,7 +19,8 @@ pub fn values(
     let (entry, _, schema) = catalog.find(into)?;
     let records = sql::rows_of(entry, schema, columns, rows)?;
     let topic = entry.sink.as_ref().map(|s| s.topic.clone()).unwrap_or_default();
-    let producer = Producer::new(cluster.properties(&[("message.timeout.ms", "30000"), ("linger.ms", "1")]))?;
+    let producer =
+        Producer::new(cluster.properties(&[("message.timeout.ms", "30000"), ("linger.ms", "1")]))?;
     let mut failed: Option<Error> = None;
     let until = Instant::now() + cluster.timeout.max(Duration::from_secs(30));
     // Reports make room for more, and must not pile up.
@@ -30,8 +31,12 @@ pub fn values(
         failed.is_none()
     };
     'rows: for r in &records {
-        let record =
-            ProducerRecord { key: r.key.as_deref(), value: r.value.as_deref(), timestamp_ms: r.timestamp.unwrap_or(0), ..ProducerRecord::to(&topic) };
+        let record = ProducerRecord {
+            key: r.key.as_deref(),
+            value: r.value.as_deref(),
+            timestamp_ms: r.timestamp.unwrap_or(0),
+            ..ProducerRecord::to(&topic)
+        };
         while let Err(e) = producer.send(&record) {
             if e.code != Code::QUEUE_FULL || Instant::now() > until {
                 return Err(e.into());
@@ -47,7 +52,16 @@ pub fn values(
         return Err(Mistake::Other(cluster.topic_failure(admin, &topic, &e)));
     }
     if left > 0 {
-        return Err(Failure::new(format!("{left} of {} rows were not acknowledged in time", records.len())).into());
+        return Err(Failure::new(format!(
+            "{left} of {} rows were not acknowledged in time",
+            records.len()
+        ))
+        .into());
     }
-    Ok(format!("{} row{} into {}", records.len(), if records.len() == 1 { "" } else { "s" }, entry.name))
+    Ok(format!(
+        "{} row{} into {}",
+        records.len(),
+        if records.len() == 1 { "" } else { "s" },
+        entry.name
+    ))
 }

@@ -5,7 +5,8 @@ use wellhead::{Code, Error};
 
 pub type Outcome<T = ()> = Result<T, Mistake>;
 
-/// What a statement ended by: something that was written, which has a place, or something that happened.
+/// What a statement ended by: something that was written, which has a place, or something that
+/// happened.
 pub enum Mistake {
     Sql(Error),
     Other(Failure),

@@ -1,7 +1,7 @@
 //! `wellhead sql`: statements from a prompt, a file, standard input or the command line.
 //!
-//! Owns: where statements come from, and how a session ends. What statements do is `session`'s, what a
-//! SELECT gives is `answer`'s, how rows look is `print`'s.
+//! Owns: where statements come from, and how a session ends. What statements do is `session`'s,
+//! what a SELECT gives is `answer`'s, how rows look is `print`'s.
 
 mod answer;
 mod habits;
@@ -27,12 +27,14 @@ use std::path::Path;
 use std::time::Duration;
 use wellhead::Broker;
 
-/// The longest script: it is read whole before the first statement runs, and an input may have no end.
+/// The longest script: it is read whole before the first statement runs, and an input may have no
+/// end.
 const SCRIPT_BYTES_MAX: u64 = 16_000_000;
 
 pub fn run(global: &Global, args: &Sql) -> Done {
     let script = script(args)?;
-    let ours = ["listeners", "registry.listeners"].map(|name| (name.to_owned(), "127.0.0.1:0".to_owned()));
+    let ours =
+        ["listeners", "registry.listeners"].map(|name| (name.to_owned(), "127.0.0.1:0".to_owned()));
     let embedded = args.data.as_deref().map(|d| Broker::open(d, &ours)).transpose()?;
     let cluster = match &embedded {
         Some(b) => Cluster::at(b.bootstrap_servers(), global),
@@ -40,7 +42,9 @@ pub fn run(global: &Global, args: &Sql) -> Done {
     };
     let signals = Signals::listen()?;
     let json = global.json || !stdout().is_terminal();
-    let registry = cluster.registry(args.registry.as_ref()).or_else(|| embedded.as_ref().and_then(Broker::registry_url));
+    let registry = cluster
+        .registry(args.registry.as_ref())
+        .or_else(|| embedded.as_ref().and_then(Broker::registry_url));
     let mut session = Session::new(cluster, json, signals.clone(), args.state_dir.clone())?;
     session.catalog.registry = registry;
     let done = match script {
@@ -76,27 +80,39 @@ fn script(args: &Sql) -> Result<Option<String>> {
 }
 fn read(from: &mut dyn Read, name: &str) -> Result<String> {
     let mut text = String::new();
-    from.take(SCRIPT_BYTES_MAX + 1).read_to_string(&mut text).map_err(|e| Failure::new(format!("Cannot read {name}: {e}")))?;
+    from.take(SCRIPT_BYTES_MAX + 1)
+        .read_to_string(&mut text)
+        .map_err(|e| Failure::new(format!("Cannot read {name}: {e}")))?;
     if text.len() as u64 > SCRIPT_BYTES_MAX {
-        return Err(Failure::new(format!("Cannot read {name}: it has more than the {} MB of a script", SCRIPT_BYTES_MAX / 1_000_000))
-            .hint("Several scripts may have more; `wellhead load` brings rows from files of any size."));
+        return Err(Failure::new(format!(
+            "Cannot read {name}: it has more than the {} MB of a script",
+            SCRIPT_BYTES_MAX / 1_000_000
+        ))
+        .hint(
+            "Several scripts may have more; `wellhead load` brings rows from files of any size.",
+        ));
     }
     Ok(text)
 }
 fn read_file(path: &Path) -> Result<String> {
-    let mut file = std::fs::File::open(path).map_err(|e| Failure::new(format!("Cannot read {}: {e}", path.display())))?;
+    let mut file = std::fs::File::open(path)
+        .map_err(|e| Failure::new(format!("Cannot read {}: {e}", path.display())))?;
     read(&mut file, &path.display().to_string())
 }
 
-/// What a script started has worked on everything that was there when the script ended, or goes on until it is told to stop.
+/// What a script started has worked on everything that was there when the script ended, or goes on
+/// until it is told to stop.
 fn finish(session: &mut Session, keep_running: bool, signals: &Signals) -> Done {
     if !keep_running {
-        return if signals.asked_to_end() || signals.interrupts() > 0 { Ok(()) } else { session.queries.catch_up() };
+        return if signals.asked_to_end() || signals.interrupts() > 0 {
+            Ok(())
+        } else {
+            session.queries.catch_up()
+        };
     }
     if session.queries.count() == 0 {
-        return Err(
-            Failure::new("There is no query to keep running").hint("CREATE STREAM or TABLE ... AS SELECT, and INSERT INTO ... SELECT, begin one.")
-        );
+        return Err(Failure::new("There is no query to keep running")
+            .hint("CREATE STREAM or TABLE ... AS SELECT, and INSERT INTO ... SELECT, begin one."));
     }
     let go_on = signals.go_on();
     while go_on() {

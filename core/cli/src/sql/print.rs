@@ -1,5 +1,5 @@
-//! Rows on a terminal, as a table that grows, or as lines of JSON. Rows go out as they come: what is held is the few by which the first
-//! columns get their widths.
+//! Rows on a terminal, as a table that grows, or as lines of JSON. Rows go out as they come: what
+//! is held is the few by which the first columns get their widths.
 
 use crate::fail::Done;
 use crate::output::Out;
@@ -11,7 +11,8 @@ use wellhead::streams::expr::{Bound, col};
 use wellhead::streams::format::Encoder;
 use wellhead::streams::{Chunk, Format, Op, Schema, Type};
 
-/// Rows by which the widths of a table's columns are chosen; later ones may be wider, and then the columns grow.
+/// Rows by which the widths of a table's columns are chosen; later ones may be wider, and then the
+/// columns grow.
 const MEASURED: usize = 500;
 
 /// Prints the rows of one query.
@@ -37,7 +38,10 @@ impl Rows {
             out: Out::stdout(json),
             lines: Format::Json.encoder(fields)?,
             keys: if key.is_empty() { None } else { Some(Format::Json.encoder(key)?) },
-            cells: fields.iter().map(|f| Bound::new(&col(&f.name).cast(Type::String), schema)).collect::<Result<_>>()?,
+            cells: fields
+                .iter()
+                .map(|f| Bound::new(&col(&f.name).cast(Type::String), schema))
+                .collect::<Result<_>>()?,
             schema: schema.clone(),
             waiting: Vec::new(),
             widths: Vec::new(),
@@ -83,7 +87,11 @@ impl Rows {
                 let start = row.checked_sub(1).and_then(|r| gone_ends.get(r)).copied().unwrap_or(0);
                 let key = gone_ends.get(row).map_or(&b"{}"[..], |end| &gone[start..*end]);
                 self.out.raw(key.strip_suffix(b"}").unwrap_or(key))?;
-                self.out.raw(if key.len() > 2 { b",\"_deleted\":true}\n" } else { b"\"_deleted\":true}\n" })?;
+                self.out.raw(if key.len() > 2 {
+                    b",\"_deleted\":true}\n"
+                } else {
+                    b"\"_deleted\":true}\n"
+                })?;
             } else {
                 self.out.raw(&bytes[from..end])?;
                 self.out.raw(b"\n")?;
@@ -103,7 +111,11 @@ impl Rows {
     pub fn finish(mut self) -> Done {
         if !self.out.json {
             self.rows()?;
-            self.out.line(&format!("({} row{})", self.printed, if self.printed == 1 { "" } else { "s" }))?;
+            self.out.line(&format!(
+                "({} row{})",
+                self.printed,
+                if self.printed == 1 { "" } else { "s" }
+            ))?;
         }
         self.out.flush()
     }
@@ -113,7 +125,13 @@ impl Rows {
         let rows = std::mem::take(&mut self.waiting);
         if self.widths.is_empty() {
             let names: Vec<String> = self.schema.fields().iter().map(|f| f.name.clone()).collect();
-            self.widths = names.iter().enumerate().map(|(i, n)| rows.iter().map(|r| width(&r[i])).chain([width(n)]).max().unwrap_or(0)).collect();
+            self.widths = names
+                .iter()
+                .enumerate()
+                .map(|(i, n)| {
+                    rows.iter().map(|r| width(&r[i])).chain([width(n)]).max().unwrap_or(0)
+                })
+                .collect();
             let head = self.line(&names);
             self.out.line(&head)?;
         }
@@ -128,7 +146,8 @@ impl Rows {
     }
     fn line(&self, cells: &[String]) -> String {
         let mut line = String::new();
-        for (i, ((c, w), f)) in cells.iter().zip(&self.widths).zip(self.schema.fields()).enumerate() {
+        for (i, ((c, w), f)) in cells.iter().zip(&self.widths).zip(self.schema.fields()).enumerate()
+        {
             let pad = " ".repeat(w.saturating_sub(c.chars().count()));
             if i > 0 {
                 line.push_str("  ");
@@ -166,8 +185,16 @@ pub fn list(json: bool, head: &[&str], rows: &[Vec<String>]) -> Done {
     let mut out = Out::stdout(json);
     if json {
         for row in rows {
-            let cells: Vec<(String, Value)> =
-                head.iter().zip(row).map(|(h, c)| (h.to_lowercase(), c.parse::<u64>().map_or_else(|_| c.as_str().into(), Value::from))).collect();
+            let cells: Vec<(String, Value)> = head
+                .iter()
+                .zip(row)
+                .map(|(h, c)| {
+                    (
+                        h.to_lowercase(),
+                        c.parse::<u64>().map_or_else(|_| c.as_str().into(), Value::from),
+                    )
+                })
+                .collect();
             out.line(&object(cells.iter().map(|(h, v)| (h.as_str(), v))))?;
         }
     } else {

@@ -1,5 +1,5 @@
-//! The prompt: lines until a semicolon, with history and editing. They are read on a thread of their own, so that a session that is
-//! asked to end does not wait for the next key.
+//! The prompt: lines until a semicolon, with history and editing. They are read on a thread of
+//! their own, so that a session that is asked to end does not wait for the next key.
 
 use super::habits::{Asked, asked};
 use super::history::History;
@@ -21,7 +21,8 @@ use std::time::Duration;
 use wellhead::streams::sql::ended;
 
 pub const HELP: &str = "Statements end with ;
-  CREATE STREAM | TABLE name (column type [KEY], ...) WITH (topic = '...', format = 'json', timestamp = 'column')
+  CREATE STREAM | TABLE name (column type [KEY], ...) WITH (topic = '...', format = 'json', \
+timestamp = 'column')
                                      says what a topic holds; WITH (partitions = n) makes the topic
   CREATE STREAM | TABLE name AS SELECT ...
                                      a query that fills a topic for as long as this session runs
@@ -32,7 +33,8 @@ pub const HELP: &str = "Statements end with ;
   SELECT ... EMIT CHANGES [LIMIT n]  goes on until Ctrl-C
   SHOW TOPICS | STREAMS | TABLES | QUERIES   DESCRIBE name   EXPLAIN SELECT ...
   TERMINATE query   DROP STREAM | TABLE name [DELETE TOPIC]   CREATE OR REPLACE ...
-\\d lists streams and tables, \\d name the columns of one, \\i FILE runs a file. help shows this, exit ends the session and its queries.";
+\\d lists streams and tables, \\d name the columns of one, \\i FILE runs a file. help shows \
+this, exit ends the session and its queries.";
 
 /// Words after which a name or an expression stands, for the tab key.
 const WORDS: [&str; 38] = [
@@ -82,21 +84,32 @@ struct Lines {
 }
 impl Validator for Lines {
     fn validate(&self, cx: &mut ValidationContext<'_>) -> rustyline::Result<ValidationResult> {
-        Ok(if complete(cx.input()) { ValidationResult::Valid(None) } else { ValidationResult::Incomplete })
+        Ok(if complete(cx.input()) {
+            ValidationResult::Valid(None)
+        } else {
+            ValidationResult::Incomplete
+        })
     }
 }
 impl Completer for Lines {
     type Candidate = String;
-    fn complete(&self, line: &str, pos: usize, _: &Context<'_>) -> rustyline::Result<(usize, Vec<String>)> {
-        let start =
-            line[..pos].rfind(|c: char| !c.is_alphanumeric() && c != '_').map_or(0, |i| i + line[i..].chars().next().map_or(1, char::len_utf8));
+    fn complete(
+        &self,
+        line: &str,
+        pos: usize,
+        _: &Context<'_>,
+    ) -> rustyline::Result<(usize, Vec<String>)> {
+        let start = line[..pos]
+            .rfind(|c: char| !c.is_alphanumeric() && c != '_')
+            .map_or(0, |i| i + line[i..].chars().next().map_or(1, char::len_utf8));
         let typed = &line[start..pos];
         if typed.is_empty() {
             return Ok((pos, Vec::new()));
         }
         let lower = typed.to_lowercase();
         let upper = typed.chars().all(|c| !c.is_lowercase());
-        let mut found: Vec<String> = self.names.iter().filter(|n| n.to_lowercase().starts_with(&lower)).cloned().collect();
+        let mut found: Vec<String> =
+            self.names.iter().filter(|n| n.to_lowercase().starts_with(&lower)).cloned().collect();
         let words = WORDS.iter().filter(|w| w.to_lowercase().starts_with(&lower));
         found.extend(words.map(|w| if upper { (*w).to_owned() } else { w.to_lowercase() }));
         Ok((start, found))
@@ -115,13 +128,15 @@ impl Hint for Remark {
 impl Hinter for Lines {
     type Hint = Remark;
     fn hint(&self, line: &str, pos: usize, _: &Context<'_>) -> Option<Remark> {
-        (pos == line.len() && line.ends_with('\n') && !complete(line)).then_some(Remark("  (a ; ends the statement)"))
+        (pos == line.len() && line.ends_with('\n') && !complete(line))
+            .then_some(Remark("  (a ; ends the statement)"))
     }
 }
 impl Highlighter for Lines {}
 impl Helper for Lines {}
 
-/// Whether a text can be run: it is a word for the prompt itself, nothing at all, or ends with a semicolon that ends a statement.
+/// Whether a text can be run: it is a word for the prompt itself, nothing at all, or ends with a
+/// semicolon that ends a statement.
 fn complete(text: &str) -> bool {
     text.trim().is_empty() || asked(text).is_some() || ended(text)
 }
@@ -177,8 +192,14 @@ pub fn run(session: &mut Session) -> Done {
     let terminal = tcgetattr(std::io::stdin()).ok();
     let ((ask, asks), (lines, typed)) = (mpsc::channel(), mpsc::channel());
     let reader = std::thread::Builder::new().name("prompt".into());
-    reader.spawn(move || read_lines(asks, &lines)).map_err(|e| Failure::new(format!("Cannot start threads: {e}")))?;
-    tell(format_args!("wellhead sql {} at {}. Statements end with ; and help shows them.", env!("CARGO_PKG_VERSION"), session.bootstrap()));
+    reader
+        .spawn(move || read_lines(asks, &lines))
+        .map_err(|e| Failure::new(format!("Cannot start threads: {e}")))?;
+    tell(format_args!(
+        "wellhead sql {} at {}. Statements end with ; and help shows them.",
+        env!("CARGO_PKG_VERSION"),
+        session.bootstrap()
+    ));
     loop {
         // The thread ends when the terminal cannot be read, and has said so.
         let _ = ask.send(session.names());
@@ -198,7 +219,9 @@ pub fn run(session: &mut Session) -> Done {
                         Ok(())
                     }
                     Some(Asked::Statements(same)) => session.script(&same),
-                    Some(Asked::File(path)) => read_file(path.as_ref()).and_then(|text| session.script(&text)),
+                    Some(Asked::File(path)) => {
+                        read_file(path.as_ref()).and_then(|text| session.script(&text))
+                    }
                     Some(Asked::No(instead)) => Err(Failure::new(instead)),
                     None => session.script(&text),
                 };
@@ -222,7 +245,10 @@ pub fn run(session: &mut Session) -> Done {
         }
     }
     if session.queries.count() > 0 {
-        tell(format_args!("Ending {} queries; the same statements go on where they stopped.", session.queries.count()));
+        tell(format_args!(
+            "Ending {} queries; the same statements go on where they stopped.",
+            session.queries.count()
+        ));
     }
     Ok(())
 }

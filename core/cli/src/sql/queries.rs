@@ -1,7 +1,7 @@
 //! The queries of a session: each is a program of its own between topics.
 //!
-//! Owns: how a CREATE ... AS or an INSERT INTO ... SELECT begins and ends, and what goes with it when it is replaced. What it
-//! makes is read from its topic, as by anybody else.
+//! Owns: how a CREATE ... AS or an INSERT INTO ... SELECT begins and ends, and what goes with it
+//! when it is replaced. What it makes is read from its topic, as by anybody else.
 
 use super::mistake::{Mistake, Outcome};
 use crate::connect::Cluster;
@@ -46,12 +46,18 @@ impl Running {
     /// What its rows came to that are in no answer. Nothing where it does not run.
     fn left_out(&self) -> Told {
         let wait = Duration::from_secs(1);
-        if self.app.state() == State::Running { self.app.told(wait).unwrap_or_default() } else { self.left_out.clone() }
+        if self.app.state() == State::Running {
+            self.app.told(wait).unwrap_or_default()
+        } else {
+            self.left_out.clone()
+        }
     }
     /// Says so: whatever is new, at the end with the last counts.
     fn tell(&mut self, ends: bool) {
         let now = self.left_out();
-        for e in now.entries().iter().filter(|e| if ends { !self.left_out.entries().contains(e) } else { !self.left_out.has(e) }) {
+        for e in now.entries().iter().filter(|e| {
+            if ends { !self.left_out.entries().contains(e) } else { !self.left_out.has(e) }
+        }) {
             say(format_args!("{}: {e}", self.id));
         }
         self.left_out = now;
@@ -60,10 +66,17 @@ impl Running {
 
 /// What a plan reads and fills.
 pub fn sources(plan: &Plan) -> BTreeSet<String> {
-    plan.nodes.iter().filter_map(|n| if let NodeOp::Source(s) = &n.op { Some(s.topic.clone()) } else { None }).collect()
+    plan.nodes
+        .iter()
+        .filter_map(|n| if let NodeOp::Source(s) = &n.op { Some(s.topic.clone()) } else { None })
+        .collect()
 }
 fn sink(plan: &Plan) -> String {
-    let sink = plan.nodes.iter().rev().find_map(|n| if let NodeOp::Sink(s) = &n.op { Some(s.topic.clone()) } else { None });
+    let sink = plan
+        .nodes
+        .iter()
+        .rev()
+        .find_map(|n| if let NodeOp::Sink(s) = &n.op { Some(s.topic.clone()) } else { None });
     sink.expect("a query that runs writes to a topic")
 }
 
@@ -87,11 +100,20 @@ impl Queries {
             State::Failed(e) => format!("failed: {}", e.message()),
         };
         let left_out = |q: &Running| q.left_out().to_string().replace('\n', "; ");
-        self.running.iter().map(|q| vec![q.id.clone(), state(q), q.text.clone(), left_out(q)]).collect()
+        self.running
+            .iter()
+            .map(|q| vec![q.id.clone(), state(q), q.text.clone(), left_out(q)])
+            .collect()
     }
 
-    /// A query that runs for as long as the session. What it makes comes into the catalog once it runs. Gives what is to be said of it.
-    pub fn begin(&mut self, catalog: &mut Catalog, s: &Statement, former: Former) -> Outcome<String> {
+    /// A query that runs for as long as the session. What it makes comes into the catalog once it
+    /// runs. Gives what is to be said of it.
+    pub fn begin(
+        &mut self,
+        catalog: &mut Catalog,
+        s: &Statement,
+        former: Former,
+    ) -> Outcome<String> {
         let text = s.to_string();
         if let Some(q) = self.running.iter().find(|q| q.text == text) {
             return Err(Error::invalid_arg(format!("{} does that already", q.id)).into());
@@ -104,7 +126,8 @@ impl Queries {
         let mut next = catalog.clone();
         next.execute(&mut plan, s)?;
         let into = sink(&plan);
-        // The same statement over the same topics is the same program, with its state and its place in them.
+        // The same statement over the same topics is the same program, with its state and its place
+        // in them.
         let mut config = Config::new(format!("{PREFIX}{:016x}", hash(&plan.to_json())), "");
         config.client = self.cluster.properties(&[]);
         config.state_dir.clone_from(&self.state_dir);
@@ -115,7 +138,8 @@ impl Queries {
         if let Err(e) = app.wait_running(self.cluster.timeout) {
             let _ = app.stop(self.cluster.timeout);
             if e.code == Code::TOPIC_ALREADY_EXISTS {
-                let ways = "CREATE OR REPLACE ... begins anew without them, WITH (topic = '...') takes another topic.";
+                let ways = "CREATE OR REPLACE ... begins anew without them, WITH (topic = '...') \
+                            takes another topic.";
                 return Err(Failure::new(e.message()).hint(ways).into());
             }
             return Err(Mistake::Other(self.cluster.failure(&e)));
@@ -123,19 +147,35 @@ impl Queries {
         let word = if made.is_some() { "made" } else { "insert" };
         let base = format!("{word}_{into}").replace(['.', '-'], "_");
         // One more than there are queries is enough to have one free.
-        let id = (1..=self.running.len() + 1).map(|n| format!("{base}_{n}")).find(|id| !self.running.iter().any(|q| q.id == *id));
+        let id = (1..=self.running.len() + 1)
+            .map(|n| format!("{base}_{n}"))
+            .find(|id| !self.running.iter().any(|q| q.id == *id));
         let id = id.unwrap_or(base);
         next.detach();
         *catalog = next;
         let what = made.map_or_else(|| format!("rows go into {into}"), |m| format!("{m} is made"));
         let line = format!("{what}, by the query {id}");
         let made = made.map(str::to_owned);
-        self.running.push(Running { id, text, made, into, reads: sources(&plan), app, told: false, left_out: Told::default() });
+        self.running.push(Running {
+            id,
+            text,
+            made,
+            into,
+            reads: sources(&plan),
+            app,
+            told: false,
+            left_out: Told::default(),
+        });
         Ok(line)
     }
 
     /// CREATE OR REPLACE ... AS: the rows and the state of the former query go, and it begins anew.
-    pub fn begin_anew(&mut self, catalog: &mut Catalog, s: &Statement, name: &str) -> Outcome<String> {
+    pub fn begin_anew(
+        &mut self,
+        catalog: &mut Catalog,
+        s: &Statement,
+        name: &str,
+    ) -> Outcome<String> {
         // A statement that is wrong replaces nothing.
         let mut plan = Plan::default();
         catalog.clone().execute(&mut plan, &Statement::Replace(Box::new(s.clone())))?;
@@ -147,8 +187,14 @@ impl Queries {
     /// Ends the queries that made a stream or table; an error where others use its topic.
     pub fn end_made(&mut self, name: &str, topic: &str) -> Outcome {
         let of_it = |q: &Running| q.made.as_deref() == Some(name);
-        if let Some(q) = self.running.iter().find(|q| !of_it(q) && (q.into == topic || q.reads.contains(topic))) {
-            return Err(Error::invalid_arg(format!("{} reads or fills {name}: TERMINATE {} first", q.id, q.id)).into());
+        if let Some(q) =
+            self.running.iter().find(|q| !of_it(q) && (q.into == topic || q.reads.contains(topic)))
+        {
+            return Err(Error::invalid_arg(format!(
+                "{} reads or fills {name}: TERMINATE {} first",
+                q.id, q.id
+            ))
+            .into());
         }
         while let Some(at) = self.running.iter().position(of_it) {
             self.end(at)?;
@@ -156,7 +202,8 @@ impl Queries {
         Ok(())
     }
 
-    /// Waits until the session's queries that feed these topics have worked on everything that was there.
+    /// Waits until the session's queries that feed these topics have worked on everything that was
+    /// there.
     pub fn settle(&self, reads: &BTreeSet<String>) -> Done {
         let mut wanted = reads.clone();
         let mut feeding: Vec<&Running> = Vec::new();
@@ -168,14 +215,18 @@ impl Queries {
             }
         }
         for q in feeding.into_iter().rev() {
-            q.app.catch_up(self.cluster.timeout).map_err(|e| Failure::new(format!("{}: {}", q.id, e.message())))?;
+            q.app
+                .catch_up(self.cluster.timeout)
+                .map_err(|e| Failure::new(format!("{}: {}", q.id, e.message())))?;
         }
         Ok(())
     }
     /// The same for every query.
     pub fn catch_up(&self) -> Done {
         for q in &self.running {
-            q.app.catch_up(self.cluster.timeout).map_err(|e| Failure::new(format!("{}: {}", q.id, e.message())))?;
+            q.app
+                .catch_up(self.cluster.timeout)
+                .map_err(|e| Failure::new(format!("{}: {}", q.id, e.message())))?;
         }
         Ok(())
     }
@@ -183,7 +234,9 @@ impl Queries {
     /// TERMINATE.
     pub fn terminate(&mut self, id: &str) -> Outcome {
         let Some(at) = self.running.iter().position(|q| q.id == id) else {
-            let near = nearest(self.running.iter().map(|q| q.id.as_str()), id).map(|n| format!("; did you mean {n}?")).unwrap_or_default();
+            let near = nearest(self.running.iter().map(|q| q.id.as_str()), id)
+                .map(|n| format!("; did you mean {n}?"))
+                .unwrap_or_default();
             return Err(Error::invalid_arg(format!("there is no query {id}{near}")).into());
         };
         Ok(self.end(at)?)

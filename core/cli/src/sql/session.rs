@@ -1,7 +1,7 @@
 //! What statements do at a prompt.
 //!
-//! Owns: the names that statements gave, and the topics that they stand for. Queries that run are `queries`', what a SELECT gives is
-//! `answer`'s, rows by hand are `insert`'s.
+//! Owns: the names that statements gave, and the topics that they stand for. Queries that run are
+//! `queries`', what a SELECT gives is `answer`'s, rows by hand are `insert`'s.
 
 use super::answer::Questions;
 use super::mistake::{Mistake, Outcome};
@@ -29,16 +29,32 @@ pub struct Session {
     /// Nothing is said of what was done, as nobody looks.
     pub quiet: bool,
     signals: Signals,
-    /// A broker answered: before that it is asked with each statement that needs one, and a client does not wait for it.
+    /// A broker answered: before that it is asked with each statement that needs one, and a client
+    /// does not wait for it.
     reached: bool,
 }
 
 impl Session {
-    pub fn new(cluster: Cluster, json: bool, signals: Signals, state_dir: Option<PathBuf>) -> Result<Session> {
+    pub fn new(
+        cluster: Cluster,
+        json: bool,
+        signals: Signals,
+        state_dir: Option<PathBuf>,
+    ) -> Result<Session> {
         let admin = Admin::new(cluster.properties(&[]))?;
         let queries = Queries::new(cluster.clone(), state_dir);
         let questions = Questions::new(cluster.clone(), json, signals.clone());
-        Ok(Session { cluster, admin, catalog: Catalog::new(), queries, questions, json, quiet: false, signals, reached: false })
+        Ok(Session {
+            cluster,
+            admin,
+            catalog: Catalog::new(),
+            queries,
+            questions,
+            json,
+            quiet: false,
+            signals,
+            reached: false,
+        })
     }
     /// Fails at once where no broker is.
     pub fn reach(&mut self) -> Done {
@@ -63,7 +79,8 @@ impl Session {
         }
     }
 
-    /// Runs all statements of a text, which is read whole before the first is run. The first that fails ends it.
+    /// Runs all statements of a text, which is read whole before the first is run. The first that
+    /// fails ends it.
     pub fn script(&mut self, text: &str) -> Done {
         let go_on = self.signals.go_on();
         for (statement, place) in sql::parse_script(text)? {
@@ -87,7 +104,9 @@ impl Session {
             Statement::CreateAs { name, .. } => {
                 if self.catalog.contains(name) {
                     // IF NOT EXISTS, or a mistake.
-                    let Answer::Done(line) = self.catalog.execute(&mut Plan::default(), s)? else { return Ok(()) };
+                    let Answer::Done(line) = self.catalog.execute(&mut Plan::default(), s)? else {
+                        return Ok(());
+                    };
                     self.say(&line);
                     return Ok(());
                 }
@@ -104,24 +123,40 @@ impl Session {
             },
             Statement::Insert { .. } => self.begin(s, Former::Joined),
             Statement::Values { into, columns, rows } => {
-                self.say(&insert::values(&self.cluster, &self.admin, &self.catalog, into, columns.as_deref(), rows)?);
+                self.say(&insert::values(
+                    &self.cluster,
+                    &self.admin,
+                    &self.catalog,
+                    into,
+                    columns.as_deref(),
+                    rows,
+                )?);
                 Ok(())
             }
             Statement::Select(q) => self.questions.select(q, &self.catalog, &mut self.queries),
             Statement::Ask(q) => self.questions.ask(q, &self.catalog, &mut self.queries),
             Statement::Explain(_) => {
-                let Answer::Text(text) = self.catalog.clone().execute(&mut Plan::default(), s)? else { return Ok(()) };
+                let Answer::Text(text) = self.catalog.clone().execute(&mut Plan::default(), s)?
+                else {
+                    return Ok(());
+                };
                 Ok(print::plan(self.json, &text)?)
             }
             Statement::Show(Show::Topics) => self.show_topics(),
-            Statement::Show(Show::Queries) => Ok(print::list(self.json, &["QUERY", "STATE", "STATEMENT", "LEFT_OUT"], &self.queries.rows())?),
+            Statement::Show(Show::Queries) => Ok(print::list(
+                self.json,
+                &["QUERY", "STATE", "STATEMENT", "LEFT_OUT"],
+                &self.queries.rows(),
+            )?),
             Statement::Show(_) | Statement::Describe(_) => self.show(s),
             Statement::Terminate(id) => {
                 self.queries.terminate(id)?;
                 self.say(&format!("{id} is ended"));
                 Ok(())
             }
-            Statement::Drop { name, kind, if_exists, delete_topic } => self.remove(name, *kind, *if_exists, *delete_topic),
+            Statement::Drop { name, kind, if_exists, delete_topic } => {
+                self.remove(name, *kind, *if_exists, *delete_topic)
+            }
         }
     }
 
@@ -141,7 +176,11 @@ impl Session {
             let topic = e.sink.as_ref().map(|s| s.topic.clone()).unwrap_or_default();
             self.queries.end_made(&e.name, &topic)?;
             if delete_topic && !topic.is_empty() {
-                for (_, outcome) in self.admin.delete_topics(&[&topic], self.cluster.timeout).map_err(|e| self.cluster.failure(&e))? {
+                for (_, outcome) in self
+                    .admin
+                    .delete_topics(&[&topic], self.cluster.timeout)
+                    .map_err(|e| self.cluster.failure(&e))?
+                {
                     outcome.map_err(|e| self.cluster.topic_failure(&self.admin, &topic, &e))?;
                 }
             }
@@ -152,24 +191,35 @@ impl Session {
     }
 
     fn show_topics(&self) -> Outcome {
-        let mut topics = self.admin.metadata(None, self.cluster.timeout).map_err(|e| self.cluster.failure(&e))?.topics;
+        let mut topics = self
+            .admin
+            .metadata(None, self.cluster.timeout)
+            .map_err(|e| self.cluster.failure(&e))?
+            .topics;
         // What the queries of sessions keep is theirs.
         topics.retain(|t| !t.internal && !t.name.starts_with(PREFIX));
         topics.sort_by(|a, b| a.name.cmp(&b.name));
-        let rows: Vec<Vec<String>> = topics.iter().map(|t| vec![t.name.to_string(), t.partitions.len().to_string()]).collect();
+        let rows: Vec<Vec<String>> = topics
+            .iter()
+            .map(|t| vec![t.name.to_string(), t.partitions.len().to_string()])
+            .collect();
         Ok(print::list(self.json, &["TOPIC", "PARTITIONS"], &rows)?)
     }
     /// What the catalog says to SHOW or DESCRIBE.
     fn show(&mut self, s: &Statement) -> Outcome {
-        let Answer::Rows(rows) = self.catalog.execute(&mut Plan::default(), s)? else { return Ok(()) };
+        let Answer::Rows(rows) = self.catalog.execute(&mut Plan::default(), s)? else {
+            return Ok(());
+        };
         if rows.is_empty() {
             self.say(&self.nothing(s));
         }
         let rows: Vec<Vec<String>> = rows.into_iter().map(|(a, b)| vec![a, b]).collect();
-        let head = if matches!(s, Statement::Describe(_)) { ["COLUMN", "TYPE"] } else { ["NAME", "WHAT"] };
+        let head =
+            if matches!(s, Statement::Describe(_)) { ["COLUMN", "TYPE"] } else { ["NAME", "WHAT"] };
         Ok(print::list(self.json, &head, &rows)?)
     }
-    /// What is said where SHOW lists nothing: a topic is no table before a statement says what it holds.
+    /// What is said where SHOW lists nothing: a topic is no table before a statement says what it
+    /// holds.
     fn nothing(&self, s: &Statement) -> String {
         let (none, others, word) = match s {
             Statement::Show(Show::Tables) => ("tables", "streams", "SHOW STREAMS"),
@@ -177,17 +227,23 @@ impl Session {
         };
         let there = self.catalog.entries().count();
         match there {
-            0 => format!("There are no {none} yet: CREATE STREAM or TABLE says what a topic holds, and SHOW TOPICS lists the topics."),
+            0 => format!(
+                "There are no {none} yet: CREATE STREAM or TABLE says what a topic holds, and SHOW \
+                 TOPICS lists the topics."
+            ),
             n => format!("There are no {none}, and {n} {others}: {word} lists them."),
         }
     }
 
-    /// A stream or table over a topic, which must be there or is made where it is said with how many partitions.
+    /// A stream or table over a topic, which must be there or is made where it is said with how
+    /// many partitions.
     fn create(&mut self, s: &Statement, name: &str) -> Outcome {
         let replaces = matches!(s, Statement::Replace(_)) && self.catalog.contains(name);
         let new = replaces || !self.catalog.contains(name);
         let before = replaces.then(|| self.catalog.clone());
-        let Answer::Done(line) = self.catalog.execute(&mut Plan::default(), s)? else { return Ok(()) };
+        let Answer::Done(line) = self.catalog.execute(&mut Plan::default(), s)? else {
+            return Ok(());
+        };
         if new && let Err(e) = self.topic_of(name) {
             match before {
                 Some(catalog) => self.catalog = catalog,
@@ -205,25 +261,52 @@ impl Session {
             return Ok(());
         }
         let Some(partitions) = sink.partitions else {
-            let topics = self.admin.metadata(None, self.cluster.timeout).map_err(|e| self.cluster.failure(&e))?.topics;
-            let near = nearest(topics.iter().map(|t| &*t.name), &sink.topic).map_or(":".to_owned(), |n| format!("; did you mean '{n}'?"));
+            let topics = self
+                .admin
+                .metadata(None, self.cluster.timeout)
+                .map_err(|e| self.cluster.failure(&e))?
+                .topics;
+            let near = nearest(topics.iter().map(|t| &*t.name), &sink.topic)
+                .map_or(":".to_owned(), |n| format!("; did you mean '{n}'?"));
             let of = if sink.topic == name { String::new() } else { format!(" of {name}") };
-            return Err(Error::invalid_arg(format!("the topic {}{of} is not there{near} WITH (partitions = 1) makes it", sink.topic)).into());
+            return Err(Error::invalid_arg(format!(
+                "the topic {}{of} is not there{near} WITH (partitions = 1) makes it",
+                sink.topic
+            ))
+            .into());
         };
         let table = entry.source.as_ref().is_some_and(|s| s.kind != SourceKind::Stream);
         Ok(self.make_topic(&sink.topic, partitions, settings_of(table))?)
     }
     /// How many a topic has; None: there is no such topic.
     fn partitions(&self, topic: &str) -> Outcome<Option<i32>> {
-        let found = self.admin.metadata(Some(topic), self.cluster.timeout).map_err(|e| self.cluster.topic_failure(&self.admin, topic, &e))?;
-        let there = found.topics.iter().find(|t| *t.name == *topic && (t.error.is_none() || !t.partitions.is_empty()));
+        let found = self
+            .admin
+            .metadata(Some(topic), self.cluster.timeout)
+            .map_err(|e| self.cluster.topic_failure(&self.admin, topic, &e))?;
+        let there = found
+            .topics
+            .iter()
+            .find(|t| *t.name == *topic && (t.error.is_none() || !t.partitions.is_empty()));
         Ok(there.map(|t| t.partitions.len() as i32))
     }
     fn make_topic(&self, name: &str, partitions: i32, configs: Vec<(String, String)>) -> Done {
-        let new = NewTopic { name: name.to_owned(), partitions, replication: -1, configs, ..NewTopic::default() };
-        for (_, outcome) in self.admin.create_topics(&[new], self.cluster.timeout, false).map_err(|e| self.cluster.failure(&e))? {
+        let new = NewTopic {
+            name: name.to_owned(),
+            partitions,
+            replication: -1,
+            configs,
+            ..NewTopic::default()
+        };
+        for (_, outcome) in self
+            .admin
+            .create_topics(&[new], self.cluster.timeout, false)
+            .map_err(|e| self.cluster.failure(&e))?
+        {
             match outcome {
-                Err(e) if e.code != Code::TOPIC_ALREADY_EXISTS => return Err(self.cluster.topic_failure(&self.admin, name, &e)),
+                Err(e) if e.code != Code::TOPIC_ALREADY_EXISTS => {
+                    return Err(self.cluster.topic_failure(&self.admin, name, &e));
+                }
                 _ => {}
             }
         }

@@ -6,7 +6,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
-/// Ctrl-C ends what is being read, and a second one within a second the command; SIGTERM ends the session in order.
+/// Ctrl-C ends what is being read, and a second one within a second the command; SIGTERM ends the
+/// session in order.
 #[derive(Clone)]
 pub struct Signals {
     interrupts: Arc<AtomicU32>,
@@ -16,7 +17,8 @@ impl Signals {
     pub fn listen() -> Result<Signals> {
         let signals = Signals { interrupts: Arc::default(), terminated: Arc::default() };
         let told = signals.clone();
-        let runtime = wellhead::runtime().map_err(|e| Failure::new(format!("Cannot start threads: {e}")))?;
+        let runtime =
+            wellhead::runtime().map_err(|e| Failure::new(format!("Cannot start threads: {e}")))?;
         let _in = runtime.enter();
         let mut all = stop::Signals::new()?;
         runtime.spawn(async move {
