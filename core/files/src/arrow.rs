@@ -1,6 +1,7 @@
 //! Columns of Arrow, whoever made them, as columns of streams.
 //!
-//! A type that streams have holds the column; what is nested (structs, maps, lists of them) becomes JSON, and what is neither its text.
+//! A type that streams have holds the column; what is nested (structs, maps, lists of them) becomes
+//! JSON, and what is neither its text.
 
 use crate::found::{Found, Told, short};
 use crate::options::{As, Options};
@@ -22,7 +23,8 @@ use wellhead_streams::{Field, Type, calendar};
 const EXTENSION: (&str, &str) = ("ARROW:extension:name", "arrow.uuid");
 
 fn is_uuid(f: &ArrowField) -> bool {
-    *f.data_type() == DataType::FixedSizeBinary(16) && f.metadata().get(EXTENSION.0).is_some_and(|e| e == EXTENSION.1)
+    *f.data_type() == DataType::FixedSizeBinary(16)
+        && f.metadata().get(EXTENSION.0).is_some_and(|e| e == EXTENSION.1)
 }
 /// The field as one of UUIDs.
 pub fn as_uuid(f: ArrowField) -> ArrowField {
@@ -31,7 +33,12 @@ pub fn as_uuid(f: ArrowField) -> ArrowField {
 /// UUIDs as text.
 pub fn uuids(array: &ArrayRef) -> ArrayRef {
     let text = |b: &[u8]| {
-        let hex = |part: &[u8]| part.iter().flat_map(|b| [b >> 4, b & 15]).filter_map(|d| char::from_digit(d.into(), 16)).collect::<String>();
+        let hex = |part: &[u8]| {
+            part.iter()
+                .flat_map(|b| [b >> 4, b & 15])
+                .filter_map(|d| char::from_digit(d.into(), 16))
+                .collect::<String>()
+        };
         [&b[..4], &b[4..6], &b[6..8], &b[8..10], &b[10..]].map(hex).join("-")
     };
     Arc::new(array.as_fixed_size_binary().iter().map(|b| b.map(text)).collect::<StringArray>())
@@ -43,11 +50,21 @@ fn type_of(f: &ArrowField) -> Type {
 }
 fn type_of_data(t: &DataType) -> Type {
     match t {
-        DataType::Null | DataType::Struct(_) | DataType::Map(_, _) | DataType::Union(_, _) => Type::Json,
-        DataType::FixedSizeList(of, _) | DataType::List(of) | DataType::LargeList(of) | DataType::ListView(of) | DataType::LargeListView(of) => {
+        DataType::Null | DataType::Struct(_) | DataType::Map(_, _) | DataType::Union(_, _) => {
+            Type::Json
+        }
+        DataType::FixedSizeList(of, _)
+        | DataType::List(of)
+        | DataType::LargeList(of)
+        | DataType::ListView(of)
+        | DataType::LargeListView(of) => {
             let uuids = is_uuid(of);
             let of = type_of(of);
-            if uuids || matches!(of, Type::Json | Type::List(_)) { Type::Json } else { Type::List(Box::new(of)) }
+            if uuids || matches!(of, Type::Json | Type::List(_)) {
+                Type::Json
+            } else {
+                Type::List(Box::new(of))
+            }
         }
         DataType::Dictionary(_, of) => type_of_data(of),
         t => Type::of_arrow(t).unwrap_or(Type::String),
@@ -56,13 +73,23 @@ fn type_of_data(t: &DataType) -> Type {
 
 pub fn columns(schema: &Schema) -> Vec<Column> {
     let date = |t: &DataType| matches!(t, DataType::Date32 | DataType::Date64);
-    schema.fields().iter().map(|f| Column { field: Field::new(f.name(), type_of(f)), date: date(f.data_type()) }).collect()
+    schema
+        .fields()
+        .iter()
+        .map(|f| Column { field: Field::new(f.name(), type_of(f)), date: date(f.data_type()) })
+        .collect()
 }
 
 /// What a column loses, and the type that keeps it.
 pub fn found(schema: &Schema, columns: &[Column]) -> Vec<Found> {
-    let fine = |t: &DataType| matches!(t, DataType::Timestamp(TimeUnit::Microsecond | TimeUnit::Nanosecond, _));
-    let lost = schema.fields().iter().zip(columns).filter(|(f, c)| fine(f.data_type()) && c.field.ty == Type::Timestamp);
+    let fine = |t: &DataType| {
+        matches!(t, DataType::Timestamp(TimeUnit::Microsecond | TimeUnit::Nanosecond, _))
+    };
+    let lost = schema
+        .fields()
+        .iter()
+        .zip(columns)
+        .filter(|(f, c)| fine(f.data_type()) && c.field.ty == Type::Timestamp);
     lost.map(|(f, _)| Found::to_the_millisecond(f.name())).collect()
 }
 
@@ -72,7 +99,9 @@ pub fn told(schema: &Schema, options: &Options) -> Result<Vec<Column>> {
     for (name, told) in &options.types {
         let i = column(columns.iter().map(|c| c.field.name.as_str()), name)?;
         let As::Type(ty) = told else {
-            return Err(Error::invalid_arg(format!("column \"{name}\": days of a spreadsheet are read from tables of text alone")));
+            return Err(Error::invalid_arg(format!(
+                "column \"{name}\": days of a spreadsheet are read from tables of text alone"
+            )));
         };
         columns[i].field.ty = ty.clone();
     }
@@ -82,7 +111,8 @@ pub fn told(schema: &Schema, options: &Options) -> Result<Vec<Column>> {
 /// A column of that field as one of that type.
 pub fn convert(array: &ArrayRef, field: &ArrowField, ty: &Type) -> Result<ArrayRef> {
     let name = field.name();
-    let nested = *ty == Type::Json && !matches!(array.data_type(), DataType::Utf8 | DataType::LargeUtf8 | DataType::Utf8View);
+    let nested = *ty == Type::Json
+        && !matches!(array.data_type(), DataType::Utf8 | DataType::LargeUtf8 | DataType::Utf8View);
     let made = if is_uuid(field) && *ty == Type::String {
         Ok(uuids(array))
     } else if nested {
@@ -92,7 +122,10 @@ pub fn convert(array: &ArrayRef, field: &ArrowField, ty: &Type) -> Result<ArrayR
             let rows = (0..array.len()).map(|row| {
                 text.clear();
                 tree.write(row, &mut text);
-                nulls.as_ref().is_none_or(|n| n.is_valid(row)).then(|| String::from_utf8_lossy(&text).into_owned())
+                nulls
+                    .as_ref()
+                    .is_none_or(|n| n.is_valid(row))
+                    .then(|| String::from_utf8_lossy(&text).into_owned())
             });
             Arc::new(rows.collect::<StringArray>()) as ArrayRef
         })
@@ -102,7 +135,8 @@ pub fn convert(array: &ArrayRef, field: &ArrowField, ty: &Type) -> Result<ArrayR
     let is = array.data_type();
     made.map_err(|e| {
         Error::invalid_arg(format!(
-            "column \"{}\" is {is} and does not fit {ty} ({e}): say another type, such as {}=string (type)",
+            "column \"{}\" is {is} and does not fit {ty} ({e}): say another type, such as \
+             {}=string (type)",
             short(name),
             short(name)
         ))
@@ -129,23 +163,36 @@ enum Tree {
 
 impl Tree {
     fn of(array: &ArrayRef, field: &ArrowField) -> Result<Tree, ArrowError> {
-        let same = |array: &ArrayRef, ty: DataType| Tree::of(&cast(array, &ty)?, &ArrowField::new("", ty, true));
+        let same = |array: &ArrayRef, ty: DataType| {
+            Tree::of(&cast(array, &ty)?, &ArrowField::new("", ty, true))
+        };
         Ok(match field.data_type() {
             _ if is_uuid(field) => Tree::Leaf(Type::String, uuids(array)),
             DataType::Null => Tree::Null,
             DataType::Struct(fields) => {
                 let s = array.as_struct();
-                let members = fields.iter().zip(s.columns()).map(|(f, c)| Ok((f.name().clone(), Tree::of(c, f)?)));
+                let members = fields
+                    .iter()
+                    .zip(s.columns())
+                    .map(|(f, c)| Ok((f.name().clone(), Tree::of(c, f)?)));
                 Tree::Struct(array.clone(), members.collect::<Result<_, ArrowError>>()?)
             }
             DataType::Map(entries, _) => {
                 let m = array.as_map();
-                let DataType::Struct(of) = entries.data_type() else { unreachable!("a map's entries are keys and values") };
-                Tree::Map(array.clone(), m.offsets().clone(), cast(m.keys(), &DataType::Utf8)?, Box::new(Tree::of(m.values(), &of[1])?))
+                let DataType::Struct(of) = entries.data_type() else {
+                    unreachable!("a map's entries are keys and values")
+                };
+                Tree::Map(
+                    array.clone(),
+                    m.offsets().clone(),
+                    cast(m.keys(), &DataType::Utf8)?,
+                    Box::new(Tree::of(m.values(), &of[1])?),
+                )
             }
-            DataType::FixedSizeList(of, _) | DataType::LargeList(of) | DataType::ListView(of) | DataType::LargeListView(of) => {
-                same(array, DataType::List(of.clone()))?
-            }
+            DataType::FixedSizeList(of, _)
+            | DataType::LargeList(of)
+            | DataType::ListView(of)
+            | DataType::LargeListView(of) => same(array, DataType::List(of.clone()))?,
             DataType::List(of) => {
                 let l = array.as_list::<i32>();
                 Tree::List(array.clone(), l.offsets().clone(), Box::new(Tree::of(l.values(), of)?))
@@ -153,7 +200,9 @@ impl Tree {
             DataType::Dictionary(_, of) => same(array, (**of).clone())?,
             t => {
                 let ty = match type_of_data(t) {
-                    ty @ (Type::Bool | Type::Int | Type::Float | Type::Timestamp | Type::Bytes) => ty,
+                    ty @ (Type::Bool | Type::Int | Type::Float | Type::Timestamp | Type::Bytes) => {
+                        ty
+                    }
                     _ => Type::String,
                 };
                 Tree::Leaf(ty.clone(), cast(array, &ty.arrow())?)
@@ -163,7 +212,11 @@ impl Tree {
     fn write(&self, row: usize, out: &mut Vec<u8>) {
         match self {
             Tree::Null => out.extend_from_slice(b"null"),
-            Tree::Leaf(_, a) | Tree::Struct(a, _) | Tree::List(a, ..) | Tree::Map(a, ..) if a.is_null(row) => out.extend_from_slice(b"null"),
+            Tree::Leaf(_, a) | Tree::Struct(a, _) | Tree::List(a, ..) | Tree::Map(a, ..)
+                if a.is_null(row) =>
+            {
+                out.extend_from_slice(b"null")
+            }
             Tree::Leaf(ty, a) => leaf(ty, a, row, out),
             Tree::Struct(_, members) => {
                 out.push(b'{');
@@ -204,7 +257,8 @@ impl Tree {
 }
 
 fn put<T: Serialize + ?Sized>(x: &T, out: &mut Vec<u8>) {
-    serde_json::to_writer(out, x).expect("a vector takes what is written, and these values have a form in JSON");
+    serde_json::to_writer(out, x)
+        .expect("a vector takes what is written, and these values have a form in JSON");
 }
 
 fn leaf(ty: &Type, a: &ArrayRef, row: usize, out: &mut Vec<u8>) {
@@ -218,7 +272,8 @@ fn leaf(ty: &Type, a: &ArrayRef, row: usize, out: &mut Vec<u8>) {
             out.push(b'"');
         }
         Type::Bytes => {
-            let text = base64::engine::general_purpose::STANDARD.encode(a.as_binary::<i32>().value(row));
+            let text =
+                base64::engine::general_purpose::STANDARD.encode(a.as_binary::<i32>().value(row));
             write!(out, "\"{text}\"").expect("a vector takes what is written");
         }
         _ => put(a.as_string::<i32>().value(row), out),
@@ -238,7 +293,12 @@ struct Batches {
 
 pub fn open(schema: &Schema, from: Table, options: &Options) -> Result<Opened> {
     let columns = told(schema, options)?;
-    let rows = Batches { from, wanted: (0..columns.len()).collect(), columns: columns.clone(), rest: None };
+    let rows = Batches {
+        from,
+        wanted: (0..columns.len()).collect(),
+        columns: columns.clone(),
+        rest: None,
+    };
     Ok(Opened { found: found(schema, &columns), columns, rows: Box::new(rows) })
 }
 
@@ -260,7 +320,9 @@ impl Rows for Batches {
             self.rest = Some(batch.slice(n, batch.num_rows() - n));
         }
         let schema = batch.schema_ref();
-        let made = self.wanted.iter().map(|i| convert(&batch.column(*i).slice(0, n), schema.field(*i), &self.columns[*i].field.ty));
+        let made = self.wanted.iter().map(|i| {
+            convert(&batch.column(*i).slice(0, n), schema.field(*i), &self.columns[*i].field.ty)
+        });
         Ok(Some((n, made.collect::<Result<_>>()?)))
     }
 }

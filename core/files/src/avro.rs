@@ -31,7 +31,10 @@ fn broken(why: impl std::fmt::Display) -> Error {
 }
 fn cannot(e: io::Error) -> Error {
     match e.kind() {
-        io::ErrorKind::UnexpectedEof => Error::new(Code::FS, "it ends in the middle of a block: it was cut off, or is still being written"),
+        io::ErrorKind::UnexpectedEof => Error::new(
+            Code::FS,
+            "it ends in the middle of a block: it was cut off, or is still being written",
+        ),
         _ => Error::new(Code::FS, plain(&e)),
     }
 }
@@ -51,7 +54,12 @@ fn long(from: &mut impl Read) -> io::Result<i64> {
 /// Bytes behind their number. Memory grows with what comes, and not with what is claimed.
 fn bytes(from: &mut impl Read) -> io::Result<Vec<u8>> {
     let n = u64::try_from(long(from)?).ok().filter(|n| *n <= BLOCK_BYTES_MAX);
-    let n = n.ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, format!("a length beyond {} MB", BLOCK_BYTES_MAX >> 20)))?;
+    let n = n.ok_or_else(|| {
+        io::Error::new(
+            io::ErrorKind::InvalidData,
+            format!("a length beyond {} MB", BLOCK_BYTES_MAX >> 20),
+        )
+    })?;
     let mut out = Vec::new();
     if from.take(n).read_to_end(&mut out)? as u64 != n {
         return Err(io::ErrorKind::UnexpectedEof.into());
@@ -60,7 +68,8 @@ fn bytes(from: &mut impl Read) -> io::Result<Vec<u8>> {
 }
 
 pub fn open(source: Source, options: &Options) -> Result<Opened> {
-    let mut from: Box<dyn BufRead + Send> = Box::new(BufReader::with_capacity(64 * 1024, source.content()));
+    let mut from: Box<dyn BufRead + Send> =
+        Box::new(BufReader::with_capacity(64 * 1024, source.content()));
     let (mut schema, mut codec, mut sync) = (String::new(), "null".to_owned(), [0; 16]);
     let mut header = || -> io::Result<()> {
         from.read_exact(&mut [0; 4])?;
@@ -89,14 +98,26 @@ pub fn open(source: Source, options: &Options) -> Result<Opened> {
     let mut fields = whole(format.fields("value")?.unwrap_or_default());
     for (name, told) in &options.types {
         let i = column(fields.iter().map(|f| f.name.as_str()), name)?;
-        let As::Type(ty) = told else { return Err(Error::invalid_arg(format!("column \"{name}\" has no days of a spreadsheet"))) };
+        let As::Type(ty) = told else {
+            return Err(Error::invalid_arg(format!(
+                "column \"{name}\" has no days of a spreadsheet"
+            )));
+        };
         fields[i].ty = ty.clone();
     }
     let columns = fields.iter().map(|f| Column { field: f.clone(), date: false }).collect();
     let decoder = AvroBlocks::new(&schema, &fields)?;
-    let mut found = if codec == "null" { Vec::new() } else { vec![Found::sure("packed", codec.clone(), "file_format")] };
+    let mut found = if codec == "null" {
+        Vec::new()
+    } else {
+        vec![Found::sure("packed", codec.clone(), "file_format")]
+    };
     found.extend(decoder.shortened().into_iter().map(Found::to_the_millisecond));
-    Ok(Opened { columns, found, rows: Box::new(Avro { from, codec, sync, schema, fields, decoder, records: 0 }) })
+    Ok(Opened {
+        columns,
+        found,
+        rows: Box::new(Avro { from, codec, sync, schema, fields, decoder, records: 0 }),
+    })
 }
 
 /// A record within the record is one column and not one for each of its members, as in Parquet.
@@ -123,13 +144,25 @@ fn unpack(codec: &str, packed: Vec<u8>) -> io::Result<Vec<u8>> {
         "xz" => all(&mut lzma_rust2::XzReader::new(&packed[..], true))?,
         "snappy" => {
             // A check sum of four bytes follows.
-            let body = packed.len().checked_sub(4).map(|n| &packed[..n]).ok_or(io::ErrorKind::UnexpectedEof)?;
+            let body = packed
+                .len()
+                .checked_sub(4)
+                .map(|n| &packed[..n])
+                .ok_or(io::ErrorKind::UnexpectedEof)?;
             if snap::raw::decompress_len(body)? as u64 > BLOCK_BYTES_MAX {
-                return Err(io::Error::new(io::ErrorKind::InvalidData, "a block that is too large"));
+                return Err(io::Error::new(
+                    io::ErrorKind::InvalidData,
+                    "a block that is too large",
+                ));
             }
             return Ok(snap::raw::Decoder::new().decompress_vec(body)?);
         }
-        other => return Err(io::Error::new(io::ErrorKind::Unsupported, format!("its blocks are packed by \"{other}\", which is not read"))),
+        other => {
+            return Err(io::Error::new(
+                io::ErrorKind::Unsupported,
+                format!("its blocks are packed by \"{other}\", which is not read"),
+            ));
+        }
     };
     Ok(out)
 }
@@ -150,17 +183,28 @@ impl Rows for Avro {
         let mut sync = [0; 16];
         self.from.read_exact(&mut sync).map_err(cannot)?;
         if sync != self.sync {
-            return Err(broken(format_args!("the block behind record {} does not end with the file's mark", self.records)));
+            return Err(broken(format_args!(
+                "the block behind record {} does not end with the file's mark",
+                self.records
+            )));
         }
         let block = unpack(&self.codec, packed).map_err(cannot)?;
-        let count = usize::try_from(count).map_err(|_| broken("a block of less than no records"))?;
+        let count =
+            usize::try_from(count).map_err(|_| broken("a block of less than no records"))?;
         let decoded = self.decoder.decode(&block, count);
         if let Some((row, why)) = decoded.bad {
             let left = count - row;
             told.bad(
                 self.records + row as u64 + 1,
                 "",
-                if left == 1 { why } else { format!("{why}; the {} records behind it in its block are lost with it", left - 1) },
+                if left == 1 {
+                    why
+                } else {
+                    format!(
+                        "{why}; the {} records behind it in its block are lost with it",
+                        left - 1
+                    )
+                },
             )?;
             told.count += left as u64 - 1;
         }

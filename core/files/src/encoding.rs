@@ -1,12 +1,14 @@
 //! Which encoding a text has, and its bytes as UTF-8.
 //!
-//! A byte-order mark says it; zeros in every second place show UTF-16; what is valid UTF-8 is UTF-8. Everything else is a code page that
-//! is guessed from the letters, and told as a guess. A text that was ASCII for long may turn out to have one later: it is looked at when
-//! its first other byte comes.
+//! A byte-order mark says it; zeros in every second place show UTF-16; what is valid UTF-8 is
+//! UTF-8. Everything else is a code page that is guessed from the letters, and told as a guess. A
+//! text that was ASCII for long may turn out to have one later: it is looked at when its first
+//! other byte comes.
 
 use chardetng::{EncodingDetector, Iso2022JpDetection, Utf8Detection};
 use encoding_rs::{
-    CoderResult, Decoder, Encoding, ISO_8859_2, ISO_8859_4, UTF_8, UTF_16BE, UTF_16LE, WINDOWS_1250, WINDOWS_1254, WINDOWS_1257, WINDOWS_1258,
+    CoderResult, Decoder, Encoding, ISO_8859_2, ISO_8859_4, UTF_8, UTF_16BE, UTF_16LE,
+    WINDOWS_1250, WINDOWS_1254, WINDOWS_1257, WINDOWS_1258,
 };
 use std::io::{self, BufRead, BufReader, Read};
 use std::sync::{Arc, OnceLock};
@@ -67,7 +69,8 @@ pub fn find(head: &[u8], told: Option<&'static Encoding>) -> Result<Found, &'sta
 
 /// Whether a text's letters have two bytes or more each, so that zeros are among them.
 pub fn is_wide(head: &[u8]) -> bool {
-    Encoding::for_bom(head).is_some_and(|(e, _)| e != UTF_8) || zeros(&head[..head.len().min(4096)]).is_some()
+    Encoding::for_bom(head).is_some_and(|(e, _)| e != UTF_8)
+        || zeros(&head[..head.len().min(4096)]).is_some()
 }
 
 /// UTF-16 without a mark: of letters that ASCII has, every second byte is zero.
@@ -83,7 +86,8 @@ fn zeros(head: &[u8]) -> Option<&'static Encoding> {
     }
 }
 
-/// Letters beyond ASCII that are UTF-8, and bytes that are none. A letter that the end cuts off counts for neither.
+/// Letters beyond ASCII that are UTF-8, and bytes that are none. A letter that the end cuts off
+/// counts for neither.
 fn count(mut bytes: &[u8]) -> (usize, usize) {
     let beyond = |t: &[u8]| t.iter().filter(|b| **b >= 0xc0).count();
     let (mut valid, mut strays) = (0, 0);
@@ -104,9 +108,11 @@ fn guess(bytes: &[u8]) -> &'static Encoding {
     let mut detector = EncodingDetector::new(Iso2022JpDetection::Deny);
     detector.feed(bytes, true);
     let guess = detector.guess(None, Utf8Detection::Deny);
-    // A few letters say little. Of the pages for Latin letters the one of Western Europe is by far the most common.
+    // A few letters say little. Of the pages for Latin letters the one of Western Europe is by far
+    // the most common.
     let few = bytes.iter().filter(|b| !b.is_ascii()).count() < FEW_LETTERS;
-    let latin = [WINDOWS_1250, WINDOWS_1254, WINDOWS_1257, WINDOWS_1258, ISO_8859_2, ISO_8859_4].contains(&guess);
+    let latin = [WINDOWS_1250, WINDOWS_1254, WINDOWS_1257, WINDOWS_1258, ISO_8859_2, ISO_8859_4]
+        .contains(&guess);
     if !few || !latin {
         return guess;
     }
@@ -115,7 +121,10 @@ fn guess(bytes: &[u8]) -> &'static Encoding {
     // "£12" is money, and "£ódŸ" was "Łódź".
     let letter = |c: Option<char>| c.is_some_and(char::is_alphabetic);
     let sound = |(i, c): (usize, char)| {
-        c.is_ascii() || c.is_alphabetic() || !(letter(text[..i].chars().next_back()) || letter(text[i + c.len_utf8()..].chars().next()))
+        c.is_ascii()
+            || c.is_alphabetic()
+            || !(letter(text[..i].chars().next_back())
+                || letter(text[i + c.len_utf8()..].chars().next()))
     };
     if text.char_indices().all(sound) { western } else { guess }
 }
@@ -153,7 +162,17 @@ impl<R: Read> Decode<R> {
             _ if found.encoding == UTF_8 => Mode::Utf8,
             _ => Mode::Other(found.encoding.new_decoder_with_bom_removal()),
         };
-        let mut new = Decode { from, mode, raw: Vec::new(), at: 0, ended: false, over: false, small: Vec::new(), carriage_returns: false, late };
+        let mut new = Decode {
+            from,
+            mode,
+            raw: Vec::new(),
+            at: 0,
+            ended: false,
+            over: false,
+            small: Vec::new(),
+            carriage_returns: false,
+            late,
+        };
         if matches!(new.mode, Mode::Utf8) {
             // The mark, if there is one; an error comes again with the next read.
             let _ = new.fill(3);
@@ -207,8 +226,11 @@ impl<R: Read> Decode<R> {
             if self.at == self.raw.len() {
                 self.fill(LOOK_BYTES.min(out.len().max(64)))?;
             }
-            let Mode::Other(decoder) = &mut self.mode else { unreachable!("only another encoding is decoded") };
-            let (result, read, written, _) = decoder.decode_to_utf8(&self.raw[self.at..], out, self.ended);
+            let Mode::Other(decoder) = &mut self.mode else {
+                unreachable!("only another encoding is decoded")
+            };
+            let (result, read, written, _) =
+                decoder.decode_to_utf8(&self.raw[self.at..], out, self.ended);
             self.at += read;
             self.over = self.ended && result == CoderResult::InputEmpty;
             if written > 0 {
@@ -235,7 +257,8 @@ impl<R: Read> Read for Decode<R> {
                     (self.raw, self.at) = (rest, 0);
                     // An error comes again, behind what was read.
                     let _ = self.fill(LOOK_BYTES);
-                    let found = find(&self.raw, None).unwrap_or(Found { encoding: UTF_8, why: Why::Valid });
+                    let found =
+                        find(&self.raw, None).unwrap_or(Found { encoding: UTF_8, why: Why::Valid });
                     self.mode = if found.encoding == UTF_8 {
                         Mode::Utf8
                     } else {
@@ -256,7 +279,8 @@ impl<R: Read> Read for Decode<R> {
     }
 }
 
-/// A text without its byte-order mark, in UTF-8 if the mark says UTF-16. Everything else stays as it is. Waits for the first bytes.
+/// A text without its byte-order mark, in UTF-8 if the mark says UTF-16. Everything else stays as
+/// it is. Waits for the first bytes.
 pub fn unmarked(mut from: Box<dyn BufRead>) -> io::Result<Box<dyn BufRead>> {
     let head = from.fill_buf()?;
     match Encoding::for_bom(head) {
@@ -264,7 +288,10 @@ pub fn unmarked(mut from: Box<dyn BufRead>) -> io::Result<Box<dyn BufRead>> {
         Some((encoding, mark)) if encoding == UTF_8 => from.consume(mark),
         Some((encoding, _)) => {
             let found = Found { encoding, why: Why::Marked };
-            return Ok(Box::new(BufReader::with_capacity(LOOK_BYTES, Decode::new(from, found, Arc::default()))));
+            return Ok(Box::new(BufReader::with_capacity(
+                LOOK_BYTES,
+                Decode::new(from, found, Arc::default()),
+            )));
         }
     }
     Ok(from)
@@ -274,7 +301,10 @@ pub fn unmarked(mut from: Box<dyn BufRead>) -> io::Result<Box<dyn BufRead>> {
 mod tests {
     use super::*;
 
-    fn read(bytes: &[u8], told: Option<&'static Encoding>) -> (Why, String, Option<&'static Encoding>) {
+    fn read(
+        bytes: &[u8],
+        told: Option<&'static Encoding>,
+    ) -> (Why, String, Option<&'static Encoding>) {
         let found = find(&bytes[..bytes.len().min(1000)], told).expect("an encoding that is read");
         let late = Arc::new(OnceLock::new());
         let mut text = Vec::new();

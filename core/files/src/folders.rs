@@ -1,6 +1,8 @@
-//! Columns that stand in the names of folders: `sales/year=2024/month=1/part-0.parquet`, as Spark, pandas and DuckDB write them.
+//! Columns that stand in the names of folders: `sales/year=2024/month=1/part-0.parquet`, as Spark,
+//! pandas and DuckDB write them.
 //!
-//! Owns: which folders these are, and the types of such columns. Whoever reads files adds the values.
+//! Owns: which folders these are, and the types of such columns. Whoever reads files adds the
+//! values.
 
 use percent_encoding::percent_decode_str;
 use std::path::{Path, PathBuf};
@@ -19,27 +21,40 @@ pub struct Folders {
 /// The folder above the first `name=value`, and what the folders below it say.
 fn split(path: &Path) -> (PathBuf, Vec<(String, String)>) {
     let parts: Vec<_> = path.parent().map(|p| p.components().collect()).unwrap_or_default();
-    let text = |i: usize| Path::new(&parts[i]).to_str().and_then(|t| t.split_once('=')).filter(|(name, _)| !name.is_empty());
+    let text = |i: usize| {
+        Path::new(&parts[i])
+            .to_str()
+            .and_then(|t| t.split_once('='))
+            .filter(|(name, _)| !name.is_empty())
+    };
     let first = (0..parts.len()).find(|i| text(*i).is_some()).unwrap_or(parts.len());
-    let value = |v: &str| percent_decode_str(v).decode_utf8().map_or_else(|_| v.to_owned(), String::from);
-    let said = (first..parts.len()).map_while(text).map(|(n, v)| (n.to_owned(), value(v))).collect();
+    let value =
+        |v: &str| percent_decode_str(v).decode_utf8().map_or_else(|_| v.to_owned(), String::from);
+    let said =
+        (first..parts.len()).map_while(text).map(|(n, v)| (n.to_owned(), value(v))).collect();
     (parts[..first].iter().collect(), said)
 }
 
 impl Folders {
-    /// Of files that lie below one folder and have the same columns in their folders' names; nothing of others.
+    /// Of files that lie below one folder and have the same columns in their folders' names;
+    /// nothing of others.
     pub fn of<'a>(paths: impl Iterator<Item = &'a Path>) -> Folders {
         let all: Vec<_> = paths.map(split).collect();
         let Some((root, first)) = all.first() else { return Folders::default() };
-        let names = |said: &[(String, String)]| said.iter().map(|(n, _)| n.clone()).collect::<Vec<_>>();
-        if first.is_empty() || all.iter().any(|(r, said)| r != root || names(said) != names(first)) {
+        let names =
+            |said: &[(String, String)]| said.iter().map(|(n, _)| n.clone()).collect::<Vec<_>>();
+        if first.is_empty() || all.iter().any(|(r, said)| r != root || names(said) != names(first))
+        {
             return Folders::default();
         }
         let ty = |i: usize| {
             let whole = |v: &str| v == NOTHING || v.parse::<i64>().is_ok();
             if all.iter().all(|(_, said)| whole(&said[i].1)) { Type::Int } else { Type::String }
         };
-        Folders { root: root.clone(), columns: names(first).into_iter().enumerate().map(|(i, n)| (n, ty(i))).collect() }
+        Folders {
+            root: root.clone(),
+            columns: names(first).into_iter().enumerate().map(|(i, n)| (n, ty(i))).collect(),
+        }
     }
     /// What a file's folders say of a column, where that is one of them. None within: null.
     pub fn value(&self, path: &Path, column: &str) -> Option<Option<String>> {
@@ -55,11 +70,26 @@ mod tests {
     #[test]
     fn names_of_folders_are_columns() {
         let of = |paths: &[&str]| Folders::of(paths.iter().map(Path::new));
-        let f = of(&["s/year=2024/land=C%C3%B4te/a.csv", "s/year=2023/land=__HIVE_DEFAULT_PARTITION__/b.csv"]);
-        assert_eq!((f.root.to_str(), f.columns.as_slice()), (Some("s"), &[("year".to_owned(), Type::Int), ("land".to_owned(), Type::String)][..]));
-        assert_eq!(f.value(Path::new("s/year=2023/land=x/b.csv"), "year"), Some(Some("2023".to_owned())));
-        assert_eq!(f.value(Path::new("s/year=2023/land=__HIVE_DEFAULT_PARTITION__/b.csv"), "land"), Some(None));
-        assert_eq!(f.value(Path::new("s/year=2024/land=C%C3%B4te/a.csv"), "land"), Some(Some("C\u{f4}te".to_owned())));
+        let f = of(&[
+            "s/year=2024/land=C%C3%B4te/a.csv",
+            "s/year=2023/land=__HIVE_DEFAULT_PARTITION__/b.csv",
+        ]);
+        assert_eq!(
+            (f.root.to_str(), f.columns.as_slice()),
+            (Some("s"), &[("year".to_owned(), Type::Int), ("land".to_owned(), Type::String)][..])
+        );
+        assert_eq!(
+            f.value(Path::new("s/year=2023/land=x/b.csv"), "year"),
+            Some(Some("2023".to_owned()))
+        );
+        assert_eq!(
+            f.value(Path::new("s/year=2023/land=__HIVE_DEFAULT_PARTITION__/b.csv"), "land"),
+            Some(None)
+        );
+        assert_eq!(
+            f.value(Path::new("s/year=2024/land=C%C3%B4te/a.csv"), "land"),
+            Some(Some("C\u{f4}te".to_owned()))
+        );
         // Files that do not lie in the same order have no such columns.
         assert!(of(&["s/year=2024/a.csv", "s/b.csv"]).columns.is_empty());
         assert!(of(&["a.csv"]).columns.is_empty());

@@ -1,4 +1,5 @@
-//! Files that are often meant for a table and are none: each is named by its first bytes, with the way out.
+//! Files that are often meant for a table and are none: each is named by its first bytes, with the
+//! way out.
 
 /// First bytes of files that are no text.
 const BINARY: &[(&[u8], &str)] = &[
@@ -30,10 +31,13 @@ const TEXT: &[(&str, &str)] = &[
     ("<table", WEB_PAGE),
     ("<?xml", "it is XML, which is not read: save it as CSV or JSON"),
     ("%pdf-", "it is a PDF"),
-    ("version https://git-lfs", "it is where Git LFS has the file and not the file: `git lfs pull` brings it"),
+    (
+        "version https://git-lfs",
+        "it is where Git LFS has the file and not the file: `git lfs pull` brings it",
+    ),
 ];
-const WEB_PAGE: &str =
-    "it is a web page and no data: perhaps one that asks for a login or says what went wrong; a table in it is saved as CSV by a spreadsheet";
+const WEB_PAGE: &str = "it is a web page and no data: perhaps one that asks for a login or says \
+                        what went wrong; a table in it is saved as CSV by a spreadsheet";
 /// Where an archive of tar says that it is one.
 const TAR_MARK: usize = 257;
 /// Bytes that are looked at.
@@ -52,7 +56,8 @@ pub fn binary(head: &[u8]) -> Option<&'static str> {
         return Some("it is an archive of tar: unpack it and name the files in it");
     }
     let known = BINARY.iter().find(|(mark, _)| head.starts_with(mark)).map(|(_, what)| *what);
-    known.or((control * CONTROL_OF > look.len()).then_some("it is no text, and no format that is read: csv, json, parquet, avro or text"))
+    known.or((control * CONTROL_OF > look.len())
+        .then_some("it is no text, and no format that is read: csv, json, parquet, avro or text"))
 }
 
 /// What a text is that is no table.
@@ -78,11 +83,18 @@ mod tests {
             (b"ORC,a\n1,2\n", ""),
             (b"a,b\n1,x\0\0\n2,yyy\n3,zzz\n4,zzz\n", ""),
         ] {
-            assert!(binary(head).unwrap_or_default().contains(says) && binary(head).is_some() != says.is_empty(), "{head:?}");
+            assert!(
+                binary(head).unwrap_or_default().contains(says)
+                    && binary(head).is_some() != says.is_empty(),
+                "{head:?}"
+            );
         }
         assert!(text("\n<!DOCTYPE HTML>\n<html>").is_some_and(|w| w.contains("web page")));
         assert!(text("%PDF-1.4\n1 0 obj\n").is_some_and(|w| w.contains("PDF")));
-        assert!(text("version https://git-lfs.github.com/spec/v1\noid sha256:4d\n").is_some_and(|w| w.contains("git lfs pull")));
+        assert!(
+            text("version https://git-lfs.github.com/spec/v1\noid sha256:4d\n")
+                .is_some_and(|w| w.contains("git lfs pull"))
+        );
         assert_eq!(text("a,<b>\n"), None);
     }
 }

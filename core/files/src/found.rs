@@ -54,7 +54,8 @@ impl std::fmt::Display for BadRow {
     }
 }
 
-/// The rows that could not be read so far: how many, and the first of them; and what was read otherwise than it is written.
+/// The rows that could not be read so far: how many, and the first of them; and what was read
+/// otherwise than it is written.
 #[derive(Clone, Debug, Default)]
 pub struct Told {
     pub count: u64,
@@ -74,7 +75,11 @@ impl Told {
     /// Counts a row; an error where none may be left out.
     pub(crate) fn bad(&mut self, line: u64, text: &str, why: String) -> Result<()> {
         let keep = self.strict || self.first.len() < BAD_KEPT;
-        let row = BadRow { line, text: if keep { shortened(text, TEXT_KEPT) } else { String::new() }, why };
+        let row = BadRow {
+            line,
+            text: if keep { shortened(text, TEXT_KEPT) } else { String::new() },
+            why,
+        };
         if self.strict {
             return Err(Error::new(Code::FS, row.to_string()));
         }

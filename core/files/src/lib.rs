@@ -1,10 +1,11 @@
-//! Files as people have them, read as columns: tables of text, JSON, Parquet, Avro and logs, packed or not.
+//! Files as people have them, read as columns: tables of text, JSON, Parquet, Avro and logs, packed
+//! or not.
 //!
-//! `open` finds out what a file is; `Reader::understood` says it, and each of its lines names the option that corrects it. Batches
-//! have the column types of streams. `source` opens and unpacks, `encoding` makes text of bytes, `csv`, `json`, `lines`, `parquet` and `avro`
-//! read `rows`, `number` and `time` what people write. `together` makes one table of several files, with
-//! what their `folders` say; `pack` writes files. What is ambiguous
-//! is told and never guessed silently.
+//! `open` finds out what a file is; `Reader::understood` says it, and each of its lines names the
+//! option that corrects it. Batches have the column types of streams. `source` opens and unpacks,
+//! `encoding` makes text of bytes, `csv`, `json`, `lines`, `parquet` and `avro` read `rows`,
+//! `number` and `time` what people write. `together` makes one table of several files, with what
+//! their `folders` say; `pack` writes files. What is ambiguous is told and never guessed silently.
 //!
 //! Does not own: topics. What becomes of the rows is for the caller.
 

@@ -27,7 +27,11 @@ struct Lines {
 pub fn open(from: Text, options: &Options) -> Opened {
     let name = options.names.first().map_or("line", String::as_str);
     let rows = Lines { from, skip: options.skip.unwrap_or(0), line: 0, wanted: 1, failed: None };
-    Opened { columns: vec![Column::new(name, Type::String)], found: Vec::new(), rows: Box::new(rows) }
+    Opened {
+        columns: vec![Column::new(name, Type::String)],
+        found: Vec::new(),
+        rows: Box::new(rows),
+    }
 }
 
 impl Rows for Lines {
@@ -44,7 +48,8 @@ impl Rows for Lines {
                 Ok(n) if n > 0 && self.failed.is_none() => {}
                 end => {
                     // The rows before an error are given first.
-                    self.failed = self.failed.take().or(end.err().map(|e| Error::new(Code::FS, plain(&e))));
+                    self.failed =
+                        self.failed.take().or(end.err().map(|e| Error::new(Code::FS, plain(&e))));
                     if texts.is_empty() {
                         return self.failed.take().map_or(Ok(None), Err);
                     }
@@ -53,7 +58,10 @@ impl Rows for Lines {
             }
             self.line += 1;
             if line.len() == LINE_BYTES_MAX {
-                return Err(Error::new(Code::FS, format!("line {} has more than {} MB", self.line, LINE_BYTES_MAX >> 20)));
+                return Err(Error::new(
+                    Code::FS,
+                    format!("line {} has more than {} MB", self.line, LINE_BYTES_MAX >> 20),
+                ));
             }
             if self.line <= self.skip as u64 {
                 continue;

@@ -1,6 +1,8 @@
-//! Numbers as people and spreadsheets write them: thousands apart, a decimal comma, a currency's sign, brackets for what is owed.
+//! Numbers as people and spreadsheets write them: thousands apart, a decimal comma, a currency's
+//! sign, brackets for what is owed.
 //!
-//! Owns what a text is as a number under a given decimal sign. Which sign a file has is decided in `csv/guess.rs`.
+//! Owns what a text is as a number under a given decimal sign. Which sign a file has is decided in
+//! `csv/guess.rs`.
 
 use std::borrow::Cow;
 
@@ -33,11 +35,17 @@ pub const CURRENCIES: &[char] = &['$', '€', '£', '¥', '₹', '₽', '₩', '
 /// What stands between thousands beside the other sign.
 const SPACES: &[char] = &[' ', '\u{a0}', '\u{202f}', '\u{2009}', '\'', '’'];
 
-/// The number in the form that programs take ("-1234.5"); None for what is no number. Costs a look at each byte where it has that form
-/// already.
+/// The number in the form that programs take ("-1234.5"); None for what is no number. Costs a look
+/// at each byte where it has that form already.
 pub fn plain(text: &str, decimal: Decimal) -> Option<Cow<'_, str>> {
-    let simple = text.bytes().all(|b| b.is_ascii_digit() || b == b'-' || (b == b'.' && decimal == Decimal::Point));
-    if simple { is_plain(text).then_some(Cow::Borrowed(text)) } else { dressed(text, decimal).map(Cow::Owned) }
+    let simple = text
+        .bytes()
+        .all(|b| b.is_ascii_digit() || b == b'-' || (b == b'.' && decimal == Decimal::Point));
+    if simple {
+        is_plain(text).then_some(Cow::Borrowed(text))
+    } else {
+        dressed(text, decimal).map(Cow::Owned)
+    }
 }
 
 /// A sign, digits and perhaps a fraction, with a digit in it.
@@ -69,7 +77,9 @@ fn dressed(text: &str, decimal: Decimal) -> Option<String> {
         rest.to_owned()
     });
     let t = bare.unwrap_or(t);
-    let mut t = t.trim_matches(|c: char| CURRENCIES.contains(&c) || matches!(c, ' ' | '\u{a0}' | '\u{202f}'));
+    let mut t = t.trim_matches(|c: char| {
+        CURRENCIES.contains(&c) || matches!(c, ' ' | '\u{a0}' | '\u{202f}')
+    });
     if let Some(rest) = t.strip_prefix('-').filter(|_| !negative) {
         (t, negative) = (rest, true);
     }
@@ -114,12 +124,16 @@ fn ungrouped(whole: &str, decimal: Decimal) -> Option<String> {
     let groups: Vec<&str> = whole.split(between).collect();
     let digits = |g: &&str| g.bytes().all(|b| b.is_ascii_digit());
     let first = (1..=3).contains(&groups[0].len()) && !groups[0].starts_with('0');
-    (first && groups[1..].iter().all(|g| g.len() == 3) && groups.iter().all(digits)).then(|| groups.concat())
+    (first && groups[1..].iter().all(|g| g.len() == 3) && groups.iter().all(digits))
+        .then(|| groups.concat())
 }
 
-/// Whether a plain space stands between digits: "73 822" is a number, and "555 123 456" somebody's phone.
+/// Whether a plain space stands between digits: "73 822" is a number, and "555 123 456" somebody's
+/// phone.
 pub fn is_spaced(text: &str) -> bool {
-    text.as_bytes().windows(3).any(|w| w[0].is_ascii_digit() && w[1] == b' ' && w[2].is_ascii_digit())
+    text.as_bytes()
+        .windows(3)
+        .any(|w| w[0].is_ascii_digit() && w[1] == b' ' && w[2].is_ascii_digit())
 }
 
 /// What sampling wants to know of a number in its plain form.
@@ -142,7 +156,8 @@ pub fn look(plain: &str) -> Option<Look> {
         return Some(Look { int, float: true });
     }
     let significant = digits.bytes().filter(u8::is_ascii_digit).skip_while(|b| *b == b'0').count();
-    // More than 15 digits are what a program writes of a double, or an amount that a double cannot hold.
+    // More than 15 digits are what a program writes of a double, or an amount that a double cannot
+    // hold.
     let back = || plain.parse::<f64>().is_ok_and(|x| x.to_string() == plain);
     Some(Look { int, float: significant <= 15 || back() })
 }

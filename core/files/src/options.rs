@@ -1,6 +1,7 @@
 //! What a file may be told to be. Every option corrects one guess; none has to be given.
 //!
-//! Invariant: an option has one name everywhere: `--decimal ,` of the command, `decimal=","` of Python, `WITH (decimal = ',')` of SQL.
+//! Invariant: an option has one name everywhere: `--decimal ,` of the command, `decimal=","` of
+//! Python, `WITH (decimal = ',')` of SQL.
 
 use crate::number::Decimal;
 use crate::time::Order;
@@ -70,7 +71,8 @@ pub struct Options {
     /// Types of some columns.
     pub types: Vec<(String, As)>,
     pub dates: Option<Order>,
-    /// The array of rows in a file that is one object of JSON, by the names that lead there; empty: the object is the row.
+    /// The array of rows in a file that is one object of JSON, by the names that lead there; empty:
+    /// the object is the row.
     pub member: Option<String>,
     /// Texts that stand for nothing, in every column.
     pub nulls: Vec<String>,
@@ -108,16 +110,26 @@ impl Options {
             "delimiter" | "delim" | "sep" => "separator",
             "types" | "columns" => "type",
             "format" => "file_format",
-            "compression" => return Err(Error::invalid_arg("how a file is packed is seen from its first bytes; there is no option for it")),
+            "compression" => {
+                return Err(Error::invalid_arg(
+                    "how a file is packed is seen from its first bytes; there is no option for it",
+                ));
+            }
             n => n,
         };
         let known = NAMES.iter().find(|(n, _)| *n == name);
         let Some((name, takes)) = known else {
             let names: Vec<&str> = NAMES.iter().map(|(n, _)| *n).collect();
-            let near = nearest(name, &names).map(|n| format!("; did you mean \"{n}\"?")).unwrap_or_default();
-            return Err(Error::invalid_arg(format!("files have no option \"{name}\" among {}{near}", names.join(", "))));
+            let near = nearest(name, &names)
+                .map(|n| format!("; did you mean \"{n}\"?"))
+                .unwrap_or_default();
+            return Err(Error::invalid_arg(format!(
+                "files have no option \"{name}\" among {}{near}",
+                names.join(", ")
+            )));
         };
-        self.take(name, value).ok_or_else(|| Error::invalid_arg(format!("{name} is {takes}, not {value:?}")))?
+        self.take(name, value)
+            .ok_or_else(|| Error::invalid_arg(format!("{name} is {takes}, not {value:?}")))?
     }
 
     /// None where the value is no good in a way that the list of names explains.
@@ -127,7 +139,13 @@ impl Options {
             "file_format" => self.format = Some(Format::of(trimmed)?),
             "encoding" => self.encoding = Some(encoding(trimmed)?),
             "separator" => self.separator = Some(separator(value)?),
-            "quote" => self.quote = Some(if trimmed.eq_ignore_ascii_case("none") || value.is_empty() { None } else { Some(character(value)?) }),
+            "quote" => {
+                self.quote = Some(if trimmed.eq_ignore_ascii_case("none") || value.is_empty() {
+                    None
+                } else {
+                    Some(character(value)?)
+                })
+            }
             "decimal" => {
                 self.decimal = Some(match trimmed {
                     "." | "point" => Decimal::Point,
@@ -160,7 +178,13 @@ impl Options {
                     _ => return None,
                 });
             }
-            "member" => self.member = Some(if trimmed.eq_ignore_ascii_case("none") { String::new() } else { trimmed.to_owned() }),
+            "member" => {
+                self.member = Some(if trimmed.eq_ignore_ascii_case("none") {
+                    String::new()
+                } else {
+                    trimmed.to_owned()
+                })
+            }
             "null" => self.nulls.push(trimmed.to_owned()),
             "spaces" => self.spaces = yes(trimmed)?,
             "strict" => self.strict = yes(trimmed)?,
@@ -217,7 +241,8 @@ fn separator(text: &str) -> Option<u8> {
 /// Names of Python and Windows are understood beside those of the web.
 fn encoding(name: &str) -> Option<&'static Encoding> {
     let lower = name.to_ascii_lowercase().replace('_', "-");
-    let page = lower.strip_prefix("cp").filter(|n| n.starts_with("125")).map(|n| format!("windows-{n}"));
+    let page =
+        lower.strip_prefix("cp").filter(|n| n.starts_with("125")).map(|n| format!("windows-{n}"));
     let name = match lower.as_str() {
         "utf8" | "utf-8-sig" => "utf-8",
         "utf16" | "utf-16-le" => "utf-16le",
@@ -229,7 +254,8 @@ fn encoding(name: &str) -> Option<&'static Encoding> {
         "cp950" => "big5",
         other => page.as_deref().unwrap_or(other),
     };
-    Encoding::for_label(name.as_bytes()).or_else(|| Encoding::for_label(name.replace('-', "_").as_bytes()))
+    Encoding::for_label(name.as_bytes())
+        .or_else(|| Encoding::for_label(name.replace('-', "_").as_bytes()))
 }
 
 #[cfg(test)]
@@ -251,14 +277,21 @@ mod tests {
             o.set(name, value).expect(name);
         }
         assert_eq!(o.encoding, Some(encoding_rs::WINDOWS_1252));
-        assert_eq!((o.separator, o.quote, o.decimal, o.header), (Some(b'\t'), Some(None), Some(Decimal::Comma), Some(false)));
+        assert_eq!(
+            (o.separator, o.quote, o.decimal, o.header),
+            (Some(b'\t'), Some(None), Some(Decimal::Comma), Some(false))
+        );
         let list = Type::List(Box::new(Type::String));
         let want = [("a", As::Type(Type::Int)), ("b", As::Type(list)), ("c", As::Serial)];
         assert_eq!(o.types, want.map(|(n, t)| (n.to_owned(), t)));
         assert_eq!(o.dates, Some(Order::DayFirst));
         for (name, value, says) in [
             ("separater", ",", "did you mean \"separator\"?"),
-            ("decimal", "x", "decimal is what stands before the fraction of a number: . or ,, not \"x\""),
+            (
+                "decimal",
+                "x",
+                "decimal is what stands before the fraction of a number: . or ,, not \"x\"",
+            ),
             ("encoding", "klingon", "not \"klingon\""),
             ("type", "a=strong", "\"strong\" is not a type"),
         ] {
@@ -269,9 +302,13 @@ mod tests {
 
     #[test]
     fn code_pages_by_their_many_names() {
-        for (name, want) in
-            [("CP1250", "windows-1250"), ("latin-1", "windows-1252"), ("shift_jis", "Shift_JIS"), ("cp949", "EUC-KR"), ("utf8", "UTF-8")]
-        {
+        for (name, want) in [
+            ("CP1250", "windows-1250"),
+            ("latin-1", "windows-1252"),
+            ("shift_jis", "Shift_JIS"),
+            ("cp949", "EUC-KR"),
+            ("utf8", "UTF-8"),
+        ] {
             assert_eq!(encoding(name).map(Encoding::name), Some(want), "{name}");
         }
     }

@@ -1,6 +1,7 @@
 //! Files that are written: packed as their names say, and there only once they are whole.
 //!
-//! Owns: that whoever reads a file meanwhile has the old one, and that nothing is left of one that broke off.
+//! Owns: that whoever reads a file meanwhile has the old one, and that nothing is left of one that
+//! broke off.
 
 use crate::source::plain;
 use flate2::write::GzEncoder;
@@ -22,26 +23,30 @@ pub struct Writer {
     /// None once it is finished.
     sink: Option<Sink>,
     name: String,
-    /// What is written until it is whole, and its name then; None for what is no file, such as a pipe.
+    /// What is written until it is whole, and its name then; None for what is no file, such as a
+    /// pipe.
     moves: Option<(PathBuf, PathBuf)>,
 }
 
 impl Writer {
     pub fn create(path: &Path) -> Result<Writer> {
         let name = path.display().to_string();
-        let cannot = |e: io::Error| Error::new(Code::FS, format!("cannot write {name}: {}", plain(&e)));
+        let cannot =
+            |e: io::Error| Error::new(Code::FS, format!("cannot write {name}: {}", plain(&e)));
         // A link stays one: what it leads to is written.
         let path = fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
         let special = fs::metadata(&path).is_ok_and(|m| !m.is_file());
         let (file, moves) = if special {
             (OpenOptions::new().write(true).open(&path).map_err(cannot)?, None)
         } else {
-            let last = path.file_name().map(|n| n.to_string_lossy().into_owned()).unwrap_or_default();
+            let last =
+                path.file_name().map(|n| n.to_string_lossy().into_owned()).unwrap_or_default();
             let part = path.with_file_name(format!(".{last}.{}.part", std::process::id()));
             (File::create(&part).map_err(cannot)?, Some((part, path.clone())))
         };
         let to = BufWriter::with_capacity(1 << 18, file);
-        let ending = path.extension().map(|e| e.to_string_lossy().to_ascii_lowercase()).unwrap_or_default();
+        let ending =
+            path.extension().map(|e| e.to_string_lossy().to_ascii_lowercase()).unwrap_or_default();
         let sink = match ending.as_str() {
             "gz" => Sink::Gzip(GzEncoder::new(to, flate2::Compression::default())),
             "zst" => Sink::Zstd(zstd::Encoder::new(to, 0).map_err(cannot)?),
@@ -103,6 +108,12 @@ mod tests {
         w.write(b"new").expect("written");
         w.finish().expect("finished");
         assert_eq!(fs::read(&path).expect("a file"), b"new");
-        assert!(Writer::create(&dir.path().join("none/a.csv")).err().expect("no folder").message().contains("none/a.csv"));
+        assert!(
+            Writer::create(&dir.path().join("none/a.csv"))
+                .err()
+                .expect("no folder")
+                .message()
+                .contains("none/a.csv")
+        );
     }
 }

@@ -9,7 +9,10 @@ use crate::source::{Source, plain};
 use arrow_array::ArrayRef;
 use arrow_schema::{DataType, Field, Schema};
 use parquet::arrow::ProjectionMask;
-use parquet::arrow::arrow_reader::{ArrowReaderMetadata, ArrowReaderOptions, ParquetRecordBatchReader, ParquetRecordBatchReaderBuilder};
+use parquet::arrow::arrow_reader::{
+    ArrowReaderMetadata, ArrowReaderOptions, ParquetRecordBatchReader,
+    ParquetRecordBatchReaderBuilder,
+};
 use parquet::basic::LogicalType;
 use parquet::schema::types::Type;
 use std::fs::File;
@@ -29,10 +32,16 @@ struct Parquet {
 fn broken(e: impl std::fmt::Display) -> Error {
     let text = e.to_string();
     if let Some((_, codec)) = text.split_once("Disabled feature at compile time: ") {
-        let why = format!("it is packed by {codec}, which this build does not read; the command `wellhead load` does");
+        let why = format!(
+            "it is packed by {codec}, which this build does not read; the command `wellhead load` \
+             does"
+        );
         return Error::new(Code::UNSUPPORTED_FEATURE, why);
     }
-    Error::new(Code::FS, format!("it is a damaged Parquet file, or one that is still being written: {e}"))
+    Error::new(
+        Code::FS,
+        format!("it is a damaged Parquet file, or one that is still being written: {e}"),
+    )
 }
 
 /// The fields of a file, of which Arrow's own reader does not say that they are UUIDs.
@@ -42,7 +51,11 @@ fn marked(about: &ArrowReaderMetadata) -> Schema {
 }
 fn mark(f: &Field, p: &Type) -> Field {
     match f.data_type() {
-        DataType::FixedSizeBinary(16) if p.get_basic_info().logical_type_ref() == Some(&LogicalType::Uuid) => as_uuid(f.clone()),
+        DataType::FixedSizeBinary(16)
+            if p.get_basic_info().logical_type_ref() == Some(&LogicalType::Uuid) =>
+        {
+            as_uuid(f.clone())
+        }
         DataType::Struct(fields) if p.is_group() && p.get_fields().len() == fields.len() => {
             let fields = fields.iter().zip(p.get_fields()).map(|(f, p)| mark(f, p)).collect();
             f.clone().with_data_type(DataType::Struct(fields))
@@ -67,15 +80,23 @@ pub struct About {
     pub beyond: Vec<String>,
 }
 pub fn about(path: &std::path::Path) -> Result<About> {
-    let file = File::open(path).map_err(|e| Error::new(Code::FS, format!("cannot read {}: {}", path.display(), plain(&e))))?;
+    let file = File::open(path).map_err(|e| {
+        Error::new(Code::FS, format!("cannot read {}: {}", path.display(), plain(&e)))
+    })?;
     let about = ArrowReaderMetadata::load(&file, ArrowReaderOptions::new()).map_err(broken)?;
-    let all = || about.schema().fields().iter().zip(about.parquet_schema().root_schema().get_fields());
-    let uuids = all().filter(|(_, p)| p.get_basic_info().logical_type_ref() == Some(&LogicalType::Uuid)).map(|(f, _)| f.name().clone());
-    let beyond = all().filter(|(f, _)| *f.data_type() == DataType::UInt64 && !small(&about, f.name())).map(|(f, _)| f.name().clone());
+    let all =
+        || about.schema().fields().iter().zip(about.parquet_schema().root_schema().get_fields());
+    let uuids = all()
+        .filter(|(_, p)| p.get_basic_info().logical_type_ref() == Some(&LogicalType::Uuid))
+        .map(|(f, _)| f.name().clone());
+    let beyond = all()
+        .filter(|(f, _)| *f.data_type() == DataType::UInt64 && !small(&about, f.name()))
+        .map(|(f, _)| f.name().clone());
     let (uuids, beyond) = (uuids.collect(), beyond.collect());
     Ok(About { schema: Schema::new(about.schema().fields().clone()), uuids, beyond })
 }
-/// Whether a file says that each number of a column is small enough: its largest one stands for each group of rows.
+/// Whether a file says that each number of a column is small enough: its largest one stands for
+/// each group of rows.
 fn small(about: &ArrowReaderMetadata, column: &str) -> bool {
     let of = |g: &parquet::file::metadata::RowGroupMetaData| {
         let c = g.columns().iter().find(|c| c.column_path().parts() == [column])?;
@@ -93,7 +114,16 @@ pub fn open(source: Source, options: &Options) -> Result<Opened> {
     let columns = told(&schema, options)?;
     let (found, wanted) = (found(&schema, &columns), (0..columns.len()).collect());
     progress.begin();
-    let rows = Parquet { file, about, schema, columns: columns.clone(), wanted, reader: None, progress, read: 0 };
+    let rows = Parquet {
+        file,
+        about,
+        schema,
+        columns: columns.clone(),
+        wanted,
+        reader: None,
+        progress,
+        read: 0,
+    };
     Ok(Opened { columns, found, rows: Box::new(rows) })
 }
 
@@ -105,7 +135,9 @@ impl Rows for Parquet {
     fn next(&mut self, rows: usize, _: &mut Told) -> Result<Option<(usize, Vec<ArrayRef>)>> {
         if self.reader.is_none() {
             let file = self.file.try_clone().map_err(|e| Error::new(Code::FS, plain(&e)))?;
-            let builder = ParquetRecordBatchReaderBuilder::new_with_metadata(file, self.about.clone()).with_batch_size(rows);
+            let builder =
+                ParquetRecordBatchReaderBuilder::new_with_metadata(file, self.about.clone())
+                    .with_batch_size(rows);
             let mask = ProjectionMask::roots(builder.parquet_schema(), self.wanted.iter().copied());
             self.reader = Some(builder.with_projection(mask).build().map_err(broken)?);
         }

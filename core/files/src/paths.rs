@@ -3,15 +3,20 @@
 use std::path::{Path, PathBuf};
 use wellhead_base::{Code, Error, Result};
 
-/// The files that a name stands for, in the order of their names; itself where it is a file or has no pattern.
+/// The files that a name stands for, in the order of their names; itself where it is a file or has
+/// no pattern.
 pub fn paths(name: impl AsRef<Path>) -> Result<Vec<PathBuf>> {
     let path = name.as_ref();
     let pattern = path.to_str().filter(|t| t.contains(['*', '?', '[']) && !path.exists());
     let Some(pattern) = pattern else { return Ok(vec![path.to_owned()]) };
-    let found = glob::glob(pattern).map_err(|e| Error::invalid_arg(format!("\"{pattern}\" is no pattern of names: {e}")))?;
+    let found = glob::glob(pattern)
+        .map_err(|e| Error::invalid_arg(format!("\"{pattern}\" is no pattern of names: {e}")))?;
     let files: Vec<PathBuf> = found.flatten().filter(|p| !p.is_dir()).collect();
     if files.is_empty() {
-        return Err(Error::new(Code::FS, format!("cannot read {pattern}: no file has such a name")));
+        return Err(Error::new(
+            Code::FS,
+            format!("cannot read {pattern}: no file has such a name"),
+        ));
     }
     Ok(files)
 }
@@ -28,7 +33,10 @@ mod tests {
         }
         let names = |pattern: &str| -> Vec<String> {
             let found = paths(dir.path().join(pattern)).expect(pattern);
-            found.iter().map(|p| p.file_name().expect("a name").to_string_lossy().into_owned()).collect()
+            found
+                .iter()
+                .map(|p| p.file_name().expect("a name").to_string_lossy().into_owned())
+                .collect()
         };
         assert_eq!(names("?.csv"), ["a.csv", "b.csv"]);
         assert_eq!(names("d[1].csv"), ["d[1].csv"], "a file that is named so");

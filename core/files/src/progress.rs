@@ -31,7 +31,10 @@ impl Progress {
     /// As much as some rows are of all.
     pub(crate) fn share(&self, rows: u64, of: u64) {
         let total = self.total.unwrap_or_default();
-        self.read.store((u128::from(total) * u128::from(rows) / u128::from(of)) as u64, Ordering::Relaxed);
+        self.read.store(
+            (u128::from(total) * u128::from(rows) / u128::from(of)) as u64,
+            Ordering::Relaxed,
+        );
     }
     pub(crate) fn end(&self) {
         if let Some(total) = self.total {

@@ -42,14 +42,17 @@ pub struct Reader {
 /// Opens a file, whatever it is packed with.
 pub fn open(path: impl AsRef<Path>, options: &Options) -> Result<Reader> {
     let path = path.as_ref();
-    let stood = std::fs::metadata(path).ok().and_then(|m| Some((path.to_owned(), m.len(), m.modified().ok()?)));
+    let stood = std::fs::metadata(path)
+        .ok()
+        .and_then(|m| Some((path.to_owned(), m.len(), m.modified().ok()?)));
     let mut reader = Reader::of(Source::file(path)?, options)?;
     reader.stood = stood;
     Ok(reader)
 }
 
-/// Reads what is no file by itself, such as standard input. The name is for messages, and its ending may say the format. Where options are
-/// strict it is read to its end first, by way of a temporary file, so that no row is given before one that cannot be read.
+/// Reads what is no file by itself, such as standard input. The name is for messages, and its
+/// ending may say the format. Where options are strict it is read to its end first, by way of a
+/// temporary file, so that no row is given before one that cannot be read.
 pub fn read(name: &str, from: impl Read + Send + 'static, options: &Options) -> Result<Reader> {
     if !options.strict {
         return Reader::of(Source::reader(name, Box::new(from))?, options);
@@ -57,13 +60,19 @@ pub fn read(name: &str, from: impl Read + Send + 'static, options: &Options) -> 
     let cannot = |e: io::Error| Error::new(Code::FS, format!("cannot read {name}: {}", plain(&e)));
     let mut file = spool(from).map_err(cannot)?;
     let again = file.try_clone().map_err(cannot)?;
-    Reader::of(Source::reader(name, Box::new(file.try_clone().map_err(cannot)?))?, options)?.check()?;
+    Reader::of(Source::reader(name, Box::new(file.try_clone().map_err(cannot)?))?, options)?
+        .check()?;
     file.rewind().map_err(cannot)?;
     Reader::of(Source::reader(name, Box::new(again))?, options)
 }
 
 /// Reads what a program has as Arrow's batches.
-pub fn table(name: &str, schema: &Schema, batches: arrow::Table, options: &Options) -> Result<Reader> {
+pub fn table(
+    name: &str,
+    schema: &Schema,
+    batches: arrow::Table,
+    options: &Options,
+) -> Result<Reader> {
     let opened = arrow::open(schema, batches, options)?;
     Ok(Reader::new(name.to_owned(), None, opened, Progress::default(), Arc::default(), options))
 }
@@ -74,7 +83,11 @@ impl Reader {
         let about = |e: Error| Error::new(e.code, format!("{name}: {}", e.message()));
         let mut found = Vec::new();
         if let Some(packing) = source.packing {
-            found.push(Found::sure("packed", format!("{}{}", packing.name(), source.packed), "file_format"));
+            found.push(Found::sure(
+                "packed",
+                format!("{}{}", packing.name(), source.packed),
+                "file_format",
+            ));
         }
         let (format, mut opened) = begin(source, options, &mut found, &late).map_err(about)?;
         found.append(&mut opened.found);
@@ -89,7 +102,11 @@ impl Reader {
         late: Arc<OnceLock<&'static Encoding>>,
         options: &Options,
     ) -> Reader {
-        let fields: Vec<_> = opened.columns.iter().map(|c| arrow_schema::Field::new(&c.field.name, c.field.ty.arrow(), true)).collect();
+        let fields: Vec<_> = opened
+            .columns
+            .iter()
+            .map(|c| arrow_schema::Field::new(&c.field.name, c.field.ty.arrow(), true))
+            .collect();
         Reader {
             name,
             format,
@@ -120,19 +137,25 @@ impl Reader {
     pub fn schema(&self) -> SchemaRef {
         self.schema.clone()
     }
-    /// What was found out about the file, a line each. Those that are not `sure` are to be shown in any case.
+    /// What was found out about the file, a line each. Those that are not `sure` are to be shown in
+    /// any case.
     pub fn understood(&self) -> &[Found] {
         &self.found
     }
     /// Reads these columns only, in this order. To be asked before the first batch.
     pub fn project(&mut self, columns: &[usize]) -> Result<()> {
-        assert!(self.read == 0 && columns.iter().all(|c| *c < self.columns.len()), "columns are chosen among those that there are, before a batch");
+        assert!(
+            self.read == 0 && columns.iter().all(|c| *c < self.columns.len()),
+            "columns are chosen among those that there are, before a batch"
+        );
         self.rows.want(columns)?;
         self.columns = columns.iter().map(|i| self.columns[*i].clone()).collect();
-        self.schema = Arc::new(self.schema.project(columns).map_err(|e| Error::invalid_arg(e.to_string()))?);
+        self.schema =
+            Arc::new(self.schema.project(columns).map_err(|e| Error::invalid_arg(e.to_string()))?);
         Ok(())
     }
-    /// Reads all rows and gives none. An error names the first that cannot be read, where options are strict.
+    /// Reads all rows and gives none. An error names the first that cannot be read, where options
+    /// are strict.
     pub fn check(mut self) -> Result<()> {
         while self.next_batch()?.is_some() {}
         Ok(())
@@ -159,9 +182,14 @@ impl Reader {
             if let Some(encoding) = self.late.get()
                 && !self.found.iter().any(|f| f.what == LATE)
             {
-                self.found.push(Found::open(LATE, format!("{}, guessed from its letters", encoding.name()), "encoding"));
+                self.found.push(Found::open(
+                    LATE,
+                    format!("{}, guessed from its letters", encoding.name()),
+                    "encoding",
+                ));
             }
-            let next = next.map_err(|e| Error::new(e.code, format!("{}: {}", self.name, e.message())))?;
+            let next =
+                next.map_err(|e| Error::new(e.code, format!("{}: {}", self.name, e.message())))?;
             let Some((rows, columns)) = next else {
                 self.progress.end();
                 return Ok(None);
@@ -172,14 +200,17 @@ impl Reader {
             self.read += rows as u64;
             let options = RecordBatchOptions::new().with_row_count(Some(rows));
             let batch = RecordBatch::try_new_with_options(self.schema.clone(), columns, &options);
-            return batch.map(Some).map_err(|e| Error::new(Code::FS, format!("{}: {e}", self.name)));
+            return batch
+                .map(Some)
+                .map_err(|e| Error::new(Code::FS, format!("{}: {e}", self.name)));
         }
     }
     /// The file is another than it was when it was opened: somebody writes to it.
     pub fn changed(&self) -> bool {
-        self.stood
-            .as_ref()
-            .is_some_and(|(path, len, at)| std::fs::metadata(path).map_or(true, |m| m.len() != *len || m.modified().is_ok_and(|now| now != *at)))
+        self.stood.as_ref().is_some_and(|(path, len, at)| {
+            std::fs::metadata(path)
+                .map_or(true, |m| m.len() != *len || m.modified().is_ok_and(|now| now != *at))
+        })
     }
 }
 
@@ -192,14 +223,22 @@ impl Iterator for Reader {
     }
 }
 
-fn begin(source: Source, options: &Options, found: &mut Vec<Found>, late: &Arc<OnceLock<&'static Encoding>>) -> Result<(Format, Opened)> {
+fn begin(
+    source: Source,
+    options: &Options,
+    found: &mut Vec<Found>,
+    late: &Arc<OnceLock<&'static Encoding>>,
+) -> Result<(Format, Opened)> {
     let magic = [(&b"PAR1"[..], Format::Parquet), (&b"Obj\x01"[..], Format::Avro)];
     let binary = magic.iter().find(|(m, _)| source.head.starts_with(m)).map(|(_, f)| *f);
     match options.format.or(binary) {
         _ if source.head.is_empty() => {}
         Some(f @ (Format::Parquet | Format::Avro)) if binary != Some(f) => {
             let kind = if f == Format::Avro { "Avro container" } else { "Parquet" };
-            return Err(Error::new(Code::FS, format!("it is no {kind} file: its first bytes are others")));
+            return Err(Error::new(
+                Code::FS,
+                format!("it is no {kind} file: its first bytes are others"),
+            ));
         }
         Some(Format::Parquet) => return Ok((Format::Parquet, parquet::open(source, options)?)),
         Some(Format::Avro) => return Ok((Format::Avro, avro::open(source, options)?)),
@@ -209,14 +248,21 @@ fn begin(source: Source, options: &Options, found: &mut Vec<Found>, late: &Arc<O
     if let Some(what) = foreign::binary(&source.head).filter(|_| !marked) {
         return Err(Error::new(Code::FS, what));
     }
-    let encoded = encoding::find(&source.head, options.encoding).map_err(|e| Error::new(Code::FS, e))?;
+    let encoded =
+        encoding::find(&source.head, options.encoding).map_err(|e| Error::new(Code::FS, e))?;
     let head = text(&source.head, encoded);
     let whole = source.whole;
     if encoded.why != Why::Ascii && encoded.why != Why::Valid {
         let name = encoded.encoding.name();
         found.push(match encoded.why {
-            Why::Guessed => Found::open("encoding", format!("{name}, guessed from its letters"), "encoding"),
-            Why::Strays(n) => Found::open("encoding", format!("{name}, but for {n} byte{}", if n == 1 { "" } else { "s" }), "encoding"),
+            Why::Guessed => {
+                Found::open("encoding", format!("{name}, guessed from its letters"), "encoding")
+            }
+            Why::Strays(n) => Found::open(
+                "encoding",
+                format!("{name}, but for {n} byte{}", if n == 1 { "" } else { "s" }),
+                "encoding",
+            ),
             _ => Found::sure("encoding", name, "encoding"),
         });
     }
@@ -239,7 +285,8 @@ fn begin(source: Source, options: &Options, found: &mut Vec<Found>, late: &Arc<O
         } else {
             Format::Text
         };
-        let why = named.map(|n| format!(", although its name says {}", n.name())).unwrap_or_default();
+        let why =
+            named.map(|n| format!(", although its name says {}", n.name())).unwrap_or_default();
         found.push(Found::open("format", format!("{}{why}", format.name()), "file_format"));
         format
     });

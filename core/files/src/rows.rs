@@ -29,10 +29,14 @@ impl Column {
 pub fn column<'a>(names: impl Iterator<Item = &'a str>, name: &str) -> Result<usize> {
     let names: Vec<&str> = names.collect();
     names.iter().position(|n| *n == name).ok_or_else(|| {
-        let near = nearest(name, &names).map(|n| format!("; did you mean \"{n}\"?")).unwrap_or_default();
+        let near =
+            nearest(name, &names).map(|n| format!("; did you mean \"{n}\"?")).unwrap_or_default();
         let some: Vec<&str> = names.iter().copied().take(20).collect();
         let more = if names.len() > some.len() { ", ..." } else { "" };
-        Error::invalid_arg(format!("there is no column \"{name}\" among {}{more}{near}", some.join(", ")))
+        Error::invalid_arg(format!(
+            "there is no column \"{name}\" among {}{more}{near}",
+            some.join(", ")
+        ))
     })
 }
 
@@ -56,7 +60,11 @@ pub struct Opened {
 }
 impl Opened {
     pub fn nothing(columns: Vec<Column>) -> Opened {
-        Opened { columns, found: vec![Found::sure("rows", "none, the file is empty", "file_format")], rows: Box::new(Nothing) }
+        Opened {
+            columns,
+            found: vec![Found::sure("rows", "none, the file is empty", "file_format")],
+            rows: Box::new(Nothing),
+        }
     }
 }
 struct Nothing;
@@ -92,7 +100,8 @@ impl Texts {
     }
     /// Leaves out some rows, whose numbers rise.
     pub(crate) fn without(&mut self, rows: &[usize]) {
-        let (mut bytes, mut ends) = (Vec::with_capacity(self.bytes.len()), Vec::with_capacity(self.ends.len()));
+        let (mut bytes, mut ends) =
+            (Vec::with_capacity(self.bytes.len()), Vec::with_capacity(self.ends.len()));
         for row in (0..self.len()).filter(|r| rows.binary_search(r).is_err()) {
             bytes.extend_from_slice(self.get(row));
             ends.push(bytes.len());

@@ -1,7 +1,9 @@
-//! Where a file's bytes come from: a path or any reader, packed or not, with what was read of it so far.
+//! Where a file's bytes come from: a path or any reader, packed or not, with what was read of it so
+//! far.
 //!
-//! Owns unpacking, which the first bytes decide and never the name. Memory: a head of the content is kept for the guesses, then everything
-//! streams. What can only be read from its end (Parquet, zip) and comes from a reader goes through a temporary file.
+//! Owns unpacking, which the first bytes decide and never the name. Memory: a head of the content
+//! is kept for the guesses, then everything streams. What can only be read from its end (Parquet,
+//! zip) and comes from a reader goes through a temporary file.
 
 use crate::progress::{Counted, Progress};
 use flate2::bufread::GzDecoder;
@@ -64,22 +66,42 @@ pub struct Source {
 impl Source {
     pub fn file(path: &Path) -> Result<Source> {
         let name = path.display().to_string();
-        let cannot = |e: io::Error| Error::new(Code::FS, format!("cannot read {name}: {}", plain(&e)));
+        let cannot =
+            |e: io::Error| Error::new(Code::FS, format!("cannot read {name}: {}", plain(&e)));
         let file = File::open(path).map_err(cannot)?;
         let about = file.metadata().map_err(cannot)?;
         if about.is_dir() {
-            return Err(Error::new(Code::FS, format!("cannot read {name}: it is a folder; name its files, such as {name}/*.csv")));
+            return Err(Error::new(
+                Code::FS,
+                format!("cannot read {name}: it is a folder; name its files, such as {name}/*.csv"),
+            ));
         }
         let progress = Progress::of(about.is_file().then_some(about.len()));
-        Source::new(name, Some(path.to_owned()), Box::new(Counted { from: file, progress: progress.clone() }), progress)
+        Source::new(
+            name,
+            Some(path.to_owned()),
+            Box::new(Counted { from: file, progress: progress.clone() }),
+            progress,
+        )
     }
     pub fn reader(name: &str, from: Box<dyn Read + Send>) -> Result<Source> {
         let progress = Progress::default();
-        Source::new(name.to_owned(), None, Box::new(Counted { from, progress: progress.clone() }), progress)
+        Source::new(
+            name.to_owned(),
+            None,
+            Box::new(Counted { from, progress: progress.clone() }),
+            progress,
+        )
     }
 
-    fn new(name: String, path: Option<PathBuf>, mut from: Box<dyn Read + Send>, progress: Progress) -> Result<Source> {
-        let cannot = |e: io::Error| Error::new(Code::FS, format!("cannot read {name}: {}", plain(&e)));
+    fn new(
+        name: String,
+        path: Option<PathBuf>,
+        mut from: Box<dyn Read + Send>,
+        progress: Progress,
+    ) -> Result<Source> {
+        let cannot =
+            |e: io::Error| Error::new(Code::FS, format!("cannot read {name}: {}", plain(&e)));
         let mut magic = Vec::new();
         from.by_ref().take(8).read_to_end(&mut magic).map_err(cannot)?;
         let packing = Packing::of(&magic);
@@ -87,7 +109,9 @@ impl Source {
         let (mut inner, mut packed) = (name.clone(), String::new());
         let from: Box<dyn Read + Send> = match packing {
             None => Box::new(raw),
-            Some(Packing::Gzip) => Box::new(Gzip { member: Some(GzDecoder::new(BufReader::new(raw))) }),
+            Some(Packing::Gzip) => {
+                Box::new(Gzip { member: Some(GzDecoder::new(BufReader::new(raw))) })
+            }
             Some(Packing::Zstd) => Box::new(zstd::stream::read::Decoder::new(raw).map_err(cannot)?),
             Some(Packing::Bzip2) => Box::new(bzip2::read::MultiBzDecoder::new(raw)),
             Some(Packing::Xz) => Box::new(lzma_rust2::XzReader::new(raw, true)),
@@ -96,8 +120,8 @@ impl Source {
                     Some(p) => File::open(p).map_err(cannot)?,
                     None => spool(raw).map_err(cannot)?,
                 };
-                let (one, beside, from) =
-                    crate::zip::only(file, progress.clone()).map_err(|e| Error::new(Code::FS, format!("cannot read {name}: {e}")))?;
+                let (one, beside, from) = crate::zip::only(file, progress.clone())
+                    .map_err(|e| Error::new(Code::FS, format!("cannot read {name}: {e}")))?;
                 if !beside.is_empty() {
                     packed = format!(", {one}; beside it {beside}");
                 }
@@ -112,7 +136,17 @@ impl Source {
             rest.fail(e);
         }
         let whole = head.len() < HEAD_BYTES;
-        Ok(Source { name, path, head, whole, packing, packed, ending: ending(&inner, packing), progress, rest })
+        Ok(Source {
+            name,
+            path,
+            head,
+            whole,
+            packing,
+            packed,
+            ending: ending(&inner, packing),
+            progress,
+            rest,
+        })
     }
 
     /// All of its content, from the first byte on.
@@ -143,7 +177,10 @@ impl<R: Read> Read for Gzip<R> {
             let mut rest = self.member.take().expect("it was read just now").into_inner();
             let next = loop {
                 let bytes = rest.fill_buf()?;
-                let (zeros, next) = (bytes.iter().take_while(|b| **b == 0).count(), bytes.iter().find(|b| **b != 0).copied());
+                let (zeros, next) = (
+                    bytes.iter().take_while(|b| **b == 0).count(),
+                    bytes.iter().find(|b| **b != 0).copied(),
+                );
                 rest.consume(zeros);
                 if zeros == 0 || next.is_some() {
                     break next;
@@ -152,7 +189,12 @@ impl<R: Read> Read for Gzip<R> {
             match next {
                 None => {}
                 Some(0x1f) => self.member = Some(GzDecoder::new(rest)),
-                Some(_) => return Err(io::Error::new(io::ErrorKind::InvalidData, "something that is not packed follows its packed data")),
+                Some(_) => {
+                    return Err(io::Error::new(
+                        io::ErrorKind::InvalidData,
+                        "something that is not packed follows its packed data",
+                    ));
+                }
             }
         }
         Ok(0)
@@ -196,7 +238,10 @@ fn ending(name: &str, packing: Option<Packing>) -> String {
     let lower = name.to_lowercase();
     let mut stem = lower.as_str();
     if packing.is_some() {
-        stem = [".gz", ".gzip", ".zst", ".zstd", ".bz2", ".xz", ".zip"].iter().find_map(|e| stem.strip_suffix(e)).unwrap_or(stem);
+        stem = [".gz", ".gzip", ".zst", ".zstd", ".bz2", ".xz", ".zip"]
+            .iter()
+            .find_map(|e| stem.strip_suffix(e))
+            .unwrap_or(stem);
     }
     stem.rsplit_once('.').map(|(_, e)| e.to_owned()).unwrap_or_default()
 }
@@ -206,7 +251,10 @@ pub fn plain(e: &io::Error) -> String {
     match e.kind() {
         io::ErrorKind::NotFound => "there is no such file".to_owned(),
         io::ErrorKind::PermissionDenied => "it may not be read by this user".to_owned(),
-        io::ErrorKind::UnexpectedEof => "it ends in the middle of its packed data: it was cut off, or is still being written".to_owned(),
+        io::ErrorKind::UnexpectedEof => {
+            "it ends in the middle of its packed data: it was cut off, or is still being written"
+                .to_owned()
+        }
         _ => e.to_string(),
     }
 }

@@ -1,6 +1,8 @@
-//! Dates as people write them: 31.01.2024, 1/31/2024, 31 Jan 2024, with a time behind or not, beside those of ISO 8601.
+//! Dates as people write them: 31.01.2024, 1/31/2024, 31 Jan 2024, with a time behind or not,
+//! beside those of ISO 8601.
 //!
-//! A text without a zone is UTC. Where two numbers could both be the month, the file's order says which (`csv/guess.rs` finds it).
+//! A text without a zone is UTC. Where two numbers could both be the month, the file's order says
+//! which (`csv/guess.rs` finds it).
 
 use wellhead_streams::calendar;
 
@@ -44,16 +46,30 @@ fn date(text: &str, order: Order) -> Option<(i64, &str)> {
     let between = rest.chars().next()?;
     let (second, rest) = part(after(rest, between)?)?;
     let (third, rest) = part(after(rest, between)?)?;
-    if rest.starts_with(|c: char| c.is_ascii_alphanumeric() && c != 'T') || rest.starts_with(between) && between != ' ' {
+    if rest.starts_with(|c: char| c.is_ascii_alphanumeric() && c != 'T')
+        || rest.starts_with(between) && between != ' '
+    {
         return None;
     }
     let (year, month, day) = match (first, second, third) {
-        (Part::Number(d, _), Part::Month(m), Part::Number(y, n)) if matches!(between, ' ' | '-' | '.' | '/') => (year(y, n)?, m, d),
+        (Part::Number(d, _), Part::Month(m), Part::Number(y, n))
+            if matches!(between, ' ' | '-' | '.' | '/') =>
+        {
+            (year(y, n)?, m, d)
+        }
         (Part::Month(m), Part::Number(d, _), Part::Number(y, 4)) if between == ' ' => (y, m, d),
-        (Part::Number(y, 4), Part::Number(m, _), Part::Number(d, 1 | 2)) if matches!(between, '/' | '.' | '-') => (y, m, d),
+        (Part::Number(y, 4), Part::Number(m, _), Part::Number(d, 1 | 2))
+            if matches!(between, '/' | '.' | '-') =>
+        {
+            (y, m, d)
+        }
         (Part::Number(a, n), Part::Number(b, m), Part::Number(c, len)) => {
-            // Of two digits each it could be a version or a year first; only the usual signs and widths are a date.
-            let short = len == 2 && n == 2 && m == 2 && (matches!(between, '.' | '/') || order == Order::YearFirst);
+            // Of two digits each it could be a version or a year first; only the usual signs and
+            // widths are a date.
+            let short = len == 2
+                && n == 2
+                && m == 2
+                && (matches!(between, '.' | '/') || order == Order::YearFirst);
             match between {
                 '.' | '/' | '-' if len == 4 || short => {}
                 _ => return None,
@@ -92,25 +108,48 @@ enum Part {
 
 fn part(text: &str) -> Option<(Part, &str)> {
     let numeric = text.starts_with(|c: char| c.is_ascii_digit());
-    let end = text.find(|c: char| if numeric { !c.is_ascii_digit() } else { !c.is_ascii_alphabetic() }).unwrap_or(text.len());
+    let end = text
+        .find(|c: char| if numeric { !c.is_ascii_digit() } else { !c.is_ascii_alphabetic() })
+        .unwrap_or(text.len());
     let (head, rest) = text.split_at(end);
     if numeric {
         return (end <= 4).then(|| Some((Part::Number(head.parse().ok()?, end), rest)))?;
     }
-    const MONTHS: [&str; 12] =
-        ["january", "february", "march", "april", "may", "june", "july", "august", "september", "october", "november", "december"];
+    const MONTHS: [&str; 12] = [
+        "january",
+        "february",
+        "march",
+        "april",
+        "may",
+        "june",
+        "july",
+        "august",
+        "september",
+        "october",
+        "november",
+        "december",
+    ];
     let lower = head.to_ascii_lowercase();
-    let month = MONTHS.iter().position(|m| *m == lower || (lower.len() == 3 && m.starts_with(&lower)) || (lower == "sept" && *m == "september"))?;
+    let month = MONTHS.iter().position(|m| {
+        *m == lower
+            || (lower.len() == 3 && m.starts_with(&lower))
+            || (lower == "sept" && *m == "september")
+    })?;
     Some((Part::Month(month as i64 + 1), rest))
 }
 
 /// Milliseconds of "9:05", "21:05:30.250" or "9:05 PM", perhaps with Z or an offset behind.
 fn time(text: &str) -> Option<i64> {
     let lower = text.to_ascii_lowercase();
-    let half = [("am", 0), ("pm", 12)].iter().find_map(|(end, hours)| Some((lower.strip_suffix(end)?, *hours)));
+    let half = [("am", 0), ("pm", 12)]
+        .iter()
+        .find_map(|(end, hours)| Some((lower.strip_suffix(end)?, *hours)));
     let (clock, half) = half.map_or((text, None), |(clock, hours)| (clock.trim(), Some(hours)));
     let (hour, rest) = clock.split_once(':')?;
-    let hour: i64 = hour.parse().ok().filter(|_| hour.len() <= 2 && hour.bytes().all(|b| b.is_ascii_digit()))?;
+    let hour: i64 = hour
+        .parse()
+        .ok()
+        .filter(|_| hour.len() <= 2 && hour.bytes().all(|b| b.is_ascii_digit()))?;
     let hour = match half {
         Some(half) => (1..=12).contains(&hour).then_some(hour % 12 + half)?,
         None => hour,
@@ -119,13 +158,18 @@ fn time(text: &str) -> Option<i64> {
     calendar::parse(&format!("1970-01-01T{hour:02}:{rest}"))
 }
 
-/// The time of a spreadsheet's day number: whole days since the end of 1899, the time as their fraction.
+/// The time of a spreadsheet's day number: whole days since the end of 1899, the time as their
+/// fraction.
 pub fn serial(days: f64) -> Option<When> {
     // 25,569 is 1970-01-01; the year 9999 is the last that spreadsheets have.
-    (1.0..2_958_466.0).contains(&days).then(|| When { ms: ((days - 25_569.0) * 86_400_000.0).round() as i64, date: days.fract() == 0.0 })
+    (1.0..2_958_466.0).contains(&days).then(|| When {
+        ms: ((days - 25_569.0) * 86_400_000.0).round() as i64,
+        date: days.fract() == 0.0,
+    })
 }
 
-/// Milliseconds of a number that counts from 1970 on, in the unit that gives a year near ours: seconds, milli-, micro- or nanoseconds.
+/// Milliseconds of a number that counts from 1970 on, in the unit that gives a year near ours:
+/// seconds, milli-, micro- or nanoseconds.
 pub fn epoch(n: i64) -> i64 {
     match n.unsigned_abs() {
         0..100_000_000_000 => n * 1000,

@@ -53,8 +53,12 @@ impl Together {
             let mut options = given.clone();
             // A table of text has the values as they are written, whatever they look like there.
             if format == Some(Format::Csv) {
-                let meant = |c: &crate::Column| fields.iter().find(|f| f.name == c.field.name && f.ty != c.field.ty);
-                options.types.extend(own.iter().filter_map(meant).map(|f| (f.name.clone(), As::Type(f.ty.clone()))));
+                let meant = |c: &crate::Column| {
+                    fields.iter().find(|f| f.name == c.field.name && f.ty != c.field.ty)
+                };
+                options.types.extend(
+                    own.iter().filter_map(meant).map(|f| (f.name.clone(), As::Type(f.ty.clone()))),
+                );
             }
             (path, options)
         });
@@ -77,11 +81,16 @@ impl Together {
     }
     /// The bytes of all of them, packed as they are.
     pub fn bytes(&self) -> u64 {
-        self.files.iter().filter_map(|(path, _)| std::fs::metadata(path).ok()).map(|m| m.len()).sum()
+        self.files
+            .iter()
+            .filter_map(|(path, _)| std::fs::metadata(path).ok())
+            .map(|m| m.len())
+            .sum()
     }
     /// The schema of these columns' batches.
     pub fn schema(&self, columns: &[usize]) -> SchemaRef {
-        let field = |i: &usize| ArrowField::new(&self.fields[*i].name, self.fields[*i].ty.arrow(), true);
+        let field =
+            |i: &usize| ArrowField::new(&self.fields[*i].name, self.fields[*i].ty.arrow(), true);
         Arc::new(Schema::new(columns.iter().map(field).collect::<Vec<_>>()))
     }
     /// The rows of one of the files, with these columns of the table.
@@ -94,7 +103,9 @@ impl Together {
             if let Some(value) = self.folders.value(path, name) {
                 return Origin::Folder(value);
             }
-            let Some(place) = reader.columns().iter().position(|c| c.field.name == *name) else { return Origin::Folder(None) };
+            let Some(place) = reader.columns().iter().position(|c| c.field.name == *name) else {
+                return Origin::Folder(None);
+            };
             wanted.push(place);
             Origin::File
         };
@@ -126,17 +137,27 @@ impl Part {
         let one = |(f, origin): (&Arc<ArrowField>, &Origin)| -> Result<ArrayRef> {
             let column = match origin {
                 Origin::Folder(None) => return Ok(new_null_array(f.data_type(), rows)),
-                Origin::Folder(Some(text)) => Arc::new(StringArray::from(vec![text.as_str(); rows])) as ArrayRef,
+                Origin::Folder(Some(text)) => {
+                    Arc::new(StringArray::from(vec![text.as_str(); rows])) as ArrayRef
+                }
                 Origin::File => own.next().expect("each wanted column is there").clone(),
             };
             if column.data_type() == f.data_type() {
                 return Ok(column);
             }
-            cast_with_options(&column, f.data_type(), &CastOptions { safe: false, ..CastOptions::default() }).map_err(wrong)
+            cast_with_options(
+                &column,
+                f.data_type(),
+                &CastOptions { safe: false, ..CastOptions::default() },
+            )
+            .map_err(wrong)
         };
-        let columns = self.schema.fields().iter().zip(&self.origins).map(one).collect::<Result<_>>()?;
+        let columns =
+            self.schema.fields().iter().zip(&self.origins).map(one).collect::<Result<_>>()?;
         let options = RecordBatchOptions::new().with_row_count(Some(rows));
-        RecordBatch::try_new_with_options(self.schema.clone(), columns, &options).map(Some).map_err(wrong)
+        RecordBatch::try_new_with_options(self.schema.clone(), columns, &options)
+            .map(Some)
+            .map_err(wrong)
     }
 }
 
@@ -148,12 +169,17 @@ mod tests {
     #[test]
     fn columns_are_known_by_their_names() {
         let dir = tempfile::tempdir().expect("a folder");
-        for (name, text) in [("a.csv", "id,v,t\n1,2,07\n"), ("b.csv", "v,id,t,more\n2.5,2,x7,1\n"), ("c.json", "{\"id\": 3}\n")] {
+        for (name, text) in [
+            ("a.csv", "id,v,t\n1,2,07\n"),
+            ("b.csv", "v,id,t,more\n2.5,2,x7,1\n"),
+            ("c.json", "{\"id\": 3}\n"),
+        ] {
             std::fs::write(dir.path().join(name), text).expect("a file");
         }
         let paths = ["a.csv", "b.csv", "c.json"].map(|n| dir.path().join(n)).to_vec();
         let table = Together::open(paths, &Options::default()).expect("a table");
-        let types: Vec<String> = table.fields().iter().map(|f| format!("{} {}", f.name, f.ty)).collect();
+        let types: Vec<String> =
+            table.fields().iter().map(|f| format!("{} {}", f.name, f.ty)).collect();
         assert_eq!(types, ["id int", "v float", "t string", "more int"]);
         let mut rows = Vec::new();
         for file in 0..table.files() {
@@ -163,7 +189,11 @@ mod tests {
             }
         }
         let shown = pretty_format_batches(&rows).expect("a text").to_string();
-        let cells: Vec<String> = shown.lines().map(|l| l.split_whitespace().collect::<String>()).filter(|l| l.starts_with('|')).collect();
+        let cells: Vec<String> = shown
+            .lines()
+            .map(|l| l.split_whitespace().collect::<String>())
+            .filter(|l| l.starts_with('|'))
+            .collect();
         assert_eq!(cells, ["|more|v|t|id|", "||2.0|07|1|", "|1|2.5|x7|2|", "||||3|"]);
     }
 }

@@ -1,7 +1,7 @@
 //! The one file in a zip that is a table.
 //!
-//! What a Mac or a folder adds beside it does not count, and a licence or a note is told. Several tables are refused with their names:
-//! which one was meant is not guessed.
+//! What a Mac or a folder adds beside it does not count, and a licence or a note is told. Several
+//! tables are refused with their names: which one was meant is not guessed.
 
 use crate::options::Format;
 use crate::progress::{Counted, Progress};
@@ -16,11 +16,16 @@ const NAMED: usize = 5;
 
 /// Whether a name ends as that of a table.
 fn is_table(name: &str) -> bool {
-    name.rsplit_once('.').and_then(|(_, ending)| Format::of(ending)).is_some_and(|f| f != Format::Text)
+    name.rsplit_once('.')
+        .and_then(|(_, ending)| Format::of(ending))
+        .is_some_and(|f| f != Format::Text)
 }
 
 /// The name and the content of the only table, and the names of what else there is.
-pub fn only(file: File, progress: Progress) -> Result<(String, String, Box<dyn Read + Send>), String> {
+pub fn only(
+    file: File,
+    progress: Progress,
+) -> Result<(String, String, Box<dyn Read + Send>), String> {
     let broken = |e: rawzip::Error| format!("it is no whole zip file: {e}");
     let mut buffer = vec![0; RECOMMENDED_BUFFER_SIZE];
     let archive = ZipArchive::from_file(file, &mut buffer).map_err(broken)?;
@@ -28,7 +33,8 @@ pub fn only(file: File, progress: Progress) -> Result<(String, String, Box<dyn R
     let (mut names, mut count, mut tables, mut one) = (Vec::new(), 0u64, 0u64, None);
     while let Some(entry) = entries.next_entry().map_err(broken)? {
         let name = String::from_utf8_lossy(entry.file_path().as_bytes()).into_owned();
-        let hidden = name.starts_with("__MACOSX/") || name.rsplit('/').next().is_some_and(|n| n == ".DS_Store" || n == "Thumbs.db");
+        let hidden = name.starts_with("__MACOSX/")
+            || name.rsplit('/').next().is_some_and(|n| n == ".DS_Store" || n == "Thumbs.db");
         if entry.is_dir() || hidden {
             continue;
         }
@@ -39,7 +45,13 @@ pub fn only(file: File, progress: Progress) -> Result<(String, String, Box<dyn R
         let table = is_table(&name);
         tables += u64::from(table);
         if one.is_none() || (table && tables == 1) {
-            one = Some((name.clone(), entry.wayfinder(), entry.compression_method(), entry.crc32(), entry.flags().is_encrypted()));
+            one = Some((
+                name.clone(),
+                entry.wayfinder(),
+                entry.compression_method(),
+                entry.crc32(),
+                entry.flags().is_encrypted(),
+            ));
         }
         if names.len() < NAMED {
             names.push(name);
@@ -49,12 +61,16 @@ pub fn only(file: File, progress: Progress) -> Result<(String, String, Box<dyn R
     let (name, wayfinder, method, sum, encrypted) = match one {
         None => return Err("the zip has no file in it".to_owned()),
         Some(_) if count > 1 && tables != 1 => {
-            return Err(format!("the zip has {count} files ({}{more}): unpack it and name those that you mean", names.join(", ")));
+            return Err(format!(
+                "the zip has {count} files ({}{more}): unpack it and name those that you mean",
+                names.join(", ")
+            ));
         }
         Some(one) => one,
     };
     names.retain(|n| *n != name);
-    let beside = if names.is_empty() { String::new() } else { format!("{}{more}", names.join(", ")) };
+    let beside =
+        if names.is_empty() { String::new() } else { format!("{}{more}", names.join(", ")) };
     if encrypted {
         return Err("the zip wants a password: unpack it first".to_owned());
     }
@@ -64,7 +80,9 @@ pub fn only(file: File, progress: Progress) -> Result<(String, String, Box<dyn R
     let packed = Counted { from: file.take(to - from), progress };
     let content: Box<dyn Read + Send> = match method {
         CompressionMethod::STORE => Box::new(Checked { from: CrcReader::new(packed), sum }),
-        CompressionMethod::DEFLATE => Box::new(Checked { from: CrcReader::new(DeflateDecoder::new(packed)), sum }),
+        CompressionMethod::DEFLATE => {
+            Box::new(Checked { from: CrcReader::new(DeflateDecoder::new(packed)), sum })
+        }
         _ => return Err("the zip is packed in a way that is not read: unpack it first".to_owned()),
     };
     Ok((name, beside, content))
@@ -79,7 +97,10 @@ impl<R: Read> Read for Checked<R> {
     fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
         let n = self.from.read(out)?;
         if n == 0 && !out.is_empty() && self.from.crc().sum() != self.sum {
-            return Err(io::Error::new(io::ErrorKind::InvalidData, "the zip is damaged: its content has another check sum than it says"));
+            return Err(io::Error::new(
+                io::ErrorKind::InvalidData,
+                "the zip is damaged: its content has another check sum than it says",
+            ));
         }
         Ok(n)
     }

@@ -1,5 +1,5 @@
-//! One table and one list of objects in the forms in which people, spreadsheets and other systems save them: each gives the rows of the
-//! clean file, or a message that names the cause.
+//! One table and one list of objects in the forms in which people, spreadsheets and other systems
+//! save them: each gives the rows of the clean file, or a message that names the cause.
 
 mod common;
 
@@ -14,9 +14,11 @@ const TABLE: &str = "id,shop,city,amount,price,day,paid
 3,Café Zoë,Oslo,30,7.25,2024-04-02,true
 4,\"Smith, Ltd\",Malmö,5,0.99,2024-12-24,true
 ";
-const TYPES: &str = "id int, shop string, city string, amount int, price float, day timestamp, paid bool";
+const TYPES: &str =
+    "id int, shop string, city string, amount int, price float, day timestamp, paid bool";
 
-const MONTHS: [&str; 12] = ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
+const MONTHS: [&str; 12] =
+    ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
 
 /// The table with another separator, without a quote where that needs none any more.
 fn separated(by: &str) -> String {
@@ -34,9 +36,15 @@ fn a_table_in_other_forms_is_the_same_table() {
     let clean = of("t.csv", TABLE, "");
     assert_eq!(clean.0, TYPES);
     assert_eq!(clean.1[1], "2|Søstrene|Bergen|20|1034.25|2024-03-15T00:00:00|false");
-    let euro = separated(";").replace("12.50", "12,50").replace("1034.25", "1034,25").replace("7.25", "7,25").replace("0.99", "0,99");
+    let euro = separated(";")
+        .replace("12.50", "12,50")
+        .replace("1034.25", "1034,25")
+        .replace("7.25", "7,25")
+        .replace("0.99", "0,99");
     let dates = |from: &str, to: &dyn Fn(&str, &str, &str) -> String| {
-        ["2024-03-01", "2024-03-15", "2024-04-02", "2024-12-24"].iter().fold(from.to_owned(), |t, d| t.replace(d, &to(&d[..4], &d[5..7], &d[8..])))
+        ["2024-03-01", "2024-03-15", "2024-04-02", "2024-12-24"]
+            .iter()
+            .fold(from.to_owned(), |t, d| t.replace(d, &to(&d[..4], &d[5..7], &d[8..])))
     };
     let marked = |t: &str| format!("\u{feff}{t}");
     for (form, bytes) in [
@@ -63,11 +71,20 @@ fn a_table_in_other_forms_is_the_same_table() {
         ("dates with the day first", dates(TABLE, &|y, m, d| format!("{d}/{m}/{y}")).into_bytes()),
         (
             "dates with the month first",
-            dates(TABLE, &|y, m, d| format!("{}/{}/{y}", m.trim_start_matches('0'), d.trim_start_matches('0'))).into_bytes(),
+            dates(TABLE, &|y, m, d| {
+                format!("{}/{}/{y}", m.trim_start_matches('0'), d.trim_start_matches('0'))
+            })
+            .into_bytes(),
         ),
         ("dates with points", dates(TABLE, &|y, m, d| format!("{d}.{m}.{y}")).into_bytes()),
         ("dates with slashes", dates(TABLE, &|y, m, d| format!("{y}/{m}/{d}")).into_bytes()),
-        ("names of months", dates(TABLE, &|y, m, d| format!("{d} {} {y}", MONTHS[m.parse::<usize>().expect("a month") - 1])).into_bytes()),
+        (
+            "names of months",
+            dates(TABLE, &|y, m, d| {
+                format!("{d} {} {y}", MONTHS[m.parse::<usize>().expect("a month") - 1])
+            })
+            .into_bytes(),
+        ),
         ("a title", format!("Sales report,,,,,,\n,,,,,,\n{TABLE}").into_bytes()),
         ("remarks", format!("# Exported: 2015-04-21\n# Source: till\n{TABLE}").into_bytes()),
         ("names of groups", format!("Details,,,Values,,,\n{TABLE}").into_bytes()),
@@ -76,7 +93,11 @@ fn a_table_in_other_forms_is_the_same_table() {
         ("a code fence", format!("```csv\n{TABLE}```\n").into_bytes()),
         (
             "spaces around names and values",
-            TABLE.replace(',', " , ").replace("\"Smith ,  Ltd\"", "\"Smith, Ltd\"").replace(" , \"", ",\"").into_bytes(),
+            TABLE
+                .replace(',', " , ")
+                .replace("\"Smith ,  Ltd\"", "\"Smith, Ltd\"")
+                .replace(" , \"", ",\"")
+                .into_bytes(),
         ),
         ("a separator at each end", TABLE.replace('\n', ",\n").into_bytes()),
         ("rows of separators", format!("{TABLE},,,,,,\n,,,,,,\n").into_bytes()),
@@ -90,19 +111,47 @@ fn a_table_in_other_forms_is_the_same_table() {
 #[test]
 fn what_is_wrong_is_named() {
     for (form, text, says) in [
-        ("a date of two meanings", "a,d\n1,01/02/2024\n2,03/04/2024\n", "d: text, since \"01/02/2024\" may begin with the day or with the month"),
-        ("a number of two meanings", "a;n\nx;1.234\ny;5.678\n", "n: text, since \"1.234\" may be 1234 or 1.234"),
-        ("a word among numbers", "a,n\nx,about 12\ny,13\nz,14\n", "n: text, since line 2 has \"about 12\""),
+        (
+            "a date of two meanings",
+            "a,d\n1,01/02/2024\n2,03/04/2024\n",
+            "d: text, since \"01/02/2024\" may begin with the day or with the month",
+        ),
+        (
+            "a number of two meanings",
+            "a;n\nx;1.234\ny;5.678\n",
+            "n: text, since \"1.234\" may be 1234 or 1.234",
+        ),
+        (
+            "a word among numbers",
+            "a,n\nx,about 12\ny,13\nz,14\n",
+            "n: text, since line 2 has \"about 12\"",
+        ),
         (
             "a byte that does not belong",
             "a,b\nTroms\u{f8},1\n\u{c6}r\u{f8},2\n",
             "line 4: column \"a\": the byte 0xe9 is no UTF-8; in windows-1252 it is \"é\"",
         ),
-        ("a total", "a,n,m\n1,2,3\n4,5,6\nTotal,7,9\n", "line 4: column \"a\": \"Total\" is not a whole number"),
-        ("a separator too many", "a,n\nx,1\ny,2\nz,3,4\nw,5\n", "line 4: 3 fields where there are 2 columns"),
+        (
+            "a total",
+            "a,n,m\n1,2,3\n4,5,6\nTotal,7,9\n",
+            "line 4: column \"a\": \"Total\" is not a whole number",
+        ),
+        (
+            "a separator too many",
+            "a,n\nx,1\ny,2\nz,3,4\nw,5\n",
+            "line 4: 3 fields where there are 2 columns",
+        ),
         ("a cut row", "a,n,m\nx,1,2\ny,2,3\nz,3", "line 4: 2 fields where there are 3 columns"),
-        ("whole numbers with a point", "a,n\nx,1.0\ny,2.0\n", "n: float, since they have a point; all are whole"),
-        ("days of a spreadsheet", "a,day\nx,45352\ny,45366\n", "day: int; a spreadsheet's day numbers? (excel)"),
+        (
+            "whole numbers with a point",
+            "a,n\nx,1.0\ny,2.0\n",
+            "n: float, since they have a point; all are whole",
+        ),
+        (
+            "days of a spreadsheet",
+            "a,day\nx,45352\ny,45366\n",
+            "day: int; a spreadsheet's day numbers? (excel)",
+        ),
         ("a spreadsheet's error", "a,n\nx,1\ny,#DIV/0!\n", "n: \"#DIV/0!\" stands for no value"),
     ] {
         let mut bytes = text.as_bytes().to_vec();
@@ -143,7 +192,10 @@ const OBJECTS: &str = r#"{"id":1,"shop":"Tromsø","price":12.5,"at":"2024-03-01T
 #[test]
 fn objects_in_other_forms_are_the_same_objects() {
     let clean = of("o.jsonl", OBJECTS, "");
-    assert_eq!(clean.0, "id int, shop string, price float, at timestamp, paid bool, tags list<string>");
+    assert_eq!(
+        clean.0,
+        "id int, shop string, price float, at timestamp, paid bool, tags list<string>"
+    );
     assert_eq!(clean.1.len(), 2);
     let lines: Vec<&str> = OBJECTS.lines().collect();
     for (form, bytes) in [
@@ -153,7 +205,10 @@ fn objects_in_other_forms_are_the_same_objects() {
         ("lines of Windows", OBJECTS.replace('\n', "\r\n").into_bytes()),
         ("lines of old Macs", OBJECTS.replace('\n', "\r").into_bytes()),
         ("an array", format!("[{}]", lines.join(",\n")).into_bytes()),
-        ("an array over many lines", format!("[\n{}\n]\n", lines.join(",\n").replace(',', ",\n  ")).into_bytes()),
+        (
+            "an array over many lines",
+            format!("[\n{}\n]\n", lines.join(",\n").replace(',', ",\n  ")).into_bytes(),
+        ),
         ("one behind the other", OBJECTS.replace('{', "{\n").into_bytes()),
         ("a remark", format!("// exported\n{OBJECTS}").into_bytes()),
         ("a code fence", format!("```json\n{OBJECTS}```\n").into_bytes()),
@@ -167,8 +222,18 @@ fn objects_in_other_forms_are_the_same_objects() {
     // What Python writes for a number that is none.
     let none = of("o.jsonl", OBJECTS.replace("12.5", "NaN").replace("1034.25", "-Infinity"), "");
     assert_eq!((none.1.len(), none.1[0].split('|').nth(2)), (2, Some("-")), "{}", none.2);
-    let dates = of("o.jsonl", OBJECTS.replace("2024-03-01T10:00:00Z", "01.03.2024").replace("2024-03-15T10:00:00Z", "15.03.2024"), "");
-    assert!(dates.2.contains("at: text, since its dates are not written as 2024-01-31"), "{}", dates.2);
+    let dates = of(
+        "o.jsonl",
+        OBJECTS
+            .replace("2024-03-01T10:00:00Z", "01.03.2024")
+            .replace("2024-03-15T10:00:00Z", "15.03.2024"),
+        "",
+    );
+    assert!(
+        dates.2.contains("at: text, since its dates are not written as 2024-01-31"),
+        "{}",
+        dates.2
+    );
     let broken = of("o.jsonl", OBJECTS.replace("true,\"tags\":[\"a\"]}", "true,}"), "");
     assert!(broken.1.len() == 1 && broken.2.contains("line 1: "), "{}", broken.2);
 }
@@ -180,7 +245,12 @@ fn a_strict_pipe_gives_no_row_before_a_bad_one() {
     (0..30_000).for_each(|i| writeln!(text, "{i},{i}").expect("a text takes it"));
     let strict = Options { strict: true, ..Options::default() };
     let mut whole = read("t.csv", Cursor::new(text.clone()), &strict).expect("a table");
-    assert_eq!(std::iter::from_fn(|| whole.next_batch().expect("rows")).map(|b| b.num_rows()).sum::<usize>(), 30_000);
+    assert_eq!(
+        std::iter::from_fn(|| whole.next_batch().expect("rows"))
+            .map(|b| b.num_rows())
+            .sum::<usize>(),
+        30_000
+    );
     let e = read("t.csv", Cursor::new(text + "x\n"), &strict).err().expect("a row of one field");
     assert!(e.message().contains("line 30002"), "{e}");
 }
@@ -211,7 +281,9 @@ fn packed_files_are_what_is_in_them() {
     let mut gz = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::default());
     gz.write_all(long.as_bytes()).expect("memory");
     let gz = gz.finish().expect("memory");
-    let mut reader = read("cut.csv.gz", Cursor::new(gz[..gz.len() / 2].to_vec()), &Options::default()).expect("a head");
+    let mut reader =
+        read("cut.csv.gz", Cursor::new(gz[..gz.len() / 2].to_vec()), &Options::default())
+            .expect("a head");
     let e = loop {
         match reader.next_batch() {
             Ok(Some(_)) => {}
@@ -219,7 +291,11 @@ fn packed_files_are_what_is_in_them() {
             Err(e) => break e,
         }
     };
-    assert!(reader.rows() > 50_000 && e.message().contains("cut off"), "{} rows, {e}", reader.rows());
+    assert!(
+        reader.rows() > 50_000 && e.message().contains("cut off"),
+        "{} rows, {e}",
+        reader.rows()
+    );
 }
 
 #[test]
@@ -227,7 +303,14 @@ fn odd_sizes() {
     assert_eq!(of("t.csv", "", "").1, [""; 0]);
     assert_eq!(of("t.jsonl", "\n\n", "").1, [""; 0]);
     assert_eq!(of("t.csv", "id,shop\n", "").0, "id string, shop string");
-    assert_eq!(of("t.csv", "n\n1\n2\n", ""), ("n int".into(), vec!["1".into(), "2".into()], "header: the first row names the columns\n".into()));
+    assert_eq!(
+        of("t.csv", "n\n1\n2\n", ""),
+        (
+            "n int".into(),
+            vec!["1".into(), "2".into()],
+            "header: the first row names the columns\n".into()
+        )
+    );
     let names: Vec<String> = (0..2_000).map(|i| format!("c{i}")).collect();
     let values: Vec<String> = (0..2_000).map(|i| i.to_string()).collect();
     let wide = of("t.csv", format!("{}\n{}\n", names.join(","), values.join(",")), "");

@@ -1,5 +1,5 @@
-//! Files as offices of statistics, cities and services give them out: titles above, remarks below, signs for what is not known, rows
-//! within an answer. Each is read as the table that it means.
+//! Files as offices of statistics, cities and services give them out: titles above, remarks below,
+//! signs for what is not known, rows within an answer. Each is read as the table that it means.
 
 mod common;
 
@@ -10,9 +10,11 @@ fn tables_of_offices() {
     for (name, text, columns, first, last, says) in [
         (
             "worldbank.csv",
-            "\u{feff}\"Data Source\",\"World Development Indicators\",\r\n\r\n\"Last Updated Date\",\"2024-03-28\",\r\n\r\n\
-             \"Country Name\",\"Country Code\",\"1960\",\"1961\",\"2023\",\r\n\
-             \"Aruba\",\"ABW\",\"\",\"\",\"3544707788.05664\",\r\n\"Norway\",\"NOR\",\"5163271598.16156\",\"5632460936.54563\",\"593348591347.961\",\r\n",
+            "\u{feff}\"Data Source\",\"World Development Indicators\",\r\n\r\n\"Last Updated \
+             Date\",\"2024-03-28\",\r\n\r\n\"Country Name\",\"Country \
+             Code\",\"1960\",\"1961\",\"2023\",\r\n\
+             \"Aruba\",\"ABW\",\"\",\"\",\"3544707788.05664\",\r\n\
+             \"Norway\",\"NOR\",\"5163271598.16156\",\"5632460936.54563\",\"593348591347.961\",\r\n",
             "Country Name string, Country Code string, 1960 float, 1961 float, 2023 float",
             "Aruba|ABW|-|-|3544707788.05664",
             "Norway|NOR|5163271598.16156|5632460936.54563|593348591347.961",
@@ -20,7 +22,8 @@ fn tables_of_offices() {
         ),
         (
             "eurostat.tsv",
-            "unit,geo\\TIME_PERIOD\t2019 \t2020 \t2021 \r\nPC,AT\t4.8 \t6.0 \t6.2 \r\nPC,BE\t5.5 \t: \t6.3 b\r\nPC,NO\t: \t4.6 \t4.4 \r\n",
+            "unit,geo\\TIME_PERIOD\t2019 \t2020 \t2021 \r\nPC,AT\t4.8 \t6.0 \t6.2 \r\nPC,BE\t5.5 \
+             \t: \t6.3 b\r\nPC,NO\t: \t4.6 \t4.4 \r\n",
             "unit,geo\\TIME_PERIOD string, 2019 float, 2020 float, 2021 string",
             "PC,AT|4.8|6.0|6.2",
             "PC,NO|-|4.6|4.4",
@@ -28,8 +31,10 @@ fn tables_of_offices() {
         ),
         (
             "census.csv",
-            "\u{feff}GEO_ID,NAME,E1,M1\r\nGeography,Geographic Area Name,Estimate!!Population,Margin of Error!!Population\r\n\
-             0500000US01001,\"Autauga County, Alabama\",46500,123\r\n0500000US01003,\"Baldwin County, Alabama\",187000,211\r\n",
+            "\u{feff}GEO_ID,NAME,E1,M1\r\nGeography,Geographic Area \
+             Name,Estimate!!Population,Margin of Error!!Population\r\n0500000US01001,\"Autauga \
+             County, Alabama\",46500,123\r\n0500000US01003,\"Baldwin County, \
+             Alabama\",187000,211\r\n",
             "GEO_ID string, NAME string, E1 int, M1 int",
             "0500000US01001|Autauga County, Alabama|46500|123",
             "0500000US01003|Baldwin County, Alabama|187000|211",
@@ -37,8 +42,9 @@ fn tables_of_offices() {
         ),
         (
             "statbank.csv",
-            "\"07459: People by region and year\"\r\n\r\n\"region\";\"People 2022\";\"People 2023\"\r\n\"3101 Halden\";31373;31935\r\n\
-             \"5501 Tromsø\";77544;77992\r\n\"2100 Svalbard\";..;.\r\n\r\n\"Source: the office\"\r\n",
+            "\"07459: People by region and year\"\r\n\r\n\"region\";\"People 2022\";\"People \
+             2023\"\r\n\"3101 Halden\";31373;31935\r\n\"5501 Tromsø\";77544;77992\r\n\"2100 \
+             Svalbard\";..;.\r\n\r\n\"Source: the office\"\r\n",
             "region string, People 2022 int, People 2023 int",
             "3101 Halden|31373|31935",
             "2100 Svalbard|-|-",
@@ -46,8 +52,9 @@ fn tables_of_offices() {
         ),
         (
             "genesis.csv",
-            "Table: 12411-0015\nPeople: districts, day\nUpdated\n;;31.12.2021;31.12.2022\n01001;Flensburg, town;91113;92550\n\
-             01002;Kiel, capital;246243;247717\n03000;Old ones;-;-\n__________\nAs of: 28.03.2024 / 10:00:00\n",
+            "Table: 12411-0015\nPeople: districts, \
+             day\nUpdated\n;;31.12.2021;31.12.2022\n01001;Flensburg, town;91113;92550\n01002;Kiel, \
+             capital;246243;247717\n03000;Old ones;-;-\n__________\nAs of: 28.03.2024 / 10:00:00\n",
             "column1 string, column2 string, 31.12.2021 int, 31.12.2022 int",
             "01001|Flensburg, town|91113|92550",
             "03000|Old ones|-|-",
@@ -55,7 +62,9 @@ fn tables_of_offices() {
         ),
         (
             "communes.csv",
-            "code;commune;population;surface;updated\r\n01001;L'Abergement;832;15,95;01/01/2024\r\n2A004;Ajaccio;73 822;82,03;15/01/2024\r\n",
+            "code;commune;population;surface;updated\r\n\
+             01001;L'Abergement;832;15,95;01/01/2024\r\n2A004;Ajaccio;73 \
+             822;82,03;15/01/2024\r\n",
             "code string, commune string, population int, surface float, updated timestamp",
             "01001|L'Abergement|832|15.95|2024-01-01T00:00:00",
             "2A004|Ajaccio|73822|82.03|2024-01-15T00:00:00",
@@ -63,8 +72,8 @@ fn tables_of_offices() {
         ),
         (
             "weather.csv",
-            "latitude,longitude,elevation,zone\n59.91,10.75,14.0,GMT\n\ntime,temperature (°C)\n2024-01-01T00:00,1.2\n2024-01-01T01:00,1.0\n\
-             2024-01-01T02:00,0.7\n",
+            "latitude,longitude,elevation,zone\n59.91,10.75,14.0,GMT\n\ntime,temperature \
+             (°C)\n2024-01-01T00:00,1.2\n2024-01-01T01:00,1.0\n2024-01-01T02:00,0.7\n",
             "time timestamp, temperature (°C) float",
             "2024-01-01T00:00:00|1.2",
             "2024-01-01T02:00:00|0.7",
@@ -72,8 +81,9 @@ fn tables_of_offices() {
         ),
         (
             "spend.csv",
-            "Department,Date,Supplier,Amount,,\r\nHome Office,01/02/2024,\"Capgemini, UK\",\"£1,234,567.89\",,\r\n\
-             Home Office,28/02/2024,Refund,\"-£5,000.00\",,\r\n,,,,,\r\n,,,,,\r\n",
+            "Department,Date,Supplier,Amount,,\r\nHome Office,01/02/2024,\"Capgemini, \
+             UK\",\"£1,234,567.89\",,\r\nHome \
+             Office,28/02/2024,Refund,\"-£5,000.00\",,\r\n,,,,,\r\n,,,,,\r\n",
             "Department string, Date timestamp, Supplier string, Amount float",
             "Home Office|2024-02-01T00:00:00|Capgemini, UK|1234567.89",
             "Home Office|2024-02-28T00:00:00|Refund|-5000.0",
@@ -81,7 +91,8 @@ fn tables_of_offices() {
         ),
         (
             "cases.csv",
-            "Province,Country,Lat,1/22/20,1/23/20\n,Afghanistan,33.93911,0,1\nHubei,China,30.9756,444,549\n",
+            "Province,Country,Lat,1/22/20,1/23/20\n,Afghanistan,33.93911,0,1\n\
+             Hubei,China,30.9756,444,549\n",
             "Province string, Country string, Lat float, 1/22/20 int, 1/23/20 int",
             "-|Afghanistan|33.93911|0|1",
             "Hubei|China|30.9756|444|549",
@@ -89,8 +100,9 @@ fn tables_of_offices() {
         ),
         (
             "incidents.csv",
-            "ID,Date,Fee,Arrest,Place,Zip\n10001,01/02/2024 12:00:00 AM,\"$1,200.00\",true,\"(41.8, -87.6)\",02134\n\
-             10002,01/15/2024 03:30:00 PM,$15.50,false,\"(41.9, -87.7)\",60601\n",
+            "ID,Date,Fee,Arrest,Place,Zip\n10001,01/02/2024 12:00:00 \
+             AM,\"$1,200.00\",true,\"(41.8, -87.6)\",02134\n10002,01/15/2024 03:30:00 \
+             PM,$15.50,false,\"(41.9, -87.7)\",60601\n",
             "ID int, Date timestamp, Fee float, Arrest bool, Place string, Zip string",
             "10001|2024-01-02T00:00:00|1200.0|true|(41.8, -87.6)|02134",
             "10002|2024-01-15T15:30:00|15.5|false|(41.9, -87.7)|60601",
@@ -99,7 +111,12 @@ fn tables_of_offices() {
     ] {
         let got = of(name, text, "");
         assert_eq!(got.0, columns, "{name}: {}", got.2);
-        assert_eq!((got.1.first().map(String::as_str), got.1.last().map(String::as_str)), (Some(first), Some(last)), "{name}: {}", got.2);
+        assert_eq!(
+            (got.1.first().map(String::as_str), got.1.last().map(String::as_str)),
+            (Some(first), Some(last)),
+            "{name}: {}",
+            got.2
+        );
         assert!(got.2.contains(says), "{name}: {}", got.2);
     }
 }
@@ -108,12 +125,27 @@ fn tables_of_offices() {
 fn rows_within_an_answer() {
     let rows = r#"[{"id":1,"city":"Oslo"},{"id":2,"city":"Tromsø"}]"#;
     for (text, path) in [
-        (format!(r#"{{"success":true,"result":{{"fields":[{{"id":"id"}}],"records":{rows},"total":2}}}}"#), "result.records"),
-        (format!("{{\n \"meta\": {{\"limit\": 2}},\n \"results\": {}\n}}\n", rows.replace(',', ",\n  ")), "results"),
+        (
+            format!(
+                r#"{{"success":true,"result":{{"fields":[{{"id":"id"}}],"records":{rows},"total":2}}}}"#
+            ),
+            "result.records",
+        ),
+        (
+            format!(
+                "{{\n \"meta\": {{\"limit\": 2}},\n \"results\": {}\n}}\n",
+                rows.replace(',', ",\n  ")
+            ),
+            "results",
+        ),
         (format!(r#"{{"type":"FeatureCollection","features":{rows}}}"#), "features"),
     ] {
         let got = of("answer.json", text.as_str(), "");
-        assert_eq!((got.0.as_str(), got.1), ("id int, city string", vec!["1|Oslo".to_owned(), "2|Tromsø".to_owned()]), "{path}");
+        assert_eq!(
+            (got.0.as_str(), got.1),
+            ("id int, city string", vec!["1|Oslo".to_owned(), "2|Tromsø".to_owned()]),
+            "{path}"
+        );
         assert!(got.2.contains(&format!("those of \"{path}\"")), "{}", got.2);
         // The object itself is one row where somebody says so.
         assert_eq!(of("answer.json", text.as_str(), "member=none").1.len(), 1, "{path}");
@@ -121,7 +153,10 @@ fn rows_within_an_answer() {
     let lists = r#"{"meta":{},"data":[["a",1],["b",2]]}"#;
     assert_eq!(of("lists.json", lists, "").1.len(), 1);
     let got = of("lists.json", lists, "member=data");
-    assert_eq!((got.0.as_str(), got.1), ("value json", vec![r#"["a",1]"#.to_owned(), r#"["b",2]"#.to_owned()]));
+    assert_eq!(
+        (got.0.as_str(), got.1),
+        ("value json", vec![r#"["a",1]"#.to_owned(), r#"["b",2]"#.to_owned()])
+    );
 }
 
 #[test]
@@ -129,10 +164,18 @@ fn names_that_are_wrong() {
     for (name, text, says) in [
         ("t.json", "a,b\n1,2\n3,4\n", "format: csv, although its name says json"),
         ("t.parquet", "a,b\n1,2\n3,4\n", "format: csv, although its name says parquet"),
-        ("t.csv", "{\"a\":1,\"b\":2}\n{\"a\":3,\"b\":4}\n", "format: json, although its name says csv"),
+        (
+            "t.csv",
+            "{\"a\":1,\"b\":2}\n{\"a\":3,\"b\":4}\n",
+            "format: json, although its name says csv",
+        ),
     ] {
         let got = of(name, text, "");
-        assert_eq!((got.0.as_str(), got.1), ("a int, b int", vec!["1|2".to_owned(), "3|4".to_owned()]), "{name}");
+        assert_eq!(
+            (got.0.as_str(), got.1),
+            ("a int, b int", vec!["1|2".to_owned(), "3|4".to_owned()]),
+            "{name}"
+        );
         assert!(got.2.contains(says), "{name}: {}", got.2);
     }
 }

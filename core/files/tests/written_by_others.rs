@@ -1,4 +1,5 @@
-//! Parquet and Avro as pyarrow, DuckDB and fastavro write them: two groups of rows, nulls, decimals, times with a zone, what is nested.
+//! Parquet and Avro as pyarrow, DuckDB and fastavro write them: two groups of rows, nulls,
+//! decimals, times with a zone, what is nested.
 
 mod common;
 
@@ -13,7 +14,8 @@ fn parquet_of_pyarrow() {
     let got = of("t.parquet", PYARROW, "");
     assert_eq!(
         got.0,
-        "id int, price decimal(12,2), kind string, at timestamp, day timestamp, clock string, tags list<string>, inner json, counts json, nothing json"
+        "id int, price decimal(12,2), kind string, at timestamp, day timestamp, clock string, tags \
+         list<string>, inner json, counts json, nothing json"
     );
     assert_eq!(
         got.1,
@@ -24,7 +26,11 @@ fn parquet_of_pyarrow() {
         ]
     );
     assert!(got.2.contains("at: to the millisecond"), "{}", got.2);
-    assert_eq!(of("t.parquet", PYARROW, "type=at=string").1[0].split('|').nth(3), Some("2024-03-01T11:00:00.123456+01:00"), "all its digits");
+    assert_eq!(
+        of("t.parquet", PYARROW, "type=at=string").1[0].split('|').nth(3),
+        Some("2024-03-01T11:00:00.123456+01:00"),
+        "all its digits"
+    );
 }
 
 /// UUIDs are 16 bytes there, and a text to everybody who has one.
@@ -39,7 +45,10 @@ fn parquet_of_duckdb() {
 #[test]
 fn avro_of_fastavro() {
     let got = of("t.avro", FASTAVRO, "");
-    assert_eq!(got.0, "id int, price decimal(12,2), at timestamp, kind string, tags list<string>, inner json");
+    assert_eq!(
+        got.0,
+        "id int, price decimal(12,2), at timestamp, kind string, tags list<string>, inner json"
+    );
     assert_eq!(
         got.1,
         [
@@ -49,5 +58,9 @@ fn avro_of_fastavro() {
         ]
     );
     assert!(got.2.contains("at: to the millisecond"), "{}", got.2);
-    assert_eq!(of("t.avro", FASTAVRO, "type=at=string").1[0].split('|').nth(2), Some("2024-03-01T10:00:00.123000Z"), "all its digits");
+    assert_eq!(
+        of("t.avro", FASTAVRO, "type=at=string").1[0].split('|').nth(2),
+        Some("2024-03-01T10:00:00.123000Z"),
+        "all its digits"
+    );
 }

@@ -37,7 +37,11 @@ impl Cell {
             Type::Timestamp => Cell::Time(m.order),
             Type::String => Cell::Text,
             Type::Json => Cell::Json,
-            other => return Err(Error::invalid_arg(format!("column \"{name}\" cannot be {other}: a field of text holds no such value"))),
+            other => {
+                return Err(Error::invalid_arg(format!(
+                    "column \"{name}\" cannot be {other}: a field of text holds no such value"
+                )));
+            }
         })
     }
 
@@ -59,11 +63,20 @@ impl Cell {
         match self {
             Cell::Text => unreachable!("text was taken above"),
             Cell::Json => {
-                serde_json::from_str::<serde::de::IgnoredAny>(value).map_err(|e| format!("not JSON: {e}"))?;
+                serde_json::from_str::<serde::de::IgnoredAny>(value)
+                    .map_err(|e| format!("not JSON: {e}"))?;
                 column.bytes(value.as_bytes())?;
             }
-            Cell::Bool if ["true", "yes", "1", "t", "y"].iter().any(|t| value.eq_ignore_ascii_case(t)) => column.bool(true),
-            Cell::Bool if ["false", "no", "0", "f", "n"].iter().any(|t| value.eq_ignore_ascii_case(t)) => column.bool(false),
+            Cell::Bool
+                if ["true", "yes", "1", "t", "y"].iter().any(|t| value.eq_ignore_ascii_case(t)) =>
+            {
+                column.bool(true)
+            }
+            Cell::Bool
+                if ["false", "no", "0", "f", "n"].iter().any(|t| value.eq_ignore_ascii_case(t)) =>
+            {
+                column.bool(false)
+            }
             Cell::Bool => return Err(not("true or false")),
             Cell::Int(decimal, told) => {
                 let plain = number::plain(value, decimal).ok_or_else(|| not("a whole number"))?;
@@ -71,7 +84,10 @@ impl Cell {
                     return Err(format!("\"{}\" would lose its zeros as a number", short(value)));
                 }
                 // "12.0" is 12: programs that hold whole numbers as floats write it so.
-                let whole = plain.split_once('.').filter(|(_, f)| f.bytes().all(|b| b == b'0')).map_or(&*plain, |(w, _)| w);
+                let whole = plain
+                    .split_once('.')
+                    .filter(|(_, f)| f.bytes().all(|b| b == b'0'))
+                    .map_or(&*plain, |(w, _)| w);
                 column.int(whole.parse().map_err(|_| not("a whole number of 64 bits"))?);
             }
             Cell::Float(decimal) => {
@@ -83,7 +99,9 @@ impl Cell {
                 column.decimal_text(plain.as_bytes())?;
             }
             Cell::Time(order) => {
-                let when = time::parse(value, order).map(|w| w.ms).or_else(|| value.parse().ok().map(time::epoch));
+                let when = time::parse(value, order)
+                    .map(|w| w.ms)
+                    .or_else(|| value.parse().ok().map(time::epoch));
                 column.int(when.ok_or_else(|| not("a date or a time"))?);
             }
             Cell::Serial => {

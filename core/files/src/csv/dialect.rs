@@ -1,6 +1,8 @@
-//! How a table of text is written: its separator, its quotes, what stands above its header, and whether it has one.
+//! How a table of text is written: its separator, its quotes, what stands above its header, and
+//! whether it has one.
 //!
-//! Looks at the first rows and decides by their shape; what the columns hold is for `guess`. Pure: text in, `Dialect` out.
+//! Looks at the first rows and decides by their shape; what the columns hold is for `guess`. Pure:
+//! text in, `Dialect` out.
 
 use super::guess::Guess;
 use crate::options::Options;
@@ -17,7 +19,8 @@ pub const COLUMNS_MAX: usize = 16_384;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Quote {
     pub by: u8,
-    /// Within a field a backslash stands before such a sign, as Spark and MySQL write it. Two of them are one in any case.
+    /// Within a field a backslash stands before such a sign, as Spark and MySQL write it. Two of
+    /// them are one in any case.
     pub escaped: bool,
 }
 
@@ -66,7 +69,9 @@ fn rows(text: &str, whole: bool, separator: u8, quote: Option<Quote>) -> Vec<Row
     let mut reader = reader(text.as_bytes(), separator, quote);
     let (mut out, mut record): (Vec<Row>, _) = (Vec::new(), ByteRecord::new());
     while out.len() < ROWS && reader.read_byte_record(&mut record).unwrap_or(false) {
-        out.push(record.iter().map(|c| super::trimmed(&String::from_utf8_lossy(c)).to_owned()).collect());
+        out.push(
+            record.iter().map(|c| super::trimmed(&String::from_utf8_lossy(c)).to_owned()).collect(),
+        );
     }
     if !whole && out.len() > 1 && reader.is_done() {
         out.pop();
@@ -74,11 +79,12 @@ fn rows(text: &str, whole: bool, separator: u8, quote: Option<Quote>) -> Vec<Row
     out
 }
 
-/// Whether a backslash stands before the sign within fields: without that meaning a field would end there, and something else than a
-/// separator would follow it.
+/// Whether a backslash stands before the sign within fields: without that meaning a field would end
+/// there, and something else than a separator would follow it.
 fn escaped(text: &str, by: u8, separators: &[u8]) -> bool {
     let bytes = text.as_bytes();
-    let ends = |b: Option<&u8>| b.is_none_or(|b| matches!(b, b'\n' | b'\r') || separators.contains(b));
+    let ends =
+        |b: Option<&u8>| b.is_none_or(|b| matches!(b, b'\n' | b'\r') || separators.contains(b));
     let (mut within, mut at) = (false, 0);
     while let Some(b) = bytes.get(at) {
         let next = bytes.get(at + 1);
@@ -123,10 +129,15 @@ fn shape(rows: &[Row]) -> Shape {
             (width, most) = (run[0], run.len());
         }
     }
-    Shape { width, share: most * 1000 / full.len().max(1), above: full.iter().position(|w| *w == width).unwrap_or(0) }
+    Shape {
+        width,
+        share: most * 1000 / full.len().max(1),
+        above: full.iter().position(|w| *w == width).unwrap_or(0),
+    }
 }
 
-/// Whether apostrophes enclose every field, as mysqldump writes them: an apostrophe is a letter otherwise.
+/// Whether apostrophes enclose every field, as mysqldump writes them: an apostrophe is a letter
+/// otherwise.
 fn in_apostrophes(text: &str, separators: &[u8]) -> bool {
     let enclosed = |l: &str| {
         let cuts = separators.iter().any(|s| l.contains(&format!("'{}'", char::from(*s))));
@@ -144,7 +155,9 @@ fn cut(text: &str, whole: bool, options: &Options) -> (u8, Option<Quote>, Vec<Ro
         None if in_apostrophes(text, &separators) => vec![Some(b'\'')],
         None => vec![Some(b'"'), None],
     };
-    let quotes = quotes.into_iter().map(|q| q.map(|by| Quote { by, escaped: escaped(text, by, &separators) }));
+    let quotes = quotes
+        .into_iter()
+        .map(|q| q.map(|by| Quote { by, escaped: escaped(text, by, &separators) }));
     let mut best: Option<(Shape, u8, Option<Quote>, Vec<Row>)> = None;
     for quote in quotes {
         for separator in &separators {
@@ -152,13 +165,21 @@ fn cut(text: &str, whole: bool, options: &Options) -> (u8, Option<Quote>, Vec<Ro
             let shape = shape(&rows);
             let better = match &best {
                 None => true,
-                // Quotes are quotes unless that tears the table apart, or makes one row of several good ones.
+                // Quotes are quotes unless that tears the table apart, or makes one row of several
+                // good ones.
                 Some((b, _, q, with)) if *q != quote => {
                     let more = shape.share >= b.share.max(990) && rows.len() > with.len();
                     shape.width > 1 && (shape.share > b.share + 200 || more)
                 }
-                Some((b, ..)) if b.width == 1 || shape.width == 1 => shape.width > b.width && shape.share >= 500,
-                Some((b, ..)) if (shape.share > b.share) == (shape.width > b.width) && shape.share != b.share => shape.share > b.share,
+                Some((b, ..)) if b.width == 1 || shape.width == 1 => {
+                    shape.width > b.width && shape.share >= 500
+                }
+                Some((b, ..))
+                    if (shape.share > b.share) == (shape.width > b.width)
+                        && shape.share != b.share =>
+                {
+                    shape.share > b.share
+                }
                 Some((b, ..)) if shape.share.abs_diff(b.share) > 150 => shape.share > b.share,
                 Some((b, ..)) => (b.above, shape.width) > (shape.above, b.width),
             };
@@ -168,12 +189,18 @@ fn cut(text: &str, whole: bool, options: &Options) -> (u8, Option<Quote>, Vec<Ro
         }
     }
     let (shape, separator, quote, found) = best.expect("there is a separator to try");
-    // A name above, and a comma with a space behind it in every row: one column of text ("Smith, John").
+    // A name above, and a comma with a space behind it in every row: one column of text ("Smith,
+    // John").
     let prose = shape.width == 2
         && shape.above == 1
         && options.separator.is_none()
         && found.first().is_some_and(|r| !r[0].contains(' '))
-        && text.lines().skip(1).take(100).filter(|l| !l.trim().is_empty()).all(|l| l.contains(&format!("{} ", char::from(separator))));
+        && text
+            .lines()
+            .skip(1)
+            .take(100)
+            .filter(|l| !l.trim().is_empty())
+            .all(|l| l.contains(&format!("{} ", char::from(separator))));
     if prose {
         return (b'\t', quote, rows(text, whole, b'\t', quote));
     }
@@ -198,8 +225,13 @@ pub fn find(text: &str, whole: bool, options: &Options) -> Option<Dialect> {
     if let Some([s]) = said.as_deref() {
         options.separator.get_or_insert(*s);
     }
-    let (separator, quote, rows) = cut(if above > 0 { &text[text.find('\n').map_or(text.len(), |i| i + 1)..] } else { text }, whole, &options);
-    let rows: Vec<Row> = if fenced { rows.into_iter().filter(|r| !r[0].starts_with("```")).collect() } else { rows };
+    let (separator, quote, rows) = cut(
+        if above > 0 { &text[text.find('\n').map_or(text.len(), |i| i + 1)..] } else { text },
+        whole,
+        &options,
+    );
+    let rows: Vec<Row> =
+        if fenced { rows.into_iter().filter(|r| !r[0].starts_with("```")).collect() } else { rows };
     rows.iter().find(|r| filled(r) > 0)?;
     let mut rows = rows;
     if options.skip.is_none()
@@ -210,8 +242,12 @@ pub fn find(text: &str, whole: bool, options: &Options) -> Option<Dialect> {
     }
     let width = shape(&rows).width;
     let mut title = if options.skip.is_some() { 0 } else { title(&rows, width) };
-    // A program that writes the rows' own names leaves their column without one: the header is one field shorter.
-    let shifted = title > 0 && width > 2 && rows[title - 1].len() + 1 == width && filled(&rows[title - 1]) + 1 == width;
+    // A program that writes the rows' own names leaves their column without one: the header is one
+    // field shorter.
+    let shifted = title > 0
+        && width > 2
+        && rows[title - 1].len() + 1 == width
+        && filled(&rows[title - 1]) + 1 == width;
     if shifted {
         title -= 1;
         rows[title].insert(0, String::new());
@@ -234,24 +270,43 @@ pub fn find(text: &str, whole: bool, options: &Options) -> Option<Dialect> {
         Some(told) => (told, true),
         None => is_header(head, rows, &below),
     };
-    // Without the row below the header a column of numbers would be one; columns of text have nothing in it.
+    // Without the row below the header a column of numbers would be one; columns of text have
+    // nothing in it.
     let units = header && rows.len() > 2 && {
         let (next, rest) = (&rows[1], body(2));
         let cells = || next.iter().zip(below.iter().zip(&rest));
         let no_value = |cell: &String| cell.is_empty() || cell == "-";
-        let units = cells().any(|(cell, (with, without))| !no_value(cell) && !with.typed() && without.typed())
-            && cells().all(|(cell, (_, without))| no_value(cell) || (without.typed() && !without.fits(cell)));
-        // Long names below the short ones: a word for each of several columns of numbers, and none twice.
+        let units = cells()
+            .any(|(cell, (with, without))| !no_value(cell) && !with.typed() && without.typed())
+            && cells().all(|(cell, (_, without))| {
+                no_value(cell) || (without.typed() && !without.fits(cell))
+            });
+        // Long names below the short ones: a word for each of several columns of numbers, and none
+        // twice.
         let typed = || cells().filter(|(_, (_, without))| without.typed());
-        let words = typed().count() > 1 && typed().all(|(cell, (_, without))| !no_value(cell) && !without.fits(cell));
-        units || (words && next.iter().collect::<std::collections::HashSet<_>>().len() == next.len())
+        let words = typed().count() > 1
+            && typed().all(|(cell, (_, without))| !no_value(cell) && !without.fits(cell));
+        units
+            || (words && next.iter().collect::<std::collections::HashSet<_>>().len() == next.len())
     };
-    let (names, renamed) = names(if header { head.as_slice() } else { &[] }, width, &rows[usize::from(header)..], &options);
+    let (names, renamed) = names(
+        if header { head.as_slice() } else { &[] },
+        width,
+        &rows[usize::from(header)..],
+        &options,
+    );
     Some(Dialect { separator, quote, above, header, header_sure, units, names, renamed, fenced })
 }
 
-/// Rows until another table begins, which is the longer one: behind an empty line, with another number of columns.
-fn another(text: &str, lines: usize, separator: u8, quote: Option<Quote>, rows: &[Row]) -> Option<usize> {
+/// Rows until another table begins, which is the longer one: behind an empty line, with another
+/// number of columns.
+fn another(
+    text: &str,
+    lines: usize,
+    separator: u8,
+    quote: Option<Quote>,
+    rows: &[Row],
+) -> Option<usize> {
     let mut at = 0;
     for (i, line) in text.split_inclusive('\n').enumerate().take(ABOVE_MAX) {
         if i >= lines && line.trim().is_empty() {
@@ -259,7 +314,11 @@ fn another(text: &str, lines: usize, separator: u8, quote: Option<Quote>, rows: 
             let n = self::rows(&text[begin..at], true, separator, quote).len();
             let (first, second) = rows.split_at_checked(n)?;
             let below = shape(second);
-            let other = n > 0 && second.len() > n && below.width > 1 && below.share > 900 && first.iter().all(|r| r.len() != below.width);
+            let other = n > 0
+                && second.len() > n
+                && below.width > 1
+                && below.share > 900
+                && first.iter().all(|r| r.len() != below.width);
             if other {
                 return Some(n);
             }
@@ -271,13 +330,15 @@ fn another(text: &str, lines: usize, separator: u8, quote: Option<Quote>, rows: 
 
 /// Rows above the table: a title, an empty line, remarks, names of groups of columns.
 fn title(rows: &[Row], width: usize) -> usize {
-    let mut full: Vec<usize> = rows.iter().filter(|r| r.len() == width).map(|r| filled(r)).filter(|n| *n > 0).collect();
+    let mut full: Vec<usize> =
+        rows.iter().filter(|r| r.len() == width).map(|r| filled(r)).filter(|n| *n > 0).collect();
     full.sort_unstable();
     let typical = full.get(full.len() / 2).copied().unwrap_or(1);
     let begins = |row: &[String]| {
         let n = filled(row);
         let remark = row[0].starts_with('#') && row.len() < width;
-        // An index without a name stands first in a header; a title does not leave the first cell free.
+        // An index without a name stands first in a header; a title does not leave the first cell
+        // free.
         let index = row.len() == width && row[0].is_empty() && (n + 1 == width || n * 2 >= typical);
         !remark && n > 0 && (row.len() >= width || n >= width) && (n * 2 > typical || index)
     };
@@ -291,10 +352,15 @@ fn is_header(head: &[String], rows: &[Row], below: &[Guess]) -> (bool, bool) {
     }
     let number = |c: &String| c.parse::<f64>().is_ok();
     // Years as names: "country,2019,2020".
-    let years: Vec<i64> = head.iter().filter_map(|c| c.parse().ok()).filter(|y| (1800..2200).contains(y)).collect();
+    let years: Vec<i64> =
+        head.iter().filter_map(|c| c.parse().ok()).filter(|y| (1800..2200).contains(y)).collect();
     let year = |c: &String| c.parse().is_ok_and(|y: i64| (1800..2200).contains(&y));
     let alone = head.iter().zip(&rows[1]).all(|(name, value)| !year(name) || !year(value));
-    if years.len() > 1 && alone && years.windows(2).all(|w| w[0] < w[1]) && head.iter().filter(|c| number(c)).count() == years.len() {
+    if years.len() > 1
+        && alone
+        && years.windows(2).all(|w| w[0] < w[1])
+        && head.iter().filter(|c| number(c)).count() == years.len()
+    {
         return (true, false);
     }
     let typed = || below.iter().zip(head).filter(|(b, _)| b.typed());
@@ -305,14 +371,26 @@ fn is_header(head: &[String], rows: &[Row], below: &[Guess]) -> (bool, bool) {
         return (false, true);
     }
     // All is text. A value comes again below it, a name does not.
-    let again = head.iter().enumerate().any(|(i, c)| !c.is_empty() && rows[1..].iter().any(|r| r.get(i) == Some(c)));
+    let again = head
+        .iter()
+        .enumerate()
+        .any(|(i, c)| !c.is_empty() && rows[1..].iter().any(|r| r.get(i) == Some(c)));
     (!again && !head.iter().any(number), false)
 }
 
-/// The header's names, each once. A last column without a name and without a value is none: a separator ends each line.
-fn names(head: &[String], width: usize, rows: &[Row], options: &Options) -> (Vec<String>, Vec<(String, String)>) {
+/// The header's names, each once. A last column without a name and without a value is none: a
+/// separator ends each line.
+fn names(
+    head: &[String],
+    width: usize,
+    rows: &[Row],
+    options: &Options,
+) -> (Vec<String>, Vec<(String, String)>) {
     let mut width = width.max(head.len()).min(COLUMNS_MAX);
-    let bare = |i: usize| head.get(i).is_none_or(String::is_empty) && rows.iter().all(|r| r.get(i).is_none_or(String::is_empty));
+    let bare = |i: usize| {
+        head.get(i).is_none_or(String::is_empty)
+            && rows.iter().all(|r| r.get(i).is_none_or(String::is_empty))
+    };
     while width > 1 && bare(width - 1) && options.names.len() < width {
         width -= 1;
     }
@@ -384,13 +462,23 @@ mod tests {
             ("Oslo,NO\nBergen,NO\nMalmö,SE\n", "0 none column1,column2"),
             ("Report,,\n,,\na,b,c\n1,2,3\n4,5,6\n", "2 a,b,c"),
             ("# Exported: 2015-04-21\n# Source: x\na,b,c\n1,2,3\n", "2 a,b,c"),
-            ("Details,,,Values,,,\nid,shop,city,amount,price,day,paid\n1,a,b,2,3,4,5\n", "1 id,shop,city,amount,price,day,paid"),
+            (
+                "Details,,,Values,,,\nid,shop,city,amount,price,day,paid\n1,a,b,2,3,4,5\n",
+                "1 id,shop,city,amount,price,day,paid",
+            ),
             (",a\n0,5.1\n1,4.9\n", "0 column1,a"),
             ("mpg,cyl\nMazda,21,6\nFiat,32,4\n", "0 column1,mpg,cyl"),
             ("1990,2001\n1991,2004\n", "0 none column1,column2"),
             ("country,2019,2020\nNO,1,2\nSE,3,4\n", "0 country,2019,2020"),
-            ("lat,lon,zone,name\n59.9,10.7,1,GMT\n\ntime,rain\n2024-01-01,1\n2024-01-02,2\n2024-01-03,0\n", "2 time,rain"),
-            ("Table 1\nDay, place\n;;2021;2022\n01001;Flensburg;91;92\n01002;Kiel;246;247\n", "2 column1,column2,2021,2022"),
+            (
+                "lat,lon,zone,name\n59.9,10.7,1,GMT\n\ntime,rain\n2024-01-01,1\n2024-01-02,2\n\
+                 2024-01-03,0\n",
+                "2 time,rain",
+            ),
+            (
+                "Table 1\nDay, place\n;;2021;2022\n01001;Flensburg;91;92\n01002;Kiel;246;247\n",
+                "2 column1,column2,2021,2022",
+            ),
             ("a,b,a\n1,2,3\n", "0 a,b,a_2"),
             ("a,b,\n1,2,\n3,4,\n", "0 a,b"),
             ("id,shop\n", "0 id,shop"),
@@ -406,7 +494,11 @@ mod tests {
     fn a_row_of_units_is_no_row() {
         let d = of("name,weight,length\n,kg,m\na,1.5,2\nb,2.5,3\n");
         assert!(d.units);
-        assert!(of("G,NAME,D1,D2\nPlace,Name of it,People,Margin\n1x,Autauga,46500,123\n2x,Baldwin,187000,211\n").units);
+        assert!(
+            of("G,NAME,D1,D2\nPlace,Name of \
+                it,People,Margin\n1x,Autauga,46500,123\n2x,Baldwin,187000,211\n")
+            .units
+        );
         assert!(!of("name,weight\na,1\nb,2\n").units);
         assert!(!of("name,weight\na,heavy\nb,2\nc,3\n").units, "a name beside it: a row of values");
     }

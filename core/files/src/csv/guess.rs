@@ -1,8 +1,9 @@
 //! What a column of texts holds: numbers, dates, true and false, or text.
 //!
-//! A column has every reading that all its values have. Where two readings give other values (1,234 and 01/02/2024), the rest of the file
-//! decides; if it says nothing, the column stays text and that is told. A few values among thousands that are something else are mistakes:
-//! their rows are named and left out. More of them make a column text, so that nothing is lost.
+//! A column has every reading that all its values have. Where two readings give other values (1,234
+//! and 01/02/2024), the rest of the file decides; if it says nothing, the column stays text and
+//! that is told. A few values among thousands that are something else are mistakes: their rows are
+//! named and left out. More of them make a column text, so that nothing is lost.
 
 use crate::number::{self, Decimal};
 use crate::options::Options;
@@ -11,8 +12,8 @@ use wellhead_streams::Type;
 
 /// Texts that stand for a value that is not there, in columns of anything but text.
 const NULLS: &[&str] = &[
-    "na", "n/a", "null", "none", "nan", "nil", "-", "--", "?", "(null)", ".", "#n/a", "#div/0!", "#value!", "#ref!", "#name?", "#num!", "#null!",
-    "..", "...", "…", ":", "n.a.", "<na>",
+    "na", "n/a", "null", "none", "nan", "nil", "-", "--", "?", "(null)", ".", "#n/a", "#div/0!",
+    "#value!", "#ref!", "#name?", "#num!", "#null!", "..", "...", "…", ":", "n.a.", "<na>",
 ];
 /// Values that may be mistakes at most, and one of how many: few enough to be named one by one.
 const MISTAKES_MAX: u64 = 10;
@@ -54,7 +55,8 @@ impl Numbers {
         self.fit += 1;
         self.not_int |= !look.int;
         self.long |= !look.float;
-        self.fraction |= plain.contains('e') || plain.split_once('.').is_some_and(|(_, f)| f.bytes().any(|b| b != b'0'));
+        self.fraction |= plain.contains('e')
+            || plain.split_once('.').is_some_and(|(_, f)| f.bytes().any(|b| b != b'0'));
         self.not_days |= !plain.parse().is_ok_and(|day: i64| (36_526..54_790).contains(&day));
         Some(plain.into_owned())
     }
@@ -147,8 +149,12 @@ impl Guess {
     }
 
     fn read(&mut self, text: &str) -> Readings {
-        let mut r = Readings { bool: text.eq_ignore_ascii_case("true") || text.eq_ignore_ascii_case("false"), ..Readings::default() };
-        let (point, comma) = (self.point.look(text, Decimal::Point), self.comma.look(text, Decimal::Comma));
+        let mut r = Readings {
+            bool: text.eq_ignore_ascii_case("true") || text.eq_ignore_ascii_case("false"),
+            ..Readings::default()
+        };
+        let (point, comma) =
+            (self.point.look(text, Decimal::Point), self.comma.look(text, Decimal::Comma));
         (r.point, r.comma) = (point.is_some(), comma.is_some());
         if r.point || r.comma {
             if r.point && r.comma && point != comma {
@@ -165,7 +171,8 @@ impl Guess {
             }
             return r;
         }
-        let (day, month) = (time::parse(text, Order::DayFirst), time::parse(text, Order::MonthFirst));
+        let (day, month) =
+            (time::parse(text, Order::DayFirst), time::parse(text, Order::MonthFirst));
         (r.day_first, r.month_first) = (day.is_some(), month.is_some());
         self.clock |= day.or(month).is_some_and(|w| !w.date);
         if day.is_some() && month.is_some() && day != month {
@@ -176,12 +183,20 @@ impl Guess {
 
     /// All values have a reading, but for a few mistakes.
     fn all(&self, n: u64) -> bool {
-        let mistakes = if self.odds <= MISTAKES_MAX && self.odds * MISTAKE_OF <= self.values && !self.code { self.odds } else { 0 };
+        let mistakes =
+            if self.odds <= MISTAKES_MAX && self.odds * MISTAKE_OF <= self.values && !self.code {
+                self.odds
+            } else {
+                0
+            };
         n > 0 && n == self.values - mistakes
     }
     /// It is something else than text, without any mistake.
     pub fn typed(&self) -> bool {
-        self.odds == 0 && [self.bools, self.point.fit, self.comma.fit, self.day_first, self.month_first].iter().any(|n| self.all(*n))
+        self.odds == 0
+            && [self.bools, self.point.fit, self.comma.fit, self.day_first, self.month_first]
+                .iter()
+                .any(|n| self.all(*n))
     }
     /// Numbers that are written with a point, although all are whole.
     pub fn whole(&self) -> bool {
@@ -202,8 +217,11 @@ impl Guess {
     fn votes(&self) -> House {
         let one = |a: u64, b: u64| self.all(a) != self.all(b);
         House {
-            decimal: one(self.point.fit, self.comma.fit).then(|| if self.all(self.comma.fit) { Decimal::Comma } else { Decimal::Point }),
-            order: one(self.day_first, self.month_first).then(|| if self.all(self.day_first) { Order::DayFirst } else { Order::MonthFirst }),
+            decimal: one(self.point.fit, self.comma.fit)
+                .then(|| if self.all(self.comma.fit) { Decimal::Comma } else { Decimal::Point }),
+            order: one(self.day_first, self.month_first).then(|| {
+                if self.all(self.day_first) { Order::DayFirst } else { Order::MonthFirst }
+            }),
         }
     }
 
@@ -211,16 +229,31 @@ impl Guess {
         let own = self.votes();
         let decimal = own.decimal.or(house.decimal);
         let order = own.order.or(house.order);
-        let mut m =
-            Meaning { ty: Type::String, decimal: decimal.unwrap_or_default(), order: order.unwrap_or_default(), date: !self.clock, open: None };
+        let mut m = Meaning {
+            ty: Type::String,
+            decimal: decimal.unwrap_or_default(),
+            order: order.unwrap_or_default(),
+            date: !self.clock,
+            open: None,
+        };
         if self.all(self.bools) {
             m.ty = Type::Bool;
         } else if self.all(self.point.fit) || self.all(self.comma.fit) {
             match &self.number_differs {
                 Some(text) if decimal.is_none() => m.open = Some(Open::Number(text.clone())),
                 // Numbers differ in length, and the phones of a country do not.
-                _ if self.spaced.is_some() && self.digits.is_some_and(|(least, most)| least == most) => m.open = self.spaced.clone().map(Open::Name),
-                _ => (m.ty, m.open) = number_type(if m.decimal == Decimal::Comma { &self.comma } else { &self.point }),
+                _ if self.spaced.is_some()
+                    && self.digits.is_some_and(|(least, most)| least == most) =>
+                {
+                    m.open = self.spaced.clone().map(Open::Name)
+                }
+                _ => {
+                    (m.ty, m.open) = number_type(if m.decimal == Decimal::Comma {
+                        &self.comma
+                    } else {
+                        &self.point
+                    })
+                }
             }
         } else if self.all(self.day_first) || self.all(self.month_first) {
             match &self.date_differs {
@@ -250,15 +283,20 @@ fn number_type(n: &Numbers) -> (Type, Option<Open>) {
     }
 }
 
-/// What the columns say together; options go before them, and a comma between fields leaves the point for the fraction.
+/// What the columns say together; options go before them, and a comma between fields leaves the
+/// point for the fraction.
 pub fn house(columns: &[Guess], separator: u8, options: &Options) -> House {
     let votes: Vec<House> = columns.iter().map(Guess::votes).collect();
     fn all_say<T: PartialEq + Copy>(mut votes: impl Iterator<Item = T>) -> Option<T> {
         let first = votes.next()?;
         votes.all(|v| v == first).then_some(first)
     }
-    let decimal = all_say(votes.iter().filter_map(|v| v.decimal)).or((separator == b',').then_some(Decimal::Point));
-    House { decimal: options.decimal.or(decimal), order: options.dates.or(all_say(votes.iter().filter_map(|v| v.order))) }
+    let decimal = all_say(votes.iter().filter_map(|v| v.decimal))
+        .or((separator == b',').then_some(Decimal::Point));
+    House {
+        decimal: options.decimal.or(decimal),
+        order: options.dates.or(all_say(votes.iter().filter_map(|v| v.order))),
+    }
 }
 
 #[cfg(test)]
@@ -300,8 +338,14 @@ mod tests {
         ] {
             assert_eq!(one(values, b','), (want, None), "{values:?}");
         }
-        assert_eq!(one(&["12", "13", "about 12"], b','), (Type::String, Some(Open::Odd(3, "about 12".into()))));
-        assert_eq!(one(&["555 123 456", "555 987 654"], b','), (Type::String, Some(Open::Name("555 123 456".into()))));
+        assert_eq!(
+            one(&["12", "13", "about 12"], b','),
+            (Type::String, Some(Open::Odd(3, "about 12".into())))
+        );
+        assert_eq!(
+            one(&["555 123 456", "555 987 654"], b','),
+            (Type::String, Some(Open::Name("555 123 456".into())))
+        );
         assert_eq!(one(&["12345678901234567.25"], b','), (Type::String, Some(Open::Long)));
     }
 
@@ -329,7 +373,8 @@ mod tests {
         assert_eq!(columns(&[n, &["1,5"]], b';', &none)[0], (Type::Int, None));
         assert_eq!(columns(&[n, &["1.5"]], b';', &none)[0], (Type::Float, None));
         // Or an option.
-        let told = Options { dates: Some(Order::MonthFirst), decimal: Some(Decimal::Comma), ..none };
+        let told =
+            Options { dates: Some(Order::MonthFirst), decimal: Some(Decimal::Comma), ..none };
         assert_eq!(columns(&[dates, n], b',', &told), [(Type::Timestamp, None), (Type::Int, None)]);
     }
 }

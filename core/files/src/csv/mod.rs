@@ -1,7 +1,7 @@
 //! Tables of text: separated fields of any dress.
 //!
-//! `dialect` finds how the text is written, `guess` what its columns hold, `cell` reads one value and `read` the rows. This file puts them
-//! together and says what was found.
+//! `dialect` finds how the text is written, `guess` what its columns hold, `cell` reads one value
+//! and `read` the rows. This file puts them together and says what was found.
 
 mod cell;
 mod dialect;
@@ -30,10 +30,13 @@ fn trimmed(text: &str) -> &str {
 
 /// Opens a text as a table. `head` is its beginning, which `text` has too.
 pub fn open(head: &str, whole: bool, mut text: Text, options: &Options) -> Result<Opened> {
-    let skipped = skip(&mut text, options.skip.unwrap_or(0)).map_err(|e| Error::new(Code::FS, e.to_string()))?;
+    let skipped = skip(&mut text, options.skip.unwrap_or(0))
+        .map_err(|e| Error::new(Code::FS, e.to_string()))?;
     let head = &head[head.split_inclusive('\n').take(skipped).map(str::len).sum::<usize>()..];
     let Some(dialect) = dialect::find(head, whole, options) else {
-        return Ok(Opened::nothing(options.names.iter().map(|n| Column::new(n, Type::String)).collect()));
+        return Ok(Opened::nothing(
+            options.names.iter().map(|n| Column::new(n, Type::String)).collect(),
+        ));
     };
     let guesses = sample(head, whole, skipped as u64, &dialect, options);
     let house = guess::house(&guesses, dialect.separator, options);
@@ -45,9 +48,14 @@ pub fn open(head: &str, whole: bool, mut text: Text, options: &Options) -> Resul
         // A type alone does not say what is open.
         let open = match (m.open.take(), &m.ty, told) {
             (_, _, As::Serial) => None,
-            (Some(Open::Date(d)), Type::Timestamp, _) => Some(format!("\"{d}\" may begin with the day or with the month: say which (dates)")),
+            (Some(Open::Date(d)), Type::Timestamp, _) => {
+                Some(format!("\"{d}\" may begin with the day or with the month: say which (dates)"))
+            }
             (Some(Open::Number(n)), Type::Int | Type::Float | Type::Decimal { .. }, _) => {
-                Some(format!("\"{n}\" has a sign before its fraction or between thousands: say which (decimal)"))
+                Some(format!(
+                    "\"{n}\" has a sign before its fraction or between thousands: say which \
+                     (decimal)"
+                ))
             }
             _ => None,
         };
@@ -57,10 +65,19 @@ pub fn open(head: &str, whole: bool, mut text: Text, options: &Options) -> Resul
     }
     for (name, m) in dialect.names.iter().zip(&meanings) {
         let told = options.types.iter().rfind(|(n, _)| n == name).map(|(_, told)| told);
-        cells.push(if told == Some(&As::Serial) { Cell::Serial } else { Cell::of(name, m, told.is_some())? });
+        cells.push(if told == Some(&As::Serial) {
+            Cell::Serial
+        } else {
+            Cell::of(name, m, told.is_some())?
+        });
     }
-    let fields: Vec<Field> = dialect.names.iter().zip(&meanings).map(|(n, m)| Field::new(n, m.ty.clone())).collect();
-    let columns = fields.iter().zip(&meanings).map(|(f, m)| Column { field: f.clone(), date: m.ty == Type::Timestamp && m.date }).collect();
+    let fields: Vec<Field> =
+        dialect.names.iter().zip(&meanings).map(|(n, m)| Field::new(n, m.ty.clone())).collect();
+    let columns = fields
+        .iter()
+        .zip(&meanings)
+        .map(|(f, m)| Column { field: f.clone(), date: m.ty == Type::Timestamp && m.date })
+        .collect();
     let found = found(&dialect, &guesses, &meanings, options);
     let rows = read::Csv::new(text, skipped as u64, dialect, fields, cells, options)?;
     Ok(Opened { columns, found, rows: Box::new(rows) })
@@ -84,7 +101,13 @@ fn skip(text: &mut Text, lines: usize) -> io::Result<usize> {
 }
 
 /// Looks at every value of the head.
-fn sample(head: &str, whole: bool, before: u64, dialect: &Dialect, options: &Options) -> Vec<Guess> {
+fn sample(
+    head: &str,
+    whole: bool,
+    before: u64,
+    dialect: &Dialect,
+    options: &Options,
+) -> Vec<Guess> {
     let mut guesses = vec![Guess::default(); dialect.names.len()];
     let mut look = |line: u64, record: &ByteRecord| {
         // Such a row is named and left out: it says nothing of what the columns are.
@@ -96,11 +119,14 @@ fn sample(head: &str, whole: bool, before: u64, dialect: &Dialect, options: &Opt
         }
     };
     let mut reader = dialect::reader(head.as_bytes(), dialect.separator, dialect.quote);
-    let (mut record, mut last, mut last_line, mut rows) = (ByteRecord::new(), ByteRecord::new(), 0, 0usize);
+    let (mut record, mut last, mut last_line, mut rows) =
+        (ByteRecord::new(), ByteRecord::new(), 0, 0usize);
     // The last row waits: it may be cut off, or sum up the others.
     while reader.read_byte_record(&mut record).unwrap_or(false) {
         rows += 1;
-        if rows <= dialect.before() || (dialect.fenced && record.get(0).is_some_and(|c| c.starts_with(b"```"))) {
+        if rows <= dialect.before()
+            || (dialect.fenced && record.get(0).is_some_and(|c| c.starts_with(b"```")))
+        {
             continue;
         }
         if record.iter().all(|c| c.iter().all(u8::is_ascii_whitespace)) {
@@ -108,7 +134,12 @@ fn sample(head: &str, whole: bool, before: u64, dialect: &Dialect, options: &Opt
         }
         look(last_line, &last);
         let end = reader.position();
-        last_line = before + read::line(end, end.byte().checked_sub(1).and_then(|i| head.as_bytes().get(i as usize)).copied(), &record);
+        last_line = before
+            + read::line(
+                end,
+                end.byte().checked_sub(1).and_then(|i| head.as_bytes().get(i as usize)).copied(),
+                &record,
+            );
         std::mem::swap(&mut last, &mut record);
     }
     if whole && !(rows > dialect.before() + 2 && is_total(&last)) {
@@ -119,14 +150,31 @@ fn sample(head: &str, whole: bool, before: u64, dialect: &Dialect, options: &Opt
 
 /// "Total" below a table.
 fn is_total(record: &ByteRecord) -> bool {
-    const WORDS: &[&str] = &["total", "totals", "grand total", "sum", "summe", "gesamt", "totaal", "totale", "totalt", "suma", "итого"];
-    let first = record.iter().map(|c| String::from_utf8_lossy(c).trim().to_lowercase()).find(|c| !c.is_empty());
+    const WORDS: &[&str] = &[
+        "total",
+        "totals",
+        "grand total",
+        "sum",
+        "summe",
+        "gesamt",
+        "totaal",
+        "totale",
+        "totalt",
+        "suma",
+        "итого",
+    ];
+    let first = record
+        .iter()
+        .map(|c| String::from_utf8_lossy(c).trim().to_lowercase())
+        .find(|c| !c.is_empty());
     first.is_some_and(|c| WORDS.contains(&c.trim_end_matches(':')))
 }
 
 fn named_as_time(name: &str) -> bool {
     let lower = name.to_lowercase();
-    ["date", "day", "time", "datum", "dato", "fecha", "data"].iter().any(|w| lower.contains(w)) || lower.ends_with("_at") || lower == "at"
+    ["date", "day", "time", "datum", "dato", "fecha", "data"].iter().any(|w| lower.contains(w))
+        || lower.ends_with("_at")
+        || lower == "at"
 }
 
 /// What is said of how the table is written.
@@ -150,43 +198,67 @@ fn found_of_dialect(dialect: &Dialect, options: &Options) -> Vec<Found> {
         out.push(Found::open("quotes", "a backslash stands before those within a value", "quote"));
     }
     if dialect.above > 0 {
-        let rows = if dialect.above == 1 { "1 row".to_owned() } else { format!("{} rows", dialect.above) };
+        let rows =
+            if dialect.above == 1 { "1 row".to_owned() } else { format!("{} rows", dialect.above) };
         out.push(Found::sure("above the table", format!("{rows}, left out"), "skip"));
     }
-    let header = if dialect.header { "the first row names the columns" } else { "none, the columns are numbered" };
+    let header = if dialect.header {
+        "the first row names the columns"
+    } else {
+        "none, the columns are numbered"
+    };
     out.push(Found { sure: dialect.header_sure, ..Found::sure("header", header, "header") });
     if dialect.units {
         out.push(Found::sure("units", "the row below the header is left out", "skip"));
     }
     for (was, is) in dialect.renamed.iter().take(RENAMED_TOLD) {
-        let was = if was.is_empty() { "a column without a name".to_owned() } else { format!("another \"{}\"", short(was)) };
+        let was = if was.is_empty() {
+            "a column without a name".to_owned()
+        } else {
+            format!("another \"{}\"", short(was))
+        };
         out.push(Found::sure("names", format!("{was} is \"{is}\""), "names"));
     }
     out
 }
 
 /// All that is said of a table: how it is written, then what its columns hold.
-fn found(dialect: &Dialect, guesses: &[Guess], meanings: &[Meaning], options: &Options) -> Vec<Found> {
+fn found(
+    dialect: &Dialect,
+    guesses: &[Guess],
+    meanings: &[Meaning],
+    options: &Options,
+) -> Vec<Found> {
     let mut out = found_of_dialect(dialect, options);
     if meanings.iter().any(|m| m.ty == Type::Float && m.decimal == Decimal::Comma) {
         out.push(Found::sure("decimal sign", "comma", "decimal"));
     }
     for ((full, m), g) in dialect.names.iter().zip(meanings).zip(guesses) {
         let name = short(full);
-        let text = |why: String, option| Found::open(name.clone(), format!("text, since {why}"), option);
+        let text =
+            |why: String, option| Found::open(name.clone(), format!("text, since {why}"), option);
         match &m.open {
             Some(Open::Number(n)) => {
                 let (whole, part) = (n.replace(['.', ','], ""), n.replace(',', "."));
                 out.push(text(format!("\"{n}\" may be {whole} or {part}"), "decimal"));
             }
-            Some(Open::Date(d)) => out.push(text(format!("\"{d}\" may begin with the day or with the month"), "dates")),
-            Some(Open::Name(n)) => out.push(text(format!("\"{n}\" may be a number or a name, such as a phone's"), "type")),
-            Some(Open::Odd(line, value)) => out.push(text(format!("line {line} has \"{}\"", short(value)), "type")),
+            Some(Open::Date(d)) => {
+                out.push(text(format!("\"{d}\" may begin with the day or with the month"), "dates"))
+            }
+            Some(Open::Name(n)) => out.push(text(
+                format!("\"{n}\" may be a number or a name, such as a phone's"),
+                "type",
+            )),
+            Some(Open::Odd(line, value)) => {
+                out.push(text(format!("line {line} has \"{}\"", short(value)), "type"))
+            }
             Some(Open::Mistake(line, value)) => {
                 let what = format!("{}, but line {line} has \"{}\"", m.ty, short(value));
                 out.push(Found::open(name.clone(), what, "type"));
             }
-            Some(Open::Long) => out.push(text("a float would lose some of its digits".to_owned(), "type")),
+            Some(Open::Long) => {
+                out.push(text("a float would lose some of its digits".to_owned(), "type"))
+            }
             None => {}
         }
         if m.ty == Type::String {
@@ -194,10 +266,18 @@ fn found(dialect: &Dialect, guesses: &[Guess], meanings: &[Meaning], options: &O
         }
         let told = options.types.iter().any(|(n, _)| n == full);
         if m.ty == Type::Float && g.whole() && !told {
-            out.push(Found::sure(name.clone(), "float, since they have a point; all are whole", "type"));
+            out.push(Found::sure(
+                name.clone(),
+                "float, since they have a point; all are whole",
+                "type",
+            ));
         }
         if m.ty == Type::Int && g.days() && !told && named_as_time(full) {
-            out.push(Found::open(name.clone(), "int; a spreadsheet's day numbers? (excel)", "type"));
+            out.push(Found::open(
+                name.clone(),
+                "int; a spreadsheet's day numbers? (excel)",
+                "type",
+            ));
         }
         if let Some(null) = &g.null {
             out.push(Found::sure(name.clone(), format!("\"{null}\" stands for no value"), "type"));

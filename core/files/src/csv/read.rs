@@ -1,7 +1,8 @@
 //! The rows of a table of text as columns, batch by batch.
 //!
-//! Invariants: a row is read, or counted as one that could not be, with its line; a row without any value is none. Memory is a batch and a
-//! row, and a row has a limit, so that a quote that is never closed does not take in the whole file.
+//! Invariants: a row is read, or counted as one that could not be, with its line; a row without any
+//! value is none. Memory is a batch and a row, and a row has a limit, so that a quote that is never
+//! closed does not take in the whole file.
 
 use super::cell::Cell;
 use super::dialect::{self, Dialect};
@@ -23,7 +24,8 @@ const ROW_BYTES_MAX: u64 = 64 << 20;
 /// A batch ends when its rows had so many bytes.
 const BATCH_BYTES: usize = 8 << 20;
 
-/// Looks at what the table reads: gives an error when a row takes more than it may, and knows the last bytes.
+/// Looks at what the table reads: gives an error when a row takes more than it may, and knows the
+/// last bytes.
 pub struct Watched {
     from: Text,
     /// Bytes until then, and what is there of them.
@@ -53,7 +55,8 @@ impl Watched {
     }
 }
 
-/// The line in which a record begins. The reader counts line feeds, and may have one of an earlier line before it.
+/// The line in which a record begins. The reader counts line feeds, and may have one of an earlier
+/// line before it.
 pub fn line(end: &csv::Position, last: Option<u8>, record: &ByteRecord) -> u64 {
     let within = record.as_slice().split(|b| *b == b'\n').count() as u64 - 1;
     end.line().saturating_sub(within + u64::from(last == Some(b'\n'))).max(1)
@@ -77,13 +80,32 @@ pub struct Csv {
 
 impl Csv {
     /// `text` is behind the lines that were skipped, and before everything else.
-    pub fn new(text: Text, lines_before: u64, dialect: Dialect, fields: Vec<Field>, cells: Vec<Cell>, options: &Options) -> Result<Csv> {
+    pub fn new(
+        text: Text,
+        lines_before: u64,
+        dialect: Dialect,
+        fields: Vec<Field>,
+        cells: Vec<Cell>,
+        options: &Options,
+    ) -> Result<Csv> {
         let limit = Arc::new(AtomicU64::new(ROW_BYTES_MAX));
         let watched = Watched { from: text, end: 0, last: Vec::new(), limit: limit.clone() };
         let reader = dialect::reader(watched, dialect.separator, dialect.quote);
         let (wanted, before) = ((0..fields.len()).collect(), dialect.before());
         let (options, record) = (options.clone(), ByteRecord::new());
-        let mut new = Csv { reader, limit, dialect, lines_before, fields, cells, wanted, options, record, ended: false, failed: None };
+        let mut new = Csv {
+            reader,
+            limit,
+            dialect,
+            lines_before,
+            fields,
+            cells,
+            wanted,
+            options,
+            record,
+            ended: false,
+            failed: None,
+        };
         for _ in 0..before {
             new.read()?;
         }
@@ -98,13 +120,17 @@ impl Csv {
         match self.reader.read_byte_record(&mut self.record) {
             Ok(true) => {
                 let end = self.reader.position();
-                Ok(Some(self.lines_before + line(end, self.reader.get_ref().byte_before(end.byte()), &self.record)))
+                Ok(Some(
+                    self.lines_before
+                        + line(end, self.reader.get_ref().byte_before(end.byte()), &self.record),
+                ))
             }
             Ok(false) => Ok(None),
             Err(e) => {
                 let why = match e.kind() {
                     csv::ErrorKind::Io(io) if io.kind() == io::ErrorKind::FileTooLarge => format!(
-                        "the row that begins near line {begin} has more than {} MB: a quote is opened there and not closed (quote: none takes quotes as text)",
+                        "the row that begins near line {begin} has more than {} MB: a quote is \
+                         opened there and not closed (quote: none takes quotes as text)",
                         ROW_BYTES_MAX >> 20
                     ),
                     csv::ErrorKind::Io(io) => plain(io),
@@ -119,7 +145,8 @@ impl Csv {
     fn row(&mut self) -> Result<Option<u64>> {
         while let Some(line) = self.read()? {
             let blank = self.record.iter().all(|c| c.iter().all(u8::is_ascii_whitespace));
-            let fence = self.dialect.fenced && self.record.get(0).is_some_and(|c| c.starts_with(b"```"));
+            let fence =
+                self.dialect.fenced && self.record.get(0).is_some_and(|c| c.starts_with(b"```"));
             if !fence && !blank {
                 return Ok(Some(line));
             }
@@ -131,11 +158,17 @@ impl Csv {
     fn values(&self, columns: &mut [Column]) -> Result<(), String> {
         let (have, want) = (self.record.len(), self.cells.len());
         if have < want {
-            return Err(format!("{have} field{} where there are {want} columns", if have == 1 { "" } else { "s" }));
+            return Err(format!(
+                "{have} field{} where there are {want} columns",
+                if have == 1 { "" } else { "s" }
+            ));
         }
         if self.record.iter().skip(want).any(|c| !c.iter().all(u8::is_ascii_whitespace)) {
             let separator = char::from(self.dialect.separator);
-            return Err(format!("{have} fields where there are {want} columns: a value with {separator:?} in it must be in quotes"));
+            return Err(format!(
+                "{have} fields where there are {want} columns: a value with {separator:?} in it \
+                 must be in quotes"
+            ));
         }
         for (i, column) in self.wanted.iter().zip(columns) {
             let name = || short(&self.fields[*i].name);
@@ -143,9 +176,16 @@ impl Csv {
             let text = std::str::from_utf8(bytes).map_err(|e| {
                 let byte = &bytes[e.valid_up_to()..=e.valid_up_to()];
                 let (guess, _) = encoding_rs::WINDOWS_1252.decode_without_bom_handling(byte);
-                format!("column \"{}\": the byte {:#04x} is no UTF-8; in windows-1252 it is \"{guess}\" (option encoding)", name(), byte[0])
+                format!(
+                    "column \"{}\": the byte {:#04x} is no UTF-8; in windows-1252 it is \
+                     \"{guess}\" (option encoding)",
+                    name(),
+                    byte[0]
+                )
             })?;
-            self.cells[*i].read(text, column, &self.options).map_err(|why| format!("column \"{}\": {why}", name()))?;
+            self.cells[*i]
+                .read(text, column, &self.options)
+                .map_err(|why| format!("column \"{}\": {why}", name()))?;
         }
         Ok(())
     }
@@ -157,7 +197,8 @@ impl Rows for Csv {
         Ok(())
     }
     fn next(&mut self, rows: usize, told: &mut Told) -> Result<Option<(usize, Vec<ArrayRef>)>> {
-        let mut columns: Vec<Column> = self.wanted.iter().map(|i| Column::new(&self.fields[*i].ty, rows)).collect();
+        let mut columns: Vec<Column> =
+            self.wanted.iter().map(|i| Column::new(&self.fields[*i].ty, rows)).collect();
         let (mut n, mut bytes) = (0, 0);
         while n < rows && bytes < BATCH_BYTES && !self.ended {
             let line = match self.row() {
@@ -175,7 +216,8 @@ impl Rows for Csv {
                 Err(why) => {
                     columns.iter_mut().for_each(|c| c.truncate(n));
                     let separator = char::from(self.dialect.separator).to_string();
-                    let text: Vec<_> = self.record.iter().take(20).map(String::from_utf8_lossy).collect();
+                    let text: Vec<_> =
+                        self.record.iter().take(20).map(String::from_utf8_lossy).collect();
                     told.bad(line, &text.join(&separator), why)?;
                 }
             }

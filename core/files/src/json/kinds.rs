@@ -93,8 +93,14 @@ impl<'de> Deserialize<'de> for Kind {
                 Ok(if x.fract() == 0.0 { Kind::Whole } else { Kind::Float })
             }
             fn visit_str<E>(self, text: &str) -> Result<Kind, E> {
-                let iso = text.len() >= 10 && text.as_bytes()[0].is_ascii_digit() && calendar::parse(text).is_some();
-                let date = || [Order::DayFirst, Order::MonthFirst].into_iter().any(|o| time::parse(text, o).is_some());
+                let iso = text.len() >= 10
+                    && text.as_bytes()[0].is_ascii_digit()
+                    && calendar::parse(text).is_some();
+                let date = || {
+                    [Order::DayFirst, Order::MonthFirst]
+                        .into_iter()
+                        .any(|o| time::parse(text, o).is_some())
+                };
                 Ok(if iso {
                     Kind::Time(text.trim().len() == 10)
                 } else if date() {
@@ -121,7 +127,9 @@ impl<'de> Deserialize<'de> for Kind {
 
 /// What a value is, also where it has numbers that JSON does not have.
 pub fn read<T: serde::de::DeserializeOwned>(json: &[u8]) -> Option<T> {
-    serde_json::from_slice(json).ok().or_else(|| serde_json::from_slice(&endless::none(json)?.0).ok())
+    serde_json::from_slice(json)
+        .ok()
+        .or_else(|| serde_json::from_slice(&endless::none(json)?.0).ok())
 }
 
 /// The members of one object, in their order.

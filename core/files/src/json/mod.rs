@@ -1,7 +1,8 @@
 //! JSON as columns: a member of the objects is a column.
 //!
-//! `values` says where a value begins and ends, `kinds` what its members are; the values themselves are read by the decoder of topics, so
-//! that a file and a topic mean the same. Each row also keeps its text, as it may be wanted whole.
+//! `values` says where a value begins and ends, `kinds` what its members are; the values themselves
+//! are read by the decoder of topics, so that a file and a topic mean the same. Each row also keeps
+//! its text, as it may be wanted whole.
 
 mod endless;
 mod kinds;
@@ -28,32 +29,44 @@ const BATCH_BYTES: usize = 8 << 20;
 
 /// Whether a text of unknown format begins as JSON does.
 pub fn looks_so(head: &str) -> bool {
-    let mut values = Values::new(Box::new(io::Cursor::new(head.as_bytes().to_vec())), values::layout(head));
+    let mut values =
+        Values::new(Box::new(io::Cursor::new(head.as_bytes().to_vec())), values::layout(head));
     let mut first = Vec::new();
-    head.trim_start().starts_with(['{', '[']) && values.next(&mut first).is_ok() && kinds::read::<Kind>(&first).is_some()
+    head.trim_start().starts_with(['{', '['])
+        && values.next(&mut first).is_ok()
+        && kinds::read::<Kind>(&first).is_some()
 }
 
 /// Whether a text that is named so may be JSON, perhaps with mistakes in it.
 pub fn may_be(head: &str) -> bool {
     let first = head.lines().map(str::trim).find(|l| !l.is_empty() && !values::aside(l.as_bytes()));
-    first.is_none_or(|l| l.starts_with(['{', '[']) || serde_json::from_str::<serde::de::IgnoredAny>(l).is_ok())
+    first.is_none_or(|l| {
+        l.starts_with(['{', '[']) || serde_json::from_str::<serde::de::IgnoredAny>(l).is_ok()
+    })
 }
 
 pub fn open(mut head: &str, whole: bool, mut text: Text, options: &Options) -> Result<Opened> {
     let mut layout = values::layout(head);
     let told = options.member.as_deref();
-    let within = if layout == Layout::Array || told == Some("") { None } else { within::find(head, told) };
+    let within =
+        if layout == Layout::Array || told == Some("") { None } else { within::find(head, told) };
     let mut line = 1;
     if let Some(w) = &within {
-        io::copy(&mut text.by_ref().take(w.at as u64), &mut io::sink()).map_err(|e| Error::new(Code::FS, plain(&e)))?;
+        io::copy(&mut text.by_ref().take(w.at as u64), &mut io::sink())
+            .map_err(|e| Error::new(Code::FS, plain(&e)))?;
         line += head.bytes().take(w.at).filter(|b| *b == b'\n').count() as u64;
         head = &head[w.at..];
         layout = Layout::Array;
     } else if let Some(name) = told.filter(|t| !t.is_empty()) {
-        return Err(Error::invalid_arg(format!("there is no array \"{name}\" in an object that is the whole file (member)")));
+        return Err(Error::invalid_arg(format!(
+            "there is no array \"{name}\" in an object that is the whole file (member)"
+        )));
     }
-    let values = |text: Text| if within.is_some() { Values::within(text, line) } else { Values::new(text, layout) };
-    let (columns, objects, others) = sample(values(Box::new(io::Cursor::new(head.as_bytes().to_vec()))));
+    let values = |text: Text| {
+        if within.is_some() { Values::within(text, line) } else { Values::new(text, layout) }
+    };
+    let (columns, objects, others) =
+        sample(values(Box::new(io::Cursor::new(head.as_bytes().to_vec()))));
     let layout_name = match layout {
         _ if within.is_some() => "an array in an object",
         Layout::Lines => "one value a line",
@@ -67,24 +80,44 @@ pub fn open(mut head: &str, whole: bool, mut text: Text, options: &Options) -> R
         found.push(Found { sure: told.is_some(), ..Found::sure("rows", what, "member") });
     }
     if columns.more {
-        found.push(Found::open("columns", format!("the first {} members; the others are in the text alone", columns.columns.len()), "type"));
+        found.push(Found::open(
+            "columns",
+            format!(
+                "the first {} members; the others are in the text alone",
+                columns.columns.len()
+            ),
+            "type",
+        ));
     }
     if others > objects {
         // No table, but rows all the same.
         let fields = vec![Field::new("value", Type::Json)];
-        let rows = Json { values: values(text), fields: fields.clone(), decoder: None, texts: Texts::default(), failed: None };
-        return Ok(Opened { columns: vec![Column::new("value", Type::Json)], found, rows: Box::new(rows) });
+        let rows = Json {
+            values: values(text),
+            fields: fields.clone(),
+            decoder: None,
+            texts: Texts::default(),
+            failed: None,
+        };
+        return Ok(Opened {
+            columns: vec![Column::new("value", Type::Json)],
+            found,
+            rows: Box::new(rows),
+        });
     }
     let out = typed(&columns, options, &mut found)?;
     let fields: Vec<Field> = out.iter().map(|c| c.field.clone()).collect();
     let decoder = Some(Format::Json.decoder(&fields)?);
-    let rows = Json { values: values(text), fields, decoder, texts: Texts::default(), failed: None };
+    let rows =
+        Json { values: values(text), fields, decoder, texts: Texts::default(), failed: None };
     Ok(Opened { columns: out, found, rows: Box::new(rows) })
 }
 
-/// Looks at the values of the head: the members of its objects, how many objects there are, and how many other values.
+/// Looks at the values of the head: the members of its objects, how many objects there are, and how
+/// many other values.
 fn sample(mut values: Values) -> (Columns, u64, u64) {
-    let (mut columns, mut value, mut objects, mut others) = (Columns::default(), Vec::new(), 0u64, 0u64);
+    let (mut columns, mut value, mut objects, mut others) =
+        (Columns::default(), Vec::new(), 0u64, 0u64);
     while let Ok(Some(line)) = values.next(&mut value) {
         // The last one may be cut off; it is passed over like any that is broken.
         if value.trim_ascii_start().starts_with(b"{") {
@@ -98,24 +131,42 @@ fn sample(mut values: Values) -> (Columns, u64, u64) {
     (columns, objects, others)
 }
 
-/// The columns with the types that were found or that options say. What is to be said of them is added to `found`.
+/// The columns with the types that were found or that options say. What is to be said of them is
+/// added to `found`.
 fn typed(columns: &Columns, options: &Options, found: &mut Vec<Found>) -> Result<Vec<Column>> {
     let mut out: Vec<Column> = Vec::new();
     for (i, (name, kind)) in columns.columns.iter().enumerate() {
-        out.push(Column { field: Field::new(name, kind.ty()), date: matches!(kind, Kind::Time(true)) });
+        out.push(Column {
+            field: Field::new(name, kind.ty()),
+            date: matches!(kind, Kind::Time(true)),
+        });
         match kind {
-            Kind::Date => found.push(Found::sure(short(name), "text, since its dates are not written as 2024-01-31", "type")),
-            Kind::Whole => found.push(Found::sure(short(name), "float, since they have a point; all are whole", "type")),
+            Kind::Date => found.push(Found::sure(
+                short(name),
+                "text, since its dates are not written as 2024-01-31",
+                "type",
+            )),
+            Kind::Whole => found.push(Found::sure(
+                short(name),
+                "float, since they have a point; all are whole",
+                "type",
+            )),
             _ => {}
         }
         if let Some((line, what)) = columns.mixed.get(&i).filter(|_| found.len() < MIXED_TOLD) {
-            found.push(Found::open(short(name), format!("json, since line {line} has {what}"), "type"));
+            found.push(Found::open(
+                short(name),
+                format!("json, since line {line} has {what}"),
+                "type",
+            ));
         }
     }
     for (name, told) in &options.types {
         let i = column(out.iter().map(|c| c.field.name.as_str()), name)?;
         let As::Type(ty) = told else {
-            return Err(Error::invalid_arg(format!("column \"{name}\": days of a spreadsheet are read from tables of text alone")));
+            return Err(Error::invalid_arg(format!(
+                "column \"{name}\": days of a spreadsheet are read from tables of text alone"
+            )));
         };
         out[i].field.ty = ty.clone();
         found.retain(|f| f.what != *name);
@@ -152,7 +203,8 @@ impl Rows for Json {
                 end => {
                     // The rows before an error are given first.
                     self.texts.bytes.truncate(self.texts.ends.last().copied().unwrap_or(0));
-                    self.failed = self.failed.take().or(end.err().map(|e| Error::new(Code::FS, plain(&e))));
+                    self.failed =
+                        self.failed.take().or(end.err().map(|e| Error::new(Code::FS, plain(&e))));
                     break;
                 }
             };
@@ -163,14 +215,16 @@ impl Rows for Json {
             return self.failed.take().map_or(Ok(None), Err);
         }
         let Some(decoder) = &mut self.decoder else { return self.whole(&lines, told) };
-        let payloads: Vec<Option<&[u8]>> = (0..lines.len()).map(|r| Some(self.texts.get(r))).collect();
+        let payloads: Vec<Option<&[u8]>> =
+            (0..lines.len()).map(|r| Some(self.texts.get(r))).collect();
         let mut decoded = decoder.decode(&payloads);
         if !decoded.bad.is_empty() {
             bad_rows(&mut decoded);
             let rows: Vec<usize> = decoded.bad.iter().map(|(row, _)| *row).collect();
             if let Some(infinite) = without_endless(&mut self.texts, &rows) {
                 told.endless += infinite;
-                let payloads: Vec<Option<&[u8]>> = (0..lines.len()).map(|r| Some(self.texts.get(r))).collect();
+                let payloads: Vec<Option<&[u8]>> =
+                    (0..lines.len()).map(|r| Some(self.texts.get(r))).collect();
                 decoded = decoder.decode(&payloads);
                 bad_rows(&mut decoded);
             }
@@ -178,21 +232,28 @@ impl Rows for Json {
         if !decoded.bad.is_empty() {
             for (row, why) in &decoded.bad {
                 let text = self.texts.get(*row);
-                let why = if text.is_empty() { "the array does not end here: the file was cut off".to_owned() } else { why.clone() };
+                let why = if text.is_empty() {
+                    "the array does not end here: the file was cut off".to_owned()
+                } else {
+                    why.clone()
+                };
                 told.bad(lines[*row], &String::from_utf8_lossy(text), why)?;
             }
             let bad: Vec<usize> = decoded.bad.iter().map(|(row, _)| *row).collect();
             self.texts.without(&bad);
-            let payloads: Vec<Option<&[u8]>> = (0..self.texts.len()).map(|r| Some(self.texts.get(r))).collect();
+            let payloads: Vec<Option<&[u8]>> =
+                (0..self.texts.len()).map(|r| Some(self.texts.get(r))).collect();
             decoded = decoder.decode(&payloads);
         }
         Ok(Some((self.texts.len(), decoded.columns)))
     }
 }
 
-/// Puts null where some rows, whose numbers rise, have numbers that JSON does not have. How many were infinite; None: there is none.
+/// Puts null where some rows, whose numbers rise, have numbers that JSON does not have. How many
+/// were infinite; None: there is none.
 fn without_endless(texts: &mut Texts, rows: &[usize]) -> Option<u64> {
-    let (mut bytes, mut ends, mut found) = (Vec::with_capacity(texts.bytes.len()), Vec::with_capacity(texts.ends.len()), None);
+    let (mut bytes, mut ends, mut found) =
+        (Vec::with_capacity(texts.bytes.len()), Vec::with_capacity(texts.ends.len()), None);
     for row in 0..texts.len() {
         match rows.binary_search(&row).ok().and_then(|_| endless::none(texts.get(row))) {
             Some((text, infinite)) => {
@@ -217,7 +278,9 @@ fn bad_rows(decoded: &mut Decoded) {
 impl Json {
     /// The values themselves as the one column.
     fn whole(&mut self, lines: &[u64], told: &mut Told) -> Result<Option<(usize, Vec<ArrayRef>)>> {
-        let broken = |r: &usize| serde_json::from_slice::<serde::de::IgnoredAny>(self.texts.get(*r)).is_err();
+        let broken = |r: &usize| {
+            serde_json::from_slice::<serde::de::IgnoredAny>(self.texts.get(*r)).is_err()
+        };
         let rows: Vec<usize> = (0..lines.len()).filter(broken).collect();
         told.endless += without_endless(&mut self.texts, &rows).unwrap_or(0);
         let mut bad = Vec::new();
@@ -230,8 +293,11 @@ impl Json {
         }
         self.texts.without(&bad);
         let rows = 0..self.texts.len();
-        let column = StringArray::from_iter_values(rows.map(|r| String::from_utf8_lossy(self.texts.get(r)).into_owned()));
-        let columns: Vec<ArrayRef> = self.fields.iter().map(|_| Arc::new(column.clone()) as ArrayRef).collect();
+        let column = StringArray::from_iter_values(
+            rows.map(|r| String::from_utf8_lossy(self.texts.get(r)).into_owned()),
+        );
+        let columns: Vec<ArrayRef> =
+            self.fields.iter().map(|_| Arc::new(column.clone()) as ArrayRef).collect();
         Ok(Some((self.texts.len(), columns)))
     }
 }

@@ -1,7 +1,8 @@
-//! The values of a JSON text, one by one: one a line, one behind the other over many lines, or the elements of an array.
+//! The values of a JSON text, one by one: one a line, one behind the other over many lines, or the
+//! elements of an array.
 //!
-//! Owns where a value begins and ends, and in which line. Whether it is well-formed is for its reader. A value has a limit, so that memory
-//! does not grow with a file that is a single one.
+//! Owns where a value begins and ends, and in which line. Whether it is well-formed is for its
+//! reader. A value has a limit, so that memory does not grow with a file that is a single one.
 
 use crate::rows::Text;
 use std::io::{self, BufRead};
@@ -92,12 +93,14 @@ impl Values {
     pub fn new(from: Text, layout: Layout) -> Values {
         Values { from, layout, line: 1, open: false, alone: false, ended: false }
     }
-    /// The elements of an array that begins here, in this line of a larger text, and nothing behind them.
+    /// The elements of an array that begins here, in this line of a larger text, and nothing behind
+    /// them.
     pub fn within(from: Text, line: u64) -> Values {
         Values { line, alone: true, ..Values::new(from, Layout::Array) }
     }
 
-    /// Appends the next value's text to `out` and gives the line in which it begins. None at the end.
+    /// Appends the next value's text to `out` and gives the line in which it begins. None at the
+    /// end.
     pub fn next(&mut self, out: &mut Vec<u8>) -> io::Result<Option<u64>> {
         if self.layout == Layout::Lines { self.next_line(out) } else { self.next_nested(out) }
     }
@@ -107,7 +110,9 @@ impl Values {
         loop {
             out.truncate(begin);
             let line = self.line;
-            if io::Read::take(&mut self.from, VALUE_BYTES_MAX as u64 + 1).read_until(b'\n', out)? == 0 {
+            if io::Read::take(&mut self.from, VALUE_BYTES_MAX as u64 + 1).read_until(b'\n', out)?
+                == 0
+            {
                 return Ok(None);
             }
             if out.len() - begin > VALUE_BYTES_MAX {
@@ -136,8 +141,13 @@ impl Values {
             if buffer.is_empty() {
                 self.ended = true;
                 let cut = self.layout == Layout::Array && self.open;
-                // What is there of a value is one that cannot be read; so is an array without its end.
-                return Ok((out.len() > begin || cut).then_some(if first > 0 { first } else { self.line }));
+                // What is there of a value is one that cannot be read; so is an array without its
+                // end.
+                return Ok((out.len() > begin || cut).then_some(if first > 0 {
+                    first
+                } else {
+                    self.line
+                }));
             }
             let (mut used, mut whole) = (0, false);
             for b in buffer {
@@ -189,8 +199,11 @@ impl Values {
 }
 
 fn too_long(line: u64) -> io::Error {
-    let why =
-        format!("the value that begins in line {line} has more than {} MB: a bracket or a quote is opened and not closed", VALUE_BYTES_MAX >> 20);
+    let why = format!(
+        "the value that begins in line {line} has more than {} MB: a bracket or a quote is opened \
+         and not closed",
+        VALUE_BYTES_MAX >> 20
+    );
     io::Error::new(io::ErrorKind::InvalidData, why)
 }
 
@@ -202,7 +215,8 @@ mod tests {
         let layout = layout(text);
         let mut runs = [1, 7, 1000].map(|capacity| {
             let from = io::BufReader::with_capacity(capacity, io::Cursor::new(text.to_owned()));
-            let (mut values, mut got, mut out) = (Values::new(Box::new(from), layout), Vec::new(), Vec::new());
+            let (mut values, mut got, mut out) =
+                (Values::new(Box::new(from), layout), Vec::new(), Vec::new());
             while let Some(line) = values.next(&mut out).expect("memory can be read") {
                 got.push((line, String::from_utf8(std::mem::take(&mut out)).expect("text")));
             }
@@ -218,16 +232,25 @@ mod tests {
         for (text, layout, want) in [
             ("{\"a\":1}\n\n {\"a\":2} \n", Lines, &[(1, "{\"a\":1}"), (3, " {\"a\":2}")][..]),
             ("// remark\n{\"a\":1,}\n{\"a\":2}", Lines, &[(2, "{\"a\":1,}"), (3, "{\"a\":2}")]),
-            ("{\n\"a\": \"}\\\"\"\n}\n{\"a\":2}\n", Stream, &[(1, "{\n\"a\": \"}\\\"\"\n}"), (4, "{\"a\":2}")]),
+            (
+                "{\n\"a\": \"}\\\"\"\n}\n{\"a\":2}\n",
+                Stream,
+                &[(1, "{\n\"a\": \"}\\\"\"\n}"), (4, "{\"a\":2}")],
+            ),
             ("[{\"a\":1},\n{\"a\":[2]}\n]\n", Array, &[(1, "{\"a\":1}"), (2, "{\"a\":[2]}")]),
-            ("[1, \"x,\", true,\n null]", Array, &[(1, "1"), (1, "\"x,\""), (1, "true"), (2, "null")]),
+            (
+                "[1, \"x,\", true,\n null]",
+                Array,
+                &[(1, "1"), (1, "\"x,\""), (1, "true"), (2, "null")],
+            ),
             ("[1,2]\n[3,4]\n", Lines, &[(1, "[1,2]"), (2, "[3,4]")]),
             ("[{\"a\":1},\n{\"a\":", Array, &[(1, "{\"a\":1}"), (2, "{\"a\":")]),
             ("[{\"a\":1},\n", Array, &[(1, "{\"a\":1}"), (2, "")]),
             ("[]", Array, &[]),
             ("", Lines, &[]),
         ] {
-            let want: Vec<(u64, String)> = want.iter().map(|(l, v)| (*l, (*v).to_owned())).collect();
+            let want: Vec<(u64, String)> =
+                want.iter().map(|(l, v)| (*l, (*v).to_owned())).collect();
             assert_eq!(all(text), (layout, want), "{text}");
         }
     }

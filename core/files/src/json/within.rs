@@ -1,9 +1,10 @@
-//! The rows of a file that is one object: what portals and services answer has them in an array somewhere in it, beside what is said
-//! about them ("features", "result.records").
+//! The rows of a file that is one object: what portals and services answer has them in an array
+//! somewhere in it, beside what is said about them ("features", "result.records").
 //!
 //! Looks at a text's beginning and gives the array's place. Pure.
 
-/// What such an array is called by those who answer with one. Another name has to make up most of the text.
+/// What such an array is called by those who answer with one. Another name has to make up most of
+/// the text.
 const NAMES: &[&str] = &["features", "records", "results", "data", "rows", "value"];
 
 /// An array within an object.
@@ -27,7 +28,8 @@ struct Open {
     deep: bool,
 }
 
-/// Finds the array of a person's choice or, without one, the longest one of objects that may be a table.
+/// Finds the array of a person's choice or, without one, the longest one of objects that may be a
+/// table.
 pub fn find(head: &str, told: Option<&str>) -> Option<Within> {
     let bytes = head.as_bytes();
     let mut open: Vec<Open> = Vec::new();
@@ -38,7 +40,12 @@ pub fn find(head: &str, told: Option<&str>) -> Option<Within> {
         let named = outer.last().is_some_and(|o| NAMES.contains(&&head[o.name.0..o.name.1]));
         let table = || if named { array.objects > 0 } else { array.objects > 1 && bytes * 2 > end };
         let wanted = told.map_or_else(table, |t| t == path);
-        if array.array && !array.deep && !outer.is_empty() && wanted && best.as_ref().is_none_or(|(most, _)| *most < bytes) {
+        if array.array
+            && !array.deep
+            && !outer.is_empty()
+            && wanted
+            && best.as_ref().is_none_or(|(most, _)| *most < bytes)
+        {
             best = Some((bytes, Within { path, at: array.at }));
         }
     };
@@ -102,7 +109,11 @@ mod tests {
             (r#"{"count":1,"next":null,"results":[{"a":1}]}"#, None, Some("results")),
             (r#"{"id":1,"tags":["a","b"]}"#, None, None),
             (r#"{"id":1,"items":[{"p":1}]}"#, None, None),
-            (r#"{"id":1,"text":"as long as everything else together, and more","items":[{},{}]}"#, None, None),
+            (
+                r#"{"id":1,"text":"as long as everything else together, and more","items":[{},{}]}"#,
+                None,
+                None,
+            ),
             ("{\"id\":1,\"items\":[{\"p\":1},{\"p\":2}]}\n{\"id\":2}", None, None),
             (r#"[{"a":[{"b":1},{"b":2}]}]"#, None, None),
             ("}", None, None),

@@ -15,8 +15,14 @@ fn options(text: &str) -> Options {
 
 fn cells(batch: &RecordBatch) -> Vec<String> {
     let format = FormatOptions::default().with_null("-");
-    let columns: Vec<_> = batch.columns().iter().map(|c| ArrayFormatter::try_new(c.as_ref(), &format).expect("a column")).collect();
-    (0..batch.num_rows()).map(|r| columns.iter().map(|c| c.value(r).to_string()).collect::<Vec<_>>().join("|")).collect()
+    let columns: Vec<_> = batch
+        .columns()
+        .iter()
+        .map(|c| ArrayFormatter::try_new(c.as_ref(), &format).expect("a column"))
+        .collect();
+    (0..batch.num_rows())
+        .map(|r| columns.iter().map(|c| c.value(r).to_string()).collect::<Vec<_>>().join("|"))
+        .collect()
 }
 /// The columns, the rows, and everything that a person is told.
 fn all(mut reader: Reader) -> (String, Vec<String>, String) {
@@ -24,10 +30,16 @@ fn all(mut reader: Reader) -> (String, Vec<String>, String) {
     while let Some(batch) = reader.next_batch().expect("a file that can be read") {
         rows.extend(cells(&batch));
     }
-    let columns: Vec<String> = reader.columns().iter().map(|c| format!("{} {}", c.field.name, c.field.ty)).collect();
-    let said = reader.understood().iter().map(|f| format!("{f}\n")).chain(reader.unreadable().first.iter().map(|b| format!("{b}\n")));
+    let columns: Vec<String> =
+        reader.columns().iter().map(|c| format!("{} {}", c.field.name, c.field.ty)).collect();
+    let said = reader
+        .understood()
+        .iter()
+        .map(|f| format!("{f}\n"))
+        .chain(reader.unreadable().first.iter().map(|b| format!("{b}\n")));
     (columns.join(", "), rows, said.collect())
 }
 pub fn of(name: &str, bytes: impl Into<Vec<u8>>, set: &str) -> (String, Vec<String>, String) {
-    all(read(name, Cursor::new(bytes.into()), &options(set)).unwrap_or_else(|e| panic!("{name}: {e}")))
+    all(read(name, Cursor::new(bytes.into()), &options(set))
+        .unwrap_or_else(|e| panic!("{name}: {e}")))
 }
