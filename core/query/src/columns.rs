@@ -27,14 +27,24 @@ pub fn ours(schema: &Schema, batch: &RecordBatch) -> Result<Vec<ArrayRef>> {
             return Ok(c.clone());
         }
         if f.ty == Type::Json {
-            return wellhead_files::convert(c, &ArrowField::new(&f.name, c.data_type().clone(), true), &Type::Json);
+            return wellhead_files::convert(
+                c,
+                &ArrowField::new(&f.name, c.data_type().clone(), true),
+                &Type::Json,
+            );
         }
         if Type::of_arrow(c.data_type()).is_some() && !is_date(c.data_type()) {
-            return whole(c, &to).map_err(|e| Error::invalid_arg(format!("column \"{}\": {e}", f.name)));
+            return whole(c, &to)
+                .map_err(|e| Error::invalid_arg(format!("column \"{}\": {e}", f.name)));
         }
         let options = FormatOptions::default();
-        let texts = ArrayFormatter::try_new(c, &options).map_err(wellhead_streams::chunk::kernel)?;
-        Ok(Arc::new((0..c.len()).map(|i| c.is_valid(i).then(|| texts.value(i).to_string())).collect::<StringArray>()))
+        let texts =
+            ArrayFormatter::try_new(c, &options).map_err(wellhead_streams::chunk::kernel)?;
+        Ok(Arc::new(
+            (0..c.len())
+                .map(|i| c.is_valid(i).then(|| texts.value(i).to_string()))
+                .collect::<StringArray>(),
+        ))
     };
     batch.columns().iter().zip(schema.fields()).map(one).collect()
 }
@@ -48,7 +58,8 @@ pub fn is_date(t: &DataType) -> bool {
     matches!(t, DataType::Date32 | DataType::Date64)
 }
 
-/// The names and types of an answer's columns. Of two of one name the second has its table's name before it.
+/// The names and types of an answer's columns. Of two of one name the second has its table's name
+/// before it.
 pub fn columns(s: &DFSchema) -> Result<Arc<Schema>> {
     let mut fields: Vec<Field> = Vec::new();
     for (of, f) in s.iter() {
@@ -65,8 +76,13 @@ pub fn columns(s: &DFSchema) -> Result<Arc<Schema>> {
             name = format!("{base}_{n}");
             n += 1;
         }
-        // What streams have no type for is shown as JSON where it is nested or nothing, else as text, and a day as a day.
-        let other = if f.data_type().is_nested() || f.data_type().is_null() { Type::Json } else { Type::String };
+        // What streams have no type for is shown as JSON where it is nested or nothing, else as
+        // text, and a day as a day.
+        let other = if f.data_type().is_nested() || f.data_type().is_null() {
+            Type::Json
+        } else {
+            Type::String
+        };
         let ty = type_of_field(f).filter(|_| !is_date(f.data_type())).unwrap_or(other);
         fields.push(Field::new(name, ty));
     }

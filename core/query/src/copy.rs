@@ -1,14 +1,17 @@
 //! `COPY (SELECT ...) TO 'out.csv'`: an answer as a file.
 //!
-//! Owns: what the options and the file's name say, and the rows of text formats, which are written as rows are printed and sent: JSON
-//! columns as JSON, times with their date, lists as text in CSV. Parquet is written by the engine.
+//! Owns: what the options and the file's name say, and the rows of text formats, which are written
+//! as rows are printed and sent: JSON columns as JSON, times with their date, lists as text in CSV.
+//! Parquet is written by the engine.
 
 use crate::columns::{columns, ours};
 use crate::errors::external;
 use datafusion::arrow::array::{ArrayRef, Int64Array, RecordBatch, StringArray};
 use datafusion::arrow::compute::is_not_null;
 use datafusion::arrow::compute::kernels::zip::zip;
-use datafusion::arrow::datatypes::{DataType, Field as ArrowField, Schema as ArrowSchema, SchemaRef};
+use datafusion::arrow::datatypes::{
+    DataType, Field as ArrowField, Schema as ArrowSchema, SchemaRef,
+};
 use datafusion::common::DFSchema;
 use datafusion::execution::SendableRecordBatchStream;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
@@ -34,16 +37,32 @@ pub struct Text {
 
 /// What the engine is asked, and the file of text that becomes of it.
 pub fn asked(tree: &Statement) -> wellhead_base::Result<(Parsed, Option<Text>)> {
-    let Statement::Copy { source, to, target, options, .. } = tree else { return Ok((Parsed::Statement(Box::new(tree.clone())), None)) };
-    let CopyTarget::File { filename } = target else { return Err(Error::invalid_arg("COPY writes to a file: COPY (SELECT ...) TO 'out.parquet'")) };
+    let Statement::Copy { source, to, target, options, .. } = tree else {
+        return Ok((Parsed::Statement(Box::new(tree.clone())), None));
+    };
+    let CopyTarget::File { filename } = target else {
+        return Err(Error::invalid_arg(
+            "COPY writes to a file: COPY (SELECT ...) TO 'out.parquet'",
+        ));
+    };
     if !to {
-        return Err(Error::invalid_arg(format!("a file comes into a topic by `wellhead load {filename}`")));
+        return Err(Error::invalid_arg(format!(
+            "a file comes into a topic by `wellhead load {filename}`"
+        )));
     }
-    let CopySource::Query(query) = source else { return Err(Error::invalid_arg("write COPY (SELECT columns FROM ...) TO 'file'")) };
+    let CopySource::Query(query) = source else {
+        return Err(Error::invalid_arg("write COPY (SELECT columns FROM ...) TO 'file'"));
+    };
     let path = Path::new(filename);
-    let ending = |p: &Path| p.extension().map(|e| e.to_string_lossy().to_ascii_lowercase()).unwrap_or_default();
+    let ending = |p: &Path| {
+        p.extension().map(|e| e.to_string_lossy().to_ascii_lowercase()).unwrap_or_default()
+    };
     let packed = PACKED.contains(&ending(path).as_str());
-    let mut format = if packed { path.file_stem().map(|s| ending(Path::new(s))).unwrap_or_default() } else { ending(path) };
+    let mut format = if packed {
+        path.file_stem().map(|s| ending(Path::new(s))).unwrap_or_default()
+    } else {
+        ending(path)
+    };
     let (mut delimiter, mut header, mut null) = (None, true, String::new());
     for o in options {
         match o {
@@ -51,7 +70,11 @@ pub fn asked(tree: &Statement) -> wellhead_base::Result<(Parsed, Option<Text>)> 
             CopyOption::Delimiter(d) => delimiter = Some(*d),
             CopyOption::Header(h) => header = *h,
             CopyOption::Null(n) => null.clone_from(n),
-            other => return Err(Error::invalid_arg(format!("COPY does not know {other}: FORMAT, HEADER, DELIMITER and NULL are there"))),
+            other => {
+                return Err(Error::invalid_arg(format!(
+                    "COPY does not know {other}: FORMAT, HEADER, DELIMITER and NULL are there"
+                )));
+            }
         }
     }
     let ask = || Parsed::Statement(Box::new(Statement::Query(query.clone())));
@@ -59,18 +82,34 @@ pub fn asked(tree: &Statement) -> wellhead_base::Result<(Parsed, Option<Text>)> 
         "csv" => Format::Csv { delimiter: delimiter.unwrap_or(',') },
         "tsv" => Format::Csv { delimiter: delimiter.unwrap_or('\t') },
         "json" | "jsonl" | "ndjson" => Format::Json,
-        "parquet" if packed => return Err(Error::invalid_arg(format!("{filename}: a Parquet file is packed inside: leave the last ending out"))),
+        "parquet" if packed => {
+            return Err(Error::invalid_arg(format!(
+                "{filename}: a Parquet file is packed inside: leave the last ending out"
+            )));
+        }
         "parquet" => {
             let text = |s: &str| Value::SingleQuotedString(s.to_owned());
-            let options = delimiter.map(|d| ("delimiter".to_owned(), text(&d.to_string()))).into_iter().collect();
+            let options = delimiter
+                .map(|d| ("delimiter".to_owned(), text(&d.to_string())))
+                .into_iter()
+                .collect();
             let source = CopyToSource::Query(query.clone());
             let stored_as = Some("parquet".to_owned());
-            return Ok((Parsed::CopyTo(CopyToStatement { source, target: filename.clone(), partitioned_by: Vec::new(), stored_as, options }), None));
+            return Ok((
+                Parsed::CopyTo(CopyToStatement {
+                    source,
+                    target: filename.clone(),
+                    partitioned_by: Vec::new(),
+                    stored_as,
+                    options,
+                }),
+                None,
+            ));
         }
         _ => {
             return Err(Error::invalid_arg(format!(
-                "{filename} ends in no format that is written: csv, tsv, json or parquet, the first three also packed (csv.gz, csv.zst); or add \
-                 (FORMAT csv)"
+                "{filename} ends in no format that is written: csv, tsv, json or parquet, the \
+                 first three also packed (csv.gz, csv.zst); or add (FORMAT csv)"
             )));
         }
     };
@@ -90,19 +129,34 @@ impl Text {
         }
     }
 
-    /// Writes the rows as they come, and gives their number. Whoever drops it before leaves no file.
-    pub fn write(self, names: &DFSchema, mut rows: SendableRecordBatchStream) -> wellhead_base::Result<SendableRecordBatchStream> {
+    /// Writes the rows as they come, and gives their number. Whoever drops it before leaves no
+    /// file.
+    pub fn write(
+        self,
+        names: &DFSchema,
+        mut rows: SendableRecordBatchStream,
+    ) -> wellhead_base::Result<SendableRecordBatchStream> {
         let schema = columns(names)?;
-        let fields: Vec<Field> = schema.fields().iter().map(|f| Field::new(&f.name, self.written(&f.ty))).collect();
+        let fields: Vec<Field> =
+            schema.fields().iter().map(|f| Field::new(&f.name, self.written(&f.ty))).collect();
         let mut encoder = self.format.encoder(&fields)?;
         let mut file = Writer::create(&self.path)?;
-        let counted: SchemaRef = Arc::new(ArrowSchema::new(vec![ArrowField::new("count", DataType::Int64, false)]));
+        let counted: SchemaRef =
+            Arc::new(ArrowSchema::new(vec![ArrowField::new("count", DataType::Int64, false)]));
         let answer = counted.clone();
         let work = async move {
             if let (true, Format::Csv { .. }) = (self.header, &self.format) {
-                let titles: Vec<Field> = fields.iter().map(|f| Field::new(&f.name, Type::String)).collect();
-                let names = fields.iter().map(|f| Arc::new(StringArray::from(vec![f.name.as_str()])) as ArrayRef);
-                lines(&mut *self.format.encoder(&titles).map_err(external)?, &names.collect::<Vec<_>>(), &mut file).map_err(external)?;
+                let titles: Vec<Field> =
+                    fields.iter().map(|f| Field::new(&f.name, Type::String)).collect();
+                let names = fields
+                    .iter()
+                    .map(|f| Arc::new(StringArray::from(vec![f.name.as_str()])) as ArrayRef);
+                lines(
+                    &mut *self.format.encoder(&titles).map_err(external)?,
+                    &names.collect::<Vec<_>>(),
+                    &mut file,
+                )
+                .map_err(external)?;
             }
             let mut count = 0;
             while let Some(batch) = rows.next().await {
@@ -116,26 +170,36 @@ impl Text {
         Ok(Box::pin(RecordBatchStreamAdapter::new(counted, futures::stream::once(work))))
     }
 
-    fn columns(&self, schema: &Arc<Schema>, fields: &[Field], batch: &RecordBatch) -> wellhead_base::Result<Vec<ArrayRef>> {
+    fn columns(
+        &self,
+        schema: &Arc<Schema>,
+        fields: &[Field],
+        batch: &RecordBatch,
+    ) -> wellhead_base::Result<Vec<ArrayRef>> {
         let made = ours(schema, batch)?;
         let chunk = Chunk::new(schema.clone(), made.clone(), vec![0; batch.num_rows()]);
-        let one = |((of, to), column): ((&Field, &Field), ArrayRef)| -> wellhead_base::Result<ArrayRef> {
-            if of.ty == to.ty && (self.null.is_empty() || to.ty != Type::String) {
-                return Ok(column);
-            }
-            let texts = Bound::new(&col(&of.name).cast(Type::String), schema)?.eval(&chunk)?;
-            if self.null.is_empty() {
-                return Ok(texts);
-            }
-            let null = StringArray::new_scalar(self.null.as_str());
-            zip(&is_not_null(&texts).map_err(kernel)?, &texts, &null).map_err(kernel)
-        };
+        let one =
+            |((of, to), column): ((&Field, &Field), ArrayRef)| -> wellhead_base::Result<ArrayRef> {
+                if of.ty == to.ty && (self.null.is_empty() || to.ty != Type::String) {
+                    return Ok(column);
+                }
+                let texts = Bound::new(&col(&of.name).cast(Type::String), schema)?.eval(&chunk)?;
+                if self.null.is_empty() {
+                    return Ok(texts);
+                }
+                let null = StringArray::new_scalar(self.null.as_str());
+                zip(&is_not_null(&texts).map_err(kernel)?, &texts, &null).map_err(kernel)
+            };
         schema.fields().iter().zip(fields).zip(made).map(one).collect()
     }
 }
 
 /// Appends a line for each row.
-fn lines(encoder: &mut dyn wellhead_streams::format::Encoder, columns: &[ArrayRef], file: &mut Writer) -> wellhead_base::Result<()> {
+fn lines(
+    encoder: &mut dyn wellhead_streams::format::Encoder,
+    columns: &[ArrayRef],
+    file: &mut Writer,
+) -> wellhead_base::Result<()> {
     let (mut bytes, mut ends) = (Vec::new(), Vec::new());
     encoder.encode(columns, &mut bytes, &mut ends)?;
     let mut from = 0;

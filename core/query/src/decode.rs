@@ -1,7 +1,8 @@
 //! Records as the columns that were asked for.
 //!
-//! Owns: that only the wanted members are parsed, that a record which its key, place or time rules out is not parsed at all, and what
-//! becomes of records that cannot be read. Columns are those that the streams engine's decoders make; nothing copies them again.
+//! Owns: that only the wanted members are parsed, that a record which its key, place or time rules
+//! out is not parsed at all, and what becomes of records that cannot be read. Columns are those
+//! that the streams engine's decoders make; nothing copies them again.
 
 use crate::scan::{Topic, normal, schema};
 use crate::told::Told;
@@ -13,7 +14,8 @@ use wellhead_streams::Field;
 use wellhead_streams::arrow::arrow_array::cast::AsArray;
 use wellhead_streams::arrow::arrow_array::types::TimestampMillisecondType;
 use wellhead_streams::arrow::arrow_array::{
-    Array, ArrayRef, BooleanArray, Int64Array, RecordBatch, RecordBatchOptions, StringArray, TimestampMillisecondArray,
+    Array, ArrayRef, BooleanArray, Int64Array, RecordBatch, RecordBatchOptions, StringArray,
+    TimestampMillisecondArray,
 };
 use wellhead_streams::arrow::arrow_schema::SchemaRef;
 use wellhead_streams::arrow::arrow_select;
@@ -55,7 +57,8 @@ pub struct Decoded {
 /// Which of some rows are wanted.
 pub type Wanted = dyn Fn(&RecordBatch) -> Result<BooleanArray> + Send + Sync;
 
-/// Says of rows whether they are wanted, by columns that are known before a value is parsed (`Topic::early`).
+/// Says of rows whether they are wanted, by columns that are known before a value is parsed
+/// (`Topic::early`).
 #[derive(Clone)]
 pub struct Test {
     pub columns: Vec<usize>,
@@ -88,8 +91,11 @@ impl Sieve {
 fn parsed(format: &Format, all: &[Field], wanted: &[usize]) -> Vec<usize> {
     match format {
         // Members are found by their names: the others are passed over.
-        Format::Json | Format::Avro { .. } | Format::Protobuf { .. } | Format::Registered(_) => wanted.to_vec(),
-        // Fields are found by their place, and a line of another shape shows by their number and types.
+        Format::Json | Format::Avro { .. } | Format::Protobuf { .. } | Format::Registered(_) => {
+            wanted.to_vec()
+        }
+        // Fields are found by their place, and a line of another shape shows by their number and
+        // types.
         _ => (0..all.len()).collect(),
     }
 }
@@ -104,7 +110,12 @@ fn pick<T: Copy>(all: Vec<T>, rows: Option<&[u32]>) -> Vec<T> {
 
 impl Decoding {
     /// `columns` are places among the topic's fields; `test` says which records are wanted at all.
-    pub fn new(topic: &Arc<Topic>, columns: &[usize], test: Option<&Test>, told: Told) -> Result<Decoding> {
+    pub fn new(
+        topic: &Arc<Topic>,
+        columns: &[usize],
+        test: Option<&Test>,
+        told: Told,
+    ) -> Result<Decoding> {
         let mut decoding = Decoding::of(topic, columns, true, told)?;
         if let Some(test) = test {
             let columns = Box::new(Decoding::of(topic, &test.columns, false, Told::default())?);
@@ -116,18 +127,23 @@ impl Decoding {
         let s = &topic.source;
         let n = s.key.len();
         let time = s.time.as_ref().and_then(|t| topic.find(t));
-        let wants_time = columns.iter().any(|c| *c >= topic.declared() && topic.fields()[*c].name == PSEUDO[0].0);
+        let wants_time = columns
+            .iter()
+            .any(|c| *c >= topic.declared() && topic.fields()[*c].name == PSEUDO[0].0);
         let of_time = time.filter(|_| wants_time);
-        let mut all: Vec<usize> = columns.iter().copied().filter(|c| *c < topic.declared()).chain(of_time).collect();
+        let mut all: Vec<usize> =
+            columns.iter().copied().filter(|c| *c < topic.declared()).chain(of_time).collect();
         all.sort_unstable();
         all.dedup();
         let (keys, wanted): (Vec<usize>, Vec<usize>) = all.into_iter().partition(|c| *c < n);
         let wanted: Vec<usize> = wanted.into_iter().map(|c| c - n).collect();
         let keys = if keys.is_empty() { Vec::new() } else { parsed(&s.key_format, &s.key, &keys) };
         let wanted = parsed(&s.format, &s.fields, &wanted);
-        let fields = |of: &[Field], at: &[usize]| at.iter().map(|i| of[*i].clone()).collect::<Vec<_>>();
+        let fields =
+            |of: &[Field], at: &[usize]| at.iter().map(|i| of[*i].clone()).collect::<Vec<_>>();
         let from = |c: usize| {
-            let at = |list: &[usize], c: usize| list.iter().position(|i| *i == c).expect("it is parsed");
+            let at =
+                |list: &[usize], c: usize| list.iter().position(|i| *i == c).expect("it is parsed");
             if c < n {
                 return Origin::Key(at(&keys, c));
             }
@@ -145,7 +161,11 @@ impl Decoding {
             schema: schema(columns.iter().map(|c| &topic.fields()[*c])),
             columns: columns.iter().map(|c| from(*c)).collect(),
             time: of_time.map(from),
-            key: if keys.is_empty() { None } else { Some(s.key_format.decoder(&fields(&s.key, &keys))?) },
+            key: if keys.is_empty() {
+                None
+            } else {
+                Some(s.key_format.decoder(&fields(&s.key, &keys))?)
+            },
             value: if values { Some(s.format.decoder(&fields(&s.fields, &wanted))?) } else { None },
             topic: topic.clone(),
             sieve: None,
@@ -156,9 +176,14 @@ impl Decoding {
         &self.schema
     }
 
-    /// The columns of these records (`rows`: of some of them, whose values are `payloads`), and what is wrong with those that cannot be
-    /// read.
-    fn read(&mut self, set: &RecordSet, rows: Option<&[u32]>, payloads: &[Option<&[u8]>]) -> Result<(RecordBatch, BTreeMap<usize, String>)> {
+    /// The columns of these records (`rows`: of some of them, whose values are `payloads`), and
+    /// what is wrong with those that cannot be read.
+    fn read(
+        &mut self,
+        set: &RecordSet,
+        rows: Option<&[u32]>,
+        payloads: &[Option<&[u8]>],
+    ) -> Result<(RecordBatch, BTreeMap<usize, String>)> {
         let n = rows.map_or(set.len(), <[u32]>::len);
         let mut bad: BTreeMap<usize, String> = BTreeMap::new();
         let (mut keys, mut values) = (Vec::new(), Vec::new());
@@ -193,7 +218,10 @@ impl Decoding {
                 Origin::Key(_) | Origin::Value(_) => normal(of(*f).expect("it was parsed")),
                 Origin::Time => match self.time.and_then(of) {
                     Some(c) => as_time(c),
-                    None => Arc::new(TimestampMillisecondArray::from(pick(set.timestamps().to_vec(), rows))),
+                    None => Arc::new(TimestampMillisecondArray::from(pick(
+                        set.timestamps().to_vec(),
+                        rows,
+                    ))),
                 },
                 Origin::Topic => Arc::new(StringArray::from(vec![&*set.topic; n])),
                 Origin::Partition => ints(vec![i64::from(set.partition); n]),
@@ -202,11 +230,16 @@ impl Decoding {
         };
         let columns: Vec<ArrayRef> = self.columns.iter().map(column).collect();
         let options = RecordBatchOptions::new().with_row_count(Some(n));
-        Ok((RecordBatch::try_new_with_options(self.schema.clone(), columns, &options).map_err(kernel)?, bad))
+        Ok((
+            RecordBatch::try_new_with_options(self.schema.clone(), columns, &options)
+                .map_err(kernel)?,
+            bad,
+        ))
     }
 
-    /// The rows of these records. A record without a value is no row: in a table it says that its key is gone. One that cannot be read is
-    /// told, or an error where the topic was declared strict.
+    /// The rows of these records. A record without a value is no row: in a table it says that its
+    /// key is gone. One that cannot be read is told, or an error where the topic was declared
+    /// strict.
     pub fn decode(&mut self, set: &RecordSet) -> Result<Decoded> {
         let rows = self.sieve.as_mut().map(|s| s.rows(set)).transpose()?.flatten();
         let payloads = pick(set.values().collect(), rows.as_deref());
@@ -215,7 +248,10 @@ impl Decoding {
         if let Some((i, why)) = bad.first_key_value() {
             let (topic, at) = (&*set.topic, set.offsets()[record(*i) as usize]);
             if self.topic.source.strict {
-                return Err(Error::new(Code::BAD_MSG, format!("{topic}-{} at offset {at}: {why}", set.partition)));
+                return Err(Error::new(
+                    Code::BAD_MSG,
+                    format!("{topic}-{} at offset {at}: {why}", set.partition),
+                ));
             }
             self.told.unreadable(topic, set.partition, at, why, bad.len() as u64);
         }

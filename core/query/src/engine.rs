@@ -1,8 +1,9 @@
-//! Answers questions by DataFusion: its planner, its optimizer and its operators over our tables, functions and types.
+//! Answers questions by DataFusion: its planner, its optimizer and its operators over our tables,
+//! functions and types.
 //!
-//! Owns: the engine's settings and threads, and the memory that a question may take. An answer is given as it is
-//! made; only what SQL cannot do otherwise (a sort, a group, a join) is held, and put on disk where that helps. Nothing of this exists
-//! before the first question.
+//! Owns: the engine's settings and threads, and the memory that a question may take. An answer is
+//! given as it is made; only what SQL cannot do otherwise (a sort, a group, a join) is held, and
+//! put on disk where that helps. Nothing of this exists before the first question.
 
 use crate::columns::{columns, ours};
 use crate::copy::{self, Text};
@@ -56,14 +57,26 @@ pub struct Answer {
 }
 
 impl Engine {
-    /// `properties` are librdkafka's names for the connection to the brokers that topics are read from.
+    /// `properties` are librdkafka's names for the connection to the brokers that topics are read
+    /// from.
     pub fn new(properties: &[(String, String)], timeout: Duration) -> Result<Engine> {
-        let no = |e: &dyn std::fmt::Display| Error::new(Code::CRIT_SYS_RESOURCE, format!("the engine of questions cannot start: {e}"));
+        let no = |e: &dyn std::fmt::Display| {
+            Error::new(
+                Code::CRIT_SYS_RESOURCE,
+                format!("the engine of questions cannot start: {e}"),
+            )
+        };
         let threads = std::thread::available_parallelism().map_or(1, usize::from);
         let mut runtime = tokio::runtime::Builder::new_multi_thread();
         // Plans are walked recursively, and a long chain of ANDs is a deep tree.
-        runtime.worker_threads(threads).thread_stack_size(STACK_BYTES).thread_name("wellhead-sql").enable_all();
-        let env = RuntimeEnvBuilder::new().with_memory_pool(Arc::new(FairSpillPool::new(question_bytes_max()))).build_arc();
+        runtime
+            .worker_threads(threads)
+            .thread_stack_size(STACK_BYTES)
+            .thread_name("wellhead-sql")
+            .enable_all();
+        let env = RuntimeEnvBuilder::new()
+            .with_memory_pool(Arc::new(FairSpillPool::new(question_bytes_max())))
+            .build_arc();
         Ok(Engine {
             runtime: runtime.build().map_err(|e| no(&e))?,
             cluster: Cluster::new(properties, timeout)?,
@@ -84,9 +97,13 @@ impl Engine {
             let plan = context.state().create_physical_plan(&plan).await?;
             execute_stream(plan, context.task_ctx())
         }));
-        let stream = begun.map_err(|e| Error::new(Code::FAIL, format!("the question failed: {e}")))?.map_err(|e| said(&e, q))?;
+        let stream = begun
+            .map_err(|e| Error::new(Code::FAIL, format!("the question failed: {e}")))?
+            .map_err(|e| said(&e, q))?;
         let (stream, schema) = match copy {
-            Some(copy) => (copy.write(&names, stream)?, Schema::new(vec![Field::new("count", Type::Int)], 0)?),
+            Some(copy) => {
+                (copy.write(&names, stream)?, Schema::new(vec![Field::new("count", Type::Int)], 0)?)
+            }
             None => (stream, columns(&names)?),
         };
         Ok(Answer { runtime: self.runtime.handle().clone(), schema, stream, told })
@@ -94,7 +111,12 @@ impl Engine {
 
     /// The same over one table.
     #[cfg(test)]
-    pub fn ask_over(&self, q: &Question, name: &str, table: Arc<dyn TableProvider>) -> Result<Answer> {
+    pub fn ask_over(
+        &self,
+        q: &Question,
+        name: &str,
+        table: Arc<dyn TableProvider>,
+    ) -> Result<Answer> {
         let context = self.context(true);
         context.register_table(TableReference::bare(name), table).map_err(|e| said(&e, q))?;
         let parsed = Parsed::Statement(Box::new(tree::ready(q, &|_| None)?.tree));
@@ -102,10 +124,18 @@ impl Engine {
             let plan = sums::exact(context.state().statement_to_plan(parsed).await?)?;
             let names = plan.schema().clone();
             let plan = context.state().create_physical_plan(&plan).await?;
-            Ok::<_, datafusion::common::DataFusionError>((names, execute_stream(plan, context.task_ctx())?))
+            Ok::<_, datafusion::common::DataFusionError>((
+                names,
+                execute_stream(plan, context.task_ctx())?,
+            ))
         }));
         let (names, stream) = begun.expect("it is not cancelled").map_err(|e| said(&e, q))?;
-        Ok(Answer { runtime: self.runtime.handle().clone(), schema: columns(&names)?, stream, told: Told::default() })
+        Ok(Answer {
+            runtime: self.runtime.handle().clone(),
+            schema: columns(&names)?,
+            stream,
+            told: Told::default(),
+        })
     }
 
     /// What would run.
@@ -114,12 +144,21 @@ impl Engine {
     }
     fn shown(&self, q: &Question, catalog: &Catalog) -> Result<String> {
         let (context, plan, _) = self.plan(q, catalog, &Told::default())?;
-        let plan = self.runtime.block_on(self.runtime.spawn(async move { context.state().create_physical_plan(&plan).await }));
-        let plan = plan.map_err(|e| Error::new(Code::FAIL, format!("the question failed: {e}")))?.map_err(|e| said(&e, q))?;
+        let plan = self.runtime.block_on(
+            self.runtime.spawn(async move { context.state().create_physical_plan(&plan).await }),
+        );
+        let plan = plan
+            .map_err(|e| Error::new(Code::FAIL, format!("the question failed: {e}")))?
+            .map_err(|e| said(&e, q))?;
         Ok(displayable(plan.as_ref()).indent(false).to_string())
     }
 
-    fn plan(&self, q: &Question, catalog: &Catalog, told: &Told) -> Result<(SessionContext, LogicalPlan, Option<Text>)> {
+    fn plan(
+        &self,
+        q: &Question,
+        catalog: &Catalog,
+        told: &Told,
+    ) -> Result<(SessionContext, LogicalPlan, Option<Text>)> {
         let found = |name: &str| tree::named(catalog, name);
         let known = |name: &str| {
             let (_, source) = found(name)?;
@@ -130,11 +169,22 @@ impl Engine {
         let context = self.context(in_order);
         for (name, place) in tree::relations_of(&tree) {
             let table: Arc<dyn TableProvider> = match found(&name) {
-                Some((_, source)) => {
-                    Arc::new(TopicTable::new(self.cluster.clone(), Arc::new(Topic::new(source)), pseudo, in_order, told.clone(), self.threads))
+                Some((_, source)) => Arc::new(TopicTable::new(
+                    self.cluster.clone(),
+                    Arc::new(Topic::new(source)),
+                    pseudo,
+                    in_order,
+                    told.clone(),
+                    self.threads,
+                )),
+                None if name.contains(['.', '/']) => {
+                    Self::file(&context, &name, &tree, told).map_err(|e| place.of(&e))?
                 }
-                None if name.contains(['.', '/']) => Self::file(&context, &name, &tree, told).map_err(|e| place.of(&e))?,
-                None => return Err(place.of(&catalog.find(&name).err().unwrap_or_else(|| no_topic(&name)))),
+                None => {
+                    return Err(
+                        place.of(&catalog.find(&name).err().unwrap_or_else(|| no_topic(&name)))
+                    );
+                }
             };
             context.register_table(TableReference::bare(name), table).map_err(|e| said(&e, q))?;
         }
@@ -145,12 +195,17 @@ impl Engine {
                 let plan = state.statement_to_plan(parsed).await?;
                 sums::exact(windows::place(plan)?)
             }));
-            match planned.map_err(|e| Error::new(Code::FAIL, format!("the question cannot be planned: {e}")))? {
+            match planned.map_err(|e| {
+                Error::new(Code::FAIL, format!("the question cannot be planned: {e}"))
+            })? {
                 Ok(plan) => return Ok((context, plan, copy)),
                 // A name without quotes may be written in any case where that leaves no choice.
-                Err(e) => match missing(&e)
-                    .and_then(|(name, valid)| Some((name.clone(), tree::but_for_case(&name, valid.iter().map(|c| c.name.as_str()))?)))
-                {
+                Err(e) => match missing(&e).and_then(|(name, valid)| {
+                    Some((
+                        name.clone(),
+                        tree::but_for_case(&name, valid.iter().map(|c| c.name.as_str()))?,
+                    ))
+                }) {
                     Some((name, meant)) if tree::rename(&mut tree, &name, &meant) => {}
                     _ => return Err(said(&e, q)),
                 },
@@ -159,27 +214,45 @@ impl Engine {
     }
 
     /// A file, or those of a pattern, as a table.
-    fn file(context: &SessionContext, name: &str, tree: &sqlparser::ast::Statement, told: &Told) -> Result<Arc<dyn TableProvider>> {
+    fn file(
+        context: &SessionContext,
+        name: &str,
+        tree: &sqlparser::ast::Statement,
+        told: &Told,
+    ) -> Result<Arc<dyn TableProvider>> {
         let paths = wellhead_files::paths(name)?;
         if !paths.iter().all(|p| is_parquet(p)) {
-            return Ok(Arc::new(FileTable::open(paths, &files::options(tree, name)?, told.clone())?));
+            return Ok(Arc::new(FileTable::open(
+                paths,
+                &files::options(tree, name)?,
+                told.clone(),
+            )?));
         }
         let cannot = |e: &str| Error::invalid_arg(format!("{name} cannot be read: {e}"));
         let abouts = paths
             .iter()
-            .map(|p| wellhead_files::about(p).map_err(|e| cannot(&format!("{}: {}", p.display(), e.message()))))
+            .map(|p| {
+                wellhead_files::about(p)
+                    .map_err(|e| cannot(&format!("{}: {}", p.display(), e.message())))
+            })
             .collect::<Result<Vec<_>>>()?;
         Ok(parquet::table(context, &paths, &abouts).map_err(|e| cannot(&plain(&e)))?.into_view())
     }
 
     fn context(&self, in_order: bool) -> SessionContext {
-        let mut config = SessionConfig::new().with_target_partitions(self.threads).with_round_robin_repartition(!in_order);
+        let mut config = SessionConfig::new()
+            .with_target_partitions(self.threads)
+            .with_round_robin_repartition(!in_order);
         for (name, value) in SETTINGS {
             config = config.set_str(name, value);
         }
-        let mut state = SessionStateBuilder::new().with_config(config).with_runtime_env(self.env.clone()).with_default_features();
+        let mut state = SessionStateBuilder::new()
+            .with_config(config)
+            .with_runtime_env(self.env.clone())
+            .with_default_features();
         state = state.with_type_planner(Arc::new(Meaning)).with_optimizer_rules(rules::all());
-        // Ours come first where both know an operator, and last where both have a function of a name.
+        // Ours come first where both know an operator, and last where both have a function of a
+        // name.
         if let Some(planners) = state.expr_planners() {
             planners.insert(0, Arc::new(Meaning));
         }
@@ -194,8 +267,16 @@ impl Engine {
 /// Runs what walks a question's tree, which may be deep, with a stack that is made for this.
 fn deep<T: Send>(work: impl FnOnce() -> Result<T> + Send) -> Result<T> {
     std::thread::scope(|s| {
-        let begun = std::thread::Builder::new().name("wellhead-sql-plan".to_owned()).stack_size(STACK_BYTES).spawn_scoped(s, work);
-        let begun = begun.map_err(|e| Error::new(Code::CRIT_SYS_RESOURCE, format!("no thread can be made for the question: {e}")))?;
+        let begun = std::thread::Builder::new()
+            .name("wellhead-sql-plan".to_owned())
+            .stack_size(STACK_BYTES)
+            .spawn_scoped(s, work);
+        let begun = begun.map_err(|e| {
+            Error::new(
+                Code::CRIT_SYS_RESOURCE,
+                format!("no thread can be made for the question: {e}"),
+            )
+        })?;
         begun.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
     })
 }
@@ -208,10 +289,17 @@ impl Answer {
     pub fn schema(&self) -> &Arc<Schema> {
         &self.schema
     }
-    /// The next rows; None behind the last. `go_on` is asked while it waits, and a no ends the answer.
-    pub fn next(&mut self, q: &Question, mut go_on: impl FnMut() -> bool) -> Result<Option<Vec<ArrayRef>>> {
+    /// The next rows; None behind the last. `go_on` is asked while it waits, and a no ends the
+    /// answer.
+    pub fn next(
+        &mut self,
+        q: &Question,
+        mut go_on: impl FnMut() -> bool,
+    ) -> Result<Option<Vec<ArrayRef>>> {
         loop {
-            let next = self.runtime.block_on(async { tokio::time::timeout(LOOK, self.stream.next()).await });
+            let next = self
+                .runtime
+                .block_on(async { tokio::time::timeout(LOOK, self.stream.next()).await });
             match next {
                 Ok(None) => return Ok(None),
                 Ok(Some(Ok(batch))) if batch.num_rows() == 0 => {}

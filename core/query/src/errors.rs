@@ -1,4 +1,5 @@
-//! Errors between us and DataFusion: ours on their way through it, and its own in words for who asked.
+//! Errors between us and DataFusion: ours on their way through it, and its own in words for who
+//! asked.
 
 use crate::limits::question_bytes_max;
 use crate::tree;
@@ -15,7 +16,9 @@ pub fn external(e: Error) -> DataFusionError {
 pub fn missing(e: &DataFusionError) -> Option<(String, Vec<Column>)> {
     match e.find_root() {
         DataFusionError::SchemaError(s, _) => match &**s {
-            SchemaError::FieldNotFound { field, valid_fields } => Some((field.name.clone(), valid_fields.clone())),
+            SchemaError::FieldNotFound { field, valid_fields } => {
+                Some((field.name.clone(), valid_fields.clone()))
+            }
             _ => None,
         },
         _ => None,
@@ -24,7 +27,13 @@ pub fn missing(e: &DataFusionError) -> Option<(String, Vec<Column>)> {
 
 /// What the engine says, without the words that nobody typed.
 pub fn plain(e: &DataFusionError) -> String {
-    const HEADS: [&str; 5] = ["Error during planning: ", "This feature is not implemented: ", "Schema error: ", "Execution error: ", "SQL error: "];
+    const HEADS: [&str; 5] = [
+        "Error during planning: ",
+        "This feature is not implemented: ",
+        "Schema error: ",
+        "Execution error: ",
+        "SQL error: ",
+    ];
     let text = e.strip_backtrace();
     let text = HEADS.iter().fold(text.as_str(), |t, head| t.strip_prefix(head).unwrap_or(t));
     text.replace("datafusion.public.", "").replace("'datafusion.", "'").replace('\n', " ")
@@ -33,10 +42,15 @@ pub fn plain(e: &DataFusionError) -> String {
 /// An error in the words of this house, with its place where it has one.
 pub fn said(e: &DataFusionError, q: &Question) -> Error {
     if let Some((name, valid)) = missing(e) {
-        let names: Vec<&str> = valid.iter().map(|c| c.name.as_str()).filter(|n| !n.starts_with("wellhead_")).collect();
-        let near = wellhead_streams::types::nearest(&name, &names).map(|n| format!("; did you mean \"{n}\"?")).unwrap_or_default();
-        let among = if names.is_empty() { String::new() } else { format!(" among {}", names.join(", ")) };
-        return tree::place(q, &name).of(&Error::invalid_arg(format!("there is no column \"{name}\"{among}{near}")));
+        let names: Vec<&str> =
+            valid.iter().map(|c| c.name.as_str()).filter(|n| !n.starts_with("wellhead_")).collect();
+        let near = wellhead_streams::types::nearest(&name, &names)
+            .map(|n| format!("; did you mean \"{n}\"?"))
+            .unwrap_or_default();
+        let among =
+            if names.is_empty() { String::new() } else { format!(" among {}", names.join(", ")) };
+        return tree::place(q, &name)
+            .of(&Error::invalid_arg(format!("there is no column \"{name}\"{among}{near}")));
     }
     match e.find_root() {
         DataFusionError::External(inner) => match inner.downcast_ref::<Error>() {
@@ -47,8 +61,9 @@ pub fn said(e: &DataFusionError, q: &Question) -> Error {
         DataFusionError::ResourcesExhausted(why) => Error::new(
             Code::FAIL,
             format!(
-                "the question needs more memory than the {} MB that it may take, half of this machine's: ask for fewer columns, filter before a join, \
-                 or let a query that goes on (CREATE TABLE ... AS) prepare it ({})",
+                "the question needs more memory than the {} MB that it may take, half of this \
+                 machine's: ask for fewer columns, filter before a join, or let a query that goes \
+                 on (CREATE TABLE ... AS) prepare it ({})",
                 question_bytes_max() / 1_000_000,
                 why.lines().next().unwrap_or_default()
             ),
@@ -56,22 +71,28 @@ pub fn said(e: &DataFusionError, q: &Question) -> Error {
         root => {
             let text = root.strip_backtrace();
             if text.contains("unnest() can only be applied") {
-                let why = "unnest() takes a list: say of JSON what is in it, as unnest(CAST(tags AS string[]))";
+                let why = "unnest() takes a list: say of JSON what is in it, as unnest(CAST(tags \
+                           AS string[]))";
                 return q.place.of(&Error::invalid_arg(why));
             }
             if text.contains("OuterReferenceColumn") {
-                let why = "a subquery that goes by the rows around it can have no LIMIT, and no aggregate over several of them: number the rows, as \
-                           row_number() OVER (PARTITION BY ... ORDER BY ...), and join";
+                let why = "a subquery that goes by the rows around it can have no LIMIT, and no \
+                           aggregate over several of them: number the rows, as row_number() OVER \
+                           (PARTITION BY ... ORDER BY ...), and join";
                 return q.place.of(&Error::invalid_arg(why));
             }
             let text = plain(root);
             if text.contains("Physical plan does not support logical expression") {
-                let why =
-                    "a subquery that goes by the rows around it compares them by = alone, and stands in WHERE or as a value: join what it reads";
+                let why = "a subquery that goes by the rows around it compares them by = alone, \
+                           and stands in WHERE or as a value: join what it reads";
                 return q.place.of(&Error::invalid_arg(why));
             }
-            // A function that is not there has a place, if a name in the text is one of the question.
-            let place = text.strip_prefix("Invalid function '").and_then(|t| t.split('\'').next()).map_or(q.place, |n| tree::place(q, n));
+            // A function that is not there has a place, if a name in the text is one of the
+            // question.
+            let place = text
+                .strip_prefix("Invalid function '")
+                .and_then(|t| t.split('\'').next())
+                .map_or(q.place, |n| tree::place(q, n));
             place.of(&Error::invalid_arg(text))
         }
     }

@@ -1,7 +1,8 @@
 //! Files as tables: `FROM 'orders.csv'`.
 //!
-//! Owns: that a file is read anew for each scan, and what is written behind its name. What files are like is found out by `wellhead-files`,
-//! which tells their rows that cannot be read. Parquet is `parquet`'s, what is written `copy`'s.
+//! Owns: that a file is read anew for each scan, and what is written behind its name. What files
+//! are like is found out by `wellhead-files`, which tells their rows that cannot be read. Parquet
+//! is `parquet`'s, what is written `copy`'s.
 
 use crate::errors::external;
 use crate::scan::schema;
@@ -33,10 +34,18 @@ pub struct FileTable {
 
 impl FileTable {
     /// `given` corrects what is found out. What stays open is told.
-    pub fn open(paths: Vec<PathBuf>, given: &Options, told: Told) -> wellhead_base::Result<FileTable> {
+    pub fn open(
+        paths: Vec<PathBuf>,
+        given: &Options,
+        told: Told,
+    ) -> wellhead_base::Result<FileTable> {
         let files = Together::open(paths, given)?;
         for (path, f) in files.understood().iter().filter(|(_, f)| !f.sure) {
-            told.note(format!("{}: {f}; WITH ({} = '...') behind its name says otherwise", path.display(), f.option));
+            told.note(format!(
+                "{}: {f}; WITH ({} = '...') behind its name says otherwise",
+                path.display(),
+                f.option
+            ));
         }
         Ok(FileTable { schema: schema(files.fields().iter()), files: Arc::new(files), told })
     }
@@ -50,14 +59,28 @@ impl TableProvider for FileTable {
     fn table_type(&self) -> TableType {
         TableType::Base
     }
-    async fn scan(&self, s: &dyn Session, projection: Option<&[usize]>, _: &[Expr], limit: Option<usize>) -> Result<Arc<dyn ExecutionPlan>> {
-        let columns: Vec<usize> = projection.map_or_else(|| (0..self.schema.fields().len()).collect(), <[usize]>::to_vec);
+    async fn scan(
+        &self,
+        s: &dyn Session,
+        projection: Option<&[usize]>,
+        _: &[Expr],
+        limit: Option<usize>,
+    ) -> Result<Arc<dyn ExecutionPlan>> {
+        let columns: Vec<usize> =
+            projection.map_or_else(|| (0..self.schema.fields().len()).collect(), <[usize]>::to_vec);
         let schema = Arc::new(self.schema.project(&columns)?);
-        // A reader keeps the beginning of its file: no more of them at a time than there are threads.
+        // A reader keeps the beginning of its file: no more of them at a time than there are
+        // threads.
         let each = self.files.files().div_ceil(s.config().target_partitions().max(1)).max(1);
         let lane = |from: usize| -> Arc<dyn PartitionStream> {
             let part = from..(from + each).min(self.files.files());
-            Arc::new(Lane { files: self.files.clone(), part, columns: columns.clone(), schema: schema.clone(), told: self.told.clone() })
+            Arc::new(Lane {
+                files: self.files.clone(),
+                part,
+                columns: columns.clone(),
+                schema: schema.clone(),
+                told: self.told.clone(),
+            })
         };
         let lanes = (0..self.files.files()).step_by(each).map(lane).collect();
         Ok(Arc::new(StreamingTableExec::try_new(schema.clone(), lanes, None, None, false, limit)?))
@@ -79,20 +102,33 @@ impl PartitionStream for Lane {
     }
     fn execute(&self, _: Arc<TaskContext>) -> SendableRecordBatchStream {
         let mut stream = RecordBatchReceiverStreamBuilder::new(self.schema.clone(), 2);
-        let (tx, files, columns, schema, told) = (stream.tx(), self.files.clone(), self.columns.clone(), self.schema.clone(), self.told.clone());
+        let (tx, files, columns, schema, told) = (
+            stream.tx(),
+            self.files.clone(),
+            self.columns.clone(),
+            self.schema.clone(),
+            self.told.clone(),
+        );
         let all = self.part.clone();
         stream.spawn_blocking(move || {
             for file in all {
                 let mut part = files.read(file, &columns).map_err(external)?;
                 while let Some(batch) = part.next_batch().map_err(external)? {
                     // The same columns with what engines are told of them, as that a text is JSON.
-                    if tx.blocking_send(batch.with_schema(schema.clone()).map_err(Into::into)).is_err() {
+                    if tx
+                        .blocking_send(batch.with_schema(schema.clone()).map_err(Into::into))
+                        .is_err()
+                    {
                         return Ok(());
                     }
                 }
                 let (name, bad) = (part.reader.name().to_owned(), part.reader.unreadable());
                 if bad.endless > 0 {
-                    told.note(format!("{} numbers of {name} are infinite, which JSON does not have: they are null", bad.endless));
+                    told.note(format!(
+                        "{} numbers of {name} are infinite, which JSON does not have: they are \
+                         null",
+                        bad.endless
+                    ));
                 }
                 if let Some(first) = bad.first.first() {
                     told.line(&name, first.line, &first.why, bad.count);
@@ -110,7 +146,13 @@ pub fn options(tree: &Statement, file: &str) -> wellhead_base::Result<Options> {
     impl Look for Hints<'_> {
         fn pre_visit_table_factor(&mut self, t: &mut TableFactor) -> ControlFlow<Error> {
             match t {
-                TableFactor::Table { name, with_hints, .. } if name.0.last().and_then(|p| p.as_ident()).is_some_and(|i| i.value == self.0) => {
+                TableFactor::Table { name, with_hints, .. }
+                    if name
+                        .0
+                        .last()
+                        .and_then(|p| p.as_ident())
+                        .is_some_and(|i| i.value == self.0) =>
+                {
                     self.1.extend(with_hints.iter().cloned());
                 }
                 _ => {}
@@ -121,10 +163,18 @@ pub fn options(tree: &Statement, file: &str) -> wellhead_base::Result<Options> {
     let (mut hints, mut out) = (Hints(file, Vec::new()), Options::default());
     let _ = walk(&mut tree.clone(), &mut hints);
     for h in hints.1 {
-        let wrong = || Error::invalid_arg(format!("WITH takes name = 'value', such as dates = 'dmy', and not {h}"));
-        let sqlparser::ast::Expr::BinaryOp { left, op: BinaryOperator::Eq, right } = &h else { return Err(wrong()) };
+        let wrong = || {
+            Error::invalid_arg(format!(
+                "WITH takes name = 'value', such as dates = 'dmy', and not {h}"
+            ))
+        };
+        let sqlparser::ast::Expr::BinaryOp { left, op: BinaryOperator::Eq, right } = &h else {
+            return Err(wrong());
+        };
         let value = match &**right {
-            sqlparser::ast::Expr::Value(v) => v.value.clone().into_string().unwrap_or_else(|| v.value.to_string()),
+            sqlparser::ast::Expr::Value(v) => {
+                v.value.clone().into_string().unwrap_or_else(|| v.value.to_string())
+            }
             other => other.to_string(),
         };
         out.set(left.to_string().trim_matches('"'), &value)?;

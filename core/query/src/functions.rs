@@ -1,21 +1,28 @@
-//! One meaning: the functions, operators, casts and types of the streams engine, as the engine of questions calls them.
+//! One meaning: the functions, operators, casts and types of the streams engine, as the engine of
+//! questions calls them.
 //!
-//! Owns: that `a / b`, `date_trunc`, CAST and all others that streams have give here what they give in a query that goes on: they are the
-//! same code. Left to the engine are comparisons, LIKE, IN, CASE and the logic between conditions, which mean the same in both, and all
-//! that streams have not. Does not own: what the functions do.
+//! Owns: that `a / b`, `date_trunc`, CAST and all others that streams have give here what they give
+//! in a query that goes on: they are the same code. Left to the engine are comparisons, LIKE, IN,
+//! CASE and the logic between conditions, which mean the same in both, and all that streams have
+//! not. Does not own: what the functions do.
 
 use crate::columns::{is_date, type_of_field, whole};
 use crate::errors::external;
 use crate::scan::normal;
 use crate::tree::CAST;
 use datafusion::arrow::array::{Array, ArrayRef};
-use datafusion::arrow::datatypes::{DataType, Field as ArrowField, FieldRef, IntervalMonthDayNano, TimeUnit};
+use datafusion::arrow::datatypes::{
+    DataType, Field as ArrowField, FieldRef, IntervalMonthDayNano, TimeUnit,
+};
 use datafusion::common::{DFSchema, DataFusionError, Result, ScalarValue};
-use datafusion::logical_expr::planner::{ExprPlanner, PlannerResult, RawBinaryExpr, RawFieldAccessExpr, TypePlanner};
+use datafusion::logical_expr::planner::{
+    ExprPlanner, PlannerResult, RawBinaryExpr, RawFieldAccessExpr, TypePlanner,
+};
 use datafusion::logical_expr::sqlparser::ast::{self, BinaryOperator as B};
 use datafusion::logical_expr::{
-    ColumnarValue, Expr, ExprSchemable, GetFieldAccess, Operator, ReturnFieldArgs, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature,
-    TypeSignature, Volatility, binary_expr, cast, lit,
+    ColumnarValue, Expr, ExprSchemable, GetFieldAccess, Operator, ReturnFieldArgs,
+    ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, TypeSignature, Volatility,
+    binary_expr, cast, lit,
 };
 use std::sync::Arc;
 use wellhead_streams::expr::{self as ours, Bound, Scalar, functions};
@@ -35,7 +42,8 @@ pub fn call(name: &'static str, args: Vec<Expr>) -> Expr {
     ScalarUDF::new_from_impl(Ours::new(name, &[])).call(args)
 }
 
-/// All that have a name, as they are found by a question. An operator may have one beside its sign, as `mod(a, b)`.
+/// All that have a name, as they are found by a question. An operator may have one beside its sign,
+/// as `mod(a, b)`.
 pub fn all() -> Vec<Arc<ScalarUDF>> {
     let word = |n: &&str| n.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
     let named = functions::all().filter_map(|f| {
@@ -70,11 +78,18 @@ struct Prepared {
 
 impl Ours {
     fn new(name: &'static str, aliases: &[&str]) -> Ours {
-        let aliases = aliases.iter().filter(|a| **a != name && a.chars().all(|c| c.is_ascii_alphanumeric() || c == '_')).map(|a| (*a).to_owned());
+        let aliases = aliases
+            .iter()
+            .filter(|a| **a != name && a.chars().all(|c| c.is_ascii_alphanumeric() || c == '_'))
+            .map(|a| (*a).to_owned());
         // What SQL's TRIM(BOTH ...) is called.
         let more = (name == "trim").then(|| "btrim".to_owned());
         let any = TypeSignature::OneOf(vec![TypeSignature::VariadicAny, TypeSignature::Nullary]);
-        Ours { name, aliases: aliases.chain(more).collect(), signature: Signature::new(any, Volatility::Immutable) }
+        Ours {
+            name,
+            aliases: aliases.chain(more).collect(),
+            signature: Signature::new(any, Volatility::Immutable),
+        }
     }
     fn prepare(&self, fields: &[FieldRef], constants: &[Option<&ScalarValue>]) -> Result<Prepared> {
         let mut columns = Vec::new();
@@ -89,15 +104,23 @@ impl Ours {
                 args.push(ours::Expr::Lit(Scalar::Int(ms)));
                 continue;
             }
-            let ty = type_of_field(f)
-                .ok_or_else(|| DataFusionError::Plan(format!("{} does not go with {}: CAST it to another type", self.name, f.data_type())))?;
+            let ty = type_of_field(f).ok_or_else(|| {
+                DataFusionError::Plan(format!(
+                    "{} does not go with {}: CAST it to another type",
+                    self.name,
+                    f.data_type()
+                ))
+            })?;
             if let Some(s) = constants.get(i).copied().flatten().and_then(|c| constant(c, &ty)) {
                 args.push(ours::Expr::Lit(s));
                 continue;
             }
             let column = ours::col(i.to_string());
             // A day has no time of day, also as a text.
-            let to_text = || matches!(constants.get(1), Some(Some(ScalarValue::Utf8(Some(to)))) if *to == Type::String.to_string());
+            let to_text = || match constants.get(1) {
+                Some(Some(ScalarValue::Utf8(Some(to)))) => *to == Type::String.to_string(),
+                _ => false,
+            };
             args.push(if self.name == CAST && is_date(f.data_type()) && to_text() {
                 ours::call("strftime", vec![column, ours::lit("%Y-%m-%d")])
             } else {
@@ -107,7 +130,9 @@ impl Ours {
             columns.push(i);
         }
         let e = match (self.name, args.as_slice()) {
-            (CAST, [of, ours::Expr::Lit(Scalar::String(to))]) => of.clone().cast(Type::parse(to).map_err(external)?),
+            (CAST, [of, ours::Expr::Lit(Scalar::String(to))]) => {
+                of.clone().cast(Type::parse(to).map_err(external)?)
+            }
             _ => ours::call(self.name, args),
         };
         let schema = Schema::new(named, 0).map_err(external)?;
@@ -126,7 +151,8 @@ impl ScalarUDFImpl for Ours {
         &self.signature
     }
     fn return_type(&self, types: &[DataType]) -> Result<DataType> {
-        let fields: Vec<FieldRef> = types.iter().map(|t| Arc::new(ArrowField::new("", t.clone(), true))).collect();
+        let fields: Vec<FieldRef> =
+            types.iter().map(|t| Arc::new(ArrowField::new("", t.clone(), true))).collect();
         Ok(self.prepare(&fields, &[])?.bound.ty().arrow())
     }
     fn return_field_from_args(&self, args: ReturnFieldArgs<'_>) -> Result<FieldRef> {
@@ -134,7 +160,11 @@ impl ScalarUDFImpl for Ours {
         Ok(Arc::new(crate::scan::arrow_field(&Field::new(self.name, ty))))
     }
     fn invoke_with_args(&self, args: ScalarFunctionArgs) -> Result<ColumnarValue> {
-        let constants: Vec<Option<&ScalarValue>> = args.args.iter().map(|a| if let ColumnarValue::Scalar(s) = a { Some(s) } else { None }).collect();
+        let constants: Vec<Option<&ScalarValue>> = args
+            .args
+            .iter()
+            .map(|a| if let ColumnarValue::Scalar(s) = a { Some(s) } else { None })
+            .collect();
         let p = self.prepare(&args.arg_fields, &constants)?;
         let fixed = constants.iter().all(Option::is_some);
         let rows = if fixed { 1 } else { args.number_rows };
@@ -143,7 +173,8 @@ impl ScalarUDFImpl for Ours {
             let to = f.ty.arrow();
             if *a.data_type() == to { Ok(a) } else { Ok(whole(&a, &to)?) }
         };
-        let columns = p.columns.iter().zip(p.schema.fields()).map(column).collect::<Result<Vec<_>>>()?;
+        let columns =
+            p.columns.iter().zip(p.schema.fields()).map(column).collect::<Result<Vec<_>>>()?;
         let chunk = Chunk::new(p.schema.clone(), columns, vec![0; rows]);
         let value = p.bound.value(&chunk).map_err(external)?;
         let one = value.is_scalar() || fixed;
@@ -152,7 +183,11 @@ impl ScalarUDFImpl for Ours {
             // An argument turned out to be a constant, beside which a type may be another.
             array = datafusion::arrow::compute::cast(&array, args.return_field.data_type())?;
         }
-        Ok(if one { ColumnarValue::Scalar(ScalarValue::try_from_array(&array, 0)?) } else { ColumnarValue::Array(array) })
+        Ok(if one {
+            ColumnarValue::Scalar(ScalarValue::try_from_array(&array, 0)?)
+        } else {
+            ColumnarValue::Array(array)
+        })
     }
 }
 
@@ -163,23 +198,38 @@ pub struct Meaning;
 /// A length of time that is a constant, in milliseconds; None for months, which have none.
 fn millis(v: &ScalarValue) -> Option<i64> {
     let (months, days, nanos) = match v {
-        ScalarValue::IntervalMonthDayNano(Some(IntervalMonthDayNano { months, days, nanoseconds })) => (*months, *days, *nanoseconds),
+        ScalarValue::IntervalMonthDayNano(Some(IntervalMonthDayNano {
+            months,
+            days,
+            nanoseconds,
+        })) => (*months, *days, *nanoseconds),
         ScalarValue::IntervalDayTime(Some(i)) => (0, i.days, i64::from(i.milliseconds) * 1_000_000),
         _ => return None,
     };
     (months == 0).then(|| i64::from(days) * 86_400_000 + nanos / 1_000_000)
 }
 
-/// What is said of days (a file's dates, where ours are times) and of times of day; None: the others are asked.
+/// What is said of days (a file's dates, where ours are times) and of times of day; None: the
+/// others are asked.
 fn days(e: &RawBinaryExpr, schema: &DFSchema) -> Result<Option<Expr>> {
-    let (Ok(left), Ok(right)) = (e.left.get_type(schema), e.right.get_type(schema)) else { return Ok(None) };
+    let (Ok(left), Ok(right)) = (e.left.get_type(schema), e.right.get_type(schema)) else {
+        return Ok(None);
+    };
     let number = |e: &Expr| cast(e.clone(), DataType::Int32);
     let clock = |t: &DataType| matches!(t, DataType::Time32(_) | DataType::Time64(_));
     Ok(match (&e.op, &left, &right) {
-        (B::Minus, DataType::Date32, DataType::Date32) => Some(cast(number(&e.left) - number(&e.right), DataType::Int64)),
-        (B::Plus, DataType::Date32, n) if n.is_integer() => Some(cast(number(&e.left) + number(&e.right), DataType::Date32)),
-        (B::Minus, DataType::Date32, n) if n.is_integer() => Some(cast(number(&e.left) - number(&e.right), DataType::Date32)),
-        (op @ (B::Eq | B::NotEq | B::Lt | B::LtEq | B::Gt | B::GtEq), a, b) if a != b && clock(a) && clock(b) => {
+        (B::Minus, DataType::Date32, DataType::Date32) => {
+            Some(cast(number(&e.left) - number(&e.right), DataType::Int64))
+        }
+        (B::Plus, DataType::Date32, n) if n.is_integer() => {
+            Some(cast(number(&e.left) + number(&e.right), DataType::Date32))
+        }
+        (B::Minus, DataType::Date32, n) if n.is_integer() => {
+            Some(cast(number(&e.left) - number(&e.right), DataType::Date32))
+        }
+        (op @ (B::Eq | B::NotEq | B::Lt | B::LtEq | B::Gt | B::GtEq), a, b)
+            if a != b && clock(a) && clock(b) =>
+        {
             let to = DataType::Time64(TimeUnit::Nanosecond);
             let op = match op {
                 B::Eq => Operator::Eq,
@@ -196,7 +246,11 @@ fn days(e: &RawBinaryExpr, schema: &DFSchema) -> Result<Option<Expr>> {
 }
 
 impl ExprPlanner for Meaning {
-    fn plan_binary_op(&self, mut e: RawBinaryExpr, schema: &DFSchema) -> Result<PlannerResult<RawBinaryExpr>> {
+    fn plan_binary_op(
+        &self,
+        mut e: RawBinaryExpr,
+        schema: &DFSchema,
+    ) -> Result<PlannerResult<RawBinaryExpr>> {
         if matches!(e.op, B::And | B::Or) {
             return Ok(PlannerResult::Original(e));
         }
@@ -211,20 +265,34 @@ impl ExprPlanner for Meaning {
             }
         }
         let field = |e: &Expr| e.to_field(schema).ok().map(|(_, f)| f);
-        let types =
-            [&e.left, &e.right].map(|x| field(x).and_then(|f| if f.data_type().is_null() { Some(None) } else { type_of_field(&f).map(Some) }));
+        let types = [&e.left, &e.right].map(|x| {
+            field(x).and_then(|f| {
+                if f.data_type().is_null() { Some(None) } else { type_of_field(&f).map(Some) }
+            })
+        });
         // An interval of months, a struct: the engine knows them.
         let [Some(left), Some(right)] = types else { return Ok(PlannerResult::Original(e)) };
         // An int that is a constant beside a time is its milliseconds.
         let compares = matches!(e.op, B::Eq | B::NotEq | B::Lt | B::LtEq | B::Gt | B::GtEq);
         for (side, ty, other) in [(&mut e.left, &left, &right), (&mut e.right, &right, &left)] {
-            if let (true, Some(Type::Int), Some(Type::Timestamp), Expr::Literal(ScalarValue::Int64(ms), _)) = (compares, ty, other, &*side) {
+            if let (
+                true,
+                Some(Type::Int),
+                Some(Type::Timestamp),
+                Expr::Literal(ScalarValue::Int64(ms), _),
+            ) = (compares, ty, other, &*side)
+            {
                 *side = lit(ScalarValue::TimestampMillisecond(*ms, None));
             }
         }
         let is = |t: &Option<Type>| matches!(t, Some(Type::Json));
-        // Beside a decimal a float that is a constant is that decimal, and beside JSON anything says what the JSON is read as.
-        let decimal = matches!((&left, &right), (Some(Type::Decimal { .. }), Some(Type::Float)) | (Some(Type::Float), Some(Type::Decimal { .. })));
+        // Beside a decimal a float that is a constant is that decimal, and beside JSON anything
+        // says what the JSON is read as.
+        let decimal = matches!(
+            (&left, &right),
+            (Some(Type::Decimal { .. }), Some(Type::Float))
+                | (Some(Type::Float), Some(Type::Decimal { .. }))
+        );
         let json = is(&left) || is(&right) || decimal;
         let list = matches!(left, Some(Type::List(_))) || matches!(right, Some(Type::List(_)));
         let name = match &e.op {
@@ -236,7 +304,9 @@ impl ExprPlanner for Meaning {
             B::DuckIntegerDivide | B::MyIntegerDivide => "div",
             B::StringConcat if !list => "||",
             B::Arrow => return Ok(PlannerResult::Planned(look(e.left, &e.right, "json_get")?)),
-            B::LongArrow => return Ok(PlannerResult::Planned(look(e.left, &e.right, "json_value")?)),
+            B::LongArrow => {
+                return Ok(PlannerResult::Planned(look(e.left, &e.right, "json_value")?));
+            }
             B::Eq if json => "=",
             B::NotEq if json => "!=",
             B::Lt if json => "<",
@@ -247,7 +317,11 @@ impl ExprPlanner for Meaning {
         };
         Ok(PlannerResult::Planned(call(name, vec![e.left, e.right])))
     }
-    fn plan_field_access(&self, e: RawFieldAccessExpr, schema: &DFSchema) -> Result<PlannerResult<RawFieldAccessExpr>> {
+    fn plan_field_access(
+        &self,
+        e: RawFieldAccessExpr,
+        schema: &DFSchema,
+    ) -> Result<PlannerResult<RawFieldAccessExpr>> {
         let ty = e.expr.to_field(schema).ok().and_then(|(_, f)| type_of_field(&f));
         match (&ty, &e.field_access) {
             (Some(Type::Json | Type::String), GetFieldAccess::NamedStructField { name }) => {
@@ -267,7 +341,9 @@ impl ExprPlanner for Meaning {
     ) -> Result<PlannerResult<Vec<Expr>>> {
         let column = Expr::Column(datafusion::common::Column::from((qualifier, field)));
         if !matches!(type_of_field(field), Some(Type::Json | Type::String)) {
-            let get = |e, name: &String| datafusion::functions::core::get_field().call(vec![e, lit(name.clone())]);
+            let get = |e, name: &String| {
+                datafusion::functions::core::get_field().call(vec![e, lit(name.clone())])
+            };
             return Ok(PlannerResult::Planned(nested.iter().fold(column, get)));
         }
         let path = nested.iter().fold("$".to_owned(), |p, n| p + &step(n));
@@ -295,10 +371,20 @@ fn step(name: &str) -> String {
 /// `json -> 'name'`, `json -> 0`, `json -> '$.a.b'`.
 fn look(json: Expr, at: &Expr, function: &'static str) -> Result<Expr> {
     let path = match at {
-        Expr::Literal(ScalarValue::Utf8(Some(s)) | ScalarValue::Utf8View(Some(s)), _) if s.starts_with('$') => s.clone(),
-        Expr::Literal(ScalarValue::Utf8(Some(s)) | ScalarValue::Utf8View(Some(s)), _) => format!("${}", step(s)),
+        Expr::Literal(ScalarValue::Utf8(Some(s)) | ScalarValue::Utf8View(Some(s)), _)
+            if s.starts_with('$') =>
+        {
+            s.clone()
+        }
+        Expr::Literal(ScalarValue::Utf8(Some(s)) | ScalarValue::Utf8View(Some(s)), _) => {
+            format!("${}", step(s))
+        }
         Expr::Literal(ScalarValue::Int64(Some(i)), _) => format!("$[{i}]"),
-        _ => return Err(DataFusionError::Plan("after -> and ->> stands a text or a number".to_owned())),
+        _ => {
+            return Err(DataFusionError::Plan(
+                "after -> and ->> stands a text or a number".to_owned(),
+            ));
+        }
     };
     Ok(call(function, vec![json, lit(path)]))
 }

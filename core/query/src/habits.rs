@@ -1,13 +1,16 @@
-//! What people write who come from other databases, before anything else looks at a question's tree.
+//! What people write who come from other databases, before anything else looks at a question's
+//! tree.
 //!
-//! Owns: forms that mean the same as another one (`FROM orders`, `read_csv('a.csv')`), those that databases read differently and that are
-//! refused with the way out, and that a long chain of conditions is no deep tree.
+//! Owns: forms that mean the same as another one (`FROM orders`, `read_csv('a.csv')`), those that
+//! databases read differently and that are refused with the way out, and that a long chain of
+//! conditions is no deep tree.
 
 use crate::nodes::{args, binary, called, text_of};
 use crate::walk::{Each, Look, walk, walk_expr, walk_items};
 use sqlparser::ast::{
-    AccessExpr, BinaryOperator, CopySource, Expr, FunctionArg, FunctionArgExpr, FunctionArguments, Ident, LimitClause, ObjectName, Query, Select,
-    SelectItem, SetExpr, SetOperator, SetQuantifier, Spanned, Statement, TableFactor, TopQuantity, Value, WildcardAdditionalOptions,
+    AccessExpr, BinaryOperator, CopySource, Expr, FunctionArg, FunctionArgExpr, FunctionArguments,
+    Ident, LimitClause, ObjectName, Query, Select, SelectItem, SetExpr, SetOperator, SetQuantifier,
+    Spanned, Statement, TableFactor, TopQuantity, Value, WildcardAdditionalOptions,
 };
 use sqlparser::dialect::GenericDialect;
 use sqlparser::parser::Parser;
@@ -16,8 +19,16 @@ use wellhead_base::{Error, Result};
 use wellhead_streams::sql::Place;
 
 /// What others call a file that is read.
-const READERS: [&str; 8] =
-    ["read_csv", "read_csv_auto", "read_parquet", "parquet_scan", "read_json", "read_json_auto", "read_ndjson", "read_ndjson_auto"];
+const READERS: [&str; 8] = [
+    "read_csv",
+    "read_csv_auto",
+    "read_parquet",
+    "parquet_scan",
+    "read_json",
+    "read_json_auto",
+    "read_ndjson",
+    "read_ndjson_auto",
+];
 
 /// Columns that the parser takes for functions without parentheses; every event has a user.
 const USERS: [&str; 3] = ["user", "current_user", "session_user"];
@@ -30,8 +41,14 @@ pub fn settle(tree: &mut Statement) -> Result<()> {
     if let Statement::Copy { source: source @ CopySource::Table { .. }, .. } = tree
         && let CopySource::Table { table_name, columns } = &*source
     {
-        let columns = if columns.is_empty() { "*".to_owned() } else { columns.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ") };
-        let query = Parser::new(&GenericDialect {}).try_with_sql(&format!("SELECT {columns} FROM {table_name}")).and_then(|mut p| p.parse_query());
+        let columns = if columns.is_empty() {
+            "*".to_owned()
+        } else {
+            columns.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
+        };
+        let query = Parser::new(&GenericDialect {})
+            .try_with_sql(&format!("SELECT {columns} FROM {table_name}"))
+            .and_then(|mut p| p.parse_query());
         *source = CopySource::Query(query.map_err(|e| Error::invalid_arg(e.to_string()))?);
     }
     match walk(tree, &mut Habits) {
@@ -50,13 +67,19 @@ impl Look for Habits {
     fn pre_visit_query(&mut self, q: &mut Query) -> ControlFlow<Error> {
         if let Some(op) = counted(&q.body) {
             let why = format!(
-                "{op} ALL is not there: number equal rows in both, as row_number() OVER (PARTITION BY a, b) AS n, and {op} counts them by that"
+                "{op} ALL is not there: number equal rows in both, as row_number() OVER (PARTITION \
+                 BY a, b) AS n, and {op} counts them by that"
             );
             return ControlFlow::Break(Error::invalid_arg(why));
         }
-        let fetch = q.fetch.take_if(|f| !f.with_ties && !f.percent).map(|f| f.quantity.unwrap_or_else(|| number(1)));
+        let fetch = q
+            .fetch
+            .take_if(|f| !f.with_ties && !f.percent)
+            .map(|f| f.quantity.unwrap_or_else(|| number(1)));
         let top = match &mut *q.body {
-            SetExpr::Select(s) => s.top.take_if(|t| !t.with_ties && !t.percent).and_then(|t| t.quantity),
+            SetExpr::Select(s) => {
+                s.top.take_if(|t| !t.with_ties && !t.percent).and_then(|t| t.quantity)
+            }
             _ => None,
         };
         let top = top.map(|t| match t {
@@ -64,7 +87,11 @@ impl Look for Habits {
             TopQuantity::Expr(e) => e,
         });
         let Some(n) = fetch.or(top) else { return ControlFlow::Continue(()) };
-        match q.limit_clause.get_or_insert(LimitClause::LimitOffset { limit: None, offset: None, limit_by: Vec::new() }) {
+        match q.limit_clause.get_or_insert(LimitClause::LimitOffset {
+            limit: None,
+            offset: None,
+            limit_by: Vec::new(),
+        }) {
             LimitClause::LimitOffset { limit, .. } if limit.is_none() => *limit = Some(n),
             _ => return ControlFlow::Break(Error::invalid_arg("a question has one LIMIT")),
         }
@@ -76,7 +103,10 @@ impl Look for Habits {
             s.projection.push(SelectItem::Wildcard(WildcardAdditionalOptions::default()));
         }
         let mut windows = false;
-        let _ = walk_items(&mut s.projection, &mut Each(|e: &mut Expr| windows |= matches!(e, Expr::Function(f) if f.over.is_some())));
+        let _ = walk_items(
+            &mut s.projection,
+            &mut Each(|e: &mut Expr| windows |= matches!(e, Expr::Function(f) if f.over.is_some())),
+        );
         if let (true, Some(where_), [one]) = (windows, &mut s.selection, s.from.as_slice())
             && one.joins.is_empty()
         {
@@ -87,20 +117,43 @@ impl Look for Habits {
     fn pre_visit_table_factor(&mut self, t: &mut TableFactor) -> ControlFlow<Error> {
         if let TableFactor::UNNEST { array_exprs, .. } = t {
             let mut columns = false;
-            let named = |e: &mut Expr| columns |= matches!(e, Expr::Identifier(_) | Expr::CompoundIdentifier(_));
+            let named = |e: &mut Expr| {
+                columns |= matches!(e, Expr::Identifier(_) | Expr::CompoundIdentifier(_))
+            };
             let mut each = Each(named);
             array_exprs.iter_mut().for_each(|e| drop(walk_expr(e, &mut each)));
             if columns {
-                let why = "unnest of a column stands in the SELECT: SELECT id, unnest(tags) AS tag FROM orders";
+                let why = "unnest of a column stands in the SELECT: SELECT id, unnest(tags) AS tag \
+                           FROM orders";
                 return ControlFlow::Break(Error::invalid_arg(why));
             }
         }
-        let TableFactor::Table { name, args: given, sample, version, partitions, with_ordinality, .. } = t else { return ControlFlow::Continue(()) };
+        let TableFactor::Table {
+            name,
+            args: given,
+            sample,
+            version,
+            partitions,
+            with_ordinality,
+            ..
+        } = t
+        else {
+            return ControlFlow::Continue(());
+        };
         let no = match () {
-            () if sample.is_some() => "there is no TABLESAMPLE: WHERE random() < 0.1 takes one row of ten",
-            () if version.is_some() => "a topic has its records by time, not its versions: WHERE _timestamp <= TIMESTAMP '...'",
-            () if !partitions.is_empty() => "WHERE _partition IN (0, 1) reads some partitions of a topic",
-            () if *with_ordinality => "there is no WITH ORDINALITY: row_number() OVER () numbers rows",
+            () if sample.is_some() => {
+                "there is no TABLESAMPLE: WHERE random() < 0.1 takes one row of ten"
+            }
+            () if version.is_some() => {
+                "a topic has its records by time, not its versions: WHERE _timestamp <= TIMESTAMP \
+                 '...'"
+            }
+            () if !partitions.is_empty() => {
+                "WHERE _partition IN (0, 1) reads some partitions of a topic"
+            }
+            () if *with_ordinality => {
+                "there is no WITH ORDINALITY: row_number() OVER () numbers rows"
+            }
             () => "",
         };
         if !no.is_empty() {
@@ -112,7 +165,10 @@ impl Look for Habits {
             if let [_, .., last] = parts.as_slice()
                 && FILES.iter().any(|e| last.value.eq_ignore_ascii_case(e))
             {
-                let (at, file) = (parts[0].span, parts.iter().map(|i| i.value.as_str()).collect::<Vec<_>>().join("."));
+                let (at, file) = (
+                    parts[0].span,
+                    parts.iter().map(|i| i.value.as_str()).collect::<Vec<_>>().join("."),
+                );
                 *name = ObjectName::from(vec![Ident::with_quote_and_span('\'', at, file)]);
             }
             return ControlFlow::Continue(());
@@ -126,7 +182,10 @@ impl Look for Habits {
             _ => None,
         });
         let Some(file) = file else {
-            let why = format!("{called} takes the file's name alone, and finds out what the file is like: SELECT ... FROM 'name.csv'");
+            let why = format!(
+                "{called} takes the file's name alone, and finds out what the file is like: SELECT \
+                 ... FROM 'name.csv'"
+            );
             return ControlFlow::Break(Error::invalid_arg(why));
         };
         *name = ObjectName::from(vec![Ident::with_quote('\'', file)]);
@@ -144,10 +203,19 @@ impl Look for Habits {
             v.value = Value::SingleQuotedString(n.clone());
         }
         let no = match e {
-            Expr::BinaryOp { op: BinaryOperator::BitwiseXor, .. } => "a ^ b is a power to some databases and bits to others: write pow(a, b)",
-            Expr::SimilarTo { .. } => "databases read the pattern of SIMILAR TO differently: write regexp_matches(text, 'pattern')",
+            Expr::BinaryOp { op: BinaryOperator::BitwiseXor, .. } => {
+                "a ^ b is a power to some databases and bits to others: write pow(a, b)"
+            }
+            Expr::SimilarTo { .. } => {
+                "databases read the pattern of SIMILAR TO differently: write regexp_matches(text, \
+                 'pattern')"
+            }
             Expr::Function(f)
-                if called(f).is_some_and(|n| n == "to_char") && args(f).get(1).and_then(|p| text_of(p)).is_some_and(|p| !p.contains('%')) =>
+                if called(f).is_some_and(|n| n == "to_char")
+                    && args(f)
+                        .get(1)
+                        .and_then(|p| text_of(p))
+                        .is_some_and(|p| !p.contains('%')) =>
             {
                 "a time's pattern has its letters behind %: strftime(time, '%Y-%m-%d %H:%M:%S')"
             }
@@ -161,16 +229,21 @@ impl Look for Habits {
 /// What compares rows with their number, which the engine takes for the same without ALL.
 fn counted(body: &SetExpr) -> Option<SetOperator> {
     let SetExpr::SetOperation { op, set_quantifier, left, right } = body else { return None };
-    let all = matches!(set_quantifier, SetQuantifier::All | SetQuantifier::AllByName) && *op != SetOperator::Union;
+    let all = matches!(set_quantifier, SetQuantifier::All | SetQuantifier::AllByName)
+        && *op != SetOperator::Union;
     if all { Some(*op) } else { counted(left).or_else(|| counted(right)) }
 }
 
 /// `user` and `user.name` are columns.
 fn named(e: &mut Expr) {
     let column = |e: &Expr| match e {
-        Expr::Function(f) if matches!(f.args, FunctionArguments::None) => {
-            f.name.0.first().and_then(|p| p.as_ident()).filter(|i| USERS.iter().any(|u| i.value.eq_ignore_ascii_case(u))).cloned()
-        }
+        Expr::Function(f) if matches!(f.args, FunctionArguments::None) => f
+            .name
+            .0
+            .first()
+            .and_then(|p| p.as_ident())
+            .filter(|i| USERS.iter().any(|u| i.value.eq_ignore_ascii_case(u)))
+            .cloned(),
         _ => None,
     };
     if let Some(i) = column(e) {
@@ -179,10 +252,16 @@ fn named(e: &mut Expr) {
     }
     let Expr::CompoundFieldAccess { root, access_chain } = e else { return };
     let Some(first) = column(root) else { return };
-    let dots = access_chain.iter().map_while(|a| if let AccessExpr::Dot(Expr::Identifier(i)) = a { Some(i.clone()) } else { None });
+    let dots = access_chain.iter().map_while(|a| {
+        if let AccessExpr::Dot(Expr::Identifier(i)) = a { Some(i.clone()) } else { None }
+    });
     let parts: Vec<Ident> = std::iter::once(first).chain(dots).collect();
     access_chain.drain(..parts.len() - 1);
-    let whole = if parts.len() > 1 { Expr::CompoundIdentifier(parts) } else { Expr::Identifier(parts[0].clone()) };
+    let whole = if parts.len() > 1 {
+        Expr::CompoundIdentifier(parts)
+    } else {
+        Expr::Identifier(parts[0].clone())
+    };
     if access_chain.is_empty() {
         *e = whole;
     } else {
@@ -190,8 +269,8 @@ fn named(e: &mut Expr) {
     }
 }
 
-/// Keeps `a + b = a` a condition. The engine would take both sides for the same column when it sorts for a window, and then miss the order
-/// that it wanted.
+/// Keeps `a + b = a` a condition. The engine would take both sides for the same column when it
+/// sorts for a window, and then miss the order that it wanted.
 fn apart(e: &mut Expr) {
     match e {
         Expr::BinaryOp { left, op: BinaryOperator::And, right } => {
@@ -212,10 +291,12 @@ fn apart(e: &mut Expr) {
 /// The longest chain of conditions that stays as it was read.
 const CHAIN: usize = 32;
 
-/// Makes a chain `a OR b OR c ...`, which is as deep as it is long, a tree of the same meaning in which no condition lies deep: a planner
-/// looks at what is below each of them.
+/// Makes a chain `a OR b OR c ...`, which is as deep as it is long, a tree of the same meaning in
+/// which no condition lies deep: a planner looks at what is below each of them.
 fn balance(e: &mut Expr) {
-    let Expr::BinaryOp { op: op @ (BinaryOperator::And | BinaryOperator::Or), .. } = &*e else { return };
+    let Expr::BinaryOp { op: op @ (BinaryOperator::And | BinaryOperator::Or), .. } = &*e else {
+        return;
+    };
     let op = op.clone();
     let (mut length, mut at) = (1, &*e);
     while let Expr::BinaryOp { left, op: o, .. } = at
@@ -258,7 +339,9 @@ mod tests {
     use wellhead_streams::sql::{Statement as Ours, parse_script};
 
     fn settled(text: &str) -> String {
-        let Ours::Ask(q) = parse_script(text).unwrap().remove(0).0 else { panic!("{text} is no question") };
+        let Ours::Ask(q) = parse_script(text).unwrap().remove(0).0 else {
+            panic!("{text} is no question")
+        };
         let mut tree = (*q.tree).clone();
         settle(&mut tree).map_or_else(|e| e.message().to_owned(), |()| tree.to_string())
     }
@@ -266,16 +349,28 @@ mod tests {
     #[test]
     fn what_others_write_is_understood_or_answered() {
         assert_eq!(settled("SELECT * FROM read_csv('a.csv') t"), "SELECT * FROM 'a.csv' t");
-        assert_eq!(settled("SELECT user.name, user FROM orders.csv"), "SELECT user.name, user FROM 'orders.csv'");
+        assert_eq!(
+            settled("SELECT user.name, user FROM orders.csv"),
+            "SELECT user.name, user FROM 'orders.csv'"
+        );
         assert_eq!(settled("SELECT user.tags[1] FROM t"), "SELECT user.tags[1] FROM t");
-        assert_eq!(settled("COPY 'a.csv' (x) TO 'b.csv'"), "COPY (SELECT x FROM 'a.csv') TO 'b.csv'");
+        assert_eq!(
+            settled("COPY 'a.csv' (x) TO 'b.csv'"),
+            "COPY (SELECT x FROM 'a.csv') TO 'b.csv'"
+        );
         assert_eq!(
             settled("SELECT sum(a) OVER () FROM t WHERE a + b = a AND a = 1"),
             "SELECT sum(a) OVER () FROM t WHERE (a + b = a) IS TRUE AND a = 1"
         );
         assert_eq!(settled("SELECT TOP 2 a FROM t"), "SELECT a FROM t LIMIT 2");
-        assert_eq!(settled("SELECT a FROM t OFFSET 1 ROWS FETCH NEXT 3 ROWS ONLY"), "SELECT a FROM t LIMIT 3 OFFSET 1 ROWS");
-        assert_eq!(settled("SELECT at + INTERVAL 7 DAY FROM t"), "SELECT at + INTERVAL '7' DAY FROM t");
+        assert_eq!(
+            settled("SELECT a FROM t OFFSET 1 ROWS FETCH NEXT 3 ROWS ONLY"),
+            "SELECT a FROM t LIMIT 3 OFFSET 1 ROWS"
+        );
+        assert_eq!(
+            settled("SELECT at + INTERVAL 7 DAY FROM t"),
+            "SELECT at + INTERVAL '7' DAY FROM t"
+        );
         for (text, part) in [
             ("SELECT 2 ^ 3", "pow(a, b)"),
             ("SELECT a FROM t WHERE a SIMILAR TO 'x%'", "regexp_matches"),
@@ -297,7 +392,9 @@ mod tests {
         let question = format!("SELECT a FROM t WHERE {}", chain.join(" OR "));
         // Nothing changes its place.
         assert_eq!(settled(&question), question);
-        let Ours::Ask(q) = parse_script(&question).unwrap().remove(0).0 else { panic!("it is a question") };
+        let Ours::Ask(q) = parse_script(&question).unwrap().remove(0).0 else {
+            panic!("it is a question")
+        };
         let mut tree = (*q.tree).clone();
         settle(&mut tree).unwrap();
         let (mut depth, mut deepest) = (0, 0);

@@ -1,7 +1,8 @@
 //! A table: of each key the latest row, once all were read.
 //!
-//! Owns: which rows hold, and that rows which were replaced do not pile up. Keys are compared by their bytes in the log, as compaction
-//! does it; a record without a key is in no table but the one that has a single row and no key.
+//! Owns: which rows hold, and that rows which were replaced do not pile up. Keys are compared by
+//! their bytes in the log, as compaction does it; a record without a key is in no table but the one
+//! that has a single row and no key.
 
 use crate::decode::Decoded;
 use std::collections::HashMap;

@@ -1,5 +1,6 @@
-//! One meaning: the table of expressions by which streams are tested, and rows and expressions that a seed draws, asked of the engine of
-//! questions. Each has to give what it gives in a query that goes on.
+//! One meaning: the table of expressions by which streams are tested, and rows and expressions that
+//! a seed draws, asked of the engine of questions. Each has to give what it gives in a query that
+//! goes on.
 
 use crate::engine::Engine;
 use crate::scan::schema;
@@ -16,22 +17,41 @@ use wellhead_streams::{Chunk, Field, Format, Schema, Type};
 fn values(ty: &Type, column: &ArrayRef) -> Vec<String> {
     let (mut out, mut ends) = (Vec::new(), Vec::new());
     let fields = [Field::new("x", ty.clone())];
-    Format::Json.encoder(&fields).unwrap().encode(std::slice::from_ref(column), &mut out, &mut ends).unwrap();
+    Format::Json
+        .encoder(&fields)
+        .unwrap()
+        .encode(std::slice::from_ref(column), &mut out, &mut ends)
+        .unwrap();
     let text = String::from_utf8(out).unwrap();
     let mut from = 0;
-    let one = |end: usize| text[std::mem::replace(&mut from, end)..end].strip_prefix("{\"x\":").unwrap().strip_suffix('}').unwrap().to_owned();
+    let one = |end: usize| {
+        text[std::mem::replace(&mut from, end)..end]
+            .strip_prefix("{\"x\":")
+            .unwrap()
+            .strip_suffix('}')
+            .unwrap()
+            .to_owned()
+    };
     ends.into_iter().map(one).collect()
 }
 
 fn engine() -> Engine {
     // Nothing is asked of a cluster.
-    Engine::new(&[("bootstrap.servers".to_owned(), "127.0.0.1:1".to_owned())], Duration::from_secs(1)).unwrap()
+    Engine::new(
+        &[("bootstrap.servers".to_owned(), "127.0.0.1:1".to_owned())],
+        Duration::from_secs(1),
+    )
+    .unwrap()
 }
 
 /// The type of an expression and its values for the rows, or what is wrong with it.
 fn asked(engine: &Engine, rows: &Chunk, e: &str) -> Result<Vec<String>, String> {
     let said = |e: wellhead_base::Error| e.message().to_owned();
-    let Statement::Ask(q) = parse_script(&format!("SELECT {e} AS x FROM t")).map_err(said)?.remove(0).0 else { panic!("{e} is no question") };
+    let Statement::Ask(q) =
+        parse_script(&format!("SELECT {e} AS x FROM t")).map_err(said)?.remove(0).0
+    else {
+        panic!("{e} is no question")
+    };
     let arrow = schema(rows.schema.fields().iter());
     let columns = rows.columns.iter().map(crate::scan::normal).collect();
     let batch = RecordBatch::try_new(arrow.clone(), columns).unwrap();
@@ -47,7 +67,9 @@ fn asked(engine: &Engine, rows: &Chunk, e: &str) -> Result<Vec<String>, String> 
 
 #[test]
 fn expressions_mean_what_the_table_says() {
-    let lines = include_str!("../../streams/vectors/meaning.tsv").lines().filter(|l| !l.is_empty() && !l.starts_with('#'));
+    let lines = include_str!("../../streams/vectors/meaning.tsv")
+        .lines()
+        .filter(|l| !l.is_empty() && !l.starts_with('#'));
     let mut lines = lines.map(|l| l.split('\t').collect::<Vec<_>>());
     let columns = lines.next().unwrap();
     let fields = columns[1..].iter().map(|c| {
@@ -56,7 +78,11 @@ fn expressions_mean_what_the_table_says() {
     });
     let schema = Schema::new(fields.collect(), 0).unwrap();
     let rows: Vec<Option<&[u8]>> = lines.by_ref().take(4).map(|l| Some(l[1].as_bytes())).collect();
-    let rows = Chunk::new(schema.clone(), Format::Json.decoder(schema.fields()).unwrap().decode(&rows).columns, vec![0; 4]);
+    let rows = Chunk::new(
+        schema.clone(),
+        Format::Json.decoder(schema.fields()).unwrap().decode(&rows).columns,
+        vec![0; 4],
+    );
     let engine = engine();
     let mut wrong = Vec::new();
     let mut all = 0;
@@ -64,9 +90,15 @@ fn expressions_mean_what_the_table_says() {
         all += 1;
         // There is one zero in questions.
         let want = line.get(1..6).unwrap_or_default().join("\t").replace("-0.0", "0.0");
-        let got = asked(&engine, &rows, line[0]).map_or_else(|e| e, |v| v.join("\t")).replace("-0.0", "0.0");
+        let got = asked(&engine, &rows, line[0])
+            .map_or_else(|e| e, |v| v.join("\t"))
+            .replace("-0.0", "0.0");
         // Beside an int in a CASE a decimal has room for every int, which no number shows.
-        let got = if line[0].starts_with("CASE") { got.replace("decimal(22,2)", "decimal(10,2)") } else { got };
+        let got = if line[0].starts_with("CASE") {
+            got.replace("decimal(22,2)", "decimal(10,2)")
+        } else {
+            got
+        };
         if got != want {
             wrong.push(format!("{}\n    streams:   {want}\n    questions: {got}", line[0]));
         }
@@ -76,7 +108,9 @@ fn expressions_mean_what_the_table_says() {
 
 /// An expression that has a meaning in both.
 fn draw(rng: &mut Rng, depth: u32) -> String {
-    let pick = |rng: &mut Rng, list: &[&str]| list[(rng.next_u64() % list.len() as u64) as usize].to_owned();
+    let pick = |rng: &mut Rng, list: &[&str]| {
+        list[(rng.next_u64() % list.len() as u64) as usize].to_owned()
+    };
     if depth == 0 {
         return pick(rng, &["i", "n", "x", "1", "-7", "2.5", "0"]);
     }
@@ -84,7 +118,10 @@ fn draw(rng: &mut Rng, depth: u32) -> String {
     match rng.next_u64() % 8 {
         0..=3 => format!("({a} {} {b})", pick(rng, &["+", "-", "*", "/", "%"])),
         4 => format!("coalesce({a}, {b})"),
-        5 => format!("CASE WHEN {a} {} {b} THEN {a} ELSE {b} END", pick(rng, &["<", "=", "<>", ">="])),
+        5 => format!(
+            "CASE WHEN {a} {} {b} THEN {a} ELSE {b} END",
+            pick(rng, &["<", "=", "<>", ">="])
+        ),
         6 => format!("{}({a})", pick(rng, &["abs", "floor", "sign", "sqrt"])),
         _ => format!("CAST({a} AS {})", pick(rng, &["int", "float"])),
     }
@@ -93,20 +130,27 @@ fn draw(rng: &mut Rng, depth: u32) -> String {
 #[test]
 fn what_a_seed_draws_is_the_same_in_both() {
     let first = std::env::var("WELLHEAD_SEED").ok().and_then(|s| s.parse().ok()).unwrap_or(1u64);
-    let fields = ["i int", "n int", "x float"].map(|c| Field::new(&c[..1], Type::parse(&c[2..]).unwrap()));
+    let fields =
+        ["i int", "n int", "x float"].map(|c| Field::new(&c[..1], Type::parse(&c[2..]).unwrap()));
     let schema = Schema::new(fields.to_vec(), 0).unwrap();
     let engine = engine();
     for seed in first..first + 60 {
         let mut rng = Rng::seeded(seed);
-        let mut value = |list: &[&str]| list[(rng.next_u64() % list.len() as u64) as usize].to_owned();
+        let mut value =
+            |list: &[&str]| list[(rng.next_u64() % list.len() as u64) as usize].to_owned();
         let ints = ["0", "1", "-3", "12", "9223372036854775807", "-9223372036854775808", "null"];
         let row = |_| {
-            let (i, n, x) = (value(&ints), value(&ints), value(&["0.5", "-2.25", "1e300", "0", "null", "3"]));
+            let (i, n, x) =
+                (value(&ints), value(&ints), value(&["0.5", "-2.25", "1e300", "0", "null", "3"]));
             format!("{{\"i\":{i},\"n\":{n},\"x\":{x}}}")
         };
         let rows: Vec<String> = (0..8).map(row).collect();
         let payloads: Vec<Option<&[u8]>> = rows.iter().map(|r| Some(r.as_bytes())).collect();
-        let rows = Chunk::new(schema.clone(), Format::Json.decoder(schema.fields()).unwrap().decode(&payloads).columns, vec![0; 8]);
+        let rows = Chunk::new(
+            schema.clone(),
+            Format::Json.decoder(schema.fields()).unwrap().decode(&payloads).columns,
+            vec![0; 8],
+        );
         let e = draw(&mut rng, 3);
         let bound = Expr::parse(&e).and_then(|e| Bound::new(&e, &schema));
         let want = bound.and_then(|b| {
@@ -114,7 +158,13 @@ fn what_a_seed_draws_is_the_same_in_both() {
             Ok([vec![b.ty().to_string()], values(b.ty(), &column)].concat())
         });
         let (want, got) = (want.map_err(|e| e.message().to_owned()), asked(&engine, &rows, &e));
-        let plain = |r: &Result<Vec<String>, String>| r.clone().ok().map(|v| v.join(" ").replace("-0.0", "0.0"));
-        assert_eq!(plain(&want), plain(&got), "seed {seed}: {e}\nstreams: {want:?}\nquestions: {got:?}");
+        let plain = |r: &Result<Vec<String>, String>| {
+            r.clone().ok().map(|v| v.join(" ").replace("-0.0", "0.0"))
+        };
+        assert_eq!(
+            plain(&want),
+            plain(&got),
+            "seed {seed}: {e}\nstreams: {want:?}\nquestions: {got:?}"
+        );
     }
 }

@@ -1,7 +1,8 @@
 //! Small nodes of a question's tree, made and taken apart.
 
 use sqlparser::ast::{
-    BinaryOperator, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArgumentList, FunctionArguments, Ident, ObjectName, Value,
+    BinaryOperator, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArgumentList,
+    FunctionArguments, Ident, ObjectName, Value,
 };
 
 pub fn ident(name: &str) -> Expr {
@@ -22,7 +23,11 @@ pub fn call(name: &str, args: Vec<Expr>) -> Expr {
         name: ObjectName::from(vec![Ident::new(name)]),
         uses_odbc_syntax: false,
         parameters: FunctionArguments::None,
-        args: FunctionArguments::List(FunctionArgumentList { duplicate_treatment: None, args, clauses: Vec::new() }),
+        args: FunctionArguments::List(FunctionArgumentList {
+            duplicate_treatment: None,
+            args,
+            clauses: Vec::new(),
+        }),
         within_group: Vec::new(),
         filter: None,
         null_treatment: None,
@@ -32,12 +37,21 @@ pub fn call(name: &str, args: Vec<Expr>) -> Expr {
 
 /// The function's name in lower case, where it is one word.
 pub fn called(f: &Function) -> Option<String> {
-    if let [part] = f.name.0.as_slice() { Some(part.as_ident()?.value.to_ascii_lowercase()) } else { None }
+    if let [part] = f.name.0.as_slice() {
+        Some(part.as_ident()?.value.to_ascii_lowercase())
+    } else {
+        None
+    }
 }
 /// Its arguments without a name.
 pub fn args(f: &Function) -> Vec<&Expr> {
     let FunctionArguments::List(l) = &f.args else { return Vec::new() };
-    l.args.iter().filter_map(|a| if let FunctionArg::Unnamed(FunctionArgExpr::Expr(e)) = a { Some(e) } else { None }).collect()
+    l.args
+        .iter()
+        .filter_map(|a| {
+            if let FunctionArg::Unnamed(FunctionArgExpr::Expr(e)) = a { Some(e) } else { None }
+        })
+        .collect()
 }
 /// The text that an expression is, where it is a constant one.
 pub fn text_of(e: &Expr) -> Option<String> {

@@ -1,13 +1,16 @@
-//! The windows that rows are in when all rows are there: hopping windows, sessions and sliding windows, by their starts.
+//! The windows that rows are in when all rows are there: hopping windows, sessions and sliding
+//! windows, by their starts.
 //!
-//! Owns: where those windows begin, and, for an engine that is not ours, how a question asks for them: below what it groups each row gets
-//! the starts of its windows by a function of the group's times, and is there once for each. Pure.
+//! Owns: where those windows begin, and, for an engine that is not ours, how a question asks for
+//! them: below what it groups each row gets the starts of its windows by a function of the group's
+//! times, and is there once for each. Pure.
 
 use crate::nodes::{args, called, text_of};
 use crate::tree::WINDOW;
 use crate::walk::{Each, Look, walk, walk_expr, walk_items};
 use sqlparser::ast::{
-    Expr, GroupByExpr, Ident, OrderByKind, Query, Select, SelectItem, SetExpr, Statement, TableAlias, TableFactor, TableWithJoins, Value,
+    Expr, GroupByExpr, Ident, OrderByKind, Query, Select, SelectItem, SetExpr, Statement,
+    TableAlias, TableFactor, TableWithJoins, Value,
 };
 use sqlparser::dialect::GenericDialect;
 use sqlparser::parser::Parser;
@@ -23,10 +26,13 @@ pub enum Pane {
 }
 
 impl Pane {
-    /// Of each row the starts of its windows. `times` are those of a group and rise; a hopping window asks neither.
+    /// Of each row the starts of its windows. `times` are those of a group and rise; a hopping
+    /// window asks neither.
     pub fn starts(self, times: &[i64]) -> Vec<Vec<i64>> {
         match self {
-            Pane::Hop { size, advance } => times.iter().map(|t| hops(*t, size, advance).collect()).collect(),
+            Pane::Hop { size, advance } => {
+                times.iter().map(|t| hops(*t, size, advance).collect()).collect()
+            }
             Pane::Session { gap } => sessions(times, gap).into_iter().map(|s| vec![s]).collect(),
             Pane::Slide { size } => {
                 let starts = slides(times, size);
@@ -36,7 +42,8 @@ impl Pane {
     }
 }
 
-/// The starts of the hopping windows that a time is in; none begins before the epoch for a time behind it.
+/// The starts of the hopping windows that a time is in; none begins before the epoch for a time
+/// behind it.
 pub fn hops(t: i64, size: i64, advance: i64) -> impl Iterator<Item = i64> {
     let first = ((t - size).div_euclid(advance) + 1) * advance;
     let first = if t >= 0 { first.max(0) } else { first };
@@ -57,8 +64,8 @@ pub fn sessions(times: &[i64], gap: i64) -> Vec<i64> {
     times.iter().map(one).collect()
 }
 
-/// The starts of a group's sliding windows: one that ends with each row, none of which begins before the epoch, and, where rows come
-/// within the size behind it, the one right behind the row.
+/// The starts of a group's sliding windows: one that ends with each row, none of which begins
+/// before the epoch, and, where rows come within the size behind it, the one right behind the row.
 pub fn slides(times: &[i64], size: i64) -> Vec<i64> {
     let mut starts = Vec::new();
     for (i, t) in times.iter().enumerate() {
@@ -75,14 +82,15 @@ pub fn slides(times: &[i64], size: i64) -> Vec<i64> {
 }
 /// Those of the sliding windows that a time is in.
 pub fn within(starts: &[i64], t: i64, size: i64) -> &[i64] {
-    &starts[starts.partition_point(|s| *s < t.saturating_sub(size))..starts.partition_point(|s| *s <= t)]
+    &starts[starts.partition_point(|s| *s < t.saturating_sub(size))
+        ..starts.partition_point(|s| *s <= t)]
 }
 
 /// The column with a row's window.
 pub const START: &str = "wellhead_start";
 
-/// Puts the windows of a question below what it groups. Gives the functions that it calls then, each with its name: of the times of a
-/// group, in their order, the lists of their windows' starts.
+/// Puts the windows of a question below what it groups. Gives the functions that it calls then,
+/// each with its name: of the times of a group, in their order, the lists of their windows' starts.
 pub fn below(tree: &mut Statement) -> Result<Vec<(String, Pane)>> {
     let mut below = Below(Vec::new());
     match walk(tree, &mut below) {
@@ -122,7 +130,10 @@ impl Look for Below {
 /// The call that stands for a window's start, in GROUP BY.
 fn start(s: &Select) -> Option<Expr> {
     let GroupByExpr::Expressions(groups, _) = &s.group_by else { return None };
-    groups.iter().find(|g| matches!(g, Expr::Function(f) if called(f).is_some_and(|n| n == WINDOW))).cloned()
+    groups
+        .iter()
+        .find(|g| matches!(g, Expr::Function(f) if called(f).is_some_and(|n| n == WINDOW)))
+        .cloned()
 }
 
 impl Below {
@@ -130,7 +141,8 @@ impl Below {
     fn place(&mut self, s: &mut Select, start: &Expr) -> Result<()> {
         let Expr::Function(f) = start else { return Ok(()) };
         let given = args(f);
-        let (kind, time) = (given.first().and_then(|e| text_of(e)).unwrap_or_default(), given[1].clone());
+        let (kind, time) =
+            (given.first().and_then(|e| text_of(e)).unwrap_or_default(), given[1].clone());
         let ms = |i: usize| match given.get(i) {
             Some(Expr::Value(v)) => {
                 if let Value::Number(n, _) = &v.value {
@@ -148,23 +160,39 @@ impl Below {
             "SESSION" => Pane::Session { gap: size },
             _ => Pane::Slide { size },
         };
-        let [TableWithJoins { relation, joins }] = s.from.as_slice() else { return Err(one_table(&kind)) };
-        let (TableFactor::Table { .. } | TableFactor::Derived { .. }, []) = (relation, joins.as_slice()) else { return Err(one_table(&kind)) };
+        let [TableWithJoins { relation, joins }] = s.from.as_slice() else {
+            return Err(one_table(&kind));
+        };
+        let (TableFactor::Table { .. } | TableFactor::Derived { .. }, []) =
+            (relation, joins.as_slice())
+        else {
+            return Err(one_table(&kind));
+        };
         let name = match relation {
-            TableFactor::Table { alias: None, name, .. } => name.0.last().and_then(|p| p.as_ident()).cloned(),
-            TableFactor::Table { alias, .. } | TableFactor::Derived { alias, .. } => alias.as_ref().map(|a| a.name.clone()),
+            TableFactor::Table { alias: None, name, .. } => {
+                name.0.last().and_then(|p| p.as_ident()).cloned()
+            }
+            TableFactor::Table { alias, .. } | TableFactor::Derived { alias, .. } => {
+                alias.as_ref().map(|a| a.name.clone())
+            }
             _ => None,
         };
         let function = format!("wellhead_panes_{}", self.0.len());
         self.0.push((function.clone(), pane));
         let groups = match &s.group_by {
-            GroupByExpr::Expressions(groups, _) => groups.iter().filter(|g| *g != start).map(ToString::to_string).collect::<Vec<_>>(),
+            GroupByExpr::Expressions(groups, _) => {
+                groups.iter().filter(|g| *g != start).map(ToString::to_string).collect::<Vec<_>>()
+            }
             GroupByExpr::All(_) => Vec::new(),
         };
         // Numbers in GROUP BY mean what is selected.
-        let groups = groups.into_iter().map(|g| match g.parse::<usize>().ok().and_then(|n| s.projection.get(n.checked_sub(1)?)) {
-            Some(SelectItem::UnnamedExpr(e) | SelectItem::ExprWithAlias { expr: e, .. }) => e.to_string(),
-            _ => g,
+        let groups = groups.into_iter().map(|g| {
+            match g.parse::<usize>().ok().and_then(|n| s.projection.get(n.checked_sub(1)?)) {
+                Some(SelectItem::UnnamedExpr(e) | SelectItem::ExprWithAlias { expr: e, .. }) => {
+                    e.to_string()
+                }
+                _ => g,
+            }
         });
         let groups = groups.collect::<Vec<_>>().join(", ");
         let time = format!("arrow_cast({time}, 'Timestamp(Millisecond, None)')");
@@ -174,10 +202,17 @@ impl Below {
             _ => format!(" OVER (PARTITION BY {groups} ORDER BY {time})"),
         };
         let and = s.selection.take().map(|e| format!(" AND ({e})")).unwrap_or_default();
-        let inner = format!("SELECT *, unnest({function}({time}){over}) AS \"{START}\" FROM {relation} WHERE {time} IS NOT NULL{and}");
-        let subquery = Parser::new(&GenericDialect {}).try_with_sql(&inner).and_then(|mut p| p.parse_query());
-        let subquery = subquery.map_err(|e| Error::invalid_arg(format!("the rows of {kind} cannot be asked for: {e}")))?;
-        let alias = name.map(|name| TableAlias { explicit: true, name, columns: Vec::new(), at: None });
+        let inner = format!(
+            "SELECT *, unnest({function}({time}){over}) AS \"{START}\" FROM {relation} WHERE \
+             {time} IS NOT NULL{and}"
+        );
+        let subquery =
+            Parser::new(&GenericDialect {}).try_with_sql(&inner).and_then(|mut p| p.parse_query());
+        let subquery = subquery.map_err(|e| {
+            Error::invalid_arg(format!("the rows of {kind} cannot be asked for: {e}"))
+        })?;
+        let alias =
+            name.map(|name| TableAlias { explicit: true, name, columns: Vec::new(), at: None });
         let relation = TableFactor::Derived { lateral: false, subquery, alias, sample: None };
         s.from = vec![TableWithJoins { relation, joins: Vec::new() }];
         Ok(())
@@ -185,18 +220,25 @@ impl Below {
 }
 
 fn one_table(kind: &str) -> Error {
-    Error::invalid_arg(format!("{kind} of a question that ends reads one stream or table here: join them in a WITH or a subquery before it"))
+    Error::invalid_arg(format!(
+        "{kind} of a question that ends reads one stream or table here: join them in a WITH or a \
+         subquery before it"
+    ))
 }
 
 /// A hopping window with the limits and words of a query that goes on.
 pub fn hop(size: i64, advance: i64) -> Result<Pane> {
     if advance < 1 || advance > size {
-        return Err(Error::invalid_arg(format!("a hopping window of {size} ms advances by 1 to {size} ms, not by {advance}")));
+        return Err(Error::invalid_arg(format!(
+            "a hopping window of {size} ms advances by 1 to {size} ms, not by {advance}"
+        )));
     }
     let windows = size / advance;
     if windows > wellhead_streams::limits::WINDOWS_PER_ROW_MAX {
         let most = wellhead_streams::limits::WINDOWS_PER_ROW_MAX;
-        return Err(Error::invalid_arg(format!("each row would be in {windows} windows; {most} are the most")));
+        return Err(Error::invalid_arg(format!(
+            "each row would be in {windows} windows; {most} are the most"
+        )));
     }
     Ok(Pane::Hop { size, advance })
 }
@@ -232,16 +274,25 @@ mod tests {
             below(&mut tree).map(|panes| (tree.to_string(), panes))
         };
         let start = "wellhead_window('SESSION', at, 5000)";
-        let (sql, panes) = text(&format!("SELECT k AS a, {start} AS s, count(*) FROM t WHERE x > 1 OR y GROUP BY 1, {start} HAVING {start} > 0"))
-            .expect("one table");
+        let (sql, panes) = text(&format!(
+            "SELECT k AS a, {start} AS s, count(*) FROM t WHERE x > 1 OR y GROUP BY 1, {start} \
+             HAVING {start} > 0"
+        ))
+        .expect("one table");
         assert_eq!(panes, [("wellhead_panes_0".to_owned(), Pane::Session { gap: 5000 })]);
         assert_eq!(
             sql,
-            "SELECT k AS a, \"wellhead_start\" AS s, count(*) FROM (SELECT *, unnest(wellhead_panes_0(arrow_cast(at, 'Timestamp(Millisecond, None)')) \
-             OVER (PARTITION BY k ORDER BY arrow_cast(at, 'Timestamp(Millisecond, None)'))) AS \"wellhead_start\" FROM t WHERE \
-             arrow_cast(at, 'Timestamp(Millisecond, None)') IS NOT NULL AND (x > 1 OR y)) AS t GROUP BY 1, \"wellhead_start\" HAVING \"wellhead_start\" > 0"
+            "SELECT k AS a, \"wellhead_start\" AS s, count(*) FROM (SELECT *, \
+             unnest(wellhead_panes_0(arrow_cast(at, 'Timestamp(Millisecond, None)')) OVER \
+             (PARTITION BY k ORDER BY arrow_cast(at, 'Timestamp(Millisecond, None)'))) AS \
+             \"wellhead_start\" FROM t WHERE arrow_cast(at, 'Timestamp(Millisecond, None)') IS NOT \
+             NULL AND (x > 1 OR y)) AS t GROUP BY 1, \"wellhead_start\" HAVING \"wellhead_start\" \
+             > 0"
         );
-        assert!(text("SELECT count(*) FROM t JOIN u ON a = b GROUP BY wellhead_window('SLIDE', at, 5)").is_err());
+        assert!(
+            text("SELECT count(*) FROM t JOIN u ON a = b GROUP BY wellhead_window('SLIDE', at, 5)")
+                .is_err()
+        );
         assert!(text("SELECT count(*) FROM t GROUP BY wellhead_window('HOP', at, 5, 9)").is_err());
     }
 }

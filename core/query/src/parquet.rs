@@ -1,6 +1,8 @@
-//! Parquet files as one table. The engine reads them itself, and of them only the columns and groups of rows that a question needs.
+//! Parquet files as one table. The engine reads them itself, and of them only the columns and
+//! groups of rows that a question needs.
 //!
-//! Owns: a type for each column that holds what every file has there, columns that stand in the names of folders, and UUIDs as texts.
+//! Owns: a type for each column that holds what every file has there, columns that stand in the
+//! names of folders, and UUIDs as texts.
 
 use datafusion::arrow::datatypes::{DataType, Field, Schema};
 use datafusion::common::{Column, Result, ScalarValue, plan_err};
@@ -20,7 +22,9 @@ use wellhead_files::{About, Folders};
 pub fn is_parquet(path: &Path) -> bool {
     let begins = || {
         let mut magic = [0; 4];
-        File::open(path).and_then(|mut f| f.read_exact(&mut magic)).is_ok_and(|()| magic == *b"PAR1")
+        File::open(path)
+            .and_then(|mut f| f.read_exact(&mut magic))
+            .is_ok_and(|()| magic == *b"PAR1")
     };
     path.extension().is_some_and(|e| e.eq_ignore_ascii_case("parquet")) && begins()
 }
@@ -28,25 +32,34 @@ pub fn is_parquet(path: &Path) -> bool {
 /// The largest whole number without a sign has 20 digits.
 const BEYOND: DataType = DataType::Decimal128(20, 0);
 
-/// Files as one table; `abouts` says what each is. Of a folder nothing is read but the files that were asked for.
+/// Files as one table; `abouts` says what each is. Of a folder nothing is read but the files that
+/// were asked for.
 pub fn table(context: &SessionContext, paths: &[PathBuf], abouts: &[About]) -> Result<DataFrame> {
     let folders = Folders::of(paths.iter().map(PathBuf::as_path));
     let schema = Arc::new(common(paths, abouts, &folders)?);
-    let options = ParquetReadOptions::default().to_listing_options(&context.copied_config(), context.copied_table_options());
+    let options = ParquetReadOptions::default()
+        .to_listing_options(&context.copied_config(), context.copied_table_options());
     let options = options.with_file_extension("");
     // Those whose folders say the same.
     let mut groups: BTreeMap<Vec<Option<String>>, Vec<ListingTableUrl>> = BTreeMap::new();
     for p in paths {
-        let said = folders.columns.iter().map(|(name, _)| folders.value(p, name).flatten()).collect();
+        let said =
+            folders.columns.iter().map(|(name, _)| folders.value(p, name).flatten()).collect();
         groups.entry(said).or_default().push(ListingTableUrl::parse(p.to_string_lossy())?);
     }
     let mut all: Option<DataFrame> = None;
     for (said, urls) in groups {
-        let config = ListingTableConfig::new_with_multi_paths(urls).with_listing_options(options.clone()).with_schema(schema.clone());
-        let mut part = with_uuids(context.read_table(Arc::new(ListingTable::try_new(config)?))?, abouts)?;
+        let config = ListingTableConfig::new_with_multi_paths(urls)
+            .with_listing_options(options.clone())
+            .with_schema(schema.clone());
+        let mut part =
+            with_uuids(context.read_table(Arc::new(ListingTable::try_new(config)?))?, abouts)?;
         for ((name, ty), value) in folders.columns.iter().zip(said) {
             let ty = ty.arrow();
-            let value = value.map_or_else(|| ScalarValue::try_from(&ty), |v| ScalarValue::try_from_string(v, &ty))?;
+            let value = value.map_or_else(
+                || ScalarValue::try_from(&ty),
+                |v| ScalarValue::try_from_string(v, &ty),
+            )?;
             part = part.with_column(name, lit(value))?;
         }
         all = Some(match all {
@@ -65,7 +78,12 @@ fn column(name: &str) -> Expr {
 fn common(paths: &[PathBuf], abouts: &[About], folders: &Folders) -> Result<Schema> {
     let mut fields: Vec<(Field, usize)> = Vec::new();
     for (i, about) in abouts.iter().enumerate() {
-        for f in about.schema.fields().iter().filter(|f| folders.columns.iter().all(|(name, _)| name != f.name())) {
+        for f in about
+            .schema
+            .fields()
+            .iter()
+            .filter(|f| folders.columns.iter().all(|(name, _)| name != f.name()))
+        {
             let ty = if about.beyond.contains(f.name()) { BEYOND } else { f.data_type().clone() };
             let Some((known, first)) = fields.iter_mut().find(|(k, _)| k.name() == f.name()) else {
                 fields.push((f.as_ref().clone().with_data_type(ty).with_nullable(true), i));
@@ -76,7 +94,11 @@ fn common(paths: &[PathBuf], abouts: &[About], folders: &Folders) -> Result<Sche
             }
             let Some(both) = type_union_resolution(&[known.data_type().clone(), ty.clone()]) else {
                 let (a, b) = (paths[*first].display(), paths[i].display());
-                return plan_err!("column \"{}\" is {} in {a} and {ty} in {b}: ask each for itself", f.name(), known.data_type());
+                return plan_err!(
+                    "column \"{}\" is {} in {a} and {ty} in {b}: ask each for itself",
+                    f.name(),
+                    known.data_type()
+                );
             };
             *known = known.clone().with_data_type(both);
         }
@@ -86,7 +108,10 @@ fn common(paths: &[PathBuf], abouts: &[About], folders: &Folders) -> Result<Sche
 
 /// UUIDs as texts; the engine knows 16 bytes.
 fn with_uuids(table: DataFrame, abouts: &[About]) -> Result<DataFrame> {
-    let is_uuid = |f: &Field| *f.data_type() == DataType::FixedSizeBinary(16) && abouts.iter().any(|a| a.uuids.contains(f.name()));
+    let is_uuid = |f: &Field| {
+        *f.data_type() == DataType::FixedSizeBinary(16)
+            && abouts.iter().any(|a| a.uuids.contains(f.name()))
+    };
     if !table.schema().fields().iter().any(|f| is_uuid(f)) {
         return Ok(table);
     }
@@ -95,11 +120,25 @@ fn with_uuids(table: DataFrame, abouts: &[About]) -> Result<DataFrame> {
         let texts = wellhead_files::uuids(&column);
         Ok(match &args[0] {
             ColumnarValue::Array(_) => ColumnarValue::Array(texts),
-            ColumnarValue::Scalar(_) => ColumnarValue::Scalar(ScalarValue::try_from_array(&texts, 0)?),
+            ColumnarValue::Scalar(_) => {
+                ColumnarValue::Scalar(ScalarValue::try_from_array(&texts, 0)?)
+            }
         })
     };
-    let text = create_udf("wellhead_uuid", vec![DataType::FixedSizeBinary(16)], DataType::Utf8, Volatility::Immutable, Arc::new(text));
-    let one = |f: &Arc<Field>| if is_uuid(f) { text.call(vec![column(f.name())]).alias(f.name()) } else { column(f.name()) };
+    let text = create_udf(
+        "wellhead_uuid",
+        vec![DataType::FixedSizeBinary(16)],
+        DataType::Utf8,
+        Volatility::Immutable,
+        Arc::new(text),
+    );
+    let one = |f: &Arc<Field>| {
+        if is_uuid(f) {
+            text.call(vec![column(f.name())]).alias(f.name())
+        } else {
+            column(f.name())
+        }
+    };
     let columns: Vec<Expr> = table.schema().fields().iter().map(one).collect();
     table.select(columns)
 }

@@ -1,7 +1,8 @@
 //! The engine's optimizer, with two of its rules held back where they would change an answer.
 //!
-//! A join by `IS NOT DISTINCT FROM` has keys that are equal where both are null, and that holds for all keys of a join. What WHERE compares
-//! beside them has to stay a condition: as a key it would hold for nulls as well.
+//! A join by `IS NOT DISTINCT FROM` has keys that are equal where both are null, and that holds for
+//! all keys of a join. What WHERE compares beside them has to stay a condition: as a key it would
+//! hold for nulls as well.
 
 use datafusion::common::tree_node::{Transformed, TreeNodeRecursion};
 use datafusion::common::{NullEquality, Result};
@@ -16,9 +17,13 @@ pub fn all() -> Vec<Rule> {
     let careful = |rule: Rule| -> Rule {
         match rule.name() {
             // It makes conditions of a join its keys.
-            "extract_equijoin_predicate" => Arc::new(Careful { rule, applies: |plan| !by_nulls(plan) }),
+            "extract_equijoin_predicate" => {
+                Arc::new(Careful { rule, applies: |plan| !by_nulls(plan) })
+            }
             // It makes one list of the keys of all joins below it, and looks at them by itself.
-            "eliminate_cross_join" => Arc::new(Careful { rule, applies: |plan| !any_by_nulls(plan) }),
+            "eliminate_cross_join" => {
+                Arc::new(Careful { rule, applies: |plan| !any_by_nulls(plan) })
+            }
             _ => rule,
         }
     };
@@ -26,7 +31,10 @@ pub fn all() -> Vec<Rule> {
 }
 
 fn by_nulls(plan: &LogicalPlan) -> bool {
-    matches!(plan, LogicalPlan::Join(j) if j.join_type == JoinType::Inner && j.null_equality == NullEquality::NullEqualsNull && !j.on.is_empty())
+    let LogicalPlan::Join(j) = plan else { return false };
+    j.join_type == JoinType::Inner
+        && j.null_equality == NullEquality::NullEqualsNull
+        && !j.on.is_empty()
 }
 fn any_by_nulls(plan: &LogicalPlan) -> bool {
     let mut found = false;
@@ -50,7 +58,15 @@ impl OptimizerRule for Careful {
     fn apply_order(&self) -> Option<ApplyOrder> {
         self.rule.apply_order()
     }
-    fn rewrite(&self, plan: LogicalPlan, config: &dyn OptimizerConfig) -> Result<Transformed<LogicalPlan>> {
-        if (self.applies)(&plan) { self.rule.rewrite(plan, config) } else { Ok(Transformed::no(plan)) }
+    fn rewrite(
+        &self,
+        plan: LogicalPlan,
+        config: &dyn OptimizerConfig,
+    ) -> Result<Transformed<LogicalPlan>> {
+        if (self.applies)(&plan) {
+            self.rule.rewrite(plan, config)
+        } else {
+            Ok(Transformed::no(plan))
+        }
     }
 }

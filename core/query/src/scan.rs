@@ -1,7 +1,8 @@
 //! What a topic holds when the reading begins, from the brokers.
 //!
-//! Owns: which partitions and offsets are read, and in which types engines see the columns. What becomes of records is `decode`'s. This
-//! file knows no engine of SQL. It blocks while it waits for a broker.
+//! Owns: which partitions and offsets are read, and in which types engines see the columns. What
+//! becomes of records is `decode`'s. This file knows no engine of SQL. It blocks while it waits for
+//! a broker.
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::sync::Arc;
@@ -17,7 +18,8 @@ use wellhead_streams::expr::PSEUDO;
 use wellhead_streams::plan::{Source, SourceKind};
 use wellhead_streams::{Field, Type};
 
-/// What a reader has whoever asks, over what was given: nothing is committed, and what no transaction has ended is not there.
+/// What a reader has whoever asks, over what was given: nothing is committed, and what no
+/// transaction has ended is not there.
 const READER: [(&str, &str); 5] = [
     ("enable.auto.commit", "false"),
     ("auto.offset.reset", "earliest"),
@@ -25,14 +27,16 @@ const READER: [(&str, &str); 5] = [
     ("isolation.level", "read_committed"),
     ("allow.auto.create.topics", "false"),
 ];
-/// How much of what was fetched waits to be parsed, where nobody says otherwise: parsing is slower than fetching.
+/// How much of what was fetched waits to be parsed, where nobody says otherwise: parsing is slower
+/// than fetching.
 const WAITS: (&str, &str) = ("queued.max.messages.kbytes", "16384");
 /// How often a reader that waits looks whether it is still wanted.
 const LOOK: Duration = Duration::from_millis(100);
 /// The most records that are decoded in one piece.
 const ROWS_MAX: usize = 16_384;
 
-/// A topic with the columns that it was declared to have: the key's, the value's, and behind them those that every record has.
+/// A topic with the columns that it was declared to have: the key's, the value's, and behind them
+/// those that every record has.
 #[derive(Debug)]
 pub struct Topic {
     pub source: Source,
@@ -44,7 +48,11 @@ impl Topic {
         let mut fields = [source.key.clone(), source.fields.clone()].concat();
         let declared = fields.len();
         // A declared column hides one of that name.
-        let more: Vec<Field> = PSEUDO.into_iter().filter(|(n, _)| !fields.iter().any(|f| f.name == *n)).map(|(n, t)| Field::new(n, t)).collect();
+        let more: Vec<Field> = PSEUDO
+            .into_iter()
+            .filter(|(n, _)| !fields.iter().any(|f| f.name == *n))
+            .map(|(n, t)| Field::new(n, t))
+            .collect();
         fields.extend(more);
         Topic { source, fields, declared }
     }
@@ -58,8 +66,9 @@ impl Topic {
     pub fn find(&self, name: &str) -> Option<usize> {
         self.fields.iter().position(|f| f.name == name)
     }
-    /// Whether a column is known before a record's value is parsed, and a record that it rules out may be passed over. Of a table an
-    /// older row does not hold where the latest one is ruled out, so that only what all rows of a key share may do it.
+    /// Whether a column is known before a record's value is parsed, and a record that it rules out
+    /// may be passed over. Of a table an older row does not hold where the latest one is ruled out,
+    /// so that only what all rows of a key share may do it.
     pub fn early(&self, column: usize) -> bool {
         let of_stream = self.source.kind == SourceKind::Stream;
         match self.fields[column].name.as_str() {
@@ -122,16 +131,27 @@ impl Cluster {
     pub fn parts(&self, topic: &str, range: &Range) -> Result<Vec<Part>> {
         let meta = self.admin.metadata(Some(topic), self.timeout)?;
         let Some(t) = meta.topics.into_iter().find(|t| *t.name == *topic) else {
-            return Err(Error::new(Code::UNKNOWN_TOPIC_OR_PART, format!("the topic {topic} is not there")));
+            return Err(Error::new(
+                Code::UNKNOWN_TOPIC_OR_PART,
+                format!("the topic {topic} is not there"),
+            ));
         };
         if let Some(e) = t.error {
-            return Err(Error::new(e.code, format!("the topic {topic} is not there: {}", e.message())));
+            return Err(Error::new(
+                e.code,
+                format!("the topic {topic} is not there: {}", e.message()),
+            ));
         }
         let wanted = |p: &i32| range.partitions.as_ref().is_none_or(|w| w.contains(p));
         let partitions: Vec<i32> = t.partitions.iter().map(|p| p.id).filter(wanted).collect();
         let ask = |which: OffsetSpec| -> Result<Vec<i64>> {
-            let specs: Vec<_> = partitions.iter().map(|p| (TopicPartition::new(topic, *p), which)).collect();
-            self.admin.list_offsets(&specs, true, self.timeout)?.into_iter().map(|(_, r)| Ok(r?.offset)).collect()
+            let specs: Vec<_> =
+                partitions.iter().map(|p| (TopicPartition::new(topic, *p), which)).collect();
+            self.admin
+                .list_offsets(&specs, true, self.timeout)?
+                .into_iter()
+                .map(|(_, r)| Ok(r?.offset))
+                .collect()
         };
         if partitions.is_empty() {
             return Ok(Vec::new());
@@ -159,10 +179,21 @@ impl Reader {
     pub fn open(cluster: &Cluster, topic: &Arc<Topic>, parts: &[Part]) -> Result<Reader> {
         let consumer = Consumer::new(cluster.properties.iter().cloned())?;
         let name: Arc<str> = topic.source.topic.as_str().into();
-        consumer.assign(&parts.iter().map(|p| TopicPartition::new(name.clone(), p.partition).at(p.from)).collect::<Vec<_>>())?;
-        Ok(Reader { topic: topic.clone(), consumer, left: parts.iter().map(|p| (p.partition, *p)).collect(), ready: VecDeque::new() })
+        consumer.assign(
+            &parts
+                .iter()
+                .map(|p| TopicPartition::new(name.clone(), p.partition).at(p.from))
+                .collect::<Vec<_>>(),
+        )?;
+        Ok(Reader {
+            topic: topic.clone(),
+            consumer,
+            left: parts.iter().map(|p| (p.partition, *p)).collect(),
+            ready: VecDeque::new(),
+        })
     }
-    /// The next records; None behind the last. `go_on` is asked while it waits, and a no ends the reading.
+    /// The next records; None behind the last. `go_on` is asked while it waits, and a no ends the
+    /// reading.
     pub fn next(&mut self, mut go_on: impl FnMut() -> bool) -> Result<Option<RecordSet>> {
         loop {
             if let Some(mut set) = self.ready.pop_front() {
@@ -185,12 +216,14 @@ impl Reader {
                 for e in self.consumer.poll(50_000, LOOK)? {
                     match e {
                         Event::Records(set) => self.ready.push_back(set),
-                        // Markers and compaction leave offsets without a record, so that the end may be no record's. What came before
-                        // it is in `ready`.
+                        // Markers and compaction leave offsets without a record, so that the end
+                        // may be no record's. What came before it is in `ready`.
                         Event::PartitionEof { partition, .. } => self.ended(partition),
                         // Records that cannot be read are not passed over.
                         Event::Error(e) if e.fatal || e.code == Code::BAD_MSG => return Err(e),
-                        Event::Error(e) => tracing::warn!("{}: {}", self.topic.source.topic, e.message()),
+                        Event::Error(e) => {
+                            tracing::warn!("{}: {}", self.topic.source.topic, e.message())
+                        }
                         Event::Assign(_) | Event::Revoke { .. } | Event::Committed { .. } => {}
                     }
                 }
@@ -203,7 +236,13 @@ impl Reader {
             && waits
         {
             // Nothing comes behind what waits.
-            p.end = self.ready.iter().filter(|s| s.partition == partition).map(RecordSet::last_offset).max().map_or(p.end, |o| (o + 1).min(p.end));
+            p.end = self
+                .ready
+                .iter()
+                .filter(|s| s.partition == partition)
+                .map(RecordSet::last_offset)
+                .max()
+                .map_or(p.end, |o| (o + 1).min(p.end));
         } else {
             self.left.remove(&partition);
         }
@@ -219,10 +258,15 @@ pub const EXTENSION: &str = "ARROW:extension:name";
 pub const JSON: &str = "arrow.json";
 pub fn arrow_field(f: &Field) -> arrow_schema::Field {
     let field = arrow_schema::Field::new(&f.name, f.ty.arrow(), true);
-    if f.ty == Type::Json { field.with_metadata(HashMap::from([(EXTENSION.to_owned(), JSON.to_owned())])) } else { field }
+    if f.ty == Type::Json {
+        field.with_metadata(HashMap::from([(EXTENSION.to_owned(), JSON.to_owned())]))
+    } else {
+        field
+    }
 }
 
-/// Floats with one zero and one value that is not a number, as engines compare and group them by their bits.
+/// Floats with one zero and one value that is not a number, as engines compare and group them by
+/// their bits.
 pub fn normal(c: &ArrayRef) -> ArrayRef {
     let Some(floats) = c.as_primitive_opt::<Float64Type>() else { return c.clone() };
     let odd = |x: &f64| x.is_nan() || x.to_bits() == (-0.0f64).to_bits();

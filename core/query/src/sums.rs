@@ -1,14 +1,17 @@
 //! Sums of whole numbers, which the engine lets wrap around without a word.
 //!
-//! Owns: that such a sum is added up as a decimal, which has room for every topic, and is null where it is no int of 64 bits, as it is in a
-//! query that goes on.
+//! Owns: that such a sum is added up as a decimal, which has room for every topic, and is null
+//! where it is no int of 64 bits, as it is in a query that goes on.
 
 use crate::functions::call;
 use crate::tree::CAST;
 use datafusion::arrow::datatypes::DataType;
 use datafusion::common::tree_node::Transformed;
 use datafusion::common::{Column, DFSchema, Result};
-use datafusion::logical_expr::{Aggregate, Expr, ExprSchemable, LogicalPlan, LogicalPlanBuilder, Window, WindowFunctionDefinition, cast, lit};
+use datafusion::logical_expr::{
+    Aggregate, Expr, ExprSchemable, LogicalPlan, LogicalPlanBuilder, Window,
+    WindowFunctionDefinition, cast, lit,
+};
 use std::sync::Arc;
 
 /// Puts a plan's sums of ints on decimals.
@@ -19,8 +22,17 @@ pub fn exact(plan: LogicalPlan) -> Result<LogicalPlan> {
                 None => Ok(Transformed::no(LogicalPlan::Aggregate(a))),
                 Some(sums) => {
                     let first = a.schema.fields().len() - a.aggr_expr.len();
-                    let inner = Aggregate::try_new(a.input.clone(), a.group_expr.clone(), named(&sums, &a.aggr_expr))?;
-                    Ok(Transformed::yes(narrow(LogicalPlan::Aggregate(inner), &a.schema, first, &sums)?))
+                    let inner = Aggregate::try_new(
+                        a.input.clone(),
+                        a.group_expr.clone(),
+                        named(&sums, &a.aggr_expr),
+                    )?;
+                    Ok(Transformed::yes(narrow(
+                        LogicalPlan::Aggregate(inner),
+                        &a.schema,
+                        first,
+                        &sums,
+                    )?))
                 }
             },
             LogicalPlan::Window(w) => match wide(&w.window_expr, w.input.schema())? {
@@ -28,7 +40,12 @@ pub fn exact(plan: LogicalPlan) -> Result<LogicalPlan> {
                 Some(sums) => {
                     let first = w.schema.fields().len() - w.window_expr.len();
                     let inner = Window::try_new(named(&sums, &w.window_expr), w.input.clone())?;
-                    Ok(Transformed::yes(narrow(LogicalPlan::Window(inner), &w.schema, first, &sums)?))
+                    Ok(Transformed::yes(narrow(
+                        LogicalPlan::Window(inner),
+                        &w.schema,
+                        first,
+                        &sums,
+                    )?))
                 }
             },
             other => Ok(Transformed::no(other)),
@@ -52,7 +69,11 @@ fn wide(all: &[Expr], input: &DFSchema) -> Result<Option<Vec<Option<Expr>>>> {
             Expr::AggregateFunction(f) if f.func.name() == "sum" => wide(&mut f.params.args)?,
             Expr::WindowFunction(f) => match &f.fun {
                 // Over moving frames the engine knows distinct ints alone.
-                WindowFunctionDefinition::AggregateUDF(u) if u.name() == "sum" && !f.params.distinct => wide(&mut f.params.args)?,
+                WindowFunctionDefinition::AggregateUDF(u)
+                    if u.name() == "sum" && !f.params.distinct =>
+                {
+                    wide(&mut f.params.args)?
+                }
                 _ => false,
             },
             _ => false,
@@ -65,12 +86,25 @@ fn wide(all: &[Expr], input: &DFSchema) -> Result<Option<Vec<Option<Expr>>>> {
 
 /// All of them, by the names that they had.
 fn named(sums: &[Option<Expr>], all: &[Expr]) -> Vec<Expr> {
-    sums.iter().zip(all).map(|(s, e)| s.as_ref().map_or_else(|| e.clone(), |s| s.clone().alias(e.schema_name().to_string()))).collect()
+    sums.iter()
+        .zip(all)
+        .map(|(s, e)| {
+            s.as_ref().map_or_else(|| e.clone(), |s| s.clone().alias(e.schema_name().to_string()))
+        })
+        .collect()
 }
 
 /// The plan with the columns that it had: behind the first ones the sums are ints again.
-fn narrow(plan: LogicalPlan, had: &DFSchema, first: usize, sums: &[Option<Expr>]) -> Result<LogicalPlan> {
-    let one = |(i, (of, field)): (usize, (Option<&datafusion::common::TableReference>, &Arc<datafusion::arrow::datatypes::Field>))| {
+fn narrow(
+    plan: LogicalPlan,
+    had: &DFSchema,
+    first: usize,
+    sums: &[Option<Expr>],
+) -> Result<LogicalPlan> {
+    let one = |(i, (of, field)): (
+        usize,
+        (Option<&datafusion::common::TableReference>, &Arc<datafusion::arrow::datatypes::Field>),
+    )| {
         let column = Expr::Column(Column::from((of, field.as_ref())));
         match i.checked_sub(first).and_then(|i| sums[i].as_ref()) {
             Some(_) => call(CAST, vec![column, lit("int")]).alias(field.name()),
@@ -78,6 +112,8 @@ fn narrow(plan: LogicalPlan, had: &DFSchema, first: usize, sums: &[Option<Expr>]
         }
     };
     // What the engine keeps for GROUPING() it finds where it put it.
-    let own = |(_, (_, field)): &(usize, (_, &Arc<datafusion::arrow::datatypes::Field>))| field.name() != Aggregate::INTERNAL_GROUPING_ID;
+    let own = |(_, (_, field)): &(usize, (_, &Arc<datafusion::arrow::datatypes::Field>))| {
+        field.name() != Aggregate::INTERNAL_GROUPING_ID
+    };
     LogicalPlanBuilder::from(plan).project(had.iter().enumerate().filter(own).map(one))?.build()
 }

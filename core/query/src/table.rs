@@ -1,8 +1,8 @@
 //! Topics as tables of the engine: what it asks for is pushed down to the log.
 //!
-//! Owns: which filters say something of partitions, offsets and times, which are asked before a record is parsed, and how many threads
-//! read and parse. A stream has all its rows; a table has the latest row of each key. What is read is what the topic holds when the
-//! question is planned.
+//! Owns: which filters say something of partitions, offsets and times, which are asked before a
+//! record is parsed, and how many threads read and parse. A stream has all its rows; a table has
+//! the latest row of each key. What is read is what the topic holds when the question is planned.
 
 use crate::decode::{Decoding, Test};
 use crate::errors::external;
@@ -28,7 +28,8 @@ use wellhead_client::RecordSet;
 use wellhead_streams::chunk::kernel;
 use wellhead_streams::plan::SourceKind;
 
-/// Batches of a thread that wait for whoever works on them; a reader that is ahead by so many stands still.
+/// Batches of a thread that wait for whoever works on them; a reader that is ahead by so many
+/// stands still.
 const WAITING: usize = 2;
 
 #[derive(Debug)]
@@ -42,15 +43,36 @@ pub struct TopicTable {
     in_order: bool,
 }
 impl TopicTable {
-    /// `pseudo`: `_timestamp`, `_topic`, `_partition` and `_offset` are columns too. `in_order`: rows come as they lie in their partition.
-    pub fn new(cluster: Cluster, topic: Arc<Topic>, pseudo: bool, in_order: bool, told: Told, threads: usize) -> TopicTable {
+    /// `pseudo`: `_timestamp`, `_topic`, `_partition` and `_offset` are columns too. `in_order`:
+    /// rows come as they lie in their partition.
+    pub fn new(
+        cluster: Cluster,
+        topic: Arc<Topic>,
+        pseudo: bool,
+        in_order: bool,
+        told: Told,
+        threads: usize,
+    ) -> TopicTable {
         let n = if pseudo { topic.fields().len() } else { topic.declared() };
-        TopicTable { schema: schema(topic.fields()[..n].iter()), cluster, topic, told, threads, in_order }
+        TopicTable {
+            schema: schema(topic.fields()[..n].iter()),
+            cluster,
+            topic,
+            told,
+            threads,
+            in_order,
+        }
     }
     /// Whether a filter can be asked before a record's value is parsed.
     fn early(&self, e: &Expr) -> bool {
         let alone = |e: &Expr| {
-            let other = matches!(e, Expr::ScalarSubquery(_) | Expr::InSubquery(_) | Expr::Exists(_) | Expr::OuterReferenceColumn(..));
+            let other = matches!(
+                e,
+                Expr::ScalarSubquery(_)
+                    | Expr::InSubquery(_)
+                    | Expr::Exists(_)
+                    | Expr::OuterReferenceColumn(..)
+            );
             Ok::<bool, DataFusionError>(other || e.is_volatile_node())
         };
         let known = |name: &str| self.topic.find(name).is_some_and(|at| self.topic.early(at));
@@ -59,48 +81,72 @@ impl TopicTable {
     /// These filters as one test.
     fn test(&self, session: &dyn Session, filters: &[Expr]) -> Option<Test> {
         let e = conjunction(filters.iter().filter(|e| self.early(e)).cloned())?;
-        let mut columns: Vec<usize> = e.column_refs().iter().filter_map(|c| self.topic.find(&c.name)).collect();
+        let mut columns: Vec<usize> =
+            e.column_refs().iter().filter_map(|c| self.topic.find(&c.name)).collect();
         columns.sort_unstable();
-        let schema = DFSchema::try_from(schema(columns.iter().map(|c| &self.topic.fields()[*c]))).ok()?;
-        // The engine asks it again of the rows that are left: what cannot be asked here only costs time.
+        let schema =
+            DFSchema::try_from(schema(columns.iter().map(|c| &self.topic.fields()[*c]))).ok()?;
+        // The engine asks it again of the rows that are left: what cannot be asked here only costs
+        // time.
         let test = session.create_physical_expr(e, &schema).ok()?;
         let wanted = move |batch: &RecordBatch| {
             let no = |e: DataFusionError| wellhead_base::Error::invalid_arg(e.strip_backtrace());
-            let rows = test.evaluate(batch).and_then(|v| v.into_array(batch.num_rows())).map_err(no)?;
-            rows.as_boolean_opt()
-                .cloned()
-                .ok_or_else(|| kernel(datafusion::arrow::error::ArrowError::CastError("a filter is no condition".to_owned())))
+            let rows =
+                test.evaluate(batch).and_then(|v| v.into_array(batch.num_rows())).map_err(no)?;
+            rows.as_boolean_opt().cloned().ok_or_else(|| {
+                kernel(datafusion::arrow::error::ArrowError::CastError(
+                    "a filter is no condition".to_owned(),
+                ))
+            })
         };
         Some(Test { columns, wanted: Arc::new(wanted) })
     }
     /// What a filter says of places in the log.
     fn bounds(&self, e: &Expr) -> Vec<Bound> {
-        // A declared column of that name is no place in the log, and of a table only the partition says something of all rows of a key.
-        let ours = |name: &str| self.topic.find(name).is_some_and(|at| at >= self.topic.declared() && self.topic.early(at));
+        // A declared column of that name is no place in the log, and of a table only the partition
+        // says something of all rows of a key.
+        let ours = |name: &str| {
+            self.topic
+                .find(name)
+                .is_some_and(|at| at >= self.topic.declared() && self.topic.early(at))
+        };
         match e {
-            Expr::BinaryExpr(b) if b.op == Operator::And => [self.bounds(&b.left), self.bounds(&b.right)].concat(),
+            Expr::BinaryExpr(b) if b.op == Operator::And => {
+                [self.bounds(&b.left), self.bounds(&b.right)].concat()
+            }
             Expr::BinaryExpr(b) => {
                 let (column, op, value) = match (&*b.left, &*b.right) {
                     (Expr::Column(c), Expr::Literal(v, _)) => (c, Some(b.op), v),
                     (Expr::Literal(v, _), Expr::Column(c)) => (c, b.op.swap(), v),
                     _ => return Vec::new(),
                 };
-                let (Some(n), Some(op), true) = (number(value), op, ours(&column.name)) else { return Vec::new() };
+                let (Some(n), Some(op), true) = (number(value), op, ours(&column.name)) else {
+                    return Vec::new();
+                };
                 bound(&column.name, op, n).into_iter().collect()
             }
             Expr::Between(b) if !b.negated => match (&*b.expr, &*b.low, &*b.high) {
-                (Expr::Column(c), Expr::Literal(low, _), Expr::Literal(high, _)) if ours(&c.name) => {
+                (Expr::Column(c), Expr::Literal(low, _), Expr::Literal(high, _))
+                    if ours(&c.name) =>
+                {
                     let one = |op, v| number(v).and_then(|n| bound(&c.name, op, n));
                     one(Operator::GtEq, low).into_iter().chain(one(Operator::LtEq, high)).collect()
                 }
                 _ => Vec::new(),
             },
             Expr::InList(l) if !l.negated => {
-                let partition = |e: &Expr| if let Expr::Literal(v, _) = e { i32::try_from(number(v)?).ok() } else { None };
+                let partition = |e: &Expr| {
+                    if let Expr::Literal(v, _) = e { i32::try_from(number(v)?).ok() } else { None }
+                };
                 match &*l.expr {
-                    Expr::Column(c) if c.name == "_partition" && ours(&c.name) => {
-                        l.list.iter().map(partition).collect::<Option<Vec<i32>>>().map(Bound::Partitions).into_iter().collect()
-                    }
+                    Expr::Column(c) if c.name == "_partition" && ours(&c.name) => l
+                        .list
+                        .iter()
+                        .map(partition)
+                        .collect::<Option<Vec<i32>>>()
+                        .map(Bound::Partitions)
+                        .into_iter()
+                        .collect(),
                     _ => Vec::new(),
                 }
             }
@@ -112,10 +158,13 @@ impl TopicTable {
         for b in filters.iter().flat_map(|e| self.bounds(e)) {
             match b {
                 Bound::Partitions(some) => {
-                    let kept = |p: &i32| range.partitions.as_ref().is_none_or(|all| all.contains(p));
+                    let kept =
+                        |p: &i32| range.partitions.as_ref().is_none_or(|all| all.contains(p));
                     range.partitions = Some(some.into_iter().filter(kept).collect());
                 }
-                Bound::Offsets(from, to) => range.offsets = (range.offsets.0.max(from), range.offsets.1.min(to)),
+                Bound::Offsets(from, to) => {
+                    range.offsets = (range.offsets.0.max(from), range.offsets.1.min(to))
+                }
                 Bound::Since(ms) => range.since_ms = Some(range.since_ms.map_or(ms, |s| s.max(ms))),
             }
         }
@@ -162,8 +211,17 @@ impl TableProvider for TopicTable {
     fn table_type(&self) -> TableType {
         TableType::Base
     }
-    fn supports_filters_pushdown(&self, filters: &[&Expr]) -> Result<Vec<TableProviderFilterPushDown>> {
-        let one = |e: &&Expr| if self.early(e) { TableProviderFilterPushDown::Inexact } else { TableProviderFilterPushDown::Unsupported };
+    fn supports_filters_pushdown(
+        &self,
+        filters: &[&Expr],
+    ) -> Result<Vec<TableProviderFilterPushDown>> {
+        let one = |e: &&Expr| {
+            if self.early(e) {
+                TableProviderFilterPushDown::Inexact
+            } else {
+                TableProviderFilterPushDown::Unsupported
+            }
+        };
         Ok(filters.iter().map(one).collect())
     }
     async fn scan(
@@ -173,9 +231,11 @@ impl TableProvider for TopicTable {
         filters: &[Expr],
         limit: Option<usize>,
     ) -> Result<Arc<dyn ExecutionPlan>> {
-        let columns: Vec<usize> = projection.map_or_else(|| (0..self.schema.fields().len()).collect(), <[usize]>::to_vec);
+        let columns: Vec<usize> =
+            projection.map_or_else(|| (0..self.schema.fields().len()).collect(), <[usize]>::to_vec);
         let test = self.test(session, filters);
-        let (cluster, name, range) = (self.cluster.clone(), self.topic.source.topic.clone(), self.range(filters));
+        let (cluster, name, range) =
+            (self.cluster.clone(), self.topic.source.topic.clone(), self.range(filters));
         let asked = tokio::task::spawn_blocking(move || cluster.parts(&name, &range)).await;
         let parts = asked.map_err(|e| DataFusionError::External(Box::new(e)))?.map_err(external)?;
         let schema = Arc::new(self.schema.project(&columns)?);
@@ -236,9 +296,19 @@ enum Source {
     Ended,
 }
 impl Source {
-    fn next(&mut self, cluster: &Cluster, topic: &Arc<Topic>, parts: &[Part], go_on: impl FnMut() -> bool) -> Result<Option<RecordSet>> {
+    fn next(
+        &mut self,
+        cluster: &Cluster,
+        topic: &Arc<Topic>,
+        parts: &[Part],
+        go_on: impl FnMut() -> bool,
+    ) -> Result<Option<RecordSet>> {
         if let Source::New = self {
-            *self = if parts.is_empty() { Source::Ended } else { Source::Open(Box::new(Reader::open(cluster, topic, parts).map_err(external)?)) };
+            *self = if parts.is_empty() {
+                Source::Ended
+            } else {
+                Source::Open(Box::new(Reader::open(cluster, topic, parts).map_err(external)?))
+            };
         }
         let Source::Open(reader) = self else { return Ok(None) };
         let next = reader.next(go_on).map_err(external)?;
@@ -287,7 +357,8 @@ impl PartitionStream for Lane {
         let tx = stream.tx();
         let (cluster, topic, limit) = (self.cluster.clone(), self.topic.clone(), self.limit);
         let (parts, source) = self.source();
-        let decoding = Decoding::new(&self.topic, &self.columns, self.test.as_ref(), self.told.clone());
+        let decoding =
+            Decoding::new(&self.topic, &self.columns, self.test.as_ref(), self.told.clone());
         stream.spawn_blocking(move || {
             let mut decoding = decoding.map_err(external)?;
             let next = || {
@@ -295,7 +366,9 @@ impl PartitionStream for Lane {
                 source.next(&cluster, &topic, &parts, || !tx.is_closed())
             };
             if topic.source.kind != SourceKind::Stream {
-                let held = MemoryConsumer::new(format!("the latest rows of {}", topic.source.topic)).register(&ctx.runtime_env().memory_pool);
+                let held =
+                    MemoryConsumer::new(format!("the latest rows of {}", topic.source.topic))
+                        .register(&ctx.runtime_env().memory_pool);
                 let mut latest = Latest::of(&topic.source);
                 while let Some(set) = next()? {
                     let decoded = decoding.decode(&set).map_err(external)?;

@@ -20,7 +20,13 @@ impl Told {
         let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         match all.iter_mut().find(|u| u.topic == topic) {
             Some(u) => u.count += count,
-            None => all.push(Unreadable { topic: topic.to_owned(), partition, offset, why: why.to_owned(), count }),
+            None => all.push(Unreadable {
+                topic: topic.to_owned(),
+                partition,
+                offset,
+                why: why.to_owned(),
+                count,
+            }),
         }
     }
     /// The same of a file.
@@ -37,10 +43,20 @@ impl Told {
     /// A sentence for each.
     pub fn lines(&self) -> Vec<String> {
         let one = |u: &Unreadable| {
-            let at = if u.partition < 0 { format!("line {}", u.offset) } else { format!("partition {}, offset {}", u.partition, u.offset) };
+            let at = if u.partition < 0 {
+                format!("line {}", u.offset)
+            } else {
+                format!("partition {}, offset {}", u.partition, u.offset)
+            };
             match u.count {
-                1 => format!("1 row of {} could not be read and is left out: {at}: {}", u.topic, u.why),
-                n => format!("{n} rows of {} could not be read and are left out; the first: {at}: {}", u.topic, u.why),
+                1 => format!(
+                    "1 row of {} could not be read and is left out: {at}: {}",
+                    u.topic, u.why
+                ),
+                n => format!(
+                    "{n} rows of {} could not be read and are left out; the first: {at}: {}",
+                    u.topic, u.why
+                ),
             }
         };
         let notes = self.1.lock().unwrap_or_else(PoisonError::into_inner).clone();

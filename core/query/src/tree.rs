@@ -1,8 +1,9 @@
 //! A question's tree in the words that an engine of SQL knows.
 //!
-//! Owns: WITHIN of a join, aggregates that have another name or go by event time, CAST, and the order of rows where none was asked for;
-//! below it `names` has those that nobody gave, `window` what a window in GROUP BY is, and `stars` what `*` means. Does not own: what is
-//! computed. Nothing here knows a type, so that whoever has an engine can ask it the tree's text.
+//! Owns: WITHIN of a join, aggregates that have another name or go by event time, CAST, and the
+//! order of rows where none was asked for; below it `names` has those that nobody gave, `window`
+//! what a window in GROUP BY is, and `stars` what `*` means. Does not own: what is computed.
+//! Nothing here knows a type, so that whoever has an engine can ask it the tree's text.
 
 mod from;
 mod lookup;
@@ -21,8 +22,9 @@ use crate::walk::{Each, Look, walk, walk_expr, walk_items};
 use from::{Relation, relation, relations};
 use names::names;
 use sqlparser::ast::{
-    BinaryOperator, DataType, DuplicateTreatment, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArgumentClause, FunctionArguments,
-    GroupByExpr, Ident, JoinConstraint, JoinOperator, NullTreatment, ObjectName, OrderBy, OrderByExpr, OrderByKind, OrderByOptions, OrderBySort,
+    BinaryOperator, DataType, DuplicateTreatment, Expr, Function, FunctionArg, FunctionArgExpr,
+    FunctionArgumentClause, FunctionArguments, GroupByExpr, Ident, JoinConstraint, JoinOperator,
+    NullTreatment, ObjectName, OrderBy, OrderByExpr, OrderByKind, OrderByOptions, OrderBySort,
     Query, Select, SelectItem, SetExpr, Statement, UnaryOperator,
 };
 use stars::Stars;
@@ -52,7 +54,15 @@ pub fn ready(q: &Question, known: &dyn Fn(&str) -> Option<Known>) -> Result<Read
         other => other.clone(),
     };
     habits::settle(&mut tree).map_err(|e| q.place.of(&e))?;
-    let mut w = Writer { known, within: &q.within, ctes: Vec::new(), times: Vec::new(), depth: 0, in_order: false, pseudo: false };
+    let mut w = Writer {
+        known,
+        within: &q.within,
+        ctes: Vec::new(),
+        times: Vec::new(),
+        depth: 0,
+        in_order: false,
+        pseudo: false,
+    };
     if let ControlFlow::Break(e) = walk(&mut tree, &mut w) {
         return Err(q.place.of(&e));
     }
@@ -85,7 +95,10 @@ impl Look for Writer<'_> {
         let mut time = None;
         if let SetExpr::Select(s) = &mut *q.body {
             let relations = relations(s, self.known, &self.ctes);
-            time = relations.first().filter(|r| r.known.as_ref().is_some_and(|k| !k.table)).map(|r| r.shown.clone());
+            time = relations
+                .first()
+                .filter(|r| r.known.as_ref().is_some_and(|k| !k.table))
+                .map(|r| r.shown.clone());
             if let Err(e) = self.select(s, &mut q.order_by, &relations, outermost) {
                 return ControlFlow::Break(e);
             }
@@ -127,7 +140,13 @@ impl Writer<'_> {
         }
     }
 
-    fn select(&mut self, s: &mut Select, order: &mut Option<OrderBy>, relations: &[Relation], outermost: bool) -> Result<()> {
+    fn select(
+        &mut self,
+        s: &mut Select,
+        order: &mut Option<OrderBy>,
+        relations: &[Relation],
+        outermost: bool,
+    ) -> Result<()> {
         self.joins(s, relations);
         let sides: Vec<Ident> = relations.iter().map(|r| r.shown.clone()).collect();
         using::settle(s, order, &sides)?;
@@ -135,7 +154,10 @@ impl Writer<'_> {
             names(s, relations);
             return Ok(());
         };
-        let is_window = |e: &Expr| matches!(e, Expr::Function(f) if called(f).is_some_and(|n| WINDOWS.iter().any(|w| w.eq_ignore_ascii_case(&n))));
+        let is_window = |e: &Expr| {
+            let Expr::Function(f) = e else { return false };
+            called(f).is_some_and(|n| WINDOWS.iter().any(|w| w.eq_ignore_ascii_case(&n)))
+        };
         let found: Vec<usize> = (0..groups.len()).filter(|i| is_window(&groups[*i])).collect();
         let at = match found.as_slice() {
             [] => {
@@ -153,8 +175,13 @@ impl Writer<'_> {
         let Some(left) = relations.first().map(|r| r.shown.clone()) else { return };
         for j in s.from.iter_mut().flat_map(|f| &mut f.joins) {
             let Some(right) = relation(&j.relation, self.known, &self.ctes) else { continue };
-            let Some((_, (before, after))) = self.within.iter().find(|(at, _)| *at == right.place && at.line > 0) else { continue };
-            let time = |of: &Ident| Expr::CompoundIdentifier(vec![of.clone(), Ident::new(PSEUDO[0].0)]);
+            let Some((_, (before, after))) =
+                self.within.iter().find(|(at, _)| *at == right.place && at.line > 0)
+            else {
+                continue;
+            };
+            let time =
+                |of: &Ident| Expr::CompoundIdentifier(vec![of.clone(), Ident::new(PSEUDO[0].0)]);
             let near = Expr::Between {
                 expr: Box::new(time(&right.shown)),
                 negated: false,
@@ -175,28 +202,46 @@ impl Writer<'_> {
         }
     }
 
-    /// Groups come by their columns, and rows of a table by its key: the same question has the same answer.
+    /// Groups come by their columns, and rows of a table by its key: the same question has the same
+    /// answer.
     fn order(s: &Select, relations: &[Relation]) -> Option<OrderBy> {
         let by = |list: Vec<Expr>| {
-            let one = |expr| OrderByExpr { expr, options: OrderByOptions { sort: None, nulls_first: None }, with_fill: None };
-            (!list.is_empty()).then(|| OrderBy { kind: OrderByKind::Expressions(list.into_iter().map(one).collect()), interpolate: None })
+            let one = |expr| OrderByExpr {
+                expr,
+                options: OrderByOptions { sort: None, nulls_first: None },
+                with_fill: None,
+            };
+            (!list.is_empty()).then(|| OrderBy {
+                kind: OrderByKind::Expressions(list.into_iter().map(one).collect()),
+                interpolate: None,
+            })
         };
         if s.distinct.is_some() {
             return None;
         }
         match &s.group_by {
             GroupByExpr::Expressions(groups, more) if !groups.is_empty() => {
-                let simple =
-                    more.is_empty() && !groups.iter().any(|g| matches!(g, Expr::GroupingSets(_) | Expr::Cube(_) | Expr::Rollup(_) | Expr::Tuple(_)));
+                let simple = more.is_empty()
+                    && !groups.iter().any(|g| {
+                        matches!(
+                            g,
+                            Expr::GroupingSets(_)
+                                | Expr::Cube(_)
+                                | Expr::Rollup(_)
+                                | Expr::Tuple(_)
+                        )
+                    });
                 // In ORDER BY a column's name means the one that is selected.
                 let taken = |i: &Ident| {
                     s.projection.iter().any(|p| {
                         matches!(p, SelectItem::ExprWithAlias { expr, alias }
-                        if alias.value == i.value && !matches!(expr, Expr::Identifier(x) if x.value == i.value))
+                        if alias.value == i.value
+                            && !matches!(expr, Expr::Identifier(x) if x.value == i.value))
                     })
                 };
                 let (mut named, mut other) = (groups.clone(), false);
-                let mut look = Each(|e: &mut Expr| other |= matches!(e, Expr::Identifier(i) if taken(i)));
+                let mut look =
+                    Each(|e: &mut Expr| other |= matches!(e, Expr::Identifier(i) if taken(i)));
                 for e in &mut named {
                     let _ = walk_expr(e, &mut look);
                 }
@@ -204,9 +249,13 @@ impl Writer<'_> {
                 if simple && (alone || !other) { by(groups.clone()) } else { None }
             }
             _ => match relations {
-                [Relation { shown, known: Some(k), .. }] if k.table && plain(s) => {
-                    by(k.key.iter().map(|c| Expr::CompoundIdentifier(vec![shown.clone(), Ident::with_quote('"', c)])).collect())
-                }
+                [Relation { shown, known: Some(k), .. }] if k.table && plain(s) => by(k
+                    .key
+                    .iter()
+                    .map(|c| {
+                        Expr::CompoundIdentifier(vec![shown.clone(), Ident::with_quote('"', c)])
+                    })
+                    .collect()),
                 _ => None,
             },
         }
@@ -229,9 +278,17 @@ impl Writer<'_> {
             // As two comparisons, which say what stands beside a time, a decimal or JSON.
             Expr::Between { expr, negated, low, high } if same_each_time(expr) => {
                 let side = |op, with: &Expr| binary((**expr).clone(), op, with.clone());
-                let within = binary(side(BinaryOperator::GtEq, low), BinaryOperator::And, side(BinaryOperator::LtEq, high));
+                let within = binary(
+                    side(BinaryOperator::GtEq, low),
+                    BinaryOperator::And,
+                    side(BinaryOperator::LtEq, high),
+                );
                 let within = Expr::Nested(Box::new(within));
-                *e = if *negated { Expr::UnaryOp { op: UnaryOperator::Not, expr: Box::new(within) } } else { within };
+                *e = if *negated {
+                    Expr::UnaryOp { op: UnaryOperator::Not, expr: Box::new(within) }
+                } else {
+                    within
+                };
             }
             Expr::Like { pattern, escape_char, .. } | Expr::ILike { pattern, escape_char, .. } => {
                 if let Some(by) = escape_char.take() {
@@ -243,15 +300,25 @@ impl Writer<'_> {
         }
         Ok(())
     }
-    /// `arg_max(item, price)` is the first value by the price, the greatest first. Who has no price is not asked.
+    /// `arg_max(item, price)` is the first value by the price, the greatest first. Who has no price
+    /// is not asked.
     fn by_another(f: &mut Function, last: bool) -> Result<()> {
         let name = f.name.to_string();
         let FunctionArguments::List(list) = &mut f.args else { return Ok(()) };
-        let (2, Some(FunctionArg::Unnamed(FunctionArgExpr::Expr(by)))) = (list.args.len(), list.args.pop()) else {
-            return Err(Error::invalid_arg(format!("{name} takes two columns: what is shown, and by what")));
+        let (2, Some(FunctionArg::Unnamed(FunctionArgExpr::Expr(by)))) =
+            (list.args.len(), list.args.pop())
+        else {
+            return Err(Error::invalid_arg(format!(
+                "{name} takes two columns: what is shown, and by what"
+            )));
         };
-        let options = OrderByOptions { sort: last.then_some(OrderBySort::Desc), nulls_first: Some(false) };
-        list.clauses.push(FunctionArgumentClause::OrderBy(vec![OrderByExpr { expr: by, options, with_fill: None }]));
+        let options =
+            OrderByOptions { sort: last.then_some(OrderBySort::Desc), nulls_first: Some(false) };
+        list.clauses.push(FunctionArgumentClause::OrderBy(vec![OrderByExpr {
+            expr: by,
+            options,
+            with_fill: None,
+        }]));
         f.name = ObjectName::from(vec![Ident::new("first_value")]);
         f.null_treatment = Some(NullTreatment::IgnoreNulls);
         Ok(())
@@ -259,7 +326,9 @@ impl Writer<'_> {
     fn function(&mut self, f: &mut Function) -> Result<()> {
         let Some(name) = called(f) else { return Ok(()) };
         if name == "reduce" {
-            return Err(Error::invalid_arg("reduce() is of queries that go on: write EMIT CHANGES behind the query"));
+            return Err(Error::invalid_arg(
+                "reduce() is of queries that go on: write EMIT CHANGES behind the query",
+            ));
         }
         if let Some(last) = by_another(&name) {
             return Self::by_another(f, last);
@@ -284,7 +353,8 @@ impl Writer<'_> {
         if known == "string_agg" && list.args.len() == 1 {
             list.args.push(FunctionArg::Unnamed(FunctionArgExpr::Expr(text(","))));
         }
-        let ordered = !f.within_group.is_empty() || list.clauses.iter().any(|c| matches!(c, FunctionArgumentClause::OrderBy(_)));
+        let ordered = !f.within_group.is_empty()
+            || list.clauses.iter().any(|c| matches!(c, FunctionArgumentClause::OrderBy(_)));
         // By event time, and among equal times as they were written.
         if matches!(known, "first" | "last" | "collect" | "string_agg")
             && !windowed
@@ -307,7 +377,11 @@ impl Writer<'_> {
 /// Whether an expression may be written twice.
 fn same_each_time(e: &Expr) -> bool {
     let mut draws = false;
-    let one = |e: &mut Expr| draws |= matches!(e, Expr::Function(f) if called(f).is_some_and(|n| functions::of_questions(&n).is_some()));
+    let one = |e: &mut Expr| {
+        if let Expr::Function(f) = e {
+            draws |= called(f).is_some_and(|n| functions::of_questions(&n).is_some());
+        }
+    };
     let _ = walk_expr(&mut e.clone(), &mut Each(one));
     !draws
 }
@@ -336,10 +410,15 @@ fn plain(s: &Select) -> bool {
         }
     };
     let _ = walk_items(&mut items, &mut Each(one));
-    !grouped && !aggregated && s.distinct.is_none() && s.from.len() == 1 && s.from[0].joins.is_empty()
+    !grouped
+        && !aggregated
+        && s.distinct.is_none()
+        && s.from.len() == 1
+        && s.from[0].joins.is_empty()
 }
 
-/// The settings of DataFusion with which a question means what it means in streams; whoever has one of his own sets them too.
+/// The settings of DataFusion with which a question means what it means in streams; whoever has one
+/// of his own sets them too.
 pub const SETTINGS: [(&str, &str); 4] = [
     ("datafusion.sql_parser.enable_ident_normalization", "false"),
     ("datafusion.sql_parser.map_string_types_to_utf8view", "false"),

@@ -1,12 +1,14 @@
 //! `FULL JOIN b USING (id)`: one column `id`, which has a value where either side has one.
 //!
-//! Owns: that it is so also where the first side has no row. The engine takes the first side's column for it.
+//! Owns: that it is so also where the first side has no row. The engine takes the first side's
+//! column for it.
 
 use crate::nodes::call;
 use crate::walk::{Look, walk_expr, walk_items};
 use sqlparser::ast::{
-    ExcludeSelectItem, Expr, GroupByExpr, Ident, JoinConstraint, JoinOperator, ObjectName, OrderBy, OrderByKind, Query, Select, SelectItem,
-    SelectItemQualifiedWildcardKind, WildcardAdditionalOptions,
+    ExcludeSelectItem, Expr, GroupByExpr, Ident, JoinConstraint, JoinOperator, ObjectName, OrderBy,
+    OrderByKind, Query, Select, SelectItem, SelectItemQualifiedWildcardKind,
+    WildcardAdditionalOptions,
 };
 use std::ops::ControlFlow;
 use wellhead_base::{Error, Result};
@@ -39,12 +41,19 @@ fn shared(s: &Select, sides: &[Ident]) -> Result<Vec<(Ident, Expr)>> {
     let mut shared: Vec<(Ident, Expr)> = Vec::new();
     for (i, join) in from.joins.iter().enumerate() {
         let (outer, constraint) = match &join.join_operator {
-            JoinOperator::Right(c) | JoinOperator::RightOuter(c) | JoinOperator::FullOuter(c) => (true, c),
-            JoinOperator::Join(c) | JoinOperator::Inner(c) | JoinOperator::Left(c) | JoinOperator::LeftOuter(c) => (false, c),
+            JoinOperator::Right(c) | JoinOperator::RightOuter(c) | JoinOperator::FullOuter(c) => {
+                (true, c)
+            }
+            JoinOperator::Join(c)
+            | JoinOperator::Inner(c)
+            | JoinOperator::Left(c)
+            | JoinOperator::LeftOuter(c) => (false, c),
             _ => continue,
         };
         if outer && matches!(constraint, JoinConstraint::Natural) {
-            return Err(Error::invalid_arg("name the columns of such a join: FULL JOIN b USING (id)"));
+            return Err(Error::invalid_arg(
+                "name the columns of such a join: FULL JOIN b USING (id)",
+            ));
         }
         let JoinConstraint::Using(names) = constraint else { continue };
         for name in names.iter().filter_map(|n| n.0.last()).filter_map(|p| p.as_ident()) {
@@ -68,7 +77,8 @@ fn in_order_by(order: &mut Option<OrderBy>, projection: &[SelectItem], shared: &
     let selected = |i: &Ident| {
         projection.iter().any(|p| match p {
             SelectItem::Wildcard(_) => true,
-            SelectItem::UnnamedExpr(Expr::Identifier(n)) | SelectItem::ExprWithAlias { alias: n, .. } => n.value == i.value,
+            SelectItem::UnnamedExpr(Expr::Identifier(n))
+            | SelectItem::ExprWithAlias { alias: n, .. } => n.value == i.value,
             _ => false,
         })
     };
@@ -90,18 +100,32 @@ fn in_projection(s: &mut Select, sides: &[Ident], shared: &[(Ident, Expr)]) {
     for item in std::mem::take(&mut s.projection) {
         match item {
             SelectItem::Wildcard(o) if o == WildcardAdditionalOptions::default() => {
-                items.extend(shared.iter().map(|(n, e)| SelectItem::ExprWithAlias { expr: e.clone(), alias: n.clone() }));
-                let but: Vec<ObjectName> = shared.iter().map(|(n, _)| ObjectName::from(vec![n.clone()])).collect();
+                items.extend(
+                    shared.iter().map(|(n, e)| SelectItem::ExprWithAlias {
+                        expr: e.clone(),
+                        alias: n.clone(),
+                    }),
+                );
+                let but: Vec<ObjectName> =
+                    shared.iter().map(|(n, _)| ObjectName::from(vec![n.clone()])).collect();
                 // By their names, as the engine finds a column of several ambiguous otherwise.
                 items.extend(sides.iter().map(|side| {
-                    let of = SelectItemQualifiedWildcardKind::ObjectName(ObjectName::from(vec![side.clone()]));
+                    let of = SelectItemQualifiedWildcardKind::ObjectName(ObjectName::from(vec![
+                        side.clone(),
+                    ]));
                     SelectItem::QualifiedWildcard(
                         of,
-                        WildcardAdditionalOptions { opt_exclude: Some(ExcludeSelectItem::Multiple(but.clone())), ..o.clone() },
+                        WildcardAdditionalOptions {
+                            opt_exclude: Some(ExcludeSelectItem::Multiple(but.clone())),
+                            ..o.clone()
+                        },
                     )
                 }));
             }
-            SelectItem::UnnamedExpr(Expr::Identifier(i)) => match shared.iter().find(|(n, _)| n.value == i.value) {
+            SelectItem::UnnamedExpr(Expr::Identifier(i)) => match shared
+                .iter()
+                .find(|(n, _)| n.value == i.value)
+            {
                 Some((_, e)) => items.push(SelectItem::ExprWithAlias { expr: e.clone(), alias: i }),
                 None => items.push(SelectItem::UnnamedExpr(Expr::Identifier(i))),
             },

@@ -1,9 +1,11 @@
 //! The one walk through a question's tree.
 //!
-//! Owns: that it is compiled once. The parser's own walk is made anew for each type that looks at a tree, and takes longer to compile
-//! than all that is looked for.
+//! Owns: that it is compiled once. The parser's own walk is made anew for each type that looks at a
+//! tree, and takes longer to compile than all that is looked for.
 
-use sqlparser::ast::{Expr, Query, Select, SelectItem, Statement, TableFactor, VisitMut, VisitorMut};
+use sqlparser::ast::{
+    Expr, Query, Select, SelectItem, Statement, TableFactor, VisitMut, VisitorMut,
+};
 use std::ops::ControlFlow;
 use wellhead_base::Error;
 

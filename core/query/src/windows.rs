@@ -1,20 +1,27 @@
-//! TUMBLE, HOP, SESSION and SLIDE of questions: the windows that the streams engine makes, with all their rows.
+//! TUMBLE, HOP, SESSION and SLIDE of questions: the windows that the streams engine makes, with all
+//! their rows.
 //!
-//! Owns: how a plan gets the windows of its rows; `panes` says which those are. A tumbling window is a function of a row (`tree` writes
-//! it). For the others a plan gets, below its aggregate, a column with the start of a window for each row and window: of hopping windows
-//! from the row alone, of sessions and sliding windows from the rows of the group, by time. No row is late, as the question ends.
+//! Owns: how a plan gets the windows of its rows; `panes` says which those are. A tumbling window
+//! is a function of a row (`tree` writes it). For the others a plan gets, below its aggregate, a
+//! column with the start of a window for each row and window: of hopping windows from the row
+//! alone, of sessions and sliding windows from the rows of the group, by time. No row is late, as
+//! the question ends.
 
 use crate::errors::external;
 use crate::panes::{hop, hops, sessions, slides, within};
-use datafusion::arrow::array::{ArrayRef, AsArray, ListBuilder, TimestampMillisecondArray, TimestampMillisecondBuilder};
+use datafusion::arrow::array::{
+    ArrayRef, AsArray, ListBuilder, TimestampMillisecondArray, TimestampMillisecondBuilder,
+};
 use datafusion::arrow::datatypes::{DataType, Field, FieldRef, TimeUnit, TimestampMillisecondType};
 use datafusion::common::tree_node::Transformed;
-use datafusion::common::{Column, DataFusionError, NullHandling, Result, ScalarValue, UnnestOptions};
+use datafusion::common::{
+    Column, DataFusionError, NullHandling, Result, ScalarValue, UnnestOptions,
+};
 use datafusion::logical_expr::expr::WindowFunction;
 use datafusion::logical_expr::function::{PartitionEvaluatorArgs, WindowUDFFieldArgs};
 use datafusion::logical_expr::{
-    Aggregate, ColumnarValue, Expr, LogicalPlan, LogicalPlanBuilder, PartitionEvaluator, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature,
-    Volatility, WindowUDF, WindowUDFImpl,
+    Aggregate, ColumnarValue, Expr, LogicalPlan, LogicalPlanBuilder, PartitionEvaluator,
+    ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, Volatility, WindowUDF, WindowUDFImpl,
 };
 use std::sync::Arc;
 
@@ -97,7 +104,10 @@ impl WindowUDFImpl for Panes {
     fn signature(&self) -> &Signature {
         &self.signature
     }
-    fn partition_evaluator(&self, _: PartitionEvaluatorArgs<'_>) -> Result<Box<dyn PartitionEvaluator>> {
+    fn partition_evaluator(
+        &self,
+        _: PartitionEvaluatorArgs<'_>,
+    ) -> Result<Box<dyn PartitionEvaluator>> {
         Ok(Box::new(Evaluator { kind: self.kind, size: self.size }))
     }
     fn field(&self, args: WindowUDFFieldArgs<'_>) -> Result<FieldRef> {
@@ -155,7 +165,8 @@ fn below(a: Aggregate, at: usize) -> Result<LogicalPlan> {
     // The column has the name that the expression had, so that what reads the aggregate finds it.
     let name = a.group_expr[at].schema_name().to_string();
     let columns: Vec<Expr> = a.input.schema().columns().into_iter().map(Expr::Column).collect();
-    let with = |start: Expr| columns.iter().cloned().chain([start.alias(&name)]).collect::<Vec<_>>();
+    let with =
+        |start: Expr| columns.iter().cloned().chain([start.alias(&name)]).collect::<Vec<_>>();
     let mut groups = a.group_expr.clone();
     groups.remove(at);
     let time = datafusion::logical_expr::cast(time, self::time());
@@ -165,18 +176,32 @@ fn below(a: Aggregate, at: usize) -> Result<LogicalPlan> {
     let input = if kind.contains("HOP") {
         let advance = ms(3)?;
         hop(size, advance).map_err(external)?;
-        let hops = ScalarUDF::new_from_impl(Hops { size, advance, signature: Signature::any(1, Volatility::Immutable) });
-        input.project(with(hops.call(vec![time])))?.unnest_column_with_options(column.clone(), list)?
+        let hops = ScalarUDF::new_from_impl(Hops {
+            size,
+            advance,
+            signature: Signature::any(1, Volatility::Immutable),
+        });
+        input
+            .project(with(hops.call(vec![time])))?
+            .unnest_column_with_options(column.clone(), list)?
     } else {
         let kind = if kind.contains("SESSION") { Kind::Session } else { Kind::Slide };
-        let panes = WindowUDF::new_from_impl(Panes { kind, size, signature: Signature::any(1, Volatility::Immutable) });
+        let panes = WindowUDF::new_from_impl(Panes {
+            kind,
+            size,
+            signature: Signature::any(1, Volatility::Immutable),
+        });
         let mut call = WindowFunction::new(Arc::new(panes), vec![time.clone()]);
         call.params.partition_by = groups;
         call.params.order_by = vec![time.sort(true, false)];
         let call = Expr::WindowFunction(Box::new(call));
         let made = Column::new_unqualified(call.schema_name().to_string());
         let input = input.window([call])?.project(with(Expr::Column(made)))?;
-        if kind == Kind::Slide { input.unnest_column_with_options(column.clone(), list)? } else { input }
+        if kind == Kind::Slide {
+            input.unnest_column_with_options(column.clone(), list)?
+        } else {
+            input
+        }
     };
     let mut groups = a.group_expr.clone();
     groups[at] = Expr::Column(column);

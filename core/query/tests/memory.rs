@@ -1,4 +1,5 @@
-//! A topic may be far larger than its answer: what a question holds does not grow with what it reads.
+//! A topic may be far larger than its answer: what a question holds does not grow with what it
+//! reads.
 
 mod common;
 
@@ -22,16 +23,24 @@ fn a_question_holds_its_answer_and_not_its_topic() {
     for n in 0..ROWS {
         let value = format!(r#"{{"n":{n},"pad":"{pad}"}}"#);
         bytes += value.len();
-        s.producer.send(&ProducerRecord { value: Some(value.as_bytes()), ..ProducerRecord::to("t") }).expect("there is room for all");
+        s.producer
+            .send(&ProducerRecord { value: Some(value.as_bytes()), ..ProducerRecord::to("t") })
+            .expect("there is room for all");
         if n % 1_000 == 999 {
             assert_eq!(s.producer.flush(WAIT), 0);
         }
     }
     assert!(bytes > 40 * MB);
     for (question, want) in [
-        ("SELECT count(*) AS n, max(length(pad)) AS pad FROM t", format!(r#"{{"n":{ROWS},"pad":2500}}"#)),
+        (
+            "SELECT count(*) AS n, max(length(pad)) AS pad FROM t",
+            format!(r#"{{"n":{ROWS},"pad":2500}}"#),
+        ),
         ("SELECT n FROM t ORDER BY n DESC, pad LIMIT 1", format!(r#"{{"n":{}}}"#, ROWS - 1)),
-        ("SELECT n % 1 AS n, max(pad) < 'y' AS small FROM t GROUP BY n % 1", r#"{"n":0,"small":true}"#.to_owned()),
+        (
+            "SELECT n % 1 AS n, max(pad) < 'y' AS small FROM t GROUP BY n % 1",
+            r#"{"n":0,"small":true}"#.to_owned(),
+        ),
     ] {
         ALLOCATED.reset_peak_usage();
         let before = ALLOCATED.current_usage();

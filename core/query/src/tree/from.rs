@@ -18,20 +18,37 @@ pub struct Relation {
     pub place: Place,
 }
 
-pub fn relation(t: &TableFactor, known: &dyn Fn(&str) -> Option<Known>, ctes: &[String]) -> Option<Relation> {
+pub fn relation(
+    t: &TableFactor,
+    known: &dyn Fn(&str) -> Option<Known>,
+    ctes: &[String],
+) -> Option<Relation> {
     match t {
         TableFactor::Table { name, alias, args: None, .. } => {
             let last = name.0.last()?.as_ident()?.clone();
             let at = last.span.start;
-            let known = if name.0.len() == 1 && !ctes.contains(&last.value) { known(&last.value) } else { None };
+            let known = if name.0.len() == 1 && !ctes.contains(&last.value) {
+                known(&last.value)
+            } else {
+                None
+            };
             let shown = alias.as_ref().map_or(last, |a| a.name.clone());
             Some(Relation { shown, known, place: Place { line: at.line, column: at.column } })
         }
-        TableFactor::Derived { alias: Some(a), .. } => Some(Relation { shown: a.name.clone(), known: None, place: Place::default() }),
+        TableFactor::Derived { alias: Some(a), .. } => {
+            Some(Relation { shown: a.name.clone(), known: None, place: Place::default() })
+        }
         _ => None,
     }
 }
-pub fn relations(s: &Select, known: &dyn Fn(&str) -> Option<Known>, ctes: &[String]) -> Vec<Relation> {
-    let factors = s.from.iter().flat_map(|f| std::iter::once(&f.relation).chain(f.joins.iter().map(|j| &j.relation)));
+pub fn relations(
+    s: &Select,
+    known: &dyn Fn(&str) -> Option<Known>,
+    ctes: &[String],
+) -> Vec<Relation> {
+    let factors = s
+        .from
+        .iter()
+        .flat_map(|f| std::iter::once(&f.relation).chain(f.joins.iter().map(|j| &j.relation)));
     factors.filter_map(|t| relation(t, known, ctes)).collect()
 }

@@ -1,4 +1,5 @@
-//! Names that a question has: what they stand for, where they stand, and how they may have been meant.
+//! Names that a question has: what they stand for, where they stand, and how they may have been
+//! meant.
 
 use crate::walk::{Each, Look, walk};
 use sqlparser::ast::{Expr, Ident, Query, Statement, TableFactor};
@@ -7,7 +8,8 @@ use wellhead_base::Error;
 use wellhead_streams::plan::Source;
 use wellhead_streams::sql::{Catalog, Entry, Place, Question};
 
-/// What a name stands for in a catalog: as it is written, else the only one that is equal but for case.
+/// What a name stands for in a catalog: as it is written, else the only one that is equal but for
+/// case.
 pub fn named(catalog: &Catalog, name: &str) -> Option<(String, Source)> {
     let source = |e: &Entry| e.source.clone().map(|s| (e.name.clone(), s));
     if let Some(e) = catalog.entries().find(|e| e.name == name) {
@@ -18,7 +20,8 @@ pub fn named(catalog: &Catalog, name: &str) -> Option<(String, Source)> {
 }
 /// The only one of `names` that is equal but for case.
 pub fn but_for_case<'a>(name: &str, names: impl Iterator<Item = &'a str>) -> Option<String> {
-    let mut found: Vec<&str> = names.filter(|n| *n != name && n.eq_ignore_ascii_case(name)).collect();
+    let mut found: Vec<&str> =
+        names.filter(|n| *n != name && n.eq_ignore_ascii_case(name)).collect();
     found.dedup();
     if let [one] = found.as_slice() { Some((*one).to_owned()) } else { None }
 }
@@ -28,7 +31,9 @@ pub fn relations_of(tree: &Statement) -> Vec<(String, Place)> {
     struct Names(Vec<String>, Vec<(String, Place)>);
     impl Look for Names {
         fn pre_visit_query(&mut self, q: &mut Query) -> ControlFlow<Error> {
-            self.0.extend(q.with.iter().flat_map(|w| w.cte_tables.iter().map(|c| c.alias.name.value.clone())));
+            self.0.extend(
+                q.with.iter().flat_map(|w| w.cte_tables.iter().map(|c| c.alias.name.value.clone())),
+            );
             ControlFlow::Continue(())
         }
         fn pre_visit_table_factor(&mut self, t: &mut TableFactor) -> ControlFlow<Error> {
@@ -38,7 +43,10 @@ pub fn relations_of(tree: &Statement) -> Vec<(String, Place)> {
                 && !self.0.contains(&i.value)
                 && !self.1.iter().any(|(n, _)| *n == i.value)
             {
-                self.1.push((i.value.clone(), Place { line: i.span.start.line, column: i.span.start.column }));
+                self.1.push((
+                    i.value.clone(),
+                    Place { line: i.span.start.line, column: i.span.start.column },
+                ));
             }
             ControlFlow::Continue(())
         }
@@ -73,7 +81,12 @@ pub fn place(q: &Question, name: &str) -> Place {
         let part = match e {
             Expr::Identifier(i) => Some(&*i).filter(|i| i.value == name),
             Expr::CompoundIdentifier(parts) => parts.iter().find(|i| i.value == name),
-            Expr::Function(f) => f.name.0.iter().filter_map(|p| p.as_ident()).find(|i| i.value.eq_ignore_ascii_case(name)),
+            Expr::Function(f) => f
+                .name
+                .0
+                .iter()
+                .filter_map(|p| p.as_ident())
+                .find(|i| i.value.eq_ignore_ascii_case(name)),
             _ => None,
         };
         if let Some(i) = part.filter(|i| i.span.start.line > 0) {

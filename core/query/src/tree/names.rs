@@ -19,7 +19,9 @@ pub fn names(s: &mut Select, relations: &[Relation]) {
         let given = default_name(e, place, relations);
         let own = match e {
             Expr::Identifier(i) => i.value.clone(),
-            Expr::CompoundIdentifier(parts) => parts.last().map(|p| p.value.clone()).unwrap_or_default(),
+            Expr::CompoundIdentifier(parts) => {
+                parts.last().map(|p| p.value.clone()).unwrap_or_default()
+            }
             _ => String::new(),
         };
         let wanted = given.clone().unwrap_or_else(|| own.clone());
@@ -37,7 +39,8 @@ pub fn names(s: &mut Select, relations: &[Relation]) {
         }
         taken.push(name.clone());
         if given.is_some() || name != own {
-            *item = SelectItem::ExprWithAlias { expr: e.clone(), alias: Ident::with_quote('"', name) };
+            *item =
+                SelectItem::ExprWithAlias { expr: e.clone(), alias: Ident::with_quote('"', name) };
         }
     }
 }
@@ -46,13 +49,18 @@ pub fn names(s: &mut Select, relations: &[Relation]) {
 fn default_name(e: &Expr, place: usize, relations: &[Relation]) -> Option<String> {
     match e {
         Expr::Identifier(_) => None,
-        Expr::CompoundIdentifier(parts) if parts.len() == 2 && relations.iter().any(|r| r.shown.value == parts[0].value) => None,
+        Expr::CompoundIdentifier(parts)
+            if parts.len() == 2 && relations.iter().any(|r| r.shown.value == parts[0].value) =>
+        {
+            None
+        }
         Expr::Function(f) => {
             let name = called(f)?;
             if agg::named(&name).is_none() && functions::lookup(&name).is_some() {
                 return Some(format!("col{place}"));
             }
-            let distinct = matches!(&f.args, FunctionArguments::List(l) if matches!(l.duplicate_treatment, Some(DuplicateTreatment::Distinct)));
+            let distinct = matches!(&f.args, FunctionArguments::List(l)
+                if matches!(l.duplicate_treatment, Some(DuplicateTreatment::Distinct)));
             let name = match agg::named(&name) {
                 Some("count") if distinct => "count_distinct",
                 Some(known) => known,

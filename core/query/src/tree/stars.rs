@@ -2,7 +2,10 @@
 
 use super::from::{Known, Relation, relations};
 use crate::walk::Look;
-use sqlparser::ast::{ExcludeSelectItem, Ident, ObjectName, Select, SelectItem, SelectItemQualifiedWildcardKind, WildcardAdditionalOptions};
+use sqlparser::ast::{
+    ExcludeSelectItem, Ident, ObjectName, Select, SelectItem, SelectItemQualifiedWildcardKind,
+    WildcardAdditionalOptions,
+};
 use std::ops::ControlFlow;
 use wellhead_base::Error;
 use wellhead_streams::expr::PSEUDO;
@@ -15,7 +18,11 @@ pub struct Stars<'a> {
 impl Look for Stars<'_> {
     fn pre_visit_select(&mut self, s: &mut Select) -> ControlFlow<Error> {
         let relations = relations(s, self.known, self.ctes);
-        let but = || ExcludeSelectItem::Multiple(PSEUDO.iter().map(|(n, _)| ObjectName::from(vec![Ident::new(*n)])).collect());
+        let but = || {
+            ExcludeSelectItem::Multiple(
+                PSEUDO.iter().map(|(n, _)| ObjectName::from(vec![Ident::new(*n)])).collect(),
+            )
+        };
         let of = |r: &Relation| {
             let opt_exclude = r.known.is_some().then(but);
             let name = ObjectName::from(vec![r.shown.clone()]);
@@ -27,21 +34,48 @@ impl Look for Stars<'_> {
         let mut items = Vec::new();
         for item in std::mem::take(&mut s.projection) {
             match item {
-                SelectItem::Wildcard(o) if o.opt_exclude.is_none() && o.opt_except.is_none() => items.extend(relations.iter().map(of)),
+                SelectItem::Wildcard(o) if o.opt_exclude.is_none() && o.opt_except.is_none() => {
+                    items.extend(relations.iter().map(of))
+                }
                 // What USING put there leaves out more than those of every record.
-                SelectItem::QualifiedWildcard(SelectItemQualifiedWildcardKind::ObjectName(n), mut o) if o.opt_exclude.is_some() => {
-                    let topic = relations
-                        .iter()
-                        .any(|r| r.known.is_some() && n.0.last().and_then(|p| p.as_ident()).is_some_and(|i| i.value == r.shown.value));
-                    if let (true, Some(ExcludeSelectItem::Multiple(names)), ExcludeSelectItem::Multiple(more)) = (topic, &mut o.opt_exclude, but()) {
+                SelectItem::QualifiedWildcard(
+                    SelectItemQualifiedWildcardKind::ObjectName(n),
+                    mut o,
+                ) if o.opt_exclude.is_some() => {
+                    let topic = relations.iter().any(|r| {
+                        r.known.is_some()
+                            && n.0
+                                .last()
+                                .and_then(|p| p.as_ident())
+                                .is_some_and(|i| i.value == r.shown.value)
+                    });
+                    if let (
+                        true,
+                        Some(ExcludeSelectItem::Multiple(names)),
+                        ExcludeSelectItem::Multiple(more),
+                    ) = (topic, &mut o.opt_exclude, but())
+                    {
                         names.extend(more);
                     }
-                    items.push(SelectItem::QualifiedWildcard(SelectItemQualifiedWildcardKind::ObjectName(n), o));
+                    items.push(SelectItem::QualifiedWildcard(
+                        SelectItemQualifiedWildcardKind::ObjectName(n),
+                        o,
+                    ));
                 }
-                SelectItem::QualifiedWildcard(SelectItemQualifiedWildcardKind::ObjectName(n), o) if o.opt_exclude.is_none() => {
-                    match relations.iter().find(|r| n.0.last().and_then(|p| p.as_ident()).is_some_and(|i| i.value == r.shown.value)) {
+                SelectItem::QualifiedWildcard(
+                    SelectItemQualifiedWildcardKind::ObjectName(n),
+                    o,
+                ) if o.opt_exclude.is_none() => {
+                    match relations.iter().find(|r| {
+                        n.0.last()
+                            .and_then(|p| p.as_ident())
+                            .is_some_and(|i| i.value == r.shown.value)
+                    }) {
                         Some(r) => items.push(of(r)),
-                        None => items.push(SelectItem::QualifiedWildcard(SelectItemQualifiedWildcardKind::ObjectName(n), o)),
+                        None => items.push(SelectItem::QualifiedWildcard(
+                            SelectItemQualifiedWildcardKind::ObjectName(n),
+                            o,
+                        )),
                     }
                 }
                 other => items.push(other),

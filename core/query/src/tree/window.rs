@@ -4,26 +4,42 @@ use super::from::Relation;
 use super::names::names;
 use crate::nodes::{args, binary, call, called, ident, text};
 use crate::walk::{Each, walk_expr, walk_items};
-use sqlparser::ast::{BinaryOperator, Expr, GroupByExpr, Ident, OrderBy, OrderByKind, Select, SelectItem, Value};
+use sqlparser::ast::{
+    BinaryOperator, Expr, GroupByExpr, Ident, OrderBy, OrderByKind, Select, SelectItem, Value,
+};
 use wellhead_base::{Error, Result};
 use wellhead_streams::expr::PSEUDO;
 
-/// The start of the window that a row is in: `wellhead_window('HOP', time, size, advance)`. An engine has to know which rows there are
-/// beside it, so that this is no function of a row; `windows` puts something else in its place.
+/// The start of the window that a row is in: `wellhead_window('HOP', time, size, advance)`. An
+/// engine has to know which rows there are beside it, so that this is no function of a row;
+/// `windows` puts something else in its place.
 pub const WINDOW: &str = "wellhead_window";
 
 /// Takes the window out of GROUP BY and puts the start of each row's windows there.
-pub fn window(s: &mut Select, at: usize, order: &mut Option<OrderBy>, relations: &[Relation], outermost: bool) -> Result<()> {
+pub fn window(
+    s: &mut Select,
+    at: usize,
+    order: &mut Option<OrderBy>,
+    relations: &[Relation],
+    outermost: bool,
+) -> Result<()> {
     let GroupByExpr::Expressions(groups, _) = &mut s.group_by else { return Ok(()) };
     let Expr::Function(f) = groups[at].clone() else { return Ok(()) };
     let kind = called(&f).unwrap_or_default().to_ascii_uppercase();
     let mut given: Vec<Expr> = args(&f).into_iter().cloned().collect();
     if given.len() == if kind == "HOP" { 2 } else { 1 } {
-        let Some(first) = relations.first() else { return Err(Error::invalid_arg(format!("{kind} wants a stream to read"))) };
+        let Some(first) = relations.first() else {
+            return Err(Error::invalid_arg(format!("{kind} wants a stream to read")));
+        };
         if first.known.is_none() {
-            return Err(Error::invalid_arg(format!("{kind} goes by a time: name its column, as {kind}(at, '10 seconds')")));
+            return Err(Error::invalid_arg(format!(
+                "{kind} goes by a time: name its column, as {kind}(at, '10 seconds')"
+            )));
         }
-        given.insert(0, Expr::CompoundIdentifier(vec![first.shown.clone(), Ident::new(PSEUDO[0].0)]));
+        given.insert(
+            0,
+            Expr::CompoundIdentifier(vec![first.shown.clone(), Ident::new(PSEUDO[0].0)]),
+        );
     }
     let (time, size) = (given[0].clone(), given[1].clone());
     let start = if kind == "TUMBLE" {
@@ -31,23 +47,35 @@ pub fn window(s: &mut Select, at: usize, order: &mut Option<OrderBy>, relations:
     } else {
         call(WINDOW, std::iter::once(text(&kind)).chain(given).collect())
     };
-    let end = if kind == "SESSION" { call("max", vec![time]) } else { binary(start.clone(), BinaryOperator::Plus, size) };
+    let end = if kind == "SESSION" {
+        call("max", vec![time])
+    } else {
+        binary(start.clone(), BinaryOperator::Plus, size)
+    };
     groups[at] = start.clone();
-    let groups: Vec<Expr> = groups.iter().enumerate().filter(|(i, _)| *i != at).map(|(_, e)| e.clone()).collect();
+    let groups: Vec<Expr> =
+        groups.iter().enumerate().filter(|(i, _)| *i != at).map(|(_, e)| e.clone()).collect();
     // An ordinal means a column as it was written.
     let items = s.projection.clone();
     let ordinal = |e: &Expr| -> Option<Expr> {
         let Expr::Value(v) = e else { return None };
         let Value::Number(n, _) = &v.value else { return None };
         match items.get(n.parse::<usize>().ok()?.checked_sub(1)?)? {
-            SelectItem::UnnamedExpr(e) | SelectItem::ExprWithAlias { expr: e, .. } => Some(e.clone()),
+            SelectItem::UnnamedExpr(e) | SelectItem::ExprWithAlias { expr: e, .. } => {
+                Some(e.clone())
+            }
             _ => None,
         }
     };
     if let Some(OrderBy { kind: OrderByKind::Expressions(list), .. }) = order {
         list.iter_mut().for_each(|o| o.expr = ordinal(&o.expr).unwrap_or_else(|| o.expr.clone()));
     }
-    if outermost && !s.projection.iter().any(|i| matches!(i, SelectItem::Wildcard(_) | SelectItem::QualifiedWildcard(..))) {
+    if outermost
+        && !s
+            .projection
+            .iter()
+            .any(|i| matches!(i, SelectItem::Wildcard(_) | SelectItem::QualifiedWildcard(..)))
+    {
         whole_key(s, groups.iter().map(|g| ordinal(g).unwrap_or_else(|| g.clone())));
     }
     names(s, relations);
@@ -86,7 +114,8 @@ fn bounds(s: &mut Select, order: &mut Option<OrderBy>, start: &Expr, end: &Expr)
     }
 }
 
-/// The columns of groups by windows are there without being asked for: the groups, and the windows' bounds.
+/// The columns of groups by windows are there without being asked for: the groups, and the windows'
+/// bounds.
 fn whole_key(s: &mut Select, groups: impl Iterator<Item = Expr>) {
     let mut rest = std::mem::take(&mut s.projection);
     let mut key = Vec::new();
@@ -94,12 +123,16 @@ fn whole_key(s: &mut Select, groups: impl Iterator<Item = Expr>) {
     for (i, g) in groups.chain(bounds).enumerate() {
         let same = |item: &SelectItem| match item {
             SelectItem::UnnamedExpr(e) => *e == g,
-            SelectItem::ExprWithAlias { expr, alias } => *expr == g || matches!(&g, Expr::Identifier(i) if i.value == alias.value),
+            SelectItem::ExprWithAlias { expr, alias } => {
+                *expr == g || matches!(&g, Expr::Identifier(i) if i.value == alias.value)
+            }
             _ => false,
         };
         key.push(match rest.iter().position(same) {
             Some(at) => rest.remove(at),
-            None if matches!(g, Expr::Identifier(_) | Expr::CompoundIdentifier(_)) => SelectItem::UnnamedExpr(g),
+            None if matches!(g, Expr::Identifier(_) | Expr::CompoundIdentifier(_)) => {
+                SelectItem::UnnamedExpr(g)
+            }
             None => SelectItem::ExprWithAlias { expr: g, alias: Ident::new(format!("group{i}")) },
         });
     }

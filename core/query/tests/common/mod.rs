@@ -29,10 +29,14 @@ impl Session {
     pub fn with(reader: &[(&str, &str)]) -> Session {
         let dir = tempfile::tempdir().expect("a directory");
         let pair = |k: &str, v: &str| (k.to_owned(), v.to_owned());
-        let broker = Broker::open(&dir.path().join("data"), &[pair("listeners", "127.0.0.1:0"), pair("wellhead.durability", "page-cache")]);
+        let broker = Broker::open(
+            &dir.path().join("data"),
+            &[pair("listeners", "127.0.0.1:0"), pair("wellhead.durability", "page-cache")],
+        );
         let broker = broker.expect("a broker");
         let client = [pair("bootstrap.servers", &broker.bootstrap_servers())];
-        let given: Vec<(String, String)> = client.iter().cloned().chain(reader.iter().map(|(k, v)| pair(k, v))).collect();
+        let given: Vec<(String, String)> =
+            client.iter().cloned().chain(reader.iter().map(|(k, v)| pair(k, v))).collect();
         Session {
             engine: Engine::new(&given, WAIT).expect("an engine"),
             catalog: Catalog::new(),
@@ -47,13 +51,20 @@ impl Session {
         let mut lines = Vec::new();
         for (s, at) in parse_script(text).map_err(|e| e.message().to_owned())? {
             match s {
-                Statement::Ask(q) => lines.extend(self.ask(&q).map_err(|e| at.of(&e).message().to_owned())?),
+                Statement::Ask(q) => {
+                    lines.extend(self.ask(&q).map_err(|e| at.of(&e).message().to_owned())?)
+                }
                 Statement::Values { into, columns, rows } => {
                     let (entry, _, schema) = self.catalog.find(&into).expect("it is declared");
                     let topic = entry.sink.as_ref().expect("a topic").topic.clone();
                     for r in rows_of(entry, schema, columns.as_deref(), &rows).expect("rows") {
                         let (key, value) = (r.key.as_deref(), r.value.as_deref());
-                        let record = ProducerRecord { key, value, timestamp_ms: r.timestamp.unwrap_or(0), ..ProducerRecord::to(&topic) };
+                        let record = ProducerRecord {
+                            key,
+                            value,
+                            timestamp_ms: r.timestamp.unwrap_or(0),
+                            ..ProducerRecord::to(&topic)
+                        };
                         self.producer.send(&record).expect("it is sent");
                     }
                     assert_eq!(self.producer.flush(WAIT), 0);
@@ -61,7 +72,14 @@ impl Session {
                 s => {
                     self.catalog.execute(&mut Plan::default(), &s).expect("a declaration");
                     if let Statement::Create { name, .. } = &s {
-                        let sink = self.catalog.find(name).expect("it was made").0.sink.clone().expect("a topic");
+                        let sink = self
+                            .catalog
+                            .find(name)
+                            .expect("it was made")
+                            .0
+                            .sink
+                            .clone()
+                            .expect("a topic");
                         self.topic(&sink.topic, sink.partitions.unwrap_or(1));
                     }
                 }
@@ -70,7 +88,8 @@ impl Session {
         Ok(lines)
     }
     pub fn topic(&self, name: &str, partitions: i32) {
-        let new = NewTopic { name: name.to_owned(), partitions, replication: -1, ..NewTopic::default() };
+        let new =
+            NewTopic { name: name.to_owned(), partitions, replication: -1, ..NewTopic::default() };
         self.admin.create_topics(&[new], WAIT, false).expect("an answer");
     }
     pub fn ask(&self, q: &wellhead_streams::sql::Question) -> wellhead_base::Result<Vec<String>> {
@@ -89,7 +108,10 @@ impl Session {
             }
         }
         for u in answer.told().all() {
-            lines.push(format!("{} of {} at {}-{}: {}", u.count, u.topic, u.partition, u.offset, u.why));
+            lines.push(format!(
+                "{} of {} at {}-{}: {}",
+                u.count, u.topic, u.partition, u.offset, u.why
+            ));
         }
         Ok(lines)
     }

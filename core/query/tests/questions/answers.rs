@@ -1,12 +1,16 @@
-//! Questions over topics of a broker in the process: SQL's answers, whatever streams would do with the same rows.
+//! Questions over topics of a broker in the process: SQL's answers, whatever streams would do with
+//! the same rows.
 
 use crate::common::{Session, WAIT};
 use wellhead_client::ProducerRecord;
 
-const SHOP: &str = "CREATE STREAM orders (customer string, amount int, at timestamp) WITH (partitions = 3, timestamp = 'at');
-    INSERT INTO orders VALUES ('ann', 10, 1000), ('bob', 7, 2000), ('ann', 5, 12000), ('cyd', null, 13000);
+const SHOP: &str = "CREATE STREAM orders (customer string, amount int, at timestamp) \
+    WITH (partitions = 3, timestamp = 'at');
+    INSERT INTO orders VALUES ('ann', 10, 1000), ('bob', 7, 2000), ('ann', 5, 12000), \
+        ('cyd', null, 13000);
     CREATE TABLE people (id string KEY, name string) WITH (partitions = 2);
-    INSERT INTO people VALUES ('ann', 'Annie'), ('bob', 'Bob'), ('ann', 'Ann'), ('dan', 'Dan'), ('dan', null);";
+    INSERT INTO people VALUES ('ann', 'Annie'), ('bob', 'Bob'), ('ann', 'Ann'), \
+        ('dan', 'Dan'), ('dan', null);";
 
 #[test]
 fn sql_is_there_whole() {
@@ -16,24 +20,49 @@ fn sql_is_there_whole() {
         ("SELECT count(*) FROM orders WHERE amount > 100", &[r#"{"count":0}"#][..]),
         (
             "SELECT customer, sum(amount) FROM orders GROUP BY customer",
-            &[r#"{"customer":"ann","sum_amount":15}"#, r#"{"customer":"bob","sum_amount":7}"#, r#"{"customer":"cyd","sum_amount":null}"#],
+            &[
+                r#"{"customer":"ann","sum_amount":15}"#,
+                r#"{"customer":"bob","sum_amount":7}"#,
+                r#"{"customer":"cyd","sum_amount":null}"#,
+            ],
         ),
-        ("SELECT amount FROM orders ORDER BY amount DESC NULLS LAST LIMIT 2", &[r#"{"amount":10}"#, r#"{"amount":7}"#]),
-        ("SELECT DISTINCT customer FROM orders WHERE amount IS NOT NULL ORDER BY customer", &[r#"{"customer":"ann"}"#, r#"{"customer":"bob"}"#]),
-        ("WITH big AS (SELECT * FROM orders WHERE amount > 6) SELECT count(*) AS n FROM big", &[r#"{"n":2}"#]),
-        ("SELECT amount FROM orders WHERE amount > (SELECT avg(amount) FROM orders)", &[r#"{"amount":10}"#]),
+        (
+            "SELECT amount FROM orders ORDER BY amount DESC NULLS LAST LIMIT 2",
+            &[r#"{"amount":10}"#, r#"{"amount":7}"#],
+        ),
+        (
+            "SELECT DISTINCT customer FROM orders WHERE amount IS NOT NULL ORDER BY customer",
+            &[r#"{"customer":"ann"}"#, r#"{"customer":"bob"}"#],
+        ),
+        (
+            "WITH big AS (SELECT * FROM orders WHERE amount > 6) SELECT count(*) AS n FROM big",
+            &[r#"{"n":2}"#],
+        ),
+        (
+            "SELECT amount FROM orders WHERE amount > (SELECT avg(amount) FROM orders)",
+            &[r#"{"amount":10}"#],
+        ),
         ("SELECT 1 AS a UNION ALL SELECT 2 ORDER BY a", &[r#"{"a":1}"#, r#"{"a":2}"#]),
         (
-            "SELECT at, sum(amount) OVER (ORDER BY at) AS so_far FROM orders WHERE customer = 'ann' ORDER BY at",
+            "SELECT at, sum(amount) OVER (ORDER BY at) AS so_far FROM orders WHERE customer = \
+             'ann' ORDER BY at",
             &[r#"{"at":1000,"so_far":10}"#, r#"{"at":12000,"so_far":15}"#],
         ),
         // A table is the latest row of each key, and what was deleted is gone.
         ("SELECT * FROM people", &[r#"{"id":"ann","name":"Ann"}"#, r#"{"id":"bob","name":"Bob"}"#]),
         (
             "SELECT amount, name FROM orders o LEFT JOIN people p ON o.customer = p.id ORDER BY at",
-            &[r#"{"amount":10,"name":"Ann"}"#, r#"{"amount":7,"name":"Bob"}"#, r#"{"amount":5,"name":"Ann"}"#, r#"{"amount":null,"name":null}"#],
+            &[
+                r#"{"amount":10,"name":"Ann"}"#,
+                r#"{"amount":7,"name":"Bob"}"#,
+                r#"{"amount":5,"name":"Ann"}"#,
+                r#"{"amount":null,"name":null}"#,
+            ],
         ),
-        ("SELECT p.name FROM people p RIGHT JOIN orders ON p.id = customer WHERE amount IS NULL", &[r#"{"name":null}"#]),
+        (
+            "SELECT p.name FROM people p RIGHT JOIN orders ON p.id = customer WHERE amount IS NULL",
+            &[r#"{"name":null}"#],
+        ),
         ("SELECT count(*) AS n FROM orders, people", &[r#"{"n":8}"#]),
         ("SELECT CUSTOMER FROM Orders WHERE Amount = 7", &[r#"{"customer":"bob"}"#]),
         ("FROM people", &[r#"{"id":"ann","name":"Ann"}"#, r#"{"id":"bob","name":"Bob"}"#]),
@@ -46,8 +75,10 @@ fn sql_is_there_whole() {
 fn no_row_is_late_in_a_question_that_ends() {
     let mut s = Session::open();
     s.is(
-        "CREATE STREAM weather (station string, at timestamp, t int) WITH (partitions = 1, timestamp = 'at');
-         INSERT INTO weather VALUES ('EWR', 1000, 1), ('EWR', 11000, 2), ('EWR', 21000, 3), ('JFK', 1000, 4), ('JFK', 11000, 5), ('JFK', 14000, 6);",
+        "CREATE STREAM weather (station string, at timestamp, t int) \
+            WITH (partitions = 1, timestamp = 'at');
+         INSERT INTO weather VALUES ('EWR', 1000, 1), ('EWR', 11000, 2), ('EWR', 21000, 3), \
+             ('JFK', 1000, 4), ('JFK', 11000, 5), ('JFK', 14000, 6);",
         &[],
     );
     s.is(
@@ -61,7 +92,10 @@ fn no_row_is_late_in_a_question_that_ends() {
     // The record's own event time where none is named.
     s.is(
         "SELECT station, max(t) AS t FROM weather GROUP BY station, TUMBLE('1 minute') GRACE '1s'",
-        &[r#"{"station":"EWR","window_start":0,"window_end":60000,"t":3}"#, r#"{"station":"JFK","window_start":0,"window_end":60000,"t":6}"#],
+        &[
+            r#"{"station":"EWR","window_start":0,"window_end":60000,"t":3}"#,
+            r#"{"station":"JFK","window_start":0,"window_end":60000,"t":6}"#,
+        ],
     );
     s.is(
         "SELECT count(*) AS n FROM weather WHERE station = 'JFK' GROUP BY HOP(at, '10s', '5s')",
@@ -95,10 +129,19 @@ fn no_row_is_late_in_a_question_that_ends() {
 #[test]
 fn what_every_record_has() {
     let mut s = Session::open();
-    s.is("CREATE STREAM t (n int) WITH (partitions = 2); INSERT INTO t VALUES (1), (2), (3), (4), (5), (6)", &[]);
-    s.is("SELECT count(*) AS n FROM t WHERE _partition IN (0, 1) AND _offset >= 0 AND _topic = 't'", &[r#"{"n":6}"#]);
-    let ends = s.run("SELECT _partition AS p, max(_offset) + 1 AS n FROM t GROUP BY _partition").unwrap();
-    let rows = |p: i32| s.run(&format!("SELECT count(*) AS n FROM t WHERE _partition = {p}")).unwrap();
+    s.is(
+        "CREATE STREAM t (n int) WITH (partitions = 2); INSERT INTO t VALUES (1), (2), (3), (4), \
+         (5), (6)",
+        &[],
+    );
+    s.is(
+        "SELECT count(*) AS n FROM t WHERE _partition IN (0, 1) AND _offset >= 0 AND _topic = 't'",
+        &[r#"{"n":6}"#],
+    );
+    let ends =
+        s.run("SELECT _partition AS p, max(_offset) + 1 AS n FROM t GROUP BY _partition").unwrap();
+    let rows =
+        |p: i32| s.run(&format!("SELECT count(*) AS n FROM t WHERE _partition = {p}")).unwrap();
     assert_eq!(ends.len(), [0, 1].map(rows).iter().filter(|r| r[0] != r#"{"n":0}"#).count());
     // They are no part of `*`.
     let all = s.run("SELECT *, _offset AS at FROM t WHERE _offset = 0 LIMIT 1").unwrap();
@@ -111,13 +154,19 @@ fn what_every_record_has() {
 fn streams_are_joined_within_a_time() {
     let mut s = Session::open();
     s.is(
-        "CREATE STREAM a (k string, at timestamp) WITH (timestamp = 'at'); CREATE STREAM b (k string, at timestamp) WITH (timestamp = 'at');
-         INSERT INTO a VALUES ('x', 1000), ('x', 50000); INSERT INTO b VALUES ('x', 3000), ('x', 9000)",
+        "CREATE STREAM a (k string, at timestamp) WITH (timestamp = 'at'); \
+            CREATE STREAM b (k string, at timestamp) WITH (timestamp = 'at');
+         INSERT INTO a VALUES ('x', 1000), ('x', 50000); \
+             INSERT INTO b VALUES ('x', 3000), ('x', 9000)",
         &[],
     );
-    s.is("SELECT a.at, b.at FROM a JOIN b WITHIN '5s' ON a.k = b.k", &[r#"{"at":1000,"b_at":3000}"#]);
     s.is(
-        "SELECT a.at, b.at AS other FROM a LEFT JOIN b WITHIN ('0s', '2s') GRACE '1s' ON a.k = b.k ORDER BY a.at",
+        "SELECT a.at, b.at FROM a JOIN b WITHIN '5s' ON a.k = b.k",
+        &[r#"{"at":1000,"b_at":3000}"#],
+    );
+    s.is(
+        "SELECT a.at, b.at AS other FROM a LEFT JOIN b WITHIN ('0s', '2s') GRACE '1s' ON a.k = b.k \
+         ORDER BY a.at",
         &[r#"{"at":1000,"other":3000}"#, r#"{"at":50000,"other":null}"#],
     );
 }
@@ -127,13 +176,19 @@ fn what_cannot_be_read_is_told() {
     let mut s = Session::open();
     s.is("CREATE STREAM sales (shop string, amount int) WITH (format = 'csv')", &[]);
     for line in ["Oslo,10", "Bergen,20", "Paris,n/a"] {
-        s.producer.send(&ProducerRecord { value: Some(line.as_bytes()), ..ProducerRecord::to("sales") }).unwrap();
+        s.producer
+            .send(&ProducerRecord { value: Some(line.as_bytes()), ..ProducerRecord::to("sales") })
+            .unwrap();
     }
     assert_eq!(s.producer.flush(WAIT), 0);
     let told = s.run("SELECT sum(amount) AS total FROM sales").unwrap();
     assert_eq!(told[0], r#"{"total":30}"#);
-    assert!(told[1].starts_with("1 of sales at 0-2: field 2") && told[1].contains("n/a"), "{told:?}");
-    let strict = "CREATE STREAM s (shop string, amount int) WITH (topic = 'sales', format = 'csv', strict = true); SELECT sum(amount) FROM s";
+    assert!(
+        told[1].starts_with("1 of sales at 0-2: field 2") && told[1].contains("n/a"),
+        "{told:?}"
+    );
+    let strict = "CREATE STREAM s (shop string, amount int) WITH (topic = 'sales', format = 'csv', \
+                  strict = true); SELECT sum(amount) FROM s";
     let e = s.run(strict).unwrap_err();
     assert!(e.contains("sales-0 at offset 2"), "{e}");
 }
@@ -148,8 +203,14 @@ fn mistakes_say_where_and_what_is_near() {
         ("SELECT amount FROM orders WHERE amount = 'many'", "many"),
         ("SELECT summ(amount) FROM orders", "summ"),
         ("SELECT amount, count(*) FROM orders", "amount"),
-        ("SELECT count(*) FROM orders GROUP BY HOP(at, '365 days', '1ms')", "31536000000 windows; 10000 are the most"),
-        ("SELECT count(*) FROM orders GROUP BY HOP(at, '1s', '2s')", "advances by 1 to 1000 ms, not by 2000"),
+        (
+            "SELECT count(*) FROM orders GROUP BY HOP(at, '365 days', '1ms')",
+            "31536000000 windows; 10000 are the most",
+        ),
+        (
+            "SELECT count(*) FROM orders GROUP BY HOP(at, '1s', '2s')",
+            "advances by 1 to 1000 ms, not by 2000",
+        ),
     ] {
         let e = s.run(question).expect_err(question);
         assert!(e.contains(part), "{question}: {e}");
@@ -175,19 +236,34 @@ fn a_sum_never_wraps_around() {
     let mut s = Session::open();
     let max = i64::MAX;
     s.is(
-        &format!("CREATE STREAM t (g string, n int) WITH (partitions = 1); INSERT INTO t VALUES ('a', {max}), ('a', {max}), ('b', 1), ('b', 2)"),
+        &format!(
+            "CREATE STREAM t (g string, n int) WITH (partitions = 1); INSERT INTO t VALUES ('a', \
+             {max}), ('a', {max}), ('b', 1), ('b', 2)"
+        ),
         &[],
     );
     // As in a query that goes on: null where no int holds it.
-    s.is("SELECT g, sum(n) AS n FROM t GROUP BY g", &[r#"{"g":"a","n":null}"#, r#"{"g":"b","n":3}"#]);
-    s.is(&format!("SELECT sum(n) - {max} AS n FROM t WHERE g = 'a' AND n > 0 GROUP BY n + 1 - 1"), &[r#"{"n":null}"#]);
+    s.is(
+        "SELECT g, sum(n) AS n FROM t GROUP BY g",
+        &[r#"{"g":"a","n":null}"#, r#"{"g":"b","n":3}"#],
+    );
+    s.is(
+        &format!("SELECT sum(n) - {max} AS n FROM t WHERE g = 'a' AND n > 0 GROUP BY n + 1 - 1"),
+        &[r#"{"n":null}"#],
+    );
     s.is("SELECT sum(DISTINCT n) AS n FROM t WHERE g = 'a'", &[&format!(r#"{{"n":{max}}}"#)]);
     s.is(
         "SELECT g, sum(n) OVER (PARTITION BY g ORDER BY n) AS n FROM t ORDER BY g, n",
-        &[r#"{"g":"a","n":null}"#, r#"{"g":"a","n":null}"#, r#"{"g":"b","n":1}"#, r#"{"g":"b","n":3}"#],
+        &[
+            r#"{"g":"a","n":null}"#,
+            r#"{"g":"a","n":null}"#,
+            r#"{"g":"b","n":1}"#,
+            r#"{"g":"b","n":3}"#,
+        ],
     );
     s.is(
-        "SELECT sum(n) + 0.5 AS total, sum(n) > 2 AS more FROM t WHERE g = 'b' HAVING sum(n) = 3 ORDER BY sum(n)",
+        "SELECT sum(n) + 0.5 AS total, sum(n) > 2 AS more FROM t WHERE g = 'b' HAVING sum(n) = 3 \
+         ORDER BY sum(n)",
         &[r#"{"total":3.5,"more":true}"#],
     );
 }
@@ -201,17 +277,27 @@ fn what_others_have_too() {
         ("SELECT median(amount) AS m FROM orders", r#"{"m":7.0}"#),
         ("SELECT count(*) AS n FROM orders WHERE at < now() AND at < current_date", r#"{"n":4}"#),
         ("SELECT count(*) AS n FROM orders WHERE customer LIKE 'a!nn' ESCAPE '!'", r#"{"n":2}"#),
-        ("SELECT arg_max(customer, amount) AS most, min_by(customer, amount) AS least FROM orders", r#"{"most":"ann","least":"ann"}"#),
+        (
+            "SELECT arg_max(customer, amount) AS most, min_by(customer, amount) AS least FROM \
+             orders",
+            r#"{"most":"ann","least":"ann"}"#,
+        ),
         ("SELECT string_agg(customer) AS all FROM orders", r#"{"all":"ann,bob,ann,cyd"}"#),
         ("SELECT mod(7, 3) AS m", r#"{"m":1}"#),
         ("SELECT NULL AS nothing", r#"{"nothing":null}"#),
-        ("SELECT min(time_bucket(INTERVAL '10 seconds', at)) AS b, max(date_bin(INTERVAL 1 MINUTE, at)) AS m FROM orders", r#"{"b":0,"m":0}"#),
         (
-            "SELECT max(n) AS n FROM (SELECT sum(amount) OVER (ORDER BY at RANGE BETWEEN INTERVAL 5 SECOND PRECEDING AND CURRENT ROW) AS n FROM orders)",
+            "SELECT min(time_bucket(INTERVAL '10 seconds', at)) AS b, max(date_bin(INTERVAL 1 \
+             MINUTE, at)) AS m FROM orders",
+            r#"{"b":0,"m":0}"#,
+        ),
+        (
+            "SELECT max(n) AS n FROM (SELECT sum(amount) OVER (ORDER BY at RANGE BETWEEN INTERVAL \
+             5 SECOND PRECEDING AND CURRENT ROW) AS n FROM orders)",
             r#"{"n":17}"#,
         ),
         (
-            "SELECT customer, grouping(customer) AS g, sum(amount) AS n FROM orders GROUP BY CUBE(customer) ORDER BY n DESC NULLS LAST LIMIT 1",
+            "SELECT customer, grouping(customer) AS g, sum(amount) AS n FROM orders GROUP BY \
+             CUBE(customer) ORDER BY n DESC NULLS LAST LIMIT 1",
             r#"{"customer":null,"g":1,"n":22}"#,
         ),
     ] {

@@ -1,4 +1,5 @@
-//! Questions over topics and files of a broker in the process. One program, as each links the engine.
+//! Questions over topics and files of a broker in the process. One program, as each links the
+//! engine.
 
 mod answers;
 #[path = "../common/mod.rs"]

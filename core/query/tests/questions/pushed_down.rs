@@ -1,4 +1,5 @@
-//! What a question rules out by key, place or time is not parsed: a record that could not be read is not told where it was not asked for.
+//! What a question rules out by key, place or time is not parsed: a record that could not be read
+//! is not told where it was not asked for.
 
 use crate::common::{Session, WAIT};
 use wellhead_client::ProducerRecord;
@@ -7,7 +8,12 @@ use wellhead_client::ProducerRecord;
 fn send(s: &Session, topic: &str, records: &[(&str, &str)]) {
     for (i, (key, value)) in records.iter().enumerate() {
         let value = Some(value.as_bytes()).filter(|v| !v.is_empty());
-        let record = ProducerRecord { key: Some(key.as_bytes()), value, timestamp_ms: (i as i64 + 1) * 1000, ..ProducerRecord::to(topic) };
+        let record = ProducerRecord {
+            key: Some(key.as_bytes()),
+            value,
+            timestamp_ms: (i as i64 + 1) * 1000,
+            ..ProducerRecord::to(topic)
+        };
         s.producer.send(&record).expect("it is sent");
     }
     assert_eq!(s.producer.flush(WAIT), 0);
@@ -17,7 +23,11 @@ fn send(s: &Session, topic: &str, records: &[(&str, &str)]) {
 fn records_that_are_ruled_out_are_not_parsed() {
     let mut s = Session::open();
     s.is("CREATE STREAM t (k string KEY, n int) WITH (partitions = 1, key_format = 'text')", &[]);
-    send(&s, "t", &[("a", r#"{"n":1}"#), ("b", "no JSON"), ("a", r#"{"n":3}"#), ("c", r#"{"n":4}"#)]);
+    send(
+        &s,
+        "t",
+        &[("a", r#"{"n":1}"#), ("b", "no JSON"), ("a", r#"{"n":3}"#), ("c", r#"{"n":4}"#)],
+    );
     let told = s.run("SELECT count(*) AS n FROM t").unwrap();
     assert!(told[0] == r#"{"n":3}"# && told[1].starts_with("1 of t at 0-1:"), "{told:?}");
     for (condition, n) in [
@@ -32,7 +42,10 @@ fn records_that_are_ruled_out_are_not_parsed() {
         ("_offset IN (0, 3)", 2),
         ("_partition = 7", 0),
     ] {
-        s.is(&format!("SELECT count(*) AS n FROM t WHERE {condition}"), &[&format!(r#"{{"n":{n}}}"#)]);
+        s.is(
+            &format!("SELECT count(*) AS n FROM t WHERE {condition}"),
+            &[&format!(r#"{{"n":{n}}}"#)],
+        );
     }
 }
 
@@ -41,7 +54,17 @@ fn records_that_are_ruled_out_are_not_parsed() {
 fn a_table_is_what_it_is_whatever_is_asked_of_it() {
     let mut s = Session::open();
     s.is("CREATE TABLE t (k string KEY, n int) WITH (partitions = 1, key_format = 'text')", &[]);
-    send(&s, "t", &[("a", r#"{"n":1}"#), ("b", r#"{"n":2}"#), ("a", r#"{"n":3}"#), ("b", ""), ("c", r#"{"n":5}"#)]);
+    send(
+        &s,
+        "t",
+        &[
+            ("a", r#"{"n":1}"#),
+            ("b", r#"{"n":2}"#),
+            ("a", r#"{"n":3}"#),
+            ("b", ""),
+            ("c", r#"{"n":5}"#),
+        ],
+    );
     for (condition, want) in [
         ("k = 'a'", &[r#"{"k":"a","n":3}"#][..]),
         ("k <> 'a'", &[r#"{"k":"c","n":5}"#]),
