@@ -122,95 +122,130 @@ fn describe(cluster: &Cluster, admin: &Admin, out: &mut Out, names: &[String]) -
     let mut values = Vec::new();
     for (n, name) in names.iter().enumerate() {
         let (group, committed) = known(cluster, admin, name)?;
-        let mut rows: BTreeMap<TopicPartition, (i64, Option<usize>)> =
-            committed.iter().map(|o| (o.tp(), (o.offset, None))).collect();
-        for (m, member) in group.members.iter().enumerate() {
-            for tp in &member.assignment {
-                rows.entry(tp.clone()).or_insert((OFFSET_INVALID, None)).1 = Some(m);
-            }
-        }
-        let partitions: Vec<TopicPartition> = rows.keys().cloned().collect();
-        let ends = ends(cluster, admin, &partitions);
-        let lag = |offset: i64, end: Option<i64>| {
-            if offset >= 0 { end.map(|e| (e - offset).max(0)) } else { None }
-        };
+        let places = places(cluster, admin, &group, &committed);
         if out.json {
-            let offsets: Vec<Value> = rows
-                .iter()
-                .zip(&ends)
-                .map(|((tp, &(offset, member)), &end)| {
-                    let member = member.map(|m| group.members[m].member_id.as_str());
-                    let committed = (offset >= 0).then_some(offset);
-                    json!({
-                        "topic": &*tp.topic,
-                        "partition": tp.partition,
-                        "committed": committed,
-                        "end": end,
-                        "lag": lag(offset, end),
-                        "member": member,
-                    })
-                })
-                .collect();
-            let members: Vec<Value> = group
-                .members
-                .iter()
-                .map(|m| {
-                    let partitions: Vec<Value> =
-                        m.assignment.iter().map(|tp| json!([&*tp.topic, tp.partition])).collect();
-                    json!({
-                        "id": m.member_id,
-                        "instance": m.group_instance_id,
-                        "client_id": m.client_id,
-                        "host": m.client_host,
-                        "partitions": partitions,
-                    })
-                })
-                .collect();
-            values.push(json!({
-                "group": name,
-                "state": group.state,
-                "protocol": group.protocol,
-                "coordinator": group.coordinator.id,
-                "members": members,
-                "offsets": offsets,
-            }));
+            values.push(described_json(name, &group, &places));
             continue;
         }
         if n > 0 {
             out.line("")?;
         }
-        let members = group.members.len();
-        let assignor = if group.protocol.is_empty() {
-            String::new()
-        } else {
-            format!(", assignor {}", group.protocol)
-        };
-        out.line(&format!(
-            "{name}: {}, {members} member{}{assignor}, coordinator {}",
-            group.state,
-            if members == 1 { "" } else { "s" },
-            group.coordinator.id
-        ))?;
-        let dash = |v: Option<i64>| v.map_or("-".to_owned(), |v| v.to_string());
-        let table: Vec<Vec<String>> = rows
-            .iter()
-            .zip(&ends)
-            .map(|((tp, &(offset, member)), &end)| {
-                let member = member.map(|m| &group.members[m]);
-                vec![
-                    tp.topic.to_string(),
-                    tp.partition.to_string(),
-                    dash((offset >= 0).then_some(offset)),
-                    dash(end),
-                    dash(lag(offset, end)),
-                    member.map_or("-".to_owned(), |m| m.member_id.clone()),
-                    member.map_or("-".to_owned(), |m| m.client_host.clone()),
-                ]
-            })
-            .collect();
-        out.table(&["TOPIC", "PARTITION", "COMMITTED", "END", "LAG", "MEMBER", "HOST"], &table)?;
+        print_described(out, name, &group, &places)?;
     }
     if out.json { out.one_or_many(values) } else { Ok(()) }
+}
+
+/// Where a group stands in one partition.
+struct Place {
+    tp: TopicPartition,
+    committed: Option<i64>,
+    end: Option<i64>,
+    /// Which of the group's members has it.
+    member: Option<usize>,
+}
+impl Place {
+    fn lag(&self) -> Option<i64> {
+        Some((self.end? - self.committed?).max(0))
+    }
+}
+
+/// Of the partitions that the group has committed, or that a member has, in their order.
+fn places(
+    cluster: &Cluster,
+    admin: &Admin,
+    group: &GroupDescription,
+    committed: &[TopicPartitionOffset],
+) -> Vec<Place> {
+    let mut rows: BTreeMap<TopicPartition, (i64, Option<usize>)> =
+        committed.iter().map(|o| (o.tp(), (o.offset, None))).collect();
+    for (m, member) in group.members.iter().enumerate() {
+        for tp in &member.assignment {
+            rows.entry(tp.clone()).or_insert((OFFSET_INVALID, None)).1 = Some(m);
+        }
+    }
+    let partitions: Vec<TopicPartition> = rows.keys().cloned().collect();
+    let ends = ends(cluster, admin, &partitions);
+    let mut places = Vec::new();
+    for ((tp, &(offset, member)), &end) in rows.iter().zip(&ends) {
+        places.push(Place {
+            tp: tp.clone(),
+            committed: (offset >= 0).then_some(offset),
+            end,
+            member,
+        });
+    }
+    places
+}
+
+fn described_json(name: &str, group: &GroupDescription, places: &[Place]) -> Value {
+    let offsets: Vec<Value> = places
+        .iter()
+        .map(|p| {
+            json!({
+                "topic": &*p.tp.topic,
+                "partition": p.tp.partition,
+                "committed": p.committed,
+                "end": p.end,
+                "lag": p.lag(),
+                "member": p.member.map(|m| group.members[m].member_id.as_str()),
+            })
+        })
+        .collect();
+    let members: Vec<Value> = group
+        .members
+        .iter()
+        .map(|m| {
+            let partitions: Vec<Value> =
+                m.assignment.iter().map(|tp| json!([&*tp.topic, tp.partition])).collect();
+            json!({
+                "id": m.member_id,
+                "instance": m.group_instance_id,
+                "client_id": m.client_id,
+                "host": m.client_host,
+                "partitions": partitions,
+            })
+        })
+        .collect();
+    json!({
+        "group": name,
+        "state": group.state,
+        "protocol": group.protocol,
+        "coordinator": group.coordinator.id,
+        "members": members,
+        "offsets": offsets,
+    })
+}
+
+fn print_described(out: &mut Out, name: &str, group: &GroupDescription, places: &[Place]) -> Done {
+    let members = group.members.len();
+    let assignor = if group.protocol.is_empty() {
+        String::new()
+    } else {
+        format!(", assignor {}", group.protocol)
+    };
+    out.line(&format!(
+        "{name}: {}, {members} member{}{assignor}, coordinator {}",
+        group.state,
+        if members == 1 { "" } else { "s" },
+        group.coordinator.id
+    ))?;
+    let dash = |v: Option<i64>| v.map_or("-".to_owned(), |v| v.to_string());
+    let table: Vec<Vec<String>> = places
+        .iter()
+        .map(|p| {
+            let member = p.member.map(|m| &group.members[m]);
+            vec![
+                p.tp.topic.to_string(),
+                p.tp.partition.to_string(),
+                dash(p.committed),
+                dash(p.end),
+                dash(p.lag()),
+                member.map_or("-".to_owned(), |m| m.member_id.clone()),
+                member.map_or("-".to_owned(), |m| m.client_host.clone()),
+            ]
+        })
+        .collect();
+    out.table(&["TOPIC", "PARTITION", "COMMITTED", "END", "LAG", "MEMBER", "HOST"], &table)
 }
 
 /// The next offset of each partition; none where the topic is gone.

@@ -10,7 +10,7 @@ use std::collections::{HashMap, HashSet};
 use wellhead::admin::{
     AlterOp, ConfigChange, ConfigEntry, ConfigResource, NewTopic, OffsetSpec, ResourceType,
 };
-use wellhead::{Admin, Code, TopicMetadata, TopicPartition};
+use wellhead::{Admin, Code, PartitionMetadata, TopicMetadata, TopicPartition};
 
 pub fn run(global: &Global, command: Topic) -> Done {
     let cluster = Cluster::new(global);
@@ -232,79 +232,15 @@ fn describe(cluster: &Cluster, admin: &Admin, out: &mut Out, names: &[String]) -
     let configs = configs(cluster, admin, &topics)?;
     let mut values = Vec::new();
     for (n, (t, entries)) in topics.iter().zip(&configs).enumerate() {
-        let set: Vec<(&str, &str)> = entries
-            .iter()
-            .filter(|e| e.source == 1)
-            .map(|e| (e.name.as_str(), e.value.as_deref().unwrap_or("(hidden)")))
-            .collect();
         let rows: Vec<_> = t.partitions.iter().map(|p| (p, bounds.next().flatten())).collect();
         if out.json {
-            let partitions: Vec<Value> = rows
-                .iter()
-                .map(|(p, bounds)| {
-                    let (first, next) = bounds.unzip();
-                    json!({
-                        "partition": p.id,
-                        "leader": p.leader,
-                        "leader_epoch": p.leader_epoch,
-                        "replicas": p.replicas,
-                        "isr": p.isr,
-                        "first_offset": first,
-                        "next_offset": next,
-                    })
-                })
-                .collect();
-            let set: serde_json::Map<String, Value> =
-                set.iter().map(|&(k, v)| (k.to_owned(), Value::from(v))).collect();
-            values.push(json!({
-                "topic": &*t.name,
-                "id": t.id.to_string(),
-                "internal": t.internal,
-                "partitions": partitions,
-                "config": set,
-            }));
+            values.push(described_json(t, entries, &rows));
             continue;
         }
         if n > 0 {
             out.line("")?;
         }
-        let durability = entries
-            .iter()
-            .find(|e| e.name == "wellhead.durability")
-            .and_then(|e| e.value.as_deref());
-        let durability = durability.map_or(String::new(), |d| format!(", durability {d}"));
-        let count = t.partitions.len();
-        out.line(&format!(
-            "{} (id {}): {count} partition{}{durability}",
-            t.name,
-            t.id,
-            if count == 1 { "" } else { "s" }
-        ))?;
-        for (k, v) in set {
-            out.line(&format!("  {k}={v}"))?;
-        }
-        let ids = |v: &[i32]| v.iter().map(ToString::to_string).collect::<Vec<_>>().join(",");
-        let rows: Vec<Vec<String>> = rows
-            .iter()
-            .map(|(p, bounds)| {
-                let told =
-                    |offset: Option<i64>| offset.map_or_else(|| "?".to_owned(), |o| o.to_string());
-                let (first, next) = bounds.unzip();
-                let leader = if p.leader < 0 { "none".to_owned() } else { p.leader.to_string() };
-                vec![
-                    p.id.to_string(),
-                    leader,
-                    ids(&p.replicas),
-                    ids(&p.isr),
-                    told(first),
-                    told(next),
-                ]
-            })
-            .collect();
-        out.table(
-            &["PARTITION", "LEADER", "REPLICAS", "IN SYNC", "FIRST OFFSET", "NEXT OFFSET"],
-            &rows,
-        )?;
+        print_described(out, t, entries, &rows)?;
     }
     if out.json {
         // Asked for one: one object.
@@ -312,6 +248,77 @@ fn describe(cluster: &Cluster, admin: &Admin, out: &mut Out, names: &[String]) -
     } else {
         Ok(())
     }
+}
+
+/// A partition with its first and its next offset, where they are known.
+type Described<'a> = (&'a PartitionMetadata, Option<(i64, i64)>);
+
+/// What a topic sets for itself.
+fn set_of(entries: &[ConfigEntry]) -> impl Iterator<Item = (&str, &str)> {
+    entries
+        .iter()
+        .filter(|e| e.source == 1)
+        .map(|e| (e.name.as_str(), e.value.as_deref().unwrap_or("(hidden)")))
+}
+
+fn described_json(t: &TopicMetadata, entries: &[ConfigEntry], rows: &[Described]) -> Value {
+    let partitions: Vec<Value> = rows
+        .iter()
+        .map(|(p, bounds)| {
+            let (first, next) = bounds.unzip();
+            json!({
+                "partition": p.id,
+                "leader": p.leader,
+                "leader_epoch": p.leader_epoch,
+                "replicas": p.replicas,
+                "isr": p.isr,
+                "first_offset": first,
+                "next_offset": next,
+            })
+        })
+        .collect();
+    let set: serde_json::Map<String, Value> =
+        set_of(entries).map(|(k, v)| (k.to_owned(), Value::from(v))).collect();
+    json!({
+        "topic": &*t.name,
+        "id": t.id.to_string(),
+        "internal": t.internal,
+        "partitions": partitions,
+        "config": set,
+    })
+}
+
+fn print_described(
+    out: &mut Out,
+    t: &TopicMetadata,
+    entries: &[ConfigEntry],
+    rows: &[Described],
+) -> Done {
+    let durability =
+        entries.iter().find(|e| e.name == "wellhead.durability").and_then(|e| e.value.as_deref());
+    let durability = durability.map_or(String::new(), |d| format!(", durability {d}"));
+    let count = t.partitions.len();
+    out.line(&format!(
+        "{} (id {}): {count} partition{}{durability}",
+        t.name,
+        t.id,
+        if count == 1 { "" } else { "s" }
+    ))?;
+    for (k, v) in set_of(entries) {
+        out.line(&format!("  {k}={v}"))?;
+    }
+    let ids = |v: &[i32]| v.iter().map(ToString::to_string).collect::<Vec<_>>().join(",");
+    let rows: Vec<Vec<String>> = rows
+        .iter()
+        .map(|(p, bounds)| {
+            let told =
+                |offset: Option<i64>| offset.map_or_else(|| "?".to_owned(), |o| o.to_string());
+            let (first, next) = bounds.unzip();
+            let leader = if p.leader < 0 { "none".to_owned() } else { p.leader.to_string() };
+            vec![p.id.to_string(), leader, ids(&p.replicas), ids(&p.isr), told(first), told(next)]
+        })
+        .collect();
+    out.table(&["PARTITION", "LEADER", "REPLICAS", "IN SYNC", "FIRST OFFSET", "NEXT OFFSET"], &rows)
 }
 
 fn alter(
