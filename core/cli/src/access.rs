@@ -162,9 +162,9 @@ pub fn user(global: &Global, command: UserCommand) -> Done {
                 create(&cluster, &admin, &wanted)?;
             }
             if out.json {
-                out.value(&json!({ "user": name, "admin": all }))?
+                out.value(&json!({ "user": name, "admin": all }))?;
             } else {
-                out.line(&format!("{name} can log in."))?
+                out.line(&format!("{name} can log in."))?;
             }
         }
         UserCommand::List { own } => {
@@ -178,9 +178,9 @@ pub fn user(global: &Global, command: UserCommand) -> Done {
                     .map(|c| name_of(&MECHANISMS, c.mechanism))
                     .collect();
                 if out.json {
-                    out.value(&json!({ "user": name, "mechanisms": known }))?
+                    out.value(&json!({ "user": name, "mechanisms": known }))?;
                 } else {
-                    out.line(&name)?
+                    out.line(&name)?;
                 }
             }
         }

@@ -33,7 +33,7 @@ pub fn try_connect(address: &str, timeout: Duration) -> Result<(), String> {
         match TcpStream::connect_timeout(&a, timeout) {
             Ok(_) => return Ok(()),
             Err(e) if e.kind() == std::io::ErrorKind::ConnectionRefused => {
-                "connection refused".clone_into(&mut why)
+                "connection refused".clone_into(&mut why);
             }
             Err(e) if e.kind() == std::io::ErrorKind::TimedOut => "no answer".clone_into(&mut why),
             Err(e) => why = e.to_string(),

@@ -312,7 +312,7 @@ fn by_assignment(cluster: &Cluster, args: &Consume, range: Range, mut printer: P
                     }
                 }
                 Event::Error(e) if e.code == Code::AUTO_OFFSET_RESET => {
-                    catch_up(cluster, &consumer, &open)?
+                    catch_up(cluster, &consumer, &open)?;
                 }
                 Event::Error(e) => {
                     let past = |tp: &TopicPartition, o| {
@@ -488,9 +488,9 @@ impl Member<'_> {
                     let _ = consumer.commit(None, self.watch.cluster.timeout);
                 }
                 if consumer.rebalance_protocol() == "COOPERATIVE" {
-                    consumer.incremental_unassign(&gone)?
+                    consumer.incremental_unassign(&gone)?;
                 } else {
-                    consumer.unassign()?
+                    consumer.unassign()?;
                 }
             }
             Event::Committed { error: Some(e), offsets }

@@ -99,7 +99,7 @@ impl Format {
                 Piece::Value => out.extend_from_slice(r.value.unwrap_or(self.null)),
                 Piece::ValueLen => drop(write!(out, "{}", r.value.map_or(-1, |v| v.len() as i64))),
                 Piece::ValueLenBinary => {
-                    out.extend_from_slice(&r.value.map_or(-1, |v| v.len() as i32).to_be_bytes())
+                    out.extend_from_slice(&r.value.map_or(-1, |v| v.len() as i32).to_be_bytes());
                 }
                 Piece::Timestamp => drop(write!(out, "{}", r.timestamp)),
                 Piece::Headers => {

@@ -239,7 +239,7 @@ impl Sending<'_> {
                 }
                 // It waits for room.
                 Err(e) if e.code == Code::QUEUE_FULL => {
-                    self.tally.look(self.producer, Duration::from_millis(100))
+                    self.tally.look(self.producer, Duration::from_millis(100));
                 }
                 Err(e) => {
                     self.tally.refuse(format_args!(

@@ -87,7 +87,7 @@ fn open(plan: &Plan, signal: &stop::Signal) -> Result<Broker> {
                 Err(std::sync::mpsc::RecvTimeoutError::Timeout)
                     if !plan.data.join("meta.properties").exists() =>
                 {
-                    signal.early()?
+                    signal.early()?;
                 }
                 Err(std::sync::mpsc::RecvTimeoutError::Timeout) => {}
                 Err(e) => return Err(Failure::new(e.to_string())),

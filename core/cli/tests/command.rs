@@ -221,7 +221,7 @@ fn a_group_that_gives_nothing_is_not_waited_for_without_end() {
                 .status()
                 .expect("kill is there")
                 .success()
-        )
+        );
     };
     signal("-STOP");
     let said = s.fails(&["consume", "t", "-G", "g", "-e", "--timeout", "1"]);

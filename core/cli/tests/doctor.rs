@@ -108,9 +108,9 @@ fn copy(from: &Path, to: &Path) {
     for entry in fs::read_dir(from).unwrap() {
         let (at, name) = (entry.as_ref().unwrap().path(), entry.as_ref().unwrap().file_name());
         if at.is_dir() {
-            copy(&at, &to.join(name))
+            copy(&at, &to.join(name));
         } else {
-            fs::copy(&at, to.join(name)).map(drop).unwrap()
+            fs::copy(&at, to.join(name)).map(drop).unwrap();
         }
     }
 }
@@ -166,15 +166,16 @@ const FAULTS: &[Fault] = &[
     ("none", Whole, |_| {}),
     ("not closed cleanly", Whole, unclean),
     ("garbage behind the log after a crash", Whole, |d| {
-        (unclean(d), append(&last(&d.join("t-0"), ".log"), &[7; 300])).1
+        unclean(d);
+        append(&last(&d.join("t-0"), ".log"), &[7; 300]);
     }),
     ("index missing", Whole, |d| fs::remove_file(first(&d.join("t-0"), ".index")).unwrap()),
     ("index damaged", Whole, |d| fs::write(last(&d.join("t-0"), ".index"), [0xff; 64]).unwrap()),
     ("time index damaged", Whole, |d| {
-        fs::write(first(&d.join("t-0"), ".timeindex"), [0xff; 24]).unwrap()
+        fs::write(first(&d.join("t-0"), ".timeindex"), [0xff; 24]).unwrap();
     }),
     ("epochs damaged", Whole, |d| {
-        fs::write(d.join("t-0/leader-epoch-checkpoint"), "0\nx").unwrap()
+        fs::write(d.join("t-0/leader-epoch-checkpoint"), "0\nx").unwrap();
     }),
     ("producers' snapshot damaged", Whole, |d| flip(&last(&d.join("t-0"), ".snapshot"), 3)),
     ("partition on another disk", Whole, |d| {
@@ -193,12 +194,13 @@ const FAULTS: &[Fault] = &[
     }),
     ("first segment missing", Wrong, |d| fs::remove_file(first(&d.join("t-0"), ".log")).unwrap()),
     ("segment in the middle missing", Wrong, |d| {
-        fs::remove_file(&files(&d.join("t-0"), ".log")[1]).unwrap()
+        fs::remove_file(&files(&d.join("t-0"), ".log")[1]).unwrap();
     }),
     ("last segment missing", Wrong, |d| fs::remove_file(last(&d.join("t-0"), ".log")).unwrap()),
     ("last segment cut", Wrong, |d| cut(&last(&d.join("t-0"), ".log"), 10)),
     ("last segment cut, not closed cleanly", Wrong, |d| {
-        (unclean(d), cut(&last(&d.join("t-0"), ".log"), 10)).1
+        unclean(d);
+        cut(&last(&d.join("t-0"), ".log"), 10);
     }),
     ("first segment cut", Wrong, |d| cut(&first(&d.join("t-0"), ".log"), 10)),
     ("segment of a small topic cut", Wrong, |d| cut(&first(&d.join("other-0"), ".log"), 10)),
@@ -213,23 +215,23 @@ const FAULTS: &[Fault] = &[
     ("metadata missing", Wrong, |d| fs::remove_dir_all(d.join("__cluster_metadata-0")).unwrap()),
     ("metadata cut", Wrong, |d| cut(&last(&d.join("__cluster_metadata-0"), ".log"), 10)),
     ("bit flipped in the metadata", Wrong, |d| {
-        flip(&first(&d.join("__cluster_metadata-0"), ".log"), 80)
+        flip(&first(&d.join("__cluster_metadata-0"), ".log"), 80);
     }),
     ("another node's", Wrong, |d| {
-        edit(&d.join("meta.properties"), |s| s.replace("node.id=1", "node.id=2"))
+        edit(&d.join("meta.properties"), |s| s.replace("node.id=1", "node.id=2"));
     }),
     ("of a later version", Wrong, |d| {
-        edit(&d.join("meta.properties"), |s| s + "wellhead.format=99\n")
+        edit(&d.join("meta.properties"), |s| s + "wellhead.format=99\n");
     }),
     ("meta.properties missing", Worth, |d| fs::remove_file(d.join("meta.properties")).unwrap()),
     ("recovery points of a later moment", Worth, |d| {
         edit(&d.join("recovery-point-offset-checkpoint"), |s| s.replace("other 0 2", "other 0 9"));
     }),
     ("recovery points damaged", Whole, |d| {
-        fs::write(d.join("recovery-point-offset-checkpoint"), "0\n9\nx").unwrap()
+        fs::write(d.join("recovery-point-offset-checkpoint"), "0\n9\nx").unwrap();
     }),
     ("recovery points missing", Whole, |d| {
-        fs::remove_file(d.join("recovery-point-offset-checkpoint")).unwrap()
+        fs::remove_file(d.join("recovery-point-offset-checkpoint")).unwrap();
     }),
 ];
 

@@ -215,7 +215,7 @@ impl Tree {
             Tree::Leaf(_, a) | Tree::Struct(a, _) | Tree::List(a, ..) | Tree::Map(a, ..)
                 if a.is_null(row) =>
             {
-                out.extend_from_slice(b"null")
+                out.extend_from_slice(b"null");
             }
             Tree::Leaf(ty, a) => leaf(ty, a, row, out),
             Tree::Struct(_, members) => {

@@ -144,7 +144,7 @@ impl Options {
                     None
                 } else {
                     Some(character(value)?)
-                })
+                });
             }
             "decimal" => {
                 self.decimal = Some(match trimmed {
@@ -183,7 +183,7 @@ impl Options {
                     String::new()
                 } else {
                     trimmed.to_owned()
-                })
+                });
             }
             "null" => self.nulls.push(trimmed.to_owned()),
             "spaces" => self.spaces = yes(trimmed)?,

@@ -118,7 +118,7 @@ impl Look for Habits {
         if let TableFactor::UNNEST { array_exprs, .. } = t {
             let mut columns = false;
             let named = |e: &mut Expr| {
-                columns |= matches!(e, Expr::Identifier(_) | Expr::CompoundIdentifier(_))
+                columns |= matches!(e, Expr::Identifier(_) | Expr::CompoundIdentifier(_));
             };
             let mut each = Each(named);
             array_exprs.iter_mut().for_each(|e| drop(walk_expr(e, &mut each)));

@@ -222,7 +222,7 @@ impl Reader {
                         // Records that cannot be read are not passed over.
                         Event::Error(e) if e.fatal || e.code == Code::BAD_MSG => return Err(e),
                         Event::Error(e) => {
-                            tracing::warn!("{}: {}", self.topic.source.topic, e.message())
+                            tracing::warn!("{}: {}", self.topic.source.topic, e.message());
                         }
                         Event::Assign(_) | Event::Revoke { .. } | Event::Committed { .. } => {}
                     }

@@ -163,7 +163,7 @@ impl TopicTable {
                     range.partitions = Some(some.into_iter().filter(kept).collect());
                 }
                 Bound::Offsets(from, to) => {
-                    range.offsets = (range.offsets.0.max(from), range.offsets.1.min(to))
+                    range.offsets = (range.offsets.0.max(from), range.offsets.1.min(to));
                 }
                 Bound::Since(ms) => range.since_ms = Some(range.since_ms.map_or(ms, |s| s.max(ms))),
             }

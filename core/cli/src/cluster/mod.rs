@@ -73,7 +73,7 @@ fn status(out: &mut Out, metadata: &Metadata, keepers: Option<&(Vec<i32>, Vec<i3
         metadata.brokers.iter().map(|b| b.id).chain(members).map(|id| (id, [0; 3])).collect();
     for p in metadata.topics.iter().flat_map(|t| &t.partitions) {
         let count = |held: &mut BTreeMap<i32, [usize; 3]>, id: i32, what: usize| {
-            held.entry(id).or_default()[what] += 1
+            held.entry(id).or_default()[what] += 1;
         };
         if p.leader >= 0 {
             count(&mut held, p.leader, 0);

@@ -23,7 +23,7 @@ pub fn check(found: &mut Findings, plan: &Plan, quick: bool) {
         let mut refused = String::new();
         match Broker::inspect(&plan.data, &plan.properties) {
             Ok(said) => {
-                said.into_iter().for_each(|what| found.add(Level::Problem, ABOUT, what, None))
+                said.into_iter().for_each(|what| found.add(Level::Problem, ABOUT, what, None));
             }
             Err(e) => {
                 e.message().clone_into(&mut refused);

@@ -43,7 +43,7 @@ pub fn check(found: &mut Findings, place: &Path, several: bool) {
     if let Ok(s) = statfs(place) {
         match file_system(s.f_type) {
             Some((level, name, advice)) => {
-                found.add(level, "file system", told(name.to_owned()), Some(advice.to_owned()))
+                found.add(level, "file system", told(name.to_owned()), Some(advice.to_owned()));
             }
             None => found.ok("file system", told("on a disk".to_owned())),
         }

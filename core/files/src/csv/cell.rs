@@ -70,12 +70,12 @@ impl Cell {
             Cell::Bool
                 if ["true", "yes", "1", "t", "y"].iter().any(|t| value.eq_ignore_ascii_case(t)) =>
             {
-                column.bool(true)
+                column.bool(true);
             }
             Cell::Bool
                 if ["false", "no", "0", "f", "n"].iter().any(|t| value.eq_ignore_ascii_case(t)) =>
             {
-                column.bool(false)
+                column.bool(false);
             }
             Cell::Bool => return Err(not("true or false")),
             Cell::Int(decimal, told) => {

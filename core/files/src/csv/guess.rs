@@ -245,14 +245,14 @@ impl Guess {
                 _ if self.spaced.is_some()
                     && self.digits.is_some_and(|(least, most)| least == most) =>
                 {
-                    m.open = self.spaced.clone().map(Open::Name)
+                    m.open = self.spaced.clone().map(Open::Name);
                 }
                 _ => {
                     (m.ty, m.open) = number_type(if m.decimal == Decimal::Comma {
                         &self.comma
                     } else {
                         &self.point
-                    })
+                    });
                 }
             }
         } else if self.all(self.day_first) || self.all(self.month_first) {

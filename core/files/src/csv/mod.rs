@@ -243,21 +243,24 @@ fn found(
                 out.push(text(format!("\"{n}\" may be {whole} or {part}"), "decimal"));
             }
             Some(Open::Date(d)) => {
-                out.push(text(format!("\"{d}\" may begin with the day or with the month"), "dates"))
+                out.push(text(
+                    format!("\"{d}\" may begin with the day or with the month"),
+                    "dates",
+                ));
             }
             Some(Open::Name(n)) => out.push(text(
                 format!("\"{n}\" may be a number or a name, such as a phone's"),
                 "type",
             )),
             Some(Open::Odd(line, value)) => {
-                out.push(text(format!("line {line} has \"{}\"", short(value)), "type"))
+                out.push(text(format!("line {line} has \"{}\"", short(value)), "type"));
             }
             Some(Open::Mistake(line, value)) => {
                 let what = format!("{}, but line {line} has \"{}\"", m.ty, short(value));
                 out.push(Found::open(name.clone(), what, "type"));
             }
             Some(Open::Long) => {
-                out.push(text("a float would lose some of its digits".to_owned(), "type"))
+                out.push(text("a float would lose some of its digits".to_owned(), "type"));
             }
             None => {}
         }

@@ -35,7 +35,7 @@ impl Look for Stars<'_> {
         for item in std::mem::take(&mut s.projection) {
             match item {
                 SelectItem::Wildcard(o) if o.opt_exclude.is_none() && o.opt_except.is_none() => {
-                    items.extend(relations.iter().map(of))
+                    items.extend(relations.iter().map(of));
                 }
                 // What USING put there leaves out more than those of every record.
                 SelectItem::QualifiedWildcard(
