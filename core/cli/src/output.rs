@@ -1,18 +1,8 @@
-//! What goes to stdout: lines, tables, JSON; and progress on stderr where that is a terminal.
+//! What goes to stdout: lines, tables, JSON.
 
 use crate::fail::Done;
-use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use serde_json::{Value, json};
-use std::io::{self, BufWriter, IsTerminal, StdoutLock, Write};
-
-/// Says something to the person, on standard error. Whoever closed it does not want to know.
-pub fn note(line: impl std::fmt::Display) {
-    say(format_args!("wellhead: {line}"));
-}
-/// As `note`, for what is no trouble.
-pub fn say(line: impl std::fmt::Display) {
-    let _ = writeln!(io::stderr(), "{line}");
-}
+use std::io::{self, BufWriter, StdoutLock, Write};
 
 /// Standard output, buffered: `flush` before waiting for anything.
 pub struct Out {
@@ -35,7 +25,11 @@ impl Out {
     }
     /// One object for one thing asked for, an array for several.
     pub fn one_or_many(&mut self, mut values: Vec<Value>) -> Done {
-        if values.len() == 1 { self.value(&values.remove(0)) } else { self.value(&Value::Array(values)) }
+        if values.len() == 1 {
+            self.value(&values.remove(0))
+        } else {
+            self.value(&Value::Array(values))
+        }
     }
     pub fn flush(&mut self) -> Done {
         Ok(self.w.flush()?)
@@ -55,7 +49,8 @@ fn table(head: &[&str], rows: &[Vec<String>]) -> Vec<String> {
         .map(|c| {
             let cells = || rows.iter().map(|r| r[c].as_str());
             let wide = cells().map(width).chain([width(head[c])]).max().unwrap_or(0);
-            let number = |s: &str| s == "-" || (!s.is_empty() && s.bytes().all(|b| b.is_ascii_digit()));
+            let number =
+                |s: &str| s == "-" || (!s.is_empty() && s.bytes().all(|b| b.is_ascii_digit()));
             (wide, !rows.is_empty() && cells().all(number))
         })
         .collect();
@@ -77,7 +72,9 @@ fn table(head: &[&str], rows: &[Vec<String>]) -> Vec<String> {
         out.truncate(out.trim_end().len());
         out
     };
-    std::iter::once(line(head.to_vec())).chain(rows.iter().map(|r| line(r.iter().map(String::as_str).collect()))).collect()
+    std::iter::once(line(head.to_vec()))
+        .chain(rows.iter().map(|r| line(r.iter().map(String::as_str).collect())))
+        .collect()
 }
 
 /// Bytes as JSON: text where they are text, else an object that says so.
@@ -96,9 +93,15 @@ fn base64(bytes: &[u8]) -> String {
     const ALPHABET: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
     let mut out = String::with_capacity(bytes.len().div_ceil(3) * 4);
     for c in bytes.chunks(3) {
-        let n = u32::from(c[0]) << 16 | u32::from(*c.get(1).unwrap_or(&0)) << 8 | u32::from(*c.get(2).unwrap_or(&0));
+        let n = u32::from(c[0]) << 16
+            | u32::from(*c.get(1).unwrap_or(&0)) << 8
+            | u32::from(*c.get(2).unwrap_or(&0));
         for i in 0..4 {
-            out.push(if i <= c.len() { ALPHABET[(n >> (18 - 6 * i) & 63) as usize] as char } else { '=' });
+            out.push(if i <= c.len() {
+                ALPHABET[(n >> (18 - 6 * i) & 63) as usize] as char
+            } else {
+                '='
+            });
         }
     }
     out
@@ -117,18 +120,6 @@ pub fn grouped(n: u64) -> String {
     out
 }
 
-/// A bar over `total` records (a spinner where it is not known), on stderr when that is a terminal; else nothing.
-pub fn progress(what: &'static str, total: Option<u64>) -> ProgressBar {
-    if !io::stderr().is_terminal() {
-        return ProgressBar::hidden();
-    }
-    let bar = ProgressBar::with_draw_target(total, ProgressDrawTarget::stderr_with_hz(8));
-    let template = if total.is_some() { "{msg} {wide_bar} {human_pos}/{human_len} {per_sec} {eta}" } else { "{spinner} {msg} {human_pos} {per_sec}" };
-    bar.set_style(ProgressStyle::with_template(template).unwrap_or_else(|_| ProgressStyle::default_bar()));
-    bar.set_message(what);
-    bar
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -136,7 +127,10 @@ mod tests {
     #[test]
     fn tables_align() {
         let rows = vec![vec!["a".into(), "10".into()], vec!["long name".into(), "9".into()]];
-        assert_eq!(table(&["TOPIC", "N"], &rows), ["TOPIC       N", "a          10", "long name   9"]);
+        assert_eq!(
+            table(&["TOPIC", "N"], &rows),
+            ["TOPIC       N", "a          10", "long name   9"]
+        );
         assert_eq!(table(&["A", "B"], &[]), ["A  B"]);
     }
 
@@ -144,7 +138,12 @@ mod tests {
     fn bytes_are_text_or_base64() {
         assert_eq!(bytes_json(None), Value::Null);
         assert_eq!(bytes_json(Some("grün".as_bytes())), json!("grün"));
-        for (raw, text) in [(&b"\xff"[..], "/w=="), (b"\xff\xfe", "//4="), (b"\xff\xfe\xfd", "//79"), (b"\xff\x00\x00\x00", "/wAAAA==")] {
+        for (raw, text) in [
+            (&b"\xff"[..], "/w=="),
+            (b"\xff\xfe", "//4="),
+            (b"\xff\xfe\xfd", "//79"),
+            (b"\xff\x00\x00\x00", "/wAAAA=="),
+        ] {
             assert_eq!(bytes_json(Some(raw)), json!({ "base64": text }));
         }
     }

@@ -1,18 +1,20 @@
 //! `wellhead produce`: lines of standard input or of files become records.
 //!
-//! Invariant: each line that was read is delivered, or told as not delivered, whatever ends the command: a line or an input that is
-//! no good, a signal, a broker that is gone.
+//! Invariant: each line that was read is delivered, or told as not delivered, whatever ends the
+//! command: a line or an input that is no good, a signal, a broker that is gone.
 //!
-//! Where lines end at line breaks, an input is text: a byte-order mark is no part of its first line, nor a carriage return of any, and
-//! UTF-16 becomes UTF-8. With another delimiter the bytes are taken as they are.
+//! Where lines end at line breaks, an input is text: a byte-order mark is no part of its first
+//! line, nor a carriage return of any, and UTF-16 becomes UTF-8. With another delimiter the bytes
+//! are taken as they are.
 
 use crate::args::{Global, Produce};
 use crate::connect::Cluster;
 use crate::fail::{Done, Failure};
 use crate::format::unescape;
 use crate::lines::{self, Line};
-use crate::output::{Out, grouped, note, progress, say};
+use crate::output::{Out, grouped};
 use crate::stop::{self, Stop};
+use crate::tell::{note, progress, say};
 use indicatif::ProgressBar;
 use serde_json::json;
 use std::fs::File;
@@ -42,7 +44,10 @@ struct Cut {
 impl Cut {
     /// Without the delimiter the line is all value.
     fn cut<'a>(&'a self, line: &'a [u8]) -> (Option<&'a [u8]>, Option<&'a [u8]>) {
-        let split = self.delimiter.as_ref().and_then(|d| find(line, d).map(|at| (&line[..at], &line[at + d.len()..])));
+        let split = self
+            .delimiter
+            .as_ref()
+            .and_then(|d| find(line, d).map(|at| (&line[..at], &line[at + d.len()..])));
         let (key, value) = match split {
             Some((k, v)) => (Some(k), v),
             None => (self.key.as_deref(), line),
@@ -87,6 +92,10 @@ impl Tally {
     fn open(&self) -> u64 {
         self.sent - self.delivered - self.failed
     }
+    /// Records that failed, or of which no report came.
+    fn lost(&self) -> u64 {
+        self.failed + self.open()
+    }
     /// Ends what no broker will let in: a wrong login does not get better.
     fn mind_the_door(&mut self, producer: &Producer) {
         for e in producer.take_troubles() {
@@ -108,6 +117,29 @@ impl Tally {
         if self.refused <= REFUSALS_TOLD {
             note(why);
         }
+    }
+    /// Says how it ended: to a program, or to who looks at the terminal.
+    fn print(&self, json: bool, topic: &str) -> Done {
+        let lost = self.lost();
+        if json {
+            let mut out = Out::stdout(true);
+            let failed = lost + self.refused;
+            out.value(&json!({
+                "topic": topic,
+                "records": self.delivered,
+                "failed": failed,
+                "bytes": self.bytes,
+            }))?;
+            out.flush()?;
+        } else if stderr().is_terminal() && lost == 0 {
+            say(format_args!(
+                "{} record{} delivered to {}",
+                grouped(self.delivered),
+                if self.delivered == 1 { "" } else { "s" },
+                topic
+            ));
+        }
+        Ok(())
     }
 }
 
@@ -133,6 +165,33 @@ impl Sending<'_> {
         self.stop.asked() || self.producer.fatal_error().is_some() || self.tally.shut_out
     }
 
+    /// Sends the lines of all files; "-" is standard input. Gives the failures of those that could
+    /// not be read.
+    fn files(&mut self, files: &[&Path]) -> Vec<Failure> {
+        let mut failures = Vec::new();
+        for file in files {
+            if self.over() {
+                break;
+            }
+            let (name, opened): (_, std::io::Result<Box<dyn BufRead>>) = if file.as_os_str() == "-"
+            {
+                (
+                    "standard input".to_owned(),
+                    Ok(Box::new(BufReader::with_capacity(1 << 16, stdin()))),
+                )
+            } else {
+                (
+                    file.display().to_string(),
+                    File::open(file).map(|f| Box::new(BufReader::with_capacity(1 << 20, f)) as _),
+                )
+            };
+            if let Err(e) = opened.and_then(|from| self.input(&name, from)) {
+                failures.push(Failure::new(format!("Cannot read {name}: {e}")));
+            }
+        }
+        failures
+    }
+
     /// Sends the lines of one input, up to its end or to what keeps it from being read.
     fn input(&mut self, name: &str, mut from: Box<dyn BufRead>) -> std::io::Result<()> {
         let bytes_max = self.producer.record_bytes_max();
@@ -148,7 +207,10 @@ impl Sending<'_> {
             self.reading.store(true, Ordering::Release);
             let tally = &mut self.tally;
             let read = lines::read(&mut from, &self.delimiter, bytes_max, &mut line, || {
-                tally.refuse(format_args!("Line {number} of {name} is left out: it is longer than message.max.bytes={bytes_max}."));
+                tally.refuse(format_args!(
+                    "Line {number} of {name} is left out: it is longer than \
+                     message.max.bytes={bytes_max}."
+                ));
             });
             self.reading.store(false, Ordering::Release);
             match read? {
@@ -176,9 +238,14 @@ impl Sending<'_> {
                     break;
                 }
                 // It waits for room.
-                Err(e) if e.code == Code::QUEUE_FULL => self.tally.look(self.producer, Duration::from_millis(100)),
+                Err(e) if e.code == Code::QUEUE_FULL => {
+                    self.tally.look(self.producer, Duration::from_millis(100));
+                }
                 Err(e) => {
-                    self.tally.refuse(format_args!("Line {number} of {name} is left out: {}.", e.message().trim_end_matches('.')));
+                    self.tally.refuse(format_args!(
+                        "Line {number} of {name} is left out: {}.",
+                        e.message().trim_end_matches('.')
+                    ));
                     break;
                 }
             }
@@ -189,8 +256,8 @@ impl Sending<'_> {
         }
     }
 
-    /// Waits until every record is delivered or failed; message.timeout.ms bounds it. Where nothing comes through `why` is asked once, for
-    /// what will not get better.
+    /// Waits until every record is delivered or failed; message.timeout.ms bounds it. Where nothing
+    /// comes through `why` is asked once, for what will not get better.
     fn finish(&mut self, why: impl Fn() -> Option<Error>) {
         let (began, mut asked) = (Instant::now(), false);
         let (producer, tally) = (self.producer, &mut self.tally);
@@ -211,8 +278,12 @@ impl Sending<'_> {
             }
             if tally.open() < open {
                 quiet_since = Instant::now();
-            } else if producer.outstanding() == 0 && producer.reports_waiting() == 0 && quiet_since.elapsed() > Duration::from_secs(5) {
-                // Nothing is under way and no report comes: the rest is told as lost instead of waiting for ever.
+            } else if producer.outstanding() == 0
+                && producer.reports_waiting() == 0
+                && quiet_since.elapsed() > Duration::from_secs(5)
+            {
+                // Nothing is under way and no report comes: the rest is told as lost instead of
+                // waiting for ever.
                 break;
             }
         }
@@ -226,8 +297,8 @@ fn tell_ended(delivered: u64, lost: u64) {
     note(format_args!("Ended by a signal: {} records were delivered{lost}.", grouped(delivered)));
 }
 
-/// Ends the process once what was read is delivered: a read of standard input cannot be woken. Where lines are still being sent, they
-/// come to an end by themselves.
+/// Ends the process once what was read is delivered: a read of standard input cannot be woken.
+/// Where lines are still being sent, they come to an end by themselves.
 fn end_while_reading(producer: &Producer, reading: &AtomicBool, stop: &Stop) {
     let until = Instant::now() + LAST_WORDS;
     loop {
@@ -243,14 +314,7 @@ fn end_while_reading(producer: &Producer, reading: &AtomicBool, stop: &Stop) {
 
 pub fn run(global: &Global, args: &Produce) -> Done {
     let cluster = Cluster::new(global);
-    let headers: Vec<(&str, Option<&[u8]>)> = args
-        .header
-        .iter()
-        .map(|h| match h.split_once('=') {
-            Some((k, v)) => (k, Some(v.as_bytes())),
-            None => (h.as_str(), None),
-        })
-        .collect();
+    let headers: Vec<_> = args.header.iter().map(|h| header(h)).collect();
     let delimiter = unescape(&args.delimiter);
     let key_delimiter = args.key_delimiter.as_deref().map(unescape);
     if delimiter.is_empty() || key_delimiter.as_ref().is_some_and(Vec::is_empty) {
@@ -271,12 +335,24 @@ pub fn run(global: &Global, args: &Produce) -> Done {
     let (last, waits) = (producer.clone(), reading.clone());
     let stop = stop::listen(move |stop| end_while_reading(&last, &waits, &stop))?;
 
-    let files: Vec<&Path> = if args.files.is_empty() { vec![Path::new("-")] } else { args.files.iter().map(|f| f.as_path()).collect() };
+    let files: Vec<&Path> = if args.files.is_empty() {
+        vec![Path::new("-")]
+    } else {
+        args.files.iter().map(|f| f.as_path()).collect()
+    };
     let typed = files.iter().any(|f| f.as_os_str() == "-") && stdin().is_terminal();
     let mut sending = Sending {
         producer: &producer,
-        template: ProducerRecord { partition: args.partition.unwrap_or(-1), headers: &headers, ..ProducerRecord::to(&args.topic) },
-        cut: Cut { delimiter: key_delimiter, key: args.key.clone().map(String::into_bytes), null: args.null },
+        template: ProducerRecord {
+            partition: args.partition.unwrap_or(-1),
+            headers: &headers,
+            ..ProducerRecord::to(&args.topic)
+        },
+        cut: Cut {
+            delimiter: key_delimiter,
+            key: args.key.clone().map(String::into_bytes),
+            null: args.null,
+        },
         text: delimiter == b"\n",
         delimiter,
         stop: stop.clone(),
@@ -285,47 +361,17 @@ pub fn run(global: &Global, args: &Produce) -> Done {
         bar: if typed { ProgressBar::hidden() } else { progress("produced", None) },
         tally: Tally::default(),
     };
-    let mut failures = Vec::new();
-    for file in files {
-        if sending.over() {
-            break;
-        }
-        let (name, opened): (_, std::io::Result<Box<dyn BufRead>>) = if file.as_os_str() == "-" {
-            ("standard input".to_owned(), Ok(Box::new(BufReader::with_capacity(1 << 16, stdin()))))
-        } else {
-            (file.display().to_string(), File::open(file).map(|f| Box::new(BufReader::with_capacity(1 << 20, f)) as _))
-        };
-        if let Err(e) = opened.and_then(|from| sending.input(&name, from)) {
-            failures.push(Failure::new(format!("Cannot read {name}: {e}")));
-        }
-    }
+    let mut failures = sending.files(&files);
     sending.finish(|| cluster.admin().ok()?.metadata(Some(&args.topic), ASKED_WHY).err());
     let tally = sending.tally;
 
-    let lost = tally.failed + tally.open();
-    if global.json {
-        let mut out = Out::stdout(true);
-        let failed = lost + tally.refused;
-        out.value(&json!({ "topic": args.topic, "records": tally.delivered, "failed": failed, "bytes": tally.bytes }))?;
-        out.flush()?;
-    } else if stderr().is_terminal() && lost == 0 {
-        say(format_args!("{} record{} delivered to {}", grouped(tally.delivered), if tally.delivered == 1 { "" } else { "s" }, args.topic));
-    }
+    tally.print(global.json, &args.topic)?;
     if tally.refused > REFUSALS_TOLD {
-        failures.push(Failure::new(format!("{} lines in all were left out", grouped(tally.refused))));
+        failures
+            .push(Failure::new(format!("{} lines in all were left out", grouped(tally.refused))));
     }
-    if lost > 0 {
-        let why = tally.why.or_else(|| producer.fatal_error()).unwrap_or_else(|| Error::code(Code::TIMED_OUT));
-        let failure = match cluster.admin() {
-            // What kept them waiting, if it still does.
-            Ok(admin) if why.code == Code::MSG_TIMED_OUT => {
-                let why = admin.metadata(Some(&args.topic), ASKED_WHY).err().filter(|e| e.code != Code::TIMED_OUT).unwrap_or(why);
-                cluster.topic_failure(&admin, &args.topic, &why)
-            }
-            Ok(admin) => cluster.topic_failure(&admin, &args.topic, &why),
-            Err(f) => f,
-        };
-        failures.push(Failure::new(format!("{} of {} records were not delivered: {failure}", grouped(lost), grouped(tally.sent))));
+    if tally.lost() > 0 {
+        failures.push(not_delivered(&cluster, &producer, &args.topic, &tally));
     }
     if stop.asked() && failures.is_empty() {
         tell_ended(tally.delivered, 0);
@@ -335,13 +381,49 @@ pub fn run(global: &Global, args: &Produce) -> Done {
     if tally.refused > 0 { Err(Failure::told(1)) } else { Ok(()) }
 }
 
+/// `NAME=VALUE`; without "=" the value is null.
+fn header(text: &str) -> (&str, Option<&[u8]>) {
+    text.split_once('=').map_or((text, None), |(name, value)| (name, Some(value.as_bytes())))
+}
+
+/// How many records were lost, and why.
+fn not_delivered(cluster: &Cluster, producer: &Producer, topic: &str, tally: &Tally) -> Failure {
+    let why = tally
+        .why
+        .clone()
+        .or_else(|| producer.fatal_error())
+        .unwrap_or_else(|| Error::code(Code::TIMED_OUT));
+    let failure = match cluster.admin() {
+        // What kept them waiting, if it still does.
+        Ok(admin) if why.code == Code::MSG_TIMED_OUT => {
+            let why = admin
+                .metadata(Some(topic), ASKED_WHY)
+                .err()
+                .filter(|e| e.code != Code::TIMED_OUT)
+                .unwrap_or(why);
+            cluster.topic_failure(&admin, topic, &why)
+        }
+        Ok(admin) => cluster.topic_failure(&admin, topic, &why),
+        Err(f) => f,
+    };
+    Failure::new(format!(
+        "{} of {} records were not delivered: {failure}",
+        grouped(tally.lost()),
+        grouped(tally.sent)
+    ))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
     fn lines_are_cut_into_key_and_value() {
-        let c = |delimiter: Option<&str>, key: Option<&str>, null| Cut { delimiter: delimiter.map(|d| d.into()), key: key.map(|k| k.into()), null };
+        let c = |delimiter: Option<&str>, key: Option<&str>, null| Cut {
+            delimiter: delimiter.map(|d| d.into()),
+            key: key.map(|k| k.into()),
+            null,
+        };
         assert_eq!(c(None, None, false).cut(b"a:b"), (None, Some(&b"a:b"[..])));
         assert_eq!(c(Some(":"), None, false).cut(b"a:b:c"), (Some(&b"a"[..]), Some(&b"b:c"[..])));
         assert_eq!(c(Some("::"), None, false).cut(b"a::b"), (Some(&b"a"[..]), Some(&b"b"[..])));

@@ -1,12 +1,15 @@
-//! Answers questions by DataFusion: its planner, its optimizer and its operators over our tables, functions and types.
+//! Answers questions by DataFusion: its planner, its optimizer and its operators over our tables,
+//! functions and types.
 //!
-//! Owns: the engine's settings and threads, the memory that a question may take, and what its errors say. An answer is given as it is
-//! made; only what SQL cannot do otherwise (a sort, a group, a join) is held, and put on disk where that helps. Nothing of this exists
-//! before the first question.
+//! Owns: the engine's settings and threads, and the memory that a question may take. An answer is
+//! given as it is made; only what SQL cannot do otherwise (a sort, a group, a join) is held, and
+//! put on disk where that helps. Nothing of this exists before the first question.
 
+use crate::columns::{columns, ours};
 use crate::copy::{self, Text};
+use crate::errors::{missing, plain, said};
 use crate::files::{self, FileTable};
-use crate::functions::{self, Meaning, type_of_field};
+use crate::functions::{self, Meaning};
 use crate::limits::{STACK_BYTES, question_bytes_max};
 use crate::parquet::{self, is_parquet};
 use crate::rules;
@@ -16,13 +19,9 @@ use crate::table::TopicTable;
 use crate::told::Told;
 use crate::tree::{self, Known, Ready, SETTINGS};
 use crate::windows;
-use datafusion::arrow::array::{ArrayRef, RecordBatch, StringArray};
-use datafusion::arrow::compute::{CastOptions, cast_with_options};
-use datafusion::arrow::datatypes::{DataType, Field as ArrowField};
-use datafusion::arrow::error::ArrowError;
-use datafusion::arrow::util::display::{ArrayFormatter, FormatOptions};
+use datafusion::arrow::array::ArrayRef;
 use datafusion::catalog::TableProvider;
-use datafusion::common::{Column, DFSchema, DataFusionError, SchemaError, TableReference};
+use datafusion::common::TableReference;
 use datafusion::execution::SendableRecordBatchStream;
 use datafusion::execution::memory_pool::FairSpillPool;
 use datafusion::execution::runtime_env::{RuntimeEnv, RuntimeEnvBuilder};
@@ -42,11 +41,6 @@ use wellhead_streams::{Field, Schema, Type};
 /// How often whoever waits for rows looks whether they are still wanted.
 const LOOK: Duration = Duration::from_millis(100);
 
-/// Our error among the engine's, and back (`said`).
-pub fn external(e: Error) -> DataFusionError {
-    DataFusionError::External(Box::new(e))
-}
-
 pub struct Engine {
     runtime: tokio::runtime::Runtime,
     cluster: Cluster,
@@ -63,14 +57,26 @@ pub struct Answer {
 }
 
 impl Engine {
-    /// `properties` are librdkafka's names for the connection to the brokers that topics are read from.
+    /// `properties` are librdkafka's names for the connection to the brokers that topics are read
+    /// from.
     pub fn new(properties: &[(String, String)], timeout: Duration) -> Result<Engine> {
-        let no = |e: &dyn std::fmt::Display| Error::new(Code::CRIT_SYS_RESOURCE, format!("the engine of questions cannot start: {e}"));
+        let no = |e: &dyn std::fmt::Display| {
+            Error::new(
+                Code::CRIT_SYS_RESOURCE,
+                format!("the engine of questions cannot start: {e}"),
+            )
+        };
         let threads = std::thread::available_parallelism().map_or(1, usize::from);
         let mut runtime = tokio::runtime::Builder::new_multi_thread();
         // Plans are walked recursively, and a long chain of ANDs is a deep tree.
-        runtime.worker_threads(threads).thread_stack_size(STACK_BYTES).thread_name("wellhead-sql").enable_all();
-        let env = RuntimeEnvBuilder::new().with_memory_pool(Arc::new(FairSpillPool::new(question_bytes_max()))).build_arc();
+        runtime
+            .worker_threads(threads)
+            .thread_stack_size(STACK_BYTES)
+            .thread_name("wellhead-sql")
+            .enable_all();
+        let env = RuntimeEnvBuilder::new()
+            .with_memory_pool(Arc::new(FairSpillPool::new(question_bytes_max())))
+            .build_arc();
         Ok(Engine {
             runtime: runtime.build().map_err(|e| no(&e))?,
             cluster: Cluster::new(properties, timeout)?,
@@ -91,9 +97,13 @@ impl Engine {
             let plan = context.state().create_physical_plan(&plan).await?;
             execute_stream(plan, context.task_ctx())
         }));
-        let stream = begun.map_err(|e| Error::new(Code::FAIL, format!("the question failed: {e}")))?.map_err(|e| said(&e, q))?;
+        let stream = begun
+            .map_err(|e| Error::new(Code::FAIL, format!("the question failed: {e}")))?
+            .map_err(|e| said(&e, q))?;
         let (stream, schema) = match copy {
-            Some(copy) => (copy.write(&names, stream)?, Schema::new(vec![Field::new("count", Type::Int)], 0)?),
+            Some(copy) => {
+                (copy.write(&names, stream)?, Schema::new(vec![Field::new("count", Type::Int)], 0)?)
+            }
             None => (stream, columns(&names)?),
         };
         Ok(Answer { runtime: self.runtime.handle().clone(), schema, stream, told })
@@ -101,7 +111,12 @@ impl Engine {
 
     /// The same over one table.
     #[cfg(test)]
-    pub fn ask_over(&self, q: &Question, name: &str, table: Arc<dyn TableProvider>) -> Result<Answer> {
+    pub fn ask_over(
+        &self,
+        q: &Question,
+        name: &str,
+        table: Arc<dyn TableProvider>,
+    ) -> Result<Answer> {
         let context = self.context(true);
         context.register_table(TableReference::bare(name), table).map_err(|e| said(&e, q))?;
         let parsed = Parsed::Statement(Box::new(tree::ready(q, &|_| None)?.tree));
@@ -109,10 +124,18 @@ impl Engine {
             let plan = sums::exact(context.state().statement_to_plan(parsed).await?)?;
             let names = plan.schema().clone();
             let plan = context.state().create_physical_plan(&plan).await?;
-            Ok::<_, DataFusionError>((names, execute_stream(plan, context.task_ctx())?))
+            Ok::<_, datafusion::common::DataFusionError>((
+                names,
+                execute_stream(plan, context.task_ctx())?,
+            ))
         }));
         let (names, stream) = begun.expect("it is not cancelled").map_err(|e| said(&e, q))?;
-        Ok(Answer { runtime: self.runtime.handle().clone(), schema: columns(&names)?, stream, told: Told::default() })
+        Ok(Answer {
+            runtime: self.runtime.handle().clone(),
+            schema: columns(&names)?,
+            stream,
+            told: Told::default(),
+        })
     }
 
     /// What would run.
@@ -121,12 +144,21 @@ impl Engine {
     }
     fn shown(&self, q: &Question, catalog: &Catalog) -> Result<String> {
         let (context, plan, _) = self.plan(q, catalog, &Told::default())?;
-        let plan = self.runtime.block_on(self.runtime.spawn(async move { context.state().create_physical_plan(&plan).await }));
-        let plan = plan.map_err(|e| Error::new(Code::FAIL, format!("the question failed: {e}")))?.map_err(|e| said(&e, q))?;
+        let plan = self.runtime.block_on(
+            self.runtime.spawn(async move { context.state().create_physical_plan(&plan).await }),
+        );
+        let plan = plan
+            .map_err(|e| Error::new(Code::FAIL, format!("the question failed: {e}")))?
+            .map_err(|e| said(&e, q))?;
         Ok(displayable(plan.as_ref()).indent(false).to_string())
     }
 
-    fn plan(&self, q: &Question, catalog: &Catalog, told: &Told) -> Result<(SessionContext, LogicalPlan, Option<Text>)> {
+    fn plan(
+        &self,
+        q: &Question,
+        catalog: &Catalog,
+        told: &Told,
+    ) -> Result<(SessionContext, LogicalPlan, Option<Text>)> {
         let found = |name: &str| tree::named(catalog, name);
         let known = |name: &str| {
             let (_, source) = found(name)?;
@@ -137,11 +169,22 @@ impl Engine {
         let context = self.context(in_order);
         for (name, place) in tree::relations_of(&tree) {
             let table: Arc<dyn TableProvider> = match found(&name) {
-                Some((_, source)) => {
-                    Arc::new(TopicTable::new(self.cluster.clone(), Arc::new(Topic::new(source)), pseudo, in_order, told.clone(), self.threads))
+                Some((_, source)) => Arc::new(TopicTable::new(
+                    self.cluster.clone(),
+                    Arc::new(Topic::new(source)),
+                    pseudo,
+                    in_order,
+                    told.clone(),
+                    self.threads,
+                )),
+                None if name.contains(['.', '/']) => {
+                    Self::file(&context, &name, &tree, told).map_err(|e| place.of(&e))?
                 }
-                None if name.contains(['.', '/']) => Self::file(&context, &name, &tree, told).map_err(|e| place.of(&e))?,
-                None => return Err(place.of(&catalog.find(&name).err().unwrap_or_else(|| no_topic(&name)))),
+                None => {
+                    return Err(
+                        place.of(&catalog.find(&name).err().unwrap_or_else(|| no_topic(&name)))
+                    );
+                }
             };
             context.register_table(TableReference::bare(name), table).map_err(|e| said(&e, q))?;
         }
@@ -152,12 +195,17 @@ impl Engine {
                 let plan = state.statement_to_plan(parsed).await?;
                 sums::exact(windows::place(plan)?)
             }));
-            match planned.map_err(|e| Error::new(Code::FAIL, format!("the question cannot be planned: {e}")))? {
+            match planned.map_err(|e| {
+                Error::new(Code::FAIL, format!("the question cannot be planned: {e}"))
+            })? {
                 Ok(plan) => return Ok((context, plan, copy)),
                 // A name without quotes may be written in any case where that leaves no choice.
-                Err(e) => match missing(&e)
-                    .and_then(|(name, valid)| Some((name.clone(), tree::but_for_case(&name, valid.iter().map(|c| c.name.as_str()))?)))
-                {
+                Err(e) => match missing(&e).and_then(|(name, valid)| {
+                    Some((
+                        name.clone(),
+                        tree::but_for_case(&name, valid.iter().map(|c| c.name.as_str()))?,
+                    ))
+                }) {
                     Some((name, meant)) if tree::rename(&mut tree, &name, &meant) => {}
                     _ => return Err(said(&e, q)),
                 },
@@ -166,27 +214,45 @@ impl Engine {
     }
 
     /// A file, or those of a pattern, as a table.
-    fn file(context: &SessionContext, name: &str, tree: &sqlparser::ast::Statement, told: &Told) -> Result<Arc<dyn TableProvider>> {
+    fn file(
+        context: &SessionContext,
+        name: &str,
+        tree: &sqlparser::ast::Statement,
+        told: &Told,
+    ) -> Result<Arc<dyn TableProvider>> {
         let paths = wellhead_files::paths(name)?;
         if !paths.iter().all(|p| is_parquet(p)) {
-            return Ok(Arc::new(FileTable::open(paths, &files::options(tree, name)?, told.clone())?));
+            return Ok(Arc::new(FileTable::open(
+                paths,
+                &files::options(tree, name)?,
+                told.clone(),
+            )?));
         }
         let cannot = |e: &str| Error::invalid_arg(format!("{name} cannot be read: {e}"));
         let abouts = paths
             .iter()
-            .map(|p| wellhead_files::about(p).map_err(|e| cannot(&format!("{}: {}", p.display(), e.message()))))
+            .map(|p| {
+                wellhead_files::about(p)
+                    .map_err(|e| cannot(&format!("{}: {}", p.display(), e.message())))
+            })
             .collect::<Result<Vec<_>>>()?;
         Ok(parquet::table(context, &paths, &abouts).map_err(|e| cannot(&plain(&e)))?.into_view())
     }
 
     fn context(&self, in_order: bool) -> SessionContext {
-        let mut config = SessionConfig::new().with_target_partitions(self.threads).with_round_robin_repartition(!in_order);
+        let mut config = SessionConfig::new()
+            .with_target_partitions(self.threads)
+            .with_round_robin_repartition(!in_order);
         for (name, value) in SETTINGS {
             config = config.set_str(name, value);
         }
-        let mut state = SessionStateBuilder::new().with_config(config).with_runtime_env(self.env.clone()).with_default_features();
+        let mut state = SessionStateBuilder::new()
+            .with_config(config)
+            .with_runtime_env(self.env.clone())
+            .with_default_features();
         state = state.with_type_planner(Arc::new(Meaning)).with_optimizer_rules(rules::all());
-        // Ours come first where both know an operator, and last where both have a function of a name.
+        // Ours come first where both know an operator, and last where both have a function of a
+        // name.
         if let Some(planners) = state.expr_planners() {
             planners.insert(0, Arc::new(Meaning));
         }
@@ -201,8 +267,16 @@ impl Engine {
 /// Runs what walks a question's tree, which may be deep, with a stack that is made for this.
 fn deep<T: Send>(work: impl FnOnce() -> Result<T> + Send) -> Result<T> {
     std::thread::scope(|s| {
-        let begun = std::thread::Builder::new().name("wellhead-sql-plan".to_owned()).stack_size(STACK_BYTES).spawn_scoped(s, work);
-        let begun = begun.map_err(|e| Error::new(Code::CRIT_SYS_RESOURCE, format!("no thread can be made for the question: {e}")))?;
+        let begun = std::thread::Builder::new()
+            .name("wellhead-sql-plan".to_owned())
+            .stack_size(STACK_BYTES)
+            .spawn_scoped(s, work);
+        let begun = begun.map_err(|e| {
+            Error::new(
+                Code::CRIT_SYS_RESOURCE,
+                format!("no thread can be made for the question: {e}"),
+            )
+        })?;
         begun.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
     })
 }
@@ -215,10 +289,17 @@ impl Answer {
     pub fn schema(&self) -> &Arc<Schema> {
         &self.schema
     }
-    /// The next rows; None behind the last. `go_on` is asked while it waits, and a no ends the answer.
-    pub fn next(&mut self, q: &Question, mut go_on: impl FnMut() -> bool) -> Result<Option<Vec<ArrayRef>>> {
+    /// The next rows; None behind the last. `go_on` is asked while it waits, and a no ends the
+    /// answer.
+    pub fn next(
+        &mut self,
+        q: &Question,
+        mut go_on: impl FnMut() -> bool,
+    ) -> Result<Option<Vec<ArrayRef>>> {
         loop {
-            let next = self.runtime.block_on(async { tokio::time::timeout(LOOK, self.stream.next()).await });
+            let next = self
+                .runtime
+                .block_on(async { tokio::time::timeout(LOOK, self.stream.next()).await });
             match next {
                 Ok(None) => return Ok(None),
                 Ok(Some(Ok(batch))) if batch.num_rows() == 0 => {}
@@ -232,125 +313,5 @@ impl Answer {
     /// What could not be read; whole behind the last rows.
     pub fn told(&self) -> &Told {
         &self.told
-    }
-}
-
-/// The columns in the types that streams have.
-pub fn ours(schema: &Schema, batch: &RecordBatch) -> Result<Vec<ArrayRef>> {
-    let one = |(c, f): (&ArrayRef, &Field)| -> Result<ArrayRef> {
-        let to = f.ty.arrow();
-        if *c.data_type() == to {
-            return Ok(c.clone());
-        }
-        if f.ty == Type::Json {
-            return wellhead_files::convert(c, &ArrowField::new(&f.name, c.data_type().clone(), true), &Type::Json);
-        }
-        if Type::of_arrow(c.data_type()).is_some() && !is_date(c.data_type()) {
-            return whole(c, &to).map_err(|e| Error::invalid_arg(format!("column \"{}\": {e}", f.name)));
-        }
-        let options = FormatOptions::default();
-        let texts = ArrayFormatter::try_new(c, &options).map_err(wellhead_streams::chunk::kernel)?;
-        Ok(Arc::new((0..c.len()).map(|i| c.is_valid(i).then(|| texts.value(i).to_string())).collect::<StringArray>()))
-    };
-    batch.columns().iter().zip(schema.fields()).map(one).collect()
-}
-
-/// A column in another type that has to hold each of its values: none becomes null.
-pub fn whole(c: &ArrayRef, to: &DataType) -> std::result::Result<ArrayRef, ArrowError> {
-    cast_with_options(c, to, &CastOptions { safe: false, ..CastOptions::default() })
-}
-
-pub fn is_date(t: &DataType) -> bool {
-    matches!(t, DataType::Date32 | DataType::Date64)
-}
-
-/// The names and types of an answer's columns. Of two of one name the second has its table's name before it.
-pub fn columns(s: &DFSchema) -> Result<Arc<Schema>> {
-    let mut fields: Vec<Field> = Vec::new();
-    for (of, f) in s.iter() {
-        let taken = |n: &str| fields.iter().any(|f| f.name == n);
-        let mut name = f.name().clone();
-        if taken(&name)
-            && let Some(of) = of
-        {
-            name = format!("{}_{name}", of.table());
-        }
-        let base = name.clone();
-        let mut n = 1;
-        while taken(&name) {
-            name = format!("{base}_{n}");
-            n += 1;
-        }
-        // What streams have no type for is shown as JSON where it is nested or nothing, else as text, and a day as a day.
-        let other = if f.data_type().is_nested() || f.data_type().is_null() { Type::Json } else { Type::String };
-        let ty = type_of_field(f).filter(|_| !is_date(f.data_type())).unwrap_or(other);
-        fields.push(Field::new(name, ty));
-    }
-    Schema::new(fields, 0)
-}
-
-/// The column that is not there, and those that are.
-fn missing(e: &DataFusionError) -> Option<(String, Vec<Column>)> {
-    match e.find_root() {
-        DataFusionError::SchemaError(s, _) => match &**s {
-            SchemaError::FieldNotFound { field, valid_fields } => Some((field.name.clone(), valid_fields.clone())),
-            _ => None,
-        },
-        _ => None,
-    }
-}
-
-/// What the engine says, without the words that nobody typed.
-fn plain(e: &DataFusionError) -> String {
-    const HEADS: [&str; 5] = ["Error during planning: ", "This feature is not implemented: ", "Schema error: ", "Execution error: ", "SQL error: "];
-    let text = e.strip_backtrace();
-    let text = HEADS.iter().fold(text.as_str(), |t, head| t.strip_prefix(head).unwrap_or(t));
-    text.replace("datafusion.public.", "").replace("'datafusion.", "'").replace('\n', " ")
-}
-
-/// An error in the words of this house, with its place where it has one.
-fn said(e: &DataFusionError, q: &Question) -> Error {
-    if let Some((name, valid)) = missing(e) {
-        let names: Vec<&str> = valid.iter().map(|c| c.name.as_str()).filter(|n| !n.starts_with("wellhead_")).collect();
-        let near = wellhead_streams::types::nearest(&name, &names).map(|n| format!("; did you mean \"{n}\"?")).unwrap_or_default();
-        let among = if names.is_empty() { String::new() } else { format!(" among {}", names.join(", ")) };
-        return tree::place(q, &name).of(&Error::invalid_arg(format!("there is no column \"{name}\"{among}{near}")));
-    }
-    match e.find_root() {
-        DataFusionError::External(inner) => match inner.downcast_ref::<Error>() {
-            Some(ours) if ours.code == Code::INVALID_ARG => q.place.of(ours),
-            Some(ours) => ours.clone(),
-            None => Error::new(Code::FAIL, inner.to_string()),
-        },
-        DataFusionError::ResourcesExhausted(why) => Error::new(
-            Code::FAIL,
-            format!(
-                "the question needs more memory than the {} MB that it may take, half of this machine's: ask for fewer columns, filter before a join, \
-                 or let a query that goes on (CREATE TABLE ... AS) prepare it ({})",
-                question_bytes_max() / 1_000_000,
-                why.lines().next().unwrap_or_default()
-            ),
-        ),
-        root => {
-            let text = root.strip_backtrace();
-            if text.contains("unnest() can only be applied") {
-                let why = "unnest() takes a list: say of JSON what is in it, as unnest(CAST(tags AS string[]))";
-                return q.place.of(&Error::invalid_arg(why));
-            }
-            if text.contains("OuterReferenceColumn") {
-                let why = "a subquery that goes by the rows around it can have no LIMIT, and no aggregate over several of them: number the rows, as \
-                           row_number() OVER (PARTITION BY ... ORDER BY ...), and join";
-                return q.place.of(&Error::invalid_arg(why));
-            }
-            let text = plain(root);
-            if text.contains("Physical plan does not support logical expression") {
-                let why =
-                    "a subquery that goes by the rows around it compares them by = alone, and stands in WHERE or as a value: join what it reads";
-                return q.place.of(&Error::invalid_arg(why));
-            }
-            // A function that is not there has a place, if a name in the text is one of the question.
-            let place = text.strip_prefix("Invalid function '").and_then(|t| t.split('\'').next()).map_or(q.place, |n| tree::place(q, n));
-            place.of(&Error::invalid_arg(text))
-        }
     }
 }

@@ -1,39 +1,67 @@
 //! `FULL JOIN b USING (id)`: one column `id`, which has a value where either side has one.
 //!
-//! Owns: that it is so also where the first side has no row. The engine takes the first side's column for it.
+//! Owns: that it is so also where the first side has no row. The engine takes the first side's
+//! column for it.
 
-use crate::tree::{Relation, call};
+use crate::nodes::call;
 use crate::walk::{Look, walk_expr, walk_items};
 use sqlparser::ast::{
-    ExcludeSelectItem, Expr, GroupByExpr, Ident, JoinConstraint, JoinOperator, ObjectName, OrderBy, OrderByKind, Query, Select, SelectItem,
-    SelectItemQualifiedWildcardKind, WildcardAdditionalOptions,
+    ExcludeSelectItem, Expr, GroupByExpr, Ident, JoinConstraint, JoinOperator, ObjectName, OrderBy,
+    OrderByKind, Query, Select, SelectItem, SelectItemQualifiedWildcardKind,
+    WildcardAdditionalOptions,
 };
 use std::ops::ControlFlow;
 use wellhead_base::{Error, Result};
 
-/// `relations` are those of FROM, in their order.
-pub fn settle(s: &mut Select, order: &mut Option<OrderBy>, relations: &[Relation]) -> Result<()> {
-    let [from] = s.from.as_slice() else { return Ok(()) };
-    if relations.len() != from.joins.len() + 1 {
+/// `sides` are the names of what FROM reads, in their order.
+pub fn settle(s: &mut Select, order: &mut Option<OrderBy>, sides: &[Ident]) -> Result<()> {
+    let shared = shared(s, sides)?;
+    if shared.is_empty() {
         return Ok(());
+    }
+    in_order_by(order, &s.projection, &shared);
+    in_projection(s, sides, &shared);
+    let mut names = Names { shared: &shared, depth: 0 };
+    let mut others: Vec<&mut Expr> = s.selection.iter_mut().chain(&mut s.having).collect();
+    if let GroupByExpr::Expressions(groups, _) = &mut s.group_by {
+        others.extend(groups);
+    }
+    for e in others {
+        let _ = walk_expr(e, &mut names);
+    }
+    Ok(())
+}
+
+/// The columns that outer joins share, each with the expression that has the value of any side.
+fn shared(s: &Select, sides: &[Ident]) -> Result<Vec<(Ident, Expr)>> {
+    let [from] = s.from.as_slice() else { return Ok(Vec::new()) };
+    if sides.len() != from.joins.len() + 1 {
+        return Ok(Vec::new());
     }
     let mut shared: Vec<(Ident, Expr)> = Vec::new();
     for (i, join) in from.joins.iter().enumerate() {
         let (outer, constraint) = match &join.join_operator {
-            JoinOperator::Right(c) | JoinOperator::RightOuter(c) | JoinOperator::FullOuter(c) => (true, c),
-            JoinOperator::Join(c) | JoinOperator::Inner(c) | JoinOperator::Left(c) | JoinOperator::LeftOuter(c) => (false, c),
+            JoinOperator::Right(c) | JoinOperator::RightOuter(c) | JoinOperator::FullOuter(c) => {
+                (true, c)
+            }
+            JoinOperator::Join(c)
+            | JoinOperator::Inner(c)
+            | JoinOperator::Left(c)
+            | JoinOperator::LeftOuter(c) => (false, c),
             _ => continue,
         };
         if outer && matches!(constraint, JoinConstraint::Natural) {
-            return Err(Error::invalid_arg("name the columns of such a join: FULL JOIN b USING (id)"));
+            return Err(Error::invalid_arg(
+                "name the columns of such a join: FULL JOIN b USING (id)",
+            ));
         }
         let JoinConstraint::Using(names) = constraint else { continue };
         for name in names.iter().filter_map(|n| n.0.last()).filter_map(|p| p.as_ident()) {
-            let side = |r: &Relation| Expr::CompoundIdentifier(vec![r.shown.clone(), name.clone()]);
+            let side = |of: &Ident| Expr::CompoundIdentifier(vec![of.clone(), name.clone()]);
             let known = shared.iter().position(|(n, _)| n.value == name.value);
-            let left = known.map_or_else(|| side(&relations[0]), |at| shared[at].1.clone());
+            let left = known.map_or_else(|| side(&sides[0]), |at| shared[at].1.clone());
             if outer {
-                let both = call("coalesce", vec![left, side(&relations[i + 1])]);
+                let both = call("coalesce", vec![left, side(&sides[i + 1])]);
                 match known {
                     Some(at) => shared[at].1 = both,
                     None => shared.push((name.clone(), both)),
@@ -41,14 +69,16 @@ pub fn settle(s: &mut Select, order: &mut Option<OrderBy>, relations: &[Relation
             }
         }
     }
-    if shared.is_empty() {
-        return Ok(());
-    }
-    // What is selected under that name goes first in ORDER BY.
+    Ok(shared)
+}
+
+/// What is selected under that name goes first in ORDER BY.
+fn in_order_by(order: &mut Option<OrderBy>, projection: &[SelectItem], shared: &[(Ident, Expr)]) {
     let selected = |i: &Ident| {
-        s.projection.iter().any(|p| match p {
+        projection.iter().any(|p| match p {
             SelectItem::Wildcard(_) => true,
-            SelectItem::UnnamedExpr(Expr::Identifier(n)) | SelectItem::ExprWithAlias { alias: n, .. } => n.value == i.value,
+            SelectItem::UnnamedExpr(Expr::Identifier(n))
+            | SelectItem::ExprWithAlias { alias: n, .. } => n.value == i.value,
             _ => false,
         })
     };
@@ -62,23 +92,40 @@ pub fn settle(s: &mut Select, order: &mut Option<OrderBy>, relations: &[Relation
             }
         }
     }
-    // `*` has them first, and the others behind.
-    let (mut items, mut names) = (Vec::new(), Names { shared: &shared, depth: 0 });
+}
+
+/// `*` has them first, and the others behind.
+fn in_projection(s: &mut Select, sides: &[Ident], shared: &[(Ident, Expr)]) {
+    let (mut items, mut names) = (Vec::new(), Names { shared, depth: 0 });
     for item in std::mem::take(&mut s.projection) {
         match item {
             SelectItem::Wildcard(o) if o == WildcardAdditionalOptions::default() => {
-                items.extend(shared.iter().map(|(n, e)| SelectItem::ExprWithAlias { expr: e.clone(), alias: n.clone() }));
-                let but: Vec<ObjectName> = shared.iter().map(|(n, _)| ObjectName::from(vec![n.clone()])).collect();
+                items.extend(
+                    shared.iter().map(|(n, e)| SelectItem::ExprWithAlias {
+                        expr: e.clone(),
+                        alias: n.clone(),
+                    }),
+                );
+                let but: Vec<ObjectName> =
+                    shared.iter().map(|(n, _)| ObjectName::from(vec![n.clone()])).collect();
                 // By their names, as the engine finds a column of several ambiguous otherwise.
-                items.extend(relations.iter().map(|r| {
-                    let of = SelectItemQualifiedWildcardKind::ObjectName(ObjectName::from(vec![r.shown.clone()]));
+                items.extend(sides.iter().map(|side| {
+                    let of = SelectItemQualifiedWildcardKind::ObjectName(ObjectName::from(vec![
+                        side.clone(),
+                    ]));
                     SelectItem::QualifiedWildcard(
                         of,
-                        WildcardAdditionalOptions { opt_exclude: Some(ExcludeSelectItem::Multiple(but.clone())), ..o.clone() },
+                        WildcardAdditionalOptions {
+                            opt_exclude: Some(ExcludeSelectItem::Multiple(but.clone())),
+                            ..o.clone()
+                        },
                     )
                 }));
             }
-            SelectItem::UnnamedExpr(Expr::Identifier(i)) => match shared.iter().find(|(n, _)| n.value == i.value) {
+            SelectItem::UnnamedExpr(Expr::Identifier(i)) => match shared
+                .iter()
+                .find(|(n, _)| n.value == i.value)
+            {
                 Some((_, e)) => items.push(SelectItem::ExprWithAlias { expr: e.clone(), alias: i }),
                 None => items.push(SelectItem::UnnamedExpr(Expr::Identifier(i))),
             },
@@ -91,14 +138,6 @@ pub fn settle(s: &mut Select, order: &mut Option<OrderBy>, relations: &[Relation
         }
     }
     s.projection = items;
-    let mut others: Vec<&mut Expr> = s.selection.iter_mut().chain(&mut s.having).collect();
-    if let GroupByExpr::Expressions(groups, _) = &mut s.group_by {
-        others.extend(groups);
-    }
-    for e in others {
-        let _ = walk_expr(e, &mut names);
-    }
-    Ok(())
 }
 
 /// Puts both sides in the place of a column that they share. A subquery has names of its own.
