@@ -1,17 +1,15 @@
 //! The node's partitions as handlers use them: a log and those who wait for it. Owns: the registry
 //! of open partitions, when their waiters are woken. Does not own: what exists (the metadata
-//! image), the bytes (`log`).
+//! image), the bytes (`log`), what a partition does as one of several replicas (`replicas`).
 //!
 //! Invariant: a waiter registers first and looks second, and the log advances first and wakes
 //! second, so no advance is missed.
-//!
-//! `Partition` is one type in two modules, which therefore name each other: what requests do with
-//! it is here, what it does as one of several replicas is in `replicas`.
 
 pub use crate::waiters::{Wait, Waiters};
 
 use crate::blocking::Blocking;
-use crate::replicas::{Followers, Seat, Standing};
+use crate::news::Followers;
+use crate::seat::{Seat, Standing};
 use parking_lot::RwLock;
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -23,6 +21,7 @@ use wellhead_base::limits::SETTLE_MS_MAX;
 use wellhead_base::meter::Counter;
 use wellhead_base::{Code, TopicId};
 use wellhead_log::{AppendError, AppendInfo, Appended, LogError, Origin, PartitionLog};
+use wellhead_state::replica::Replica;
 
 /// One partition.
 pub struct Partition {
@@ -69,6 +68,28 @@ impl Partition {
             let _ = blocking.in_place(|| self.log.load());
             self.loaded.store(true, Ordering::Release);
         }
+    }
+
+    /// What this node is to the partition now. Costs one atomic load.
+    pub fn standing(&self) -> Standing {
+        self.seat.standing()
+    }
+    /// Whether this node leads it: NOT_LEADER_OR_FOLLOWER if not. Costs one atomic load.
+    pub fn leads(&self) -> Result<(), Code> {
+        if self.standing().leads() { Ok(()) } else { Err(Code::NOT_LEADER_FOR_PARTITION) }
+    }
+    /// The leader epoch that this node was told last.
+    pub fn leader_epoch(&self) -> i32 {
+        self.standing().leader_epoch()
+    }
+    /// Whether this node leads it, and still in this very epoch.
+    pub fn leads_in(&self, epoch: i32) -> bool {
+        let standing = self.standing();
+        standing.leads() && standing.leader_epoch() == epoch
+    }
+    /// Whether another replica could lead as well as this one does.
+    pub fn others_in_sync(&self) -> bool {
+        matches!(&self.seat.state.lock().replica, Replica::Leader(l) if l.role().isr.len() > 1)
     }
 
     /// Appends batches in place; see `PartitionLog::append`. Takes microseconds and does not wait

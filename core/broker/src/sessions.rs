@@ -10,8 +10,8 @@
 //! A follower's session may have thousands of partitions, and each append ends its wait: it looks
 //! at those alone that moved, that its request named, or that it was not told all of.
 
+use crate::news::News;
 use crate::partitions::Partition;
-use crate::replicas::News;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::{Arc, Weak};

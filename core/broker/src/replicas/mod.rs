@@ -8,18 +8,15 @@
 
 mod elsewhere;
 mod near;
-mod news;
-mod seat;
 #[cfg(test)]
 mod tests;
 
+pub use crate::news::{Followers, News};
+pub use crate::seat::Standing;
 pub use elsewhere::Elsewhere;
-pub use news::{Followers, News};
-pub(crate) use seat::Seat;
-pub use seat::Standing;
 
 use crate::partitions::Partition;
-use seat::{ends, show};
+use crate::seat::{ends, show};
 use std::sync::atomic::Ordering;
 use wellhead_base::Code;
 use wellhead_base::bugs::{self, Bug};
@@ -118,24 +115,6 @@ impl Partition {
         self.seat.wake();
     }
 
-    /// What this node is to the partition now. Costs one atomic load.
-    pub fn standing(&self) -> Standing {
-        self.seat.standing()
-    }
-    /// Whether this node leads it: NOT_LEADER_OR_FOLLOWER if not. Costs one atomic load.
-    pub fn leads(&self) -> Result<(), Code> {
-        if self.standing().leads() { Ok(()) } else { Err(Code::NOT_LEADER_FOR_PARTITION) }
-    }
-    /// The leader epoch that this node was told last.
-    pub fn leader_epoch(&self) -> i32 {
-        self.standing().leader_epoch()
-    }
-    /// Whether this node leads it, and still in this very epoch.
-    pub fn leads_in(&self, epoch: i32) -> bool {
-        let standing = self.standing();
-        standing.leads() && standing.leader_epoch() == epoch
-    }
-
     // ---- as its leader ----
 
     /// A follower asks; see `state::replica::Leader::fetch`.
@@ -171,10 +150,6 @@ impl Partition {
             self.seat.wake();
         }
         Ok(answer)
-    }
-    /// Whether another replica could lead as well as this one does.
-    pub fn others_in_sync(&self) -> bool {
-        matches!(&self.seat.state.lock().replica, Replica::Leader(l) if l.role().isr.len() > 1)
     }
     /// The ISR to ask the controller for, if it should be another.
     pub fn propose(&self, now_ms: i64, lag_ms: i64) -> Option<Proposal> {

@@ -5,7 +5,7 @@
 //! takes it runs on the thread which makes everybody's records durable. `following` is held over
 //! those, and the hook does not take it.
 
-use super::news::Followers;
+use crate::news::Followers;
 use crate::waiters::Waiters;
 use parking_lot::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
@@ -21,7 +21,7 @@ impl Standing {
     const LEADS: i64 = 1;
     const ENOUGH: i64 = 2;
 
-    pub(super) fn new(epoch: i32, leads: bool, enough: bool) -> Standing {
+    pub(crate) fn new(epoch: i32, leads: bool, enough: bool) -> Standing {
         let flag = |yes: bool, bit: i64| if yes { bit } else { 0 };
         Standing(i64::from(epoch) << 2 | flag(leads, Self::LEADS) | flag(enough, Self::ENOUGH))
     }
@@ -41,7 +41,7 @@ impl Standing {
     }
 }
 
-pub(super) struct State {
+pub(crate) struct State {
     pub replica: Replica,
     /// The newest that was assigned; -1 before.
     pub partition_epoch: i32,
@@ -54,15 +54,15 @@ pub(super) struct State {
 pub struct Seat {
     standing: AtomicI64,
     /// There is a machine to ask. Read by the hook of every log.
-    pub(super) replicated: AtomicBool,
-    pub(super) state: Mutex<State>,
+    pub(crate) replicated: AtomicBool,
+    pub(crate) state: Mutex<State>,
     /// Held while the leader's answer changes the log.
-    pub(super) following: Mutex<()>,
+    pub(crate) following: Mutex<()>,
     /// Those who wait for what is visible, or for the end of a leadership; a follower's fetcher,
     /// too.
-    pub(super) visible: Arc<Waiters>,
+    pub(crate) visible: Arc<Waiters>,
     /// Followers that wait for records or a watermark.
-    pub(super) followers: Arc<Followers>,
+    pub(crate) followers: Arc<Followers>,
 }
 
 impl Seat {
@@ -88,7 +88,7 @@ impl Seat {
     pub(crate) fn idle(&self, epoch: i32) {
         self.stand(Standing::new(epoch, false, false));
     }
-    pub(super) fn stand(&self, standing: Standing) {
+    pub(crate) fn stand(&self, standing: Standing) {
         self.standing.store(standing.0, Ordering::Release);
     }
 
@@ -114,7 +114,7 @@ impl Seat {
         }
         self.followers.wake();
     }
-    pub(super) fn wake(&self) {
+    pub(crate) fn wake(&self) {
         self.visible.wake();
         self.followers.wake();
     }
@@ -122,12 +122,12 @@ impl Seat {
 
 /// How far the log is; nowhere while it cannot be used, which it says itself to whoever asks it for
 /// records.
-pub(super) fn ends(log: &PartitionLog) -> Ends {
+pub(crate) fn ends(log: &PartitionLog) -> Ends {
     log.ends().map_or(Ends::default(), |e| Ends { appended: e.appended, durable: e.durable })
 }
 
 /// Shows readers what the machine allows. True when the high watermark moved.
-pub(super) fn show(log: &PartitionLog, watermark: i64) -> bool {
+pub(crate) fn show(log: &PartitionLog, watermark: i64) -> bool {
     log.cap(watermark).unwrap_or_else(|e| {
         log.report(&e);
         false
