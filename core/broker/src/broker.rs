@@ -4,8 +4,10 @@
 
 use crate::admin;
 use crate::blocking::Blocking;
-use crate::cluster::{Sockets, Spot, join};
+use crate::cluster::join;
 use crate::config::{Config, Listener};
+use crate::dial::Sockets;
+use crate::listeners::Spot;
 use crate::login::owner::{self, Access, Certificate};
 use crate::node::{Node, NodeService};
 use crate::open::Env;

@@ -6,8 +6,9 @@
 //! name (`HOST:PORT`, which Kafka does not know) speaks plain text and takes what is advertised
 //! first. What belongs to the protocols is `security`'s.
 
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use std::net::{SocketAddr, ToSocketAddrs};
+use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
 use wellhead_base::{Error, Result};
 
 /// What a listener speaks.
@@ -213,7 +214,7 @@ impl Entry {
 
     /// An address of every interface is nowhere to connect to; the one that the client found is.
     fn advertised(&self) -> Advertised {
-        let nowhere = self.host.parse::<std::net::IpAddr>().is_ok_and(|ip| ip.is_unspecified());
+        let nowhere = self.host.parse::<IpAddr>().is_ok_and(|ip| ip.is_unspecified());
         let host = (!self.host.is_empty() && !nowhere).then(|| self.host.clone());
         Advertised { host, port: (self.port != 0).then_some(self.port) }
     }
@@ -240,6 +241,45 @@ impl Entry {
             )));
         }
         Ok(Listener { text, name, protocol, addresses, advertised })
+    }
+}
+
+/// One of a node's listeners, as others reach it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Spot {
+    pub listener: String,
+    /// None: the address that the connection comes from or goes to.
+    pub host: Option<String>,
+    pub port: u16,
+    /// Kafka's number of what it speaks.
+    #[serde(default)]
+    pub protocol: i16,
+}
+
+impl Spot {
+    /// What `listener`, the one of this number, is to other nodes when it is bound to `bound`.
+    pub(crate) fn of(number: usize, listener: &Listener, bound: SocketAddr) -> Spot {
+        let (host, port) = listener.endpoint(bound);
+        let anywhere = host.parse::<IpAddr>().is_ok_and(|ip| ip.is_unspecified());
+        let name = listener
+            .text
+            .split_once("://")
+            .map_or_else(|| "PLAINTEXT".to_owned(), |(name, _)| name.to_ascii_uppercase());
+        let protocol = listener.protocol.id();
+        let listener = if number == 0 || name != "PLAINTEXT" {
+            name
+        } else {
+            format!("{name}-{}", number + 1)
+        };
+        Spot {
+            listener,
+            host: (!anywhere).then_some(host),
+            port: u16::try_from(port).unwrap_or(0),
+            protocol,
+        }
+    }
+    pub(crate) fn tls(&self) -> bool {
+        matches!(self.protocol, 1 | 3)
     }
 }
 

@@ -8,9 +8,11 @@
 pub use crate::blocking::Blocking;
 
 use crate::background;
-use crate::cluster::{Cluster, Dial, Spot};
+use crate::cluster::Cluster;
 use crate::config::Config;
+use crate::dial::Dial;
 use crate::dirs::{Dirs, Places};
+use crate::listeners::Spot;
 use crate::look::{bounds, look, out_of_service};
 use crate::metadata::Metadata;
 use crate::node::{Node, Parts};

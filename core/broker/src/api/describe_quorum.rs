@@ -3,7 +3,7 @@
 
 use super::codes::words;
 use super::request::{Body, RequestContext};
-use crate::cluster::links::unmarked;
+use crate::contact::links::unmarked;
 use crate::node::Node;
 use std::sync::Arc;
 use wellhead_auth::acl::Operation;

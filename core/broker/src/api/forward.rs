@@ -8,7 +8,7 @@
 use super::envelope::{self, Passed};
 use super::request::{Body, Handler, RequestContext};
 use crate::cluster::Cluster;
-use crate::cluster::links::{Lane, Place};
+use crate::contact::links::{Lane, Place};
 use crate::node::Node;
 use bytes::Bytes;
 use std::sync::Arc;

@@ -75,7 +75,7 @@ mod update_features;
 pub use crate::security::rights::Need;
 pub use request::{Body, Handler, RequestContext};
 
-use crate::cluster::links;
+use crate::contact::links;
 use crate::node::Node;
 use crate::security::quotas::Taken;
 use crate::security::rights::Rights;

@@ -4,7 +4,7 @@
 //! rest is the message.
 
 use super::request::RequestContext;
-use crate::cluster::links::Kind;
+use crate::contact::links::Kind;
 use crate::node::Node;
 use bytes::{Bytes, BytesMut};
 use std::future::Future;

@@ -3,7 +3,7 @@
 //! Kafka's broker without SASL does it.
 
 use super::request::{Body, RequestContext};
-use crate::cluster::hello::{self, MECHANISM, Me};
+use crate::contact::hello::{self, MECHANISM, Me};
 use crate::login::{self, Heard};
 use crate::node::Node;
 use crate::security::Door;

@@ -2,7 +2,7 @@
 //! connection is before it has said anything.
 
 use super::{dispatch, refuse_large};
-use crate::cluster::hello::Me;
+use crate::contact::hello::Me;
 use crate::meters::metered;
 use crate::node::NodeService;
 use crate::security::quotas::Taken;

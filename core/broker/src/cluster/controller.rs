@@ -8,8 +8,8 @@
 use super::Cluster;
 use super::ask::offsets_factor;
 use super::internal::growth;
-use super::links::{Lane, LinkError, Place};
 use super::voters::Voters;
+use crate::contact::links::{Lane, LinkError, Place};
 use crate::metadata::encode_batch;
 use crate::node::Node;
 use std::collections::BTreeSet;
@@ -20,7 +20,6 @@ use tokio::task::JoinHandle;
 use tokio::time::timeout;
 use wellhead_base::env::Rng;
 use wellhead_base::{Code, Erased, Error, Result};
-use wellhead_net::Peer;
 use wellhead_quorum::{Batch, Refused};
 use wellhead_state::controller::{At, Controller};
 use wellhead_state::image::{Decision, Image, Record};
@@ -155,26 +154,6 @@ impl Cluster {
             return Err(Error::new(Code::UNKNOWN, "the metadata log grew beside its controller"));
         }
         Ok(response)
-    }
-
-    /// For what only nodes may ask: the cluster, if the other side has proven to be the node that
-    /// it speaks for, or may speak for an Apache Kafka (`security::kafka_nodes`).
-    pub fn for_node(node: &Node, peer: &Peer, id: i32) -> Result<Arc<Self>> {
-        let no = |why: String| Err(Error::new(Code::CLUSTER_AUTHORIZATION_FAILED, why));
-        match (node.cluster(), peer.node.get()) {
-            (Some(cluster), Some(from)) if *from == id => Ok(cluster.clone()),
-            (Some(_), Some(from)) => no(format!("node {from} cannot speak for broker {id}")),
-            (Some(cluster), None) if node.speaks_for(peer, id) => {
-                if cluster.quorum.status().members().any(|m| m.node_id == id) {
-                    return no(format!(
-                        "node {id} has proven to be a node of this cluster before, and this one \
-                         proves nothing"
-                    ));
-                }
-                Ok(cluster.clone())
-            }
-            _ => no("only nodes of this cluster may ask for this".into()),
-        }
     }
 
     /// Gives the controller its time for as long as the task lives: sessions that are over, brokers

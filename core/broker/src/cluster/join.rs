@@ -5,19 +5,20 @@
 //!
 //! The messages are JSON: they are rare, and nodes of different versions read them.
 
-use super::links::{Links, Place, address, marked};
-use super::secret::Token;
-use super::secret_file;
 use super::{Cluster, kafka, possible, voters};
-use crate::config::{Config, Listener};
+use crate::config::Config;
+use crate::contact::links::{LinkError, Links, Place, address, marked};
+use crate::contact::secret::Token;
+use crate::contact::secret_file;
 use crate::dirs::{Places, open_error};
 use crate::identity::{MEMBER_FORMAT, data_format};
+use crate::listeners::Spot;
 use crate::node::Node;
 use bytes::Bytes;
 use futures_core::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use std::net::{IpAddr, SocketAddr};
+use std::net::IpAddr;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -35,45 +36,6 @@ const AGAIN: Duration = Duration::from_millis(250);
 const QUIETLY: Duration = Duration::from_secs(2);
 /// So often one node may show the way to another, also for who does not wait.
 const SHOWN_MAX: u32 = 3;
-
-/// One of a node's listeners, as others reach it.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Spot {
-    pub listener: String,
-    /// None: the address that the connection comes from or goes to.
-    pub host: Option<String>,
-    pub port: u16,
-    /// Kafka's number of what it speaks.
-    #[serde(default)]
-    pub protocol: i16,
-}
-
-impl Spot {
-    /// What `listener`, the one of this number, is to other nodes when it is bound to `bound`.
-    pub(crate) fn of(number: usize, listener: &Listener, bound: SocketAddr) -> Spot {
-        let (host, port) = listener.endpoint(bound);
-        let anywhere = host.parse::<IpAddr>().is_ok_and(|ip| ip.is_unspecified());
-        let name = listener
-            .text
-            .split_once("://")
-            .map_or_else(|| "PLAINTEXT".to_owned(), |(name, _)| name.to_ascii_uppercase());
-        let protocol = listener.protocol.id();
-        let listener = if number == 0 || name != "PLAINTEXT" {
-            name
-        } else {
-            format!("{name}-{}", number + 1)
-        };
-        Spot {
-            listener,
-            host: (!anywhere).then_some(host),
-            port: u16::try_from(port).unwrap_or(0),
-            protocol,
-        }
-    }
-    fn tls(&self) -> bool {
-        matches!(self.protocol, 1 | 3)
-    }
-}
 
 /// The token of the cluster whose node has its metadata in `dir`. Blocks.
 pub(crate) fn token(dir: &Path) -> Result<String> {
@@ -282,10 +244,10 @@ async fn ask(
                     ));
                 }
             },
-            Err(super::links::LinkError::Stranger(why)) => {
+            Err(LinkError::Stranger(why)) => {
                 return Err(Error::new(Code::INVALID_ARG, why));
             }
-            Err(super::links::LinkError::Refused(why) | super::links::LinkError::Lost(why)) => why,
+            Err(LinkError::Refused(why) | LinkError::Lost(why)) => why,
         };
         let list: Vec<String> = first.iter().map(ToString::to_string).collect();
         // A cluster that has just begun needs a moment.

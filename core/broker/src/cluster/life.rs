@@ -3,6 +3,7 @@
 
 use super::{Cluster, join, places, roles, room};
 use crate::config::Config;
+use crate::listeners::Spot;
 use crate::node::Node;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -119,7 +120,7 @@ async fn register(cluster: &Arc<Cluster>) -> Result<i64> {
              advertised.listeners",
         ));
     }
-    let endpoint = |a: &join::Spot| Listener {
+    let endpoint = |a: &Spot| Listener {
         name: a.listener.clone(),
         host: a.host.clone().unwrap_or_default(),
         port: a.port,

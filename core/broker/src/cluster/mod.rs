@@ -15,69 +15,67 @@
 
 pub(crate) mod ask;
 pub mod controller;
-mod dial;
-pub mod hello;
 pub mod internal;
 pub(crate) mod join;
 pub mod kafka;
-pub mod keepers;
 mod life;
-pub mod links;
 mod places;
 mod presence;
 mod roles;
 mod room;
-pub mod secret;
-mod secret_file;
 mod voter;
 mod voters;
 
-pub use dial::{Dial, Sockets};
-pub use join::Spot;
+pub use crate::contact::{Contact, hello, keepers, links};
+pub use crate::dial::{Dial, Sockets};
+pub use crate::listeners::Spot;
+
+/// The cluster's secret, and its file in a data directory.
+pub mod secret {
+    pub use crate::contact::secret::*;
+    pub use crate::contact::secret_file::{keep, make, read, token};
+}
 
 use crate::blocking::Blocking;
 use crate::node::Node;
 use crate::replication::Replication;
 use controller::Lead;
-use kafka::observer::Observer;
 use kafka::takeover;
-use keepers::Keepers;
-use links::{Lane, LinkError, Links, Place};
+use keepers::{Keepers, Observer};
+use links::Links;
 use parking_lot::Mutex;
 use presence::Presence;
+use std::ops::Deref;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, Weak};
-use std::time::Duration;
 use tokio::task::JoinHandle;
 use voter::Ours;
 use wellhead_base::{Code, Error, Result, TopicId};
-use wellhead_net::Address;
 use wellhead_quorum::{Member, Options, Quorum, Times};
-use wellhead_wire::Request;
 
 /// See the module.
 pub struct Cluster {
     pub node: Weak<Node>,
-    /// This node's id.
-    pub me: i32,
+    contact: Arc<Contact>,
     /// Kafka's id of the directory with the metadata.
     pub directory: TopicId,
-    pub links: Links,
-    pub quorum: Arc<Keepers>,
     pub replication: Replication,
     /// What only the quorum's leader has.
     pub lead: tokio::sync::Mutex<Option<Lead>>,
-    /// This life of the broker, as the controller numbered it; -1 before it is registered.
-    epoch: AtomicI64,
     /// When the last sign of life was sent that a controller took, by the clock that never goes
     /// back.
     heard_ms: AtomicI64,
     presence: Presence,
     /// Members as the metadata have them, and where they said that they are now.
     moved: Mutex<Vec<(Member, Vec<Spot>)>>,
-    /// This node for itself.
-    home: Place,
     tasks: Mutex<Vec<JoinHandle<()>>>,
+}
+
+impl Deref for Cluster {
+    type Target = Contact;
+    fn deref(&self) -> &Contact {
+        &self.contact
+    }
 }
 
 /// Whether this program can be part of a cluster; a node finds out before anything is changed for
@@ -140,23 +138,15 @@ impl Cluster {
     }
 
     fn of(node: &Arc<Node>, links: Links, quorum: Keepers) -> Arc<Cluster> {
-        let home = Place {
-            node: node.node_id(),
-            addresses: vec![Address::Embedded(node.home().to_owned())],
-        };
         let cluster = Arc::new(Cluster {
             node: Arc::downgrade(node),
-            me: node.node_id(),
+            contact: Arc::new(Contact::new(&node.local, links, quorum)),
             directory: node.dirs.metadata().1,
-            links,
-            quorum: Arc::new(quorum),
-            replication: Replication::new(Arc::downgrade(node)),
+            replication: Replication::new(Arc::downgrade(&node.local)),
             lead: tokio::sync::Mutex::default(),
-            epoch: AtomicI64::new(-1),
             heard_ms: AtomicI64::new(i64::MIN),
             presence: Presence::default(),
             moved: Mutex::default(),
-            home,
             tasks: Mutex::default(),
         });
         node.config.changed(&node.metadata.image());
@@ -180,20 +170,12 @@ impl Cluster {
     pub(crate) fn start(self: &Arc<Self>) {
         let Some(node) = self.node.upgrade() else { return };
         let _context = node.runtime.enter();
-        self.replication.start(self);
+        self.replication.start(&self.contact);
         let life = node.runtime.spawn(life::live(Arc::downgrade(self)));
         self.tasks.lock().push(life);
         if !self.quorum.kafkas() {
             self.tasks.lock().push(self.keep_time());
         }
-    }
-
-    /// The broker epoch of this life; -1 before the controller has registered it.
-    pub fn epoch(&self) -> i64 {
-        self.epoch.load(Ordering::Acquire)
-    }
-    pub(crate) fn set_epoch(&self, epoch: i64) {
-        self.epoch.store(epoch, Ordering::Release);
     }
 
     /// Whether the controllers have taken this node for one that serves, in this life.
@@ -216,49 +198,6 @@ impl Cluster {
     /// The last offset of the metadata that this node has taken on; -1 before the first.
     pub fn applied(&self) -> i64 {
         self.node.upgrade().map_or(-1, |n| n.metadata.applied())
-    }
-
-    /// Where a node is, as it registered last; None for one that never did.
-    pub fn place(&self, id: i32) -> Option<Place> {
-        if id == self.me {
-            return Some(self.home.clone());
-        }
-        let node = self.node.upgrade()?;
-        let image = node.metadata.image();
-        image.node(id).map(Place::of_broker)
-    }
-    /// Where the node that leads the quorum is; None while nobody does, as far as this one knows.
-    pub fn controller(&self) -> Option<Place> {
-        let leader = self.quorum.status().leader?;
-        if self.quorum.kafkas() {
-            // A node of theirs may be a broker as well, which listens elsewhere.
-            return Some(Place::of_member(&leader));
-        }
-        Some(self.place(leader.node_id).unwrap_or_else(|| Place::of_member(&leader)))
-    }
-    pub fn is_controller(&self) -> bool {
-        self.quorum.leads().is_some()
-    }
-
-    /// Asks the controller, which may be this node. NOT_CONTROLLER while none is known.
-    pub async fn ask_controller<R: Request>(
-        &self,
-        request: &R,
-        version: i16,
-        within: Duration,
-    ) -> Result<R::Response> {
-        let none = || {
-            Error::new(
-                Code::NOT_CONTROLLER,
-                "no node leads the cluster's metadata at the moment: a majority of the voters must \
-                 be up",
-            )
-        };
-        let place = self.controller().ok_or_else(none)?;
-        self.links.ask(&place, Lane::Control, request, version, within).await.map_err(|e| match e {
-            LinkError::Refused(why) | LinkError::Lost(why) => Error::new(Code::NOT_CONTROLLER, why),
-            LinkError::Stranger(why) => Error::new(Code::CLUSTER_AUTHORIZATION_FAILED, why),
-        })
     }
 
     /// Before the orderly end, while clients are still served: others take over.

@@ -2,8 +2,8 @@
 //! messages leave. Owns: the order in which a batch takes effect on this node. Does not own: what
 //! is committed (`quorum`), what a record means (`state::image`).
 
-use super::links::{Lane, LinkError, Place};
 use super::roles;
+use crate::contact::links::{Lane, LinkError, Place};
 use crate::metadata::replay_batches;
 use crate::node::Node;
 use bytes::Bytes;

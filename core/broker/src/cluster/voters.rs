@@ -6,7 +6,7 @@
 //!
 //! Invariant: no change leaves fewer voters that are there than before it.
 
-use super::keepers::Keepers;
+use crate::contact::keepers::Keepers;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use tokio::task::JoinHandle;

@@ -10,7 +10,7 @@ pub mod owner;
 pub(crate) mod tokens;
 pub(crate) mod web;
 
-use crate::cluster::hello::Me;
+use crate::contact::hello::Me;
 use crate::node::Node;
 use crate::security::Door;
 use crate::security::logins::{Turn, address};

@@ -2,7 +2,8 @@
 //! user, and have certificates made. Whoever can read the directory could read its records, too.
 
 use crate::cluster::join;
-use crate::cluster::secret::{Secret, read};
+use crate::contact::secret::Secret;
+use crate::contact::secret_file::read;
 use crate::node::Node;
 use crate::security::Door;
 use serde::{Deserialize, Serialize};

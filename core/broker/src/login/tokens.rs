@@ -1,7 +1,7 @@
 //! Delegation tokens at the login: what they are made with, and whose they are. Does not own: the
 //! tokens themselves (`state::image`), the calls for them (`api::delegation_tokens`).
 
-use crate::cluster::hello::Me;
+use crate::contact::hello::Me;
 use crate::node::Node;
 use data_encoding::BASE64;
 use std::sync::Arc;

@@ -14,7 +14,7 @@ use super::asking::{Asking, Line};
 use super::flight::{Answered, Flight};
 use super::sources::{Class, Inbox, Source, Sources, Word};
 use super::{FETCH, Key, Rim};
-use crate::cluster::links::LinkError;
+use crate::contact::links::LinkError;
 use crate::partitions::Partition;
 use crate::replicas::Told;
 use crate::waiters::Wait;
@@ -200,7 +200,7 @@ impl Fetcher {
         let Some(follow) = self.follows.get_mut(&key) else { return };
         let partition = match follow.partition.upgrade() {
             Some(partition) => partition,
-            None => match (self.rim.open)(key) {
+            None => match self.rim.open(key) {
                 Ok(partition) => {
                     follow.partition = Arc::downgrade(&partition);
                     partition
@@ -220,7 +220,7 @@ impl Fetcher {
             // Its leader is not to count on it.
             return self.pause(key, PAUSE_MAX);
         }
-        if let Some(pause) = (self.rim.throttle)(key, 0) {
+        if let Some(pause) = self.rim.throttle(key, 0) {
             return self.pause(key, pause);
         }
         let bytes_max = self.rim.limits.bytes_max;
@@ -274,7 +274,7 @@ impl Fetcher {
             let (number, mut request) = self.asking.request(wait_ms);
             (request.min_bytes, request.max_bytes) = (limits.bytes_min, limits.response_bytes_max);
             let within = limits.answers + Duration::from_millis(wait_ms as u64);
-            self.flight.add(number, (self.rim.fetch)(self.source, request, within));
+            self.flight.add(number, self.rim.fetch(self.source, request, within));
         }
     }
 
@@ -311,10 +311,10 @@ impl Fetcher {
                 self.source.leader
             );
         }
-        let (mut turn, kafkas) = (0, (self.rim.kafkas)(self.source.leader));
+        let (mut turn, kafkas) = (0, self.rim.kafkas(self.source.leader));
         for mut one in news {
             if kafkas && one.code == Code::OFFSET_OUT_OF_RANGE {
-                match (self.rim.beginning)(self.source, one.key).await {
+                match self.rim.beginning(self.source, one.key).await {
                     // Everything before it counts as shown to readers, and nothing behind it.
                     Ok(log_start) => (one.log_start, one.high_watermark) = (log_start, log_start),
                     Err(e) => {
@@ -363,9 +363,9 @@ impl Fetcher {
             );
             return self.fail(key);
         }
-        (self.rim.throttle)(key, records.len());
+        self.rim.throttle(key, records.len());
         let whole = fitting(records, line.offset);
-        if (self.rim.kafkas)(self.source.leader) && has_transactions(&records[whole.clone()]) {
+        if self.rim.kafkas(self.source.leader) && has_transactions(&records[whole.clone()]) {
             // Readers of committed records could not be told here which of them count.
             let message = "they are of transactions, which are not supported yet: leave this \
                            partition to Apache Kafka"

@@ -1,7 +1,7 @@
 //! Requests under way to one leader. Their answers are taken in the order in which they were asked
 //! for.
 
-use crate::cluster::links::LinkError;
+use crate::contact::links::LinkError;
 use bytes::BytesMut;
 use std::collections::VecDeque;
 use std::future::poll_fn;

@@ -82,7 +82,7 @@ pub(super) async fn run(rim: Arc<Rim>, leads: Arc<Leads>) {
 
 fn proposals(rim: &Rim, leads: &Leads, keys: &[Key]) -> Vec<(Key, Proposal)> {
     let now = rim.clock.mono_ms();
-    let propose = |key: &Key| match (rim.open)(*key) {
+    let propose = |key: &Key| match rim.open(*key) {
         Ok(partition) => Some((*key, partition.propose(now, rim.limits.lag_ms)?)),
         Err(_) => {
             // It was deleted, or has moved to other nodes.
@@ -97,7 +97,7 @@ async fn ask(rim: &Rim, proposals: &[(Key, Proposal)]) {
     let (begun, mut pause) = (Instant::now(), PAUSE);
     let request = request(proposals);
     loop {
-        match (rim.alter)(request.clone()).await {
+        match rim.alter(request.clone()).await {
             Ok(response) if response.error_code == 0 => return tell(rim, proposals, &response),
             Ok(response) => tracing::debug!(
                 partitions = proposals.len(),
@@ -149,7 +149,7 @@ fn tell(rim: &Rim, proposals: &[(Key, Proposal)], response: &AlterPartitionRespo
         })
         .collect();
     for (key, proposal) in proposals {
-        let (Some(code), Ok(partition)) = (answers.get(key), (rim.open)(*key)) else { continue };
+        let (Some(code), Ok(partition)) = (answers.get(key), rim.open(*key)) else { continue };
         if !code.is_ok() {
             tracing::debug!(
                 topic = partition.log.topic(),

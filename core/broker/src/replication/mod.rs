@@ -1,13 +1,10 @@
 //! What replicas of several brokers say to each other: fetchers, one for each leader and class, and
 //! the ISRs that leaders ask the controller for. Owns: tasks, sessions, how often. Does not own:
-//! what a replica does with an answer (`replicas`), connections (`cluster::links`).
+//! what a replica does with an answer (`replicas`), connections (`contact::links`).
 //!
 //! The way of a record: the leader appends it, which ends the wait of the follower's Fetch; leader
 //! and follower sync at the same time; the follower's next Fetch asks from behind it, and that is
 //! the acknowledgement.
-//!
-//! The cluster keeps it and says what to follow, and it needs the cluster's links, epoch and
-//! controller in turn.
 
 mod asking;
 mod fetcher;
@@ -15,17 +12,17 @@ mod flight;
 mod isr;
 mod sources;
 
-use crate::cluster::Cluster;
-use crate::cluster::links::{Lane, LinkError, Place};
 use crate::config::Config;
-use crate::node::Node;
+use crate::contact::Contact;
+use crate::contact::links::{Lane, LinkError, Place};
+use crate::local::Local;
 use crate::partitions::Partition;
+use crate::security::kafka_nodes::KafkaNodes;
 use crate::throttle::{self, Side};
 use flight::Answering;
 use isr::Leads;
 use parking_lot::Mutex;
 use sources::{Class, Source, Sources};
-use std::pin::Pin;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::task::JoinHandle;
@@ -55,7 +52,7 @@ const CONTROLLER_ANSWERS: Duration = Duration::from_secs(5);
 
 /// Replicas of this node, while it is a member of a cluster.
 pub struct Replication {
-    node: Weak<Node>,
+    local: Weak<Local>,
     running: Mutex<Option<Running>>,
 }
 
@@ -66,28 +63,28 @@ struct Running {
 }
 
 impl Replication {
-    pub fn new(node: Weak<Node>) -> Replication {
-        Replication { node, running: Mutex::new(None) }
+    pub fn new(local: Weak<Local>) -> Replication {
+        Replication { local, running: Mutex::new(None) }
     }
 
     /// Begins with the partitions that this node has by now.
-    pub fn start(&self, cluster: &Arc<Cluster>) {
-        let Some(node) = self.node.upgrade() else { return };
-        let rim = Arc::new(Rim::of(&node, cluster));
+    pub fn start(&self, contact: &Arc<Contact>) {
+        let Some(local) = self.local.upgrade() else { return };
+        let rim = Arc::new(Rim::of(&local, contact));
         let leads = Arc::new(Leads::default());
         let running = Running {
-            sources: Arc::new(Sources::new(rim.clone(), node.runtime.clone())),
-            proposing: node.runtime.spawn(isr::run(rim, leads.clone())),
+            sources: Arc::new(Sources::new(rim.clone(), local.runtime.clone())),
+            proposing: local.runtime.spawn(isr::run(rim, leads.clone())),
             leads,
         };
         let held: Vec<Key> = {
-            let image = node.metadata.image();
+            let image = local.metadata.image();
             let of_topic = |t: &Arc<wellhead_state::image::Topic>| {
                 let here = t
                     .partitions
                     .iter()
                     .enumerate()
-                    .filter(|(_, p)| p.replicas.contains(&cluster.me));
+                    .filter(|(_, p)| p.replicas.contains(&contact.me));
                 here.map(|(i, _)| (t.id, i as i32)).collect::<Vec<_>>()
             };
             image.topics().flat_map(of_topic).collect()
@@ -101,15 +98,15 @@ impl Replication {
     /// Their roles changed, or they are gone. To be called when the image and [`Partition::assign`]
     /// have it.
     pub fn changed(&self, partitions: &[(TopicId, i32)]) {
-        let Some(node) = self.node.upgrade() else { return };
+        let Some(local) = self.local.upgrade() else { return };
         let running = self.running.lock();
         let Some(running) = &*running else { return };
         let parts: Vec<(Key, Part)> = {
-            let image = node.metadata.image();
+            let image = local.metadata.image();
             let mut page_cache = (TopicId::ZERO, false);
             partitions
                 .iter()
-                .map(|key| (*key, Part::of(&image, node.node_id(), *key, &mut page_cache)))
+                .map(|key| (*key, Part::of(&image, local.node_id(), *key, &mut page_cache)))
                 .collect()
         };
         for (key, part) in parts {
@@ -210,109 +207,99 @@ impl Limits {
     }
 }
 
-type Beginning = Pin<Box<dyn Future<Output = Result<i64, LinkError>> + Send>>;
-type Altering = Pin<Box<dyn Future<Output = wellhead_base::Result<AlterPartitionResponse>> + Send>>;
+const STOPPING: &str = "this node is stopping";
 
 /// What the tasks reach of the node and of the others.
 struct Rim {
+    local: Weak<Local>,
+    contact: Weak<Contact>,
     clock: Arc<dyn Clock>,
     limits: Limits,
-    open: Box<dyn Fn(Key) -> Result<Arc<Partition>, Code> + Send + Sync>,
-    fetch: Box<dyn Fn(Source, FetchRequest, Duration) -> Answering + Send + Sync>,
-    alter: Box<dyn Fn(AlterPartitionRequest) -> Altering + Send + Sync>,
-    /// Whether this leader is a broker of Apache Kafka.
-    kafkas: Box<dyn Fn(i32) -> bool + Send + Sync>,
-    /// Where the leader's log of a partition begins. Ours say it with their answers, also with
-    /// OFFSET_OUT_OF_RANGE.
-    beginning: Box<dyn Fn(Source, Key) -> Beginning + Send + Sync>,
-    /// How long nothing more may be fetched of this one, after so many bytes came of it.
-    throttle: Box<dyn Fn(Key, usize) -> Option<Duration> + Send + Sync>,
+    kafka: KafkaNodes,
+    /// Under Apache Kafka's controllers every leader is taken for one of its brokers.
+    under_kafka: bool,
 }
 
 impl Rim {
-    fn of(node: &Arc<Node>, cluster: &Arc<Cluster>) -> Rim {
-        let (opening, placing, throttling) =
-            (Arc::downgrade(node), Arc::downgrade(node), Arc::downgrade(node));
-        let (fetching, altering) = (Arc::downgrade(cluster), Arc::downgrade(cluster));
-        const STOPPING: &str = "this node is stopping";
+    fn of(local: &Arc<Local>, contact: &Arc<Contact>) -> Rim {
         Rim {
-            clock: node.clock.clone(),
-            limits: Limits::of(&node.config),
-            open: Box::new(move |(topic, partition)| {
-                let node = opening.upgrade().ok_or(Code::UNKNOWN_TOPIC_OR_PART)?;
-                node.partition_by_id(topic, partition)
-            }),
-            fetch: Box::new(move |source, mut request, within| {
-                let place = placing.upgrade().and_then(|node| {
-                    node.metadata.image().node(source.leader).map(Place::of_broker)
-                });
-                let cluster = fetching.upgrade();
-                Box::pin(async move {
-                    let cluster = cluster.ok_or_else(|| LinkError::Lost(STOPPING.into()))?;
-                    let place = place.ok_or_else(|| {
-                        LinkError::Lost(format!("broker {} is not registered", source.leader))
-                    })?;
-                    request.replica_state =
-                        ReplicaState { replica_id: cluster.me, replica_epoch: cluster.epoch() };
-                    cluster
-                        .links
-                        .ask_frame(
-                            &place,
-                            Lane::Replicas(source.class as u8),
-                            &request,
-                            FETCH,
-                            within,
-                        )
-                        .await
-                })
-            }),
-            kafkas: Box::new({
-                let (kafka, all) = (node.config.kafka.clone(), cluster.quorum.kafkas());
-                move |leader| all || kafka.has(leader)
-            }),
-            beginning: Box::new({
-                let (node, cluster) = (Arc::downgrade(node), Arc::downgrade(cluster));
-                move |source, (topic, partition)| {
-                    let asked = node.upgrade().and_then(|node| {
-                        let image = node.metadata.image();
-                        Some((
-                            image.topic_by_id(topic)?.name.to_string(),
-                            Place::of_broker(image.node(source.leader)?),
-                        ))
-                    });
-                    let cluster = cluster.upgrade();
-                    Box::pin(async move {
-                        let gone = || LinkError::Lost("the topic or its leader is gone".into());
-                        let ((name, place), cluster) = asked.zip(cluster).ok_or_else(gone)?;
-                        beginning(&cluster, &place, source, name, partition).await
-                    })
-                }
-            }),
-            alter: Box::new(move |mut request| {
-                let cluster = altering.upgrade();
-                Box::pin(async move {
-                    let cluster = cluster.ok_or_else(|| Error::new(Code::FAIL, STOPPING))?;
-                    (request.broker_id, request.broker_epoch) = (cluster.me, cluster.epoch());
-                    cluster.ask_controller(&request, ALTER_PARTITION, CONTROLLER_ANSWERS).await
-                })
-            }),
-            throttle: Box::new(move |key, bytes| {
-                let node = throttling.upgrade()?;
-                let (throttles, me) = (&node.config.throttles, node.node_id());
-                if !throttles.limits(Side::Follower)
-                    || !throttle::counts(&node.metadata.image(), Side::Follower, key, me, me)
-                {
-                    return None;
-                }
-                throttles.spend(Side::Follower, bytes);
-                throttles.room(Side::Follower, node.clock.mono_ms()).err()
-            }),
+            local: Arc::downgrade(local),
+            contact: Arc::downgrade(contact),
+            clock: local.clock.clone(),
+            limits: Limits::of(&local.config),
+            kafka: local.config.kafka.clone(),
+            under_kafka: contact.quorum.kafkas(),
         }
+    }
+
+    fn open(&self, (topic, partition): Key) -> Result<Arc<Partition>, Code> {
+        let local = self.local.upgrade().ok_or(Code::UNKNOWN_TOPIC_OR_PART)?;
+        local.partition_by_id(topic, partition)
+    }
+
+    fn fetch(&self, source: Source, mut request: FetchRequest, within: Duration) -> Answering {
+        let place = self
+            .local
+            .upgrade()
+            .and_then(|local| local.metadata.image().node(source.leader).map(Place::of_broker));
+        let contact = self.contact.upgrade();
+        Box::pin(async move {
+            let contact = contact.ok_or_else(|| LinkError::Lost(STOPPING.into()))?;
+            let place = place.ok_or_else(|| {
+                LinkError::Lost(format!("broker {} is not registered", source.leader))
+            })?;
+            request.replica_state =
+                ReplicaState { replica_id: contact.me, replica_epoch: contact.epoch() };
+            let lane = Lane::Replicas(source.class as u8);
+            contact.links.ask_frame(&place, lane, &request, FETCH, within).await
+        })
+    }
+
+    async fn alter(
+        &self,
+        mut request: AlterPartitionRequest,
+    ) -> Result<AlterPartitionResponse, Error> {
+        let contact = self.contact.upgrade().ok_or_else(|| Error::new(Code::FAIL, STOPPING))?;
+        (request.broker_id, request.broker_epoch) = (contact.me, contact.epoch());
+        contact.ask_controller(&request, ALTER_PARTITION, CONTROLLER_ANSWERS).await
+    }
+
+    /// Whether this leader is a broker of Apache Kafka.
+    fn kafkas(&self, leader: i32) -> bool {
+        self.under_kafka || self.kafka.has(leader)
+    }
+
+    /// Where the leader's log of a partition begins. Ours say it with their answers, also with
+    /// OFFSET_OUT_OF_RANGE.
+    async fn beginning(&self, source: Source, (topic, partition): Key) -> Result<i64, LinkError> {
+        let asked = self.local.upgrade().and_then(|local| {
+            let image = local.metadata.image();
+            Some((
+                image.topic_by_id(topic)?.name.to_string(),
+                Place::of_broker(image.node(source.leader)?),
+            ))
+        });
+        let gone = || LinkError::Lost("the topic or its leader is gone".into());
+        let ((name, place), contact) = asked.zip(self.contact.upgrade()).ok_or_else(gone)?;
+        beginning(&contact, &place, source, name, partition).await
+    }
+
+    /// How long nothing more may be fetched of this one, after so many bytes came of it.
+    fn throttle(&self, key: Key, bytes: usize) -> Option<Duration> {
+        let local = self.local.upgrade()?;
+        let (throttles, me) = (&local.config.throttles, local.node_id());
+        if !throttles.limits(Side::Follower)
+            || !throttle::counts(&local.metadata.image(), Side::Follower, key, me, me)
+        {
+            return None;
+        }
+        throttles.spend(Side::Follower, bytes);
+        throttles.room(Side::Follower, local.clock.mono_ms()).err()
     }
 }
 
 async fn beginning(
-    cluster: &Cluster,
+    contact: &Contact,
     place: &Place,
     source: Source,
     name: String,
@@ -325,8 +312,8 @@ async fn beginning(
     };
     let topics = vec![ListOffsetsTopic { name, partitions: vec![partition] }];
     let request =
-        ListOffsetsRequest { replica_id: cluster.me, topics, ..ListOffsetsRequest::default() };
-    let answer = cluster
+        ListOffsetsRequest { replica_id: contact.me, topics, ..ListOffsetsRequest::default() };
+    let answer = contact
         .links
         .ask(place, Lane::Replicas(source.class as u8), &request, LIST_OFFSETS, CONTROLLER_ANSWERS)
         .await?;

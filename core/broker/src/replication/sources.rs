@@ -1,5 +1,8 @@
 //! Which fetcher carries which partition. Owns: the fetchers' tasks and what they are told. Does
 //! not own: how they fetch (`fetcher`).
+//!
+//! The two name each other, as a supervisor and its workers do: a fetcher is started here, and it
+//! alone sees that a partition is far behind or gone, which moves the partition here.
 
 use super::fetcher::Fetcher;
 use super::{Key, Rim};

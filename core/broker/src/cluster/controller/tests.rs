@@ -8,7 +8,7 @@ use bytes::{Bytes, BytesMut};
 use std::net::TcpListener;
 use std::time::Instant;
 use wellhead_base::TopicId;
-use wellhead_net::{Answer, Endpoint};
+use wellhead_net::{Answer, Endpoint, Peer};
 use wellhead_state::image::levels;
 use wellhead_wire::Request;
 use wellhead_wire::headers::{decode_response, encode_request};

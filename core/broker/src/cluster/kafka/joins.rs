@@ -3,8 +3,8 @@
 //! (`cluster::life`), the metadata (`observer`).
 
 use super::CONTROLLERS;
-use crate::cluster::links::{Lane, Links, Place};
 use crate::config::Config;
+use crate::contact::links::{Lane, Links, Place};
 use crate::identity::{MEMBER_FORMAT, data_format};
 use std::collections::BTreeMap;
 use std::path::Path;

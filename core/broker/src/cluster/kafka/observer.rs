@@ -7,15 +7,15 @@
 //! Nothing is kept on the disk: a start reads the newest snapshot and the log behind it from the
 //! controllers, as a broker can do nothing without them anyway.
 
-use crate::cluster::links::{Lane, LinkError, Links, Place};
 use crate::cluster::voter::Ours;
+use crate::contact::keepers::Observer;
+use crate::contact::links::{Lane, LinkError, Links, Place};
 use crate::node::Node;
 use bytes::{Bytes, BytesMut};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::sync::watch;
-use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 use wellhead_base::limits::METADATA_SNAPSHOT_BYTES_MAX;
 use wellhead_base::{Code, Error, Result, TopicId};
@@ -44,18 +44,6 @@ const COMMIT: Duration = Duration::from_millis(3);
 const BYTES_MAX: i32 = 8 * 1024 * 1024;
 /// A start waits so long for the controllers.
 const START: Duration = Duration::from_secs(60);
-
-/// See the module.
-pub struct Observer {
-    status: watch::Receiver<Status>,
-    task: JoinHandle<()>,
-}
-
-impl Drop for Observer {
-    fn drop(&mut self) {
-        self.task.abort();
-    }
-}
 
 impl Observer {
     /// Reads all that the controllers have by now, and follows them from there on.
@@ -93,19 +81,7 @@ impl Observer {
                 }
             }
         }
-        Ok(Observer { status, task: node.runtime.spawn(reading.run()) })
-    }
-
-    pub fn status(&self) -> Status {
-        self.status.borrow().clone()
-    }
-    /// Returns when the status is another than `seen`; None at the end.
-    pub async fn changed(&self, seen: &Status) -> Option<Status> {
-        let mut status = self.status.clone();
-        status.wait_for(|now| now != seen).await.ok().map(|s| s.clone())
-    }
-    pub fn close(&self) {
-        self.task.abort();
+        Ok(Observer::of(status, node.runtime.spawn(reading.run())))
     }
 }
 

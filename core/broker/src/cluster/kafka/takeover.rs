@@ -9,9 +9,10 @@
 //! controller.
 
 use super::{CONTROLLERS, KafkaNodes, PROPERTY, TAKEOVER};
-use crate::cluster::links::{Lane, LinkError, Links, Place};
-use crate::cluster::{secret_file, voter::Ours};
+use crate::cluster::voter::Ours;
 use crate::config::Config;
+use crate::contact::links::{Lane, LinkError, Links, Place};
+use crate::contact::secret_file;
 use crate::node::Node;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};

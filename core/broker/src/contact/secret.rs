@@ -1,9 +1,7 @@
 //! What makes a node one of its cluster: 32 random bytes that all of its nodes know. Owns: the text
 //! of their file, the token that carries them to a node that is to join, and the proof that one
-//! side of a connection knows them. Pure; the file itself is `secret_file`'s, whose functions are
-//! only passed on here, the conversation `hello`'s.
-
-pub use super::secret_file::{keep, make, read, token};
+//! side of a connection knows them. Pure; the file itself is `secret_file`'s, the
+//! conversation `hello`'s.
 
 use data_encoding::{Encoding, HEXLOWER_PERMISSIVE, Specification};
 use hmac::{Hmac, Mac};

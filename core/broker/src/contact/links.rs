@@ -9,16 +9,17 @@
 //! - `Refused` is said only when every address of the node refused: others take it as proof that
 //!   its process has ended. Silence is `Lost`.
 
-use super::dial::{Dial, Sockets};
-use super::hello::{self, Me, Proven};
+pub use super::error::LinkError;
+
+use super::hello::{self, CLIENT_ID, Me, Proven};
 use super::secret::{Secret, Token};
 use super::secret_file;
-use crate::node::Node;
+use crate::dial::{Dial, Sockets};
+use crate::local::Local;
 use crate::security::kafka_nodes::KafkaNodes;
 use bytes::{Bytes, BytesMut};
 use parking_lot::Mutex;
 use std::collections::HashMap;
-use std::fmt;
 use std::io::ErrorKind;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI32, Ordering};
@@ -34,8 +35,6 @@ use wellhead_wire::headers::{
 };
 use wellhead_wire::{DecodeError, Reader, Request, Writer};
 
-/// The name that nodes give themselves in each other's logs.
-pub(crate) const CLIENT_ID: &str = "wellhead-node";
 /// Until a connection to one address stands and is proven.
 const CONNECT_WITHIN: Duration = Duration::from_secs(3);
 /// A connection on which requests time out and nothing came for so long is given up: after a cut
@@ -80,7 +79,7 @@ impl Place {
     }
 }
 
-pub(super) fn address(host: &str, port: u16, tls: bool) -> Address {
+pub(crate) fn address(host: &str, port: u16, tls: bool) -> Address {
     let host = host.to_owned();
     if tls { Address::Tls { host, port } } else { Address::Tcp { host, port } }
 }
@@ -88,7 +87,7 @@ pub(super) fn address(host: &str, port: u16, tls: bool) -> Address {
 /// The quorum's members have no place for a listener's protocol but its name.
 const TLS: &str = "SSL";
 const OTHER: &str = "+PLAINTEXT";
-pub(super) fn marked(listener: &str, tls: bool) -> String {
+pub(crate) fn marked(listener: &str, tls: bool) -> String {
     match (tls, listener.ends_with(TLS)) {
         (true, false) => format!("{listener}+{TLS}"),
         (false, true) => format!("{listener}{OTHER}"),
@@ -117,33 +116,6 @@ pub enum Lane {
     Entries,
     /// One fetcher of replicas.
     Replicas(u8),
-}
-
-/// Why there is no answer.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum LinkError {
-    /// Nobody listens there: its process has ended, or never began.
-    Refused(String),
-    /// It proves nothing, or does not take our proof.
-    Stranger(String),
-    /// The connection ended, or nothing came in time.
-    Lost(String),
-}
-impl fmt::Display for LinkError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (LinkError::Refused(why) | LinkError::Stranger(why) | LinkError::Lost(why)) = self;
-        f.write_str(why)
-    }
-}
-impl std::error::Error for LinkError {}
-impl From<LinkError> for Error {
-    fn from(e: LinkError) -> Error {
-        let code = match e {
-            LinkError::Stranger(_) => Code::CLUSTER_AUTHORIZATION_FAILED,
-            LinkError::Refused(_) | LinkError::Lost(_) => Code::TRANSPORT,
-        };
-        Error::new(code, e.to_string())
-    }
 }
 
 /// See the module.
@@ -185,8 +157,8 @@ impl Slot {
 
 impl Links {
     /// Of a node that has the cluster's secret. Blocks on the disk.
-    pub fn new(node: &Node) -> Result<Links> {
-        let dir = node.dirs.metadata().0.path();
+    pub fn new(local: &Local) -> Result<Links> {
+        let dir = local.dirs.metadata().0.path();
         let none = || {
             Error::invalid_arg(format!(
                 "{} has no {}: copy it from another node of the cluster",
@@ -194,21 +166,21 @@ impl Links {
                 secret_file::NAME
             ))
         };
-        let secret = secret_file::read(&**node.metadata.disk(), dir)?.ok_or_else(none)?;
-        let cluster = node.dirs.cluster_id().to_owned();
-        let me = Me { secret, cluster, node: node.node_id(), directory: node.directory_id };
-        Ok(Links { kafka: node.config.kafka.clone(), ..Links::over(me, node.dial.clone()) })
+        let secret = secret_file::read(&**local.metadata.disk(), dir)?.ok_or_else(none)?;
+        let cluster = local.dirs.cluster_id().to_owned();
+        let me = Me { secret, cluster, node: local.node_id(), directory: local.directory_id };
+        Ok(Links { kafka: local.config.kafka.clone(), ..Links::over(me, local.dial.clone()) })
     }
 
     /// Of a broker under Apache Kafka's controllers. Its secret is drawn anew, so that nobody can
     /// prove anything to it.
-    pub fn under_kafka(node: &Node) -> Result<Links> {
+    pub fn under_kafka(local: &Local) -> Result<Links> {
         let secret = Secret::new(hello::nonce().map_err(|why| Error::new(Code::FAIL, why))?);
         let me = Me {
             secret,
-            cluster: node.dirs.cluster_id().to_owned(),
-            node: node.node_id(),
-            directory: node.directory_id,
+            cluster: local.dirs.cluster_id().to_owned(),
+            node: local.node_id(),
+            directory: local.directory_id,
         };
         Ok(Links { under_kafka: true, ..Links::of(me) })
     }

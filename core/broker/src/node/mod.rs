@@ -6,35 +6,32 @@
 //! them and sends its commands and deletions through them, and their tasks open its partitions and
 //! run its commands. They hold it weakly. Its other parts do not know it.
 
-use crate::blocking::Blocking;
-use crate::cluster::{Cluster, Dial, Spot, ask};
-use crate::config::{Config, log_config};
+mod peers;
+
+pub use crate::local::{Local, Parts};
+
+use crate::cluster::{Cluster, ask};
 use crate::coordinator::Coordinator;
-use crate::dirs::{Dirs, Noted};
-use crate::identity::new_id;
-use crate::metadata::{Applied, Metadata};
+use crate::dirs::Noted;
+use crate::metadata::Applied;
 use crate::meters::{Metered, Meters};
 use crate::newcomers::Newcomers;
-use crate::partitions::{Partition, Partitions};
-use crate::remarks::remarks;
 use crate::security::logins::Logins;
 use crate::security::quotas::{Quotas, Taken};
 use crate::sessions::Sessions;
 use crate::waiters::Waiters;
 use parking_lot::Mutex;
 use std::collections::HashMap;
+use std::ops::Deref;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
-use tokio::runtime::Handle;
-use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use wellhead_base::env::{Clock, Rng};
 use wellhead_base::{Code, Erased, Error, Result, TopicId};
-use wellhead_log::LogConfig;
 use wellhead_net::{Endpoint, Peer};
 use wellhead_state::image::{
     self, CreateTopics, CreatedTopic, Decision, DeleteTopic, DeletedTopic, Image, NewTopic,
-    PartitionChange, Record, Resource, Topic,
+    PartitionChange, Record, Topic,
 };
 use wellhead_wire::ApiKey;
 
@@ -43,11 +40,7 @@ type Command = Box<dyn FnOnce(&Image, &mut Rng) -> Decision<Erased> + Send>;
 
 /// See the module.
 pub struct Node {
-    pub config: Config,
-    pub clock: Arc<dyn Clock>,
-    pub dirs: Dirs,
-    pub metadata: Metadata,
-    pub partitions: Partitions,
+    pub(crate) local: Arc<Local>,
     pub sessions: Mutex<Sessions>,
     /// Connections that have just come.
     newcomers: Mutex<Newcomers>,
@@ -58,13 +51,6 @@ pub struct Node {
     pub logins: Logins,
     /// What clients took of this node.
     pub quotas: Quotas,
-    /// The process's runtime.
-    pub runtime: Handle,
-    pub(crate) blocking: Blocking,
-    /// Kafka's id of the directory with the metadata.
-    pub directory_id: TopicId,
-    pub(crate) rng: Mutex<Rng>,
-    pub(crate) dial: Arc<dyn Dial>,
     /// Producer ids not given out yet: the next one, and the end of the block.
     pub(crate) producer_ids: Mutex<(i64, i64)>,
     /// What was asked of this node, and how long answers took.
@@ -73,81 +59,40 @@ pub struct Node {
     pub started_ms: i64,
     /// Partitions are being recovered in the background.
     recovering: AtomicBool,
-    stopping: AtomicBool,
     stop_waiters: Arc<Waiters>,
     cluster: OnceLock<Arc<Cluster>>,
-    /// Why it has to end though nobody asked for that; see [`Self::fail`].
-    failure: watch::Sender<Option<Error>>,
-    /// This life of the process, for the controller.
-    pub(crate) incarnation: TopicId,
-    /// The name under which it is found in its own process.
-    home: OnceLock<String>,
-    /// Where other nodes find it.
-    spots: Mutex<Vec<Spot>>,
     /// Ids that new nodes were told, and until when they are kept for them.
     pub(crate) given_ids: Mutex<Vec<(i32, i64)>>,
 }
 
-/// What a node is made of.
-pub struct Parts {
-    pub config: Config,
-    pub clock: Arc<dyn Clock>,
-    pub dirs: Dirs,
-    pub metadata: Metadata,
-    pub runtime: Handle,
-    pub blocking: Blocking,
-    pub rng: Rng,
-    pub dial: Arc<dyn Dial>,
+impl Deref for Node {
+    type Target = Local;
+    fn deref(&self) -> &Local {
+        &self.local
+    }
 }
 
 impl Node {
-    pub fn new(mut parts: Parts) -> Arc<Node> {
-        let incarnation = new_id(&mut parts.rng);
-        parts.config.changed(&parts.metadata.image());
+    pub fn new(parts: Parts) -> Arc<Node> {
+        let local = Arc::new(Local::new(parts));
+        let slots = local.config.int("max.incremental.fetch.session.cache.slots").max(0) as usize;
+        let logins = Logins::new(local.rng.lock().bytes());
         Arc::new_cyclic(|weak| Node {
-            sessions: Mutex::new(Sessions::new(
-                parts.config.int("max.incremental.fetch.session.cache.slots").max(0) as usize,
-            )),
-            started_ms: parts.clock.mono_ms(),
-            directory_id: parts.dirs.metadata().1,
-            config: parts.config,
-            clock: parts.clock,
-            dirs: parts.dirs,
-            metadata: parts.metadata,
-            partitions: Partitions::default(),
+            sessions: Mutex::new(Sessions::new(slots)),
+            started_ms: local.clock.mono_ms(),
             newcomers: Mutex::default(),
             any_newcomers: AtomicBool::new(false),
             coordinator: Coordinator::new(weak.clone()),
-            logins: Logins::new(parts.rng.bytes()),
+            logins,
             quotas: Quotas::default(),
-            runtime: parts.runtime,
-            blocking: parts.blocking,
-            rng: Mutex::new(parts.rng),
-            dial: parts.dial,
             producer_ids: Mutex::new((0, 0)),
             meters: Meters::default(),
             recovering: AtomicBool::new(false),
-            stopping: AtomicBool::new(false),
             stop_waiters: Arc::default(),
             cluster: OnceLock::new(),
-            failure: watch::Sender::new(None),
-            incarnation,
-            home: OnceLock::new(),
-            spots: Mutex::default(),
             given_ids: Mutex::default(),
+            local,
         })
-    }
-
-    /// The node cannot go on: who opened it is told and closes it. The first reason counts.
-    pub(crate) fn fail(&self, why: Error) {
-        let news = |now: &mut Option<Error>| now.is_none() && now.replace(why.clone()).is_none();
-        if self.failure.send_if_modified(news) {
-            tracing::error!("{why}");
-        }
-    }
-    /// What [`Self::fail`] was told, and when.
-    pub(crate) fn failure(&self) -> watch::Receiver<Option<Error>> {
-        self.failure.subscribe()
     }
 
     /// Whether the node is a member of a cluster, also while it does not know more of it yet.
@@ -159,30 +104,13 @@ impl Node {
         self.dirs.of_member() && self.cluster().is_none()
     }
     pub(crate) fn set_cluster(&self, cluster: Arc<Cluster>) {
+        self.local.expect_roles();
         let _ = self.cluster.set(cluster);
-    }
-
-    pub(crate) fn found_at(&self, home: &str, spots: Vec<Spot>) {
-        let _ = self.home.set(home.to_owned());
-        self.set_spots(spots);
-    }
-    pub(crate) fn home(&self) -> &str {
-        self.home.get().map_or("", |h| h)
-    }
-    pub(crate) fn spots(&self) -> Vec<Spot> {
-        self.spots.lock().clone()
-    }
-    pub(crate) fn set_spots(&self, spots: Vec<Spot>) {
-        *self.spots.lock() = spots;
     }
 
     /// The cluster that this node is a member of; None while it is alone.
     pub fn cluster(&self) -> Option<&Arc<Cluster>> {
         self.cluster.get()
-    }
-
-    pub fn node_id(&self) -> i32 {
-        self.config.node_id
     }
 
     /// Where a client of this connection finds this node: what its listener advertises, else the
@@ -195,17 +123,9 @@ impl Node {
         }
     }
 
-    /// Runs `f`, which blocks on the disk, where it may.
-    pub fn spawn_blocking<T: Send + 'static>(
-        &self,
-        f: impl FnOnce() -> T + Send + 'static,
-    ) -> JoinHandle<T> {
-        self.blocking.spawn(&self.runtime, f)
-    }
-
     /// Tells what waits without need (fetches, joins of groups) to answer now.
     pub fn begin_stop(&self) {
-        self.stopping.store(true, Ordering::SeqCst);
+        self.local.set_stopping();
         self.stop_waiters.wake();
         self.coordinator.begin_stop();
     }
@@ -216,92 +136,9 @@ impl Node {
     pub(crate) fn set_recovering(&self, yes: bool) {
         self.recovering.store(yes, Ordering::Relaxed);
     }
-    pub fn stopping(&self) -> bool {
-        self.stopping.load(Ordering::SeqCst)
-    }
     /// Woken when the node begins to stop.
     pub fn stop_waiters(&self) -> &Arc<Waiters> {
         &self.stop_waiters
-    }
-
-    /// The topic of this name.
-    pub fn topic(&self, name: &str) -> Option<Arc<Topic>> {
-        self.metadata.image().topic(name).cloned()
-    }
-
-    /// A partition by its topic's name. Opens its log on first use; touches no file of one never
-    /// written.
-    pub fn partition(&self, topic: &str, partition: i32) -> Result<Arc<Partition>, Code> {
-        let found = {
-            let image = self.metadata.image();
-            let topic = image.topic(topic).ok_or(Code::UNKNOWN_TOPIC_OR_PART)?;
-            self.partition_of(&image, topic, partition)?
-        };
-        self.recovered(&found);
-        Ok(found)
-    }
-
-    /// A partition by its topic's id.
-    pub fn partition_by_id(&self, topic: TopicId, partition: i32) -> Result<Arc<Partition>, Code> {
-        let found = match self.partitions.get(topic, partition) {
-            Some(p) => p,
-            None => {
-                let image = self.metadata.image();
-                let topic = image.topic_by_id(topic).ok_or(Code::UNKNOWN_TOPIC_ID)?;
-                self.partition_of(&image, topic, partition)?
-            }
-        };
-        self.recovered(&found);
-        Ok(found)
-    }
-
-    /// After an unclean stop a partition's first use recovers it, here and with no lock held. After
-    /// a clean one that is a matter of microseconds and happens where it is needed.
-    fn recovered(&self, partition: &Partition) {
-        if !self.dirs.was_clean() {
-            partition.recover(self.blocking);
-        }
-    }
-
-    /// A partition of a topic of `image`, which the caller still holds.
-    fn partition_of(
-        &self,
-        image: &Image,
-        topic: &Topic,
-        partition: i32,
-    ) -> Result<Arc<Partition>, Code> {
-        let state = usize::try_from(partition)
-            .ok()
-            .and_then(|p| topic.partitions.get(p))
-            .ok_or(Code::UNKNOWN_TOPIC_OR_PART)?;
-        let open = || {
-            self.dirs.partition(
-                &topic.name,
-                partition,
-                topic.id,
-                Noted::of(state, self.config.node_id),
-                self.log_config(image, topic),
-            )
-        };
-        let found = if let Some(found) = self.partitions.get(topic.id, partition) {
-            Ok(found)
-        } else if self.member() {
-            if !state.replicas.contains(&self.config.node_id) {
-                return Err(Code::NOT_LEADER_FOR_PARTITION);
-            }
-            // It leads nothing until `cluster::roles` says so.
-            self.partitions.get_or_open_idle(topic.id, partition, state.leader_epoch, open)
-        } else {
-            self.partitions.get_or_open(topic.id, partition, state.leader_epoch, open)
-        };
-        found.map_err(|e| {
-            tracing::error!(topic = &*topic.name, partition, "a partition cannot be opened: {e}");
-            e.code()
-        })
-    }
-
-    fn log_config(&self, image: &Image, topic: &Topic) -> LogConfig {
-        log_config(&self.config, image, Some(topic))
     }
 
     /// Runs a command on the metadata, durably, and what follows from it: configs of open logs,
@@ -396,52 +233,11 @@ impl Node {
 
     /// Takes on new settings, and forgets the groups' offsets of deleted topics.
     pub(crate) fn settings_changed(&self, applied: &Applied) {
-        for said in remarks(&applied.records) {
-            tracing::warn!("{said}");
-        }
-        let mut all = false;
-        let mut topics = std::collections::BTreeSet::new();
-        for r in &applied.records {
-            match r {
-                Record::Config { resource: Resource::Broker(_), .. } => all = true,
-                Record::Config { resource: Resource::Topic(name), .. } => {
-                    topics.insert(name.as_str());
-                }
-                _ => {}
-            }
-        }
-        if all || !topics.is_empty() {
-            let image = self.metadata.image();
-            if all {
-                self.config.changed(&image);
-            }
-            for (id, _, p) in self.partitions.all() {
-                if let Some(topic) = image.topic_by_id(id)
-                    && (all || topics.contains(&*topic.name))
-                {
-                    p.log.set_config(self.log_config(&image, topic));
-                }
-            }
-        }
+        self.local.reconfigure(&applied.records);
         if !applied.removed.is_empty() {
             let names: Vec<String> =
                 applied.removed.iter().map(|(n, _, _)| n.to_string()).collect();
             self.coordinator.topics_deleted(&names);
-        }
-    }
-
-    /// Removes the files of deleted topics. Blocks on the disk.
-    pub(crate) fn delete_files(&self, removed: &[(Arc<str>, TopicId, usize)]) {
-        let all = removed
-            .iter()
-            .flat_map(|(_, id, partitions)| (0..*partitions as i32).map(|p| (*id, p)));
-        let open: Vec<Arc<Partition>> =
-            all.filter_map(|(id, p)| self.partitions.remove(id, p)).collect();
-        if let Err(e) = self.dirs.delete(removed) {
-            tracing::warn!(topics = removed.len(), "files of deleted topics stay: {e}");
-        }
-        for p in &open {
-            p.waiters.wake();
         }
     }
 

@@ -2,8 +2,9 @@
 //! Apache Kafka's controllers, under which this node is a broker. Owns: the difference between the
 //! two for the rest of the node. Under Kafka's this node never leads and votes.
 
-use super::kafka::observer::Observer;
 use bytes::Bytes;
+use tokio::sync::watch;
+use tokio::task::JoinHandle;
 use wellhead_quorum::{Batch, Checkpoint, Committed, Member, Quorum, Refused, Status};
 
 /// See the module.
@@ -118,5 +119,35 @@ impl Keepers {
             Keepers::Ours(q) => q.close().await,
             Keepers::Kafkas(o) => o.close(),
         }
+    }
+}
+
+/// The task that follows Apache Kafka's controllers (`cluster::kafka::observer`), and what it knows
+/// of them.
+pub struct Observer {
+    status: watch::Receiver<Status>,
+    task: JoinHandle<()>,
+}
+
+impl Drop for Observer {
+    fn drop(&mut self) {
+        self.task.abort();
+    }
+}
+
+impl Observer {
+    pub(crate) fn of(status: watch::Receiver<Status>, task: JoinHandle<()>) -> Observer {
+        Observer { status, task }
+    }
+    pub fn status(&self) -> Status {
+        self.status.borrow().clone()
+    }
+    /// Returns when the status is another than `seen`; None at the end.
+    pub async fn changed(&self, seen: &Status) -> Option<Status> {
+        let mut status = self.status.clone();
+        status.wait_for(|now| now != seen).await.ok().map(|s| s.clone())
+    }
+    pub fn close(&self) {
+        self.task.abort();
     }
 }

@@ -10,14 +10,11 @@
 //! Owns: what is in these messages, and the sentence for whoever is refused. Does not own: the
 //! proof (`secret`), Kafka's requests around them (`api::sasl`). No clock is looked at.
 
-use super::Cluster;
-use super::links::LinkError;
+use super::Contact;
+use super::error::LinkError;
 use super::secret::{Party, Secret, Side};
-use super::secret_file;
-use crate::node::Node;
 use bytes::Bytes;
-use std::sync::Arc;
-use wellhead_base::{Code, Result, TopicId};
+use wellhead_base::{Result, TopicId};
 use wellhead_net::{Connection, NetError, tls};
 use wellhead_wire::headers::{decode_response, encode_request};
 use wellhead_wire::messages::{SaslAuthenticateRequest, SaslHandshakeRequest};
@@ -25,6 +22,8 @@ use wellhead_wire::{Message, Request};
 
 /// The name of our SASL mechanism.
 pub const MECHANISM: &str = "WELLHEAD-NODE";
+/// The name that nodes give themselves in each other's logs.
+pub(super) const CLIENT_ID: &str = "wellhead-node";
 /// Raised when an older node would misread a message.
 const VERSION: u8 = 1;
 const HELLO: u8 = 0;
@@ -46,26 +45,6 @@ pub struct Me {
 }
 
 impl Me {
-    /// This node, if it has a secret: also one that is alone, once `wellhead cluster token` was run
-    /// on its directory.
-    pub async fn of(node: &Arc<Node>) -> Result<Option<Me>> {
-        if let Some(cluster) = node.cluster() {
-            return Ok(Some(cluster.links.me().clone()));
-        }
-        let dir = node.dirs.metadata().0.path().to_owned();
-        let disk = node.metadata.disk().clone();
-        let secret = node.spawn_blocking(move || secret_file::read(&*disk, &dir)).await;
-        let secret =
-            secret.unwrap_or_else(|e| Err(wellhead_base::Error::new(Code::FAIL, e.to_string())))?;
-        let cluster = node.metadata.image().cluster_id().to_owned();
-        Ok(secret.map(|secret| Me {
-            secret,
-            cluster,
-            node: node.node_id(),
-            directory: node.directory_id,
-        }))
-    }
-
     /// Both sides of TLS between nodes. Made anew for each connection, which is quick, and rare.
     pub fn tls(&self) -> Result<tls::Nodes, String> {
         tls::Nodes::of(&self.secret.key("tls"))
@@ -179,8 +158,8 @@ pub fn answer(me: &Me, nonce: [u8; 32], said: &[u8]) -> Result<(Bytes, Option<Pr
 
 /// Whether the cluster knows this node by this directory, or neither of them. The error is for the
 /// operator of that node.
-pub fn acquainted(cluster: &Cluster, who: Proven) -> Result<(), String> {
-    let status = cluster.quorum.status();
+pub fn acquainted(contact: &Contact, who: Proven) -> Result<(), String> {
+    let status = contact.quorum.status();
     same_directory(
         status.voters.iter().chain(&status.learners).map(|m| (m.node_id, m.directory_id)),
         who,
@@ -286,7 +265,7 @@ async fn ask<R: Request>(
     let at = connection.peer();
     let unreadable =
         |e: String| LinkError::Stranger(format!("{at}: it does not speak Kafka's protocol: {e}"));
-    let frame = encode_request(request, version, id, Some(super::links::CLIENT_ID))
+    let frame = encode_request(request, version, id, Some(CLIENT_ID))
         .map_err(|e| unreadable(e.to_string()))?;
     let answer = connection.call(vec![frame]).await.map_err(|e| match e {
         // Also how a broker that does not know the request ends.

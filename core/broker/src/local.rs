@@ -1,0 +1,267 @@
+//! What a node has by itself, whether it is alone or a member: its settings, directories, metadata
+//! and open partitions, who it is and where it is found. Owns: the opening of a partition, and what
+//! new settings and deletions mean for open logs and files. Does not own: how the metadata change
+//! (`commands`, `cluster`), groups, other nodes.
+//!
+//! Groups, replication and the cluster work on this, and do not know the node that keeps them. Their
+//! tasks hold it weakly, so that its directories are given up with the node.
+
+use crate::blocking::Blocking;
+use crate::config::{Config, log_config};
+use crate::dial::Dial;
+use crate::dirs::{Dirs, Noted};
+use crate::identity::new_id;
+use crate::listeners::Spot;
+use crate::metadata::Metadata;
+use crate::partitions::{Partition, Partitions};
+use crate::remarks::remarks;
+use parking_lot::Mutex;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
+use tokio::runtime::Handle;
+use tokio::sync::watch;
+use tokio::task::JoinHandle;
+use wellhead_base::env::{Clock, Rng};
+use wellhead_base::{Code, Error, Result, TopicId};
+use wellhead_log::LogConfig;
+use wellhead_state::image::{Image, Record, Resource, Topic};
+
+/// See the module.
+pub struct Local {
+    pub config: Config,
+    pub clock: Arc<dyn Clock>,
+    pub dirs: Dirs,
+    pub metadata: Metadata,
+    pub partitions: Partitions,
+    /// The process's runtime.
+    pub runtime: Handle,
+    pub(crate) blocking: Blocking,
+    /// Kafka's id of the directory with the metadata.
+    pub directory_id: TopicId,
+    pub(crate) rng: Mutex<Rng>,
+    pub(crate) dial: Arc<dyn Dial>,
+    /// A partition is told its role, as in a cluster, and is not led just because it is here.
+    roles_told: AtomicBool,
+    stopping: AtomicBool,
+    /// Why it has to end though nobody asked for that; see [`Self::fail`].
+    failure: watch::Sender<Option<Error>>,
+    /// This life of the process, for the controller.
+    pub(crate) incarnation: TopicId,
+    /// The name under which it is found in its own process.
+    home: OnceLock<String>,
+    /// Where other nodes find it.
+    spots: Mutex<Vec<Spot>>,
+}
+
+/// What a node is made of.
+pub struct Parts {
+    pub config: Config,
+    pub clock: Arc<dyn Clock>,
+    pub dirs: Dirs,
+    pub metadata: Metadata,
+    pub runtime: Handle,
+    pub blocking: Blocking,
+    pub rng: Rng,
+    pub dial: Arc<dyn Dial>,
+}
+
+impl Local {
+    pub(crate) fn new(parts: Parts) -> Local {
+        let Parts { config, clock, dirs, metadata, runtime, blocking, mut rng, dial } = parts;
+        config.changed(&metadata.image());
+        Local {
+            incarnation: new_id(&mut rng),
+            directory_id: dirs.metadata().1,
+            roles_told: AtomicBool::new(dirs.of_member()),
+            config,
+            clock,
+            dirs,
+            metadata,
+            partitions: Partitions::default(),
+            runtime,
+            blocking,
+            rng: Mutex::new(rng),
+            dial,
+            stopping: AtomicBool::new(false),
+            failure: watch::Sender::new(None),
+            home: OnceLock::new(),
+            spots: Mutex::default(),
+        }
+    }
+
+    pub fn node_id(&self) -> i32 {
+        self.config.node_id
+    }
+
+    pub(crate) fn found_at(&self, home: &str, spots: Vec<Spot>) {
+        let _ = self.home.set(home.to_owned());
+        self.set_spots(spots);
+    }
+    pub(crate) fn home(&self) -> &str {
+        self.home.get().map_or("", |h| h)
+    }
+    pub(crate) fn spots(&self) -> Vec<Spot> {
+        self.spots.lock().clone()
+    }
+    pub(crate) fn set_spots(&self, spots: Vec<Spot>) {
+        *self.spots.lock() = spots;
+    }
+
+    /// The node cannot go on: who opened it is told and closes it. The first reason counts.
+    pub(crate) fn fail(&self, why: Error) {
+        let news = |now: &mut Option<Error>| now.is_none() && now.replace(why.clone()).is_none();
+        if self.failure.send_if_modified(news) {
+            tracing::error!("{why}");
+        }
+    }
+    /// What [`Self::fail`] was told, and when.
+    pub(crate) fn failure(&self) -> watch::Receiver<Option<Error>> {
+        self.failure.subscribe()
+    }
+
+    pub(crate) fn set_stopping(&self) {
+        self.stopping.store(true, Ordering::SeqCst);
+    }
+    pub fn stopping(&self) -> bool {
+        self.stopping.load(Ordering::SeqCst)
+    }
+
+    /// Runs `f`, which blocks on the disk, where it may.
+    pub fn spawn_blocking<T: Send + 'static>(
+        &self,
+        f: impl FnOnce() -> T + Send + 'static,
+    ) -> JoinHandle<T> {
+        self.blocking.spawn(&self.runtime, f)
+    }
+
+    /// A partition that is opened from now on waits to be told its role.
+    pub(crate) fn expect_roles(&self) {
+        self.roles_told.store(true, Ordering::Release);
+    }
+
+    /// The topic of this name.
+    pub fn topic(&self, name: &str) -> Option<Arc<Topic>> {
+        self.metadata.image().topic(name).cloned()
+    }
+
+    /// A partition by its topic's name. Opens its log on first use; touches no file of one never
+    /// written.
+    pub fn partition(&self, topic: &str, partition: i32) -> Result<Arc<Partition>, Code> {
+        let found = {
+            let image = self.metadata.image();
+            let topic = image.topic(topic).ok_or(Code::UNKNOWN_TOPIC_OR_PART)?;
+            self.partition_of(&image, topic, partition)?
+        };
+        self.recovered(&found);
+        Ok(found)
+    }
+
+    /// A partition by its topic's id.
+    pub fn partition_by_id(&self, topic: TopicId, partition: i32) -> Result<Arc<Partition>, Code> {
+        let found = match self.partitions.get(topic, partition) {
+            Some(p) => p,
+            None => {
+                let image = self.metadata.image();
+                let topic = image.topic_by_id(topic).ok_or(Code::UNKNOWN_TOPIC_ID)?;
+                self.partition_of(&image, topic, partition)?
+            }
+        };
+        self.recovered(&found);
+        Ok(found)
+    }
+
+    /// After an unclean stop a partition's first use recovers it, here and with no lock held. After
+    /// a clean one that is a matter of microseconds and happens where it is needed.
+    fn recovered(&self, partition: &Partition) {
+        if !self.dirs.was_clean() {
+            partition.recover(self.blocking);
+        }
+    }
+
+    /// A partition of a topic of `image`, which the caller still holds.
+    fn partition_of(
+        &self,
+        image: &Image,
+        topic: &Topic,
+        partition: i32,
+    ) -> Result<Arc<Partition>, Code> {
+        let state = usize::try_from(partition)
+            .ok()
+            .and_then(|p| topic.partitions.get(p))
+            .ok_or(Code::UNKNOWN_TOPIC_OR_PART)?;
+        let open = || {
+            self.dirs.partition(
+                &topic.name,
+                partition,
+                topic.id,
+                Noted::of(state, self.config.node_id),
+                self.log_config(image, topic),
+            )
+        };
+        let found = if let Some(found) = self.partitions.get(topic.id, partition) {
+            Ok(found)
+        } else if self.roles_told.load(Ordering::Acquire) {
+            if !state.replicas.contains(&self.config.node_id) {
+                return Err(Code::NOT_LEADER_FOR_PARTITION);
+            }
+            // It leads nothing until `cluster::roles` says so.
+            self.partitions.get_or_open_idle(topic.id, partition, state.leader_epoch, open)
+        } else {
+            self.partitions.get_or_open(topic.id, partition, state.leader_epoch, open)
+        };
+        found.map_err(|e| {
+            tracing::error!(topic = &*topic.name, partition, "a partition cannot be opened: {e}");
+            e.code()
+        })
+    }
+
+    fn log_config(&self, image: &Image, topic: &Topic) -> LogConfig {
+        log_config(&self.config, image, Some(topic))
+    }
+
+    /// Takes on the settings that these records, which are in the image by now, have changed.
+    pub(crate) fn reconfigure(&self, records: &[Record]) {
+        for said in remarks(records) {
+            tracing::warn!("{said}");
+        }
+        let mut all = false;
+        let mut topics = std::collections::BTreeSet::new();
+        for r in records {
+            match r {
+                Record::Config { resource: Resource::Broker(_), .. } => all = true,
+                Record::Config { resource: Resource::Topic(name), .. } => {
+                    topics.insert(name.as_str());
+                }
+                _ => {}
+            }
+        }
+        if all || !topics.is_empty() {
+            let image = self.metadata.image();
+            if all {
+                self.config.changed(&image);
+            }
+            for (id, _, p) in self.partitions.all() {
+                if let Some(topic) = image.topic_by_id(id)
+                    && (all || topics.contains(&*topic.name))
+                {
+                    p.log.set_config(self.log_config(&image, topic));
+                }
+            }
+        }
+    }
+
+    /// Removes the files of deleted topics. Blocks on the disk.
+    pub(crate) fn delete_files(&self, removed: &[(Arc<str>, TopicId, usize)]) {
+        let all = removed
+            .iter()
+            .flat_map(|(_, id, partitions)| (0..*partitions as i32).map(|p| (*id, p)));
+        let open: Vec<Arc<Partition>> =
+            all.filter_map(|(id, p)| self.partitions.remove(id, p)).collect();
+        if let Err(e) = self.dirs.delete(removed) {
+            tracing::warn!(topics = removed.len(), "files of deleted topics stay: {e}");
+        }
+        for p in &open {
+            p.waiters.wake();
+        }
+    }
+}

@@ -1,0 +1,69 @@
+//! Nodes at the two sides of a connection: who this one proves to be, and for which node the other
+//! side may speak. Does not own: the proof (`contact::hello`), who may speak for an Apache Kafka
+//! (`security::kafka_nodes`).
+
+use super::Node;
+use crate::cluster::Cluster;
+use crate::contact::hello::Me;
+use crate::contact::secret_file;
+use std::sync::Arc;
+use wellhead_base::{Code, Error, Result};
+use wellhead_net::Peer;
+
+impl Node {
+    /// Whether the other side is the node of this id: it has proven it, or it is one of Apache
+    /// Kafka's at its address.
+    pub(crate) fn speaks_for(&self, peer: &Peer, id: i32) -> bool {
+        match peer.node.get() {
+            Some(proven) => *proven == id,
+            None => self.config.kafka.may_speak(peer, id),
+        }
+    }
+    /// Whether the other side may ask what is for nodes alone.
+    pub(crate) fn is_a_node(&self, peer: &Peer) -> bool {
+        peer.node.get().is_some() || self.config.kafka.at(peer).next().is_some()
+    }
+}
+
+impl Cluster {
+    /// For what only nodes may ask: the cluster, if the other side has proven to be the node that
+    /// it speaks for, or may speak for an Apache Kafka (`security::kafka_nodes`).
+    pub fn for_node(node: &Node, peer: &Peer, id: i32) -> Result<Arc<Self>> {
+        let no = |why: String| Err(Error::new(Code::CLUSTER_AUTHORIZATION_FAILED, why));
+        match (node.cluster(), peer.node.get()) {
+            (Some(cluster), Some(from)) if *from == id => Ok(cluster.clone()),
+            (Some(_), Some(from)) => no(format!("node {from} cannot speak for broker {id}")),
+            (Some(cluster), None) if node.speaks_for(peer, id) => {
+                if cluster.quorum.status().members().any(|m| m.node_id == id) {
+                    return no(format!(
+                        "node {id} has proven to be a node of this cluster before, and this one \
+                         proves nothing"
+                    ));
+                }
+                Ok(cluster.clone())
+            }
+            _ => no("only nodes of this cluster may ask for this".into()),
+        }
+    }
+}
+
+impl Me {
+    /// This node, if it has a secret: also one that is alone, once `wellhead cluster token` was run
+    /// on its directory.
+    pub async fn of(node: &Arc<Node>) -> Result<Option<Me>> {
+        if let Some(cluster) = node.cluster() {
+            return Ok(Some(cluster.links.me().clone()));
+        }
+        let dir = node.dirs.metadata().0.path().to_owned();
+        let disk = node.metadata.disk().clone();
+        let secret = node.spawn_blocking(move || secret_file::read(&*disk, &dir)).await;
+        let secret = secret.unwrap_or_else(|e| Err(Error::new(Code::FAIL, e.to_string())))?;
+        let cluster = node.metadata.image().cluster_id().to_owned();
+        Ok(secret.map(|secret| Me {
+            secret,
+            cluster,
+            node: node.node_id(),
+            directory: node.directory_id,
+        }))
+    }
+}
