@@ -109,7 +109,12 @@ const BROKER_FLOORS: &[&str] = &[
     "local",
     "contact",
     "replication",
-    "node cluster coordinator",
+    "shards",
+    "cluster",
+    "commands",
+    "coordinator",
+    "node",
+    "admission",
     "login",
     "background",
     "open",
@@ -421,7 +426,7 @@ fn rules_can_fail() {
     assert_eq!(bad_arrows("core/base", "[dependencies]\nwellhead-log.workspace = true\n", &[]).len(), 1);
     assert!(bad_arrows("core/base", "[dev-dependencies]\nwellhead-log.workspace = true\n", &[]).is_empty());
     let floors = |file: &str, text| floor_offences(&format!("core/broker/src/{file}"), text).len();
-    assert_eq!(floors("cluster/links.rs", "use crate::api::Body;\nuse crate::node::Node;"), 1);
+    assert_eq!(floors("login/mod.rs", "use crate::api::Body;\nuse crate::node::Node;"), 1);
     assert_eq!(floors("security/mod.rs", "use crate::node::Node;\nuse crate::Node;"), 2);
     assert_eq!(floors("new.rs", ""), 1);
     assert_eq!(unsafe_offences("core/log/src/x.rs", "fn a() { unsafe { b() } }").len(), 1);

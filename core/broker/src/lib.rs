@@ -3,17 +3,20 @@
 //! and the sockets.
 //!
 //! From the top down: `api` answers requests; `broker` opens a node and listens; `admin` and
-//! `registry` answer HTTP; `open`, `background` and `login` work on the whole node; `node`,
-//! `cluster`, `replication` and `coordinator` are the node itself; the rest are its parts, which do
-//! not know it. A module names none above it (`tests/tidy.rs`).
+//! `registry` answer HTTP; `open`, `background`, `login` and `admission` work on the whole node.
+//! `node` keeps what follows and says how it fits together: `coordinator`, `commands`, `cluster`,
+//! `shards`, `replication`, `contact`, and `local`, of which the rest are parts. A module names none
+//! above it (`tests/tidy.rs`).
 
 mod admin;
+mod admission;
 pub mod api;
 mod background;
 mod blocking;
 mod broker;
 pub mod care;
 pub mod cluster;
+mod commands;
 pub mod config;
 mod contact;
 pub mod coordinator;
@@ -39,6 +42,7 @@ mod replication;
 mod seat;
 mod security;
 pub mod sessions;
+mod shards;
 mod throttle;
 mod waiters;
 

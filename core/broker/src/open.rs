@@ -139,7 +139,7 @@ impl Node {
     /// member opens its part of the cluster now.
     pub async fn listens(self: &Arc<Self>, home: &str, spots: Vec<Spot>) -> Result<()> {
         self.found_at(home, spots);
-        if self.member() { Cluster::resume(self.clone()).await } else { Ok(()) }
+        if self.member() { Cluster::resume(&self.membership).await } else { Ok(()) }
     }
 
     /// Starts what the node does by itself. Requests are answered from here on. The tasks end by

@@ -307,7 +307,7 @@ pub fn dispatch(node: &Arc<Node>, peer: &Arc<Peer>, frame: BytesMut) -> Answer {
             format!("a request of {} version {version}, which is not served", api.name).into(),
         );
     }
-    if node.starting() && row.who == Who::Anybody && !login {
+    if node.membership.starting() && row.who == Who::Anybody && !login {
         return once_started(node.clone(), peer.clone(), frame);
     }
     node.saw_request(peer.id, context.client_id(), api.key);
@@ -338,7 +338,7 @@ fn held_back(node: Arc<Node>, peer: Arc<Peer>, frame: BytesMut, pause: Duration)
 /// for clients, and must decide nothing.
 fn once_started(node: Arc<Node>, peer: Arc<Peer>, frame: BytesMut) -> Answer {
     Answer::Alone(Box::pin(async move {
-        while node.starting() {
+        while node.membership.starting() {
             if node.stopping() {
                 return Answer::Close("the node stops before it has started".into());
             }

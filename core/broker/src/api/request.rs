@@ -1,8 +1,8 @@
 //! A request as its handler gets it, and the forms of its answer. Does not own: which handler gets
 //! it, and which rights it may ask for (`TABLE`).
 
-use crate::coordinator::EMBEDDED_HOST;
 use crate::node::Node;
+use crate::shards::EMBEDDED_HOST;
 use bytes::{Bytes, BytesMut};
 use std::future::Future;
 use std::sync::Arc;

@@ -4,9 +4,8 @@
 
 use super::Cluster;
 use crate::config::Config;
-use crate::node::Node;
+use crate::local::Local;
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use wellhead_base::{Code, Error, Result};
@@ -57,7 +56,7 @@ async fn patiently<R: Request>(
 /// Has topics made that clients use and that are not there. Where somebody else has made one
 /// meanwhile that is as good. Returns when this node knows them.
 pub async fn create_missing(
-    node: &Arc<Node>,
+    local: &Local,
     cluster: &Cluster,
     topics: Vec<NewTopic>,
 ) -> Result<Vec<CreatedTopic>> {
@@ -77,7 +76,7 @@ pub async fn create_missing(
     let end = Instant::now() + PATIENCE;
     let mut made: Vec<CreatedTopic> = response.topics.into_iter().map(answered).collect();
     for topic in made.iter_mut().filter(|t| t.result.is_ok()) {
-        while node.topic(&topic.name).is_none() {
+        while local.topic(&topic.name).is_none() {
             if Instant::now() >= end {
                 topic.result = Err(Error::code(Code::LEADER_NOT_AVAILABLE));
                 break;

@@ -10,8 +10,8 @@ use super::ask::offsets_factor;
 use super::internal::growth;
 use super::voters::Voters;
 use crate::contact::links::{Lane, LinkError, Place};
+use crate::local::Local;
 use crate::metadata::encode_batch;
-use crate::node::Node;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -68,9 +68,9 @@ impl Cluster {
         self.decide_aside(command).await.map(Erased::take)
     }
     async fn decide_aside(self: &Arc<Self>, command: Command) -> Result<Erased> {
-        let node = self.node.upgrade().ok_or_else(stopping)?;
+        let local = self.local.upgrade().ok_or_else(stopping)?;
         let cluster = self.clone();
-        let task = node.runtime.spawn(async move { cluster.decide_now(command).await });
+        let task = local.runtime.spawn(async move { cluster.decide_now(command).await });
         task.await.unwrap_or_else(|_| Err(stopping()))
     }
 
@@ -110,31 +110,31 @@ impl Cluster {
             *lead = None;
             return Err(refused(&Refused::NotLeader(self.quorum.leader())));
         };
-        let node = self.node.upgrade().ok_or_else(stopping)?;
+        let local = self.local.upgrade().ok_or_else(stopping)?;
         let (batch, offset, response) = {
-            let image = node.metadata.image();
-            let now_ms = node.clock.mono_ms();
+            let image = local.metadata.image();
+            let now_ms = local.clock.mono_ms();
             let known = lead.take().filter(|l| l.term == term);
             let begin = || Lead {
                 term,
                 controller: Controller::new(
                     now_ms,
-                    node.config.int("broker.session.timeout.ms").max(100),
+                    local.config.int("broker.session.timeout.ms").max(100),
                     &image,
                 ),
             };
             let controller = &mut lead.insert(known.unwrap_or_else(begin)).controller;
             // A log without records begins with one that nobody decides.
             let first = image.first_record();
-            let end = node.metadata.log_state().map_err(Error::code)?.log_end;
+            let end = local.metadata.log_state().map_err(Error::code)?.log_end;
             let offset = end + i64::from(first.is_some());
             let Decision { records, response } =
-                command(controller, At { now_ms, offset }, &image, &mut node.rng.lock());
+                command(controller, At { now_ms, offset }, &image, &mut local.rng.lock());
             if records.is_empty() {
                 return Ok(response);
             }
             let records: Vec<Record> = first.into_iter().chain(records).collect();
-            (encode_batch(&records, 0, node.clock.wall_ms()), end, response)
+            (encode_batch(&records, 0, local.clock.wall_ms()), end, response)
         };
         let committed = match batch.and_then(|b| {
             Batch::new(b.into()).map_err(|why| Error::new(Code::INVALID_REQUEST, why))
@@ -184,12 +184,12 @@ impl Cluster {
     /// `begun`: this is the first one of a term. The earlier controller may have ended together
     /// with other nodes, and nobody waits for the sessions of those whose processes are gone.
     async fn tick(self: &Arc<Self>, begun: bool, voters: &mut Voters) {
-        let Some(node) = self.node.upgrade() else { return };
-        let factor = offsets_factor(&node.config, &node.metadata.image());
+        let Some(local) = self.local.upgrade() else { return };
+        let factor = offsets_factor(&local.config, &local.metadata.image());
         let (now_ms, patience_ms) =
-            (node.clock.mono_ms(), node.config.int("wellhead.voter.absence.max.ms"));
-        let asked = usize::try_from(node.config.int("wellhead.voters")).unwrap_or(1);
-        drop(node);
+            (local.clock.mono_ms(), local.config.int("wellhead.voter.absence.max.ms"));
+        let asked = usize::try_from(local.config.int("wellhead.voters")).unwrap_or(1);
+        drop(local);
         let looked = self.decide(move |controller, at, image, _| {
             let there: BTreeSet<i32> = image.nodes().filter(|b| b.active()).map(|b| b.id).collect();
             let silent = controller.silent(at.now_ms, image);
@@ -226,10 +226,12 @@ impl Cluster {
         if id == self.me {
             return;
         }
-        let registered = |node: Arc<Node>| {
-            node.metadata.image().node(id).map(|b| (Place::of_broker(b), b.epoch, b.fenced))
+        let registered = |local: Arc<Local>| {
+            local.metadata.image().node(id).map(|b| (Place::of_broker(b), b.epoch, b.fenced))
         };
-        let Some((place, epoch, fenced)) = self.node.upgrade().and_then(registered) else { return };
+        let Some((place, epoch, fenced)) = self.local.upgrade().and_then(registered) else {
+            return;
+        };
         if leads && fenced {
             return;
         }

@@ -4,7 +4,7 @@
 use super::{Cluster, join, places, roles, room};
 use crate::config::Config;
 use crate::listeners::Spot;
-use crate::node::Node;
+use crate::local::Local;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -34,13 +34,13 @@ pub(super) async fn live(cluster: Weak<Cluster>) {
     loop {
         let pause = {
             let Some(cluster) = cluster.upgrade() else { return };
-            let Some(node) = cluster.node.upgrade() else { return };
-            if let Some(why) = ended(&node, &cluster) {
-                return node.fail(why);
+            let Some(local) = cluster.local.upgrade() else { return };
+            if let Some(why) = ended(&local, &cluster) {
+                return local.fail(why);
             }
             let turn = async {
-                if !cluster.quorum.kafkas() && !join::belongs(&node, &cluster) {
-                    join::take_part(&node, &cluster).await?;
+                if !cluster.quorum.kafkas() && !join::belongs(&local, &cluster) {
+                    join::take_part(&local, &cluster).await?;
                 }
                 if cluster.epoch() < 0 {
                     cluster.set_epoch(register(&cluster).await?);
@@ -53,12 +53,12 @@ pub(super) async fn live(cluster: Weak<Cluster>) {
                         tracing::info!(
                             "node {} takes part in cluster {}",
                             cluster.me,
-                            node.metadata.image().cluster_id()
+                            local.metadata.image().cluster_id()
                         );
                     }
                     if !standing.fenced && !std::mem::replace(&mut tidied, true) {
-                        let node = node.clone();
-                        node.clone().spawn_blocking(move || roles::tidy(&node));
+                        let local = local.clone();
+                        local.clone().spawn_blocking(move || roles::tidy(&local));
                     }
                     for done in [
                         places::tell(&cluster, &mut placed_at).await,
@@ -68,13 +68,13 @@ pub(super) async fn live(cluster: Weak<Cluster>) {
                         let _ = done.inspect_err(|e| tracing::debug!("{e}"));
                     }
                     (was_fenced, say_at) = (standing.fenced, None);
-                    if standing.fenced { SOON } else { interval(&node.config) }
+                    if standing.fenced { SOON } else { interval(&local.config) }
                 }
                 Err(e) => {
                     let now = Instant::now();
                     let at = say_at.get_or_insert(now + SAY_AFTER);
                     // A node that stops has ended its part by itself.
-                    if now >= *at && !node.stopping() {
+                    if now >= *at && !local.stopping() {
                         *at = now + SAY_AGAIN;
                         tracing::warn!(
                             "node {} does not take part in its cluster: {e}",
@@ -91,10 +91,10 @@ pub(super) async fn live(cluster: Weak<Cluster>) {
 
 /// Why this node can take no part in the cluster any more, if that is so: what it must keep of the
 /// metadata it cannot write. Kafka's broker ends then, too.
-fn ended(node: &Node, cluster: &Cluster) -> Option<Error> {
-    let why = match node.dirs.metadata().0.offline() {
+fn ended(local: &Local, cluster: &Cluster) -> Option<Error> {
+    let why = match local.dirs.metadata().0.offline() {
         Some(e) => e.to_string(),
-        None => cluster.quorum.status().failed.filter(|_| !node.stopping())?,
+        None => cluster.quorum.status().failed.filter(|_| !local.stopping())?,
     };
     Some(Error::new(
         Code::FS,
@@ -112,9 +112,9 @@ fn interval(config: &Config) -> Duration {
 }
 
 async fn register(cluster: &Arc<Cluster>) -> Result<i64> {
-    let node =
-        cluster.node.upgrade().ok_or_else(|| Error::new(Code::FAIL, "the node is closed"))?;
-    if cluster.quorum.kafkas() && node.spots().iter().any(|s| s.host.is_none()) {
+    let local =
+        cluster.local.upgrade().ok_or_else(|| Error::new(Code::FAIL, "the node is closed"))?;
+    if cluster.quorum.kafkas() && local.spots().iter().any(|s| s.host.is_none()) {
         return Err(Error::invalid_arg(
             "a broker of Apache Kafka's cluster tells the others one address: set \
              advertised.listeners",
@@ -128,9 +128,9 @@ async fn register(cluster: &Arc<Cluster>) -> Result<i64> {
     };
     let request = BrokerRegistrationRequest {
         broker_id: cluster.me,
-        cluster_id: node.dirs.cluster_id().to_owned(),
-        incarnation_id: node.incarnation,
-        listeners: node.spots().iter().map(endpoint).collect(),
+        cluster_id: local.dirs.cluster_id().to_owned(),
+        incarnation_id: local.incarnation,
+        listeners: local.spots().iter().map(endpoint).collect(),
         features: if cluster.quorum.kafkas() { levels_under_kafka() } else { levels() }
             .into_iter()
             .map(|l| Feature {
@@ -139,16 +139,16 @@ async fn register(cluster: &Arc<Cluster>) -> Result<i64> {
                 max_supported_version: l.max,
             })
             .collect(),
-        rack: node.config.rack.clone(),
+        rack: local.config.rack.clone(),
         is_migrating_zk_broker: false,
-        log_dirs: node
+        log_dirs: local
             .dirs
             .all()
             .iter()
             .filter(|d| d.in_service())
             .map(|d| d.id)
             .collect::<Vec<TopicId>>(),
-        previous_broker_epoch: node.dirs.last_epoch(),
+        previous_broker_epoch: local.dirs.last_epoch(),
     };
     let answer = cluster.ask_controller(&request, 3, ANSWER).await?;
     match Code(answer.error_code) {
@@ -175,15 +175,15 @@ struct Standing {
 }
 
 async fn beat(cluster: &Cluster, want_stop: bool) -> Result<Standing> {
-    let node =
-        cluster.node.upgrade().ok_or_else(|| Error::new(Code::FAIL, "the node is closed"))?;
+    let local =
+        cluster.local.upgrade().ok_or_else(|| Error::new(Code::FAIL, "the node is closed"))?;
     let request = BrokerHeartbeatRequest {
         broker_id: cluster.me,
         broker_epoch: cluster.epoch(),
         current_metadata_offset: cluster.applied(),
         want_fence: false,
         want_shut_down: want_stop,
-        offline_log_dirs: node
+        offline_log_dirs: local
             .dirs
             .all()
             .iter()
@@ -192,7 +192,7 @@ async fn beat(cluster: &Cluster, want_stop: bool) -> Result<Standing> {
             .collect(),
         cordoned_log_dirs: None,
     };
-    let sent_ms = node.clock.mono_ms();
+    let sent_ms = local.clock.mono_ms();
     let answer = cluster.ask_controller(&request, 1, ANSWER).await?;
     match Code(answer.error_code) {
         Code::NO_ERROR => {
@@ -226,7 +226,7 @@ pub(crate) async fn hand_over(cluster: &Cluster) {
         return;
     }
     let disk_failed =
-        cluster.node.upgrade().is_some_and(|n| n.dirs.metadata().0.offline().is_some());
+        cluster.local.upgrade().is_some_and(|n| n.dirs.metadata().0.offline().is_some());
     if disk_failed && cluster.is_controller() {
         // Nothing can be decided here any more: the next controller finds this node gone.
         let _ = cluster.quorum.hand_over().await;
@@ -235,8 +235,8 @@ pub(crate) async fn hand_over(cluster: &Cluster) {
     while Instant::now() < until {
         match beat(cluster, true).await {
             Ok(s) if s.stop => {
-                if let Some(node) = cluster.node.upgrade() {
-                    node.dirs.note_epoch(cluster.epoch());
+                if let Some(local) = cluster.local.upgrade() {
+                    local.dirs.note_epoch(cluster.epoch());
                 }
                 break;
             }

@@ -9,9 +9,8 @@
 //! when another asks to join it ([`join`]); its directory stays as it is, and from then on the
 //! quorum keeps its metadata. Every other one begins with an empty directory.
 //!
-//! It knows the whole node, which keeps it: a member applies the metadata, gives partitions their
-//! roles, and tells the coordinator and `replication` what this node leads. A narrower interface
-//! would be the node once more.
+//! It stands on `local` and `contact`, and tells `shards` and `replication` what this node leads. A
+//! [`Cluster`] derefs to its [`Contact`].
 
 pub(crate) mod ask;
 pub mod controller;
@@ -19,16 +18,18 @@ pub mod internal;
 pub(crate) mod join;
 pub mod kafka;
 mod life;
+mod membership;
 mod places;
 mod presence;
 mod roles;
 mod room;
 mod voter;
-mod voters;
+pub(crate) mod voters;
 
 pub use crate::contact::{Contact, hello, keepers, links};
 pub use crate::dial::{Dial, Sockets};
 pub use crate::listeners::Spot;
+pub(crate) use membership::Membership;
 
 /// The cluster's secret, and its file in a data directory.
 pub mod secret {
@@ -37,7 +38,6 @@ pub mod secret {
 }
 
 use crate::blocking::Blocking;
-use crate::node::Node;
 use crate::replication::Replication;
 use controller::Lead;
 use kafka::takeover;
@@ -46,8 +46,8 @@ use links::Links;
 use parking_lot::Mutex;
 use presence::Presence;
 use std::ops::Deref;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
-use std::sync::{Arc, Weak};
 use tokio::task::JoinHandle;
 use voter::Ours;
 use wellhead_base::{Code, Error, Result, TopicId};
@@ -55,7 +55,6 @@ use wellhead_quorum::{Member, Options, Quorum, Times};
 
 /// See the module.
 pub struct Cluster {
-    pub node: Weak<Node>,
     contact: Arc<Contact>,
     /// Kafka's id of the directory with the metadata.
     pub directory: TopicId,
@@ -80,50 +79,53 @@ impl Deref for Cluster {
 
 /// Whether this program can be part of a cluster; a node finds out before anything is changed for
 /// it.
-fn possible() -> Result<()> {
+pub(crate) fn possible() -> Result<()> {
     Quorum::possible().map_err(|e| Error::new(Code::NOT_IMPLEMENTED, e.to_string()))
 }
 
 impl Cluster {
     /// Makes the node a broker under Apache Kafka's controllers.
-    async fn under_kafka(node: &Arc<Node>) -> Result<Arc<Cluster>> {
-        let keepers = Keepers::Kafkas(Observer::open(node, Links::under_kafka(node)?).await?);
-        node.blocking.in_place(|| takeover::forget(node))?;
-        Ok(Self::of(node, Links::under_kafka(node)?, keepers))
+    async fn under_kafka(membership: &Arc<Membership>) -> Result<Arc<Cluster>> {
+        let local = &membership.local;
+        let keepers =
+            Keepers::Kafkas(Observer::open(membership, Links::under_kafka(local)?).await?);
+        local.blocking.in_place(|| takeover::forget(local))?;
+        Ok(Self::of(membership, Links::under_kafka(local)?, keepers))
     }
 
     /// Makes the node a member, with what its directory says of the quorum. `me` is how the others
     /// reach it. Nothing is registered yet: see [`Self::start`].
-    pub(crate) async fn open(node: &Arc<Node>, me: Member) -> Result<Arc<Cluster>> {
+    pub(crate) async fn open(membership: &Arc<Membership>, me: Member) -> Result<Arc<Cluster>> {
+        let local = &membership.local;
         let failed = |e: std::io::Error| {
             Error::new(
                 Code::FS,
                 format!("this node's part in the cluster's metadata cannot be opened: {e}"),
             )
         };
-        let (dir, _) = node.dirs.metadata();
-        let ours = || Arc::new(Ours(Arc::downgrade(node)));
+        let (dir, _) = local.dirs.metadata();
+        let ours = || Arc::new(Ours(Arc::downgrade(membership)));
         let options = Options {
             me: me.clone(),
-            disk: node.metadata.disk().clone(),
-            clock: node.clock.clone(),
-            blocking: match node.blocking {
+            disk: local.metadata.disk().clone(),
+            clock: local.clock.clone(),
+            blocking: match local.blocking {
                 Blocking::Threads => wellhead_quorum::Blocking::Threads,
                 Blocking::Inline => wellhead_quorum::Blocking::Inline,
             },
-            seed: node.rng.lock().next_u64(),
+            seed: local.rng.lock().next_u64(),
             dir: dir.clone(),
-            metadata: node.metadata.log().clone(),
+            metadata: local.metadata.log().clone(),
             image: ours(),
             peers: ours(),
             times: Times::default(),
         };
-        let from = node.config.takes_over;
+        let from = local.config.takes_over;
         if let Some(end) = from {
-            takeover::restore(node, end).await?;
+            takeover::restore(membership, end).await?;
         }
         if from.is_some()
-            || node
+            || local
                 .metadata
                 .log_state()
                 .map_err(|c| Error::new(c, "the metadata log cannot be read"))?
@@ -131,47 +133,48 @@ impl Cluster {
                 > 0
         {
             // The first node of all, and the first time; it does nothing later.
-            node.blocking.in_place(|| Quorum::begin(&options, from)).map_err(failed)?;
+            local.blocking.in_place(|| Quorum::begin(&options, from)).map_err(failed)?;
         }
         let quorum = Quorum::open(options).await.map_err(failed)?;
-        Ok(Self::of(node, Links::new(node)?, Keepers::Ours(quorum)))
+        Ok(Self::of(membership, Links::new(local)?, Keepers::Ours(quorum)))
     }
 
-    fn of(node: &Arc<Node>, links: Links, quorum: Keepers) -> Arc<Cluster> {
+    fn of(membership: &Membership, links: Links, quorum: Keepers) -> Arc<Cluster> {
+        let local = &membership.local;
         let cluster = Arc::new(Cluster {
-            node: Arc::downgrade(node),
-            contact: Arc::new(Contact::new(&node.local, links, quorum)),
-            directory: node.dirs.metadata().1,
-            replication: Replication::new(Arc::downgrade(&node.local)),
+            contact: Arc::new(Contact::new(local, links, quorum)),
+            directory: local.dirs.metadata().1,
+            replication: Replication::new(Arc::downgrade(local)),
             lead: tokio::sync::Mutex::default(),
             heard_ms: AtomicI64::new(i64::MIN),
             presence: Presence::default(),
             moved: Mutex::default(),
             tasks: Mutex::default(),
         });
-        node.config.changed(&node.metadata.image());
-        node.set_cluster(cluster.clone());
-        roles::all(node);
+        local.config.changed(&local.metadata.image());
+        membership.set_cluster(cluster.clone());
+        roles::all(membership);
         cluster
     }
 
     /// A member that starts again, or for the first time. Its directory says which cluster it
     /// belongs to.
-    pub(crate) async fn resume(node: Arc<Node>) -> Result<()> {
-        if !node.config.kafka_controllers.is_empty() {
-            return Self::under_kafka(&node).await.map(drop);
+    pub(crate) async fn resume(membership: &Arc<Membership>) -> Result<()> {
+        let local = &membership.local;
+        if !local.config.kafka_controllers.is_empty() {
+            return Self::under_kafka(membership).await.map(drop);
         }
-        let me = join::member(node.node_id(), node.directory_id, &node.spots());
-        Self::open(&node, me).await.map(drop)
+        let me = join::member(local.node_id(), local.directory_id, &local.spots());
+        Self::open(membership, me).await.map(drop)
     }
 
     /// Begins to take part: registers this broker, sends signs of life, follows leaders, and leads
     /// the controller when the quorum says so.
     pub(crate) fn start(self: &Arc<Self>) {
-        let Some(node) = self.node.upgrade() else { return };
-        let _context = node.runtime.enter();
+        let Some(local) = self.local.upgrade() else { return };
+        let _context = local.runtime.enter();
         self.replication.start(&self.contact);
-        let life = node.runtime.spawn(life::live(Arc::downgrade(self)));
+        let life = local.runtime.spawn(life::live(Arc::downgrade(self)));
         self.tasks.lock().push(life);
         if !self.quorum.kafkas() {
             self.tasks.lock().push(self.keep_time());
@@ -189,15 +192,15 @@ impl Cluster {
     /// Whether others may lead by now what this node thinks it leads: the controllers have not
     /// heard of it for as long as they wait for anybody.
     pub(crate) fn perhaps_replaced(&self) -> bool {
-        self.node.upgrade().is_none_or(|node| {
-            let patience = node.config.int("broker.session.timeout.ms").max(100);
-            node.clock.mono_ms() >= self.heard_ms.load(Ordering::Acquire).saturating_add(patience)
+        self.local.upgrade().is_none_or(|local| {
+            let patience = local.config.int("broker.session.timeout.ms").max(100);
+            local.clock.mono_ms() >= self.heard_ms.load(Ordering::Acquire).saturating_add(patience)
         })
     }
 
     /// The last offset of the metadata that this node has taken on; -1 before the first.
     pub fn applied(&self) -> i64 {
-        self.node.upgrade().map_or(-1, |n| n.metadata.applied())
+        self.local.upgrade().map_or(-1, |n| n.metadata.applied())
     }
 
     /// Before the orderly end, while clients are still served: others take over.
@@ -212,9 +215,10 @@ impl Cluster {
         self.quorum.close().await;
         if self.quorum.kafkas()
             && self.applied() >= 0
-            && let Some(node) = self.node.upgrade()
+            && let Some(local) = self.local.upgrade()
         {
-            let kept = node.blocking.in_place(|| takeover::keep(&node, self.quorum.status().term));
+            let kept =
+                local.blocking.in_place(|| takeover::keep(&local, self.quorum.status().term));
             let _ = kept
                 .inspect_err(|e| tracing::warn!("the metadata are not kept for a takeover: {e}"));
         }

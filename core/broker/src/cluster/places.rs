@@ -7,7 +7,7 @@
 
 use super::Cluster;
 use crate::dirs::Noted;
-use crate::node::Node;
+use crate::local::Local;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use wellhead_base::{Code, Error, Result, TopicId};
@@ -25,13 +25,13 @@ const ANSWER: Duration = Duration::from_secs(1);
 
 /// Tells what the metadata do not know yet. `looked` is the metadata offset at which all was told.
 pub(super) async fn tell(cluster: &Cluster, looked: &mut i64) -> Result<()> {
-    let node =
-        cluster.node.upgrade().ok_or_else(|| Error::new(Code::FAIL, "the node is closed"))?;
+    let local =
+        cluster.local.upgrade().ok_or_else(|| Error::new(Code::FAIL, "the node is closed"))?;
     let applied = cluster.applied();
-    if !node.dirs.several() || *looked == applied {
+    if !local.dirs.several() || *looked == applied {
         return Ok(());
     }
-    let unknown = unknown(&node);
+    let unknown = unknown(&local);
     if !unknown.is_empty() {
         let asked = &unknown[..unknown.len().min(ASKED_MAX)];
         let answer = cluster.ask_controller(&request(cluster, asked), 0, ANSWER).await?;
@@ -52,14 +52,14 @@ pub(super) async fn tell(cluster: &Cluster, looked: &mut i64) -> Result<()> {
     Ok(())
 }
 
-fn unknown(node: &Node) -> Vec<Placed> {
-    let me = node.node_id();
-    let whole = node.dirs.all().iter().all(|d| d.in_service());
+fn unknown(local: &Local) -> Vec<Placed> {
+    let me = local.node_id();
+    let whole = local.dirs.all().iter().all(|d| d.in_service());
     let place = |topic: &Topic, i: i32, p: &Partition| {
         let noted = Noted::of(p, me);
-        let open = node.partitions.get(topic.id, i).and_then(|p| node.dirs.holding(&p.log));
+        let open = local.partitions.get(topic.id, i).and_then(|p| local.dirs.holding(&p.log));
         let directory =
-            match open.map_or_else(|| node.dirs.home(&topic.name, i, noted).map(|d| d.id), Ok) {
+            match open.map_or_else(|| local.dirs.home(&topic.name, i, noted).map(|d| d.id), Ok) {
                 Ok(directory) => directory,
                 // Its directory is gone and every other one is here: that is a new disk, and others
                 // have the records.
@@ -78,7 +78,7 @@ fn unknown(node: &Node) -> Vec<Placed> {
             directory,
         })
     };
-    let image = node.metadata.image();
+    let image = local.metadata.image();
     let mut unknown = Vec::new();
     for topic in image.topics() {
         let here = topic.partitions.iter().enumerate().filter(|(_, p)| p.replicas.contains(&me));

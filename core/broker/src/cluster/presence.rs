@@ -84,17 +84,17 @@ impl State {
 
 impl Cluster {
     fn now(&self) -> Option<i64> {
-        self.node.upgrade().map(|n| n.clock.mono_ms())
+        self.local.upgrade().map(|n| n.clock.mono_ms())
     }
 
     /// A connection with this node broke.
     pub(crate) fn missed(&self, id: i32) {
-        let Some(node) = self.node.upgrade() else { return };
-        let Some(epoch) = node.metadata.image().node(id).filter(|b| b.active()).map(|b| b.epoch)
+        let Some(local) = self.local.upgrade() else { return };
+        let Some(epoch) = local.metadata.image().node(id).filter(|b| b.active()).map(|b| b.epoch)
         else {
             return;
         };
-        self.presence.state.lock().missed.insert(id, (epoch, node.clock.mono_ms()));
+        self.presence.state.lock().missed.insert(id, (epoch, local.clock.mono_ms()));
         self.presence.calm.store(false, Ordering::Release);
     }
     /// It is there all the same.
@@ -128,10 +128,10 @@ impl Cluster {
         if self.presence.calm.load(Ordering::Acquire) {
             return false;
         }
-        let Some(node) = self.node.upgrade() else { return false };
-        let image = node.metadata.image();
+        let Some(local) = self.local.upgrade() else { return false };
+        let image = local.metadata.image();
         let mut state = self.presence.state.lock();
-        let unsure = state.unsure(&image, node.clock.mono_ms());
+        let unsure = state.unsure(&image, local.clock.mono_ms());
         self.presence.calm.store(!unsure, Ordering::Release);
         unsure
     }

@@ -2,7 +2,8 @@
 //! Owns: who is told after a change. Does not own: what a partition does with its role
 //! (`replicas`).
 
-use crate::node::Node;
+use super::Membership;
+use crate::local::Local;
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use wellhead_base::TopicId;
@@ -16,9 +17,9 @@ type Removed = (Arc<str>, TopicId, usize);
 
 /// What a partition's replica here must know. Nobody leads as long as this life of the broker is
 /// not registered: what the metadata say of it is about an earlier one, and others may lead since.
-fn role(node: &Node, image: &Image, topic: &Topic, partition: i32) -> Option<Role> {
+fn role(local: &Local, image: &Image, topic: &Topic, partition: i32) -> Option<Role> {
     let mut role = image.role(topic, partition)?;
-    let ours = image.node(node.node_id()).is_some_and(|b| b.incarnation == node.incarnation);
+    let ours = image.node(local.node_id()).is_some_and(|b| b.incarnation == local.incarnation);
     if !ours && !image.alone() {
         role.leader = -1;
     }
@@ -26,23 +27,23 @@ fn role(node: &Node, image: &Image, topic: &Topic, partition: i32) -> Option<Rol
 }
 
 /// The topics that this node knows and `next` does not have any more.
-pub(super) fn gone(node: &Node, next: &Image) -> Vec<Removed> {
-    let image = node.metadata.image();
+pub(super) fn gone(local: &Local, next: &Image) -> Vec<Removed> {
+    let image = local.metadata.image();
     let gone = image.topics().filter(|t| next.topic_by_id(t.id).is_none());
     gone.map(|t| (t.name.clone(), t.id, t.partitions.len())).collect()
 }
 
 /// The partitions that the records make and of which this node gets a replica, with their topics'
 /// ids.
-pub(super) fn new_here(node: &Node, records: &[Record]) -> Vec<(String, i32, TopicId)> {
-    let image = node.metadata.image();
+pub(super) fn new_here(local: &Local, records: &[Record]) -> Vec<(String, i32, TopicId)> {
+    let image = local.metadata.image();
     let mut names: HashMap<TopicId, &str> = HashMap::new();
     let mut new = Vec::new();
     for r in records {
         match r {
             Record::Topic { name, id } => drop(names.insert(*id, name)),
             Record::Partition { topic, partition, state }
-                if state.replicas.contains(&node.node_id()) =>
+                if state.replicas.contains(&local.node_id()) =>
             {
                 let name = names.get(topic).map(|n| (*n).to_owned());
                 let name = name.or_else(|| image.topic_by_id(*topic).map(|t| t.name.to_string()));
@@ -57,10 +58,10 @@ pub(super) fn new_here(node: &Node, records: &[Record]) -> Vec<(String, i32, Top
 /// Puts aside the files of partitions that moved to other nodes, or were deleted, while this one
 /// was away. To be called once it has caught up: before that it might know an assignment that is
 /// over. Blocks on the disk.
-pub(super) fn tidy(node: &Node) {
-    let me = node.node_id();
+pub(super) fn tidy(local: &Local) {
+    let me = local.node_id();
     let unwanted = {
-        let image = node.metadata.image();
+        let image = local.metadata.image();
         let wanted = |topic: &str, partition: i32, id: TopicId| {
             let held = || {
                 image
@@ -70,7 +71,7 @@ pub(super) fn tidy(node: &Node) {
             };
             topic == METADATA_TOPIC || topic == QUORUM_TOPIC || held()
         };
-        node.dirs.unwanted(&**node.metadata.disk(), wanted)
+        local.dirs.unwanted(&**local.metadata.disk(), wanted)
     };
     if unwanted.is_empty() {
         return;
@@ -80,27 +81,29 @@ pub(super) fn tidy(node: &Node) {
          are put aside",
         unwanted.len()
     );
-    if let Err(e) = node.dirs.clear(&unwanted) {
+    if let Err(e) = local.dirs.clear(&unwanted) {
         tracing::warn!("files of partitions that are not this node's any more stay: {e}");
     }
 }
 
 /// Tells every partition of this node its role.
-pub(super) fn all(node: &Arc<Node>) {
-    let keys = node
+pub(super) fn all(membership: &Membership) {
+    let keys = membership
+        .local
         .metadata
         .image()
         .topics()
         .flat_map(|t| (0..t.partitions.len() as i32).map(|p| (t.id, p)))
         .collect();
-    tell(node, &keys);
+    tell(membership, &keys);
 }
 
 /// Tells those partitions of this node that the records may concern.
-pub(super) fn changed(node: &Arc<Node>, records: &[Record]) {
+pub(super) fn changed(membership: &Membership, records: &[Record]) {
     let mut keys: BTreeSet<Key> = BTreeSet::new();
     {
-        let image = node.metadata.image();
+        let local = &membership.local;
+        let image = local.metadata.image();
         let of_topic =
             |t: &Topic| (0..t.partitions.len() as i32).map(|p| (t.id, p)).collect::<Vec<_>>();
         let mut brokers: BTreeSet<i32> = BTreeSet::new();
@@ -116,7 +119,7 @@ pub(super) fn changed(node: &Arc<Node>, records: &[Record]) {
                 }
                 Record::Config { resource: Resource::Broker(_), .. }
                 | Record::ClearEligible { .. } => everything = true,
-                Record::Broker(b) if b.id == node.node_id() => everything = true,
+                Record::Broker(b) if b.id == local.node_id() => everything = true,
                 Record::Broker(b) => drop(brokers.insert(b.id)),
                 Record::BrokerChange { id, .. } | Record::RemoveBroker { id, .. } => {
                     brokers.insert(*id);
@@ -124,11 +127,11 @@ pub(super) fn changed(node: &Arc<Node>, records: &[Record]) {
                 _ => {}
             }
         }
-        if let Some(cluster) = node.cluster().filter(|_| !brokers.is_empty()) {
+        if let Some(cluster) = membership.cluster().filter(|_| !brokers.is_empty()) {
             cluster.registered(&image, &brokers);
         }
         if everything || !brokers.is_empty() {
-            let me = node.node_id();
+            let me = local.node_id();
             for t in image.topics() {
                 // Who leads counts on who is able to follow.
                 let concerned = |p: &wellhead_state::image::Partition| {
@@ -140,29 +143,30 @@ pub(super) fn changed(node: &Arc<Node>, records: &[Record]) {
             }
         }
     }
-    tell(node, &keys);
+    tell(membership, &keys);
 }
 
-fn tell(node: &Arc<Node>, keys: &BTreeSet<Key>) {
-    let (me, now_ms) = (node.node_id(), node.clock.mono_ms());
+fn tell(membership: &Membership, keys: &BTreeSet<Key>) {
+    let Membership { local, shards, .. } = membership;
+    let (me, now_ms) = (local.node_id(), local.clock.mono_ms());
     let mut mine = Vec::new();
     for (id, partition) in keys {
         let found = {
-            let image = node.metadata.image();
+            let image = local.metadata.image();
             image
                 .topic_by_id(*id)
-                .and_then(|t| Some((t.name.clone(), role(node, &image, t, *partition)?)))
+                .and_then(|t| Some((t.name.clone(), role(local, &image, t, *partition)?)))
         };
         let Some((name, role)) = found else { continue };
         if !role.replicas.contains(&me) {
-            if let Some(left) = node.partitions.remove(*id, *partition) {
+            if let Some(left) = local.partitions.remove(*id, *partition) {
                 tracing::info!(
                     "{name}-{partition} has moved to other nodes: its files are deleted here"
                 );
                 if name.as_ref() == OFFSETS_TOPIC {
-                    node.coordinator.left(*partition);
+                    shards.left(*partition);
                 }
-                if let Err(e) = node.blocking.in_place(|| left.log.delete()) {
+                if let Err(e) = local.blocking.in_place(|| left.log.delete()) {
                     tracing::warn!(
                         "the files of {name}-{partition}, which has moved away, stay: {e}"
                     );
@@ -171,16 +175,16 @@ fn tell(node: &Arc<Node>, keys: &BTreeSet<Key>) {
             }
             continue;
         }
-        match node.partition_by_id(*id, *partition) {
+        match local.partition_by_id(*id, *partition) {
             Ok(p) => {
                 let (leads, epoch) = (role.leader == me, role.leader_epoch);
                 let as_before = p.leads().is_ok() == leads && p.leader_epoch() == epoch;
                 p.assign(now_ms, me, role);
                 if name.as_ref() == OFFSETS_TOPIC && !as_before {
                     if leads {
-                        node.coordinator.led(*partition);
+                        shards.led(*partition);
                     } else {
-                        node.coordinator.left(*partition);
+                        shards.left(*partition);
                     }
                 }
                 mine.push((*id, *partition));
@@ -188,7 +192,7 @@ fn tell(node: &Arc<Node>, keys: &BTreeSet<Key>) {
             Err(code) => tracing::error!("{name}-{partition} cannot take part: {code}"),
         }
     }
-    if let Some(cluster) = node.cluster() {
+    if let Some(cluster) = membership.cluster() {
         cluster.replication.changed(&mine);
     }
 }

@@ -6,7 +6,7 @@
 //! The node stays: it serves what it has, and keeps the partitions that nobody else has in sync.
 
 use super::Cluster;
-use crate::node::Node;
+use crate::local::Local;
 use std::time::Duration;
 use wellhead_base::{Code, Error, Result, TopicId};
 use wellhead_state::image::{Image, Partition};
@@ -22,13 +22,13 @@ const ALTER_PARTITION: i16 = 3;
 
 /// Asks to be left out where somebody else has everything. `told` makes one log line of it.
 pub(super) async fn make(cluster: &Cluster, told: &mut bool) -> Result<()> {
-    let node =
-        cluster.node.upgrade().ok_or_else(|| Error::new(Code::FAIL, "the node is closed"))?;
-    if node.dirs.full().is_none() {
+    let local =
+        cluster.local.upgrade().ok_or_else(|| Error::new(Code::FAIL, "the node is closed"))?;
+    if local.dirs.full().is_none() {
         *told = false;
         return Ok(());
     }
-    let topics = crowded(&node);
+    let topics = crowded(&local);
     if topics.is_empty() {
         return Ok(());
     }
@@ -47,12 +47,12 @@ pub(super) async fn make(cluster: &Cluster, told: &mut bool) -> Result<()> {
 }
 
 /// The partitions that do not fit here and that others have, with the ISR of those.
-fn crowded(node: &Node) -> Vec<TopicData> {
-    let me = node.node_id();
+fn crowded(local: &Local) -> Vec<TopicData> {
+    let me = local.node_id();
     let full = |topic: TopicId, i: usize| {
-        node.partitions.get(topic, i as i32).is_some_and(|p| p.log.full())
+        local.partitions.get(topic, i as i32).is_some_and(|p| p.log.full())
     };
-    let image = node.metadata.image();
+    let image = local.metadata.image();
     let (mut topics, mut left) = (Vec::new(), ASKED_MAX);
     for topic in image.topics() {
         let ours = topic

@@ -2,10 +2,9 @@
 //! messages leave. Owns: the order in which a batch takes effect on this node. Does not own: what
 //! is committed (`quorum`), what a record means (`state::image`).
 
-use super::roles;
+use super::{Membership, roles};
 use crate::contact::links::{Lane, LinkError, Place};
 use crate::metadata::replay_batches;
-use crate::node::Node;
 use bytes::Bytes;
 use futures_core::future::BoxFuture;
 use std::io;
@@ -19,33 +18,34 @@ use wellhead_state::image::{Entry, Image, Record, Replay, decode};
 const BATCH_BYTES_MAX: usize = 256 << 20;
 
 /// The node as the quorum sees it.
-pub(super) struct Ours(pub Weak<Node>);
+pub(super) struct Ours(pub Weak<Membership>);
 
 impl Ours {
-    fn node(&self) -> Result<Arc<Node>, String> {
+    fn membership(&self) -> Result<Arc<Membership>, String> {
         self.0.upgrade().ok_or_else(|| "the node is closed".to_owned())
     }
 }
 
 impl Committed for Ours {
     fn restore(&self, offset: i64, snapshot: &[u8]) -> Result<(), String> {
-        let node = self.node()?;
-        let settings = node.metadata.image().settings().clone();
+        let membership = self.membership()?;
+        let local = &membership.local;
+        let settings = local.metadata.image().settings().clone();
         let mut replay = Replay::of_cluster(Image::new(settings));
         if replay_batches(snapshot, 0, &mut replay)? != snapshot.len() {
             return Err("a snapshot ends in the middle of a batch".to_owned());
         }
         let image = replay.finish().map_err(|e| e.to_string())?;
-        if node.cluster().is_none() {
-            node.metadata.install(image, offset - 1);
+        if membership.cluster().is_none() {
+            local.metadata.install(image, offset - 1);
             return Ok(());
         }
         // What was deleted while this one was too far behind to hear of it.
-        let gone = roles::gone(&node, &image);
-        node.metadata.install(image, offset - 1);
-        node.config.changed(&node.metadata.image());
-        node.blocking.in_place(|| node.delete_files(&gone));
-        roles::all(&node);
+        let gone = roles::gone(local, &image);
+        local.metadata.install(image, offset - 1);
+        local.config.changed(&local.metadata.image());
+        local.blocking.in_place(|| local.delete_files(&gone));
+        roles::all(&membership);
         Ok(())
     }
 
@@ -59,7 +59,7 @@ impl Committed for Ours {
     }
 
     fn snapshot(&self) -> Result<Vec<u8>, String> {
-        self.node()?.metadata.snapshot().map_err(|e| e.to_string())
+        self.membership()?.local.metadata.snapshot().map_err(|e| e.to_string())
     }
 }
 
@@ -67,29 +67,31 @@ impl Ours {
     /// Committed records, the last of them at this offset: the image changes, and this node's
     /// partitions with it.
     pub(super) fn take_on(&self, records: Vec<Record>, last_offset: i64) -> Result<(), String> {
-        let node = self.node()?;
-        if node.cluster().is_none() {
+        let membership = self.membership()?;
+        let local = &membership.local;
+        if membership.cluster().is_none() {
             // At a start the past comes again: a deletion of then is no reason to touch a file of
             // now. What the end of it means for this node `Cluster::open` says.
-            node.metadata.apply(records)?;
-            node.metadata.set_applied(last_offset);
+            local.metadata.apply(records)?;
+            local.metadata.set_applied(last_offset);
             return Ok(());
         }
-        let new = roles::new_here(&node, &records);
+        let new = roles::new_here(local, &records);
         if !new.is_empty() {
             // What a deletion left that a power cut interrupted would pass for the new partition's.
-            node.blocking
-                .in_place(|| node.dirs.clear_others(&**node.metadata.disk(), &new))
+            local
+                .blocking
+                .in_place(|| local.dirs.clear_others(&**local.metadata.disk(), &new))
                 .map_err(|e| e.to_string())?;
         }
-        let applied = node.metadata.apply(records)?;
-        node.metadata.set_applied(last_offset);
-        node.settings_changed(&applied);
+        let applied = local.metadata.apply(records)?;
+        local.metadata.set_applied(last_offset);
+        membership.settings_changed(&applied);
         if !applied.removed.is_empty() {
             // Before the next batch: it may make a topic of the same name.
-            node.blocking.in_place(|| node.delete_files(&applied.removed));
+            local.blocking.in_place(|| local.delete_files(&applied.removed));
         }
-        roles::changed(&node, &applied.records);
+        roles::changed(&membership, &applied.records);
         Ok(())
     }
 }
@@ -132,17 +134,18 @@ impl Peers for Ours {
         waits: bool,
         within: Duration,
     ) -> BoxFuture<'static, io::Result<Bytes>> {
-        let (node, to) = (self.0.upgrade(), to.clone());
+        let (membership, to) = (self.0.upgrade(), to.clone());
         Box::pin(async move {
             let gone = || io::Error::new(io::ErrorKind::NotConnected, "this node has no links");
-            let cluster = node.as_ref().and_then(|n| n.cluster().cloned()).ok_or_else(gone)?;
+            let cluster =
+                membership.as_ref().and_then(|m| m.cluster().cloned()).ok_or_else(gone)?;
             // A node that has moved says so first when it is let in. It registers its new address
             // only once it hears of the controller.
             let status = cluster.quorum.status();
             let now = status.members().find(|m| m.number() == to.number()).unwrap_or(&to);
             let mut place = Place::of_member(now);
             place.addresses.splice(0..0, cluster.moved_to(now));
-            drop(node);
+            drop(membership);
             let lane = if waits { Lane::Entries } else { Lane::Votes };
             cluster.links.voter(&place, lane, request, within).await.map_err(|e| match e {
                 LinkError::Refused(why) => io::Error::new(io::ErrorKind::ConnectionRefused, why),

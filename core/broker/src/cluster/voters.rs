@@ -87,7 +87,7 @@ impl Voters {
 }
 
 /// Takes out a member; if it votes, a node to spare has its vote before it goes.
-pub(super) async fn let_go(
+pub(crate) async fn let_go(
     quorum: &Keepers,
     member: &Member,
     there: &BTreeSet<i32>,

@@ -1,19 +1,20 @@
-//! One node: everything a handler needs. Owns: the metadata, the open partitions, producer ids,
-//! fetch sessions, the coordinator; the commands that change the metadata with what follows from
-//! them. Does not own: listeners and the order of start and stop (`broker`).
+//! One node: everything a handler needs. Owns: producer ids, fetch sessions, what is known of
+//! clients, and the parts below it, which do not know it. Does not own: listeners and the order of
+//! start and stop (`broker`, `open`).
 //!
-//! It is one circle with `cluster`, `replication` and `coordinator`, on purpose: the node keeps
-//! them and sends its commands and deletions through them, and their tasks open its partitions and
-//! run its commands. They hold it weakly. Its other parts do not know it.
+//! It derefs to [`Local`], which has its settings, directories, metadata and partitions. On that
+//! stand its groups (`shards`) and, in a cluster, `replication`; `cluster` tells both what this
+//! node leads; `commands` change the metadata, alone or through the cluster; the `coordinator`
+//! brings requests to the groups, and has their topic made by a command.
 
 mod peers;
 
 pub use crate::local::{Local, Parts};
 
-use crate::cluster::{Cluster, ask};
+use crate::cluster::{Cluster, Membership, ask};
+use crate::commands;
 use crate::coordinator::Coordinator;
 use crate::dirs::Noted;
-use crate::metadata::Applied;
 use crate::meters::{Metered, Meters};
 use crate::newcomers::Newcomers;
 use crate::security::logins::Logins;
@@ -21,26 +22,22 @@ use crate::security::quotas::{Quotas, Taken};
 use crate::sessions::Sessions;
 use crate::waiters::Waiters;
 use parking_lot::Mutex;
-use std::collections::HashMap;
 use std::ops::Deref;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, OnceLock};
-use tokio::task::JoinHandle;
 use wellhead_base::env::{Clock, Rng};
-use wellhead_base::{Code, Erased, Error, Result, TopicId};
+use wellhead_base::{Erased, Result};
 use wellhead_net::{Endpoint, Peer};
 use wellhead_state::image::{
-    self, CreateTopics, CreatedTopic, Decision, DeleteTopic, DeletedTopic, Image, NewTopic,
-    PartitionChange, Record, Topic,
+    self, CreateTopics, CreatedTopic, Decision, DeleteTopic, DeletedTopic, Image, PartitionChange,
+    Record, Topic,
 };
 use wellhead_wire::ApiKey;
-
-/// What decides a change of the metadata.
-type Command = Box<dyn FnOnce(&Image, &mut Rng) -> Decision<Erased> + Send>;
 
 /// See the module.
 pub struct Node {
     pub(crate) local: Arc<Local>,
+    pub(crate) membership: Arc<Membership>,
     pub sessions: Mutex<Sessions>,
     /// Connections that have just come.
     newcomers: Mutex<Newcomers>,
@@ -60,7 +57,6 @@ pub struct Node {
     /// Partitions are being recovered in the background.
     recovering: AtomicBool,
     stop_waiters: Arc<Waiters>,
-    cluster: OnceLock<Arc<Cluster>>,
     /// Ids that new nodes were told, and until when they are kept for them.
     pub(crate) given_ids: Mutex<Vec<(i32, i64)>>,
 }
@@ -77,40 +73,32 @@ impl Node {
         let local = Arc::new(Local::new(parts));
         let slots = local.config.int("max.incremental.fetch.session.cache.slots").max(0) as usize;
         let logins = Logins::new(local.rng.lock().bytes());
-        Arc::new_cyclic(|weak| Node {
+        let membership = Arc::new(Membership::new(local.clone()));
+        Arc::new(Node {
             sessions: Mutex::new(Sessions::new(slots)),
             started_ms: local.clock.mono_ms(),
             newcomers: Mutex::default(),
             any_newcomers: AtomicBool::new(false),
-            coordinator: Coordinator::new(weak.clone()),
+            coordinator: Coordinator::new(&membership),
             logins,
             quotas: Quotas::default(),
             producer_ids: Mutex::new((0, 0)),
             meters: Meters::default(),
             recovering: AtomicBool::new(false),
             stop_waiters: Arc::default(),
-            cluster: OnceLock::new(),
             given_ids: Mutex::default(),
             local,
+            membership,
         })
     }
 
     /// Whether the node is a member of a cluster, also while it does not know more of it yet.
     pub fn member(&self) -> bool {
-        self.dirs.of_member() || self.cluster().is_some()
+        self.membership.member()
     }
-    /// A member that has not opened its part of the quorum yet: nothing is known of the metadata.
-    pub(crate) fn starting(&self) -> bool {
-        self.dirs.of_member() && self.cluster().is_none()
-    }
-    pub(crate) fn set_cluster(&self, cluster: Arc<Cluster>) {
-        self.local.expect_roles();
-        let _ = self.cluster.set(cluster);
-    }
-
     /// The cluster that this node is a member of; None while it is alone.
     pub fn cluster(&self) -> Option<&Arc<Cluster>> {
-        self.cluster.get()
+        self.membership.cluster()
     }
 
     /// Where a client of this connection finds this node: what its listener advertises, else the
@@ -147,139 +135,20 @@ impl Node {
         self: &Arc<Self>,
         decide: impl FnOnce(&Image, &mut Rng) -> Decision<R> + Send + 'static,
     ) -> Result<R> {
-        let decide = Box::new(|image: &Image, rng: &mut Rng| decide(image, rng).map(Erased::new));
-        self.run_command(decide).await.map(Erased::take)
-    }
-    async fn run_command(self: &Arc<Self>, decide: Command) -> Result<Erased> {
-        let node = self.clone();
-        let task = self.runtime.spawn(async move {
-            if node.starting() {
-                return Err(Error::new(Code::NOT_CONTROLLER, "this node is still starting"));
-            }
-            // It may become a member while others have their turn.
-            let turn =
-                if node.cluster().is_none() { Some(node.metadata.turn().await) } else { None };
-            if let Some(cluster) = node.cluster() {
-                drop(turn);
-                return cluster.decide(|_, _, image, rng| decide(image, rng)).await;
-            }
-            let Some(turn) = turn else {
-                return Err(Error::new(Code::UNKNOWN, "no member, and no turn"));
-            };
-            let (applied, before) = (node.clone(), node.clone());
-            node.metadata
-                .execute(
-                    turn,
-                    decide,
-                    move |image, records| before.make_way(image, records),
-                    move |a| applied.applied(a),
-                )
-                .await
-        });
-        task.await.unwrap_or_else(|_| Err(Error::new(Code::UNKNOWN, "the broker is stopping")))
-    }
-
-    /// Puts aside whatever lies where partitions are about to be made. It is nobody's: what a
-    /// deletion left that a power cut interrupted. It may have lost its topic id, and then it would
-    /// pass for the new topic's own once the topic exists. Where there are several directories each
-    /// new partition gets one.
-    fn make_way(&self, image: &Image, records: &mut [Record]) -> Result<()> {
-        let mut names: HashMap<TopicId, String> = HashMap::new();
-        let mut new: Vec<(String, i32)> = Vec::new();
-        let mut places = Vec::new();
-        if self.dirs.several() {
-            places = self.dirs.place(
-                image,
-                records.iter().filter(|r| matches!(r, Record::Partition { .. })).count(),
-            );
-        }
-        let mut places = places.into_iter();
-        for r in records {
-            match r {
-                Record::Topic { name, id } => {
-                    names.insert(*id, name.clone());
-                }
-                Record::Partition { topic, partition, state } => {
-                    if let Some(directory) = places.next() {
-                        state.directories = [directory].into();
-                    }
-                    let name = names
-                        .get(topic)
-                        .cloned()
-                        .or_else(|| image.topic_by_id(*topic).map(|t| t.name.to_string()));
-                    new.extend(name.map(|n| (n, *partition)));
-                }
-                _ => {}
-            }
-        }
-        let clear = || self.dirs.clear(&new);
-        if new.is_empty() {
-            Ok(())
-        } else {
-            self.blocking.in_place(clear).map_err(|e| Error::new(e.code(), e.to_string()))
-        }
-    }
-
-    /// What follows from a command. The work that it returns is over before the next command, so
-    /// that a topic made again under a name that was just deleted does not meet the old one's logs.
-    fn applied(self: &Arc<Self>, applied: Applied) -> Option<JoinHandle<()>> {
-        self.settings_changed(&applied);
-        if applied.removed.is_empty() {
-            return None;
-        }
-        let node = self.clone();
-        Some(self.spawn_blocking(move || node.delete_files(&applied.removed)))
-    }
-
-    /// Takes on new settings, and forgets the groups' offsets of deleted topics.
-    pub(crate) fn settings_changed(&self, applied: &Applied) {
-        self.local.reconfigure(&applied.records);
-        if !applied.removed.is_empty() {
-            let names: Vec<String> =
-                applied.removed.iter().map(|(n, _, _)| n.to_string()).collect();
-            self.coordinator.topics_deleted(&names);
-        }
+        commands::run(&self.membership, commands::erased(decide)).await.map(Erased::take)
     }
 
     /// Makes the topics of these names that do not exist, as Kafka does when a client asks for one;
     /// those that are internal with their own partitions and configs. One result per distinct name.
     pub async fn create_missing(self: &Arc<Self>, names: Vec<String>) -> Result<Vec<CreatedTopic>> {
-        let topics = names.into_iter().map(|name| self.new_topic(name)).collect();
-        match self.cluster() {
-            Some(cluster) => ask::create_missing(self, cluster, topics).await,
-            None => self.create_topics(CreateTopics { topics, validate_only: false }).await,
-        }
-    }
-
-    fn new_topic(&self, name: String) -> NewTopic {
-        if name != image::OFFSETS_TOPIC {
-            return NewTopic {
-                name,
-                num_partitions: -1,
-                replication_factor: -1,
-                assignments: Vec::new(),
-                configs: Vec::new(),
-            };
-        }
-        let config = |k: &str, v: String| (k.to_owned(), Some(v));
-        NewTopic {
-            name,
-            num_partitions: self.config.int("offsets.topic.num.partitions") as i32,
-            replication_factor: ask::offsets_factor(&self.config, &self.metadata.image()),
-            assignments: Vec::new(),
-            configs: vec![
-                config("cleanup.policy", "compact".into()),
-                config("compression.type", "producer".into()),
-                config("segment.bytes", self.config.text("offsets.topic.segment.bytes")),
-            ],
-        }
+        commands::create_missing(&self.membership, names).await
     }
 
     pub async fn create_topics(
         self: &Arc<Self>,
         command: CreateTopics,
     ) -> Result<Vec<CreatedTopic>> {
-        self.command(move |image, rng| image.create_topics(&command, rng)).await
+        commands::create_topics(&self.membership, command).await
     }
 
     pub async fn delete_topics(

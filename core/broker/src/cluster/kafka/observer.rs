@@ -7,13 +7,13 @@
 //! Nothing is kept on the disk: a start reads the newest snapshot and the log behind it from the
 //! controllers, as a broker can do nothing without them anyway.
 
+use crate::cluster::Membership;
 use crate::cluster::voter::Ours;
 use crate::contact::keepers::Observer;
 use crate::contact::links::{Lane, LinkError, Links, Place};
-use crate::node::Node;
 use bytes::{Bytes, BytesMut};
 use std::collections::BTreeMap;
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
@@ -47,15 +47,15 @@ const START: Duration = Duration::from_secs(60);
 
 impl Observer {
     /// Reads all that the controllers have by now, and follows them from there on.
-    pub async fn open(node: &Arc<Node>, links: Links) -> Result<Observer> {
+    pub(crate) async fn open(membership: &Arc<Membership>, links: Links) -> Result<Observer> {
+        let local = &membership.local;
         let (tell, status) = watch::channel(nobody());
         let mut reading = Reading {
-            ours: Ours(Arc::downgrade(node)),
-            node: Arc::downgrade(node),
+            ours: Ours(Arc::downgrade(membership)),
             links,
-            me: node.node_id(),
-            cluster: node.dirs.cluster_id().to_owned(),
-            controllers: node.config.kafka_controllers.clone(),
+            me: local.node_id(),
+            cluster: local.dirs.cluster_id().to_owned(),
+            controllers: local.config.kafka_controllers.clone(),
             turn: 0,
             tell,
             offset: 0,
@@ -81,7 +81,7 @@ impl Observer {
                 }
             }
         }
-        Ok(Observer::of(status, node.runtime.spawn(reading.run())))
+        Ok(Observer::of(status, local.runtime.spawn(reading.run())))
     }
 }
 
@@ -121,7 +121,6 @@ impl From<LinkError> for Failed {
 
 struct Reading {
     ours: Ours,
-    node: Weak<Node>,
     links: Links,
     me: i32,
     cluster: String,
@@ -160,7 +159,7 @@ impl Reading {
                     return;
                 }
             }
-            if self.node.strong_count() == 0 {
+            if self.ours.0.strong_count() == 0 {
                 return;
             }
         }

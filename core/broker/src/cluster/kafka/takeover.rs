@@ -9,11 +9,12 @@
 //! controller.
 
 use super::{CONTROLLERS, KafkaNodes, PROPERTY, TAKEOVER};
+use crate::cluster::Membership;
 use crate::cluster::voter::Ours;
 use crate::config::Config;
 use crate::contact::links::{Lane, LinkError, Links, Place};
 use crate::contact::secret_file;
-use crate::node::Node;
+use crate::local::Local;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -57,9 +58,9 @@ fn kept(disk: &dyn Disk, dir: &Path) -> std::io::Result<Vec<(End, PathBuf)>> {
 }
 
 /// At the orderly end of a broker under Apache Kafka's controllers. Blocks on the disk.
-pub(in crate::cluster) fn keep(node: &Node, epoch: u64) -> Result<()> {
-    let (disk, dir) = (node.metadata.disk(), node.dirs.metadata().0.path());
-    let (offset, bytes) = (node.metadata.applied() + 1, node.metadata.snapshot()?);
+pub(in crate::cluster) fn keep(local: &Local, epoch: u64) -> Result<()> {
+    let (disk, dir) = (local.metadata.disk(), local.dirs.metadata().0.path());
+    let (offset, bytes) = (local.metadata.applied() + 1, local.metadata.snapshot()?);
     let name = format!("{PREFIX}{offset:020}-{epoch:010}{SUFFIX}");
     let part = dir.join(format!("{name}.part"));
     let written = (|| {
@@ -74,8 +75,8 @@ pub(in crate::cluster) fn keep(node: &Node, epoch: u64) -> Result<()> {
 }
 
 /// It follows the controllers again: what was kept is old. Blocks on the disk.
-pub(in crate::cluster) fn forget(node: &Node) -> Result<()> {
-    let (disk, dir) = (node.metadata.disk(), node.dirs.metadata().0.path());
+pub(in crate::cluster) fn forget(local: &Local) -> Result<()> {
+    let (disk, dir) = (local.metadata.disk(), local.dirs.metadata().0.path());
     kept(&**disk, dir)
         .and_then(|all| all.iter().try_for_each(|(_, path)| disk.remove_file(path)))
         .map_err(|e| io(&e))
@@ -167,8 +168,12 @@ pub(in crate::cluster) fn not_alone(dir: &Path, disk: &dyn Disk) -> Result<()> {
 }
 
 /// Takes on what was kept, once no other broker knows more.
-pub(in crate::cluster) async fn restore(node: &Arc<Node>, (offset, epoch): End) -> Result<()> {
-    let (disk, dir) = (node.metadata.disk().clone(), node.dirs.metadata().0.path().to_owned());
+pub(in crate::cluster) async fn restore(
+    membership: &Arc<Membership>,
+    (offset, epoch): End,
+) -> Result<()> {
+    let local = &membership.local;
+    let (disk, dir) = (local.metadata.disk().clone(), local.dirs.metadata().0.path().to_owned());
     let path = dir.join(format!("{PREFIX}{offset:020}-{epoch:010}{SUFFIX}"));
     let read = || {
         let file = disk.open(&path, OpenMode::Read)?;
@@ -176,21 +181,21 @@ pub(in crate::cluster) async fn restore(node: &Arc<Node>, (offset, epoch): End) 
         file.read_exact_at(&mut bytes, 0)?;
         Ok(bytes)
     };
-    let bytes = node.blocking.in_place(read).map_err(|e| io(&e))?;
-    Ours(Arc::downgrade(node))
+    let bytes = local.blocking.in_place(read).map_err(|e| io(&e))?;
+    Ours(Arc::downgrade(membership))
         .restore(offset, &bytes)
         .map_err(|why| Error::new(Code::FS, format!("{}: {why}", path.display())))?;
-    if node.config.text(TAKEOVER) == "unchecked" {
+    if local.config.text(TAKEOVER) == "unchecked" {
         return Ok(());
     }
-    let others: Vec<Place> = node
+    let others: Vec<Place> = local
         .metadata
         .image()
         .nodes()
-        .filter(|b| b.id != node.node_id() && !b.fenced)
+        .filter(|b| b.id != local.node_id() && !b.fenced)
         .map(Place::of_broker)
         .collect();
-    let partitions = node
+    let partitions = local
         .metadata
         .image()
         .topics()

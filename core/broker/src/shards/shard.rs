@@ -56,7 +56,7 @@ impl Shared {
 }
 
 /// One operation: on the loaded shard, or told why there is none. Called exactly once.
-pub(super) type Op = Box<dyn FnOnce(Answered<&mut Ready>) + Send>;
+pub(crate) type Op = Box<dyn FnOnce(Answered<&mut Ready>) + Send>;
 
 /// One partition of the offsets topic.
 pub(super) struct Shard {
@@ -93,7 +93,7 @@ struct Loading {
 }
 
 /// What operations work on.
-pub(super) struct Ready {
+pub(crate) struct Ready {
     groups: Groups,
     rng: Rng,
     now: Now,
@@ -130,14 +130,14 @@ impl Ready {
         }
     }
     /// `sender` gets the machine's answer under `token`.
-    pub(super) fn wait_for(&mut self, token: Token, sender: oneshot::Sender<Answered<Reply>>) {
+    pub(crate) fn wait_for(&mut self, token: Token, sender: oneshot::Sender<Answered<Reply>>) {
         self.waiting.insert(token, sender);
     }
-    pub(super) fn with_groups(&mut self, f: impl FnOnce(&mut Groups, Now, &mut Rng, &mut Effects)) {
+    pub(crate) fn with_groups(&mut self, f: impl FnOnce(&mut Groups, Now, &mut Rng, &mut Effects)) {
         f(&mut self.groups, self.now, &mut self.rng, &mut self.fx);
     }
     /// The operation may have changed this group's timers.
-    pub(super) fn touch(&mut self, group: &str) {
+    pub(crate) fn touch(&mut self, group: &str) {
         self.touched.push(group.into());
     }
 

@@ -1,0 +1,51 @@
+//! Whether a node is a member of a cluster, and whom a change of the metadata concerns either way:
+//! its partitions, its groups, and the cluster once there is one. Every node has it from its start,
+//! since one that is alone may become a member, and a quorum replays before its cluster is there.
+
+use super::Cluster;
+use crate::local::Local;
+use crate::metadata::Applied;
+use crate::shards::Shards;
+use std::sync::{Arc, OnceLock};
+
+/// See the module.
+pub(crate) struct Membership {
+    pub local: Arc<Local>,
+    pub shards: Arc<Shards>,
+    cluster: OnceLock<Arc<Cluster>>,
+}
+
+impl Membership {
+    pub fn new(local: Arc<Local>) -> Membership {
+        let shards = Arc::new(Shards::new(Arc::downgrade(&local)));
+        Membership { local, shards, cluster: OnceLock::new() }
+    }
+
+    /// Whether the node is a member of a cluster, also while it does not know more of it yet.
+    pub fn member(&self) -> bool {
+        self.local.dirs.of_member() || self.cluster().is_some()
+    }
+    /// A member that has not opened its part of the quorum yet: nothing is known of the metadata.
+    pub fn starting(&self) -> bool {
+        self.local.dirs.of_member() && self.cluster().is_none()
+    }
+    pub(super) fn set_cluster(&self, cluster: Arc<Cluster>) {
+        self.local.expect_roles();
+        let _ = self.cluster.set(cluster);
+    }
+
+    /// The cluster that this node is a member of; None while it is alone.
+    pub fn cluster(&self) -> Option<&Arc<Cluster>> {
+        self.cluster.get()
+    }
+
+    /// Takes on new settings, and forgets the groups' offsets of deleted topics.
+    pub fn settings_changed(&self, applied: &Applied) {
+        self.local.reconfigure(&applied.records);
+        if !applied.removed.is_empty() {
+            let names: Vec<String> =
+                applied.removed.iter().map(|(n, _, _)| n.to_string()).collect();
+            self.shards.topics_deleted(&names);
+        }
+    }
+}

@@ -1,0 +1,154 @@
+//! Changes of the metadata that this node asks for. A node that is alone decides and keeps them
+//! itself; a member's go to the controller. Owns: that choice, and for one that is alone what comes
+//! before and after a command on its disk. Does not own: the decisions (`state::image`), the
+//! metadata log (`metadata`), the controller (`cluster`).
+
+use crate::cluster::{Membership, ask};
+use crate::local::Local;
+use crate::metadata::Applied;
+use std::collections::HashMap;
+use std::sync::Arc;
+use tokio::task::JoinHandle;
+use wellhead_base::env::Rng;
+use wellhead_base::{Code, Erased, Error, Result, TopicId};
+use wellhead_state::image::{self, CreateTopics, CreatedTopic, Decision, Image, NewTopic, Record};
+
+/// What decides a change of the metadata.
+type Command = Box<dyn FnOnce(&Image, &mut Rng) -> Decision<Erased> + Send>;
+
+/// Runs a command on the metadata, durably, and what follows from it: configs of open logs, files
+/// of deleted topics. Goes on when the caller goes away.
+pub(crate) async fn run(membership: &Arc<Membership>, decide: Command) -> Result<Erased> {
+    let runtime = &membership.local.runtime;
+    let membership = membership.clone();
+    let task = runtime.spawn(async move {
+        if membership.starting() {
+            return Err(Error::new(Code::NOT_CONTROLLER, "this node is still starting"));
+        }
+        let metadata = &membership.local.metadata;
+        // It may become a member while others have their turn.
+        let turn = if membership.cluster().is_none() { Some(metadata.turn().await) } else { None };
+        if let Some(cluster) = membership.cluster() {
+            drop(turn);
+            return cluster.decide(|_, _, image, rng| decide(image, rng)).await;
+        }
+        let Some(turn) = turn else {
+            return Err(Error::new(Code::UNKNOWN, "no member, and no turn"));
+        };
+        let (before, after) = (membership.local.clone(), membership.clone());
+        metadata
+            .execute(
+                turn,
+                decide,
+                move |image, records| make_way(&before, image, records),
+                move |applied| follow(&after, applied),
+            )
+            .await
+    });
+    task.await.unwrap_or_else(|_| Err(Error::new(Code::UNKNOWN, "the broker is stopping")))
+}
+
+/// A command of any answer as [`run`] takes it, which is thus compiled once; [`Erased::take`] gives
+/// the answer back.
+pub(crate) fn erased<R: Send + 'static>(
+    decide: impl FnOnce(&Image, &mut Rng) -> Decision<R> + Send + 'static,
+) -> Command {
+    Box::new(|image, rng| decide(image, rng).map(Erased::new))
+}
+
+/// Puts aside whatever lies where partitions are about to be made. It is nobody's: what a
+/// deletion left that a power cut interrupted. It may have lost its topic id, and then it would
+/// pass for the new topic's own once the topic exists. Where there are several directories each
+/// new partition gets one.
+fn make_way(local: &Local, image: &Image, records: &mut [Record]) -> Result<()> {
+    let mut names: HashMap<TopicId, String> = HashMap::new();
+    let mut new: Vec<(String, i32)> = Vec::new();
+    let mut places = Vec::new();
+    if local.dirs.several() {
+        places = local
+            .dirs
+            .place(image, records.iter().filter(|r| matches!(r, Record::Partition { .. })).count());
+    }
+    let mut places = places.into_iter();
+    for r in records {
+        match r {
+            Record::Topic { name, id } => {
+                names.insert(*id, name.clone());
+            }
+            Record::Partition { topic, partition, state } => {
+                if let Some(directory) = places.next() {
+                    state.directories = [directory].into();
+                }
+                let name = names
+                    .get(topic)
+                    .cloned()
+                    .or_else(|| image.topic_by_id(*topic).map(|t| t.name.to_string()));
+                new.extend(name.map(|n| (n, *partition)));
+            }
+            _ => {}
+        }
+    }
+    let clear = || local.dirs.clear(&new);
+    if new.is_empty() {
+        Ok(())
+    } else {
+        local.blocking.in_place(clear).map_err(|e| Error::new(e.code(), e.to_string()))
+    }
+}
+
+/// What follows from a command. The work that it returns is over before the next command, so that a
+/// topic made again under a name that was just deleted does not meet the old one's logs.
+fn follow(membership: &Membership, applied: Applied) -> Option<JoinHandle<()>> {
+    membership.settings_changed(&applied);
+    if applied.removed.is_empty() {
+        return None;
+    }
+    let local = membership.local.clone();
+    Some(membership.local.spawn_blocking(move || local.delete_files(&applied.removed)))
+}
+
+/// Makes the topics of these names that do not exist; those that are internal with their own
+/// partitions and configs. One result per distinct name.
+pub(crate) async fn create_missing(
+    membership: &Arc<Membership>,
+    names: Vec<String>,
+) -> Result<Vec<CreatedTopic>> {
+    let local = &membership.local;
+    let topics = names.into_iter().map(|name| new_topic(local, name)).collect();
+    match membership.cluster() {
+        Some(cluster) => ask::create_missing(local, cluster, topics).await,
+        None => create_topics(membership, CreateTopics { topics, validate_only: false }).await,
+    }
+}
+
+pub(crate) async fn create_topics(
+    membership: &Arc<Membership>,
+    command: CreateTopics,
+) -> Result<Vec<CreatedTopic>> {
+    let decide = erased(move |image, rng| image.create_topics(&command, rng));
+    run(membership, decide).await.map(Erased::take)
+}
+
+fn new_topic(local: &Local, name: String) -> NewTopic {
+    if name != image::OFFSETS_TOPIC {
+        return NewTopic {
+            name,
+            num_partitions: -1,
+            replication_factor: -1,
+            assignments: Vec::new(),
+            configs: Vec::new(),
+        };
+    }
+    let config = |k: &str, v: String| (k.to_owned(), Some(v));
+    NewTopic {
+        name,
+        num_partitions: local.config.int("offsets.topic.num.partitions") as i32,
+        replication_factor: ask::offsets_factor(&local.config, &local.metadata.image()),
+        assignments: Vec::new(),
+        configs: vec![
+            config("cleanup.policy", "compact".into()),
+            config("compression.type", "producer".into()),
+            config("segment.bytes", local.config.text("offsets.topic.segment.bytes")),
+        ],
+    }
+}
