@@ -19,7 +19,7 @@ use super::offset_for_leader_epoch::end_of;
 use super::request::{Body, RequestContext};
 use crate::node::Node;
 use crate::partitions::Partition;
-use crate::replicas::Elsewhere;
+use crate::replicas::{Elsewhere, Standing};
 use crate::security::quotas::Taken;
 use crate::security::rights::Rights;
 use crate::sessions::{Asked, EPOCH_FINAL, Entry, Granted, TopicKey};
@@ -31,7 +31,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 use wellhead_auth::acl::Operation;
 use wellhead_base::{Code, TopicId};
-use wellhead_log::{LogError, ReadError, ReadUpTo};
+use wellhead_log::{LogError, ReadError, ReadSlice, ReadUpTo};
 use wellhead_net::{Answer, Frame, Part};
 use wellhead_state::replica;
 use wellhead_wire::messages::fetch_response::NodeEndpoint;
@@ -64,6 +64,22 @@ struct Limits {
     rights: Rights,
 }
 
+impl Limits {
+    fn of(node: &Arc<Node>, context: &RequestContext, view: &FetchRequestView<'_>) -> Limits {
+        Limits {
+            min_bytes: i64::from(view.min_bytes),
+            max_bytes: i64::from(view.max_bytes.min(node.config.fetch_max_bytes)),
+            read_committed: view.isolation_level == 1,
+            follower: (view.replica_id >= 0).then_some((view.replica_id, view.replica_epoch)),
+            any_replica: view.replica_id < 0 && context.version() >= ANY_REPLICA_FROM,
+            rack: Some(view.rack_id)
+                .filter(|rack| !rack.is_empty() && node.config.rack_aware)
+                .map(Into::into),
+            rights: context.rights(node),
+        }
+    }
+}
+
 /// What one partition is answered with.
 struct Fetched {
     /// Its place in a follower's session.
@@ -94,6 +110,71 @@ struct Header {
     nearer: i32,
 }
 
+impl Header {
+    /// Says nothing of the log.
+    fn of(e: &Entry, code: Code) -> Header {
+        Header {
+            partition: e.partition,
+            code,
+            high_watermark: -1,
+            log_start: -1,
+            diverging: None,
+            nearer: -1,
+        }
+    }
+
+    /// Says where the log is: what a follower goes by where it gets no records, and who is sent to
+    /// another replica.
+    fn placed(e: &Entry, code: Code, partition: &Partition, follower: bool) -> Header {
+        let header = Header::of(e, code);
+        let offsets = partition.log.offsets().ok().filter(|_| follower || code.is_ok());
+        offsets.map_or(header, |o| Header {
+            high_watermark: o.high_watermark,
+            log_start: o.log_start,
+            ..header
+        })
+    }
+}
+
+impl Fetched {
+    /// Without records.
+    fn bare(e: &Entry, header: Header) -> Fetched {
+        Fetched {
+            topic: e.topic.clone(),
+            place: 0,
+            header,
+            records: Vec::new(),
+            len: 0,
+            more: false,
+            news: false,
+            ahead: false,
+            partition: None,
+        }
+    }
+
+    fn failed(e: &Entry, code: Code) -> Fetched {
+        Fetched::bare(e, Header::of(e, code))
+    }
+
+    fn of(e: &Entry, slice: ReadSlice, partition: Arc<Partition>, follower: bool) -> Fetched {
+        let (len, high_watermark, log_start) = (slice.len(), slice.high_watermark, slice.log_start);
+        let ranges = slice.parts.into_iter();
+        Fetched {
+            topic: e.topic.clone(),
+            place: 0,
+            header: Header { high_watermark, log_start, ..Header::of(e, Code::NO_ERROR) },
+            records: ranges
+                .map(|r| Part::File { file: r.file, offset: r.position, len: r.len })
+                .collect(),
+            len: len as usize,
+            more: slice.more,
+            news: follower && (high_watermark, log_start) != (e.high_watermark, e.log_start),
+            ahead: false,
+            partition: (len > 0).then_some(partition),
+        }
+    }
+}
+
 pub(super) fn handle(
     node: &Arc<Node>,
     context: RequestContext,
@@ -103,17 +184,7 @@ pub(super) fn handle(
     let mut reader = Reader::from_slice(&frame).of_request();
     reader.skip(start)?;
     let view = FetchRequestView::parse(&mut reader, context.version())?;
-    let limits = Limits {
-        min_bytes: i64::from(view.min_bytes),
-        max_bytes: i64::from(view.max_bytes.min(node.config.fetch_max_bytes)),
-        read_committed: view.isolation_level == 1,
-        follower: (view.replica_id >= 0).then_some((view.replica_id, view.replica_epoch)),
-        any_replica: view.replica_id < 0 && context.version() >= ANY_REPLICA_FROM,
-        rack: Some(view.rack_id)
-            .filter(|rack| !rack.is_empty() && node.config.rack_aware)
-            .map(Into::into),
-        rights: context.rights(node),
-    };
+    let limits = Limits::of(node, &context, &view);
     if view.replica_id >= 0 && !node.speaks_for(&context.peer, view.replica_id) {
         tracing::warn!(
             peer = %context.peer,
@@ -127,7 +198,28 @@ pub(super) fn handle(
         let request = Body::of(frame.freeze(), start).decode(&context)?;
         return Ok(metadata_log::fetch(node, context, request));
     }
-    let by_id = context.version() >= 13;
+    let asked = asked(&view, context.version());
+    let deadline = Instant::now() + Duration::from_millis(view.max_wait_ms.max(0) as u64);
+    let at_once = view.max_wait_ms <= 0;
+    drop(frame);
+    let granted = node.sessions.lock().request(asked, node.clock.mono_ms(), &mut node.rng.lock());
+    let granted = match granted {
+        Ok(g) => g,
+        Err(code) => return Ok(answer(node, &context, code, 0, &limits, &[])),
+    };
+    if let Some((from, broker_epoch)) = limits.follower {
+        hear(node, &granted, from, broker_epoch);
+    }
+
+    let fetched = look(node, &granted, &limits);
+    if at_once || enough(&fetched, &limits, granted.session.lock().is_empty()) {
+        return Ok(finish(node, &context, &granted, &limits, fetched, at_once));
+    }
+    Ok(Answer::Later(Box::pin(wait(node.clone(), context, granted, limits, deadline))))
+}
+
+/// What the request says to its session.
+fn asked(view: &FetchRequestView<'_>, version: i16) -> Asked {
     let key = |name: &str, id: TopicId| TopicKey { name: name.into(), id };
     let mut entries = Vec::new();
     for t in view.topics() {
@@ -153,65 +245,53 @@ pub(super) fn handle(
         forgotten.extend(t.partitions().map(|p| (topic.clone(), p)));
     }
     // Before sessions there were none to ask for.
-    let (session_id, epoch) = if context.version() < 7 {
-        (0, EPOCH_FINAL)
-    } else {
-        (view.session_id, view.session_epoch)
-    };
-    let deadline = Instant::now() + Duration::from_millis(view.max_wait_ms.max(0) as u64);
-    let at_once = view.max_wait_ms <= 0;
-    drop(frame);
-    let asked =
-        Asked { session_id, epoch, by_id, of_node: limits.follower.is_some(), entries, forgotten };
-    let granted = node.sessions.lock().request(asked, node.clock.mono_ms(), &mut node.rng.lock());
-    let granted = match granted {
-        Ok(g) => g,
-        Err(code) => return Ok(answer(node, &context, code, 0, &limits, &[])),
-    };
-    if let Some((from, broker_epoch)) = limits.follower {
-        hear(node, &granted, from, broker_epoch);
-    }
+    let (session_id, epoch) =
+        if version < 7 { (0, EPOCH_FINAL) } else { (view.session_id, view.session_epoch) };
+    let (by_id, of_node) = (version >= 13, view.replica_id >= 0);
+    Asked { session_id, epoch, by_id, of_node, entries, forgotten }
+}
 
-    let fetched = look(node, &granted, &limits);
-    if at_once || enough(&fetched, &limits, granted.session.lock().is_empty()) {
-        return Ok(finish(node, &context, &granted, &limits, fetched, at_once));
+/// Looks again whenever a partition has moved, and answers once there is enough or the time is over.
+async fn wait(
+    node: Arc<Node>,
+    context: RequestContext,
+    granted: Granted,
+    limits: Limits,
+    deadline: Instant,
+) -> Answer {
+    let mut wait = Wait::new();
+    wait.on(node.stop_waiters());
+    if limits.follower.is_some() {
+        wait.on(&granted.session.lock().news.waiters);
+    } else {
+        let mut session = granted.session.lock();
+        let handles: Vec<Arc<Partition>> =
+            session.entries().filter_map(|e| e.handle.upgrade()).collect();
+        drop(session);
+        for p in &handles {
+            wait.on(&p.waiters);
+        }
     }
-    let node = node.clone();
-    Ok(Answer::Later(Box::pin(async move {
-        let mut wait = Wait::new();
-        wait.on(node.stop_waiters());
-        if limits.follower.is_some() {
-            wait.on(&granted.session.lock().news.waiters);
-        } else {
-            let mut session = granted.session.lock();
-            let handles: Vec<Arc<Partition>> =
-                session.entries().filter_map(|e| e.handle.upgrade()).collect();
-            drop(session);
-            for p in &handles {
-                wait.on(&p.waiters);
-            }
+    let mut until = deadline;
+    loop {
+        // A follower has more to say than it waits for: its next request is there, and reads
+        // what this one would have.
+        if limits.follower.is_some() && granted.session.lock().epoch() != granted.epoch {
+            return answer(&node, &context, Code::NO_ERROR, granted.id, &limits, &[]);
         }
-        let mut until = deadline;
-        loop {
-            // A follower has more to say than it waits for: its next request is there, and reads
-            // what this one would have.
-            if limits.follower.is_some() && granted.session.lock().epoch() != granted.epoch {
-                return answer(&node, &context, Code::NO_ERROR, granted.id, &limits, &[]);
-            }
+        let fetched = look(&node, &granted, &limits);
+        if enough(&fetched, &limits, false) || node.stopping() {
+            return finish(&node, &context, &granted, &limits, fetched, false);
+        }
+        if until == deadline && fetched.iter().any(|f| f.news) {
+            until = deadline.min(Instant::now() + WATERMARK_WAIT);
+        }
+        drop(fetched);
+        if !wait.woken(until).await {
             let fetched = look(&node, &granted, &limits);
-            if enough(&fetched, &limits, false) || node.stopping() {
-                return finish(&node, &context, &granted, &limits, fetched, false);
-            }
-            if until == deadline && fetched.iter().any(|f| f.news) {
-                until = deadline.min(Instant::now() + WATERMARK_WAIT);
-            }
-            drop(fetched);
-            if !wait.woken(until).await {
-                let fetched = look(&node, &granted, &limits);
-                return finish(&node, &context, &granted, &limits, fetched, true);
-            }
+            return finish(&node, &context, &granted, &limits, fetched, true);
         }
-    })))
+    }
 }
 
 /// Whether the response may go out without waiting. `min_bytes` is for a reader at the end, who
@@ -357,152 +437,115 @@ fn find(node: &Node, e: &mut Entry) -> Result<Arc<Partition>, Code> {
 }
 
 fn read_one(node: &Node, e: &mut Entry, limits: &Limits, left: i64, min_one: bool) -> Fetched {
-    let header = Header {
-        partition: e.partition,
-        code: Code::NO_ERROR,
-        high_watermark: -1,
-        log_start: -1,
-        diverging: None,
-        nearer: -1,
-    };
-    let without = |e: &Entry, header: Header| Fetched {
-        topic: e.topic.clone(),
-        place: 0,
-        header,
-        records: Vec::new(),
-        len: 0,
-        more: false,
-        news: false,
-        ahead: false,
-        partition: None,
-    };
-    let failed = |e: &Entry, code: Code| without(e, Header { code, ..header });
-    let consumer = limits.follower.is_none();
-    if consumer
+    let follower = limits.follower.is_some();
+    if !follower
         && !e.topic.name.is_empty()
         && let Err(code) = limits.rights.topic(Operation::Read, &e.topic.name)
     {
-        return failed(e, code);
+        return Fetched::failed(e, code);
     }
     // A handle of a topic that was deleted is found anew once: the name may stand for another topic
     // now.
     for again in [true, false] {
         let handle = match find(node, e) {
             Ok(h) => h,
-            Err(code) => return failed(e, code),
+            Err(code) => return Fetched::failed(e, code),
         };
-        if consumer
+        if !follower
             && e.topic.name.is_empty()
             && let Err(code) = limits.rights.topic(Operation::Read, handle.log.topic())
         {
-            return failed(e, code);
+            return Fetched::failed(e, code);
         }
         let standing = handle.standing();
-        let here = if standing.leads() || !limits.any_replica {
-            handle.leads().map(|()| i64::MAX)
-        } else {
-            handle.readable()
-        };
-        let here =
-            match check_leader_epoch(e.current_leader_epoch, standing.leader_epoch()).and(here) {
-                Ok(end) if e.fetch_offset > end => Err(Code::OFFSET_NOT_AVAILABLE),
-                here => here,
+        if let Err(code) = served_here(&handle, standing, e, limits) {
+            return Fetched {
+                ahead: code == Code::OFFSET_NOT_AVAILABLE,
+                ..Fetched::failed(e, code)
             };
-        if let Err(code) = here {
-            return Fetched { ahead: code == Code::OFFSET_NOT_AVAILABLE, ..failed(e, code) };
         }
-        let follower = limits.follower.is_some();
-        // What a follower goes by where it gets no records, and who is sent to another replica.
-        let where_it_is = |code: Code| {
-            let offsets = handle.log.offsets().ok().filter(|_| follower || code.is_ok());
-            offsets.map_or(Header { code, ..header }, |o| Header {
-                code,
-                high_watermark: o.high_watermark,
-                log_start: o.log_start,
-                ..header
-            })
-        };
-        if let Some(rack) = limits.rack.as_deref().filter(|_| standing.leads() && !follower) {
-            let place = (&*e.topic.name, e.topic.id, e.partition);
-            let nearer = handle.nearer(&node.metadata.image(), place, rack, e.fetch_offset);
-            if let Some(nearer) = nearer {
-                return without(e, Header { nearer, ..where_it_is(Code::NO_ERROR) });
-            }
-        }
-        match e.heard {
-            _ if !follower => {
-                if let Some(header) = parted(&handle, e).map(|diverging| Header {
-                    diverging: Some(diverging),
-                    ..where_it_is(Code::NO_ERROR)
-                }) {
-                    return without(e, header);
-                }
-            }
-            Ok(replica::Fetched::Matches) => {}
-            Ok(replica::Fetched::Diverges(at)) => {
-                return without(
-                    e,
-                    Header { diverging: Some((at.epoch, at.end)), ..where_it_is(Code::NO_ERROR) },
-                );
-            }
-            Err(code) => return without(e, where_it_is(code)),
+        if let Some(header) = instead_of_records(node, &handle, standing, e, limits) {
+            return Fetched::bare(e, header);
         }
         let max = i64::from(e.bytes_max).min(left).max(0) as usize;
         let up_to = if follower { ReadUpTo::LogEnd } else { ReadUpTo::HighWatermark };
         match handle.log.read(e.fetch_offset, max, up_to, min_one) {
-            Ok(slice) => {
-                let (len, more) = (slice.len(), slice.more);
-                let header = Header {
-                    high_watermark: slice.high_watermark,
-                    log_start: slice.log_start,
-                    ..header
-                };
-                let records: Vec<Part> = slice
-                    .parts
-                    .into_iter()
-                    .map(|r| Part::File { file: r.file, offset: r.position, len: r.len })
-                    .collect();
-                let partition = (len > 0).then_some(handle);
-                let news = follower
-                    && (slice.high_watermark, slice.log_start) != (e.high_watermark, e.log_start);
-                return Fetched {
-                    topic: e.topic.clone(),
-                    place: 0,
-                    header,
-                    records,
-                    len: len as usize,
-                    more,
-                    news,
-                    ahead: false,
-                    partition,
-                };
-            }
+            Ok(slice) => return Fetched::of(e, slice, handle, follower),
             Err(ReadError::Log(LogError::Gone)) if again => e.handle = Weak::new(),
             Err(ReadError::Log(LogError::Gone)) => break,
-            // Who leads by now may have more, and a reader who hears that its place is out of range
-            // begins anew elsewhere.
-            Err(ReadError::OffsetOutOfRange { offset, log_end, .. })
-                if !follower
-                    && offset > log_end
-                    && node.cluster().is_some_and(|c| c.perhaps_replaced()) =>
-            {
-                return failed(e, Code::NOT_LEADER_FOR_PARTITION);
-            }
-            Err(error) => {
-                if let ReadError::Log(error) = &error {
-                    handle.log.report(error);
-                }
-                // Kafka's word for a damaged log: consumers tell their application, where they
-                // would wait out a storage error.
-                let damaged = matches!(error, ReadError::Log(LogError::Corrupt { .. }));
-                return without(
-                    e,
-                    where_it_is(if damaged { Code::INVALID_MSG } else { error.code() }),
-                );
-            }
+            Err(error) => return Fetched::bare(e, unread(node, &handle, e, follower, &error)),
         }
     }
-    failed(e, Code::UNKNOWN_TOPIC_OR_PART)
+    Fetched::failed(e, Code::UNKNOWN_TOPIC_OR_PART)
+}
+
+/// Whether this replica serves that reader, in its epoch and at its offset.
+fn served_here(
+    partition: &Partition,
+    standing: Standing,
+    e: &Entry,
+    limits: &Limits,
+) -> Result<(), Code> {
+    let end = if standing.leads() || !limits.any_replica {
+        partition.leads().map(|()| i64::MAX)
+    } else {
+        partition.readable()
+    };
+    check_leader_epoch(e.current_leader_epoch, standing.leader_epoch())?;
+    if e.fetch_offset > end? { Err(Code::OFFSET_NOT_AVAILABLE) } else { Ok(()) }
+}
+
+/// What the reader has to hear before it gets records: a nearer replica, where its log parts from
+/// this one, or why a follower's fetch was not taken.
+fn instead_of_records(
+    node: &Node,
+    partition: &Partition,
+    standing: Standing,
+    e: &Entry,
+    limits: &Limits,
+) -> Option<Header> {
+    let follower = limits.follower.is_some();
+    let placed = |code: Code| Header::placed(e, code, partition, follower);
+    if let Some(rack) = limits.rack.as_deref().filter(|_| standing.leads() && !follower) {
+        let place = (&*e.topic.name, e.topic.id, e.partition);
+        let nearer = partition.nearer(&node.metadata.image(), place, rack, e.fetch_offset);
+        if let Some(nearer) = nearer {
+            return Some(Header { nearer, ..placed(Code::NO_ERROR) });
+        }
+    }
+    let diverging = match e.heard {
+        _ if !follower => parted(partition, e)?,
+        Ok(replica::Fetched::Matches) => return None,
+        Ok(replica::Fetched::Diverges(at)) => (at.epoch, at.end),
+        Err(code) => return Some(placed(code)),
+    };
+    Some(Header { diverging: Some(diverging), ..placed(Code::NO_ERROR) })
+}
+
+/// What is said where the log could not be read.
+fn unread(
+    node: &Node,
+    partition: &Partition,
+    e: &Entry,
+    follower: bool,
+    error: &ReadError,
+) -> Header {
+    // Who leads by now may have more, and a reader who hears that its place is out of range begins
+    // anew elsewhere.
+    if let ReadError::OffsetOutOfRange { offset, log_end, .. } = error
+        && !follower
+        && offset > log_end
+        && node.cluster().is_some_and(|c| c.perhaps_replaced())
+    {
+        return Header::of(e, Code::NOT_LEADER_FOR_PARTITION);
+    }
+    if let ReadError::Log(error) = error {
+        partition.log.report(error);
+    }
+    // Kafka's word for a damaged log: consumers tell their application, where they would wait out a
+    // storage error.
+    let damaged = matches!(error, ReadError::Log(LogError::Corrupt { .. }));
+    Header::placed(e, if damaged { Code::INVALID_MSG } else { error.code() }, partition, follower)
 }
 
 /// Where the log parts from what a consumer has read, which may say the epoch of its last record as

@@ -3,12 +3,15 @@
 use super::limits;
 use super::request::{Body, RequestContext};
 use crate::node::Node;
+use crate::security::rights::Rights;
 use std::sync::Arc;
 use wellhead_auth::acl::Operation;
 use wellhead_base::Code;
 use wellhead_net::Answer;
 use wellhead_state::group::{NewOffset, OffsetCommit, Reply};
+use wellhead_state::image::Image;
 use wellhead_wire::DecodeError;
+use wellhead_wire::messages::offset_commit_request::OffsetCommitRequestTopic;
 use wellhead_wire::messages::offset_commit_response::{
     OffsetCommitResponsePartition, OffsetCommitResponseTopic,
 };
@@ -24,67 +27,10 @@ pub fn handle(
 ) -> Result<Answer, DecodeError> {
     let request: OffsetCommitRequest = body.decode(&context)?;
     let version = context.version();
-    let mut response = OffsetCommitResponse::default();
-    let mut offsets = Vec::new();
-    // Where the code of each of `offsets` goes: topic and partition in the response.
-    let mut places = Vec::new();
     let rights = context.rights(node);
     let group = rights.group(Operation::Read, &request.group_id);
-    {
-        let image = node.metadata.image();
-        for asked in request.topics.into_iter().filter(|t| !t.partitions.is_empty()) {
-            let topic = if version >= TOPIC_IDS_FROM {
-                image.topic_by_id(asked.topic_id)
-            } else {
-                image.topic(&asked.name)
-            };
-            let unknown = if version >= TOPIC_IDS_FROM {
-                Code::UNKNOWN_TOPIC_ID
-            } else {
-                Code::UNKNOWN_TOPIC_OR_PART
-            };
-            // A name is refused whether there is such a topic or not.
-            let name = if version >= TOPIC_IDS_FROM {
-                topic.map(|t| &*t.name)
-            } else {
-                Some(asked.name.as_str())
-            };
-            let allowed =
-                group.and_then(|()| name.map_or(Ok(()), |n| rights.topic(Operation::Read, n)));
-            let mut partitions = Vec::with_capacity(asked.partitions.len());
-            for p in asked.partitions {
-                let code = match topic {
-                    _ if allowed.is_err() => allowed.err().unwrap_or(Code::NO_ERROR),
-                    None => unknown,
-                    Some(t)
-                        if usize::try_from(p.partition_index)
-                            .is_ok_and(|i| i < t.partitions.len()) =>
-                    {
-                        places.push((response.topics.len(), partitions.len()));
-                        offsets.push(NewOffset {
-                            topic: t.name.clone(),
-                            topic_id: t.id,
-                            partition: p.partition_index,
-                            offset: p.committed_offset,
-                            leader_epoch: p.committed_leader_epoch,
-                            metadata: p.committed_metadata,
-                        });
-                        Code::NO_ERROR
-                    }
-                    Some(_) => Code::UNKNOWN_TOPIC_OR_PART,
-                };
-                partitions.push(OffsetCommitResponsePartition {
-                    partition_index: p.partition_index,
-                    error_code: code.get(),
-                });
-            }
-            response.topics.push(OffsetCommitResponseTopic {
-                name: asked.name,
-                topic_id: asked.topic_id,
-                partitions,
-            });
-        }
-    }
+    let Sorted { mut response, offsets, places } =
+        sort(&node.metadata.image(), request.topics, version >= TOPIC_IDS_FROM, &rights, group);
     if offsets.is_empty() {
         return Ok(context.answer(&response));
     }
@@ -125,4 +71,66 @@ pub fn handle(
         }
         response
     }))
+}
+
+/// A request's partitions, sorted into those that are refused here and those for the group.
+struct Sorted {
+    /// With the codes of those that are refused.
+    response: OffsetCommitResponse,
+    offsets: Vec<NewOffset>,
+    /// Where the code of each of `offsets` goes: topic and partition in the response.
+    places: Vec<(usize, usize)>,
+}
+
+/// `group` is whether the client may commit for its group at all.
+fn sort(
+    image: &Image,
+    topics: Vec<OffsetCommitRequestTopic>,
+    by_id: bool,
+    rights: &Rights,
+    group: Result<(), Code>,
+) -> Sorted {
+    let mut response = OffsetCommitResponse::default();
+    let (mut offsets, mut places) = (Vec::new(), Vec::new());
+    let unknown = if by_id { Code::UNKNOWN_TOPIC_ID } else { Code::UNKNOWN_TOPIC_OR_PART };
+    for asked in topics.into_iter().filter(|t| !t.partitions.is_empty()) {
+        let topic =
+            if by_id { image.topic_by_id(asked.topic_id) } else { image.topic(&asked.name) };
+        // A name is refused whether there is such a topic or not.
+        let name = if by_id { topic.map(|t| &*t.name) } else { Some(asked.name.as_str()) };
+        let allowed =
+            group.and_then(|()| name.map_or(Ok(()), |n| rights.topic(Operation::Read, n)));
+        let topic = allowed.and(topic.ok_or(unknown));
+        let mut partitions = Vec::with_capacity(asked.partitions.len());
+        for p in asked.partitions {
+            let code = match topic {
+                Err(code) => code,
+                Ok(t)
+                    if usize::try_from(p.partition_index).is_ok_and(|i| i < t.partitions.len()) =>
+                {
+                    places.push((response.topics.len(), partitions.len()));
+                    offsets.push(NewOffset {
+                        topic: t.name.clone(),
+                        topic_id: t.id,
+                        partition: p.partition_index,
+                        offset: p.committed_offset,
+                        leader_epoch: p.committed_leader_epoch,
+                        metadata: p.committed_metadata,
+                    });
+                    Code::NO_ERROR
+                }
+                Ok(_) => Code::UNKNOWN_TOPIC_OR_PART,
+            };
+            partitions.push(OffsetCommitResponsePartition {
+                partition_index: p.partition_index,
+                error_code: code.get(),
+            });
+        }
+        response.topics.push(OffsetCommitResponseTopic {
+            name: asked.name,
+            topic_id: asked.topic_id,
+            partitions,
+        });
+    }
+    Sorted { response, offsets, places }
 }
