@@ -26,6 +26,7 @@
 
 mod classic;
 mod codec;
+mod committed;
 mod durable;
 mod offsets;
 mod sessions;
@@ -46,7 +47,8 @@ use wellhead_wire::messages::{
 
 pub use classic::{Group, State};
 pub use codec::{Entry, decode};
-pub use offsets::{Committed, NewOffset, OffsetCommit};
+pub use committed::Committed;
+pub use offsets::{NewOffset, OffsetCommit};
 pub use wellhead_wire::messages::describe_groups_response::DescribedGroup;
 
 /// What Kafka's `authorized operations` are for a group when nobody is refused: read, delete, describe, and its configs.

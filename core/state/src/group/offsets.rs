@@ -2,24 +2,10 @@
 
 use super::classic::{Group, State};
 use super::codec::{group_key, offset_key, offset_value};
+use super::committed::Committed;
 use super::{Append, Effects, KeyValue, Now, Reply, Stored, Token};
 use std::sync::Arc;
 use wellhead_base::{Code, TopicId};
-
-/// An offset as it was committed.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Committed {
-    pub offset: i64,
-    /// Of the last consumed record; -1 where the client did not say.
-    pub leader_epoch: i32,
-    pub metadata: Arc<str>,
-    /// Wall clock, milliseconds.
-    pub commit_ms: i64,
-    /// Set by clients of old versions that ask for their own retention.
-    pub expire_ms: Option<i64>,
-    /// The topic it belongs to; zero where it was not known.
-    pub topic_id: TopicId,
-}
 
 /// One offset to commit.
 #[derive(Debug, Clone, PartialEq, Eq)]

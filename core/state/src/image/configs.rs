@@ -1,6 +1,6 @@
 //! Dynamic configs of topics and brokers: AlterConfigs replaces them all, IncrementalAlterConfigs changes some.
 
-use super::topics::name_error;
+use super::names::name_error;
 use super::{Decision, Image, Lost, Record, refuse};
 use std::collections::{BTreeMap, BTreeSet};
 use wellhead_base::props::{self, Kind, Property, broker};

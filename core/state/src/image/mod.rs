@@ -17,6 +17,7 @@ mod codec;
 mod configs;
 mod election;
 mod features;
+mod names;
 mod placement;
 mod quotas;
 mod replay;
@@ -402,8 +403,8 @@ impl Image {
                     return Err(ReplayError(format!("topic {name} ({id}) is there already")));
                 }
                 let name: Arc<str> = name.as_str().into();
-                if topics::has_collision_chars(&name) {
-                    self.collisions.insert(topics::unify(&name), name.clone());
+                if names::has_collision_chars(&name) {
+                    self.collisions.insert(names::unify(&name), name.clone());
                 }
                 self.by_id.insert(*id, name.clone());
                 self.topics.insert(name.clone(), Arc::new(Topic { name, id: *id, partitions: Vec::new(), configs: BTreeMap::new() }));
@@ -440,8 +441,8 @@ impl Image {
                 if let Some(topic) = self.topics.remove(&name) {
                     self.partition_count -= topic.partitions.len();
                 }
-                if topics::has_collision_chars(&name) {
-                    self.collisions.remove(&topics::unify(&name));
+                if names::has_collision_chars(&name) {
+                    self.collisions.remove(&names::unify(&name));
                 }
             }
             Record::Config { resource: Resource::Topic(topic), name, value } => {

@@ -1,12 +1,13 @@
 //! Creating, deleting and growing topics: the checks, in Kafka's order and words, and the records.
 
 use super::configs::check_topic_configs;
+use super::names::{has_collision_chars, name_error, unify};
 use super::{Decision, Image, METADATA_TOPIC, Record, Resource, refuse};
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 use wellhead_base::env::Rng;
-use wellhead_base::limits::{METADATA_RECORDS_PER_REQUEST_MAX, TOPIC_NAME_LEN_MAX};
-use wellhead_base::{Code, Error, TopicId, ids::topic_name_valid};
+use wellhead_base::limits::METADATA_RECORDS_PER_REQUEST_MAX;
+use wellhead_base::{Code, Error, TopicId};
 
 /// A topic to be made, as a client asks for it.
 #[derive(Debug, Clone, Default)]
@@ -74,28 +75,6 @@ pub struct GrowTopic {
 pub struct GrownTopic {
     pub name: String,
     pub result: Result<(), Error>,
-}
-
-pub(super) fn has_collision_chars(name: &str) -> bool {
-    name.bytes().any(|b| b == b'.' || b == b'_')
-}
-
-/// Metrics names read `.` as `_`, so two topics may not differ only there.
-pub(super) fn unify(name: &str) -> String {
-    name.replace('.', "_")
-}
-
-pub(super) fn name_error(name: &str) -> Option<Error> {
-    if topic_name_valid(name) {
-        return None;
-    }
-    let why = match name {
-        "" => "the empty string is not allowed".to_owned(),
-        "." | ".." => "'.' or '..' is not allowed".to_owned(),
-        _ if name.len() > TOPIC_NAME_LEN_MAX => format!("the length of '{name}' is longer than the max allowed length {TOPIC_NAME_LEN_MAX}"),
-        _ => format!("'{name}' contains one or more characters other than ASCII alphanumerics, '.', '_' and '-'"),
-    };
-    Some(refuse(Code::TOPIC_EXCEPTION, format!("Topic name is invalid: {why}")))
 }
 
 /// `size` is what the request comes to, in records of the metadata log.

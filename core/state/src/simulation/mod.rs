@@ -11,6 +11,7 @@
 mod check;
 mod network;
 mod node;
+mod truth;
 mod world;
 
 use crate::bugs::{self, Bug};

@@ -1,8 +1,8 @@
 //! One seed's course of events: brokers, the controller, clients and what befalls them.
 
-use super::check::{Truth, same_visible};
 use super::network::{CONTROLLER, Key, Message, Network};
 use super::node::{HEARTBEAT_MS, Node};
+use super::truth::{Truth, same_visible};
 use crate::controller::{At, Controller, Heartbeat, Move};
 use crate::image::{
     AlterConfig, AlterOp, AlterResource, CreateTopics, Decision, Election, Entry, Image, NewTopic, Record, Resource, decode, encode_records,
