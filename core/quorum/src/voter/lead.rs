@@ -4,8 +4,7 @@
 use super::apply::Applier;
 use super::codec::check_member;
 use super::entries::Entries;
-use super::quorum::refused;
-use super::types::{Metrics, Types};
+use super::types::{Metrics, Types, refused};
 use crate::Refused;
 use crate::members::Member;
 use openraft::async_runtime::WatchReceiver;

@@ -11,8 +11,7 @@
 //! [`codec`]: super::codec
 
 use super::codec::{Malformed, Read, Reader, Writer};
-use super::trust::one_log;
-use super::types::{Entry, LogId, SnapshotMeta, Types, Vote};
+use super::types::{Entry, LogId, SnapshotMeta, Types, Vote, one_log};
 use bytes::Bytes;
 use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, TransferLeaderError, TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,

@@ -1,5 +1,5 @@
-//! A voter or learner: openraft over this room's storage and network. Owns its start and end, its
-//! times, and what a caller is told when openraft refuses.
+//! A voter or learner: openraft over this room's storage and network. Owns its start and end, and
+//! its times.
 
 use super::apply::Applier;
 use super::checkpoint::Checkpoints;
@@ -10,7 +10,7 @@ use super::lead::Lead;
 use super::links::Links;
 use super::receiver::Receiver;
 use super::room::Room;
-use super::types::{Membership, Metrics, Seeded, Stored, Types, Vote, log_id};
+use super::types::{Membership, Metrics, Seeded, Stored, Types, Vote, log_id, refused};
 use crate::members::Member;
 use crate::status::Status;
 use crate::{Batch, Checkpoint, Committed, Options, Propose, Refused, Times};
@@ -319,13 +319,4 @@ fn config(times: &Times) -> io::Result<Config> {
 
 fn ended() -> Refused {
     Refused::Stopped("the voter has ended".into())
-}
-
-pub(crate) fn refused(e: RaftError<Types, ClientWriteError<Types>>) -> Refused {
-    match e {
-        RaftError::Fatal(e) => Refused::Stopped(e.to_string()),
-        RaftError::APIError(ClientWriteError::ForwardToLeader(f)) => Refused::NotLeader(f.leader_node),
-        RaftError::APIError(ClientWriteError::LogEntryDiscarded(f)) => Refused::Unknown(f.leader_node),
-        RaftError::APIError(e) => Refused::Invalid(e.to_string()),
-    }
 }

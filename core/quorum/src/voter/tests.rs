@@ -2,8 +2,7 @@
 //! operating system. Several voters, and disks and networks that fail, are in tests/quorum.
 
 use super::message::{Answer, Ask, Piece, Refusal, Request};
-use super::trust::one_log;
-use super::types::{Entry, LogId, Membership, SnapshotMeta, Stored, Types, Vote, log_id};
+use super::types::{Entry, LogId, Membership, SnapshotMeta, Stored, Types, Vote, log_id, one_log};
 use crate::*;
 use bytes::Bytes;
 use openraft::EntryPayload;

@@ -6,20 +6,10 @@
 //! Pure. What a message shows by itself `message` looks at.
 
 use super::message::Ask;
-use super::types::{LogId, Metrics, Types, Vote};
+use super::types::{LogId, Metrics, Types, Vote, one_log};
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
-use std::cmp::Ordering;
 
 type Append = AppendEntriesRequest<Types>;
-
-/// Whether one log can have both entries.
-pub(crate) fn one_log(a: &LogId, b: &LogId) -> bool {
-    match a.index.cmp(&b.index) {
-        Ordering::Less => a.leader_id <= b.leader_id,
-        Ordering::Equal => a.leader_id == b.leader_id,
-        Ordering::Greater => a.leader_id >= b.leader_id,
-    }
-}
 
 /// Whether openraft can be given this request. A leader of an earlier term may have what it likes:
 /// openraft refuses it by its term.

@@ -1,12 +1,15 @@
 //! What openraft is told about us: how a voter is numbered, what an entry carries, what a proposal
-//! is answered with. Random numbers come from a seed that the caller gives ([`Seeded`]), so that a
-//! simulated cluster repeats and no room but the rim asks the operating system for any.
+//! is answered or refused with. Random numbers come from a seed that the caller gives ([`Seeded`]),
+//! so that a simulated cluster repeats and no room but the rim asks the operating system for any.
 
 use super::runtime::Tokio;
+use crate::Refused;
 use crate::batch::{Batch, Committed};
 use crate::members::Member;
+use openraft::errors::{ClientWriteError, RaftError};
 use openraft::type_config::alias::{CommittedLeaderIdOf, EntryOf, LogIdOf, SnapshotMetaOf, StoredMembershipOf, VoteOf, WatchReceiverOf};
 use openraft_rt::deterministic_rng::DeterministicRng;
+use std::cmp::Ordering;
 
 /// Tokio's tasks and timers, and random numbers from a seed.
 pub(crate) type Seeded = DeterministicRng<Tokio>;
@@ -35,4 +38,23 @@ pub(crate) type Watched = WatchReceiverOf<Types, Metrics>;
 
 pub(crate) fn log_id(term: u64, index: u64) -> LogId {
     LogId::new(CommittedLeaderIdOf::<Types>::new(term), index)
+}
+
+/// Whether one log can have both entries.
+pub(crate) fn one_log(a: &LogId, b: &LogId) -> bool {
+    match a.index.cmp(&b.index) {
+        Ordering::Less => a.leader_id <= b.leader_id,
+        Ordering::Equal => a.leader_id == b.leader_id,
+        Ordering::Greater => a.leader_id >= b.leader_id,
+    }
+}
+
+/// What a caller is told when openraft does not take what he proposes.
+pub(crate) fn refused(e: RaftError<Types, ClientWriteError<Types>>) -> Refused {
+    match e {
+        RaftError::Fatal(e) => Refused::Stopped(e.to_string()),
+        RaftError::APIError(ClientWriteError::ForwardToLeader(f)) => Refused::NotLeader(f.leader_node),
+        RaftError::APIError(ClientWriteError::LogEntryDiscarded(f)) => Refused::Unknown(f.leader_node),
+        RaftError::APIError(e) => Refused::Invalid(e.to_string()),
+    }
 }
