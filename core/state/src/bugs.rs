@@ -1,5 +1,6 @@
-//! Deliberate bugs of the machines of a cluster, which show that the simulations would find such ones. In this crate's tests one is
-//! switched on for the thread that runs a seed; everywhere else as the others are ([`wellhead_base::bugs`]).
+//! Deliberate bugs of the machines of a cluster, which show that the simulations would find such
+//! ones. In this crate's tests one is switched on for the thread that runs a seed; everywhere else
+//! as the others are ([`wellhead_base::bugs`]).
 
 pub(crate) use wellhead_base::bugs::Bug;
 #[cfg(test)]

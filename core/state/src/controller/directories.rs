@@ -1,7 +1,9 @@
-//! Data directories of brokers (KIP-858): which one holds a replica where a broker has several, and what follows when one fails.
+//! Data directories of brokers (KIP-858): which one holds a replica where a broker has several, and
+//! what follows when one fails.
 //!
-//! A replica in a directory that has failed leads nothing and is in no ISR until its broker registers the directory again. It keeps what it
-//! has synced, so that it may stay eligible for then; whether pages were lost the next registration says.
+//! A replica in a directory that has failed leads nothing and is in no ISR until its broker
+//! registers the directory again. It keeps what it has synced, so that it may stay eligible for
+//! then; whether pages were lost the next registration says.
 
 use super::isr::find;
 use super::{Controller, fence, known, with_settled};
@@ -28,8 +30,14 @@ impl Placed {
 }
 
 impl Controller {
-    /// AssignReplicasToDirs: one result for each replica, in order; the outer error is about the sender.
-    pub fn assign_directories(&self, image: &Image, sender: (i32, i64), placed: &[Placed]) -> Decision<Result<Vec<Result<(), Error>>, Error>> {
+    /// AssignReplicasToDirs: one result for each replica, in order; the outer error is about the
+    /// sender.
+    pub fn assign_directories(
+        &self,
+        image: &Image,
+        sender: (i32, i64),
+        placed: &[Placed],
+    ) -> Decision<Result<Vec<Result<(), Error>>, Error>> {
         let id = match known(image, sender) {
             Ok(broker) => broker.id,
             Err(e) => return Decision { records: Vec::new(), response: Err(e) },
@@ -37,7 +45,10 @@ impl Controller {
         let (mut records, mut seen) = (Vec::new(), BTreeSet::new());
         let assign = |p: &Placed| {
             if !seen.insert((p.topic, p.partition)) {
-                return Err(refuse(Code::INVALID_REQUEST, "The request names this partition twice."));
+                return Err(refuse(
+                    Code::INVALID_REQUEST,
+                    "The request names this partition twice.",
+                ));
             }
             records.extend(assign(image, id, p)?);
             Ok(())
@@ -52,8 +63,8 @@ pub(super) fn any_left(broker: &Broker, failed: &[TopicId]) -> bool {
     broker.directories.is_empty() || broker.directories.iter().any(|d| !failed.contains(d))
 }
 
-/// What follows from these directories of an active broker having failed; nothing where that is known. One without any other directory is
-/// fenced: the second value.
+/// What follows from these directories of an active broker having failed; nothing where that is
+/// known. One without any other directory is fenced: the second value.
 pub(super) fn failed(image: &Image, broker: &Broker, failed: &[TopicId]) -> (Vec<Record>, bool) {
     if !broker.directories.iter().any(|d| failed.contains(d)) {
         return (Vec::new(), false);
@@ -62,14 +73,23 @@ pub(super) fn failed(image: &Image, broker: &Broker, failed: &[TopicId]) -> (Vec
         return (fence(image, std::iter::once(broker)), true);
     }
     let left = broker.directories.iter().copied().filter(|d| !failed.contains(d)).collect();
-    let change = Record::BrokerChange { id: broker.id, epoch: broker.epoch, fenced: None, stopping: false, directories: left };
+    let change = Record::BrokerChange {
+        id: broker.id,
+        epoch: broker.epoch,
+        fenced: None,
+        stopping: false,
+        directories: left,
+    };
     (with_settled(image, vec![change], Lost::Nothing), false)
 }
 
 fn assign(image: &Image, broker: i32, placed: &Placed) -> Result<Option<Record>, Error> {
     let (topic, p) = find(image, placed.topic, placed.partition)?;
     if !p.replicas.contains(&broker) {
-        return Err(refuse(Code::NOT_LEADER_FOR_PARTITION, format!("Broker {broker} holds no replica of this partition.")));
+        return Err(refuse(
+            Code::NOT_LEADER_FOR_PARTITION,
+            format!("Broker {broker} holds no replica of this partition."),
+        ));
     }
     let gone = placed.directory == GONE;
     let directory = if gone { TopicId::ZERO } else { placed.directory };
@@ -77,16 +97,26 @@ fn assign(image: &Image, broker: i32, placed: &Placed) -> Result<Option<Record>,
     if same && !(gone && p.counts_on(broker)) {
         return Ok(None);
     }
-    let directories = p.replicas.iter().map(|b| if *b == broker { directory } else { p.directory_of(*b) }).collect();
-    let only = PartitionChange { topic: topic.id, partition: placed.partition, directories: Some(directories), ..PartitionChange::default() };
+    let directories = p
+        .replicas
+        .iter()
+        .map(|b| if *b == broker { directory } else { p.directory_of(*b) })
+        .collect();
+    let only = PartitionChange {
+        topic: topic.id,
+        partition: placed.partition,
+        directories: Some(directories),
+        ..PartitionChange::default()
+    };
     // Whoever may lead now is decided on the partition as it is with this.
     let mut after = p.clone();
     after.change(&only);
     let next = Next { lost: gone.then_some(broker), damaged: gone, ..Next::of(&after) };
     Ok(Some(match image.settle(topic.id, placed.partition, &after, &image.rules(topic), next) {
-        Some(Record::PartitionChange(more)) => {
-            Record::PartitionChange(PartitionChange { directories: more.directories.or(only.directories), ..more })
-        }
+        Some(Record::PartitionChange(more)) => Record::PartitionChange(PartitionChange {
+            directories: more.directories.or(only.directories),
+            ..more
+        }),
         _ => Record::PartitionChange(only),
     }))
 }

@@ -1,11 +1,13 @@
 //! AlterPartition: a leader asks for another ISR, or a member asks to leave it.
 //!
-//! The checks are what makes the ISR worth something. A leader counts everybody that it asks for until it reads the answer in the metadata
-//! log, and a request may arrive late, twice or from a leader that no longer is one; so the epochs of leader, partition and each member must
-//! be those of this very moment (KIP-841, KIP-903).
+//! The checks are what makes the ISR worth something. A leader counts everybody that it asks for
+//! until it reads the answer in the metadata log, and a request may arrive late, twice or from a
+//! leader that no longer is one; so the epochs of leader, partition and each member must be those
+//! of this very moment (KIP-841, KIP-903).
 //!
-//! A member that can take no records, as its disk is full, asks for the ISR without itself. That is as if it were fenced for this
-//! partition alone: whoever counts on it waits a little longer than needed, and no promise is weaker.
+//! A member that can take no records, as its disk is full, asks for the ISR without itself. That is
+//! as if it were fenced for this partition alone: whoever counts on it waits a little longer than
+//! needed, and no promise is weaker.
 
 use super::{Controller, known};
 use crate::bugs::{self, Bug};
@@ -20,7 +22,8 @@ pub struct AlterPartition {
     pub partition: i32,
     pub leader_epoch: i32,
     pub partition_epoch: i32,
-    /// The members with the broker epochs under which the leader knows them; -1 from those who do not know any.
+    /// The members with the broker epochs under which the leader knows them; -1 from those who do
+    /// not know any.
     pub isr: Vec<(i32, i64)>,
     /// The leader is still recovering from an unclean election.
     pub recovering: bool,
@@ -51,7 +54,10 @@ impl Controller {
         let (mut records, mut seen) = (Vec::new(), BTreeSet::new());
         let alter = |ask: &AlterPartition| {
             if !seen.insert((ask.topic, ask.partition)) {
-                return Err(refuse(Code::INVALID_REQUEST, "The request names this partition twice."));
+                return Err(refuse(
+                    Code::INVALID_REQUEST,
+                    "The request names this partition twice.",
+                ));
             }
             let (update, altered) = alter(image, id, ask)?;
             records.push(Record::PartitionChange(update));
@@ -60,15 +66,25 @@ impl Controller {
             if altered.leader == id || leaves {
                 Ok(altered)
             } else {
-                Err(refuse(Code::NEW_LEADER_ELECTED, "The move has ended, and another broker leads."))
+                Err(refuse(
+                    Code::NEW_LEADER_ELECTED,
+                    "The move has ended, and another broker leads.",
+                ))
             }
         };
         let response = asked.iter().map(alter).collect();
         Decision { records, response: Ok(response) }
     }
 
-    /// A replica whose files are damaged, on its broker's own word: it holds nothing that counts from now on.
-    pub fn damaged(&self, image: &Image, sender: (i32, i64), topic: TopicId, partition: i32) -> Decision<Result<(), Error>> {
+    /// A replica whose files are damaged, on its broker's own word: it holds nothing that counts
+    /// from now on.
+    pub fn damaged(
+        &self,
+        image: &Image,
+        sender: (i32, i64),
+        topic: TopicId,
+        partition: i32,
+    ) -> Decision<Result<(), Error>> {
         let decide = || {
             let id = known(image, sender)?.id;
             let (t, p) = find(image, topic, partition)?;
@@ -82,18 +98,31 @@ impl Controller {
     }
 }
 
-pub(super) fn find(image: &Image, topic: TopicId, partition: i32) -> Result<(&crate::image::Topic, &Partition), Error> {
-    let t = image.topic_by_id(topic).ok_or_else(|| refuse(Code::UNKNOWN_TOPIC_ID, "There is no topic with this id."))?;
+pub(super) fn find(
+    image: &Image,
+    topic: TopicId,
+    partition: i32,
+) -> Result<(&crate::image::Topic, &Partition), Error> {
+    let t = image
+        .topic_by_id(topic)
+        .ok_or_else(|| refuse(Code::UNKNOWN_TOPIC_ID, "There is no topic with this id."))?;
     let p = usize::try_from(partition).ok().and_then(|i| t.partitions.get(i));
     Ok((t, p.ok_or_else(|| refuse(Code::UNKNOWN_TOPIC_OR_PART, "No such partition."))?))
 }
 
-fn alter(image: &Image, sender: i32, ask: &AlterPartition) -> Result<(PartitionChange, Altered), Error> {
+fn alter(
+    image: &Image,
+    sender: i32,
+    ask: &AlterPartition,
+) -> Result<(PartitionChange, Altered), Error> {
     let (topic, p) = find(image, ask.topic, ask.partition)?;
     let no = |code, why: &str| {
         Err(refuse(
             code,
-            format!("{why} The partition has leader {}, leader epoch {} and partition epoch {}.", p.leader, p.leader_epoch, p.partition_epoch),
+            format!(
+                "{why} The partition has leader {}, leader epoch {} and partition epoch {}.",
+                p.leader, p.leader_epoch, p.partition_epoch
+            ),
         ))
     };
     if ask.leader_epoch > p.leader_epoch || ask.partition_epoch > p.partition_epoch {
@@ -103,7 +132,9 @@ fn alter(image: &Image, sender: i32, ask: &AlterPartition) -> Result<(PartitionC
         return no(Code::FENCED_LEADER_EPOCH, "The request is of an earlier leader epoch.");
     }
     let members: BTreeSet<i32> = ask.isr.iter().map(|(b, _)| *b).collect();
-    let leaves = p.isr.contains(&sender) && members.len() + 1 == p.isr.len() && p.isr.iter().all(|b| (*b == sender) != members.contains(b));
+    let leaves = p.isr.contains(&sender)
+        && members.len() + 1 == p.isr.len()
+        && p.isr.iter().all(|b| (*b == sender) != members.contains(b));
     if sender != p.leader && !leaves {
         return no(Code::INVALID_REQUEST, "Only the leader may ask for another ISR.");
     }
@@ -115,26 +146,46 @@ fn alter(image: &Image, sender: i32, ask: &AlterPartition) -> Result<(PartitionC
         || !(leaves || members.contains(&sender))
         || !members.iter().all(|b| p.replicas.contains(b))
     {
-        return no(Code::INVALID_REQUEST, "An ISR has the leader and other replicas of the partition, each once.");
+        return no(
+            Code::INVALID_REQUEST,
+            "An ISR has the leader and other replicas of the partition, each once.",
+        );
     }
     if ask.recovering && (!p.recovering || members.len() > 1) {
-        return no(Code::INVALID_REQUEST, "A leader that recovers is alone in the ISR, and recovers once.");
+        return no(
+            Code::INVALID_REQUEST,
+            "A leader that recovers is alone in the ISR, and recovers once.",
+        );
     }
     let ineligible = |(b, epoch): &&(i32, i64)| {
         let known = image.node(*b);
         let fenced = !image.able(p, *b) && !bugs::on(Bug::FencedInIsr);
-        let other = *epoch != -1 && known.is_none_or(|n| n.epoch != *epoch) && !bugs::on(Bug::OldBrokerEpoch);
+        let other = *epoch != -1
+            && known.is_none_or(|n| n.epoch != *epoch)
+            && !bugs::on(Bug::OldBrokerEpoch);
         fenced || other
     };
     if let Some((b, _)) = ask.isr.iter().find(ineligible) {
-        return no(Code::INELIGIBLE_REPLICA, &format!("Broker {b} is fenced, stopping, in another life, or has it in a directory that failed."));
+        return no(
+            Code::INELIGIBLE_REPLICA,
+            &format!(
+                "Broker {b} is fenced, stopping, in another life, or has it in a directory that \
+                 failed."
+            ),
+        );
     }
     let isr: Vec<i32> = members.into_iter().collect();
     let next = Next { isr, recovering: ask.recovering, ..Next::of(p) };
     let update = match image.settle(ask.topic, ask.partition, p, &image.rules(topic), next) {
         Some(Record::PartitionChange(update)) => update,
-        // The leader takes a request back. The new partition epoch makes sure that no copy of it counts any more.
-        _ => PartitionChange { topic: ask.topic, partition: ask.partition, isr: Some(p.isr.to_vec()), ..PartitionChange::default() },
+        // The leader takes a request back. The new partition epoch makes sure that no copy of it
+        // counts any more.
+        _ => PartitionChange {
+            topic: ask.topic,
+            partition: ask.partition,
+            isr: Some(p.isr.to_vec()),
+            ..PartitionChange::default()
+        },
     };
     let mut after = p.clone();
     after.change(&update);

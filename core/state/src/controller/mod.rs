@@ -1,15 +1,19 @@
-//! The controller of a cluster: what only the quorum's leader knows, and what it decides about brokers and partitions.
+//! The controller of a cluster: what only the quorum's leader knows, and what it decides about
+//! brokers and partitions.
 //!
-//! Owns: when each broker was heard, how far it has read the metadata log, who may stop. Does not own: what was decided (`image`, the same
-//! on every node), how a leader follows from a change (`image::election`), the quorum, connections.
+//! Owns: when each broker was heard, how far it has read the metadata log, who may stop. Does not
+//! own: what was decided (`image`, the same on every node), how a leader follows from a change
+//! (`image::election`), the quorum, connections.
 //!
-//! As with the image's own commands nothing changes but by replay: a [`Decision`] holds the records of one batch and the answer to give
-//! once they are committed, and the shell decides the next command on the image after it. A new leader begins with [`Controller::new`] and
-//! gives every broker a full session. Which partitions a broker holds is read from the image each time: that costs a few nanoseconds for
-//! each partition, where an index would be a second truth.
+//! As with the image's own commands nothing changes but by replay: a [`Decision`] holds the records
+//! of one batch and the answer to give once they are committed, and the shell decides the next
+//! command on the image after it. A new leader begins with [`Controller::new`] and gives every
+//! broker a full session. Which partitions a broker holds is read from the image each time: that
+//! costs a few nanoseconds for each partition, where an index would be a second truth.
 //!
-//! A broker's life: it registers (fenced) → heartbeats until it has read its own registration → active → it asks to stop: its leaders
-//! move, and it goes when the others know → fenced. Silence for a session, or proof of death, fences it at any time.
+//! A broker's life: it registers (fenced) → heartbeats until it has read its own registration →
+//! active → it asks to stop: its leaders move, and it goes when the others know → fenced. Silence
+//! for a session, or proof of death, fences it at any time.
 
 mod directories;
 mod isr;
@@ -25,7 +29,8 @@ pub use directories::Placed;
 pub use isr::{AlterPartition, Altered};
 pub use moves::Move;
 
-/// Apache Kafka's brokers give signs of life every 2 s, and may be silent for so long (Kafka: `broker.session.timeout.ms`).
+/// Apache Kafka's brokers give signs of life every 2 s, and may be silent for so long (Kafka:
+/// `broker.session.timeout.ms`).
 const KAFKAS_SESSION_MS: i64 = 9_000;
 /// How often preferred leaders are looked at (Kafka: `leader.imbalance.check.interval.seconds`).
 const BALANCE_MS: i64 = 300_000;
@@ -114,7 +119,16 @@ pub struct Controller {
 impl Controller {
     /// `session_ms` is how long a broker may be silent.
     pub fn new(now_ms: i64, session_ms: i64, image: &Image) -> Self {
-        let contact = |b: &Broker| (b.id, Contact { stop_at: b.stopping.then_some(i64::MAX), gone: b.fenced, ..Contact::new(now_ms) });
+        let contact = |b: &Broker| {
+            (
+                b.id,
+                Contact {
+                    stop_at: b.stopping.then_some(i64::MAX),
+                    gone: b.fenced,
+                    ..Contact::new(now_ms)
+                },
+            )
+        };
         Self {
             session_ms,
             contacts: image.nodes().map(contact).collect(),
@@ -125,7 +139,12 @@ impl Controller {
     }
 
     /// BrokerRegistration: the answer is the broker epoch.
-    pub fn register(&mut self, at: At, image: &Image, new: Register) -> Decision<Result<i64, Error>> {
+    pub fn register(
+        &mut self,
+        at: At,
+        image: &Image,
+        new: Register,
+    ) -> Decision<Result<i64, Error>> {
         if let Err(e) = self.check(at, image, &new) {
             return Decision { records: Vec::new(), response: Err(e) };
         }
@@ -145,11 +164,19 @@ impl Controller {
         };
         if let Some(b) = known.filter(|b| b.incarnation == new.incarnation) {
             // The same process again: the answer was lost, or it listens elsewhere now.
-            let amended = Broker { epoch: b.epoch, fenced: b.fenced, stopping: b.stopping, ..broker };
-            let records = if amended == *b { Vec::new() } else { with_settled(image, vec![Record::Broker(amended)], Lost::Nothing) };
+            let amended =
+                Broker { epoch: b.epoch, fenced: b.fenced, stopping: b.stopping, ..broker };
+            let records = if amended == *b {
+                Vec::new()
+            } else {
+                with_settled(image, vec![Record::Broker(amended)], Lost::Nothing)
+            };
             return Decision { records, response: Ok(b.epoch) };
         }
-        let others = |b: &Broker| !b.directories.is_empty() && !b.directories.iter().any(|d| broker.directories.contains(d));
+        let others = |b: &Broker| {
+            !b.directories.is_empty()
+                && !b.directories.iter().any(|d| broker.directories.contains(d))
+        };
         let lost = match known {
             Some(b) if !broker.directories.is_empty() && others(b) => Lost::All(b.id),
             _ if orderly => Lost::Nothing,
@@ -157,12 +184,18 @@ impl Controller {
         };
         self.contacts.insert(new.id, Contact::new(at.now_ms));
         self.refused.remove(&new.id);
-        Decision { records: with_settled(image, vec![Record::Broker(broker)], lost), response: Ok(at.offset) }
+        Decision {
+            records: with_settled(image, vec![Record::Broker(broker)], lost),
+            response: Ok(at.offset),
+        }
     }
 
-    /// Whether this is another refusal than the broker's last one: it asks several times a second, and that is one line of a log.
+    /// Whether this is another refusal than the broker's last one: it asks several times a second,
+    /// and that is one line of a log.
     pub fn is_news(&mut self, id: i32, why: &Error) -> bool {
-        self.refused.insert(id, why.clone()).is_none_or(|last| (last.code, last.message()) != (why.code, why.message()))
+        self.refused
+            .insert(id, why.clone())
+            .is_none_or(|last| (last.code, last.message()) != (why.code, why.message()))
     }
 
     /// Whether this node may take part, and what to do if not.
@@ -171,69 +204,124 @@ impl Controller {
         let id = new.id;
         if new.cluster_id != image.cluster_id() {
             let why = format!(
-                "This is cluster {}, and broker {id} belongs to {}. Start it with the address of its own.",
+                "This is cluster {}, and broker {id} belongs to {}. Start it with the address of \
+                 its own.",
                 image.cluster_id(),
                 new.cluster_id
             );
             return no(Code::INCONSISTENT_CLUSTER_ID, why);
         }
         if id < 0 {
-            return no(Code::INVALID_REGISTRATION, format!("A broker's id is 0 or above, not {id}."));
+            return no(
+                Code::INVALID_REGISTRATION,
+                format!("A broker's id is 0 or above, not {id}."),
+            );
         }
         if image.alone() && id != image.settings().node_id && image.partition_count() > 0 {
             let first = image.settings().node_id;
-            return no(Code::INVALID_REGISTRATION, format!("Node {first} holds all partitions and registers before any other."));
+            return no(
+                Code::INVALID_REGISTRATION,
+                format!("Node {first} holds all partitions and registers before any other."),
+            );
         }
-        let texts = new.endpoints.iter().flat_map(|e| [&e.listener, &e.host]).chain(new.features.iter().map(|f| &f.feature)).chain(&new.rack);
-        if new.endpoints.len().max(new.features.len()).max(new.directories.len()) > ITEMS_MAX || texts.into_iter().any(|t| t.len() > TEXT_MAX) {
-            let why = format!("Broker {id} names more than {ITEMS_MAX} addresses, features or directories, or one with more than {TEXT_MAX} bytes.");
+        let texts = new
+            .endpoints
+            .iter()
+            .flat_map(|e| [&e.listener, &e.host])
+            .chain(new.features.iter().map(|f| &f.feature))
+            .chain(&new.rack);
+        if new.endpoints.len().max(new.features.len()).max(new.directories.len()) > ITEMS_MAX
+            || texts.into_iter().any(|t| t.len() > TEXT_MAX)
+        {
+            let why = format!(
+                "Broker {id} names more than {ITEMS_MAX} addresses, features or directories, or \
+                 one with more than {TEXT_MAX} bytes."
+            );
             return no(Code::INVALID_REGISTRATION, why);
         }
-        let taken = |b: &Broker| b.id != id && b.directories.iter().any(|d| new.directories.contains(d));
+        let taken =
+            |b: &Broker| b.id != id && b.directories.iter().any(|d| new.directories.contains(d));
         if let Some(b) = image.nodes().find(|b| taken(b)) {
-            let why = format!("A data directory of broker {id} belongs to broker {0}. Start it with node.id={0}, or give it an empty one.", b.id);
+            let why = format!(
+                "A data directory of broker {id} belongs to broker {0}. Start it with node.id={0}, \
+                 or give it an empty one.",
+                b.id
+            );
             return no(Code::INVALID_REGISTRATION, why);
         }
         if let Some((feature, level)) = image.feature_beyond(&new.features) {
-            let why = format!("The cluster uses {feature} at level {level}, which broker {id} does not support. Upgrade it.");
+            let why = format!(
+                "The cluster uses {feature} at level {level}, which broker {id} does not support. \
+                 Upgrade it."
+            );
             return no(Code::UNSUPPORTED_VERSION, why);
         }
-        let Some(known) = image.node(id).filter(|b| b.incarnation != new.incarnation) else { return Ok(()) };
-        // A directory is open in one process at a time, and an address is one process's: the one of before has ended.
-        let follows = known.endpoints == new.endpoints && known.directories.iter().any(|d| new.directories.contains(d));
-        if !follows && self.contacts.get(&id).is_some_and(|c| !c.gone && at.now_ms - c.heard_ms <= self.session(known)) {
+        let Some(known) = image.node(id).filter(|b| b.incarnation != new.incarnation) else {
+            return Ok(());
+        };
+        // A directory is open in one process at a time, and an address is one process's: the one of
+        // before has ended.
+        let follows = known.endpoints == new.endpoints
+            && known.directories.iter().any(|d| new.directories.contains(d));
+        if !follows
+            && self
+                .contacts
+                .get(&id)
+                .is_some_and(|c| !c.gone && at.now_ms - c.heard_ms <= self.session(known))
+        {
             let why = format!(
-                "Another broker with id {id} is alive. Give this one an id of its own (node.id); if the other was killed, this works {} ms after \
-                 its last sign of life.",
+                "Another broker with id {id} is alive. Give this one an id of its own (node.id); \
+                 if the other was killed, this works {} ms after its last sign of life.",
                 self.session(known)
             );
             return no(Code::DUPLICATE_BROKER_REGISTRATION, why);
         }
         if known.epoch >= at.offset {
             // A log that Kafka once took over from ZooKeeper may hold such epochs.
-            let why =
-                format!("Broker {id} had epoch {}, and the metadata log is at offset {}: its lives cannot be told apart.", known.epoch, at.offset);
+            let why = format!(
+                "Broker {id} had epoch {}, and the metadata log is at offset {}: its lives cannot \
+                 be told apart.",
+                known.epoch, at.offset
+            );
             return no(Code::INVALID_REGISTRATION, why);
         }
         Ok(())
     }
 
-    /// BrokerHeartbeat. `failed` are the broker's data directories that are out of service, as each of its heartbeats says.
-    pub fn heartbeat(&mut self, at: At, image: &Image, beat: Heartbeat, failed: &[TopicId]) -> Decision<Result<Standing, Error>> {
+    /// BrokerHeartbeat. `failed` are the broker's data directories that are out of service, as each
+    /// of its heartbeats says.
+    pub fn heartbeat(
+        &mut self,
+        at: At,
+        image: &Image,
+        beat: Heartbeat,
+        failed: &[TopicId],
+    ) -> Decision<Result<Standing, Error>> {
         let broker = match known(image, (beat.id, beat.epoch)) {
             Ok(broker) => broker,
             Err(e) => return Decision { records: Vec::new(), response: Err(e) },
         };
         let contact = self.contacts.entry(beat.id).or_insert(Contact::new(at.now_ms));
         (contact.heard_ms, contact.offset, contact.gone) = (at.now_ms, beat.offset, false);
-        let mut standing = Standing { fenced: broker.fenced, caught_up: beat.offset >= broker.epoch, stop: false };
-        let change = |fenced, stopping| Record::BrokerChange { id: beat.id, epoch: beat.epoch, fenced, stopping, directories: Vec::new() };
+        let mut standing =
+            Standing { fenced: broker.fenced, caught_up: beat.offset >= broker.epoch, stop: false };
+        let change = |fenced, stopping| Record::BrokerChange {
+            id: beat.id,
+            epoch: beat.epoch,
+            fenced,
+            stopping,
+            directories: Vec::new(),
+        };
         let mut records = Vec::new();
         if broker.fenced {
             if beat.want_stop {
                 contact.gone = true;
                 standing.stop = true;
-            } else if !beat.want_fence && !broker.stopping && standing.caught_up && directories::any_left(broker, failed) {
+            } else if !beat.want_fence
+                && !broker.stopping
+                && standing.caught_up
+                && directories::any_left(broker, failed)
+            {
                 standing.fenced = false;
                 records = with_settled(image, vec![change(Some(false), false)], Lost::Nothing);
             }
@@ -271,7 +359,8 @@ impl Controller {
         }
     }
 
-    /// The process of this life of a broker has ended: its port refuses connections. It is fenced without waiting for its session.
+    /// The process of this life of a broker has ended: its port refuses connections. It is fenced
+    /// without waiting for its session.
     pub fn died(&mut self, image: &Image, id: i32, epoch: i64) -> Decision<()> {
         let alive = image.node(id).filter(|b| b.epoch == epoch);
         if alive.is_some() {
@@ -280,11 +369,16 @@ impl Controller {
         Decision { records: fence(image, alive.into_iter()), response: () }
     }
 
-    /// Brokers that take part and have been silent for a moment: it is worth a look whether their processes are there.
+    /// Brokers that take part and have been silent for a moment: it is worth a look whether their
+    /// processes are there.
     pub fn silent(&mut self, now_ms: i64, image: &Image) -> Vec<i32> {
         let silent = |c: &Contact| now_ms - c.heard_ms.max(c.looked_ms) > SILENCE_MS;
         let mut found = Vec::new();
-        for (id, contact) in self.contacts.iter_mut().filter(|(id, c)| silent(c) && image.node(**id).is_some_and(|b| !b.fenced)) {
+        for (id, contact) in self
+            .contacts
+            .iter_mut()
+            .filter(|(id, c)| silent(c) && image.node(**id).is_some_and(|b| !b.fenced))
+        {
             contact.looked_ms = now_ms;
             found.push(*id);
         }
@@ -292,14 +386,19 @@ impl Controller {
     }
 
     /// AllocateProducerIds: the first id of a block, and how many it has.
-    pub fn allocate_producer_ids(&self, image: &Image, sender: (i32, i64)) -> Decision<Result<(i64, i64), Error>> {
+    pub fn allocate_producer_ids(
+        &self,
+        image: &Image,
+        sender: (i32, i64),
+    ) -> Decision<Result<(i64, i64), Error>> {
         match known(image, sender) {
             Ok(_) => image.producer_ids_for(sender.0, sender.1),
             Err(e) => Decision { records: Vec::new(), response: Err(e) },
         }
     }
 
-    /// When [`Self::on_time`] is to be called next. Silence counts only while somebody listened, so that this is often.
+    /// When [`Self::on_time`] is to be called next. Silence counts only while somebody listened, so
+    /// that this is often.
     pub fn wake_at(&self) -> i64 {
         (self.looked_ms + self.session_ms / 4).min(self.balance_ms)
     }
@@ -314,7 +413,10 @@ impl Controller {
             }
         }
         self.looked_ms = at.now_ms;
-        let silent = |b: &&Broker| !b.fenced && self.contacts.get(&b.id).is_none_or(|c| at.now_ms - c.heard_ms > self.session(b));
+        let silent = |b: &&Broker| {
+            !b.fenced
+                && self.contacts.get(&b.id).is_none_or(|c| at.now_ms - c.heard_ms > self.session(b))
+        };
         let mut records = fence(image, image.nodes().filter(silent));
         if records.is_empty() && at.now_ms >= self.balance_ms {
             self.balance_ms = at.now_ms + BALANCE_MS;
@@ -325,11 +427,13 @@ impl Controller {
 
     /// UnregisterBroker: takes out a broker that has ended and holds nothing.
     pub fn remove(&mut self, image: &Image, id: i32) -> Decision<Result<(), Error>> {
-        let no = |code, why: String| Decision { records: Vec::new(), response: Err(refuse(code, why)) };
+        let no =
+            |code, why: String| Decision { records: Vec::new(), response: Err(refuse(code, why)) };
         let Some(broker) = image.node(id) else {
             return no(Code::BROKER_ID_NOT_REGISTERED, format!("Broker {id} is not registered."));
         };
-        let held = image.topics().flat_map(|t| &t.partitions).filter(|p| p.replicas.contains(&id)).count();
+        let held =
+            image.topics().flat_map(|t| &t.partitions).filter(|p| p.replicas.contains(&id)).count();
         if !broker.fenced || held > 0 {
             let why = format!(
                 "Broker {id} holds {held} replica(s) and is {}. Move them and stop it first.",
@@ -338,15 +442,23 @@ impl Controller {
             return no(Code::INVALID_REQUEST, why);
         }
         self.contacts.remove(&id);
-        Decision { records: vec![Record::RemoveBroker { id, epoch: broker.epoch }], response: Ok(()) }
+        Decision {
+            records: vec![Record::RemoveBroker { id, epoch: broker.epoch }],
+            response: Ok(()),
+        }
     }
 }
 
 /// Whether the broker that asks is in the life that the image knows.
 fn known(image: &Image, (id, epoch): (i32, i64)) -> Result<&Broker, Error> {
     match image.node(id) {
-        None => Err(refuse(Code::BROKER_ID_NOT_REGISTERED, format!("Broker {id} is not registered."))),
-        Some(b) if b.epoch != epoch => Err(refuse(Code::STALE_BROKER_EPOCH, format!("Broker {id} has epoch {}, not {epoch}.", b.epoch))),
+        None => {
+            Err(refuse(Code::BROKER_ID_NOT_REGISTERED, format!("Broker {id} is not registered.")))
+        }
+        Some(b) if b.epoch != epoch => Err(refuse(
+            Code::STALE_BROKER_EPOCH,
+            format!("Broker {id} has epoch {}, not {epoch}.", b.epoch),
+        )),
         Some(b) => Ok(b),
     }
 }
@@ -362,7 +474,13 @@ fn with_settled(image: &Image, mut records: Vec<Record>, lost: Lost) -> Vec<Reco
 }
 
 fn fence<'a>(image: &Image, brokers: impl Iterator<Item = &'a Broker>) -> Vec<Record> {
-    let change = |b: &Broker| Record::BrokerChange { id: b.id, epoch: b.epoch, fenced: Some(true), stopping: false, directories: Vec::new() };
+    let change = |b: &Broker| Record::BrokerChange {
+        id: b.id,
+        epoch: b.epoch,
+        fenced: Some(true),
+        stopping: false,
+        directories: Vec::new(),
+    };
     let records: Vec<Record> = brokers.filter(|b| !b.fenced).map(change).collect();
     if records.is_empty() { records } else { with_settled(image, records, Lost::Nothing) }
 }

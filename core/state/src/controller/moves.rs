@@ -1,7 +1,8 @@
-//! Other leaders and other replicas where a person or the balance asks for them: ElectLeaders, preferred leaders, reassignment (KIP-455).
+//! Other leaders and other replicas where a person or the balance asks for them: ElectLeaders,
+//! preferred leaders, reassignment (KIP-455).
 //!
-//! A move adds replicas first and lets go of old ones last: `replicas` holds both meanwhile, and the AlterPartition with everybody who stays
-//! in the ISR ends it (`image::election`).
+//! A move adds replicas first and lets go of old ones last: `replicas` holds both meanwhile, and
+//! the AlterPartition with everybody who stays in the ISR ends it (`image::election`).
 
 use super::Controller;
 use crate::image::{Decision, Election, Image, Next, Partition, Record, Topic, refuse};
@@ -20,28 +21,52 @@ pub struct Move {
 
 impl Controller {
     /// ElectLeaders: one result for each partition, in order.
-    pub fn elect(&self, image: &Image, partitions: &[(String, i32)], election: Election) -> Decision<Vec<Result<(), Error>>> {
+    pub fn elect(
+        &self,
+        image: &Image,
+        partitions: &[(String, i32)],
+        election: Election,
+    ) -> Decision<Vec<Result<(), Error>>> {
         let asked = partitions.iter().map(|(topic, partition)| (topic.as_str(), *partition));
         each(image, asked, |_, topic, at, p| {
             let preferred = p.replicas.first() == Some(&p.leader);
             let there = if election == Election::Preferred { preferred } else { p.leader >= 0 };
             if there {
-                return Err(refuse(Code::ELECTION_NOT_NEEDED, "Leader election not needed for topic partition."));
+                return Err(refuse(
+                    Code::ELECTION_NOT_NEEDED,
+                    "Leader election not needed for topic partition.",
+                ));
             }
-            let record = image.settle(topic.id, at, p, &image.rules(topic), Next { election, ..Next::of(p) });
+            let record = image.settle(
+                topic.id,
+                at,
+                p,
+                &image.rules(topic),
+                Next { election, ..Next::of(p) },
+            );
             let leader = led_after(p, record.as_ref());
             match election {
-                Election::Preferred if p.replicas.first() != Some(&leader) => {
-                    Err(refuse(Code::PREFERRED_LEADER_NOT_AVAILABLE, "The first replica is not in the ISR."))
-                }
-                _ if leader < 0 => Err(refuse(Code::ELIGIBLE_LEADERS_NOT_AVAILABLE, "No replica that may lead is there.")),
+                Election::Preferred if p.replicas.first() != Some(&leader) => Err(refuse(
+                    Code::PREFERRED_LEADER_NOT_AVAILABLE,
+                    "The first replica is not in the ISR.",
+                )),
+                _ if leader < 0 => Err(refuse(
+                    Code::ELIGIBLE_LEADERS_NOT_AVAILABLE,
+                    "No replica that may lead is there.",
+                )),
                 _ => Ok(record),
             }
         })
     }
 
-    /// AlterPartitionReassignments: one result for each partition, in order. With `same_factor` a move changes no number of replicas.
-    pub fn reassign(&self, image: &Image, moves: &[Move], same_factor: bool) -> Decision<Vec<Result<(), Error>>> {
+    /// AlterPartitionReassignments: one result for each partition, in order. With `same_factor` a
+    /// move changes no number of replicas.
+    pub fn reassign(
+        &self,
+        image: &Image,
+        moves: &[Move],
+        same_factor: bool,
+    ) -> Decision<Vec<Result<(), Error>>> {
         let asked = moves.iter().map(|m| (m.topic.as_str(), m.partition));
         each(image, asked, |i, topic, at, p| {
             let next = match &moves[i].replicas {
@@ -49,7 +74,11 @@ impl Controller {
                     image.check_brokers(target, None)?;
                     let now = p.replicas.len() - p.adding.len();
                     if same_factor && target.len() != now {
-                        let why = format!("The replication factor is changed from {now} to {}, which the request does not allow.", target.len());
+                        let why = format!(
+                            "The replication factor is changed from {now} to {}, which the request \
+                             does not allow.",
+                            target.len()
+                        );
                         return Err(refuse(Code::INVALID_REPLICATION_FACTOR, why));
                     }
                     begin(p, target)
@@ -69,8 +98,12 @@ fn each<'a>(
 ) -> Decision<Vec<Result<(), Error>>> {
     let (mut records, mut seen) = (Vec::new(), BTreeSet::new());
     let one = |(i, (name, at)): (usize, (&'a str, i32))| {
-        let topic = image.topic(name).ok_or_else(|| refuse(Code::UNKNOWN_TOPIC_OR_PART, "No such topic."))?;
-        let p = image.partition(name, at).ok_or_else(|| refuse(Code::UNKNOWN_TOPIC_OR_PART, "No such partition."))?;
+        let topic = image
+            .topic(name)
+            .ok_or_else(|| refuse(Code::UNKNOWN_TOPIC_OR_PART, "No such topic."))?;
+        let p = image
+            .partition(name, at)
+            .ok_or_else(|| refuse(Code::UNKNOWN_TOPIC_OR_PART, "No such partition."))?;
         if !seen.insert((name, at)) {
             return Err(refuse(Code::INVALID_REQUEST, "The request names this partition twice."));
         }
@@ -88,8 +121,8 @@ fn led_after(p: &Partition, record: Option<&Record>) -> i32 {
     }
 }
 
-/// Towards `target`. A replica that an earlier move was adding and this one does not want stays until the end, as it may hold the only
-/// full copy.
+/// Towards `target`. A replica that an earlier move was adding and this one does not want stays
+/// until the end, as it may hold the only full copy.
 fn begin(p: &Partition, target: &[i32]) -> Next {
     let before = |b: &&i32| p.replicas.contains(b) && !p.adding.contains(b);
     let removing: Vec<i32> = p.replicas.iter().copied().filter(|b| !target.contains(b)).collect();
@@ -103,19 +136,27 @@ fn begin(p: &Partition, target: &[i32]) -> Next {
 
 fn take_back(p: &Partition) -> Result<Next, Error> {
     if p.adding.is_empty() && p.removing.is_empty() {
-        return Err(refuse(Code::NO_REASSIGNMENT_IN_PROGRESS, "No partition reassignment is in progress."));
+        return Err(refuse(
+            Code::NO_REASSIGNMENT_IN_PROGRESS,
+            "No partition reassignment is in progress.",
+        ));
     }
     // The best that there is: in the ISR, else eligible, else the last leader.
-    let full = [&*p.isr, &p.eligible, &p.last_known].into_iter().find(|l| !l.is_empty()).unwrap_or_default();
+    let full = [&*p.isr, &p.eligible, &p.last_known]
+        .into_iter()
+        .find(|l| !l.is_empty())
+        .unwrap_or_default();
     if !full.is_empty() && full.iter().all(|b| p.adding.contains(b)) {
-        let why = "Only replicas that this move has added hold all records. Bring one of the earlier ones back first.";
+        let why = "Only replicas that this move has added hold all records. Bring one of the \
+                   earlier ones back first.";
         return Err(refuse(Code::INVALID_REPLICA_ASSIGNMENT, why));
     }
     let replicas = p.replicas.iter().copied().filter(|b| !p.adding.contains(b)).collect();
     Ok(Next { replicas, adding: Vec::new(), removing: Vec::new(), ..Next::of(p) })
 }
 
-/// Gives leaders back to the brokers of which more than `percent` of their partitions are led elsewhere.
+/// Gives leaders back to the brokers of which more than `percent` of their partitions are led
+/// elsewhere.
 pub(super) fn preferred(image: &Image, percent: usize) -> Vec<Record> {
     let mut counts: BTreeMap<i32, (usize, usize)> = BTreeMap::new();
     for p in image.topics().flat_map(|t| &t.partitions) {
@@ -124,14 +165,23 @@ pub(super) fn preferred(image: &Image, percent: usize) -> Vec<Record> {
         *all += 1;
         *elsewhere += usize::from(p.leader != *first);
     }
-    let poor = |b: &i32| counts.get(b).is_some_and(|(all, elsewhere)| elsewhere * 100 > all * percent);
+    let poor =
+        |b: &i32| counts.get(b).is_some_and(|(all, elsewhere)| elsewhere * 100 > all * percent);
     let mut records = Vec::new();
     for topic in image.topics() {
         let rules = image.rules(topic);
         for (i, p) in topic.partitions.iter().enumerate() {
-            let Some(first) = p.replicas.first().filter(|b| **b != p.leader && poor(b)) else { continue };
+            let Some(first) = p.replicas.first().filter(|b| **b != p.leader && poor(b)) else {
+                continue;
+            };
             if p.isr.contains(first) {
-                records.extend(image.settle(topic.id, i as i32, p, &rules, Next { election: Election::Preferred, ..Next::of(p) }));
+                records.extend(image.settle(
+                    topic.id,
+                    i as i32,
+                    p,
+                    &rules,
+                    Next { election: Election::Preferred, ..Next::of(p) },
+                ));
             }
         }
     }

@@ -1,9 +1,10 @@
-//! The controller, by small scripts: what it refuses, and what follows from brokers that come and go.
+//! The controller, by small scripts: what it refuses, and what follows from brokers that come and
+//! go.
 
 use super::*;
 use crate::image::{
-    AlterConfig, AlterOp, AlterResource, CreateTopics, Election, FeatureUpdate, METADATA_VERSION, NewTopic, Partition, Resource, Settings,
-    UpgradeType, levels,
+    AlterConfig, AlterOp, AlterResource, CreateTopics, Election, FeatureUpdate, METADATA_VERSION,
+    NewTopic, Partition, Resource, Settings, UpgradeType, levels,
 };
 use wellhead_base::env::Rng;
 
@@ -19,7 +20,12 @@ struct Cluster {
 
 impl Cluster {
     fn empty() -> Self {
-        let settings = Settings { cluster_id: "c".into(), node_id: 1, default_partitions: 1, default_replication_factor: 1 };
+        let settings = Settings {
+            cluster_id: "c".into(),
+            node_id: 1,
+            default_partitions: 1,
+            default_replication_factor: 1,
+        };
         let image = Image::new(settings);
         Self { controller: Controller::new(0, SESSION_MS, &image), image, now: 0, offset: 0 }
     }
@@ -32,7 +38,11 @@ impl Cluster {
         c
     }
     fn run<R>(&mut self, command: impl FnOnce(&mut Controller, At, &Image) -> Decision<R>) -> R {
-        let d = command(&mut self.controller, At { now_ms: self.now, offset: self.offset }, &self.image);
+        let d = command(
+            &mut self.controller,
+            At { now_ms: self.now, offset: self.offset },
+            &self.image,
+        );
         for r in &d.records {
             self.image.replay(r).unwrap();
         }
@@ -42,13 +52,23 @@ impl Cluster {
     fn register(&mut self, id: i32, life: u8, previous_epoch: i64) -> Result<i64, Code> {
         self.register_with(id, life, previous_epoch, &[])
     }
-    fn register_with(&mut self, id: i32, life: u8, previous_epoch: i64, directories: &[u8]) -> Result<i64, Code> {
+    fn register_with(
+        &mut self,
+        id: i32,
+        life: u8,
+        previous_epoch: i64,
+        directories: &[u8],
+    ) -> Result<i64, Code> {
         let new = Register {
             cluster_id: "c".into(),
             id,
             incarnation: TopicId([life; 16]),
             endpoints: Vec::new(),
-            features: vec![Levels { feature: METADATA_VERSION.0.into(), min: 1, max: METADATA_VERSION.1 }],
+            features: vec![Levels {
+                feature: METADATA_VERSION.0.into(),
+                min: 1,
+                max: METADATA_VERSION.1,
+            }],
             rack: Some(["a", "b"][id as usize % 2].into()),
             directories: directories.iter().map(|d| TopicId([*d; 16])).collect(),
             previous_epoch,
@@ -59,19 +79,39 @@ impl Cluster {
     fn beat_without(&mut self, id: i32, failed: &[u8]) -> Standing {
         let (epoch, offset) = (self.image.node(id).unwrap().epoch, self.offset - 1);
         let failed: Vec<TopicId> = failed.iter().map(|d| TopicId([*d; 16])).collect();
-        self.run(|c, at, image| c.heartbeat(at, image, Heartbeat { id, epoch, offset, want_fence: false, want_stop: false }, &failed)).unwrap()
+        self.run(|c, at, image| {
+            c.heartbeat(
+                at,
+                image,
+                Heartbeat { id, epoch, offset, want_fence: false, want_stop: false },
+                &failed,
+            )
+        })
+        .unwrap()
     }
     fn place(&mut self, id: i32, topic: &str, directory: u8) -> Result<(), Code> {
-        let (epoch, topic) = (self.image.node(id).unwrap().epoch, self.image.topic(topic).unwrap().id);
+        let (epoch, topic) =
+            (self.image.node(id).unwrap().epoch, self.image.topic(topic).unwrap().id);
         let placed = match directory {
             0 => Placed::gone(topic, 0),
             d => Placed { topic, partition: 0, directory: TopicId([d; 16]) },
         };
-        self.run(|c, _, image| c.assign_directories(image, (id, epoch), &[placed])).unwrap().remove(0).map_err(|e| e.code)
+        self.run(|c, _, image| c.assign_directories(image, (id, epoch), &[placed]))
+            .unwrap()
+            .remove(0)
+            .map_err(|e| e.code)
     }
     fn beat(&mut self, id: i32, want_stop: bool) -> Standing {
         let (epoch, offset) = (self.image.node(id).unwrap().epoch, self.offset - 1);
-        self.run(|c, at, image| c.heartbeat(at, image, Heartbeat { id, epoch, offset, want_fence: false, want_stop }, &[])).unwrap()
+        self.run(|c, at, image| {
+            c.heartbeat(
+                at,
+                image,
+                Heartbeat { id, epoch, offset, want_fence: false, want_stop },
+                &[],
+            )
+        })
+        .unwrap()
     }
     fn join(&mut self, id: i32, life: u8, previous_epoch: i64) -> Result<i64, Code> {
         let epoch = self.register(id, life, previous_epoch)?;
@@ -89,9 +129,17 @@ impl Cluster {
             num_partitions: -1,
             replication_factor: -1,
             assignments: vec![(0, brokers.to_vec())],
-            configs: configs.iter().map(|(n, v)| ((*n).to_owned(), Some((*v).to_owned()))).collect(),
+            configs: configs
+                .iter()
+                .map(|(n, v)| ((*n).to_owned(), Some((*v).to_owned())))
+                .collect(),
         };
-        let made = self.run(|_, _, image| image.create_topics(&CreateTopics { topics: vec![new], validate_only: false }, &mut Rng::seeded(1)));
+        let made = self.run(|_, _, image| {
+            image.create_topics(
+                &CreateTopics { topics: vec![new], validate_only: false },
+                &mut Rng::seeded(1),
+            )
+        });
         made[0].result.as_ref().unwrap();
     }
     fn p(&self, topic: &str) -> &Partition {
@@ -120,7 +168,8 @@ impl Cluster {
         answer.unwrap().remove(0).map(|a| a.isr).map_err(|e| e.code)
     }
     fn reassign(&mut self, topic: &str, replicas: Option<&[i32]>) -> Result<(), Code> {
-        let moves = [Move { topic: topic.into(), partition: 0, replicas: replicas.map(<[i32]>::to_vec) }];
+        let moves =
+            [Move { topic: topic.into(), partition: 0, replicas: replicas.map(<[i32]>::to_vec) }];
         self.run(|c, _, image| c.reassign(image, &moves, false)).remove(0).map_err(|e| e.code)
     }
 }
@@ -132,7 +181,11 @@ fn the_first_node_goes_on_leading_when_it_becomes_a_cluster() {
     let mut c = Cluster::empty();
     c.topic("t", &[1], &[]);
     let before = c.p("t").clone();
-    assert_eq!(c.register(2, 2, -1), Err(Code::INVALID_REGISTRATION), "the node that holds everything comes first");
+    assert_eq!(
+        c.register(2, 2, -1),
+        Err(Code::INVALID_REGISTRATION),
+        "the node that holds everything comes first"
+    );
     assert_eq!(c.register(1, 1, -1), Ok(c.offset - 1));
     assert_eq!(*c.p("t"), before, "no election, no gap");
     assert!(c.join(2, 2, -1).is_ok() && c.image.active(2));
@@ -149,20 +202,32 @@ fn an_id_has_one_living_broker() {
     let second = c.register(2, 9, -1).unwrap();
     assert!(second > first && c.image.node(2).unwrap().fenced);
     let old = Heartbeat { id: 2, epoch: first, offset: 0, want_fence: false, want_stop: false };
-    assert_eq!(c.run(|c, at, image| c.heartbeat(at, image, old, &[])).unwrap_err().code, Code::STALE_BROKER_EPOCH);
+    assert_eq!(
+        c.run(|c, at, image| c.heartbeat(at, image, old, &[])).unwrap_err().code,
+        Code::STALE_BROKER_EPOCH
+    );
     let early = Heartbeat { epoch: second, offset: second - 1, ..old };
     let standing = c.run(|c, at, image| c.heartbeat(at, image, early, &[])).unwrap();
-    assert_eq!(standing, Standing { fenced: true, caught_up: false, stop: false }, "it has not read its own registration");
+    assert_eq!(
+        standing,
+        Standing { fenced: true, caught_up: false, stop: false },
+        "it has not read its own registration"
+    );
     assert!(!c.beat(2, false).fenced);
     let unknown = Heartbeat { id: 7, ..old };
-    assert_eq!(c.run(|c, at, image| c.heartbeat(at, image, unknown, &[])).unwrap_err().code, Code::BROKER_ID_NOT_REGISTERED);
+    assert_eq!(
+        c.run(|c, at, image| c.heartbeat(at, image, unknown, &[])).unwrap_err().code,
+        Code::BROKER_ID_NOT_REGISTERED
+    );
 }
 
-/// A killed broker that is started again at once: its directory says that the process of before has ended.
+/// A killed broker that is started again at once: its directory says that the process of before has
+/// ended.
 #[test]
 fn who_has_the_directory_has_the_id() {
     let mut c = Cluster::of(1);
-    let endpoint = |port| Endpoint { listener: "PLAINTEXT".into(), host: "here".into(), port, protocol: 0 };
+    let endpoint =
+        |port| Endpoint { listener: "PLAINTEXT".into(), host: "here".into(), port, protocol: 0 };
     let new = |life: u8, port, directory: u8| Register {
         cluster_id: "c".into(),
         id: 2,
@@ -173,10 +238,19 @@ fn who_has_the_directory_has_the_id() {
         directories: vec![TopicId([directory; 16])],
         previous_epoch: -1,
     };
-    let mut register = |new: Register| c.run(|c, at, image| c.register(at, image, new)).map_err(|e| e.code);
+    let mut register =
+        |new: Register| c.run(|c, at, image| c.register(at, image, new)).map_err(|e| e.code);
     let first = register(new(1, 9, 7)).unwrap();
-    assert_eq!(register(new(2, 9, 8)), Err(Code::DUPLICATE_BROKER_REGISTRATION), "another directory");
-    assert_eq!(register(new(2, 8, 7)), Err(Code::DUPLICATE_BROKER_REGISTRATION), "a copy of it elsewhere");
+    assert_eq!(
+        register(new(2, 9, 8)),
+        Err(Code::DUPLICATE_BROKER_REGISTRATION),
+        "another directory"
+    );
+    assert_eq!(
+        register(new(2, 8, 7)),
+        Err(Code::DUPLICATE_BROKER_REGISTRATION),
+        "a copy of it elsewhere"
+    );
     assert!(register(new(2, 9, 7)).unwrap() > first);
 }
 
@@ -195,9 +269,13 @@ fn a_silent_broker_is_looked_after_now_and_then() {
 fn producer_ids_are_for_brokers_of_this_life() {
     let mut c = Cluster::of(1);
     let epoch = c.image.node(1).unwrap().epoch;
-    let mut ask = |sender| c.run(|c, _, image| c.allocate_producer_ids(image, sender)).map_err(|e| e.code);
+    let mut ask =
+        |sender| c.run(|c, _, image| c.allocate_producer_ids(image, sender)).map_err(|e| e.code);
     assert_eq!((ask((1, epoch)), ask((1, epoch))), (Ok((0, 1000)), Ok((1000, 1000))));
-    assert_eq!((ask((1, epoch + 1)), ask((2, epoch))), (Err(Code::STALE_BROKER_EPOCH), Err(Code::BROKER_ID_NOT_REGISTERED)));
+    assert_eq!(
+        (ask((1, epoch + 1)), ask((2, epoch))),
+        (Err(Code::STALE_BROKER_EPOCH), Err(Code::BROKER_ID_NOT_REGISTERED))
+    );
 }
 
 #[test]
@@ -215,9 +293,15 @@ fn a_node_that_does_not_belong_here_is_told_what_to_do() {
     };
     c.run(|c, at, image| c.register(at, image, new.clone())).unwrap();
     let cases = [
-        (Register { cluster_id: "d".into(), ..new.clone() }, "This is cluster c, and broker 3 belongs to d."),
+        (
+            Register { cluster_id: "d".into(), ..new.clone() },
+            "This is cluster c, and broker 3 belongs to d.",
+        ),
         (Register { id: -3, ..new.clone() }, "A broker's id is 0 or above, not -3."),
-        (Register { id: 4, ..new.clone() }, "belongs to broker 3. Start it with node.id=3, or give it an empty one."),
+        (
+            Register { id: 4, ..new.clone() },
+            "belongs to broker 3. Start it with node.id=3, or give it an empty one.",
+        ),
     ];
     for (bad, why) in cases {
         let before = c.image.clone();
@@ -226,7 +310,8 @@ fn a_node_that_does_not_belong_here_is_told_what_to_do() {
         assert_eq!(c.image, before);
     }
     // The same process listens elsewhere: its life goes on.
-    let endpoint = Endpoint { listener: "PLAINTEXT".into(), host: "there".into(), port: 9, protocol: 0 };
+    let endpoint =
+        Endpoint { listener: "PLAINTEXT".into(), host: "there".into(), port: 9, protocol: 0 };
     let epoch = c.image.node(3).unwrap().epoch;
     let moved = Register { endpoints: vec![endpoint.clone()], ..new };
     assert_eq!(c.run(|c, at, image| c.register(at, image, moved)).unwrap(), epoch);
@@ -258,15 +343,45 @@ fn an_isr_is_taken_from_its_leader_of_this_moment_only() {
     let good = c.ask("t", &[1, 2]);
     let cases = [
         (2, good.clone(), Code::INVALID_REQUEST, "not the leader"),
-        (1, AlterPartition { leader_epoch: 9, ..good.clone() }, Code::NOT_CONTROLLER, "from the future"),
-        (1, AlterPartition { partition_epoch: 9, ..good.clone() }, Code::NOT_CONTROLLER, "from the future"),
-        (1, AlterPartition { leader_epoch: -1, ..good.clone() }, Code::FENCED_LEADER_EPOCH, "an earlier leader epoch"),
+        (
+            1,
+            AlterPartition { leader_epoch: 9, ..good.clone() },
+            Code::NOT_CONTROLLER,
+            "from the future",
+        ),
+        (
+            1,
+            AlterPartition { partition_epoch: 9, ..good.clone() },
+            Code::NOT_CONTROLLER,
+            "from the future",
+        ),
+        (
+            1,
+            AlterPartition { leader_epoch: -1, ..good.clone() },
+            Code::FENCED_LEADER_EPOCH,
+            "an earlier leader epoch",
+        ),
         (1, c.ask("t", &[2]), Code::INVALID_REQUEST, "without the leader"),
         (1, c.ask("t", &[1, 4]), Code::INVALID_REQUEST, "no replica"),
         (1, c.ask("t", &[1, 2, 2]), Code::INVALID_REQUEST, "one twice"),
-        (1, AlterPartition { recovering: true, ..c.ask("t", &[1]) }, Code::INVALID_REQUEST, "it does not recover"),
-        (1, AlterPartition { partition: 1, ..good.clone() }, Code::UNKNOWN_TOPIC_OR_PART, "no such partition"),
-        (1, AlterPartition { topic: TopicId([8; 16]), ..good.clone() }, Code::UNKNOWN_TOPIC_ID, "no such topic"),
+        (
+            1,
+            AlterPartition { recovering: true, ..c.ask("t", &[1]) },
+            Code::INVALID_REQUEST,
+            "it does not recover",
+        ),
+        (
+            1,
+            AlterPartition { partition: 1, ..good.clone() },
+            Code::UNKNOWN_TOPIC_OR_PART,
+            "no such partition",
+        ),
+        (
+            1,
+            AlterPartition { topic: TopicId([8; 16]), ..good.clone() },
+            Code::UNKNOWN_TOPIC_ID,
+            "no such topic",
+        ),
     ];
     for (from, ask, code, why) in cases {
         let before = c.image.clone();
@@ -285,11 +400,17 @@ fn an_isr_is_taken_from_its_leader_of_this_moment_only() {
     // Taken back: nothing changes but the partition epoch, which voids late copies.
     let (late, epoch) = (c.ask("t", &[1, 2]), c.p("t").partition_epoch);
     assert_eq!(c.alter(1, c.ask("t", &[1, 2, 3])), Ok(vec![1, 2, 3]));
-    assert_eq!((c.p("t").partition_epoch, c.alter(1, late)), (epoch + 1, Err(Code::INVALID_UPDATE_VERSION)));
+    assert_eq!(
+        (c.p("t").partition_epoch, c.alter(1, late)),
+        (epoch + 1, Err(Code::INVALID_UPDATE_VERSION))
+    );
     let twice = [c.ask("t", &[1]), c.ask("t", &[1, 2])];
     let epoch = c.image.node(1).unwrap().epoch;
     let both = c.run(|c, _, image| c.alter_partitions(image, (1, epoch), &twice)).unwrap();
-    assert_eq!((both[0].is_ok(), both[1].as_ref().unwrap_err().code), (true, Code::INVALID_REQUEST));
+    assert_eq!(
+        (both[0].is_ok(), both[1].as_ref().unwrap_err().code),
+        (true, Code::INVALID_REQUEST)
+    );
 }
 
 #[test]
@@ -308,7 +429,11 @@ fn who_left_a_small_isr_stays_eligible() {
     assert_eq!(c.state("t"), (2, vec![2], vec![1]));
     assert!(!c.p("t").recovering && c.p("t").last_known.is_empty());
     // Now one alone may acknowledge, so that nobody else holds everything.
-    let change = AlterConfig { name: "min.insync.replicas".into(), op: AlterOp::Set, value: Some("1".into()) };
+    let change = AlterConfig {
+        name: "min.insync.replicas".into(),
+        op: AlterOp::Set,
+        value: Some("1".into()),
+    };
     let asked = [AlterResource { resource: Resource::Topic("t".into()), configs: vec![change] }];
     c.run(|_, _, image| image.incremental_alter_configs(&asked, false))[0].result.as_ref().unwrap();
     assert_eq!(c.state("t"), (2, vec![2], vec![]));
@@ -336,16 +461,26 @@ fn a_power_cut_costs_what_its_class_says() {
     c.topic("cached", &[1, 2], &[TWO[0], ("wellhead.durability", "page-cache")]);
     let orderly = c.image.node(2).unwrap().epoch;
     c.die(2);
-    assert_eq!((c.state("synced"), c.state("cached")), ((1, vec![1], vec![2]), (1, vec![1], vec![2])));
+    assert_eq!(
+        (c.state("synced"), c.state("cached")),
+        ((1, vec![1], vec![2]), (1, vec![1], vec![2]))
+    );
     let third = c.join(2, 22, orderly).unwrap();
     assert_eq!(c.state("cached").2, [2], "it ended in order");
     c.die(2);
     c.join(2, 23, -1).unwrap();
     assert!(third > orderly);
-    assert_eq!((c.state("synced"), c.state("cached")), ((1, vec![1], vec![2]), (1, vec![1], vec![])));
-    // The last leader is the last resort of a class that may lose records, and says that it recovers.
+    assert_eq!(
+        (c.state("synced"), c.state("cached")),
+        ((1, vec![1], vec![2]), (1, vec![1], vec![]))
+    );
+    // The last leader is the last resort of a class that may lose records, and says that it
+    // recovers.
     c.die(1);
-    assert_eq!((c.state("synced"), c.state("cached")), ((2, vec![2], vec![1]), (-1, vec![], vec![1])));
+    assert_eq!(
+        (c.state("synced"), c.state("cached")),
+        ((2, vec![2], vec![1]), (-1, vec![], vec![1]))
+    );
     c.join(1, 11, -1).unwrap();
     assert_eq!((c.state("cached"), c.p("cached").recovering), ((1, vec![1], vec![]), true));
     assert_eq!(c.alter(1, c.ask("cached", &[1])), Ok(vec![1]));
@@ -367,7 +502,10 @@ fn a_failed_directory_takes_what_lies_in_it_along() {
         assert_eq!(c.place(1, "here", 8), Ok(()));
     }
     assert!(!c.beat_without(1, &[9]).fenced);
-    assert_eq!((c.state("here"), c.state("there")), ((1, vec![1, 2, 3], vec![]), (2, vec![2, 3], vec![])));
+    assert_eq!(
+        (c.state("here"), c.state("there")),
+        ((1, vec![1, 2, 3], vec![]), (2, vec![2, 3], vec![]))
+    );
     assert_eq!(c.alter(2, c.ask("there", &[1, 2, 3])), Err(Code::INELIGIBLE_REPLICA));
     let before = c.offset;
     c.beat_without(1, &[9]);
@@ -430,7 +568,10 @@ fn a_power_cut_takes_from_apache_kafkas_brokers_what_another_class_keeps() {
             id: 2,
             incarnation: TopicId([life; 16]),
             endpoints: Vec::new(),
-            features: vec![Levels { feature: METADATA_VERSION.0.into(), min: 1, max: METADATA_VERSION.1 }, Levels::of_kafkas()],
+            features: vec![
+                Levels { feature: METADATA_VERSION.0.into(), min: 1, max: METADATA_VERSION.1 },
+                Levels::of_kafkas(),
+            ],
             rack: None,
             directories: Vec::new(),
             previous_epoch: -1,
@@ -451,7 +592,10 @@ fn damaged_files_count_for_nothing() {
     let mut c = Cluster::of(2);
     c.topic("t", &[1, 2], TWO);
     let (id, epoch) = (c.image.topic("t").unwrap().id, c.image.node(1).unwrap().epoch);
-    assert_eq!(c.run(|c, _, image| c.damaged(image, (1, epoch + 1), id, 0)).unwrap_err().code, Code::STALE_BROKER_EPOCH);
+    assert_eq!(
+        c.run(|c, _, image| c.damaged(image, (1, epoch + 1), id, 0)).unwrap_err().code,
+        Code::STALE_BROKER_EPOCH
+    );
     c.run(|c, _, image| c.damaged(image, (1, epoch), id, 0)).unwrap();
     assert_eq!(c.state("t"), (2, vec![2], vec![]));
 }
@@ -473,7 +617,11 @@ fn a_stop_that_was_asked_for_leaves_no_gap() {
 fn elections_are_held_when_they_are_needed() {
     let mut c = Cluster::of(3);
     c.topic("t", &[1, 2], &[]);
-    let elect = |c: &mut Cluster, election| c.run(|c, _, image| c.elect(image, &[("t".into(), 0)], election)).remove(0).map_err(|e| e.code);
+    let elect = |c: &mut Cluster, election| {
+        c.run(|c, _, image| c.elect(image, &[("t".into(), 0)], election))
+            .remove(0)
+            .map_err(|e| e.code)
+    };
     assert_eq!(elect(&mut c, Election::Preferred), Err(Code::ELECTION_NOT_NEEDED));
     c.die(1);
     assert_eq!(elect(&mut c, Election::Preferred), Err(Code::PREFERRED_LEADER_NOT_AVAILABLE));
@@ -508,9 +656,15 @@ fn a_move_keeps_full_copies_until_it_ends() {
     }
     let fewer = [Move { topic: "t".into(), partition: 0, replicas: Some(vec![3]) }];
     let kept = c.run(|c, _, image| c.reassign(image, &fewer, true)).remove(0);
-    assert_eq!(kept.unwrap_err().code, Code::INVALID_REPLICATION_FACTOR, "the request allows no other number of replicas");
+    assert_eq!(
+        kept.unwrap_err().code,
+        Code::INVALID_REPLICATION_FACTOR,
+        "the request allows no other number of replicas"
+    );
     c.reassign("t", Some(&[3, 4])).unwrap();
-    let lists = |c: &Cluster| (c.p("t").replicas.to_vec(), c.p("t").adding.clone(), c.p("t").removing.clone());
+    let lists = |c: &Cluster| {
+        (c.p("t").replicas.to_vec(), c.p("t").adding.clone(), c.p("t").removing.clone())
+    };
     assert_eq!(lists(&c), (vec![3, 4, 1, 2], vec![3, 4], vec![1, 2]));
     assert_eq!(c.alter(1, c.ask("t", &[1, 2, 3])), Ok(vec![3, 1, 2]));
     assert_eq!(c.alter(1, c.ask("t", &[1, 2, 3, 4])), Err(Code::NEW_LEADER_ELECTED));
@@ -539,44 +693,92 @@ fn new_partitions_are_spread_over_brokers_and_racks() {
         ..NewTopic::default()
     };
     for seed in 0..20 {
-        let command = CreateTopics { topics: vec![new(&format!("t{seed}"), 20, 3)], validate_only: false };
-        c.run(|_, _, image| image.create_topics(&command, &mut Rng::seeded(seed)))[0].result.as_ref().unwrap();
+        let command =
+            CreateTopics { topics: vec![new(&format!("t{seed}"), 20, 3)], validate_only: false };
+        c.run(|_, _, image| image.create_topics(&command, &mut Rng::seeded(seed)))[0]
+            .result
+            .as_ref()
+            .unwrap();
         let topic = c.image.topic(&format!("t{seed}")).unwrap();
         for id in 1..=5 {
-            assert_eq!(topic.partitions.iter().filter(|p| p.leader == id).count(), 4, "seed {seed}, broker {id}");
+            assert_eq!(
+                topic.partitions.iter().filter(|p| p.leader == id).count(),
+                4,
+                "seed {seed}, broker {id}"
+            );
             let held = topic.partitions.iter().filter(|p| p.replicas.contains(&id)).count();
-            assert!((8..=18).contains(&held), "seed {seed}: broker {id} holds {held} of 60 replicas");
+            assert!(
+                (8..=18).contains(&held),
+                "seed {seed}: broker {id} holds {held} of 60 replicas"
+            );
         }
         for p in &topic.partitions {
             let mut replicas = p.replicas.to_vec();
             replicas.sort_unstable();
             replicas.dedup();
             assert_eq!(replicas.len(), 3);
-            assert!(p.replicas.iter().any(|b| b % 2 == 0) && p.replicas.iter().any(|b| b % 2 == 1), "both racks: {:?}", p.replicas);
+            assert!(
+                p.replicas.iter().any(|b| b % 2 == 0) && p.replicas.iter().any(|b| b % 2 == 1),
+                "both racks: {:?}",
+                p.replicas
+            );
         }
     }
     let refused = |c: &Cluster, new| {
-        let d = c.image.create_topics(&CreateTopics { topics: vec![new], validate_only: false }, &mut Rng::seeded(1));
+        let d = c.image.create_topics(
+            &CreateTopics { topics: vec![new], validate_only: false },
+            &mut Rng::seeded(1),
+        );
         d.response[0].result.clone().unwrap_err()
     };
     let e = refused(&c, new("x", 1, 6));
-    assert!(e.code == Code::INVALID_REPLICATION_FACTOR && e.message().contains("only 5 broker(s) are registered"), "{e}");
+    assert!(
+        e.code == Code::INVALID_REPLICATION_FACTOR
+            && e.message().contains("only 5 broker(s) are registered"),
+        "{e}"
+    );
     for _ in 0..10 {
-        let command = CreateTopics { topics: vec![new(&format!("big{}", c.offset), 9_000, 1)], validate_only: false };
-        c.run(|_, _, image| image.create_topics(&command, &mut Rng::seeded(1)))[0].result.as_ref().unwrap();
+        let command = CreateTopics {
+            topics: vec![new(&format!("big{}", c.offset), 9_000, 1)],
+            validate_only: false,
+        };
+        c.run(|_, _, image| image.create_topics(&command, &mut Rng::seeded(1)))[0]
+            .result
+            .as_ref()
+            .unwrap();
     }
     assert_eq!(refused(&c, new("x", 9_000, 2)).code, Code::POLICY_VIOLATION);
     // With one of five fenced the others take its part.
     c.die(5);
     let command = CreateTopics { topics: vec![new("y", 4, 4)], validate_only: false };
-    c.run(|_, _, image| image.create_topics(&command, &mut Rng::seeded(1)))[0].result.as_ref().unwrap();
-    assert!(c.image.topic("y").unwrap().partitions.iter().all(|p| !p.replicas.contains(&5) && p.isr.len() == 4));
+    c.run(|_, _, image| image.create_topics(&command, &mut Rng::seeded(1)))[0]
+        .result
+        .as_ref()
+        .unwrap();
+    assert!(
+        c.image
+            .topic("y")
+            .unwrap()
+            .partitions
+            .iter()
+            .all(|p| !p.replicas.contains(&5) && p.isr.len() == 4)
+    );
     // One that was stopped in order is as good as one that was killed, as nodes restart.
     c.beat(4, true);
     c.die(4);
     let command = CreateTopics { topics: vec![new("z", 4, 5)], validate_only: false };
-    c.run(|_, _, image| image.create_topics(&command, &mut Rng::seeded(1)))[0].result.as_ref().unwrap();
-    assert!(c.image.topic("z").unwrap().partitions.iter().all(|p| p.isr.len() == 3 && ![4, 5].contains(&p.leader)));
+    c.run(|_, _, image| image.create_topics(&command, &mut Rng::seeded(1)))[0]
+        .result
+        .as_ref()
+        .unwrap();
+    assert!(
+        c.image
+            .topic("z")
+            .unwrap()
+            .partitions
+            .iter()
+            .all(|p| p.isr.len() == 3 && ![4, 5].contains(&p.leader))
+    );
 }
 
 #[test]
@@ -595,9 +797,14 @@ fn what_one_broker_cannot_read_is_not_switched_on() {
         directories: Vec::new(),
         previous_epoch: -1,
     };
-    assert_eq!(c.run(|c, at, image| c.register(at, image, register(2, 26))).unwrap_err().code, Code::UNSUPPORTED_VERSION);
+    assert_eq!(
+        c.run(|c, at, image| c.register(at, image, register(2, 26))).unwrap_err().code,
+        Code::UNSUPPORTED_VERSION
+    );
     c.run(|c, at, image| c.register(at, image, register(2, 28))).unwrap();
-    let update = |level| [FeatureUpdate { name: METADATA_VERSION.0.into(), level, upgrade: UpgradeType::Upgrade }];
+    let update = |level| {
+        [FeatureUpdate { name: METADATA_VERSION.0.into(), level, upgrade: UpgradeType::Upgrade }]
+    };
     let e = c.image.update_features(&update(29), false).response.unwrap_err();
     assert!(e.message().contains("Broker 2 does not support this level"), "{e}");
     assert!(c.image.update_features(&update(28), false).response.is_ok());

@@ -1,6 +1,10 @@
-//! One group: the classic protocol's joins, syncs, heartbeats and leaves. The parent's header has the states.
+//! One group: the classic protocol's joins, syncs, heartbeats and leaves. The parent's header has
+//! the states.
 
-use super::{Append, Client, Committed, Effects, Gather, GroupConfig, Joining, Now, Reply, Stored, Token, append_failure};
+use super::{
+    Append, Client, Committed, Effects, Gather, GroupConfig, Joining, Now, Reply, Stored, Token,
+    append_failure,
+};
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -9,11 +13,14 @@ use wellhead_base::env::Rng;
 use wellhead_wire::Reader;
 use wellhead_wire::messages::join_group_request::JoinGroupRequestProtocol;
 use wellhead_wire::messages::join_group_response::JoinGroupResponseMember;
-use wellhead_wire::messages::{ConsumerProtocolSubscription, JoinGroupRequest, JoinGroupResponse, SyncGroupResponse};
+use wellhead_wire::messages::{
+    ConsumerProtocolSubscription, JoinGroupRequest, JoinGroupResponse, SyncGroupResponse,
+};
 
 /// The protocol type of consumers; their subscriptions can be read.
 const CONSUMER: &str = "consumer";
-/// From this version of JoinGroup on a new dynamic member first gets its id and comes again with it (KIP-394).
+/// From this version of JoinGroup on a new dynamic member first gets its id and comes again with it
+/// (KIP-394).
 const MEMBER_ID_REQUIRED_FROM: i16 = 4;
 /// From this version on a static member's return may skip the assignment (KIP-814).
 const SKIP_ASSIGNMENT_FROM: i16 = 9;
@@ -75,10 +82,19 @@ impl Member {
         self.protocols.iter().any(|(n, _)| n == protocol)
     }
     pub(super) fn metadata(&self, protocol: &str) -> Bytes {
-        self.protocols.iter().find(|(n, _)| n == protocol).map(|(_, m)| m.clone()).unwrap_or_default()
+        self.protocols
+            .iter()
+            .find(|(n, _)| n == protocol)
+            .map(|(_, m)| m.clone())
+            .unwrap_or_default()
     }
     fn matches(&self, protocols: &[JoinGroupRequestProtocol]) -> bool {
-        self.protocols.len() == protocols.len() && self.protocols.iter().zip(protocols).all(|((n, m), p)| *n == p.name && *m == p.metadata)
+        self.protocols.len() == protocols.len()
+            && self
+                .protocols
+                .iter()
+                .zip(protocols)
+                .all(|((n, m), p)| *n == p.name && *m == p.metadata)
     }
 }
 
@@ -127,7 +143,12 @@ pub struct Group {
 }
 
 pub(super) fn join_error(member_id: &str, code: Code) -> JoinGroupResponse {
-    JoinGroupResponse { error_code: code.get(), member_id: member_id.to_owned(), protocol_name: None, ..JoinGroupResponse::default() }
+    JoinGroupResponse {
+        error_code: code.get(),
+        member_id: member_id.to_owned(),
+        protocol_name: None,
+        ..JoinGroupResponse::default()
+    }
 }
 
 pub(super) fn sync_error(code: Code) -> SyncGroupResponse {
@@ -192,7 +213,8 @@ impl Group {
     pub(super) fn knows_subscription(&self) -> bool {
         self.subscribed.is_some()
     }
-    /// Where the subscription cannot be read, a consumer group with members is taken to read everything.
+    /// Where the subscription cannot be read, a consumer group with members is taken to read
+    /// everything.
     pub(super) fn is_subscribed(&self, topic: &str) -> bool {
         match &self.subscribed {
             Some(topics) => topics.contains(topic),
@@ -204,7 +226,11 @@ impl Group {
     }
     /// Nothing here is worth keeping and nothing is in the log.
     pub(super) fn is_blank(&self) -> bool {
-        self.state == State::Empty && !self.persisted && self.pending.is_empty() && self.offsets.is_empty() && self.commits_pending.is_empty()
+        self.state == State::Empty
+            && !self.persisted
+            && self.pending.is_empty()
+            && self.offsets.is_empty()
+            && self.commits_pending.is_empty()
     }
     pub(super) fn wake_at(&self) -> Option<i64> {
         (self.wake_at != NEVER).then_some(self.wake_at)
@@ -235,11 +261,20 @@ impl Group {
 
     // ---- joining
 
-    pub(super) fn join(&mut self, now: Now, j: &Joining<'_>, config: &GroupConfig, rng: &mut Rng, fx: &mut Effects) {
+    pub(super) fn join(
+        &mut self,
+        now: Now,
+        j: &Joining<'_>,
+        config: &GroupConfig,
+        rng: &mut Rng,
+        fx: &mut Effects,
+    ) {
         let Joining { token, request, version, client, .. } = *j;
         let id = request.member_id.as_str();
         let instance = request.group_instance_id.as_deref();
-        let refuse = |code: Code, member: &str, fx: &mut Effects| fx.reply(token, Reply::Join(join_error(member, code)));
+        let refuse = |code: Code, member: &str, fx: &mut Effects| {
+            fx.reply(token, Reply::Join(join_error(member, code)));
+        };
         if !self.has_room_for(id, config.size_max) {
             self.remove(id);
             return refuse(Code::GROUP_MAX_SIZE_REACHED, "", fx);
@@ -270,7 +305,8 @@ impl Group {
         let same = self.members.get(id).is_some_and(|m| m.matches(&request.protocols));
         match self.state {
             State::PreparingRebalance => self.rejoin(now, j, config, fx),
-            // The same again: the first answer was lost, or a follower asks for the present generation before it syncs.
+            // The same again: the first answer was lost, or a follower asks for the present
+            // generation before it syncs.
             State::CompletingRebalance if same => {
                 let r = self.present(id);
                 fx.reply(token, Reply::Join(r));
@@ -285,14 +321,18 @@ impl Group {
         }
     }
 
-    /// While members gather, those who wait count, so that the last to come are turned away; otherwise those who are in.
+    /// While members gather, those who wait count, so that the last to come are turned away;
+    /// otherwise those who are in.
     fn has_room_for(&self, id: &str, size_max: usize) -> bool {
         match self.state {
             State::Empty | State::Dead => true,
             State::PreparingRebalance => {
-                self.members.get(id).is_some_and(|m| m.join.is_some()) || self.members.values().filter(|m| m.join.is_some()).count() < size_max
+                self.members.get(id).is_some_and(|m| m.join.is_some())
+                    || self.members.values().filter(|m| m.join.is_some()).count() < size_max
             }
-            State::CompletingRebalance | State::Stable => self.members.contains_key(id) || self.members.len() < size_max,
+            State::CompletingRebalance | State::Stable => {
+                self.members.contains_key(id) || self.members.len() < size_max
+            }
         }
     }
 
@@ -301,7 +341,8 @@ impl Group {
         if self.members.is_empty() {
             return !protocol_type.is_empty() && !protocols.is_empty();
         }
-        self.protocol_type() == protocol_type && protocols.iter().any(|p| self.members.values().all(|m| m.supports(&p.name)))
+        self.protocol_type() == protocol_type
+            && protocols.iter().any(|p| self.members.values().all(|m| m.supports(&p.name)))
     }
 
     /// The member exists, and its instance id is its own.
@@ -317,7 +358,14 @@ impl Group {
         }
     }
 
-    fn add(&mut self, now: Now, j: &Joining<'_>, id: String, config: &GroupConfig, fx: &mut Effects) {
+    fn add(
+        &mut self,
+        now: Now,
+        j: &Joining<'_>,
+        id: String,
+        config: &GroupConfig,
+        fx: &mut Effects,
+    ) {
         let request = j.request;
         if self.members.is_empty() {
             self.protocol_type = Some(request.protocol_type.clone());
@@ -339,7 +387,11 @@ impl Group {
             client: j.client.clone(),
             session_ms: request.session_timeout_ms,
             rebalance_ms: rebalance_timeout(request, j.version),
-            protocols: request.protocols.iter().map(|p| (p.name.clone(), own(&p.metadata))).collect(),
+            protocols: request
+                .protocols
+                .iter()
+                .map(|p| (p.name.clone(), own(&p.metadata)))
+                .collect(),
             assignment: Bytes::new(),
             deadline,
             is_new: true,
@@ -362,9 +414,16 @@ impl Group {
         self.rebalance_or_complete(now, gather, fx);
     }
 
-    /// A static member comes back under a new member id: it takes its predecessor's place and assignment, and the predecessor is
-    /// fenced. In a stable group nobody else notices.
-    fn static_return(&mut self, now: Now, j: &Joining<'_>, old_id: &str, new_id: &str, fx: &mut Effects) {
+    /// A static member comes back under a new member id: it takes its predecessor's place and
+    /// assignment, and the predecessor is fenced. In a stable group nobody else notices.
+    fn static_return(
+        &mut self,
+        now: Now,
+        j: &Joining<'_>,
+        old_id: &str,
+        new_id: &str,
+        fx: &mut Effects,
+    ) {
         let request = j.request;
         let Some(mut member) = self.members.remove(old_id) else {
             return fx.reply(j.token, Reply::Join(join_error("", Code::UNKNOWN_MEMBER_ID)));
@@ -393,7 +452,8 @@ impl Group {
 
         match self.state {
             State::Stable if self.protocol == self.select_protocol() => {
-                let assignments = self.members.iter().map(|(id, m)| (id.clone(), m.assignment.clone())).collect();
+                let assignments =
+                    self.members.iter().map(|(id, m)| (id.clone(), m.assignment.clone())).collect();
                 let records = vec![self.metadata_record(&assignments)];
                 let stored = Stored::StaticJoin {
                     member: new_id.to_owned(),
@@ -403,13 +463,25 @@ impl Group {
                 };
                 fx.appends.push(Append { group: self.id.clone(), records, stored });
             }
-            State::Stable | State::CompletingRebalance => self.rebalance_or_complete(now, Gather::default(), fx),
+            State::Stable | State::CompletingRebalance => {
+                self.rebalance_or_complete(now, Gather::default(), fx);
+            }
             State::PreparingRebalance => self.complete_if_all_joined(now, fx),
-            State::Empty | State::Dead => unreachable!("a group with a member is neither empty nor dead"),
+            State::Empty | State::Dead => {
+                unreachable!("a group with a member is neither empty nor dead")
+            }
         }
     }
 
-    pub(super) fn static_join_stored(&mut self, id: &str, generation: i32, leader_before: &str, skip: bool, code: Code, fx: &mut Effects) {
+    pub(super) fn static_join_stored(
+        &mut self,
+        id: &str,
+        generation: i32,
+        leader_before: &str,
+        skip: bool,
+        code: Code,
+        fx: &mut Effects,
+    ) {
         let stable = self.state == State::Stable && self.generation == generation;
         let Some(member) = self.members.get_mut(id) else { return };
         if !code.is_ok() {
@@ -427,7 +499,8 @@ impl Group {
         if skip {
             r.skip_assignment = self.leader() == Some(id);
         } else {
-            // An old client must not think that it leads, or it would assign; its predecessor's id says so.
+            // An old client must not think that it leads, or it would assign; its predecessor's id
+            // says so.
             r.members = Vec::new();
             leader_before.clone_into(&mut r.leader);
         }
@@ -484,7 +557,8 @@ impl Group {
         if is_initial {
             if gather.step_ms > 0 {
                 let left_ms = (gather.most_ms - gather.step_ms).max(0);
-                self.initial = Some(Initial { step_ms: gather.step_ms, left_ms, member_added: false });
+                self.initial =
+                    Some(Initial { step_ms: gather.step_ms, left_ms, member_added: false });
                 self.set_join_deadline(now.mono_ms + i64::from(gather.step_ms));
             } else {
                 // The first member need not wait for those who were only told their id.
@@ -508,11 +582,17 @@ impl Group {
         }
     }
 
-    /// Ends the gathering: dynamic members that did not come are out, the rest are the next generation.
+    /// Ends the gathering: dynamic members that did not come are out, the rest are the next
+    /// generation.
     pub(super) fn complete_join(&mut self, now: Now, fx: &mut Effects) {
         self.join_deadline = NEVER;
         self.initial = None;
-        let late: Vec<String> = self.members.iter().filter(|(_, m)| m.join.is_none() && m.instance_id.is_none()).map(|(id, _)| id.clone()).collect();
+        let late: Vec<String> = self
+            .members
+            .iter()
+            .filter(|(_, m)| m.join.is_none() && m.instance_id.is_none())
+            .map(|(id, _)| id.clone())
+            .collect();
         for id in late {
             self.remove(&id);
         }
@@ -552,7 +632,8 @@ impl Group {
         self.wake_by(self.sync_deadline);
     }
 
-    /// Keeps the leader if it has joined, else the longest-standing member that has. False when nobody has.
+    /// Keeps the leader if it has joined, else the longest-standing member that has. False when
+    /// nobody has.
     fn elect_joined_leader(&mut self) -> bool {
         let joined = |id: &String| self.members.get(id).is_some_and(|m| m.join.is_some());
         if self.leader.as_ref().is_some_and(joined) {
@@ -567,14 +648,21 @@ impl Group {
         }
     }
 
-    /// Every member votes for the first of its protocols that all support; most votes win, and of equals the one the
-    /// longest-standing member likes better.
+    /// Every member votes for the first of its protocols that all support; most votes win, and of
+    /// equals the one the longest-standing member likes better.
     fn select_protocol(&self) -> Option<String> {
         let eldest = self.members.values().min_by_key(|m| m.seq)?;
-        let common: Vec<&str> = eldest.protocols.iter().map(|(n, _)| n.as_str()).filter(|n| self.members.values().all(|m| m.supports(n))).collect();
+        let common: Vec<&str> = eldest
+            .protocols
+            .iter()
+            .map(|(n, _)| n.as_str())
+            .filter(|n| self.members.values().all(|m| m.supports(n)))
+            .collect();
         let mut votes = vec![0usize; common.len()];
         for m in self.members.values() {
-            if let Some(i) = m.protocols.iter().find_map(|(n, _)| common.iter().position(|c| c == n)) {
+            if let Some(i) =
+                m.protocols.iter().find_map(|(n, _)| common.iter().position(|c| c == n))
+            {
                 votes[i] += 1;
             }
         }
@@ -582,7 +670,8 @@ impl Group {
         votes.iter().position(|v| *v == best).map(|i| common[i].to_owned())
     }
 
-    /// The topics that the members of a consumer group subscribe to; None when one of them cannot be read.
+    /// The topics that the members of a consumer group subscribe to; None when one of them cannot
+    /// be read.
     pub(super) fn read_subscriptions(&self) -> Option<BTreeSet<String>> {
         if !self.is_consumer_group() {
             return None;
@@ -592,7 +681,10 @@ impl Group {
         for m in self.members.values() {
             let metadata = m.metadata(protocol);
             let mut r = Reader::new(&metadata);
-            let version = r.i16().ok()?.clamp(ConsumerProtocolSubscription::MIN_VERSION, ConsumerProtocolSubscription::MAX_VERSION);
+            let version = r.i16().ok()?.clamp(
+                ConsumerProtocolSubscription::MIN_VERSION,
+                ConsumerProtocolSubscription::MAX_VERSION,
+            );
             topics.extend(ConsumerProtocolSubscription::decode(&mut r, version).ok()?.topics);
         }
         Some(topics)
@@ -628,7 +720,9 @@ impl Group {
 
     pub(super) fn after_departure(&mut self, now: Now, fx: &mut Effects) {
         match self.state {
-            State::Stable | State::CompletingRebalance => self.prepare_rebalance(now, Gather::default(), fx),
+            State::Stable | State::CompletingRebalance => {
+                self.prepare_rebalance(now, Gather::default(), fx);
+            }
             State::PreparingRebalance => self.complete_if_all_joined(now, fx),
             State::Empty | State::Dead => {}
         }
@@ -636,7 +730,11 @@ impl Group {
 }
 
 fn rebalance_timeout(request: &JoinGroupRequest, version: i16) -> i32 {
-    if version == 0 || request.rebalance_timeout_ms < 0 { request.session_timeout_ms } else { request.rebalance_timeout_ms }
+    if version == 0 || request.rebalance_timeout_ms < 0 {
+        request.session_timeout_ms
+    } else {
+        request.rebalance_timeout_ms
+    }
 }
 
 fn update(m: &mut Member, j: &Joining<'_>, fx: &mut Effects) {
@@ -658,5 +756,12 @@ fn member_id(prefix: &str, rng: &mut Rng) -> String {
     let n = u128::from_be_bytes(b);
     // The whole must fit the protocol's and the log's strings, however long the client's name is.
     let prefix = crate::clip(prefix, super::ID_SHOWN_LEN_MAX);
-    format!("{prefix}-{:08x}-{:04x}-{:04x}-{:04x}-{:012x}", n >> 96, n >> 80 & 0xffff, n >> 64 & 0xffff, n >> 48 & 0xffff, n & 0xffff_ffff_ffff)
+    format!(
+        "{prefix}-{:08x}-{:04x}-{:04x}-{:04x}-{:012x}",
+        n >> 96,
+        n >> 80 & 0xffff,
+        n >> 64 & 0xffff,
+        n >> 48 & 0xffff,
+        n & 0xffff_ffff_ffff
+    )
 }

@@ -1,10 +1,11 @@
-//! Groups and offsets as the records of `__consumer_offsets`, in Kafka's own form: a key begins with its type (1: offset, 2:
-//! group), a value with its version, both 16 bits big-endian.
+//! Groups and offsets as the records of `__consumer_offsets`, in Kafka's own form: a key begins
+//! with its type (1: offset, 2: group), a value with its version, both 16 bits big-endian.
 
 use super::committed::Committed;
 use bytes::Bytes;
 use wellhead_wire::records::{
-    GroupMetadataKey, GroupMetadataValue, LegacyOffsetCommitKey, LegacyOffsetCommitValue, OffsetCommitKey, OffsetCommitValue,
+    GroupMetadataKey, GroupMetadataValue, LegacyOffsetCommitKey, LegacyOffsetCommitValue,
+    OffsetCommitKey, OffsetCommitValue,
 };
 use wellhead_wire::{DecodeError, Message, Reader, Writer};
 
@@ -31,7 +32,9 @@ pub enum Entry {
 fn frame<M: Message>(leading: i16, version: i16, message: &M) -> Bytes {
     let mut w = Writer::with_capacity(128);
     w.i16(leading);
-    message.encode(&mut w, version).expect("names, metadata and subscriptions came from requests, whose strings are bounded alike");
+    message.encode(&mut w, version).expect(
+        "names, metadata and subscriptions came from requests, whose strings are bounded alike",
+    );
     w.into_bytes()
 }
 
@@ -72,12 +75,22 @@ pub fn decode(key: &[u8], value: Option<&[u8]>) -> Result<Entry, DecodeError> {
         0 => {
             let key = LegacyOffsetCommitKey::decode(&mut k, 0)?;
             let value = value.map(legacy_offset).transpose()?;
-            Ok(Entry::Offset { group: key.group, topic: key.topic, partition: key.partition, value })
+            Ok(Entry::Offset {
+                group: key.group,
+                topic: key.topic,
+                partition: key.partition,
+                value,
+            })
         }
         1 => {
             let key = OffsetCommitKey::decode(&mut k, 0)?;
             let value = value.map(offset).transpose()?;
-            Ok(Entry::Offset { group: key.group, topic: key.topic, partition: key.partition, value })
+            Ok(Entry::Offset {
+                group: key.group,
+                topic: key.topic,
+                partition: key.partition,
+                value,
+            })
         }
         2 => {
             let key = GroupMetadataKey::decode(&mut k, 0)?;

@@ -58,7 +58,11 @@ impl Group {
                 instance_id: m.group_instance_id,
                 client: Client { id: m.client_id, host: m.client_host },
                 session_ms: m.session_timeout,
-                rebalance_ms: if m.rebalance_timeout < 0 { m.session_timeout } else { m.rebalance_timeout },
+                rebalance_ms: if m.rebalance_timeout < 0 {
+                    m.session_timeout
+                } else {
+                    m.rebalance_timeout
+                },
                 protocols: vec![(self.protocol.clone().unwrap_or_default(), own(&m.subscription))],
                 assignment: own(&m.assignment),
                 deadline: NEVER,
@@ -69,7 +73,11 @@ impl Group {
             };
             self.members.insert(m.member_id, member);
         }
-        self.subscribed = if self.members.is_empty() { self.is_consumer_group().then(BTreeSet::new) } else { self.read_subscriptions() };
+        self.subscribed = if self.members.is_empty() {
+            self.is_consumer_group().then(BTreeSet::new)
+        } else {
+            self.read_subscriptions()
+        };
     }
 
     pub(super) fn replay_tombstone(&mut self, wall_ms: i64) {
@@ -89,7 +97,12 @@ impl Group {
     }
 
     pub(super) fn bury(&mut self, host: &str, now: Now, fx: &mut Effects) {
-        let dead: Vec<String> = self.members.iter().filter(|(_, m)| m.client.host == host).map(|(id, _)| id.clone()).collect();
+        let dead: Vec<String> = self
+            .members
+            .iter()
+            .filter(|(_, m)| m.client.host == host)
+            .map(|(id, _)| id.clone())
+            .collect();
         for id in &dead {
             self.dismiss(id, fx);
         }
@@ -133,11 +146,26 @@ impl Group {
         let protocol = self.protocol.as_deref().unwrap_or_default();
         let members: Vec<_> = members
             .into_iter()
-            .map(|(id, m)| (id, &m.instance_id, m.session_ms, m.rebalance_ms, m.metadata(protocol), m.assignment.clone()))
+            .map(|(id, m)| {
+                (
+                    id,
+                    &m.instance_id,
+                    m.session_ms,
+                    m.rebalance_ms,
+                    m.metadata(protocol),
+                    m.assignment.clone(),
+                )
+            })
             .collect();
         format!(
             "{:?} {} {:?} {:?} {:?} {:?} {:?}",
-            self.state, self.generation, self.protocol_type, self.protocol, self.leader, members, self.offsets
+            self.state,
+            self.generation,
+            self.protocol_type,
+            self.protocol,
+            self.leader,
+            members,
+            self.offsets
         )
     }
 }

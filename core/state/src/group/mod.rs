@@ -1,13 +1,16 @@
-//! Kafka's classic group protocol and the store of committed offsets: the groups of one partition of `__consumer_offsets`.
+//! Kafka's classic group protocol and the store of committed offsets: the groups of one partition
+//! of `__consumer_offsets`.
 //!
-//! Owns: members and their sessions, generations, leaders, the vote for a protocol, assignments, committed offsets and their
-//! expiry, and what of it is written to the log. Does not own: the log, clocks, waiting requests (the shell keeps them under a
-//! [`Token`]), which topics exist (the shell asks before it commits).
+//! Owns: members and their sessions, generations, leaders, the vote for a protocol, assignments,
+//! committed offsets and their expiry, and what of it is written to the log. Does not own: the log,
+//! clocks, waiting requests (the shell keeps them under a [`Token`]), which topics exist (the shell
+//! asks before it commits).
 //!
-//! A request either answers at once or leaves its token waiting; what follows comes out as [`Effects`]. An [`Append`] in them is
-//! written to the log by the shell in order, and when it is durable, or has failed, the shell hands its [`Stored`] back with
-//! [`Groups::stored`]: only then are its answers given and committed offsets visible. `stored` must be called in the order of
-//! the appends.
+//! A request either answers at once or leaves its token waiting; what follows comes out as
+//! [`Effects`]. An [`Append`] in them is written to the log by the shell in order, and when it is
+//! durable, or has failed, the shell hands its [`Stored`] back with [`Groups::stored`]: only then
+//! are its answers given and committed offsets visible. `stored` must be called in the order of the
+//! appends.
 //!
 //! States and their legal transitions (anything else is a bug and asserts):
 //!
@@ -21,8 +24,9 @@
 //! | CompletingRebalance | PreparingRebalance | a member joins anew, leaves, or does not sync in time |
 //! | Stable | PreparingRebalance | a member joins anew, changes what it supports, leaves or expires |
 //!
-//! Invariants: a group that is Stable or CompletingRebalance has members, a leader among them and a protocol that all of them
-//! support; an Empty group has no members; the generation never goes back; a static instance id belongs to one member.
+//! Invariants: a group that is Stable or CompletingRebalance has members, a leader among them and a
+//! protocol that all of them support; an Empty group has no members; the generation never goes
+//! back; a static instance id belongs to one member.
 
 mod classic;
 mod codec;
@@ -42,7 +46,8 @@ use wellhead_base::{Code, TopicId};
 use wellhead_wire::messages::leave_group_request::MemberIdentity;
 use wellhead_wire::messages::leave_group_response::MemberResponse;
 use wellhead_wire::messages::{
-    HeartbeatRequest, JoinGroupRequest, JoinGroupResponse, LeaveGroupRequest, LeaveGroupResponse, SyncGroupRequest, SyncGroupResponse,
+    HeartbeatRequest, JoinGroupRequest, JoinGroupResponse, LeaveGroupRequest, LeaveGroupResponse,
+    SyncGroupRequest, SyncGroupResponse,
 };
 
 pub use classic::{Group, State};
@@ -51,7 +56,8 @@ pub use committed::Committed;
 pub use offsets::{NewOffset, OffsetCommit};
 pub use wellhead_wire::messages::describe_groups_response::DescribedGroup;
 
-/// What Kafka's `authorized operations` are for a group when nobody is refused: read, delete, describe, and its configs.
+/// What Kafka's `authorized operations` are for a group when nobody is refused: read, delete,
+/// describe, and its configs.
 pub const GROUP_OPERATIONS: i32 = 1 << 3 | 1 << 6 | 1 << 8 | 1 << 10 | 1 << 11;
 
 /// Of an id that a client chose, what goes into a message or a member's id.
@@ -80,8 +86,8 @@ pub struct GroupConfig {
     pub size_max: usize,
     /// `group.initial.rebalance.delay.ms`
     pub initial_delay_ms: i32,
-    /// `wellhead.group.gather.ms`: where there is no initial delay, a new group waits this long after each member that came, if
-    /// others seem to be on their way.
+    /// `wellhead.group.gather.ms`: where there is no initial delay, a new group waits this long
+    /// after each member that came, if others seem to be on their way.
     pub gather_ms: i32,
     /// A new member's first join is given up after this (Kafka's fixed five minutes).
     pub new_member_join_ms: i32,
@@ -109,21 +115,26 @@ impl GroupConfig {
     /// How a group that begins with this join waits for more members.
     fn gather(&self, company: bool, rebalance_ms: i64) -> Gather {
         if self.initial_delay_ms > 0 {
-            return Gather { step_ms: self.initial_delay_ms, most_ms: rebalance_ms.min(i64::from(i32::MAX)) as i32 };
+            return Gather {
+                step_ms: self.initial_delay_ms,
+                most_ms: rebalance_ms.min(i64::from(i32::MAX)) as i32,
+            };
         }
         let step_ms = if company { self.gather_ms } else { 0 };
         Gather { step_ms, most_ms: step_ms.saturating_mul(GATHER_STEPS_MAX) }
     }
 }
 
-/// How long a group that begins waits: `step_ms` after each member that came, and `most_ms` in all. 0: not at all.
+/// How long a group that begins waits: `step_ms` after each member that came, and `most_ms` in all.
+/// 0: not at all.
 #[derive(Debug, Clone, Copy, Default)]
 struct Gather {
     step_ms: i32,
     most_ms: i32,
 }
 
-/// A group that gathers is not kept from its records for longer than so many steps, however many members keep coming.
+/// A group that gathers is not kept from its records for longer than so many steps, however many
+/// members keep coming.
 const GATHER_STEPS_MAX: i32 = 4;
 
 /// Who sends a request.
@@ -172,11 +183,30 @@ pub struct Append {
 #[derive(Debug)]
 pub enum Stored {
     Nothing,
-    Reply { token: Token, reply: Reply },
-    Assignment { generation: i32, assignments: BTreeMap<String, Bytes> },
-    StaticJoin { member: String, generation: i32, leader_before: String, skip: bool },
-    Offsets { incarnation: u64, offsets: Vec<(Arc<str>, i32, Option<Committed>)>, token: Option<Token>, codes: Vec<Code> },
-    Deleted { group: Box<Group>, token: Option<Token> },
+    Reply {
+        token: Token,
+        reply: Reply,
+    },
+    Assignment {
+        generation: i32,
+        assignments: BTreeMap<String, Bytes>,
+    },
+    StaticJoin {
+        member: String,
+        generation: i32,
+        leader_before: String,
+        skip: bool,
+    },
+    Offsets {
+        incarnation: u64,
+        offsets: Vec<(Arc<str>, i32, Option<Committed>)>,
+        token: Option<Token>,
+        codes: Vec<Code>,
+    },
+    Deleted {
+        group: Box<Group>,
+        token: Option<Token>,
+    },
 }
 
 /// What a call asks the shell to do: send the replies, append the records.
@@ -237,11 +267,15 @@ impl Groups {
     /// JoinGroup. Answers through `fx`, at once or later. `rng` makes member ids.
     pub fn join(&mut self, now: Now, joining: &Joining<'_>, rng: &mut Rng, fx: &mut Effects) {
         let Joining { token, request, .. } = *joining;
-        let refuse = |code: Code, fx: &mut Effects| fx.reply(token, Reply::Join(classic::join_error(&request.member_id, code)));
+        let refuse = |code: Code, fx: &mut Effects| {
+            fx.reply(token, Reply::Join(classic::join_error(&request.member_id, code)));
+        };
         if request.group_id.is_empty() {
             return refuse(Code::INVALID_GROUP_ID, fx);
         }
-        if request.session_timeout_ms < self.config.session_min_ms || request.session_timeout_ms > self.config.session_max_ms {
+        if request.session_timeout_ms < self.config.session_min_ms
+            || request.session_timeout_ms > self.config.session_max_ms
+        {
             return refuse(Code::INVALID_SESSION_TIMEOUT, fx);
         }
         let config = self.config.clone();
@@ -255,7 +289,8 @@ impl Groups {
 
     /// SyncGroup. Answers through `fx`, at once or when the assignment is durable.
     pub fn sync(&mut self, now: Now, token: Token, request: &SyncGroupRequest, fx: &mut Effects) {
-        let refuse = |code: Code, fx: &mut Effects| fx.reply(token, Reply::Sync(classic::sync_error(code)));
+        let refuse =
+            |code: Code, fx: &mut Effects| fx.reply(token, Reply::Sync(classic::sync_error(code)));
         if request.group_id.is_empty() {
             return refuse(Code::INVALID_GROUP_ID, fx);
         }
@@ -270,20 +305,29 @@ impl Groups {
         if request.group_id.is_empty() {
             return Code::INVALID_GROUP_ID;
         }
-        self.groups.get_mut(request.group_id.as_str()).map_or(Code::UNKNOWN_MEMBER_ID, |group| group.heartbeat(now, request))
+        self.groups
+            .get_mut(request.group_id.as_str())
+            .map_or(Code::UNKNOWN_MEMBER_ID, |group| group.heartbeat(now, request))
     }
 
     /// LeaveGroup, in the form of version 3 and later (one or several members).
     pub fn leave(&mut self, now: Now, token: Token, request: &LeaveGroupRequest, fx: &mut Effects) {
         let refuse = |code: Code, fx: &mut Effects| {
-            fx.reply(token, Reply::Leave(LeaveGroupResponse { error_code: code.get(), ..LeaveGroupResponse::default() }));
+            fx.reply(
+                token,
+                Reply::Leave(LeaveGroupResponse {
+                    error_code: code.get(),
+                    ..LeaveGroupResponse::default()
+                }),
+            );
         };
         if request.group_id.is_empty() {
             return refuse(Code::INVALID_GROUP_ID, fx);
         }
         match self.groups.get_mut(request.group_id.as_str()) {
             Some(group) => group.leave(now, token, request, fx),
-            // Each has left already: a consumer that closes after its group was deleted hears no failure of the whole.
+            // Each has left already: a consumer that closes after its group was deleted hears no
+            // failure of the whole.
             None => {
                 let gone = |m: &MemberIdentity| MemberResponse {
                     member_id: m.member_id.clone(),
@@ -291,7 +335,10 @@ impl Groups {
                     error_code: Code::UNKNOWN_MEMBER_ID.get(),
                 };
                 let members = request.members.iter().map(gone).collect();
-                fx.reply(token, Reply::Leave(LeaveGroupResponse { members, ..LeaveGroupResponse::default() }));
+                fx.reply(
+                    token,
+                    Reply::Leave(LeaveGroupResponse { members, ..LeaveGroupResponse::default() }),
+                );
             }
         }
         self.forget_if_blank(&request.group_id);
@@ -307,26 +354,47 @@ impl Groups {
         match self.groups.get_mut(request.group) {
             Some(group) => group.commit(now, token, request, metadata_bytes_max, fx),
             None => {
-                let code = if request.version >= 9 { Code::GROUP_ID_NOT_FOUND } else { Code::ILLEGAL_GENERATION };
+                let code = if request.version >= 9 {
+                    Code::GROUP_ID_NOT_FOUND
+                } else {
+                    Code::ILLEGAL_GENERATION
+                };
                 fx.reply(token, Reply::Commit(vec![code; request.offsets.len()]));
             }
         }
         self.forget_if_blank(request.group);
     }
 
-    /// The committed and durable offset of one partition. `topic_id` is the present id of the topic, or zero: an offset that was
-    /// committed to an earlier topic of the same name does not count.
-    pub fn fetch(&self, group: &str, topic: &str, topic_id: TopicId, partition: i32) -> Option<&Committed> {
+    /// The committed and durable offset of one partition. `topic_id` is the present id of the
+    /// topic, or zero: an offset that was committed to an earlier topic of the same name does not
+    /// count.
+    pub fn fetch(
+        &self,
+        group: &str,
+        topic: &str,
+        topic_id: TopicId,
+        partition: i32,
+    ) -> Option<&Committed> {
         self.groups.get(group)?.offset(topic, topic_id, partition)
     }
 
-    /// OffsetDelete: one code per partition, or one for all. The reply `Done` follows under `token` when there was something to
-    /// delete, which the returned flag says.
-    pub fn delete_offsets(&mut self, token: Token, group: &str, partitions: &[(&str, i32)], fx: &mut Effects) -> Result<(Vec<Code>, bool), Code> {
-        self.groups.get_mut(group).ok_or(Code::GROUP_ID_NOT_FOUND)?.delete_offsets(token, partitions, fx)
+    /// OffsetDelete: one code per partition, or one for all. The reply `Done` follows under `token`
+    /// when there was something to delete, which the returned flag says.
+    pub fn delete_offsets(
+        &mut self,
+        token: Token,
+        group: &str,
+        partitions: &[(&str, i32)],
+        fx: &mut Effects,
+    ) -> Result<(Vec<Code>, bool), Code> {
+        self.groups
+            .get_mut(group)
+            .ok_or(Code::GROUP_ID_NOT_FOUND)?
+            .delete_offsets(token, partitions, fx)
     }
 
-    /// Deletes an empty group with its offsets. The reply `Done` follows under `token` when the code is NO_ERROR.
+    /// Deletes an empty group with its offsets. The reply `Done` follows under `token` when the
+    /// code is NO_ERROR.
     pub fn delete_group(&mut self, token: Token, group: &str, fx: &mut Effects) -> Code {
         let Some(found) = self.groups.get(group) else { return Code::GROUP_ID_NOT_FOUND };
         if found.state() != State::Empty {
@@ -336,12 +404,17 @@ impl Groups {
         Code::NO_ERROR
     }
 
-    /// Takes a group out at once; its tombstones go to the log, and a failure of that brings it back.
+    /// Takes a group out at once; its tombstones go to the log, and a failure of that brings it
+    /// back.
     fn remove(&mut self, id: &str, token: Option<Token>, fx: &mut Effects) {
         let Some(mut group) = self.groups.remove(id) else { return };
         let records = group.tombstones();
         group.die();
-        fx.appends.push(Append { group: group.id.clone(), records, stored: Stored::Deleted { group: Box::new(group), token } });
+        fx.appends.push(Append {
+            group: group.id.clone(),
+            records,
+            stored: Stored::Deleted { group: Box::new(group), token },
+        });
     }
 
     /// An empty group that never was written and holds nothing is dropped without a trace.
@@ -351,12 +424,17 @@ impl Groups {
         }
     }
 
-    /// DescribeGroups for one group. From version 6 on an unknown group is an error, before it is a dead one.
+    /// DescribeGroups for one group. From version 6 on an unknown group is an error, before it is a
+    /// dead one.
     pub fn describe(&self, group: &str, version: i16) -> DescribedGroup {
         match self.groups.get(group) {
             Some(g) => g.describe(),
             None => {
-                let mut out = DescribedGroup { group_id: group.to_owned(), group_state: State::Dead.name().to_owned(), ..DescribedGroup::default() };
+                let mut out = DescribedGroup {
+                    group_id: group.to_owned(),
+                    group_state: State::Dead.name().to_owned(),
+                    ..DescribedGroup::default()
+                };
                 if version >= 6 {
                     out.error_code = Code::GROUP_ID_NOT_FOUND.get();
                     // An id of the greatest length would leave the message no room.
@@ -370,7 +448,11 @@ impl Groups {
 
     /// All groups, in no order.
     pub fn list(&self) -> impl Iterator<Item = Listed> + '_ {
-        self.groups.values().map(|g| Listed { group: g.id.clone(), protocol_type: g.protocol_type().to_owned(), state: g.state() })
+        self.groups.values().map(|g| Listed {
+            group: g.id.clone(),
+            protocol_type: g.protocol_type().to_owned(),
+            state: g.state(),
+        })
     }
 
     /// The topics are gone: their offsets go too, in every group.
@@ -393,7 +475,8 @@ impl Groups {
         }
     }
 
-    /// When the group next needs [`Groups::on_time`], in monotonic milliseconds. May be early, never late.
+    /// When the group next needs [`Groups::on_time`], in monotonic milliseconds. May be early,
+    /// never late.
     pub fn wake_at(&self, group: &str) -> Option<i64> {
         self.groups.get(group).and_then(Group::wake_at)
     }
@@ -407,11 +490,20 @@ impl Groups {
     }
 
     /// An append of `group` is durable, or failed with a code. In the order of the appends.
-    pub fn stored(&mut self, now: Now, group: &str, stored: Stored, result: Result<(), Code>, fx: &mut Effects) {
+    pub fn stored(
+        &mut self,
+        now: Now,
+        group: &str,
+        stored: Stored,
+        result: Result<(), Code>,
+        fx: &mut Effects,
+    ) {
         let code = result.err().unwrap_or(Code::NO_ERROR);
         match stored {
             Stored::Nothing => {}
-            Stored::Reply { token, reply } => fx.reply(token, if code.is_ok() { reply } else { failed_reply(reply, code) }),
+            Stored::Reply { token, reply } => {
+                fx.reply(token, if code.is_ok() { reply } else { failed_reply(reply, code) });
+            }
             Stored::Deleted { group: deleted, token } => {
                 if !code.is_ok() && !self.groups.contains_key(&deleted.id) {
                     let mut deleted = *deleted;
@@ -424,12 +516,20 @@ impl Groups {
             }
             Stored::Offsets { incarnation, offsets, token, codes } => {
                 let is_commit = !codes.is_empty();
-                if let Some(g) = self.groups.get_mut(group).filter(|g| g.incarnation == incarnation) {
+                if let Some(g) = self.groups.get_mut(group).filter(|g| g.incarnation == incarnation)
+                {
                     g.offsets_stored(offsets, code.is_ok());
                 }
                 if let Some(token) = token {
-                    let codes = if code.is_ok() { codes } else { codes.into_iter().map(|c| if c.is_ok() { code } else { c }).collect() };
-                    fx.reply(token, if is_commit { Reply::Commit(codes) } else { Reply::Done(code) });
+                    let codes = if code.is_ok() {
+                        codes
+                    } else {
+                        codes.into_iter().map(|c| if c.is_ok() { code } else { c }).collect()
+                    };
+                    fx.reply(
+                        token,
+                        if is_commit { Reply::Commit(codes) } else { Reply::Done(code) },
+                    );
                 }
                 self.forget_if_blank(group);
             }
@@ -458,7 +558,9 @@ impl Groups {
                 }
                 self.forget_if_blank(&group);
             }
-            Entry::Group { group, value: Some(value) } => self.get_or_create(&group, now).replay_metadata(value),
+            Entry::Group { group, value: Some(value) } => {
+                self.get_or_create(&group, now).replay_metadata(value);
+            }
             Entry::Group { group, value: None } => {
                 if let Some(g) = self.groups.get_mut(group.as_str()) {
                     g.replay_tombstone(now.wall_ms);
@@ -477,8 +579,9 @@ impl Groups {
         }
     }
 
-    /// Takes out the members that came from `host`, of which it is known that nobody there is alive; the others of their groups share
-    /// what they had. Static members too: nobody comes back as one of them without joining.
+    /// Takes out the members that came from `host`, of which it is known that nobody there is
+    /// alive; the others of their groups share what they had. Static members too: nobody comes back
+    /// as one of them without joining.
     pub fn bury(&mut self, host: &str, now: Now, fx: &mut Effects) {
         for group in self.groups.values_mut() {
             group.bury(host, now, fx);
@@ -496,11 +599,14 @@ impl Groups {
 /// What a request is told whose append failed (Kafka: `appendGroupMetadataErrorToResponseError`).
 pub fn append_failure(code: Code) -> Code {
     match code {
-        Code::UNKNOWN_TOPIC_OR_PART | Code::NOT_ENOUGH_REPLICAS | Code::NOT_ENOUGH_REPLICAS_AFTER_APPEND | Code::REQUEST_TIMED_OUT => {
-            Code::COORDINATOR_NOT_AVAILABLE
-        }
+        Code::UNKNOWN_TOPIC_OR_PART
+        | Code::NOT_ENOUGH_REPLICAS
+        | Code::NOT_ENOUGH_REPLICAS_AFTER_APPEND
+        | Code::REQUEST_TIMED_OUT => Code::COORDINATOR_NOT_AVAILABLE,
         Code::NOT_LEADER_FOR_PARTITION | Code::KAFKA_STORAGE_ERROR => Code::NOT_COORDINATOR,
-        Code::RECORD_LIST_TOO_LARGE | Code::MSG_SIZE_TOO_LARGE | Code::INVALID_MSG_SIZE => Code::UNKNOWN,
+        Code::RECORD_LIST_TOO_LARGE | Code::MSG_SIZE_TOO_LARGE | Code::INVALID_MSG_SIZE => {
+            Code::UNKNOWN
+        }
         other => other,
     }
 }
@@ -509,7 +615,10 @@ fn failed_reply(reply: Reply, code: Code) -> Reply {
     match reply {
         Reply::Join(r) => Reply::Join(classic::join_error(&r.member_id, code)),
         Reply::Sync(_) => Reply::Sync(classic::sync_error(code)),
-        Reply::Leave(_) => Reply::Leave(LeaveGroupResponse { error_code: code.get(), ..LeaveGroupResponse::default() }),
+        Reply::Leave(_) => Reply::Leave(LeaveGroupResponse {
+            error_code: code.get(),
+            ..LeaveGroupResponse::default()
+        }),
         Reply::Commit(codes) => Reply::Commit(vec![code; codes.len()]),
         Reply::Done(_) => Reply::Done(code),
     }

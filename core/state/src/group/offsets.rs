@@ -33,7 +33,12 @@ pub struct OffsetCommit<'a> {
 }
 
 impl Group {
-    pub(super) fn offset(&self, topic: &str, topic_id: TopicId, partition: i32) -> Option<&Committed> {
+    pub(super) fn offset(
+        &self,
+        topic: &str,
+        topic_id: TopicId,
+        partition: i32,
+    ) -> Option<&Committed> {
         let c = self.offsets.get(topic)?.get(&partition)?;
         (c.topic_id.is_zero() || topic_id.is_zero() || c.topic_id == topic_id).then_some(c)
     }
@@ -42,20 +47,30 @@ impl Group {
         self.offsets.iter().flat_map(|(t, ps)| ps.iter().map(move |(p, c)| (t, *p, c)))
     }
 
-    pub(super) fn commit(&mut self, now: Now, token: Token, request: &OffsetCommit<'_>, metadata_bytes_max: usize, fx: &mut Effects) {
+    pub(super) fn commit(
+        &mut self,
+        now: Now,
+        token: Token,
+        request: &OffsetCommit<'_>,
+        metadata_bytes_max: usize,
+        fx: &mut Effects,
+    ) {
         if let Err(code) = self.check_commit(request) {
             return fx.reply(token, Reply::Commit(vec![code; request.offsets.len()]));
         }
         if matches!(self.state(), State::Stable | State::PreparingRebalance) {
             self.keep_session(now, request.member_id);
         }
-        let expire_ms = (request.retention_ms >= 0).then(|| now.wall_ms.saturating_add(request.retention_ms));
+        let expire_ms =
+            (request.retention_ms >= 0).then(|| now.wall_ms.saturating_add(request.retention_ms));
         let (mut records, mut offsets) = (Vec::new(), Vec::new());
         let mut codes = Vec::with_capacity(request.offsets.len());
         for new in &request.offsets {
             let metadata = new.metadata.as_deref().unwrap_or_default();
             // Kafka's "bytes" are the characters of Java.
-            if metadata.len() > metadata_bytes_max && metadata.encode_utf16().count() > metadata_bytes_max {
+            if metadata.len() > metadata_bytes_max
+                && metadata.encode_utf16().count() > metadata_bytes_max
+            {
                 codes.push(Code::OFFSET_METADATA_TOO_LARGE);
                 continue;
             }
@@ -75,7 +90,8 @@ impl Group {
         if records.is_empty() {
             return fx.reply(token, Reply::Commit(codes));
         }
-        let stored = Stored::Offsets { incarnation: self.incarnation, offsets, token: Some(token), codes };
+        let stored =
+            Stored::Offsets { incarnation: self.incarnation, offsets, token: Some(token), codes };
         fx.appends.push(Append { group: self.id.clone(), records, stored });
     }
 
@@ -83,7 +99,8 @@ impl Group {
         if request.generation < 0 && self.state() == State::Empty {
             return Ok(());
         }
-        if request.generation >= 0 || !request.member_id.is_empty() || request.instance_id.is_some() {
+        if request.generation >= 0 || !request.member_id.is_empty() || request.instance_id.is_some()
+        {
             self.check_member(request.member_id, request.instance_id)?;
             if request.generation != self.generation() {
                 return Err(Code::ILLEGAL_GENERATION);
@@ -99,7 +116,11 @@ impl Group {
     }
 
     /// An append of offsets (Some) or tombstones (None) came through, or did not.
-    pub(super) fn offsets_stored(&mut self, offsets: Vec<(Arc<str>, i32, Option<Committed>)>, durable: bool) {
+    pub(super) fn offsets_stored(
+        &mut self,
+        offsets: Vec<(Arc<str>, i32, Option<Committed>)>,
+        durable: bool,
+    ) {
         for (topic, partition, value) in offsets {
             let key = (topic, partition);
             if value.is_some()
@@ -130,7 +151,12 @@ impl Group {
         }
     }
 
-    pub(super) fn replay_offset(&mut self, topic: String, partition: i32, value: Option<Committed>) {
+    pub(super) fn replay_offset(
+        &mut self,
+        topic: String,
+        partition: i32,
+        value: Option<Committed>,
+    ) {
         self.set_offset(topic.into(), partition, value);
     }
 
@@ -144,14 +170,25 @@ impl Group {
         (offset_key(&self.id, topic, partition), None)
     }
 
-    fn append_tombstones(&self, gone: Vec<(Arc<str>, i32)>, token: Option<Token>, fx: &mut Effects) {
+    fn append_tombstones(
+        &self,
+        gone: Vec<(Arc<str>, i32)>,
+        token: Option<Token>,
+        fx: &mut Effects,
+    ) {
         let records = gone.iter().map(|(t, p)| self.tombstone(t, *p)).collect();
         let offsets = gone.into_iter().map(|(t, p)| (t, p, None)).collect();
-        let stored = Stored::Offsets { incarnation: self.incarnation, offsets, token, codes: Vec::new() };
+        let stored =
+            Stored::Offsets { incarnation: self.incarnation, offsets, token, codes: Vec::new() };
         fx.appends.push(Append { group: self.id.clone(), records, stored });
     }
 
-    pub(super) fn delete_offsets(&mut self, token: Token, partitions: &[(&str, i32)], fx: &mut Effects) -> Result<(Vec<Code>, bool), Code> {
+    pub(super) fn delete_offsets(
+        &mut self,
+        token: Token,
+        partitions: &[(&str, i32)],
+        fx: &mut Effects,
+    ) -> Result<(Vec<Code>, bool), Code> {
         match self.state() {
             State::Dead => return Err(Code::GROUP_ID_NOT_FOUND),
             State::Empty => {}
@@ -187,19 +224,25 @@ impl Group {
     /// Every partition that has an offset, or a commit on its way.
     fn offset_keys(&self) -> impl Iterator<Item = (Arc<str>, i32)> + '_ {
         let committed = self.offsets().map(|(t, p, _)| (t.clone(), p));
-        let pending = self.commits_pending.keys().filter(|(t, p)| !self.offsets.get(t).is_some_and(|ps| ps.contains_key(p))).cloned();
+        let pending = self
+            .commits_pending
+            .keys()
+            .filter(|(t, p)| !self.offsets.get(t).is_some_and(|ps| ps.contains_key(p)))
+            .cloned();
         committed.chain(pending)
     }
 
-    /// Tombstones for everything of this group in the log: first its offsets, then the group, so that a crash between them leaves
-    /// a group that can be deleted again.
+    /// Tombstones for everything of this group in the log: first its offsets, then the group, so
+    /// that a crash between them leaves a group that can be deleted again.
     pub(super) fn tombstones(&self) -> Vec<KeyValue> {
-        let mut out: Vec<KeyValue> = self.offset_keys().map(|(t, p)| self.tombstone(&t, p)).collect();
+        let mut out: Vec<KeyValue> =
+            self.offset_keys().map(|(t, p)| self.tombstone(&t, p)).collect();
         out.push((group_key(&self.id), None));
         out
     }
 
-    /// Tombstones for offsets past their retention. True when the group is empty and nothing of it is left, so that it may go.
+    /// Tombstones for offsets past their retention. True when the group is empty and nothing of it
+    /// is left, so that it may go.
     pub(super) fn expire(&mut self, now: Now, retention_ms: i64, fx: &mut Effects) -> bool {
         let since = self.state_since_ms();
         let simple = self.protocol_type().is_empty();
@@ -207,7 +250,13 @@ impl Group {
             let base = match group.state() {
                 _ if simple => c.commit_ms,
                 State::Empty => since.max(c.commit_ms),
-                State::Stable if group.is_consumer_group() && group.knows_subscription() && !group.is_subscribed(topic) => c.commit_ms,
+                State::Stable
+                    if group.is_consumer_group()
+                        && group.knows_subscription()
+                        && !group.is_subscribed(topic) =>
+                {
+                    c.commit_ms
+                }
                 _ => return false,
             };
             match c.expire_ms {
@@ -217,11 +266,16 @@ impl Group {
         };
         let gone: Vec<_> = self
             .offsets()
-            .filter(|(t, p, c)| !self.commits_pending.contains_key(&((*t).clone(), *p)) && expired(self, t, c))
+            .filter(|(t, p, c)| {
+                !self.commits_pending.contains_key(&((*t).clone(), *p)) && expired(self, t, c)
+            })
             .map(|(t, p, _)| (t.clone(), p))
             .collect();
         let left = self.offsets().count() - gone.len();
-        let may_go = self.state() == State::Empty && left == 0 && self.commits_pending.is_empty() && !self.has_pending_members();
+        let may_go = self.state() == State::Empty
+            && left == 0
+            && self.commits_pending.is_empty()
+            && !self.has_pending_members();
         if may_go {
             // The group's own tombstones cover the offsets.
             return true;

@@ -7,16 +7,27 @@ use std::collections::BTreeMap;
 use wellhead_base::Code;
 use wellhead_wire::messages::leave_group_request::MemberIdentity;
 use wellhead_wire::messages::leave_group_response::MemberResponse;
-use wellhead_wire::messages::{HeartbeatRequest, LeaveGroupRequest, LeaveGroupResponse, SyncGroupRequest, SyncGroupResponse};
+use wellhead_wire::messages::{
+    HeartbeatRequest, LeaveGroupRequest, LeaveGroupResponse, SyncGroupRequest, SyncGroupResponse,
+};
 
 impl Group {
-    pub(super) fn sync(&mut self, now: Now, token: Token, request: &SyncGroupRequest, fx: &mut Effects) {
+    pub(super) fn sync(
+        &mut self,
+        now: Now,
+        token: Token,
+        request: &SyncGroupRequest,
+        fx: &mut Effects,
+    ) {
         let id = request.member_id.as_str();
-        let differs = |asked: &Option<String>, have: &Option<String>| asked.is_some() && asked != have;
+        let differs =
+            |asked: &Option<String>, have: &Option<String>| asked.is_some() && asked != have;
         let checked = self.check_member(id, request.group_instance_id.as_deref()).and_then(|()| {
             if request.generation_id != self.generation {
                 Err(Code::ILLEGAL_GENERATION)
-            } else if differs(&request.protocol_type, &self.protocol_type) || differs(&request.protocol_name, &self.protocol) {
+            } else if differs(&request.protocol_type, &self.protocol_type)
+                || differs(&request.protocol_name, &self.protocol)
+            {
                 Err(Code::INCONSISTENT_GROUP_PROTOCOL)
             } else {
                 Ok(())
@@ -49,7 +60,8 @@ impl Group {
             return;
         }
         // Members that the leader forgot get nothing; assignments for those it made up are dropped.
-        let mut assignments: BTreeMap<String, Bytes> = self.members.keys().map(|id| (id.clone(), Bytes::new())).collect();
+        let mut assignments: BTreeMap<String, Bytes> =
+            self.members.keys().map(|id| (id.clone(), Bytes::new())).collect();
         for a in &request.assignments {
             if let Some(slot) = assignments.get_mut(&a.member_id) {
                 *slot = own(&a.assignment);
@@ -57,7 +69,11 @@ impl Group {
         }
         let records = vec![self.metadata_record(&assignments)];
         self.storing = true;
-        fx.appends.push(Append { group: self.id.clone(), records, stored: Stored::Assignment { generation: self.generation, assignments } });
+        fx.appends.push(Append {
+            group: self.id.clone(),
+            records,
+            stored: Stored::Assignment { generation: self.generation, assignments },
+        });
     }
 
     fn assigned(&self, assignment: Bytes) -> SyncGroupResponse {
@@ -70,8 +86,18 @@ impl Group {
     }
 
     /// The leader's assignment is in the log: hand it out, unless the group has moved on meanwhile.
-    pub(super) fn assignment_stored(&mut self, now: Now, generation: i32, assignments: BTreeMap<String, Bytes>, code: Code, fx: &mut Effects) {
-        if self.state != State::CompletingRebalance || self.generation != generation || !self.storing {
+    pub(super) fn assignment_stored(
+        &mut self,
+        now: Now,
+        generation: i32,
+        assignments: BTreeMap<String, Bytes>,
+        code: Code,
+        fx: &mut Effects,
+    ) {
+        if self.state != State::CompletingRebalance
+            || self.generation != generation
+            || !self.storing
+        {
             return;
         }
         self.storing = false;
@@ -85,8 +111,11 @@ impl Group {
             }
         }
         self.become_state(State::Stable, now.wall_ms);
-        let waiting: Vec<(String, Token, Bytes)> =
-            self.members.iter_mut().filter_map(|(id, m)| m.sync.take().map(|t| (id.clone(), t, m.assignment.clone()))).collect();
+        let waiting: Vec<(String, Token, Bytes)> = self
+            .members
+            .iter_mut()
+            .filter_map(|(id, m)| m.sync.take().map(|t| (id.clone(), t, m.assignment.clone())))
+            .collect();
         for (id, token, assignment) in waiting {
             self.keep_session(now, &id);
             fx.reply(token, Reply::Sync(self.assigned(assignment)));
@@ -140,7 +169,13 @@ impl Group {
         }
     }
 
-    pub(super) fn leave(&mut self, now: Now, token: Token, request: &LeaveGroupRequest, fx: &mut Effects) {
+    pub(super) fn leave(
+        &mut self,
+        now: Now,
+        token: Token,
+        request: &LeaveGroupRequest,
+        fx: &mut Effects,
+    ) {
         let appends_before = fx.appends.len();
         let mut answer = LeaveGroupResponse::default();
         let mut gone = false;
@@ -156,9 +191,11 @@ impl Group {
         if gone {
             self.after_departure(now, fx);
         }
-        // When this emptied the group the answer waits for the record of it, so that a restart does not bring the members back.
+        // When this emptied the group the answer waits for the record of it, so that a restart does
+        // not bring the members back.
         let reply = Reply::Leave(answer);
-        match fx.appends[appends_before..].iter_mut().find(|a| matches!(a.stored, Stored::Nothing)) {
+        match fx.appends[appends_before..].iter_mut().find(|a| matches!(a.stored, Stored::Nothing))
+        {
             Some(append) => append.stored = Stored::Reply { token, reply },
             None => fx.reply(token, reply),
         }
@@ -168,7 +205,9 @@ impl Group {
         let instance = asked.group_instance_id.as_deref();
         if asked.member_id.is_empty() {
             // An administrator removes a static member by its instance id.
-            let id = instance.and_then(|i| self.statics.get(i).cloned()).ok_or(Code::UNKNOWN_MEMBER_ID)?;
+            let id = instance
+                .and_then(|i| self.statics.get(i).cloned())
+                .ok_or(Code::UNKNOWN_MEMBER_ID)?;
             self.dismiss(&id, fx);
             return Ok(());
         }
@@ -188,12 +227,18 @@ impl Group {
         let told = self.pending.len();
         self.pending.retain(|_, deadline| *deadline > at);
         let mut gone = self.pending.len() < told;
-        let due: Vec<String> = self.members.iter().filter(|(_, m)| m.deadline <= at).map(|(id, _)| id.clone()).collect();
+        let due: Vec<String> = self
+            .members
+            .iter()
+            .filter(|(_, m)| m.deadline <= at)
+            .map(|(id, _)| id.clone())
+            .collect();
         let mut expired = false;
         for id in due {
             let m = self.members.get_mut(&id).expect("the ids are those of the members");
             if !m.is_new && (m.join.is_some() || m.sync.is_some()) {
-                // It waits for others and cannot send heartbeats; its session begins anew with the answer.
+                // It waits for others and cannot send heartbeats; its session begins anew with the
+                // answer.
                 m.deadline = NEVER;
             } else {
                 self.dismiss(&id, fx);
@@ -217,7 +262,9 @@ impl Group {
                 _ => self.complete_join(now, fx),
             }
         }
-        if matches!(self.state, State::CompletingRebalance | State::Stable) && self.sync_deadline <= at {
+        if matches!(self.state, State::CompletingRebalance | State::Stable)
+            && self.sync_deadline <= at
+        {
             self.sync_deadline = NEVER;
             let lost: Vec<String> = self.unsynced.iter().cloned().collect();
             if !lost.is_empty() {
@@ -236,7 +283,11 @@ impl Group {
     fn find_next_wake(&mut self) {
         let members = self.members.values().map(|m| m.deadline);
         let told = self.pending.values().copied();
-        self.wake_at = members.chain(told).chain([self.join_deadline, self.sync_deadline]).min().unwrap_or(NEVER);
+        self.wake_at = members
+            .chain(told)
+            .chain([self.join_deadline, self.sync_deadline])
+            .min()
+            .unwrap_or(NEVER);
     }
 
     /// Answers everyone who waits.

@@ -1,5 +1,5 @@
-//! Users with their SCRAM credentials, and who may do what. Owns: the commands that change them, with
-//! Kafka's answers. Does not own: what they mean (`auth`).
+//! Users with their SCRAM credentials, and who may do what. Owns: the commands that change them,
+//! with Kafka's answers. Does not own: what they mean (`auth`).
 
 use super::{Decision, Image, Record, ReplayError, refuse};
 use std::collections::{BTreeMap, BTreeSet};
@@ -48,13 +48,19 @@ impl Image {
         self.users.get(user)?.get(&mechanism)
     }
     /// Users with the mechanisms that they have credentials of.
-    pub fn users(&self) -> impl Iterator<Item = (&str, impl Iterator<Item = (Mechanism, &Credential)>)> {
+    pub fn users(
+        &self,
+    ) -> impl Iterator<Item = (&str, impl Iterator<Item = (Mechanism, &Credential)>)> {
         self.users.iter().map(|(name, all)| (name.as_str(), all.iter().map(|(m, c)| (*m, c))))
     }
 
-    /// Adds entries; who has failed his own check comes with his error. One that is there already is
-    /// left as it is.
-    pub fn create_acls(&self, asked: Vec<Result<Acl, Error>>, rng: &mut Rng) -> Decision<Vec<Result<(), Error>>> {
+    /// Adds entries; who has failed his own check comes with his error. One that is there already
+    /// is left as it is.
+    pub fn create_acls(
+        &self,
+        asked: Vec<Result<Acl, Error>>,
+        rng: &mut Rng,
+    ) -> Decision<Vec<Result<(), Error>>> {
         let mut known: BTreeSet<&Acl> = self.acls.iter().map(|(_, a)| a).collect();
         let mut records = Vec::new();
         let mut response = Vec::with_capacity(asked.len());
@@ -68,8 +74,16 @@ impl Image {
             response.push(checked.map(|_| ()));
         }
         if records.len() > METADATA_RECORDS_PER_REQUEST_MAX {
-            let why = || refuse(Code::POLICY_VIOLATION, format!("more than {METADATA_RECORDS_PER_REQUEST_MAX} entries in one request"));
-            return Decision { records: Vec::new(), response: asked.iter().map(|_| Err(why())).collect() };
+            let why = || {
+                refuse(
+                    Code::POLICY_VIOLATION,
+                    format!("more than {METADATA_RECORDS_PER_REQUEST_MAX} entries in one request"),
+                )
+            };
+            return Decision {
+                records: Vec::new(),
+                response: asked.iter().map(|_| Err(why())).collect(),
+            };
         }
         Decision { records, response }
     }
@@ -98,7 +112,10 @@ impl Image {
                     .collect()
             })
             .collect();
-        Decision { records: gone.into_iter().map(|id| Record::RemoveAcl { id }).collect(), response }
+        Decision {
+            records: gone.into_iter().map(|id| Record::RemoveAcl { id }).collect(),
+            response,
+        }
     }
 
     /// The outcomes are by user, each once, in the order of the first time that he is named.
@@ -110,7 +127,10 @@ impl Image {
         let mut places: BTreeMap<&str, usize> = BTreeMap::new();
         for one in asked {
             let outcome = if named[&(one.name.as_str(), one.mechanism)] > 1 {
-                Err(refuse(Code::DUPLICATE_RESOURCE, "A user credential cannot be altered twice in the same request"))
+                Err(refuse(
+                    Code::DUPLICATE_RESOURCE,
+                    "A user credential cannot be altered twice in the same request",
+                ))
             } else {
                 self.alter_user(one)
             };
@@ -128,7 +148,9 @@ impl Image {
         }
         // Of a user whose request failed nothing is changed.
         records.retain(|r| {
-            let (Record::User { name, .. } | Record::RemoveUser { name, .. }) = r else { return true };
+            let (Record::User { name, .. } | Record::RemoveUser { name, .. }) = r else {
+                return true;
+            };
             places.get(name.as_str()).is_some_and(|place| response[*place].1.is_ok())
         });
         Decision { records, response }
@@ -149,7 +171,10 @@ impl Image {
         let Some(new) = &one.new else {
             return match self.credential(mechanism, &name) {
                 Some(_) => Ok(Record::RemoveUser { name, mechanism }),
-                None => Err(refuse(Code::RESOURCE_NOT_FOUND, "Attempt to delete a user credential that does not exist")),
+                None => Err(refuse(
+                    Code::RESOURCE_NOT_FOUND,
+                    "Attempt to delete a user credential that does not exist",
+                )),
             };
         };
         let iterations = u32::try_from(new.iterations).unwrap_or(0);
@@ -170,17 +195,27 @@ impl Image {
         match record {
             Record::Acl { id, acl } => {
                 let new = Arc::make_mut(&mut self.acls).add(*id, acl.clone());
-                return if new { Ok(()) } else { Err(ReplayError(format!("there are two access control entries of the id {id}"))) };
+                return if new {
+                    Ok(())
+                } else {
+                    Err(ReplayError(format!("there are two access control entries of the id {id}")))
+                };
             }
             Record::RemoveAcl { id } => {
                 let gone = Arc::make_mut(&mut self.acls).remove(*id);
-                return if gone { Ok(()) } else { Err(ReplayError(format!("no access control entry {id} to remove"))) };
+                return if gone {
+                    Ok(())
+                } else {
+                    Err(ReplayError(format!("no access control entry {id} to remove")))
+                };
             }
             Record::User { name, mechanism, credential } => {
                 self.users.entry(name.clone()).or_default().insert(*mechanism, credential.clone());
             }
             Record::RemoveUser { name, mechanism } => {
-                let Some(all) = self.users.get_mut(name) else { return Err(ReplayError(format!("no user {name} to remove"))) };
+                let Some(all) = self.users.get_mut(name) else {
+                    return Err(ReplayError(format!("no user {name} to remove")));
+                };
                 all.remove(mechanism);
                 if all.is_empty() {
                     self.users.remove(name);
@@ -193,7 +228,11 @@ impl Image {
 
     pub(super) fn access_records(&self) -> impl Iterator<Item = Record> {
         let users = self.users.iter().flat_map(|(name, all)| {
-            all.iter().map(|(mechanism, credential)| Record::User { name: name.clone(), mechanism: *mechanism, credential: credential.clone() })
+            all.iter().map(|(mechanism, credential)| Record::User {
+                name: name.clone(),
+                mechanism: *mechanism,
+                credential: credential.clone(),
+            })
         });
         users.chain(self.acls.iter().map(|(id, acl)| Record::Acl { id, acl: acl.clone() }))
     }
@@ -206,11 +245,15 @@ fn check(a: &Acl) -> Result<(), Error> {
         return bad("Resource name should not be empty".into());
     }
     if a.kind == Kind::Cluster && a.name != wellhead_auth::acl::CLUSTER {
-        return bad(format!("The only valid name for the CLUSTER resource is {}", wellhead_auth::acl::CLUSTER));
+        return bad(format!(
+            "The only valid name for the CLUSTER resource is {}",
+            wellhead_auth::acl::CLUSTER
+        ));
     }
     if Principal::parse(&a.principal).is_none() {
         return bad(format!(
-            "Could not parse principal from `{}` (no colon is present separating the principal type from the principal name)",
+            "Could not parse principal from `{}` (no colon is present separating the principal \
+             type from the principal name)",
             a.principal
         ));
     }

@@ -22,9 +22,17 @@ fn entries_are_made_once_and_deleted_by_filter() {
         operation: Operation::Read,
         permission: Permission::Allow,
     };
-    let asked = vec![Ok(acl("User:ann", "a")), Ok(acl("User:ann", "a")), Ok(acl("ann", "a")), Ok(acl("User:ann", "")), Ok(acl("User:bob", "a"))];
+    let asked = vec![
+        Ok(acl("User:ann", "a")),
+        Ok(acl("User:ann", "a")),
+        Ok(acl("ann", "a")),
+        Ok(acl("User:ann", "")),
+        Ok(acl("User:bob", "a")),
+    ];
     let made = image.create_acls(asked, &mut rng);
-    let codes = |r: Vec<Result<(), Error>>| r.into_iter().map(|r| r.err().map_or(Code::NO_ERROR, |e| e.code)).collect::<Vec<_>>();
+    let codes = |r: Vec<Result<(), Error>>| {
+        r.into_iter().map(|r| r.err().map_or(Code::NO_ERROR, |e| e.code)).collect::<Vec<_>>()
+    };
     let (ok, bad) = (Code::NO_ERROR, Code::INVALID_REQUEST);
     assert_eq!(codes(replayed(&mut image, made)), [ok, ok, bad, bad, ok]);
     assert_eq!(image.acls().iter().count(), 2);
@@ -37,7 +45,8 @@ fn entries_are_made_once_and_deleted_by_filter() {
         operation: None,
         permission: None,
     };
-    let gone = image.delete_acls(&[filter(Some("User:ann")), filter(None), filter(Some("User:eve"))]);
+    let gone =
+        image.delete_acls(&[filter(Some("User:ann")), filter(None), filter(Some("User:eve"))]);
     assert_eq!(replayed(&mut image, gone).iter().map(Vec::len).collect::<Vec<_>>(), [1, 2, 0]);
     assert!(image.acls().is_empty());
 }
@@ -48,7 +57,11 @@ fn a_user_is_changed_whole_or_not_at_all() {
     let alter = |name: &str, mechanism: i8, iterations: Option<i32>| AlterUser {
         name: name.into(),
         mechanism,
-        new: iterations.map(|iterations| NewPassword { salt: vec![1], salted: vec![2], iterations }),
+        new: iterations.map(|iterations| NewPassword {
+            salt: vec![1],
+            salted: vec![2],
+            iterations,
+        }),
     };
     let d = image.alter_users(&[
         alter("ann", 1, Some(4096)),
@@ -63,12 +76,27 @@ fn a_user_is_changed_whole_or_not_at_all() {
         alter("max", 1, Some(20_000)),
     ]);
     let said = replayed(&mut image, d);
-    let codes: Vec<(&str, i16)> = said.iter().map(|(n, r)| (n.as_str(), r.as_ref().err().map_or(0, |e| e.code.get()))).collect();
-    let (unacceptable, unknown) = (Code::UNACCEPTABLE_CREDENTIAL.get(), Code::UNSUPPORTED_SASL_MECHANISM.get());
+    let codes: Vec<(&str, i16)> = said
+        .iter()
+        .map(|(n, r)| (n.as_str(), r.as_ref().err().map_or(0, |e| e.code.get())))
+        .collect();
+    let (unacceptable, unknown) =
+        (Code::UNACCEPTABLE_CREDENTIAL.get(), Code::UNSUPPORTED_SASL_MECHANISM.get());
     let (missing, twice) = (Code::RESOURCE_NOT_FOUND.get(), Code::DUPLICATE_RESOURCE.get());
-    let want = [("ann", 0), ("bob", unacceptable), ("", unacceptable), ("eve", unknown), ("tom", missing), ("sue", twice), ("max", unacceptable)];
+    let want = [
+        ("ann", 0),
+        ("bob", unacceptable),
+        ("", unacceptable),
+        ("eve", unknown),
+        ("tom", missing),
+        ("sue", twice),
+        ("max", unacceptable),
+    ];
     assert_eq!(codes, want);
-    assert_eq!(image.users().map(|(n, all)| (n.to_owned(), all.count())).collect::<Vec<_>>(), [("ann".to_owned(), 2)]);
+    assert_eq!(
+        image.users().map(|(n, all)| (n.to_owned(), all.count())).collect::<Vec<_>>(),
+        [("ann".to_owned(), 2)]
+    );
     let d = image.alter_users(&[alter("ann", 1, None), alter("ann", 2, None)]);
     assert!(replayed(&mut image, d)[0].1.is_ok() && image.users().next().is_none());
 }
@@ -76,7 +104,9 @@ fn a_user_is_changed_whole_or_not_at_all() {
 #[test]
 fn the_most_special_quota_counts() {
     let mut image = Image::new(settings());
-    let entity = |parts: &[(&str, Option<&str>)]| parts.iter().map(|(k, n)| ((*k).to_owned(), n.map(str::to_owned))).collect::<Vec<_>>();
+    let entity = |parts: &[(&str, Option<&str>)]| {
+        parts.iter().map(|(k, n)| ((*k).to_owned(), n.map(str::to_owned))).collect::<Vec<_>>()
+    };
     let set = |v: f64| vec![AlterQuota { key: "producer_byte_rate".into(), value: Some(Rate(v)) }];
     let asked = [
         (entity(&[("client-id", None)]), set(1.0)),
@@ -96,7 +126,12 @@ fn the_most_special_quota_counts() {
         replayed(&mut image, d).iter().map(Result::is_ok).collect::<Vec<_>>(),
         [true, true, true, true, true, false, false, false, false, false]
     );
-    let of = |user: &str, client: &str| image.quota_of("producer_byte_rate", user, client).map(|q| q.1 as i32);
-    assert_eq!([of("ann", "c"), of("ann", "d"), of("bob", "c"), of("bob", "d")], [Some(5), Some(4), Some(3), Some(3)]);
+    let of = |user: &str, client: &str| {
+        image.quota_of("producer_byte_rate", user, client).map(|q| q.1 as i32)
+    };
+    assert_eq!(
+        [of("ann", "c"), of("ann", "d"), of("bob", "c"), of("bob", "d")],
+        [Some(5), Some(4), Some(3), Some(3)]
+    );
     assert!(image.quota_of("consumer_byte_rate", "ann", "c").is_none());
 }

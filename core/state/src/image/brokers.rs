@@ -1,10 +1,12 @@
-//! The brokers of a cluster as its metadata log knows them: who is registered, where, and whether it takes part. A node that is alone
-//! has none, and everything that reads this room then does what it does for one node.
+//! The brokers of a cluster as its metadata log knows them: who is registered, where, and whether
+//! it takes part. A node that is alone has none, and everything that reads this room then does what
+//! it does for one node.
 //!
-//! Owns: registrations and their replay. Does not own: when a broker was heard last (`controller`), its dynamic configs (`configs`).
+//! Owns: registrations and their replay. Does not own: when a broker was heard last (`controller`),
+//! its dynamic configs (`configs`).
 //!
-//! States of a registration: fenced (it holds replicas and is in no ISR) → active → stopping (its leaders move) → fenced. A new
-//! incarnation begins fenced, with a higher epoch.
+//! States of a registration: fenced (it holds replicas and is in no ISR) → active → stopping (its
+//! leaders move) → fenced. A new incarnation begins fenced, with a higher epoch.
 
 use super::{Image, Partition, Record, ReplayError};
 use std::sync::Arc;
@@ -28,8 +30,9 @@ pub struct Levels {
     pub max: i16,
 }
 
-/// The name of a level that the controller notes with the registration of Apache Kafka's brokers, which acknowledge what they have not
-/// synced. It is no feature of Kafka's, whose readers pass over it.
+/// The name of a level that the controller notes with the registration of Apache Kafka's brokers,
+/// which acknowledge what they have not synced. It is no feature of Kafka's, whose readers pass
+/// over it.
 const KAFKAS: &str = "wellhead.kafka";
 
 /// One registered broker.
@@ -55,17 +58,23 @@ impl Broker {
     pub fn active(&self) -> bool {
         !self.fenced && !self.stopping
     }
-    /// Whether it is Apache Kafka's: a power cut may take what it acknowledged, whatever the topic's class.
+    /// Whether it is Apache Kafka's: a power cut may take what it acknowledged, whatever the
+    /// topic's class.
     pub fn kafkas(&self) -> bool {
         self.features.iter().any(|l| l.feature == KAFKAS)
     }
-    /// Whether a partition that is noted to lie in this directory, or nowhere (zero), can be served by it.
+    /// Whether a partition that is noted to lie in this directory, or nowhere (zero), can be served
+    /// by it.
     pub fn serves(&self, directory: TopicId) -> bool {
         directory.is_zero() || self.directories.is_empty() || self.directories.contains(&directory)
     }
     /// Whether it can read and write what this level of a feature brings.
     pub fn knows(&self, feature: &str, level: i16) -> bool {
-        level == 0 || self.features.iter().any(|l| l.feature == feature && (l.min..=l.max).contains(&level))
+        level == 0
+            || self
+                .features
+                .iter()
+                .any(|l| l.feature == feature && (l.min..=l.max).contains(&level))
     }
 }
 
@@ -93,8 +102,13 @@ impl Image {
     }
     /// A finalised feature that a node of these levels could not take part in, with its level.
     pub fn feature_beyond(&self, levels: &[Levels]) -> Option<(&str, i16)> {
-        let known = |name: &str, level: i16| levels.iter().any(|l| l.feature == name && (l.min..=l.max).contains(&level));
-        self.features.iter().find(|(name, level)| !known(name, **level)).map(|(name, level)| (name.as_str(), *level))
+        let known = |name: &str, level: i16| {
+            levels.iter().any(|l| l.feature == name && (l.min..=l.max).contains(&level))
+        };
+        self.features
+            .iter()
+            .find(|(name, level)| !known(name, **level))
+            .map(|(name, level)| (name.as_str(), *level))
     }
     /// Whether no broker ever registered: this node holds and leads everything.
     pub fn alone(&self) -> bool {
@@ -113,13 +127,20 @@ impl Image {
         match record {
             Record::Broker(broker) => {
                 if let Some(old) = self.node(broker.id).filter(|old| old.epoch > broker.epoch) {
-                    return Err(ReplayError(format!("broker {} went back from epoch {} to {}", old.id, old.epoch, broker.epoch)));
+                    return Err(ReplayError(format!(
+                        "broker {} went back from epoch {} to {}",
+                        old.id, old.epoch, broker.epoch
+                    )));
                 }
                 self.nodes.insert(broker.id, Arc::new(broker.clone()));
             }
             Record::BrokerChange { id, epoch, fenced, stopping, directories } => {
                 let broker = self.nodes.get_mut(id).filter(|b| b.epoch == *epoch);
-                let broker = broker.ok_or_else(|| ReplayError(format!("a change of broker {id} of epoch {epoch}, which is not registered")))?;
+                let broker = broker.ok_or_else(|| {
+                    ReplayError(format!(
+                        "a change of broker {id} of epoch {epoch}, which is not registered"
+                    ))
+                })?;
                 let broker = Arc::make_mut(broker);
                 broker.fenced = fenced.unwrap_or(broker.fenced);
                 broker.stopping |= *stopping;

@@ -1,16 +1,19 @@
-//! Records of the image as the metadata log keeps them: Kafka's metadata records in KRaft's frame, which is
-//! `frame version: uvarint (1) | record type: uvarint | record version: uvarint | body`.
+//! Records of the image as the metadata log keeps them: Kafka's metadata records in KRaft's frame,
+//! which is `frame version: uvarint (1) | record type: uvarint | record version: uvarint | body`.
 
-use super::{Broker, Endpoint, Levels, Partition, PartitionChange, Rate, Record, Resource, Token, noted};
+use super::{
+    Broker, Endpoint, Levels, Partition, PartitionChange, Rate, Record, Resource, Token, noted,
+};
 use wellhead_auth::acl::{Acl, Kind, Operation, Pattern, Permission};
 use wellhead_auth::scram::{Credential, Mechanism};
 use wellhead_base::TopicId;
 use wellhead_wire::records::client_quota_record::EntityData;
 use wellhead_wire::records::register_broker_record::{BrokerEndpoint, BrokerFeature};
 use wellhead_wire::records::{
-    AccessControlEntryRecord, BrokerRegistrationChangeRecord, ClearElrRecord, ClientQuotaRecord, ConfigRecord, DelegationTokenRecord,
-    FeatureLevelRecord, MetadataRecord, PartitionChangeRecord, PartitionRecord, ProducerIdsRecord, RegisterBrokerRecord,
-    RemoveAccessControlEntryRecord, RemoveDelegationTokenRecord, RemoveTopicRecord, RemoveUserScramCredentialRecord, TopicRecord,
+    AccessControlEntryRecord, BrokerRegistrationChangeRecord, ClearElrRecord, ClientQuotaRecord,
+    ConfigRecord, DelegationTokenRecord, FeatureLevelRecord, MetadataRecord, PartitionChangeRecord,
+    PartitionRecord, ProducerIdsRecord, RegisterBrokerRecord, RemoveAccessControlEntryRecord,
+    RemoveDelegationTokenRecord, RemoveTopicRecord, RemoveUserScramCredentialRecord, TopicRecord,
     UnregisterBrokerRecord, UserScramCredentialRecord,
 };
 use wellhead_wire::{Reader, Writer};
@@ -23,11 +26,13 @@ const NO_LEADER_CHANGE: i32 = -2;
 #[derive(Debug, Clone, PartialEq)]
 pub enum Entry {
     Record(Record),
-    /// What lies between `Begin` and `End` counts together; `Abort` instead of `End` says that it does not.
+    /// What lies between `Begin` and `End` counts together; `Abort` instead of `End` says that it
+    /// does not.
     Begin,
     End,
     Abort,
-    /// What must not be ignored: a broker that does not know it would let somebody in, or lack records. `there: false` takes it back.
+    /// What must not be ignored: a broker that does not know it would let somebody in, or lack
+    /// records. `there: false` takes it back.
     Guard {
         what: &'static str,
         key: String,
@@ -37,7 +42,8 @@ pub enum Entry {
     Nothing,
 }
 
-pub(super) const ACLS: &str = "access control lists of a kind that is not known here: without them the wrong ones would be let in";
+pub(super) const ACLS: &str = "access control lists of a kind that is not known here: without them \
+                               the wrong ones would be let in";
 const SCRAM: &str = "SCRAM users of a mechanism that is not known here";
 
 /// Why a value of the metadata log is not a record of the image.
@@ -85,30 +91,44 @@ fn encode(record: &Record) -> Vec<u8> {
             adding_replicas: u.adding.clone(),
             leader_recovery_state: u.recovering.map_or(-1, i8::from),
             // Apache Kafka does not read a log where replicas change and their directories do not.
-            directories: u.directories.clone().or_else(|| u.replicas.as_ref().map(|r| vec![TopicId::ZERO; r.len()])),
+            directories: u
+                .directories
+                .clone()
+                .or_else(|| u.replicas.as_ref().map(|r| vec![TopicId::ZERO; r.len()])),
             eligible_leader_replicas: u.eligible.clone(),
             last_known_elr: u.last_known.clone(),
         }
         .into(),
         Record::Broker(b) => register(b).into(),
-        Record::BrokerChange { id, epoch, fenced, stopping, directories } => BrokerRegistrationChangeRecord {
-            broker_id: *id,
-            broker_epoch: *epoch,
-            // Kafka's `BrokerRegistrationFencingChange`: 1 fences, -1 takes it back.
-            fenced: fenced.map_or(0, |f| if f { 1 } else { -1 }),
-            in_controlled_shutdown: i8::from(*stopping),
-            log_dirs: directories.clone(),
-            ..Default::default()
+        Record::BrokerChange { id, epoch, fenced, stopping, directories } => {
+            BrokerRegistrationChangeRecord {
+                broker_id: *id,
+                broker_epoch: *epoch,
+                // Kafka's `BrokerRegistrationFencingChange`: 1 fences, -1 takes it back.
+                fenced: fenced.map_or(0, |f| if f { 1 } else { -1 }),
+                in_controlled_shutdown: i8::from(*stopping),
+                log_dirs: directories.clone(),
+                ..Default::default()
+            }
+            .into()
+        }
+        Record::RemoveBroker { id, epoch } => {
+            UnregisterBrokerRecord { broker_id: *id, broker_epoch: *epoch }.into()
+        }
+        Record::ClearEligible { topic } => {
+            ClearElrRecord { topic_name: topic.clone().unwrap_or_default() }.into()
+        }
+        Record::Feature { name, level } => {
+            FeatureLevelRecord { name: name.clone(), feature_level: *level }.into()
+        }
+        Record::RemoveTopic { id } => RemoveTopicRecord { topic_id: *id }.into(),
+        Record::Config { resource, name, value } => ConfigRecord {
+            resource_type: resource.type_id(),
+            resource_name: resource.name().to_owned(),
+            name: name.clone(),
+            value: value.clone(),
         }
         .into(),
-        Record::RemoveBroker { id, epoch } => UnregisterBrokerRecord { broker_id: *id, broker_epoch: *epoch }.into(),
-        Record::ClearEligible { topic } => ClearElrRecord { topic_name: topic.clone().unwrap_or_default() }.into(),
-        Record::Feature { name, level } => FeatureLevelRecord { name: name.clone(), feature_level: *level }.into(),
-        Record::RemoveTopic { id } => RemoveTopicRecord { topic_id: *id }.into(),
-        Record::Config { resource, name, value } => {
-            ConfigRecord { resource_type: resource.type_id(), resource_name: resource.name().to_owned(), name: name.clone(), value: value.clone() }
-                .into()
-        }
         Record::Acl { id, acl: a } => AccessControlEntryRecord {
             id: *id,
             resource_type: a.kind as i8,
@@ -130,7 +150,9 @@ fn encode(record: &Record) -> Vec<u8> {
             iterations: c.iterations as i32,
         }
         .into(),
-        Record::RemoveUser { name, mechanism } => RemoveUserScramCredentialRecord { name: name.clone(), mechanism: mechanism.id() }.into(),
+        Record::RemoveUser { name, mechanism } => {
+            RemoveUserScramCredentialRecord { name: name.clone(), mechanism: mechanism.id() }.into()
+        }
         Record::Token { id, token: t } => DelegationTokenRecord {
             owner: t.owner.clone(),
             requester: t.requester.clone(),
@@ -143,28 +165,47 @@ fn encode(record: &Record) -> Vec<u8> {
         .into(),
         Record::RemoveToken { id } => RemoveDelegationTokenRecord { token_id: id.clone() }.into(),
         Record::Quota { entity, key, value } => ClientQuotaRecord {
-            entity: entity.iter().map(|(kind, name)| EntityData { entity_type: kind.clone(), entity_name: name.clone() }).collect(),
+            entity: entity
+                .iter()
+                .map(|(kind, name)| EntityData {
+                    entity_type: kind.clone(),
+                    entity_name: name.clone(),
+                })
+                .collect(),
             key: key.clone(),
             value: value.map_or(0.0, |v| v.0),
             remove: value.is_none(),
         }
         .into(),
-        Record::ProducerIds { broker, broker_epoch, next } => {
-            ProducerIdsRecord { broker_id: *broker, broker_epoch: *broker_epoch, next_producer_id: *next }.into()
+        Record::ProducerIds { broker, broker_epoch, next } => ProducerIdsRecord {
+            broker_id: *broker,
+            broker_epoch: *broker_epoch,
+            next_producer_id: *next,
         }
+        .into(),
     };
     let version = m.version_max();
     let mut w = Writer::with_capacity(64);
     w.uvarint(FRAME_VERSION);
     w.uvarint(m.api_key() as u32);
     w.uvarint(version as u32);
-    m.encode_body(&mut w, version).expect("names and values are bounded where commands are decided");
+    m.encode_body(&mut w, version)
+        .expect("names and values are bounded where commands are decided");
     w.as_slice().to_vec()
 }
 
 fn register(b: &Broker) -> RegisterBrokerRecord {
-    let end_point = |e: &Endpoint| BrokerEndpoint { name: e.listener.clone(), host: e.host.clone(), port: e.port, security_protocol: e.protocol };
-    let feature = |l: &Levels| BrokerFeature { name: l.feature.clone(), min_supported_version: l.min, max_supported_version: l.max };
+    let end_point = |e: &Endpoint| BrokerEndpoint {
+        name: e.listener.clone(),
+        host: e.host.clone(),
+        port: e.port,
+        security_protocol: e.protocol,
+    };
+    let feature = |l: &Levels| BrokerFeature {
+        name: l.feature.clone(),
+        min_supported_version: l.min,
+        max_supported_version: l.max,
+    };
     RegisterBrokerRecord {
         broker_id: b.id,
         incarnation_id: b.incarnation,
@@ -180,8 +221,17 @@ fn register(b: &Broker) -> RegisterBrokerRecord {
 }
 
 fn registered(b: RegisterBrokerRecord) -> Broker {
-    let endpoint = |e: BrokerEndpoint| Endpoint { listener: e.name, host: e.host, port: e.port, protocol: e.security_protocol };
-    let levels = |f: BrokerFeature| Levels { feature: f.name, min: f.min_supported_version, max: f.max_supported_version };
+    let endpoint = |e: BrokerEndpoint| Endpoint {
+        listener: e.name,
+        host: e.host,
+        port: e.port,
+        protocol: e.security_protocol,
+    };
+    let levels = |f: BrokerFeature| Levels {
+        feature: f.name,
+        min: f.min_supported_version,
+        max: f.max_supported_version,
+    };
     Broker {
         id: b.broker_id,
         incarnation: b.incarnation_id,
@@ -195,7 +245,8 @@ fn registered(b: RegisterBrokerRecord) -> Broker {
     }
 }
 
-/// The directories of a partition's replicas. Kafka keeps the first hundred ids for what is none (`DirectoryId.RESERVED`).
+/// The directories of a partition's replicas. Kafka keeps the first hundred ids for what is none
+/// (`DirectoryId.RESERVED`).
 fn directories(of: Vec<TopicId>) -> Vec<TopicId> {
     let reserved = |d: &TopicId| u128::from_be_bytes(d.0) < 100;
     of.into_iter().map(|d| if reserved(&d) { TopicId::ZERO } else { d }).collect()
@@ -216,7 +267,13 @@ fn acl(a: &AccessControlEntryRecord) -> Option<Acl> {
 
 /// Kafka's older records for what `BrokerChange` says.
 fn fence(id: i32, epoch: i64, fenced: bool) -> Record {
-    Record::BrokerChange { id, epoch, fenced: Some(fenced), stopping: false, directories: Vec::new() }
+    Record::BrokerChange {
+        id,
+        epoch,
+        fenced: Some(fenced),
+        stopping: false,
+        directories: Vec::new(),
+    }
 }
 
 /// Reads one value of a metadata log.
@@ -227,7 +284,9 @@ pub fn decode(value: &[u8]) -> Result<Entry, CodecError> {
     if frame != FRAME_VERSION {
         return Err(CodecError(format!("metadata record of frame version {frame}")));
     }
-    let number = |n: u32| i16::try_from(n).map_err(|_| CodecError(format!("metadata record of type or version {n}")));
+    let number = |n: u32| {
+        i16::try_from(n).map_err(|_| CodecError(format!("metadata record of type or version {n}")))
+    };
     let (key, version) = (number(r.uvarint().map_err(bad)?)?, number(r.uvarint().map_err(bad)?)?);
     let m = MetadataRecord::decode_body(&mut r, key, version)
         .map_err(bad)?
@@ -257,25 +316,31 @@ pub fn decode(value: &[u8]) -> Result<Entry, CodecError> {
                 },
             })
         }
-        MetadataRecord::PartitionChange(p) => Entry::Record(Record::PartitionChange(PartitionChange {
-            topic: p.topic_id,
-            partition: p.partition_id,
-            replicas: p.replicas,
-            adding: p.adding_replicas,
-            removing: p.removing_replicas,
-            isr: p.isr,
-            eligible: p.eligible_leader_replicas,
-            last_known: p.last_known_elr,
-            leader: (p.leader != NO_LEADER_CHANGE).then_some(p.leader),
-            recovering: (p.leader_recovery_state != -1).then_some(p.leader_recovery_state == 1),
-            directories: p.directories.map(directories),
-        })),
+        MetadataRecord::PartitionChange(p) => {
+            Entry::Record(Record::PartitionChange(PartitionChange {
+                topic: p.topic_id,
+                partition: p.partition_id,
+                replicas: p.replicas,
+                adding: p.adding_replicas,
+                removing: p.removing_replicas,
+                isr: p.isr,
+                eligible: p.eligible_leader_replicas,
+                last_known: p.last_known_elr,
+                leader: (p.leader != NO_LEADER_CHANGE).then_some(p.leader),
+                recovering: (p.leader_recovery_state != -1).then_some(p.leader_recovery_state == 1),
+                directories: p.directories.map(directories),
+            }))
+        }
         MetadataRecord::RemoveTopic(t) => Entry::Record(Record::RemoveTopic { id: t.topic_id }),
         MetadataRecord::Config(c) => Resource::from_type(c.resource_type, c.resource_name)
-            .map_or(Entry::Nothing, |resource| Entry::Record(Record::Config { resource, name: c.name, value: c.value })),
-        MetadataRecord::ProducerIds(p) => {
-            Entry::Record(Record::ProducerIds { broker: p.broker_id, broker_epoch: p.broker_epoch, next: p.next_producer_id })
-        }
+            .map_or(Entry::Nothing, |resource| {
+                Entry::Record(Record::Config { resource, name: c.name, value: c.value })
+            }),
+        MetadataRecord::ProducerIds(p) => Entry::Record(Record::ProducerIds {
+            broker: p.broker_id,
+            broker_epoch: p.broker_epoch,
+            next: p.next_producer_id,
+        }),
         MetadataRecord::BeginTransaction(_) => Entry::Begin,
         MetadataRecord::EndTransaction(_) => Entry::End,
         MetadataRecord::AbortTransaction(_) => Entry::Abort,
@@ -283,7 +348,9 @@ pub fn decode(value: &[u8]) -> Result<Entry, CodecError> {
             Some(acl) => Entry::Record(Record::Acl { id: a.id, acl }),
             None => guard(ACLS, a.id.to_string(), true),
         },
-        MetadataRecord::RemoveAccessControlEntry(a) => Entry::Record(Record::RemoveAcl { id: a.id }),
+        MetadataRecord::RemoveAccessControlEntry(a) => {
+            Entry::Record(Record::RemoveAcl { id: a.id })
+        }
         MetadataRecord::UserScramCredential(u) => match Mechanism::of_id(u.mechanism) {
             Some(mechanism) => Entry::Record(Record::User {
                 name: u.name,
@@ -317,9 +384,13 @@ pub fn decode(value: &[u8]) -> Result<Entry, CodecError> {
                 expires_ms: t.expiration_timestamp,
             },
         }),
-        MetadataRecord::RemoveDelegationToken(t) => Entry::Record(Record::RemoveToken { id: t.token_id }),
+        MetadataRecord::RemoveDelegationToken(t) => {
+            Entry::Record(Record::RemoveToken { id: t.token_id })
+        }
         MetadataRecord::RegisterBroker(b) => Entry::Record(Record::Broker(registered(b))),
-        MetadataRecord::UnregisterBroker(b) => Entry::Record(Record::RemoveBroker { id: b.broker_id, epoch: b.broker_epoch }),
+        MetadataRecord::UnregisterBroker(b) => {
+            Entry::Record(Record::RemoveBroker { id: b.broker_id, epoch: b.broker_epoch })
+        }
         MetadataRecord::FenceBroker(b) => Entry::Record(fence(b.id, b.epoch, true)),
         MetadataRecord::UnfenceBroker(b) => Entry::Record(fence(b.id, b.epoch, false)),
         MetadataRecord::BrokerRegistrationChange(b) => Entry::Record(Record::BrokerChange {
@@ -329,8 +400,14 @@ pub fn decode(value: &[u8]) -> Result<Entry, CodecError> {
             stopping: b.in_controlled_shutdown == 1,
             directories: b.log_dirs,
         }),
-        MetadataRecord::ClearElr(c) => Entry::Record(Record::ClearEligible { topic: Some(c.topic_name).filter(|t| !t.is_empty()) }),
-        MetadataRecord::FeatureLevel(f) => Entry::Record(Record::Feature { name: f.name, level: f.feature_level }),
-        MetadataRecord::NoOp(_) | MetadataRecord::RegisterController(_) | MetadataRecord::ZkMigrationState(_) => Entry::Nothing,
+        MetadataRecord::ClearElr(c) => Entry::Record(Record::ClearEligible {
+            topic: Some(c.topic_name).filter(|t| !t.is_empty()),
+        }),
+        MetadataRecord::FeatureLevel(f) => {
+            Entry::Record(Record::Feature { name: f.name, level: f.feature_level })
+        }
+        MetadataRecord::NoOp(_)
+        | MetadataRecord::RegisterController(_)
+        | MetadataRecord::ZkMigrationState(_) => Entry::Nothing,
     })
 }

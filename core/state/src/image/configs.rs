@@ -1,4 +1,5 @@
-//! Dynamic configs of topics and brokers: AlterConfigs replaces them all, IncrementalAlterConfigs changes some.
+//! Dynamic configs of topics and brokers: AlterConfigs replaces them all, IncrementalAlterConfigs
+//! changes some.
 
 use super::names::name_error;
 use super::{Decision, Image, Lost, Record, refuse};
@@ -91,14 +92,23 @@ fn invalid_config(message: impl Into<String>) -> Error {
 
 /// The row of a topic's config.
 fn topic_row(name: &str) -> Result<&'static Property, Error> {
-    props::topic::TABLE.iter().find(|p| p.name == name).ok_or_else(|| invalid_config(format!("Unknown topic config name: {name}")))
+    props::topic::TABLE
+        .iter()
+        .find(|p| p.name == name)
+        .ok_or_else(|| invalid_config(format!("Unknown topic config name: {name}")))
 }
 
 /// Checks the configs of a new topic and returns their canonical texts.
-pub(super) fn check_topic_configs(configs: &[(String, Option<String>)]) -> Result<BTreeMap<String, String>, Error> {
-    let nulls: Vec<&str> = configs.iter().filter(|(_, v)| v.is_none()).map(|(n, _)| n.as_str()).collect();
+pub(super) fn check_topic_configs(
+    configs: &[(String, Option<String>)],
+) -> Result<BTreeMap<String, String>, Error> {
+    let nulls: Vec<&str> =
+        configs.iter().filter(|(_, v)| v.is_none()).map(|(n, _)| n.as_str()).collect();
     if !nulls.is_empty() {
-        return Err(invalid_config(format!("Null value not supported for topic configs: {}", nulls.join(","))));
+        return Err(invalid_config(format!(
+            "Null value not supported for topic configs: {}",
+            nulls.join(",")
+        )));
     }
     let mut out = BTreeMap::new();
     for (name, value) in configs {
@@ -112,11 +122,16 @@ pub(super) fn check_topic_configs(configs: &[(String, Option<String>)]) -> Resul
 /// The text is kept as it came where Kafka would keep it; the check is what matters.
 fn check_value(row: &Property, value: &str) -> Result<String, Error> {
     if value.len() > VALUE_LEN_MAX {
-        return Err(invalid_config(format!("Invalid value for configuration {}: longer than {VALUE_LEN_MAX} bytes", row.name)));
+        return Err(invalid_config(format!(
+            "Invalid value for configuration {}: longer than {VALUE_LEN_MAX} bytes",
+            row.name
+        )));
     }
     let checked = row.check(value).map_err(|_| invalid_config(value_message(row, value)))?;
     if row.name == "remote.storage.enable" && checked == "true" {
-        return Err(invalid_config("remote.storage.enable=true asks for tiered storage, which this broker does not have"));
+        return Err(invalid_config(
+            "remote.storage.enable=true asks for tiered storage, which this broker does not have",
+        ));
     }
     Ok(checked)
 }
@@ -128,7 +143,9 @@ fn value_message(row: &Property, value: &str) -> String {
         Kind::Int(lo, hi) => match value.trim().parse::<i64>() {
             Ok(n) if n < lo => format!("Value must be at least {lo}"),
             Ok(_) => format!("Value must be no more than {hi}"),
-            Err(_) if lo >= i64::from(i32::MIN) && hi <= i64::from(i32::MAX) => "Not a number of type INT".into(),
+            Err(_) if lo >= i64::from(i32::MIN) && hi <= i64::from(i32::MAX) => {
+                "Not a number of type INT".into()
+            }
             Err(_) => "Not a number of type LONG".into(),
         },
         Kind::Float(lo, hi) => match value.trim().parse::<f64>() {
@@ -138,7 +155,14 @@ fn value_message(row: &Property, value: &str) -> String {
         },
         Kind::Bool => "Expected value to be either true or false".into(),
         Kind::OneOf(words) => {
-            format!("String must be one of: {}", words.iter().map(|w| w.split_once('=').map_or(*w, |(f, _)| f)).collect::<Vec<_>>().join(", "))
+            format!(
+                "String must be one of: {}",
+                words
+                    .iter()
+                    .map(|w| w.split_once('=').map_or(*w, |(f, _)| f))
+                    .collect::<Vec<_>>()
+                    .join(", ")
+            )
         }
         Kind::List => "Expected a comma separated list".into(),
         Kind::ListOf(words) => format!("Each of the list must be one of: {}", words.join(", ")),
@@ -151,13 +175,19 @@ fn value_message(row: &Property, value: &str) -> String {
 /// What two configs say about each other.
 fn check_together(configs: &BTreeMap<String, String>) -> Result<(), Error> {
     let number = |name: &str| -> Option<i64> {
-        configs.get(name).map(String::as_str).or_else(|| topic_row(name).ok().map(|r| r.default)).and_then(|v| v.parse().ok())
+        configs
+            .get(name)
+            .map(String::as_str)
+            .or_else(|| topic_row(name).ok().map(|r| r.default))
+            .and_then(|v| v.parse().ok())
     };
-    if let (Some(min), Some(max)) = (number("min.compaction.lag.ms"), number("max.compaction.lag.ms"))
+    if let (Some(min), Some(max)) =
+        (number("min.compaction.lag.ms"), number("max.compaction.lag.ms"))
         && min > max
     {
         return Err(invalid_config(format!(
-            "conflict between topic config setting min.compaction.lag.ms ({min}) and max.compaction.lag.ms ({max}); the former should not be larger than the latter"
+            "conflict between topic config setting min.compaction.lag.ms ({min}) and \
+             max.compaction.lag.ms ({max}); the former should not be larger than the latter"
         )));
     }
     Ok(())
@@ -165,62 +195,106 @@ fn check_together(configs: &BTreeMap<String, String>) -> Result<(), Error> {
 
 impl Image {
     /// Decides an AlterConfigs: each resource's configs become exactly those given.
-    pub fn alter_configs(&self, resources: &[(Resource, NewConfigs)], validate_only: bool) -> Decision<Vec<ResourceResult>> {
-        self.per_resource(resources.iter().map(|(r, c)| (r, c)), validate_only, |image, resource, configs| {
-            if let Some(dup) = duplicate(configs.iter().map(|(n, _)| n.as_str())) {
-                return Err(refuse(Code::INVALID_REQUEST, format!("Error due to duplicate config keys: {dup}")));
-            }
-            let nulls: Vec<&str> = configs.iter().filter(|(_, v)| v.is_none()).map(|(n, _)| n.as_str()).collect();
-            if !nulls.is_empty() {
-                return Err(refuse(Code::INVALID_REQUEST, format!("Null value not supported for : {}", nulls.join(","))));
-            }
-            image.check_resource(resource)?;
-            let mut next = BTreeMap::new();
-            for (name, value) in configs {
-                next.insert(name.clone(), check_one(resource, name, value.as_deref().unwrap_or_default())?);
-            }
-            Ok(next)
-        })
+    pub fn alter_configs(
+        &self,
+        resources: &[(Resource, NewConfigs)],
+        validate_only: bool,
+    ) -> Decision<Vec<ResourceResult>> {
+        self.per_resource(
+            resources.iter().map(|(r, c)| (r, c)),
+            validate_only,
+            |image, resource, configs| {
+                if let Some(dup) = duplicate(configs.iter().map(|(n, _)| n.as_str())) {
+                    return Err(refuse(
+                        Code::INVALID_REQUEST,
+                        format!("Error due to duplicate config keys: {dup}"),
+                    ));
+                }
+                let nulls: Vec<&str> =
+                    configs.iter().filter(|(_, v)| v.is_none()).map(|(n, _)| n.as_str()).collect();
+                if !nulls.is_empty() {
+                    return Err(refuse(
+                        Code::INVALID_REQUEST,
+                        format!("Null value not supported for : {}", nulls.join(",")),
+                    ));
+                }
+                image.check_resource(resource)?;
+                let mut next = BTreeMap::new();
+                for (name, value) in configs {
+                    next.insert(
+                        name.clone(),
+                        check_one(resource, name, value.as_deref().unwrap_or_default())?,
+                    );
+                }
+                Ok(next)
+            },
+        )
     }
 
     /// Decides an IncrementalAlterConfigs.
-    pub fn incremental_alter_configs(&self, resources: &[AlterResource], validate_only: bool) -> Decision<Vec<ResourceResult>> {
-        self.per_resource(resources.iter().map(|r| (&r.resource, &r.configs)), validate_only, |image, resource, configs| {
-            if let Some(dup) = duplicate(configs.iter().map(|c| c.name.as_str())) {
-                return Err(refuse(Code::INVALID_REQUEST, format!("Error due to duplicate config keys: {dup}")));
-            }
-            let nulls: Vec<&str> = configs.iter().filter(|c| c.op != AlterOp::Delete && c.value.is_none()).map(|c| c.name.as_str()).collect();
-            if !nulls.is_empty() {
-                return Err(refuse(Code::INVALID_REQUEST, format!("Null value not supported for : {}", nulls.join(","))));
-            }
-            image.check_resource(resource)?;
-            let mut next = image.current(resource).clone();
-            for change in configs {
-                let given = change.value.as_deref().unwrap_or_default();
-                let text = match change.op {
-                    // Also of a name that nobody knows: it is not set afterwards.
-                    AlterOp::Delete => {
-                        next.remove(&change.name);
-                        continue;
-                    }
-                    AlterOp::Set => given.to_owned(),
-                    AlterOp::Append | AlterOp::Subtract => {
-                        let row = row_of(resource, &change.name)?;
-                        if !matches!(row.kind, Kind::List | Kind::ListOf(_) | Kind::Replicas) {
-                            let op = if change.op == AlterOp::Append { "APPEND" } else { "SUBTRACT" };
-                            return Err(invalid_config(format!("Can't {op} to key {} because its type is not LIST.", change.name)));
+    pub fn incremental_alter_configs(
+        &self,
+        resources: &[AlterResource],
+        validate_only: bool,
+    ) -> Decision<Vec<ResourceResult>> {
+        self.per_resource(
+            resources.iter().map(|r| (&r.resource, &r.configs)),
+            validate_only,
+            |image, resource, configs| {
+                if let Some(dup) = duplicate(configs.iter().map(|c| c.name.as_str())) {
+                    return Err(refuse(
+                        Code::INVALID_REQUEST,
+                        format!("Error due to duplicate config keys: {dup}"),
+                    ));
+                }
+                let nulls: Vec<&str> = configs
+                    .iter()
+                    .filter(|c| c.op != AlterOp::Delete && c.value.is_none())
+                    .map(|c| c.name.as_str())
+                    .collect();
+                if !nulls.is_empty() {
+                    return Err(refuse(
+                        Code::INVALID_REQUEST,
+                        format!("Null value not supported for : {}", nulls.join(",")),
+                    ));
+                }
+                image.check_resource(resource)?;
+                let mut next = image.current(resource).clone();
+                for change in configs {
+                    let given = change.value.as_deref().unwrap_or_default();
+                    let text = match change.op {
+                        // Also of a name that nobody knows: it is not set afterwards.
+                        AlterOp::Delete => {
+                            next.remove(&change.name);
+                            continue;
                         }
-                        let now = next.get(&change.name).map_or(row.default, String::as_str);
-                        edit_list(now, given, change.op)
-                    }
-                };
-                next.insert(change.name.clone(), check_one(resource, &change.name, &text)?);
-            }
-            Ok(next)
-        })
+                        AlterOp::Set => given.to_owned(),
+                        AlterOp::Append | AlterOp::Subtract => {
+                            let row = row_of(resource, &change.name)?;
+                            if !matches!(row.kind, Kind::List | Kind::ListOf(_) | Kind::Replicas) {
+                                let op = if change.op == AlterOp::Append {
+                                    "APPEND"
+                                } else {
+                                    "SUBTRACT"
+                                };
+                                return Err(invalid_config(format!(
+                                    "Can't {op} to key {} because its type is not LIST.",
+                                    change.name
+                                )));
+                            }
+                            let now = next.get(&change.name).map_or(row.default, String::as_str);
+                            edit_list(now, given, change.op)
+                        }
+                    };
+                    next.insert(change.name.clone(), check_one(resource, &change.name, &text)?);
+                }
+                Ok(next)
+            },
+        )
     }
 
-    /// Runs `decide` for each resource (one named twice is refused) and turns the configs it wants into records.
+    /// Runs `decide` for each resource (one named twice is refused) and turns the configs it wants
+    /// into records.
     fn per_resource<'a, C: 'a>(
         &self,
         resources: impl Iterator<Item = (&'a Resource, &'a C)>,
@@ -258,16 +332,25 @@ impl Image {
         Decision { records, response }
     }
 
-    /// What a change of settings does to elections: where `min.insync.replicas` falls, the watermark may move from now on, and who is
-    /// outside the ISR is no longer eligible.
+    /// What a change of settings does to elections: where `min.insync.replicas` falls, the
+    /// watermark may move from now on, and who is outside the ISR is no longer eligible.
     fn settled_by(&self, records: &[Record]) -> Vec<Record> {
-        let rules = ["min.insync.replicas", "unclean.leader.election.enable", "wellhead.durability"];
-        if self.alone() || !records.iter().any(|r| matches!(r, Record::Config { name, .. } if rules.contains(&name.as_str()))) {
+        let rules =
+            ["min.insync.replicas", "unclean.leader.election.enable", "wellhead.durability"];
+        if self.alone()
+            || !records
+                .iter()
+                .any(|r| matches!(r, Record::Config { name, .. } if rules.contains(&name.as_str())))
+        {
             return Vec::new();
         }
         let mut next = self.clone();
         // What does not fit is said where the records are replayed in earnest.
-        if records.iter().try_for_each(|r| next.replay(r)).is_err() { Vec::new() } else { next.settle_all(Lost::Nothing) }
+        if records.iter().try_for_each(|r| next.replay(r)).is_err() {
+            Vec::new()
+        } else {
+            next.settle_all(Lost::Nothing)
+        }
     }
 
     fn current(&self, resource: &Resource) -> &BTreeMap<String, String> {
@@ -280,16 +363,29 @@ impl Image {
 
     fn check_resource(&self, resource: &Resource) -> Result<(), Error> {
         match resource {
-            Resource::Topic(name) if name.is_empty() => Err(refuse(Code::INVALID_REQUEST, "Default topic resources are not allowed.")),
-            Resource::Topic(name) if self.topic(name).is_none() => {
-                Err(name_error(name).unwrap_or_else(|| refuse(Code::UNKNOWN_TOPIC_OR_PART, format!("The topic '{name}' does not exist."))))
+            Resource::Topic(name) if name.is_empty() => {
+                Err(refuse(Code::INVALID_REQUEST, "Default topic resources are not allowed."))
             }
+            Resource::Topic(name) if self.topic(name).is_none() => Err(name_error(name)
+                .unwrap_or_else(|| {
+                    refuse(
+                        Code::UNKNOWN_TOPIC_OR_PART,
+                        format!("The topic '{name}' does not exist."),
+                    )
+                })),
             Resource::Broker(name) if !name.is_empty() => match name.parse::<i32>() {
-                Err(_) => Err(refuse(Code::INVALID_REQUEST, "Unable to parse broker name as a base 10 number.")),
+                Err(_) => Err(refuse(
+                    Code::INVALID_REQUEST,
+                    "Unable to parse broker name as a base 10 number.",
+                )),
                 Ok(id) if self.node(id).is_some() => Ok(()),
-                Ok(id) if id != self.settings.node_id => {
-                    Err(refuse(Code::INVALID_REQUEST, format!("Unexpected broker id, expected {}, but received {name}", self.settings.node_id)))
-                }
+                Ok(id) if id != self.settings.node_id => Err(refuse(
+                    Code::INVALID_REQUEST,
+                    format!(
+                        "Unexpected broker id, expected {}, but received {name}",
+                        self.settings.node_id
+                    ),
+                )),
                 Ok(_) => Ok(()),
             },
             _ => Ok(()),
@@ -305,7 +401,10 @@ fn check_one(resource: &Resource, name: &str, value: &str) -> Result<String, Err
         let of_one_broker = broker::live_of_listener(name).is_some();
         let where_to = if of_one_broker { "at default cluster level" } else { "dynamically" };
         if !of_one_broker || id.is_empty() {
-            return Err(refuse(Code::INVALID_REQUEST, format!("Cannot update these configs {where_to}: Set({name})")));
+            return Err(refuse(
+                Code::INVALID_REQUEST,
+                format!("Cannot update these configs {where_to}: Set({name})"),
+            ));
         }
     }
     check_value(row, value)
@@ -326,7 +425,9 @@ fn duplicate<'a>(names: impl Iterator<Item = &'a str>) -> Option<&'a str> {
 }
 
 fn edit_list(now: &str, given: &str, op: AlterOp) -> String {
-    let parts = |s: &'_ str| s.split(',').map(|p| p.trim().to_owned()).filter(|p| !p.is_empty()).collect::<Vec<_>>();
+    let parts = |s: &'_ str| {
+        s.split(',').map(|p| p.trim().to_owned()).filter(|p| !p.is_empty()).collect::<Vec<_>>()
+    };
     let (mut list, given) = (parts(now), parts(given));
     if op == AlterOp::Append {
         for g in given {
@@ -340,8 +441,18 @@ fn edit_list(now: &str, given: &str, op: AlterOp) -> String {
     list.join(",")
 }
 
-fn difference(resource: &Resource, now: &BTreeMap<String, String>, next: &BTreeMap<String, String>) -> Vec<Record> {
+fn difference(
+    resource: &Resource,
+    now: &BTreeMap<String, String>,
+    next: &BTreeMap<String, String>,
+) -> Vec<Record> {
     let removed = now.keys().filter(|k| !next.contains_key(*k)).map(|k| (k.clone(), None));
-    let changed = next.iter().filter(|(k, v)| now.get(*k) != Some(v)).map(|(k, v)| (k.clone(), Some(v.clone())));
-    removed.chain(changed).map(|(name, value)| Record::Config { resource: resource.clone(), name, value }).collect()
+    let changed = next
+        .iter()
+        .filter(|(k, v)| now.get(*k) != Some(v))
+        .map(|(k, v)| (k.clone(), Some(v.clone())));
+    removed
+        .chain(changed)
+        .map(|(name, value)| Record::Config { resource: resource.clone(), name, value })
+        .collect()
 }

@@ -1,12 +1,16 @@
-//! Who leads a partition, who is in its ISR and who else might lead: the one place where that is decided, whatever was the reason.
+//! Who leads a partition, who is in its ISR and who else might lead: the one place where that is
+//! decided, whatever was the reason.
 //!
-//! Owns: the step from how a partition is and how it shall be ([`Next`]) to the one record that makes it so, and the rules of a topic
-//! that elections and replicas go by. Does not own: why something shall change (`controller`), new partitions (`spread`).
+//! Owns: the step from how a partition is and how it shall be ([`Next`]) to the one record that
+//! makes it so, and the rules of a topic that elections and replicas go by. Does not own: why
+//! something shall change (`controller`), new partitions (`spread`).
 //!
-//! Invariants of every record that leaves here: the ISR holds active brokers only, whose directory of the partition is in service, and the
-//! leader is one of it; who is eligible is in no ISR, and nobody is eligible while the ISR is large enough for the watermark to move; a move
-//! ends only when all that stay are in the ISR. So every member of the ISR and everybody eligible has all that was acknowledged. The other half of that promise is kept by the leader's
-//! machine (`replica::leader`).
+//! Invariants of every record that leaves here: the ISR holds active brokers only, whose directory
+//! of the partition is in service, and the leader is one of it; who is eligible is in no ISR, and
+//! nobody is eligible while the ISR is large enough for the watermark to move; a move ends only
+//! when all that stay are in the ISR. So every member of the ISR and everybody eligible has all
+//! that was acknowledged. The other half of that promise is kept by the leader's machine
+//! (`replica::leader`).
 
 use super::{Broker, Image, Partition, PartitionChange, Record, Topic};
 use crate::bugs::{self, Bug};
@@ -76,8 +80,8 @@ pub struct Role {
 }
 
 impl Rules {
-    /// A partition with fewer replicas than `min.insync.replicas` asks for needs all of them. Those that a move adds do not count yet:
-    /// a topic that gets more copies takes writes meanwhile.
+    /// A partition with fewer replicas than `min.insync.replicas` asks for needs all of them. Those
+    /// that a move adds do not count yet: a topic that gets more copies takes writes meanwhile.
     pub fn min_isr_of(&self, replicas: &[i32], adding: &[i32]) -> usize {
         let settled = replicas.iter().filter(|b| !adding.contains(b)).count();
         self.min_isr.min(settled).max(1)
@@ -118,12 +122,13 @@ impl Next {
 }
 
 impl Image {
-    /// The rules of a topic: its own settings, then the cluster-wide ones, then the defaults. A node's own properties have no say, since
-    /// all nodes must come to the same.
+    /// The rules of a topic: its own settings, then the cluster-wide ones, then the defaults. A
+    /// node's own properties have no say, since all nodes must come to the same.
     pub fn rules(&self, topic: &Topic) -> Rules {
         let text = |name: &str| {
             let everywhere = self.broker_configs(None).and_then(|c| c.get(name));
-            let default = || props::topic::TABLE.iter().find(|p| p.name == name).map_or("", |p| p.default);
+            let default =
+                || props::topic::TABLE.iter().find(|p| p.name == name).map_or("", |p| p.default);
             topic.configs.get(name).or(everywhere).map_or_else(default, String::as_str).to_owned()
         };
         Rules {
@@ -146,40 +151,70 @@ impl Image {
             min_isr: rules.min_isr_of(&p.replicas, &p.adding),
             page_cache: rules.page_cache,
             recovering: p.recovering,
-            able: p.replicas.iter().filter(|b| self.able(p, **b)).filter_map(|b| self.node(*b)).map(|b| (b.id, b.epoch)).collect(),
+            able: p
+                .replicas
+                .iter()
+                .filter(|b| self.able(p, **b))
+                .filter_map(|b| self.node(*b))
+                .map(|b| (b.id, b.epoch))
+                .collect(),
         })
     }
 
-    /// The record that brings a partition from how it is to `next`, with the leader that follows from it; None where nothing changes.
-    pub fn settle(&self, topic: TopicId, partition: i32, p: &Partition, rules: &Rules, mut next: Next) -> Option<Record> {
+    /// The record that brings a partition from how it is to `next`, with the leader that follows
+    /// from it; None where nothing changes.
+    pub fn settle(
+        &self,
+        topic: TopicId,
+        partition: i32,
+        p: &Partition,
+        rules: &Rules,
+        mut next: Next,
+    ) -> Option<Record> {
         let lost = next.lost;
-        let able = |b: &i32| (self.able(p, *b) || bugs::on(Bug::FailedDirectoryLeads) && self.active(*b)) && Some(*b) != lost;
+        let able = |b: &i32| {
+            (self.able(p, *b) || bugs::on(Bug::FailedDirectoryLeads) && self.active(*b))
+                && Some(*b) != lost
+        };
         next.isr.retain(|b| next.replicas.contains(b) && (able(b) || bugs::on(Bug::FencedInIsr)));
         next.end_move();
         // In the order of the replicas, so that equal sets are equal lists.
-        let mut isr: Vec<i32> = next.replicas.iter().copied().filter(|b| next.isr.contains(b)).collect();
+        let mut isr: Vec<i32> =
+            next.replicas.iter().copied().filter(|b| next.isr.contains(b)).collect();
         let enough = rules.min_isr_of(&next.replicas, &next.adding);
-        // The watermark stands still from here on, so that who leaves keeps all that was acknowledged.
+        // The watermark stands still from here on, so that who leaves keeps all that was
+        // acknowledged.
         let eligible_beside = |isr: &[i32]| -> Vec<i32> {
             let held = |b: &i32| p.eligible.contains(b) || p.isr.contains(b);
             let may = |b: &i32| held(b) && !isr.contains(b) && Some(*b) != lost;
-            if isr.len() >= enough { Vec::new() } else { next.replicas.iter().copied().filter(may).collect() }
+            if isr.len() >= enough {
+                Vec::new()
+            } else {
+                next.replicas.iter().copied().filter(may).collect()
+            }
         };
         let mut eligible = eligible_beside(&isr);
 
         let can = |b: &i32| able(b) && (isr.contains(b) || isr.is_empty() && eligible.contains(b));
         let first = next.replicas.iter().copied().find(can);
-        let wanted = if next.election == Election::Preferred { next.replicas.first().copied() } else { Some(p.leader) };
+        let wanted = if next.election == Election::Preferred {
+            next.replicas.first().copied()
+        } else {
+            Some(p.leader)
+        };
         let clean = wanted.filter(can).or(Some(p.leader).filter(can)).or(first);
         // With everything synced the last leader is always eligible: who is not has lost its files.
         let nobody = isr.is_empty() && eligible.is_empty();
-        let last = p
-            .last_known
-            .first()
-            .copied()
-            .filter(|b| nobody && self.forgets(rules, *b) && p.last_known.len() == 1 && able(b) && next.replicas.contains(b));
+        let last = p.last_known.first().copied().filter(|b| {
+            nobody
+                && self.forgets(rules, *b)
+                && p.last_known.len() == 1
+                && able(b)
+                && next.replicas.contains(b)
+        });
         let asked = next.election == Election::Unclean || rules.unclean;
-        let unclean = || last.or_else(|| next.replicas.iter().copied().filter(|_| asked).find(able));
+        let unclean =
+            || last.or_else(|| next.replicas.iter().copied().filter(|_| asked).find(able));
         let (leader, torn) = match clean {
             Some(b) => (b, false),
             None => unclean().map_or((-1, false), |b| (b, true)),
@@ -203,7 +238,8 @@ impl Image {
         let fewer = p.replicas.iter().any(|b| !next.replicas.contains(b));
         let changed = |new: Vec<i32>, old: &[i32]| (new != old).then_some(new);
         // Who stays has it where it was; the record names the directory of each replica.
-        let directories = (*next.replicas != *p.replicas).then(|| next.replicas.iter().map(|b| p.directory_of(*b)).collect());
+        let directories = (*next.replicas != *p.replicas)
+            .then(|| next.replicas.iter().map(|b| p.directory_of(*b)).collect());
         let update = PartitionChange {
             topic,
             partition,
@@ -242,7 +278,8 @@ impl Image {
                 if lost_by.is_none() && self.settled(p) {
                     continue;
                 }
-                let next = Next { lost: lost_by, damaged: matches!(lost, Lost::All(_)), ..Next::of(p) };
+                let next =
+                    Next { lost: lost_by, damaged: matches!(lost, Lost::All(_)), ..Next::of(p) };
                 records.extend(self.settle(topic.id, i as i32, p, &rules, next));
             }
         }

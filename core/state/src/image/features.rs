@@ -1,25 +1,40 @@
-//! Features: what Kafka agrees on within a cluster. Owns: which of them are known here and in which levels, and UpdateFeatures. The
-//! one that is known is `metadata.version`; others that Kafka wrote into a directory are kept (`Record::Feature`) and not offered.
+//! Features: what Kafka agrees on within a cluster. Owns: which of them are known here and in which
+//! levels, and UpdateFeatures. The one that is known is `metadata.version`; others that Kafka wrote
+//! into a directory are kept (`Record::Feature`) and not offered.
 
 use super::{Broker, Decision, Image, Levels, METADATA_VERSION, Record, refuse};
 use wellhead_base::{Code, Error};
 
 /// Kafka's features that are not here: they can be switched off, as they are.
-const SWITCHED_OFF: [&str; 5] = ["group.version", "transaction.version", "share.version", "streams.version", "eligible.leader.replicas.version"];
+const SWITCHED_OFF: [&str; 5] = [
+    "group.version",
+    "transaction.version",
+    "share.version",
+    "streams.version",
+    "eligible.leader.replicas.version",
+];
 
-/// What a node of this version says at its registration that it can read and write. Kafka's features that are switched off mean
-/// nothing here, at any level: a directory that Kafka wrote may have them.
+/// What a node of this version says at its registration that it can read and write. Kafka's
+/// features that are switched off mean nothing here, at any level: a directory that Kafka wrote may
+/// have them.
 pub fn levels() -> Vec<Levels> {
     let (name, newest) = METADATA_VERSION;
-    let off = SWITCHED_OFF.iter().map(|name| Levels { feature: (*name).to_owned(), min: 0, max: i16::MAX });
+    let off = SWITCHED_OFF.iter().map(|name| Levels {
+        feature: (*name).to_owned(),
+        min: 0,
+        max: i16::MAX,
+    });
     std::iter::once(Levels { feature: name.to_owned(), min: 1, max: newest }).chain(off).collect()
 }
 
-/// What it says to Apache Kafka's controllers. Groups of KIP-848 and transactions would be led here, too, so that a cluster that has them
-/// does not let this node in.
+/// What it says to Apache Kafka's controllers. Groups of KIP-848 and transactions would be led
+/// here, too, so that a cluster that has them does not let this node in.
 pub fn levels_under_kafka() -> Vec<Levels> {
     let mut levels = levels();
-    levels.iter_mut().filter(|l| matches!(l.feature.as_str(), "group.version" | "transaction.version")).for_each(|l| l.max = 0);
+    levels
+        .iter_mut()
+        .filter(|l| matches!(l.feature.as_str(), "group.version" | "transaction.version"))
+        .for_each(|l| l.max = 0);
     levels.push(Levels { feature: "kraft.version".to_owned(), min: 0, max: 1 });
     levels
 }
@@ -52,26 +67,36 @@ pub struct FeatureUpdate {
 }
 
 impl Image {
-    /// The features that are known here. A log without a record yet will begin with the newest level.
+    /// The features that are known here. A log without a record yet will begin with the newest
+    /// level.
     pub fn features(&self) -> [Feature; 1] {
         let (name, newest) = METADATA_VERSION;
         let level = self.features.get(name).copied().unwrap_or(newest);
-        // What a directory of Kafka's says is not lowered, and raised only when an administrator asks for it.
+        // What a directory of Kafka's says is not lowered, and raised only when an administrator
+        // asks for it.
         [Feature { name, min: level.min(newest), max: level.max(newest), level }]
     }
 
     /// All of `updates`, or an error and none of them, as Kafka does it.
-    pub fn update_features(&self, updates: &[FeatureUpdate], validate_only: bool) -> Decision<Result<(), Error>> {
+    pub fn update_features(
+        &self,
+        updates: &[FeatureUpdate],
+        validate_only: bool,
+    ) -> Decision<Result<(), Error>> {
         let mut records = Vec::new();
         for update in updates {
             match self.update_feature(update) {
                 Ok(record) => records.extend(record),
                 Err(why) => {
                     let why = format!(
-                        "The update failed for all features since the following feature had an error: Invalid update version {} for feature {}. {why}",
+                        "The update failed for all features since the following feature had an \
+                         error: Invalid update version {} for feature {}. {why}",
                         update.level, update.name
                     );
-                    return Decision { records: Vec::new(), response: Err(refuse(Code::INVALID_UPDATE_VERSION, why)) };
+                    return Decision {
+                        records: Vec::new(),
+                        response: Err(refuse(Code::INVALID_UPDATE_VERSION, why)),
+                    };
                 }
             }
         }
@@ -94,16 +119,26 @@ impl Image {
             return if update.level == 0 && SWITCHED_OFF.contains(&update.name.as_str()) {
                 Ok(None)
             } else {
-                Err(format!("Local controller {} does not support this feature.", self.settings.node_id))
+                Err(format!(
+                    "Local controller {} does not support this feature.",
+                    self.settings.node_id
+                ))
             };
         };
         if !(feature.min..=feature.max).contains(&update.level) {
-            return Err(format!("Local controller {} only supports versions {}-{}", self.settings.node_id, feature.min, feature.max));
+            return Err(format!(
+                "Local controller {} only supports versions {}-{}",
+                self.settings.node_id, feature.min, feature.max
+            ));
         }
         // What one node cannot read must not be written.
         let behind = |b: &&Broker| !b.knows(&update.name, update.level);
         if let Some(b) = self.nodes().find(behind) {
-            return Err(format!("Broker {} does not support this level. Upgrade it first, or remove it from the cluster.", b.id));
+            return Err(format!(
+                "Broker {} does not support this level. Upgrade it first, or remove it from the \
+                 cluster.",
+                b.id
+            ));
         }
         match update.level.cmp(&feature.level) {
             std::cmp::Ordering::Equal => Ok(None),
@@ -111,9 +146,10 @@ impl Image {
                 Ok(Some(Record::Feature { name: feature.name.to_owned(), level: update.level }))
             }
             std::cmp::Ordering::Greater => Err("Can't downgrade to a newer version.".into()),
-            std::cmp::Ordering::Less => {
-                Err("Can't downgrade the version of this feature without setting the upgrade type to either safe or unsafe downgrade.".into())
-            }
+            std::cmp::Ordering::Less => Err("Can't downgrade the version of this feature without \
+                                             setting the upgrade type to either safe or unsafe \
+                                             downgrade."
+                .into()),
         }
     }
 }

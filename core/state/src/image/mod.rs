@@ -1,15 +1,19 @@
-//! The cluster metadata machine: topics, partitions, dynamic configs and the allocation of producer ids.
+//! The cluster metadata machine: topics, partitions, dynamic configs and the allocation of producer
+//! ids.
 //!
-//! Owns: names and ids of topics, who leads and holds each partition, what was configured on topics and brokers, who may do
-//! what and how much (`access`, `quotas`), the next producer id. Does not own: the metadata log (the broker's `metadata` writes and reads it), the partitions' data, defaults of
-//! configs (the property table).
+//! Owns: names and ids of topics, who leads and holds each partition, what was configured on topics
+//! and brokers, who may do what and how much (`access`, `quotas`), the next producer id. Does not
+//! own: the metadata log (the broker's `metadata` writes and reads it), the partitions' data,
+//! defaults of configs (the property table).
 //!
-//! A command never changes the image: it returns a [`Decision`], the records to append as one batch and the response to give once
-//! they are durable. [`Image::replay`] is the one way the image changes, live and after a restart. Commands must not overlap: the
-//! shell decides, appends and replays one command before it decides the next.
+//! A command never changes the image: it returns a [`Decision`], the records to append as one batch
+//! and the response to give once they are durable. [`Image::replay`] is the one way the image
+//! changes, live and after a restart. Commands must not overlap: the shell decides, appends and
+//! replays one command before it decides the next.
 //!
-//! Invariants: every topic has at least one partition and partitions are numbered from 0 without a gap; a topic's name and id map
-//! to each other; no two topics differ only in `.` and `_`; `next_producer_id` never goes back.
+//! Invariants: every topic has at least one partition and partitions are numbered from 0 without a
+//! gap; a topic's name and id map to each other; no two topics differ only in `.` and `_`;
+//! `next_producer_id` never goes back.
 
 mod access;
 mod brokers;
@@ -46,18 +50,23 @@ pub use features::{Feature, FeatureUpdate, UpgradeType, levels, levels_under_kaf
 pub use quotas::{AlterQuota, Entity, Rate};
 pub use replay::{Refusal, Replay};
 pub use tokens::{Lifetimes, NewToken, OfToken, Token};
-pub use topics::{CreateTopics, CreatedTopic, DeleteTopic, DeletedTopic, GrowTopic, GrownTopic, NewTopic, TopicCreated};
+pub use topics::{
+    CreateTopics, CreatedTopic, DeleteTopic, DeletedTopic, GrowTopic, GrownTopic, NewTopic,
+    TopicCreated,
+};
 
-/// Kafka's name of the metadata log's topic; it exists apart from the image and nobody may create or delete it.
+/// Kafka's name of the metadata log's topic; it exists apart from the image and nobody may create
+/// or delete it.
 pub const METADATA_TOPIC: &str = "__cluster_metadata";
 /// Where committed offsets and groups live.
 pub const OFFSETS_TOPIC: &str = "__consumer_offsets";
 /// Where transactions live.
 pub const TRANSACTIONS_TOPIC: &str = "__transaction_state";
-/// The feature without whose record Kafka does not read a metadata log, and its level for Kafka 4.3, whose records are written here
-/// (`MetadataVersion.IBP_4_3_IV0`).
+/// The feature without whose record Kafka does not read a metadata log, and its level for Kafka
+/// 4.3, whose records are written here (`MetadataVersion.IBP_4_3_IV0`).
 pub const METADATA_VERSION: (&str, i16) = ("metadata.version", 30);
-/// Producer ids are handed out in blocks of this many (Kafka: `ProducerIdsBlock.PRODUCER_ID_BLOCK_SIZE`).
+/// Producer ids are handed out in blocks of this many (Kafka:
+/// `ProducerIdsBlock.PRODUCER_ID_BLOCK_SIZE`).
 pub const PRODUCER_ID_BLOCK: i64 = 1000;
 
 /// The protocol's strings hold 32,767 bytes; a message for a person needs far less.
@@ -68,8 +77,8 @@ pub fn is_internal(topic: &str) -> bool {
     topic == OFFSETS_TOPIC || topic == TRANSACTIONS_TOPIC
 }
 
-/// What a command decided: append `records` as one batch, and once they are durable replay them and answer `response`. Nothing is
-/// to be appended when `records` is empty.
+/// What a command decided: append `records` as one batch, and once they are durable replay them and
+/// answer `response`. Nothing is to be appended when `records` is empty.
 #[derive(Debug, Clone, PartialEq)]
 #[must_use]
 pub struct Decision<R> {
@@ -111,11 +120,13 @@ pub enum Record {
         id: i32,
         epoch: i64,
     },
-    /// Nobody outside the ISR may lead the topic's partitions, or anybody's where `topic` is None. Kafka's controllers write it.
+    /// Nobody outside the ISR may lead the topic's partitions, or anybody's where `topic` is None.
+    /// Kafka's controllers write it.
     ClearEligible {
         topic: Option<String>,
     },
-    /// What Kafka has agreed on within a cluster; level 0 is none. It changes nothing here: it is kept so that Kafka can open the directory.
+    /// What Kafka has agreed on within a cluster; level 0 is none. It changes nothing here: it is
+    /// kept so that Kafka can open the directory.
     Feature {
         name: String,
         level: i16,
@@ -168,8 +179,8 @@ pub enum Record {
     },
 }
 
-/// A change of one partition: what is None stays. `leader` begins a leader epoch, also when it names the one that leads already or
-/// none (-1). A node that is alone writes it for the directory.
+/// A change of one partition: what is None stays. `leader` begins a leader epoch, also when it
+/// names the one that leads already or none (-1). A node that is alone writes it for the directory.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct PartitionChange {
     pub topic: TopicId,
@@ -196,7 +207,8 @@ impl std::fmt::Display for ReplayError {
 }
 impl std::error::Error for ReplayError {}
 
-/// Who holds and who leads one partition. On a node that is alone the lists after `directories` are empty.
+/// Who holds and who leads one partition. On a node that is alone the lists after `directories` are
+/// empty.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Partition {
     /// Broker ids; shared between the partitions that are placed alike.
@@ -205,10 +217,11 @@ pub struct Partition {
     pub leader: i32,
     pub leader_epoch: i32,
     pub partition_epoch: i32,
-    /// For each replica the id of the data directory that holds it on its broker; zero where nobody noted that. Empty where that is so
-    /// of all of them, as with brokers of one directory.
+    /// For each replica the id of the data directory that holds it on its broker; zero where nobody
+    /// noted that. Empty where that is so of all of them, as with brokers of one directory.
     pub directories: Arc<[TopicId]>,
-    /// Left the ISR while it was too small for the watermark to move, so that they hold all that was acknowledged (KIP-966).
+    /// Left the ISR while it was too small for the watermark to move, so that they hold all that
+    /// was acknowledged (KIP-966).
     pub eligible: Vec<i32>,
     /// Who led last, while nobody does.
     pub last_known: Vec<i32>,
@@ -231,11 +244,17 @@ impl Partition {
         if self.directories.is_empty() {
             return TopicId::ZERO;
         }
-        self.replicas.iter().position(|b| *b == broker).and_then(|at| self.directories.get(at)).copied().unwrap_or(TopicId::ZERO)
+        self.replicas
+            .iter()
+            .position(|b| *b == broker)
+            .and_then(|at| self.directories.get(at))
+            .copied()
+            .unwrap_or(TopicId::ZERO)
     }
     /// Whether this broker's replica may hold records that were acknowledged and that others lack.
     pub fn counts_on(&self, broker: i32) -> bool {
-        self.leader == broker || [&*self.isr, &self.eligible, &self.last_known].iter().any(|l| l.contains(&broker))
+        self.leader == broker
+            || [&*self.isr, &self.eligible, &self.last_known].iter().any(|l| l.contains(&broker))
     }
 
     /// Takes on what the record says.
@@ -247,7 +266,8 @@ impl Partition {
         };
         if let Some(new) = &change.replicas {
             // Who stays has it where it was.
-            self.directories = noted(new.iter().map(|b| self.directory_of(*b)).collect(), new.len());
+            self.directories =
+                noted(new.iter().map(|b| self.directory_of(*b)).collect(), new.len());
         }
         shared(&change.replicas, &mut self.replicas);
         shared(&change.isr, &mut self.isr);
@@ -294,7 +314,8 @@ pub struct Settings {
     pub default_replication_factor: i16,
 }
 
-/// The cluster's metadata. A clone is cheap per topic (one `Arc` each), so that the shell may publish copies to readers.
+/// The cluster's metadata. A clone is cheap per topic (one `Arc` each), so that the shell may
+/// publish copies to readers.
 #[derive(Debug, Clone)]
 pub struct Image {
     settings: Arc<Settings>,
@@ -347,7 +368,9 @@ impl Image {
     }
     /// The topics whose name is at least `first`, in order (DescribeTopicPartitions' cursor).
     pub fn topics_from(&self, first: &str) -> impl Iterator<Item = &Arc<Topic>> {
-        self.topics.range::<str, _>((std::ops::Bound::Included(first), std::ops::Bound::Unbounded)).map(|(_, t)| t)
+        self.topics
+            .range::<str, _>((std::ops::Bound::Included(first), std::ops::Bound::Unbounded))
+            .map(|(_, t)| t)
     }
     pub fn topic(&self, name: &str) -> Option<&Arc<Topic>> {
         self.topics.get(name)
@@ -376,7 +399,8 @@ impl Image {
     /// The record that a metadata log begins with, where it has none yet.
     pub fn first_record(&self) -> Option<Record> {
         let (name, level) = METADATA_VERSION;
-        (!self.features.contains_key(name)).then(|| Record::Feature { name: name.to_owned(), level })
+        (!self.features.contains_key(name))
+            .then(|| Record::Feature { name: name.to_owned(), level })
     }
 
     /// Takes the next block of producer ids: the response is the first one and how many.
@@ -384,15 +408,26 @@ impl Image {
         self.producer_ids_for(self.settings.node_id, -1)
     }
 
-    pub(crate) fn producer_ids_for(&self, broker: i32, broker_epoch: i64) -> Decision<Result<(i64, i64), Error>> {
+    pub(crate) fn producer_ids_for(
+        &self,
+        broker: i32,
+        broker_epoch: i64,
+    ) -> Decision<Result<(i64, i64), Error>> {
         let first = self.next_producer_id;
         match first.checked_add(PRODUCER_ID_BLOCK) {
-            Some(next) => Decision { records: vec![Record::ProducerIds { broker, broker_epoch, next }], response: Ok((first, PRODUCER_ID_BLOCK)) },
-            None => Decision { records: Vec::new(), response: Err(refuse(Code::UNKNOWN, "Exhausted all producerIds")) },
+            Some(next) => Decision {
+                records: vec![Record::ProducerIds { broker, broker_epoch, next }],
+                response: Ok((first, PRODUCER_ID_BLOCK)),
+            },
+            None => Decision {
+                records: Vec::new(),
+                response: Err(refuse(Code::UNKNOWN, "Exhausted all producerIds")),
+            },
         }
     }
 
-    /// Applies one record. Replaying a log from its start, or a snapshot, gives the same image as living through it.
+    /// Applies one record. Replaying a log from its start, or a snapshot, gives the same image as
+    /// living through it.
     pub fn replay(&mut self, record: &Record) -> Result<(), ReplayError> {
         match record {
             Record::Topic { name, id } => {
@@ -407,26 +442,50 @@ impl Image {
                     self.collisions.insert(names::unify(&name), name.clone());
                 }
                 self.by_id.insert(*id, name.clone());
-                self.topics.insert(name.clone(), Arc::new(Topic { name, id: *id, partitions: Vec::new(), configs: BTreeMap::new() }));
+                self.topics.insert(
+                    name.clone(),
+                    Arc::new(Topic {
+                        name,
+                        id: *id,
+                        partitions: Vec::new(),
+                        configs: BTreeMap::new(),
+                    }),
+                );
             }
             Record::Partition { topic, partition, state } => {
                 let shared = self.shared_replicas(state);
                 let topic = self.topic_mut(*topic)?;
-                let at = usize::try_from(*partition).map_err(|_| ReplayError(format!("partition {partition} of topic {}", topic.name)))?;
+                let at = usize::try_from(*partition).map_err(|_| {
+                    ReplayError(format!("partition {partition} of topic {}", topic.name))
+                })?;
                 match at.cmp(&topic.partitions.len()) {
                     std::cmp::Ordering::Less => topic.partitions[at] = shared,
                     std::cmp::Ordering::Equal => {
                         topic.partitions.push(shared);
                         self.partition_count += 1;
                     }
-                    std::cmp::Ordering::Greater => return Err(ReplayError(format!("partition {partition} of topic {} leaves a gap", topic.name))),
+                    std::cmp::Ordering::Greater => {
+                        return Err(ReplayError(format!(
+                            "partition {partition} of topic {} leaves a gap",
+                            topic.name
+                        )));
+                    }
                 }
             }
             Record::PartitionChange(change) => self.change(change)?,
-            Record::Broker(_) | Record::BrokerChange { .. } | Record::RemoveBroker { .. } => self.replay_broker(record)?,
+            Record::Broker(_) | Record::BrokerChange { .. } | Record::RemoveBroker { .. } => {
+                self.replay_broker(record)?;
+            }
             Record::ClearEligible { topic } => {
-                for t in self.topics.values_mut().filter(|t| topic.as_ref().is_none_or(|name| **name == *t.name)) {
-                    if t.partitions.iter().any(|p| !p.eligible.is_empty() || !p.last_known.is_empty()) {
+                for t in self
+                    .topics
+                    .values_mut()
+                    .filter(|t| topic.as_ref().is_none_or(|name| **name == *t.name))
+                {
+                    if t.partitions
+                        .iter()
+                        .any(|p| !p.eligible.is_empty() || !p.last_known.is_empty())
+                    {
                         for p in &mut Arc::make_mut(t).partitions {
                             p.eligible.clear();
                             p.last_known.clear();
@@ -437,7 +496,10 @@ impl Image {
             Record::Feature { name, level: 0 } => drop(self.features.remove(name)),
             Record::Feature { name, level } => drop(self.features.insert(name.clone(), *level)),
             Record::RemoveTopic { id } => {
-                let name = self.by_id.remove(id).ok_or_else(|| ReplayError(format!("no topic {id} to remove")))?;
+                let name = self
+                    .by_id
+                    .remove(id)
+                    .ok_or_else(|| ReplayError(format!("no topic {id} to remove")))?;
                 if let Some(topic) = self.topics.remove(&name) {
                     self.partition_count -= topic.partitions.len();
                 }
@@ -446,7 +508,10 @@ impl Image {
                 }
             }
             Record::Config { resource: Resource::Topic(topic), name, value } => {
-                let id = self.topics.get(topic.as_str()).map(|t| t.id).ok_or_else(|| ReplayError(format!("config of the unknown topic {topic}")))?;
+                let id =
+                    self.topics.get(topic.as_str()).map(|t| t.id).ok_or_else(|| {
+                        ReplayError(format!("config of the unknown topic {topic}"))
+                    })?;
                 set_or_remove(&mut self.topic_mut(id)?.configs, name, value.as_deref());
             }
             Record::Config { resource: Resource::Broker(broker), name, value } => {
@@ -456,12 +521,18 @@ impl Image {
                     self.brokers.remove(broker);
                 }
             }
-            Record::Acl { .. } | Record::RemoveAcl { .. } | Record::User { .. } | Record::RemoveUser { .. } => self.replay_access(record)?,
+            Record::Acl { .. }
+            | Record::RemoveAcl { .. }
+            | Record::User { .. }
+            | Record::RemoveUser { .. } => self.replay_access(record)?,
             Record::Token { .. } | Record::RemoveToken { .. } => self.replay_token(record)?,
             Record::Quota { entity, key, value } => self.replay_quota(entity, key, *value),
             Record::ProducerIds { next, .. } => {
                 if *next < self.next_producer_id {
-                    return Err(ReplayError(format!("next producer id went back from {} to {next}", self.next_producer_id)));
+                    return Err(ReplayError(format!(
+                        "next producer id went back from {} to {next}",
+                        self.next_producer_id
+                    )));
                 }
                 self.next_producer_id = *next;
             }
@@ -471,13 +542,22 @@ impl Image {
 
     /// The image as records: replayed into an empty image they give this one.
     pub fn snapshot(&self) -> Vec<Record> {
-        let mut out = Vec::with_capacity(self.features.len() + self.topics.len() + self.partition_count + 1);
-        out.extend(self.features.iter().map(|(name, level)| Record::Feature { name: name.clone(), level: *level }));
+        let mut out =
+            Vec::with_capacity(self.features.len() + self.topics.len() + self.partition_count + 1);
+        out.extend(
+            self.features
+                .iter()
+                .map(|(name, level)| Record::Feature { name: name.clone(), level: *level }),
+        );
         out.extend(self.nodes.values().map(|b| Record::Broker((**b).clone())));
         for topic in self.topics.values() {
             out.push(Record::Topic { name: topic.name.to_string(), id: topic.id });
             for (i, state) in topic.partitions.iter().enumerate() {
-                out.push(Record::Partition { topic: topic.id, partition: i as i32, state: state.clone() });
+                out.push(Record::Partition {
+                    topic: topic.id,
+                    partition: i as i32,
+                    state: state.clone(),
+                });
             }
             out.extend(topic.configs.iter().map(|(name, value)| Record::Config {
                 resource: Resource::Topic(topic.name.to_string()),
@@ -494,7 +574,11 @@ impl Image {
         }
         out.extend(self.access_records().chain(self.token_records()).chain(self.quota_records()));
         if self.next_producer_id > 0 {
-            out.push(Record::ProducerIds { broker: self.settings.node_id, broker_epoch: -1, next: self.next_producer_id });
+            out.push(Record::ProducerIds {
+                broker: self.settings.node_id,
+                broker_epoch: -1,
+                next: self.next_producer_id,
+            });
         }
         out
     }
@@ -506,13 +590,19 @@ impl Image {
         Ok(image)
     }
 
-    /// Makes this node the leader of every partition, in the leader epoch that follows where somebody else led or nobody did: Kafka's
-    /// controller takes the leadership from a broker that stops. The error names a partition that is held elsewhere too.
+    /// Makes this node the leader of every partition, in the leader epoch that follows where
+    /// somebody else led or nobody did: Kafka's controller takes the leadership from a broker that
+    /// stops. The error names a partition that is held elsewhere too.
     pub fn lead_all(&mut self) -> Result<(), String> {
         let me = self.settings.node_id;
         for topic in self.topics.values_mut() {
-            if let Some((i, p)) = topic.partitions.iter().enumerate().find(|(_, p)| *p.replicas != [me]) {
-                return Err(format!("partition {i} of topic {} has its replicas on the nodes {:?}", topic.name, p.replicas));
+            if let Some((i, p)) =
+                topic.partitions.iter().enumerate().find(|(_, p)| *p.replicas != [me])
+            {
+                return Err(format!(
+                    "partition {i} of topic {} has its replicas on the nodes {:?}",
+                    topic.name, p.replicas
+                ));
             }
             let plain = |p: &Partition| {
                 let lists = [&p.eligible, &p.last_known, &p.adding, &p.removing];
@@ -539,8 +629,14 @@ impl Image {
     fn change(&mut self, change: &PartitionChange) -> Result<(), ReplayError> {
         let topic = self.topic_mut(change.topic)?;
         let name = topic.name.clone();
-        let state = usize::try_from(change.partition).ok().and_then(|at| topic.partitions.get_mut(at));
-        let missing = || ReplayError(format!("a change of partition {} of topic {name}, which does not exist", change.partition));
+        let state =
+            usize::try_from(change.partition).ok().and_then(|at| topic.partitions.get_mut(at));
+        let missing = || {
+            ReplayError(format!(
+                "a change of partition {} of topic {name}, which does not exist",
+                change.partition
+            ))
+        };
         let state = state.ok_or_else(missing)?;
         state.change(change);
         Ok(())
@@ -548,11 +644,14 @@ impl Image {
 
     fn topic_mut(&mut self, id: TopicId) -> Result<&mut Topic, ReplayError> {
         let name = self.by_id.get(&id).ok_or_else(|| ReplayError(format!("unknown topic {id}")))?;
-        self.topics.get_mut(name).map(Arc::make_mut).ok_or_else(|| ReplayError(format!("unknown topic {name}")))
+        self.topics
+            .get_mut(name)
+            .map(Arc::make_mut)
+            .ok_or_else(|| ReplayError(format!("unknown topic {name}")))
     }
 
-    /// `state` with the replica lists of the topic's first partition where they are equal: thousands of partitions of one node
-    /// then share one list.
+    /// `state` with the replica lists of the topic's first partition where they are equal:
+    /// thousands of partitions of one node then share one list.
     fn shared_replicas(&self, state: &Partition) -> Partition {
         let mut state = state.clone();
         if let Some(first) = self.topics.values().next().and_then(|t| t.partitions.first()) {
@@ -570,7 +669,8 @@ impl Image {
     }
 }
 
-/// A refusal with a message for a person, which may quote what the client sent, but not so much of it that the answer has no room.
+/// A refusal with a message for a person, which may quote what the client sent, but not so much of
+/// it that the answer has no room.
 pub(crate) fn refuse(code: Code, message: impl Into<String>) -> Error {
     let mut message = message.into();
     if message.len() > MESSAGE_LEN_MAX {

@@ -21,8 +21,13 @@ pub(super) fn name_error(name: &str) -> Option<Error> {
     let why = match name {
         "" => "the empty string is not allowed".to_owned(),
         "." | ".." => "'.' or '..' is not allowed".to_owned(),
-        _ if name.len() > TOPIC_NAME_LEN_MAX => format!("the length of '{name}' is longer than the max allowed length {TOPIC_NAME_LEN_MAX}"),
-        _ => format!("'{name}' contains one or more characters other than ASCII alphanumerics, '.', '_' and '-'"),
+        _ if name.len() > TOPIC_NAME_LEN_MAX => format!(
+            "the length of '{name}' is longer than the max allowed length {TOPIC_NAME_LEN_MAX}"
+        ),
+        _ => format!(
+            "'{name}' contains one or more characters other than ASCII alphanumerics, '.', '_' and \
+             '-'"
+        ),
     };
     Some(refuse(Code::TOPIC_EXCEPTION, format!("Topic name is invalid: {why}")))
 }

@@ -1,14 +1,14 @@
 //! What clients may take of a node: by user, by client id, by both, by address, and their defaults.
-//! Owns: the commands that change it, with Kafka's answers, and which quota counts for whom. Does not
-//! own: how it is kept (the broker's `quotas`).
+//! Owns: the commands that change it, with Kafka's answers, and which quota counts for whom. Does
+//! not own: how it is kept (the broker's `quotas`).
 
 use super::{Decision, Image, Record, refuse};
 use std::collections::{BTreeMap, BTreeSet};
 use wellhead_base::limits::METADATA_RECORDS_PER_REQUEST_MAX;
 use wellhead_base::{Code, Error};
 
-/// Whom a quota is for: types of Kafka's (`user`, `client-id`, `ip`) with a name, or None for everybody
-/// without one of his own.
+/// Whom a quota is for: types of Kafka's (`user`, `client-id`, `ip`) with a name, or None for
+/// everybody without one of his own.
 pub type Entity = BTreeMap<String, Option<String>>;
 
 /// A number that is compared by its bits.
@@ -31,7 +31,8 @@ pub struct AlterQuota {
 /// The parts of an entity as a client names them, and what is to change of its quotas.
 pub type AlterEntity = (Vec<(String, Option<String>)>, Vec<AlterQuota>);
 
-const OF_CLIENTS: [&str; 4] = ["producer_byte_rate", "consumer_byte_rate", "request_percentage", "controller_mutation_rate"];
+const OF_CLIENTS: [&str; 4] =
+    ["producer_byte_rate", "consumer_byte_rate", "request_percentage", "controller_mutation_rate"];
 const OF_ADDRESSES: [&str; 1] = ["connection_creation_rate"];
 
 impl Image {
@@ -40,21 +41,32 @@ impl Image {
     }
 
     /// All changes of an entity, or none and the error.
-    pub fn alter_quotas(&self, asked: &[AlterEntity], validate_only: bool) -> Decision<Vec<Result<(), Error>>> {
+    pub fn alter_quotas(
+        &self,
+        asked: &[AlterEntity],
+        validate_only: bool,
+    ) -> Decision<Vec<Result<(), Error>>> {
         let (mut records, mut seen) = (Vec::new(), BTreeSet::new());
         let response = asked
             .iter()
             .map(|(parts, changes)| {
                 let entity = entity(parts)?;
                 if !seen.insert(entity.clone()) {
-                    return Err(refuse(Code::INVALID_REQUEST, "An entity comes twice in the request."));
+                    return Err(refuse(
+                        Code::INVALID_REQUEST,
+                        "An entity comes twice in the request.",
+                    ));
                 }
                 let mut own = Vec::new();
                 for c in changes {
                     check(&entity, c)?;
                     let before = self.quotas.get(&entity).and_then(|q| q.get(&c.key)).copied();
                     if before != c.value {
-                        own.push(Record::Quota { entity: entity.clone(), key: c.key.clone(), value: c.value });
+                        own.push(Record::Quota {
+                            entity: entity.clone(),
+                            key: c.key.clone(),
+                            value: c.value,
+                        });
                     }
                 }
                 records.extend(own);
@@ -62,8 +74,16 @@ impl Image {
             })
             .collect();
         if records.len() > METADATA_RECORDS_PER_REQUEST_MAX {
-            let why = || refuse(Code::POLICY_VIOLATION, format!("more than {METADATA_RECORDS_PER_REQUEST_MAX} quotas in one request"));
-            return Decision { records: Vec::new(), response: asked.iter().map(|_| Err(why())).collect() };
+            let why = || {
+                refuse(
+                    Code::POLICY_VIOLATION,
+                    format!("more than {METADATA_RECORDS_PER_REQUEST_MAX} quotas in one request"),
+                )
+            };
+            return Decision {
+                records: Vec::new(),
+                response: asked.iter().map(|_| Err(why())).collect(),
+            };
         }
         if validate_only {
             records.clear();
@@ -83,20 +103,34 @@ impl Image {
     }
 
     pub(super) fn quota_records(&self) -> impl Iterator<Item = Record> {
-        self.quotas
-            .iter()
-            .flat_map(|(entity, all)| all.iter().map(|(key, value)| Record::Quota { entity: entity.clone(), key: key.clone(), value: Some(*value) }))
+        self.quotas.iter().flat_map(|(entity, all)| {
+            all.iter().map(|(key, value)| Record::Quota {
+                entity: entity.clone(),
+                key: key.clone(),
+                value: Some(*value),
+            })
+        })
     }
 
     /// Connections in a second from one address.
     pub fn quota_of_address(&self, ip: &str) -> Option<f64> {
-        let of = |name: Option<String>| self.quotas.get(&Entity::from([("ip".to_owned(), name)]))?.get(OF_ADDRESSES[0]).map(|r| r.0);
+        let of = |name: Option<String>| {
+            self.quotas
+                .get(&Entity::from([("ip".to_owned(), name)]))?
+                .get(OF_ADDRESSES[0])
+                .map(|r| r.0)
+        };
         of(Some(ip.to_owned())).or_else(|| of(None))
     }
 
-    /// The quota of a user and his client, the most special first as Kafka orders them, with whom it is
-    /// shared: all connections that come to the same entity.
-    pub fn quota_of(&self, key: &str, user: &str, client: &str) -> Option<(Vec<Option<String>>, f64)> {
+    /// The quota of a user and his client, the most special first as Kafka orders them, with whom
+    /// it is shared: all connections that come to the same entity.
+    pub fn quota_of(
+        &self,
+        key: &str,
+        user: &str,
+        client: &str,
+    ) -> Option<(Vec<Option<String>>, f64)> {
         if self.quotas.is_empty() {
             return None;
         }
@@ -113,7 +147,9 @@ impl Image {
             (None, default),
         ];
         order.into_iter().find_map(|(u, c)| {
-            let part = |kind: &str, name: Option<Option<&str>>| name.map(|n| (kind.to_owned(), n.map(str::to_owned)));
+            let part = |kind: &str, name: Option<Option<&str>>| {
+                name.map(|n| (kind.to_owned(), n.map(str::to_owned)))
+            };
             let entity: Entity = part("user", u).into_iter().chain(part("client-id", c)).collect();
             let rate = self.quotas.get(&entity)?.get(key)?.0;
             // Each user has a default for himself.
@@ -141,7 +177,11 @@ fn entity(parts: &[(String, Option<String>)]) -> Result<Entity, Error> {
         return bad("Invalid empty client quota entity".into());
     }
     if entity.contains_key("ip") && entity.len() > 1 {
-        return bad("Invalid quota entity combination, IP entity should not be combined with User or ClientId".into());
+        return bad(
+            "Invalid quota entity combination, IP entity should not be combined with User or \
+             ClientId"
+                .into(),
+        );
     }
     if let Some(Some(ip)) = entity.get("ip")
         && ip.parse::<std::net::IpAddr>().is_err()
@@ -161,7 +201,11 @@ fn check(entity: &Entity, c: &AlterQuota) -> Result<(), Error> {
     if !value.is_finite() || value <= 0.0 {
         return bad(format!("Quota {} must be greater than 0", c.key));
     }
-    if matches!(c.key.as_str(), "producer_byte_rate" | "consumer_byte_rate" | "connection_creation_rate") && value.fract() != 0.0 {
+    if matches!(
+        c.key.as_str(),
+        "producer_byte_rate" | "consumer_byte_rate" | "connection_creation_rate"
+    ) && value.fract() != 0.0
+    {
         return bad(format!("Quota {} must be a whole number", c.key));
     }
     Ok(())

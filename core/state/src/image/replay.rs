@@ -1,12 +1,15 @@
-//! Reading a metadata log from its snapshot to its end: ours, or one that a Kafka controller of one node wrote.
+//! Reading a metadata log from its snapshot to its end: ours, or one that a Kafka controller of one
+//! node wrote.
 //!
-//! Owns: what counts (transactions of metadata records), and whether this node may serve what the log describes. Does not own: the
-//! batches around the values (the broker's `metadata`).
+//! Owns: what counts (transactions of metadata records), and whether this node may serve what the
+//! log describes. Does not own: the batches around the values (the broker's `metadata`).
 //!
-//! Kafka's log is read as it is, since its records are ours. Registrations say nothing where the node is alone. What keeps clients out
-//! and is not known here (kinds of entries that a later Kafka has) must not be ignored, so such a directory is refused. So is one of several nodes: its partitions are elsewhere too. Several directories of one node
-//! are for who opens them. A member of a cluster reads its log with [`Replay::of_cluster`]: then registrations count, and leaders are
-//! whom the log names.
+//! Kafka's log is read as it is, since its records are ours. Registrations say nothing where the
+//! node is alone. What keeps clients out and is not known here (kinds of entries that a later Kafka
+//! has) must not be ignored, so such a directory is refused. So is one of several nodes: its
+//! partitions are elsewhere too. Several directories of one node are for who opens them. A member
+//! of a cluster reads its log with [`Replay::of_cluster`]: then registrations count, and leaders
+//! are whom the log names.
 
 use super::{CodecError, Entry, Image, Record, codec, decode};
 use std::collections::BTreeSet;
@@ -37,7 +40,14 @@ pub struct Replay {
 impl Replay {
     /// For a node that is alone, from an image that is empty.
     pub fn new(image: Image) -> Self {
-        Self { image, pending: None, guards: BTreeSet::new(), kafkas: false, directories: BTreeSet::new(), alone: true }
+        Self {
+            image,
+            pending: None,
+            guards: BTreeSet::new(),
+            kafkas: false,
+            directories: BTreeSet::new(),
+            alone: true,
+        }
     }
     /// For a member of a cluster, from an image that is empty.
     pub fn of_cluster(image: Image) -> Self {
@@ -47,13 +57,16 @@ impl Replay {
     /// Takes the next value of the snapshot or the log.
     pub fn value(&mut self, value: &[u8]) -> Result<(), CodecError> {
         match decode(value)? {
-            Entry::Record(r) if self.alone && (r.of_broker() || matches!(r, Record::ClearEligible { .. })) => {
+            Entry::Record(r)
+                if self.alone && (r.of_broker() || matches!(r, Record::ClearEligible { .. })) =>
+            {
                 self.kafkas = true;
                 if let Record::Broker(b) = r {
                     self.directories = b.directories.into_iter().collect();
                 }
             }
-            Entry::Record(Record::RemoveAcl { id }) if self.guards.remove(&(codec::ACLS, id.to_string())) => {}
+            Entry::Record(Record::RemoveAcl { id })
+                if self.guards.remove(&(codec::ACLS, id.to_string())) => {}
             Entry::Record(r) => match &mut self.pending {
                 Some(pending) => pending.push(r),
                 None => self.apply(&r)?,
@@ -92,13 +105,16 @@ impl Replay {
         &self.directories
     }
 
-    /// The image that the log comes to; on a node that is alone with this node as the leader of every partition. A transaction without an end did not happen.
+    /// The image that the log comes to; on a node that is alone with this node as the leader of
+    /// every partition. A transaction without an end did not happen.
     pub fn finish(mut self) -> Result<Image, Refusal> {
         if let Some((what, _)) = self.guards.first() {
             return Err(Refusal(format!("Kafka's metadata holds {what}")));
         }
         if self.alone {
-            self.image.lead_all().map_err(|why| Refusal(format!("{why}; only the directory of a cluster of one node can be opened")))?;
+            self.image.lead_all().map_err(|why| {
+                Refusal(format!("{why}; only the directory of a cluster of one node can be opened"))
+            })?;
         }
         Ok(self.image)
     }

@@ -53,7 +53,8 @@ pub struct DeleteTopic {
     pub id: TopicId,
 }
 
-/// The outcome for one topic of DeleteTopics; name and id are filled in as far as the topic was found.
+/// The outcome for one topic of DeleteTopics; name and id are filled in as far as the topic was
+/// found.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DeletedTopic {
     pub name: Option<String>,
@@ -80,8 +81,9 @@ pub struct GrownTopic {
 /// `size` is what the request comes to, in records of the metadata log.
 fn too_many(size: usize) -> Error {
     let why = format!(
-        "Excessively large number of partitions per request: its topics, their settings and partitions come to {size}, and a request may \
-         make {METADATA_RECORDS_PER_REQUEST_MAX}. Several requests can make more."
+        "Excessively large number of partitions per request: its topics, their settings and \
+         partitions come to {size}, and a request may make {METADATA_RECORDS_PER_REQUEST_MAX}. \
+         Several requests can make more."
     );
     refuse(Code::POLICY_VIOLATION, why)
 }
@@ -91,8 +93,13 @@ fn unknown_topic() -> Error {
 }
 
 impl Image {
-    /// Decides a CreateTopics. `rng` makes the topic ids; one result per distinct name, in the request's order.
-    pub fn create_topics(&self, command: &CreateTopics, rng: &mut Rng) -> Decision<Vec<CreatedTopic>> {
+    /// Decides a CreateTopics. `rng` makes the topic ids; one result per distinct name, in the
+    /// request's order.
+    pub fn create_topics(
+        &self,
+        command: &CreateTopics,
+        rng: &mut Rng,
+    ) -> Decision<Vec<CreatedTopic>> {
         let mut named: HashMap<&str, usize> = HashMap::new();
         for t in &command.topics {
             *named.entry(&t.name).or_default() += 1;
@@ -137,19 +144,32 @@ impl Image {
     ) -> Result<(TopicCreated, Vec<Record>), Error> {
         let name = new.name.as_str();
         if name == METADATA_TOPIC {
-            return Err(refuse(Code::INVALID_REQUEST, format!("Creation of internal topic {METADATA_TOPIC} is prohibited.")));
+            return Err(refuse(
+                Code::INVALID_REQUEST,
+                format!("Creation of internal topic {METADATA_TOPIC} is prohibited."),
+            ));
         }
         if self.topic(name).is_some() {
-            return Err(refuse(Code::TOPIC_ALREADY_EXISTS, format!("Topic '{name}' already exists.")));
+            return Err(refuse(
+                Code::TOPIC_ALREADY_EXISTS,
+                format!("Topic '{name}' already exists."),
+            ));
         }
         if let Some(e) = name_error(name) {
             return Err(e);
         }
         if has_collision_chars(name) {
             let unified = unify(name);
-            let other = self.collisions.get(&unified).map(|n| n.to_string()).or_else(|| taken.get(&unified).cloned());
+            let other = self
+                .collisions
+                .get(&unified)
+                .map(|n| n.to_string())
+                .or_else(|| taken.get(&unified).cloned());
             if let Some(other) = other {
-                return Err(refuse(Code::TOPIC_EXCEPTION, format!("Topic '{name}' collides with existing topic: {other}")));
+                return Err(refuse(
+                    Code::TOPIC_EXCEPTION,
+                    format!("Topic '{name}' collides with existing topic: {other}"),
+                ));
             }
         }
         let configs = check_topic_configs(&new.configs)?;
@@ -164,11 +184,19 @@ impl Image {
         }
 
         let id = self.new_topic_id(rng);
-        let created =
-            TopicCreated { id, num_partitions: placement.len() as i32, replication_factor: placement[0].len() as i16, configs: configs.clone() };
+        let created = TopicCreated {
+            id,
+            num_partitions: placement.len() as i32,
+            replication_factor: placement[0].len() as i16,
+            configs: configs.clone(),
+        };
         let mut records = Vec::with_capacity(1 + configs.len() + placement.len());
         records.push(Record::Topic { name: name.to_owned(), id });
-        records.extend(configs.into_iter().map(|(n, v)| Record::Config { resource: Resource::Topic(name.to_owned()), name: n, value: Some(v) }));
+        records.extend(configs.into_iter().map(|(n, v)| Record::Config {
+            resource: Resource::Topic(name.to_owned()),
+            name: n,
+            value: Some(v),
+        }));
         records.extend(placement.into_iter().enumerate().map(|(i, replicas)| Record::Partition {
             topic: id,
             partition: i as i32,
@@ -177,7 +205,8 @@ impl Image {
         Ok((created, records))
     }
 
-    /// A random id that no topic has and that is none of Kafka's reserved ones (they begin with zeros or a dash in text).
+    /// A random id that no topic has and that is none of Kafka's reserved ones (they begin with
+    /// zeros or a dash in text).
     fn new_topic_id(&self, rng: &mut Rng) -> TopicId {
         loop {
             let id = TopicId::from_random(rng.bytes());
@@ -188,18 +217,34 @@ impl Image {
     }
 
     fn partitions_asked(&self, new: &NewTopic) -> usize {
-        let count = if new.num_partitions == -1 { self.settings.default_partitions } else { new.num_partitions };
-        if new.assignments.is_empty() { usize::try_from(count).unwrap_or(0) } else { new.assignments.len() }
+        let count = if new.num_partitions == -1 {
+            self.settings.default_partitions
+        } else {
+            new.num_partitions
+        };
+        if new.assignments.is_empty() {
+            usize::try_from(count).unwrap_or(0)
+        } else {
+            new.assignments.len()
+        }
     }
 
     /// The replicas of each partition of a new topic; their number was checked.
     fn place_new(&self, new: &NewTopic, rng: &mut Rng) -> Result<Vec<Arc<[i32]>>, Error> {
         if !new.assignments.is_empty() {
             if new.replication_factor != -1 {
-                return Err(refuse(Code::INVALID_REQUEST, "A manual partition assignment was specified, but replication factor was not set to -1."));
+                return Err(refuse(
+                    Code::INVALID_REQUEST,
+                    "A manual partition assignment was specified, but replication factor was not \
+                     set to -1.",
+                ));
             }
             if new.num_partitions != -1 {
-                return Err(refuse(Code::INVALID_REQUEST, "A manual partition assignment was specified, but numPartitions was not set to -1."));
+                return Err(refuse(
+                    Code::INVALID_REQUEST,
+                    "A manual partition assignment was specified, but numPartitions was not set to \
+                     -1.",
+                ));
             }
             let mut by_index: BTreeMap<i32, Arc<[i32]>> = BTreeMap::new();
             let mut factor = None;
@@ -207,7 +252,9 @@ impl Image {
                 if by_index.contains_key(index) {
                     return Err(refuse(
                         Code::INVALID_REPLICA_ASSIGNMENT,
-                        format!("Found multiple manual partition assignments for partition {index}"),
+                        format!(
+                            "Found multiple manual partition assignments for partition {index}"
+                        ),
                     ));
                 }
                 self.check_assignment(brokers, factor)?;
@@ -216,18 +263,35 @@ impl Image {
                 by_index.insert(*index, brokers.as_slice().into());
             }
             if !by_index.keys().copied().eq(0..by_index.len() as i32) {
-                return Err(refuse(Code::INVALID_REPLICA_ASSIGNMENT, "partitions should be a consecutive 0-based integer sequence"));
+                return Err(refuse(
+                    Code::INVALID_REPLICA_ASSIGNMENT,
+                    "partitions should be a consecutive 0-based integer sequence",
+                ));
             }
             return Ok(by_index.into_values().collect());
         }
         if new.replication_factor < -1 || new.replication_factor == 0 {
-            return Err(refuse(Code::INVALID_REPLICATION_FACTOR, "Replication factor must be larger than 0, or -1 to use the default value."));
+            return Err(refuse(
+                Code::INVALID_REPLICATION_FACTOR,
+                "Replication factor must be larger than 0, or -1 to use the default value.",
+            ));
         }
         if new.num_partitions < -1 || new.num_partitions == 0 {
-            return Err(refuse(Code::INVALID_PARTITIONS, "Number of partitions was set to an invalid non-positive value."));
+            return Err(refuse(
+                Code::INVALID_PARTITIONS,
+                "Number of partitions was set to an invalid non-positive value.",
+            ));
         }
-        let factor = if new.replication_factor == -1 { self.settings.default_replication_factor } else { new.replication_factor };
-        let count = if new.num_partitions == -1 { self.settings.default_partitions } else { new.num_partitions };
+        let factor = if new.replication_factor == -1 {
+            self.settings.default_replication_factor
+        } else {
+            new.replication_factor
+        };
+        let count = if new.num_partitions == -1 {
+            self.settings.default_partitions
+        } else {
+            new.num_partitions
+        };
         self.place(factor, count.max(1) as usize, rng)
     }
 
@@ -240,18 +304,28 @@ impl Image {
             return Err(refuse(
                 Code::INVALID_REPLICATION_FACTOR,
                 format!(
-                    "Unable to replicate the partition {factor} time(s): The target replication factor of {factor} cannot be reached because only 1 broker(s) are registered."
+                    "Unable to replicate the partition {factor} time(s): The target replication \
+                     factor of {factor} cannot be reached because only 1 broker(s) are registered."
                 ),
             ));
         }
         Ok(vec![[self.settings.node_id].into(); count])
     }
 
-    pub(super) fn check_assignment(&self, brokers: &[i32], factor: Option<usize>) -> Result<(), Error> {
+    pub(super) fn check_assignment(
+        &self,
+        brokers: &[i32],
+        factor: Option<usize>,
+    ) -> Result<(), Error> {
         if !self.alone() {
             return self.check_brokers(brokers, factor);
         }
-        let bad = |why: String| Err(refuse(Code::INVALID_REPLICA_ASSIGNMENT, format!("The manual partition assignment includes {why}")));
+        let bad = |why: String| {
+            Err(refuse(
+                Code::INVALID_REPLICA_ASSIGNMENT,
+                format!("The manual partition assignment includes {why}"),
+            ))
+        };
         if brokers.is_empty() {
             return bad("an empty replica list.".into());
         }
@@ -263,26 +337,35 @@ impl Image {
         }
         match factor {
             Some(n) if n != brokers.len() => bad(format!(
-                "a partition with {} replica(s), but this is not consistent with previous partitions, which have {n} replica(s).",
+                "a partition with {} replica(s), but this is not consistent with previous \
+                 partitions, which have {n} replica(s).",
                 brokers.len()
             )),
             _ => Ok(()),
         }
     }
 
-    /// Decides a DeleteTopics: one result per distinct topic. What the request names twice, by name, by id or by both, stays: one of
-    /// the two may be a slip for another topic.
+    /// Decides a DeleteTopics: one result per distinct topic. What the request names twice, by
+    /// name, by id or by both, stays: one of the two may be a slip for another topic.
     pub fn delete_topics(&self, topics: &[DeleteTopic]) -> Decision<Vec<DeletedTopic>> {
         let (mut records, mut response) = (Vec::new(), Vec::new());
-        let (mut asked, mut found): (HashMap<&DeleteTopic, usize>, HashMap<TopicId, usize>) = (HashMap::new(), HashMap::new());
+        let (mut asked, mut found): (HashMap<&DeleteTopic, usize>, HashMap<TopicId, usize>) =
+            (HashMap::new(), HashMap::new());
         for t in topics {
             *asked.entry(t).or_default() += 1;
         }
         let look_up = |t: &DeleteTopic| match (&t.name, t.id.is_zero()) {
-            (Some(_), false) => Err(refuse(Code::INVALID_REQUEST, "You may not specify both topic name and topic id.")),
-            (None, true) => Err(refuse(Code::INVALID_REQUEST, "Neither topic name nor id were specified.")),
+            (Some(_), false) => Err(refuse(
+                Code::INVALID_REQUEST,
+                "You may not specify both topic name and topic id.",
+            )),
+            (None, true) => {
+                Err(refuse(Code::INVALID_REQUEST, "Neither topic name nor id were specified."))
+            }
             (Some(name), true) => self.topic(name).ok_or_else(unknown_topic),
-            (None, false) => self.topic_by_id(t.id).ok_or_else(|| refuse(Code::UNKNOWN_TOPIC_ID, "This server does not host this topic ID.")),
+            (None, false) => self.topic_by_id(t.id).ok_or_else(|| {
+                refuse(Code::UNKNOWN_TOPIC_ID, "This server does not host this topic ID.")
+            }),
         };
         for t in topics {
             let out = |result| DeletedTopic { name: t.name.clone(), id: t.id, result };
@@ -293,7 +376,10 @@ impl Image {
             let by_one = t.name.is_some() == t.id.is_zero();
             if by_one && times > 1 {
                 let what = if t.name.is_some() { "name" } else { "id" };
-                response.push(out(Err(refuse(Code::INVALID_REQUEST, format!("Duplicate topic {what}.")))));
+                response.push(out(Err(refuse(
+                    Code::INVALID_REQUEST,
+                    format!("Duplicate topic {what}."),
+                ))));
                 continue;
             }
             match look_up(t) {
@@ -301,18 +387,33 @@ impl Image {
                 Ok(topic) => match found.get(&topic.id) {
                     None => {
                         found.insert(topic.id, response.len());
-                        response.push(DeletedTopic { name: Some(topic.name.to_string()), id: topic.id, result: Ok(()) });
+                        response.push(DeletedTopic {
+                            name: Some(topic.name.to_string()),
+                            id: topic.id,
+                            result: Ok(()),
+                        });
                     }
-                    Some(&at) => response[at].result = Err(refuse(Code::INVALID_REQUEST, "The topic is named by its name and by its id.")),
+                    Some(&at) => {
+                        response[at].result = Err(refuse(
+                            Code::INVALID_REQUEST,
+                            "The topic is named by its name and by its id.",
+                        ));
+                    }
                 },
             }
         }
-        records.extend(response.iter().filter(|t| t.result.is_ok()).map(|t| Record::RemoveTopic { id: t.id }));
+        records.extend(
+            response.iter().filter(|t| t.result.is_ok()).map(|t| Record::RemoveTopic { id: t.id }),
+        );
         Decision { records, response }
     }
 
     /// Decides a CreatePartitions: one result per distinct topic, in the request's order.
-    pub fn create_partitions(&self, topics: &[GrowTopic], validate_only: bool) -> Decision<Vec<GrownTopic>> {
+    pub fn create_partitions(
+        &self,
+        topics: &[GrowTopic],
+        validate_only: bool,
+    ) -> Decision<Vec<GrownTopic>> {
         let (mut records, mut response, mut answered) = (Vec::new(), Vec::new(), HashSet::new());
         let mut left = METADATA_RECORDS_PER_REQUEST_MAX as i32;
         for grow in topics {
@@ -337,19 +438,26 @@ impl Image {
         let topic = self.topic(&grow.name).ok_or_else(unknown_topic)?;
         let have = topic.partitions.len() as i32;
         if grow.count == have {
-            return Err(refuse(Code::INVALID_PARTITIONS, format!("Topic already has {have} partition(s).")));
+            return Err(refuse(
+                Code::INVALID_PARTITIONS,
+                format!("Topic already has {have} partition(s)."),
+            ));
         }
         if grow.count < have {
             return Err(refuse(
                 Code::INVALID_PARTITIONS,
-                format!("The topic {} currently has {have} partition(s); {} would not be an increase.", grow.name, grow.count),
+                format!(
+                    "The topic {} currently has {have} partition(s); {} would not be an increase.",
+                    grow.name, grow.count
+                ),
             ));
         }
         let more = grow.count - have;
         if more > *left {
             let why = format!(
-                "Excessively large number of partitions per request: {more} more for this topic, where a request may make \
-                 {METADATA_RECORDS_PER_REQUEST_MAX} and {left} of them are left. Several requests can make more."
+                "Excessively large number of partitions per request: {more} more for this topic, \
+                 where a request may make {METADATA_RECORDS_PER_REQUEST_MAX} and {left} of them \
+                 are left. Several requests can make more."
             );
             return Err(refuse(Code::POLICY_VIOLATION, why));
         }
@@ -357,14 +465,20 @@ impl Image {
         let placement = match &grow.assignments {
             None => {
                 // The topic's id is as good as drawn, and the same command comes to the same.
-                let mut rng = Rng::seeded(topic.id.0.iter().fold(have as u64, |n, b| n.rotate_left(8) ^ u64::from(*b)));
+                let mut rng = Rng::seeded(
+                    topic.id.0.iter().fold(have as u64, |n, b| n.rotate_left(8) ^ u64::from(*b)),
+                );
                 self.place(factor as i16, more as usize, &mut rng)?
             }
             Some(assignments) => {
                 if assignments.len() != more as usize {
                     return Err(refuse(
                         Code::INVALID_REPLICA_ASSIGNMENT,
-                        format!("Attempted to add {more} additional partition(s), but only {} assignment(s) were specified.", assignments.len()),
+                        format!(
+                            "Attempted to add {more} additional partition(s), but only {} \
+                             assignment(s) were specified.",
+                            assignments.len()
+                        ),
                     ));
                 }
                 for (i, brokers) in assignments.iter().enumerate() {
@@ -378,7 +492,11 @@ impl Image {
         Ok(placement
             .into_iter()
             .enumerate()
-            .map(|(i, replicas)| Record::Partition { topic: topic.id, partition: have + i as i32, state: self.new_partition(replicas) })
+            .map(|(i, replicas)| Record::Partition {
+                topic: topic.id,
+                partition: have + i as i32,
+                state: self.new_partition(replicas),
+            })
             .collect())
     }
 }

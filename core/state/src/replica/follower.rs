@@ -1,7 +1,8 @@
 //! A follower of one partition: from where it asks, where it cuts its log, what it may show.
 //!
-//! Invariants: it asks only from what it holds, so that its fetch is an acknowledgement; it cuts where the epochs part and nowhere else
-//! (KIP-101, KIP-279), before it takes a watermark; its watermark goes back only by such a cut.
+//! Invariants: it asks only from what it holds, so that its fetch is an acknowledgement; it cuts
+//! where the epochs part and nowhere else (KIP-101, KIP-279), before it takes a watermark; its
+//! watermark goes back only by such a cut.
 
 use super::{Ends, EpochEnd, Fetched};
 use crate::bugs::{self, Bug};
@@ -30,7 +31,13 @@ pub struct Follower {
 
 impl Follower {
     pub fn new(role: &Role, watermark: i64) -> Self {
-        Self { leader: role.leader, leader_epoch: role.leader_epoch, page_cache: role.page_cache, watermark, matched: false }
+        Self {
+            leader: role.leader,
+            leader_epoch: role.leader_epoch,
+            page_cache: role.page_cache,
+            watermark,
+            matched: false,
+        }
     }
     /// Another state of the partition within the same leader epoch: its class may have changed.
     pub fn assign(&mut self, role: &Role) {
@@ -46,20 +53,29 @@ impl Follower {
         self.watermark
     }
 
-    /// Up to where readers may be served here (KIP-392); None, which is OFFSET_NOT_AVAILABLE, until the leader has compared the logs: what was
-    /// visible before an unclean election may have to go.
+    /// Up to where readers may be served here (KIP-392); None, which is OFFSET_NOT_AVAILABLE, until
+    /// the leader has compared the logs: what was visible before an unclean election may have to
+    /// go.
     pub fn readable(&self) -> Option<i64> {
         self.matched.then_some(self.watermark)
     }
 
     /// The offset to ask from; None while the last records are not synced under class `fsync`.
     pub fn ask(&self, ends: Ends) -> Option<i64> {
-        let waits = !self.page_cache && ends.durable < ends.appended && !bugs::on(Bug::FetchBeforeSync);
+        let waits =
+            !self.page_cache && ends.durable < ends.appended && !bugs::on(Bug::FetchBeforeSync);
         (!waits).then_some(ends.appended)
     }
 
-    /// The answer of the leader of `leader_epoch`. `end_of` asks this replica's own log where an epoch ended.
-    pub fn answered(&mut self, leader_epoch: i32, answer: Fetched, ends: Ends, end_of: impl Fn(i32) -> EpochEnd) -> Step {
+    /// The answer of the leader of `leader_epoch`. `end_of` asks this replica's own log where an
+    /// epoch ended.
+    pub fn answered(
+        &mut self,
+        leader_epoch: i32,
+        answer: Fetched,
+        ends: Ends,
+        end_of: impl Fn(i32) -> EpochEnd,
+    ) -> Step {
         if leader_epoch != self.leader_epoch {
             return Step::Ignore;
         }

@@ -1,8 +1,9 @@
 //! The leader of one partition: it counts who holds what, moves the watermark and proposes the ISR.
 //!
-//! Invariants: the watermark never goes back; it moves only while the ISR has `min.insync.replicas` members, and never beyond what each of
-//! them holds and each that was proposed for it. So whoever the controller may elect has everything below it, also when a request for
-//! another ISR arrives late or its answer never does.
+//! Invariants: the watermark never goes back; it moves only while the ISR has `min.insync.replicas`
+//! members, and never beyond what each of them holds and each that was proposed for it. So whoever
+//! the controller may elect has everything below it, also when a request for another ISR arrives
+//! late or its answer never does.
 
 use super::{Ends, EpochEnd};
 use crate::bugs::{self, Bug};
@@ -10,7 +11,8 @@ use crate::image::Role;
 use std::collections::BTreeMap;
 use wellhead_base::Code;
 
-/// After this time without an answer a proposal is made anew, and after a refusal nobody new is proposed for as long.
+/// After this time without an answer a proposal is made anew, and after a refusal nobody new is
+/// proposed for as long.
 const RETRY_MS: i64 = 1_000;
 
 /// A follower's request, as far as the leader's machine goes by it.
@@ -53,7 +55,8 @@ struct Held {
     log_start: i64,
     /// When it had all that there was.
     caught_up_ms: i64,
-    /// The last fetch, and the log's end then: who has that by the next one was caught up at the last.
+    /// The last fetch, and the log's end then: who has that by the next one was caught up at the
+    /// last.
     fetch_ms: i64,
     fetch_end: i64,
 }
@@ -67,7 +70,8 @@ pub struct Leader {
     ends: Ends,
     watermark: i64,
     followers: BTreeMap<i32, Held>,
-    /// Everybody who was proposed under this partition epoch: the controller may have agreed already.
+    /// Everybody who was proposed under this partition epoch: the controller may have agreed
+    /// already.
     proposed: Vec<i32>,
     asked_ms: Option<i64>,
     /// A refusal: the ISR is asked for as it is, so that no late copy of the proposal counts.
@@ -114,7 +118,14 @@ impl Leader {
         }
         self.followers.retain(|b, _| role.replicas.contains(b));
         for b in role.replicas.iter().filter(|b| **b != self.me) {
-            let new = Held { broker_epoch: -1, end: -1, log_start: -1, caught_up_ms: now_ms, fetch_ms: now_ms, fetch_end: i64::MAX };
+            let new = Held {
+                broker_epoch: -1,
+                end: -1,
+                log_start: -1,
+                caught_up_ms: now_ms,
+                fetch_ms: now_ms,
+                fetch_end: i64::MAX,
+            };
             self.followers.entry(*b).or_insert(new);
         }
         self.role = role;
@@ -129,31 +140,46 @@ impl Leader {
 
     /// Whether acks=all can be promised for new records; if not, nothing is to be appended for it.
     pub fn writable(&self) -> Result<(), Code> {
-        if self.role.isr.len() >= self.role.min_isr { Ok(()) } else { Err(Code::NOT_ENOUGH_REPLICAS) }
+        if self.role.isr.len() >= self.role.min_isr {
+            Ok(())
+        } else {
+            Err(Code::NOT_ENOUGH_REPLICAS)
+        }
     }
 
-    /// Whether acks=all may be answered for what ends at `end`. A leader that is replaced before answers NOT_LEADER_OR_FOLLOWER.
+    /// Whether acks=all may be answered for what ends at `end`. A leader that is replaced before
+    /// answers NOT_LEADER_OR_FOLLOWER.
     pub fn acknowledged(&self, end: i64) -> bool {
         self.watermark >= end
     }
 
-    /// The end of what readers may see, for ListOffsets. Before the watermark has reached the epoch's beginning it may be lower than what an
-    /// earlier leader has shown (KIP-207).
+    /// The end of what readers may see, for ListOffsets. Before the watermark has reached the
+    /// epoch's beginning it may be lower than what an earlier leader has shown (KIP-207).
     pub fn latest(&self) -> Result<i64, Code> {
-        if self.watermark >= self.began { Ok(self.watermark) } else { Err(Code::OFFSET_NOT_AVAILABLE) }
+        if self.watermark >= self.began {
+            Ok(self.watermark)
+        } else {
+            Err(Code::OFFSET_NOT_AVAILABLE)
+        }
     }
 
-    /// Which of these replicas serves a reader who goes on at `offset`: one in sync that holds all before it, and of several the one that
-    /// has the most (KIP-392).
+    /// Which of these replicas serves a reader who goes on at `offset`: one in sync that holds all
+    /// before it, and of several the one that has the most (KIP-392).
     pub fn serves(&self, among: &[i32], offset: i64) -> Option<i32> {
         let in_sync = among.iter().filter(|b| self.role.isr.contains(b));
         let held = in_sync.filter_map(|b| self.followers.get(b).map(|held| (*b, held)));
-        let can = held.filter(|(_, held)| held.end >= offset && (0..=offset).contains(&held.log_start));
+        let can =
+            held.filter(|(_, held)| held.end >= offset && (0..=offset).contains(&held.log_start));
         can.min_by_key(|(b, held)| (std::cmp::Reverse(held.end), *b)).map(|(b, _)| b)
     }
 
     /// A follower asks for records. `end_of` asks the log where an epoch ended.
-    pub fn fetch(&mut self, now_ms: i64, fetch: &Fetch, end_of: impl Fn(i32) -> EpochEnd) -> Result<Fetched, Code> {
+    pub fn fetch(
+        &mut self,
+        now_ms: i64,
+        fetch: &Fetch,
+        end_of: impl Fn(i32) -> EpochEnd,
+    ) -> Result<Fetched, Code> {
         match fetch.leader_epoch.cmp(&self.role.leader_epoch) {
             std::cmp::Ordering::Less => return Err(Code::FENCED_LEADER_EPOCH),
             std::cmp::Ordering::Greater => return Err(Code::UNKNOWN_LEADER_EPOCH),
@@ -178,7 +204,8 @@ impl Leader {
             held.caught_up_ms = held.caught_up_ms.max(held.fetch_ms);
         }
         (held.fetch_ms, held.fetch_end) = (now_ms, self.ends.appended);
-        (held.broker_epoch, held.end, held.log_start) = (fetch.broker_epoch, fetch.offset, fetch.log_start);
+        (held.broker_epoch, held.end, held.log_start) =
+            (fetch.broker_epoch, fetch.offset, fetch.log_start);
         self.advance();
         Ok(Fetched::Matches)
     }
@@ -200,8 +227,8 @@ impl Leader {
         self.watermark = self.watermark.max(all);
     }
 
-    /// The ISR that this leader wants, if it is another; to be asked for now and then, and after each fetch that may matter. `lag_ms` is
-    /// `replica.lag.time.max.ms`.
+    /// The ISR that this leader wants, if it is another; to be asked for now and then, and after
+    /// each fetch that may matter. `lag_ms` is `replica.lag.time.max.ms`.
     pub fn propose(&mut self, now_ms: i64, lag_ms: i64) -> Option<Proposal> {
         if self.asked_ms.is_some_and(|since| now_ms - since < RETRY_MS) {
             return None;
@@ -211,8 +238,14 @@ impl Leader {
         let keeps_up = |held: &Held| now_ms - held.caught_up_ms <= lag_ms;
         let joins = |b: i32, held: &Held| {
             let begun = held.end >= self.began || bugs::on(Bug::JoinsBeforeEpoch);
-            let life = able(b).is_some_and(|epoch| held.broker_epoch == -1 || held.broker_epoch == epoch);
-            now_ms >= self.quiet_until_ms && !self.take_back && life && begun && held.end >= self.watermark && keeps_up(held)
+            let life =
+                able(b).is_some_and(|epoch| held.broker_epoch == -1 || held.broker_epoch == epoch);
+            now_ms >= self.quiet_until_ms
+                && !self.take_back
+                && life
+                && begun
+                && held.end >= self.watermark
+                && keeps_up(held)
         };
         let wanted = |b: &i32| match self.followers.get(b) {
             None => *b == self.me,
@@ -220,7 +253,8 @@ impl Leader {
             Some(held) => joins(*b, held),
         };
         let isr: Vec<i32> = self.role.replicas.iter().copied().filter(wanted).collect();
-        let same = isr.len() == self.role.isr.len() && isr.iter().all(|b| self.role.isr.contains(b));
+        let same =
+            isr.len() == self.role.isr.len() && isr.iter().all(|b| self.role.isr.contains(b));
         if same && !self.take_back && !self.role.recovering {
             return None;
         }
@@ -232,10 +266,15 @@ impl Leader {
         let members = isr.iter().map(|b| (*b, epoch(*b))).collect();
         self.proposed.extend(isr.iter().filter(|b| !self.role.isr.contains(b)));
         self.asked_ms = Some(now_ms);
-        Some(Proposal { leader_epoch: self.role.leader_epoch, partition_epoch: self.role.partition_epoch, isr: members })
+        Some(Proposal {
+            leader_epoch: self.role.leader_epoch,
+            partition_epoch: self.role.partition_epoch,
+            isr: members,
+        })
     }
 
-    /// The controller's answer to a proposal of `partition_epoch`. What it agreed to is read in the metadata log.
+    /// The controller's answer to a proposal of `partition_epoch`. What it agreed to is read in the
+    /// metadata log.
     pub fn answered(&mut self, now_ms: i64, partition_epoch: i32, answer: Result<(), Code>) {
         let Err(code) = answer else { return };
         if partition_epoch != self.role.partition_epoch {

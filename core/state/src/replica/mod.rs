@@ -1,13 +1,16 @@
-//! How the replicas of one partition agree: its leader and its followers as machines without a log, a socket or a clock.
+//! How the replicas of one partition agree: its leader and its followers as machines without a log,
+//! a socket or a clock.
 //!
-//! Owns: what is visible and acknowledged, who is proposed for the ISR, where a follower cuts its log. Does not own: the log (the shell says
-//! how far it is written and synced, and asks it where epochs end), who leads (`image`), the connections.
+//! Owns: what is visible and acknowledged, who is proposed for the ISR, where a follower cuts its
+//! log. Does not own: the log (the shell says how far it is written and synced, and asks it where
+//! epochs end), who leads (`image`), the connections.
 //!
-//! The two classes of durability differ in one number: a replica *holds* what it has synced under `fsync`, and what it has written under
-//! `page-cache`. A follower's fetch asks from what it holds, which is the acknowledgement.
+//! The two classes of durability differ in one number: a replica *holds* what it has synced under
+//! `fsync`, and what it has written under `page-cache`. A follower's fetch asks from what it holds,
+//! which is the acknowledgement.
 //!
-//! Roles come from the metadata log alone and in its order, also the ISR that a leader itself asked for. So nobody acts on an ISR without the
-//! settings and elections that were decided before it.
+//! Roles come from the metadata log alone and in its order, also the ISR that a leader itself asked
+//! for. So nobody acts on an ISR without the settings and elections that were decided before it.
 
 mod follower;
 mod leader;
@@ -35,8 +38,8 @@ impl Ends {
     }
 }
 
-/// The answer of `OffsetForLeaderEpoch`: the largest epoch not above the one asked for, and the offset after its last record; -1 for both
-/// where the log knows none.
+/// The answer of `OffsetForLeaderEpoch`: the largest epoch not above the one asked for, and the
+/// offset after its last record; -1 for both where the log knows none.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct EpochEnd {
     pub epoch: i32,
@@ -64,8 +67,9 @@ impl Replica {
         }
     }
 
-    /// Takes on what the metadata log says now. True when a leader epoch of this broker began: the log notes it at its end before the
-    /// next record (Kafka's `leader-epoch-checkpoint`), so that it can say where every earlier epoch ended.
+    /// Takes on what the metadata log says now. True when a leader epoch of this broker began: the
+    /// log notes it at its end before the next record (Kafka's `leader-epoch-checkpoint`), so that
+    /// it can say where every earlier epoch ended.
     #[must_use]
     pub fn assign(&mut self, now_ms: i64, me: i32, role: Role, ends: Ends) -> bool {
         let watermark = self.watermark();

@@ -24,7 +24,14 @@ fn all_of_five(_: i32) -> EpochEnd {
     EpochEnd { epoch: 5, end: 10_000 }
 }
 fn fetch(from: i32, offset: i64) -> Fetch {
-    Fetch { from, broker_epoch: i64::from(from) * 10, leader_epoch: 5, offset, last_epoch: 5, log_start: 0 }
+    Fetch {
+        from,
+        broker_epoch: i64::from(from) * 10,
+        leader_epoch: 5,
+        offset,
+        last_epoch: 5,
+        log_start: 0,
+    }
 }
 
 #[test]
@@ -39,7 +46,10 @@ fn the_watermark_waits_for_everybody_who_may_lead() {
     // Broker 3 has come near: from the proposal on it counts.
     l.fetch(2, &fetch(3, 8), all_of_five).unwrap();
     let p = l.propose(3, 1_000).unwrap();
-    assert_eq!(p, Proposal { leader_epoch: 5, partition_epoch: 7, isr: vec![(1, 10), (2, 20), (3, 30)] });
+    assert_eq!(
+        p,
+        Proposal { leader_epoch: 5, partition_epoch: 7, isr: vec![(1, 10), (2, 20), (3, 30)] }
+    );
     l.fetch(4, &fetch(2, 10), all_of_five).unwrap();
     assert_eq!(l.watermark(), 8);
     // Refused: it counts until the ISR as it is has been confirmed.
@@ -83,7 +93,11 @@ fn who_falls_behind_leaves_the_isr() {
         l.fetch(now, &fetch(2, now - 400), all_of_five).unwrap();
     }
     assert_eq!(l.propose(1_000, 1_000), None);
-    assert_eq!(l.propose(1_300, 1_000).unwrap().isr, [(1, 10), (2, 20)], "broker 2 always has what was there at its last fetch");
+    assert_eq!(
+        l.propose(1_300, 1_000).unwrap().isr,
+        [(1, 10), (2, 20)],
+        "broker 2 always has what was there at its last fetch"
+    );
     assert_eq!(l.propose(1_400, 1_000), None, "the answer is awaited");
     assert!(l.propose(2_300, 1_000).is_some(), "and asked for again");
     // The watermark is easily reached, but who would leave at once is not taken in.
@@ -99,25 +113,52 @@ fn who_falls_behind_leaves_the_isr() {
 #[test]
 fn a_fetch_must_be_of_this_epoch_and_of_this_log() {
     let mut l = Leader::new(0, 1, role(&[1, 2], 1), ends(10, 10), 0);
-    let refused = |l: &mut Leader, f: Fetch| l.fetch(1, &f, |_| EpochEnd { epoch: 3, end: 6 }).unwrap_err();
-    assert_eq!(refused(&mut l, Fetch { leader_epoch: 4, ..fetch(2, 0) }), Code::FENCED_LEADER_EPOCH);
-    assert_eq!(refused(&mut l, Fetch { leader_epoch: 6, ..fetch(2, 0) }), Code::UNKNOWN_LEADER_EPOCH);
+    let refused =
+        |l: &mut Leader, f: Fetch| l.fetch(1, &f, |_| EpochEnd { epoch: 3, end: 6 }).unwrap_err();
+    assert_eq!(
+        refused(&mut l, Fetch { leader_epoch: 4, ..fetch(2, 0) }),
+        Code::FENCED_LEADER_EPOCH
+    );
+    assert_eq!(
+        refused(&mut l, Fetch { leader_epoch: 6, ..fetch(2, 0) }),
+        Code::UNKNOWN_LEADER_EPOCH
+    );
     assert_eq!(refused(&mut l, fetch(9, 0)), Code::NOT_LEADER_FOR_PARTITION);
-    assert_eq!(refused(&mut l, Fetch { last_epoch: -1, ..fetch(2, 11) }), Code::OFFSET_OUT_OF_RANGE);
-    let parts = l.fetch(1, &Fetch { last_epoch: 4, ..fetch(2, 9) }, |_| EpochEnd { epoch: 3, end: 6 }).unwrap();
-    assert_eq!((parts, l.watermark()), (Fetched::Diverges(EpochEnd { epoch: 3, end: 6 }), 0), "no acknowledgement");
+    assert_eq!(
+        refused(&mut l, Fetch { last_epoch: -1, ..fetch(2, 11) }),
+        Code::OFFSET_OUT_OF_RANGE
+    );
+    let parts = l
+        .fetch(1, &Fetch { last_epoch: 4, ..fetch(2, 9) }, |_| EpochEnd { epoch: 3, end: 6 })
+        .unwrap();
+    assert_eq!(
+        (parts, l.watermark()),
+        (Fetched::Diverges(EpochEnd { epoch: 3, end: 6 }), 0),
+        "no acknowledgement"
+    );
     l.fetch(2, &fetch(2, 6), all_of_five).unwrap();
-    assert_eq!(refused(&mut l, Fetch { broker_epoch: 19, ..fetch(2, 9) }), Code::STALE_BROKER_EPOCH);
+    assert_eq!(
+        refused(&mut l, Fetch { broker_epoch: 19, ..fetch(2, 9) }),
+        Code::STALE_BROKER_EPOCH
+    );
 }
 
 #[test]
 fn a_follower_cuts_where_the_epochs_part() {
     let mut f = Follower::new(&role(&[1, 2], 1), 4);
-    assert_eq!((f.ask(ends(9, 8)), f.ask(ends(9, 9))), (None, Some(9)), "class fsync: not before its sync");
+    assert_eq!(
+        (f.ask(ends(9, 8)), f.ask(ends(9, 9))),
+        (None, Some(9)),
+        "class fsync: not before its sync"
+    );
     // Its epoch 3 ended at 7, the leader's at 8.
     let own = |_| EpochEnd { epoch: 3, end: 7 };
     let parts = |end| Fetched::Diverges(EpochEnd { epoch: 3, end });
-    assert_eq!(f.answered(4, parts(8), ends(9, 9), own), Step::Ignore, "an answer of an earlier leader");
+    assert_eq!(
+        f.answered(4, parts(8), ends(9, 9), own),
+        Step::Ignore,
+        "an answer of an earlier leader"
+    );
     assert_eq!(f.answered(5, parts(8), ends(9, 9), own), Step::Cut(7));
     assert_eq!(f.answered(5, parts(6), ends(9, 9), own), Step::Cut(6));
     assert_eq!(f.answered(5, parts(-1), ends(9, 9), own), Step::Ignore);
@@ -151,7 +192,11 @@ fn a_reader_is_sent_to_the_replica_in_sync_that_has_the_most() {
     }
     let serves = |l: &Leader, offset| l.serves(&[2, 3], offset);
     assert_eq!([serves(&l, 8), serves(&l, 9), serves(&l, 10)], [Some(3), Some(3), None]);
-    assert_eq!((l.serves(&[2], 6), l.serves(&[2], 4)), (Some(2), None), "what it has deleted it does not serve");
+    assert_eq!(
+        (l.serves(&[2], 6), l.serves(&[2], 4)),
+        (Some(2), None),
+        "what it has deleted it does not serve"
+    );
     l.assign(2, Role { partition_epoch: 8, ..role(&[1, 2], 1) });
     assert_eq!([serves(&l, 8), serves(&l, 9)], [Some(2), None], "broker 3 may lag behind any time");
 }

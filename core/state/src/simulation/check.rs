@@ -27,39 +27,57 @@ impl World {
             for (key, epoch) in node.led.drain(..) {
                 let first = *self.leaders.entry((key, epoch)).or_insert(node.id);
                 if first != node.id {
-                    return Err(format!("brokers {first} and {} both lead {key:?} in epoch {epoch}", node.id));
+                    return Err(format!(
+                        "brokers {first} and {} both lead {key:?} in epoch {epoch}",
+                        node.id
+                    ));
                 }
             }
         }
         Ok(())
     }
 
-    /// Whoever may lead has everything that was visible, by the class of its topic; and nobody is in an ISR who is fenced or stopping.
+    /// Whoever may lead has everything that was visible, by the class of its topic; and nobody is
+    /// in an ISR who is fenced or stopping.
     fn members_hold_all(&mut self) -> Result<(), String> {
         for topic in self.image.topics() {
             let page_cache = self.image.rules(topic).page_cache;
             for (i, p) in topic.partitions.iter().enumerate() {
                 let key = (topic.id, i as i32);
                 if let Some(b) = p.isr.iter().find(|b| !self.image.able(p, **b)) {
-                    return Err(format!("broker {b} is in the ISR of {key:?} and is fenced, stopping, unknown, or has it on a disk that failed"));
+                    return Err(format!(
+                        "broker {b} is in the ISR of {key:?} and is fenced, stopping, unknown, or \
+                         has it on a disk that failed"
+                    ));
                 }
                 let Some(truth) = self.truths.get(&key) else { continue };
                 let all = truth.records.len();
                 for b in p.isr.iter().chain(&p.eligible) {
                     let node = self.nodes.get_mut(b).expect("a broker");
                     // Lost pages count from the next registration on.
-                    let unnoticed = page_cache && node.lost_epoch.is_some() && node.lost_epoch == self.image.node(*b).map(|n| n.epoch);
+                    let unnoticed = page_cache
+                        && node.lost_epoch.is_some()
+                        && node.lost_epoch == self.image.node(*b).map(|n| n.epoch);
                     if unnoticed || all == 0 {
                         continue;
                     }
-                    let missing = |has: i64| format!("broker {b} may lead {key:?} and has {has} of {all} records that were visible: {p:?}");
+                    let missing = |has: i64| {
+                        format!(
+                            "broker {b} may lead {key:?} and has {has} of {all} records that were \
+                             visible: {p:?}"
+                        )
+                    };
                     let Some(part) = node.parts.get_mut(&key) else { return Err(missing(0)) };
                     let held = part.log.ends().held(page_cache);
                     if held < all as i64 {
                         return Err(missing(held));
                     }
-                    if let Some(at) = (part.good.min(all)..all).find(|at| part.log.records[*at] != truth.records[*at]) {
-                        return Err(format!("broker {b} may lead {key:?} and has another record at {at}: {p:?}"));
+                    if let Some(at) = (part.good.min(all)..all)
+                        .find(|at| part.log.records[*at] != truth.records[*at])
+                    {
+                        return Err(format!(
+                            "broker {b} may lead {key:?} and has another record at {at}: {p:?}"
+                        ));
                     }
                     part.good = part.good.max(all);
                 }
@@ -68,16 +86,24 @@ impl World {
         Ok(())
     }
 
-    /// Whether every partition takes writes, every ISR is whole and every move has ended; `before` is what was visible when the faults ended.
+    /// Whether every partition takes writes, every ISR is whole and every move has ended; `before`
+    /// is what was visible when the faults ended.
     pub fn whole(&self, before: &BTreeMap<Key, usize>) -> Result<(), String> {
         for topic in self.image.topics() {
             for (i, p) in topic.partitions.iter().enumerate() {
                 let key = (topic.id, i as i32);
                 let is = format!("{} {i} is {p:?}", topic.name);
-                if p.leader < 0 || p.isr.len() < p.replicas.len() || !p.adding.is_empty() || !p.removing.is_empty() || p.recovering {
+                if p.leader < 0
+                    || p.isr.len() < p.replicas.len()
+                    || !p.adding.is_empty()
+                    || !p.removing.is_empty()
+                    || p.recovering
+                {
                     return Err(is);
                 }
-                if self.truths.get(&key).map_or(0, |t| t.records.len()) <= before.get(&key).copied().unwrap_or(0) {
+                if self.truths.get(&key).map_or(0, |t| t.records.len())
+                    <= before.get(&key).copied().unwrap_or(0)
+                {
                     return Err(format!("{is} and acknowledges nothing"));
                 }
             }
@@ -85,7 +111,8 @@ impl World {
         Ok(())
     }
 
-    /// At the same offset of the metadata log every node has the same image, also through a snapshot.
+    /// At the same offset of the metadata log every node has the same image, also through a
+    /// snapshot.
     pub fn same_images(&self) -> Result<(), String> {
         for node in self.nodes.values() {
             let mut image = node.image.clone();
@@ -96,7 +123,8 @@ impl World {
                 return Err(format!("broker {} has another image", node.id));
             }
         }
-        let restored = Image::restore(self.image.settings().clone(), &self.image.snapshot()).map_err(|e| e.to_string())?;
+        let restored = Image::restore(self.image.settings().clone(), &self.image.snapshot())
+            .map_err(|e| e.to_string())?;
         if restored == self.image { Ok(()) } else { Err("the snapshot gives another image".into()) }
     }
 }

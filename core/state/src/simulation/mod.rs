@@ -1,12 +1,14 @@
-//! The machines of a cluster from a seed: a controller over a committed metadata log, model brokers that run the replica machines over a
-//! model of a log, and a network that loses, doubles and delays every message.
+//! The machines of a cluster from a seed: a controller over a committed metadata log, model brokers
+//! that run the replica machines over a model of a log, and a network that loses, doubles and
+//! delays every message.
 //!
-//! What is real: `controller`, `image` with its codec, `replica`. What is a model: the metadata quorum (what is decided is committed), the
-//! partitions' logs, the disks, the clients. After each step `check` looks at what the design promises; at the end all faults stop, and
-//! within 30 virtual seconds everything is whole again.
+//! What is real: `controller`, `image` with its codec, `replica`. What is a model: the metadata
+//! quorum (what is decided is committed), the partitions' logs, the disks, the clients. After each
+//! step `check` looks at what the design promises; at the end all faults stop, and within 30
+//! virtual seconds everything is whole again.
 //!
-//! `WELLHEAD_SEEDS=FROM..TO` runs other seeds, `WELLHEAD_BUG=NAME` looks for one planted bug alone; a failing seed is run again and prints
-//! its last events.
+//! `WELLHEAD_SEEDS=FROM..TO` runs other seeds, `WELLHEAD_BUG=NAME` looks for one planted bug alone;
+//! a failing seed is run again and prints its last events.
 
 mod check;
 mod network;
@@ -22,7 +24,10 @@ fn run(seed: u64, traced: bool) -> Result<World, (String, Vec<String>)> {
     let mut world = World::new(seed, traced);
     match world.live() {
         Ok(()) => Ok(world),
-        Err(why) => Err((format!("seed {seed}, at {} ms: {why}", world.now), std::mem::take(&mut world.trace))),
+        Err(why) => Err((
+            format!("seed {seed}, at {} ms: {why}", world.now),
+            std::mem::take(&mut world.trace),
+        )),
     }
 }
 
@@ -49,14 +54,19 @@ fn promises_hold_whatever_fails() {
             }
         }
     }
-    println!("{written} records written, {elections} leaders elected, {torn} of them with a loss that was allowed");
+    println!(
+        "{written} records written, {elections} leaders elected, {torn} of them with a loss that \
+         was allowed"
+    );
     assert!(written > 0 && elections > 0, "the simulation does nothing");
 }
 
 #[test]
 fn a_seed_repeats() {
     for seed in 0..3 {
-        let course = |seed| run(seed, true).map_or_else(|(why, trace)| (why, trace), |w| (String::new(), w.trace));
+        let course = |seed| {
+            run(seed, true).map_or_else(|(why, trace)| (why, trace), |w| (String::new(), w.trace))
+        };
         let (first, second) = (course(seed), course(seed));
         assert!(first == second, "seed {seed} took another course the second time");
         assert_ne!(first.1, course(seed + 1).1, "another seed is another course");
@@ -67,7 +77,9 @@ fn a_seed_repeats() {
 fn every_planted_bug_is_found() {
     let mut missed = Vec::new();
     let only = std::env::var("WELLHEAD_BUG").ok();
-    for (name, bug) in bugs::ALL.iter().filter(|(name, _)| only.as_ref().is_none_or(|only| only == name)) {
+    for (name, bug) in
+        bugs::ALL.iter().filter(|(name, _)| only.as_ref().is_none_or(|only| only == name))
+    {
         let found = seeds(0..200).find_map(|seed| {
             bugs::switch_on(Some(*bug));
             let found = run(seed, false).err();

@@ -82,8 +82,10 @@ impl Network {
         }
         let copies = if rng.below(1000) < self.doubled { 2 } else { 1 };
         for _ in 0..copies {
-            let late = if matches!(message, Message::Alter { .. }) { self.late_asks } else { self.late };
-            let delay = if rng.below(1000) < late { 1 + rng.below(4_000) } else { 1 + rng.below(15) };
+            let late =
+                if matches!(message, Message::Alter { .. }) { self.late_asks } else { self.late };
+            let delay =
+                if rng.below(1000) < late { 1 + rng.below(4_000) } else { 1 + rng.below(15) };
             self.sent += 1;
             self.under_way.insert((now + delay as i64, self.sent), (from, to, message.clone()));
         }

@@ -1,4 +1,5 @@
-//! A model broker: the replica machines over logs in memory, with a disk that keeps what was synced.
+//! A model broker: the replica machines over logs in memory, with a disk that keeps what was
+//! synced.
 
 use super::network::{CONTROLLER, Key, Message, Network};
 use crate::controller::{AlterPartition, Heartbeat, Placed, Register};
@@ -51,7 +52,9 @@ impl Log {
         let above = self.epochs.partition_point(|(e, _)| *e <= epoch);
         match self.epochs.get(above) {
             None => EpochEnd { epoch: -1, end: -1 },
-            Some(&(_, end)) => EpochEnd { epoch: above.checked_sub(1).map_or(epoch, |i| self.epochs[i].0), end },
+            Some(&(_, end)) => {
+                EpochEnd { epoch: above.checked_sub(1).map_or(epoch, |i| self.epochs[i].0), end }
+            }
         }
     }
 }
@@ -100,7 +103,12 @@ pub(super) struct Node {
 
 impl Node {
     pub fn new(id: i32, batch: u64) -> Self {
-        let settings = Settings { cluster_id: "c".into(), node_id: id, default_partitions: 1, default_replication_factor: 3 };
+        let settings = Settings {
+            cluster_id: "c".into(),
+            node_id: id,
+            default_partitions: 1,
+            default_replication_factor: 3,
+        };
         Self {
             id,
             up: true,
@@ -132,7 +140,8 @@ impl Node {
             endpoints: Vec::new(),
             features: vec![Levels { feature: feature.into(), min: 1, max }],
             rack: Some(format!("r{}", self.id % 2)),
-            // Only by a directory a new process is known to follow the one of before, whose session may not be over.
+            // Only by a directory a new process is known to follow the one of before, whose session
+            // may not be over.
             directories: self.directories(),
             previous_epoch: self.ended_epoch,
         }
@@ -156,13 +165,22 @@ impl Node {
     }
     /// The replicas of which the controller does not know yet where they lie.
     fn misplaced(&self) -> Vec<Placed> {
-        let noted = |key: &Key| self.image.topic_by_id(key.0).map(|t| t.partitions[key.1 as usize].directory_of(self.id));
-        let place = |key: &Key| Placed { topic: key.0, partition: key.1, directory: self.directory(key) };
-        self.parts.keys().filter(|key| noted(key).is_some_and(|d| d != self.directory(key))).map(place).collect()
+        let noted = |key: &Key| {
+            self.image
+                .topic_by_id(key.0)
+                .map(|t| t.partitions[key.1 as usize].directory_of(self.id))
+        };
+        let place =
+            |key: &Key| Placed { topic: key.0, partition: key.1, directory: self.directory(key) };
+        self.parts
+            .keys()
+            .filter(|key| noted(key).is_some_and(|d| d != self.directory(key)))
+            .map(place)
+            .collect()
     }
 
-    /// The process ends. A power cut takes what was not synced, or some of it, and so does a disk that failed. `registered` is the epoch
-    /// under which the controller knows it.
+    /// The process ends. A power cut takes what was not synced, or some of it, and so does a disk
+    /// that failed. `registered` is the epoch under which the controller knows it.
     pub fn stop(&mut self, rng: &mut Rng, power: bool, registered: i64, back_at: i64) {
         self.up = false;
         self.back_at = back_at;
@@ -226,11 +244,19 @@ impl Node {
         }
         let mut here = Vec::new();
         for topic in self.image.topics() {
-            for (i, p) in topic.partitions.iter().enumerate().filter(|(_, p)| p.replicas.contains(&self.id)) {
+            for (i, p) in
+                topic.partitions.iter().enumerate().filter(|(_, p)| p.replicas.contains(&self.id))
+            {
                 let key = (topic.id, i as i32);
                 here.push(key);
-                let idle =
-                    || Part { log: Log::default(), replica: Replica::Idle { watermark: 0 }, asked: None, saved: 0, good: 0, page_cache: false };
+                let idle = || Part {
+                    log: Log::default(),
+                    replica: Replica::Idle { watermark: 0 },
+                    asked: None,
+                    saved: 0,
+                    good: 0,
+                    page_cache: false,
+                };
                 let part = self.parts.entry(key).or_insert_with(idle);
                 let role = self.image.role(topic, i as i32).expect("it is there");
                 part.page_cache = role.page_cache;
@@ -251,13 +277,29 @@ impl Node {
                 Message::Register(self.registration())
             } else {
                 let offset = self.applied as i64 - 1;
-                let failed = if self.disk_failed { self.directories().split_off(1) } else { Vec::new() };
-                Message::Beat(Heartbeat { id: self.id, epoch: self.epoch, offset, want_fence: false, want_stop: self.wants_stop }, failed)
+                let failed =
+                    if self.disk_failed { self.directories().split_off(1) } else { Vec::new() };
+                Message::Beat(
+                    Heartbeat {
+                        id: self.id,
+                        epoch: self.epoch,
+                        offset,
+                        want_fence: false,
+                        want_stop: self.wants_stop,
+                    },
+                    failed,
+                )
             };
             net.send(rng, now, self.id, CONTROLLER, message);
             let placed = self.misplaced();
             if self.epoch >= 0 && !placed.is_empty() {
-                net.send(rng, now, self.id, CONTROLLER, Message::Place { epoch: self.epoch, placed });
+                net.send(
+                    rng,
+                    now,
+                    self.id,
+                    CONTROLLER,
+                    Message::Place { epoch: self.epoch, placed },
+                );
             }
         }
         if rng.below(4) == 0 {
@@ -272,7 +314,9 @@ impl Node {
         }
         let disk_failed = self.disk_failed;
         for (key, part) in &mut self.parts {
-            if rng.below(if part.page_cache { 400 } else { 3 }) == 0 && !(disk_failed && key.1 % 2 == 1) {
+            if rng.below(if part.page_cache { 400 } else { 3 }) == 0
+                && !(disk_failed && key.1 % 2 == 1)
+            {
                 part.log.durable = part.log.end();
             }
             if rng.below(20) == 0 {
@@ -293,7 +337,13 @@ impl Node {
                             isr: p.isr,
                             recovering: false,
                         };
-                        net.send(rng, now, self.id, CONTROLLER, Message::Alter { epoch: self.epoch, ask });
+                        net.send(
+                            rng,
+                            now,
+                            self.id,
+                            CONTROLLER,
+                            Message::Alter { epoch: self.epoch, ask },
+                        );
                     }
                 }
                 Replica::Follower(follower) => {
@@ -309,7 +359,13 @@ impl Node {
                         last_epoch: part.log.records.last().map_or(-1, |r| r.0),
                         log_start: 0,
                     };
-                    net.send(rng, now, self.id, follower.leader(), Message::Fetch { key: *key, number: self.numbers, fetch });
+                    net.send(
+                        rng,
+                        now,
+                        self.id,
+                        follower.leader(),
+                        Message::Fetch { key: *key, number: self.numbers, fetch },
+                    );
                 }
             }
         }
@@ -318,20 +374,44 @@ impl Node {
     /// Others shall have the partitions for which there is no room here.
     fn leave(&self, now: i64, rng: &mut Rng, net: &mut Network) {
         for (topic, partition) in self.parts.keys().copied() {
-            let Some(p) = self.image.topic_by_id(topic).map(|t| &t.partitions[partition as usize]) else { continue };
+            let Some(p) = self.image.topic_by_id(topic).map(|t| &t.partitions[partition as usize])
+            else {
+                continue;
+            };
             if p.isr.len() < 2 || !p.isr.contains(&self.id) {
                 continue;
             }
-            let isr = p.isr.iter().filter(|b| **b != self.id).map(|b| (*b, self.image.node(*b).map_or(-1, |n| n.epoch))).collect();
+            let isr = p
+                .isr
+                .iter()
+                .filter(|b| **b != self.id)
+                .map(|b| (*b, self.image.node(*b).map_or(-1, |n| n.epoch)))
+                .collect();
             let (leader_epoch, partition_epoch) = (p.leader_epoch, p.partition_epoch);
-            let ask = AlterPartition { topic, partition, leader_epoch, partition_epoch, isr, recovering: false };
+            let ask = AlterPartition {
+                topic,
+                partition,
+                leader_epoch,
+                partition_epoch,
+                isr,
+                recovering: false,
+            };
             net.send(rng, now, self.id, CONTROLLER, Message::Alter { epoch: self.epoch, ask });
         }
     }
 
-    pub fn receive(&mut self, now: i64, from: i32, message: Message, rng: &mut Rng, net: &mut Network) {
+    pub fn receive(
+        &mut self,
+        now: i64,
+        from: i32,
+        message: Message,
+        rng: &mut Rng,
+        net: &mut Network,
+    ) {
         match message {
-            Message::Registered { incarnation, answer: Ok(epoch) } if incarnation == self.incarnation && self.epoch < 0 => {
+            Message::Registered { incarnation, answer: Ok(epoch) }
+                if incarnation == self.incarnation && self.epoch < 0 =>
+            {
                 self.epoch = epoch;
                 self.next_ms = now;
             }
@@ -341,26 +421,43 @@ impl Node {
                 _ => {}
             },
             Message::Altered { key, partition_epoch, answer } => {
-                if let Some(Part { replica: Replica::Leader(leader), .. }) = self.parts.get_mut(&key) {
+                if let Some(Part { replica: Replica::Leader(leader), .. }) =
+                    self.parts.get_mut(&key)
+                {
                     leader.answered(now, partition_epoch, answer);
                 }
             }
             Message::Fetch { key, number, fetch } => {
                 let Some(part) = self.parts.get_mut(&key) else { return };
                 let Replica::Leader(leader) = &mut part.replica else { return };
-                let Ok(answer) = leader.fetch(now, &fetch, |epoch| part.log.end_of(epoch)) else { return };
+                let Ok(answer) = leader.fetch(now, &fetch, |epoch| part.log.end_of(epoch)) else {
+                    return;
+                };
                 let first = (fetch.offset as usize).min(part.log.records.len());
-                let count = if answer == Fetched::Matches { rng.below(self.batch) as usize } else { 0 };
+                let count =
+                    if answer == Fetched::Matches { rng.below(self.batch) as usize } else { 0 };
                 let records = part.log.records[first..].iter().take(count).copied().collect();
                 let (leader_epoch, watermark) = (leader.epoch(), leader.watermark());
-                net.send(rng, now, self.id, from, Message::Records { key, number, leader_epoch, answer, watermark, records });
+                net.send(
+                    rng,
+                    now,
+                    self.id,
+                    from,
+                    Message::Records { key, number, leader_epoch, answer, watermark, records },
+                );
             }
             Message::Records { key, number, leader_epoch, answer, watermark, records } => {
                 let failed = self.failed(&key) || now < self.full_until;
-                let Some(part) = self.parts.get_mut(&key).filter(|p| p.asked.is_some_and(|(n, _)| n == number)) else { return };
+                let Some(part) =
+                    self.parts.get_mut(&key).filter(|p| p.asked.is_some_and(|(n, _)| n == number))
+                else {
+                    return;
+                };
                 part.asked = None;
                 let Replica::Follower(follower) = &mut part.replica else { return };
-                match follower.answered(leader_epoch, answer, part.log.ends(), |epoch| part.log.end_of(epoch)) {
+                match follower
+                    .answered(leader_epoch, answer, part.log.ends(), |epoch| part.log.end_of(epoch))
+                {
                     Step::Ignore => {}
                     // Its disk takes neither.
                     Step::Cut(_) if failed => {}

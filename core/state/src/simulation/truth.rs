@@ -9,15 +9,20 @@ use std::collections::BTreeMap;
 #[derive(Debug, Default)]
 pub(super) struct Truth {
     pub records: Vec<(i32, u64)>,
-    /// The last leader epoch that began with a loss that was allowed; earlier leaders do not count any more.
+    /// The last leader epoch that began with a loss that was allowed; earlier leaders do not count
+    /// any more.
     pub since: i32,
-    /// What was visible before each such loss. It may turn out not to be lost: who still has it may lead later.
+    /// What was visible before each such loss. It may turn out not to be lost: who still has it may
+    /// lead later.
     pub before: Vec<Vec<(i32, u64)>>,
     pub broken: Option<String>,
 }
 
 /// What a broker shows is the same everywhere, and for ever.
-pub(super) fn same_visible(node: &mut Node, truths: &mut BTreeMap<Key, Truth>) -> Result<(), String> {
+pub(super) fn same_visible(
+    node: &mut Node,
+    truths: &mut BTreeMap<Key, Truth>,
+) -> Result<(), String> {
     for (key, part) in &mut node.parts {
         let (epoch, visible, leads) = match &part.replica {
             Replica::Leader(l) => (l.epoch(), l.watermark(), true),
@@ -29,17 +34,30 @@ pub(super) fn same_visible(node: &mut Node, truths: &mut BTreeMap<Key, Truth>) -
             continue;
         }
         let Some(shown) = part.log.records.get(..visible) else {
-            return Err(format!("broker {} shows {visible} records of {key:?} and has {}", node.id, part.log.end()));
+            return Err(format!(
+                "broker {} shows {visible} records of {key:?} and has {}",
+                node.id,
+                part.log.end()
+            ));
         };
         let known = visible.min(truth.records.len());
-        if let Some(at) = (part.good.min(known)..known).find(|at| shown[*at] != truth.records[*at]) {
-            return Err(format!("broker {} shows {:?} at {at} of {key:?}, where {:?} was read", node.id, shown[at], truth.records[at]));
+        if let Some(at) = (part.good.min(known)..known).find(|at| shown[*at] != truth.records[*at])
+        {
+            return Err(format!(
+                "broker {} shows {:?} at {at} of {key:?}, where {:?} was read",
+                node.id, shown[at], truth.records[at]
+            ));
         }
         part.good = part.good.max(known);
         if visible > known {
-            let returns = |old: &Vec<(i32, u64)>| old.get(..visible).is_some_and(|old| old == shown);
+            let returns =
+                |old: &Vec<(i32, u64)>| old.get(..visible).is_some_and(|old| old == shown);
             if !leads && !truth.before.iter().any(returns) {
-                return Err(format!("follower {} shows {visible} records of {key:?}, and no leader showed more than {known}", node.id));
+                return Err(format!(
+                    "follower {} shows {visible} records of {key:?}, and no leader showed more \
+                     than {known}",
+                    node.id
+                ));
             }
             truth.records.extend(&shown[known..]);
             part.good = visible;

@@ -5,7 +5,8 @@ use super::node::{HEARTBEAT_MS, Node};
 use super::truth::{Truth, same_visible};
 use crate::controller::{At, Controller, Heartbeat, Move};
 use crate::image::{
-    AlterConfig, AlterOp, AlterResource, CreateTopics, Decision, Election, Entry, Image, NewTopic, Record, Resource, decode, encode_records,
+    AlterConfig, AlterOp, AlterResource, CreateTopics, Decision, Election, Entry, Image, NewTopic,
+    Record, Resource, decode, encode_records,
 };
 use crate::replica::Replica;
 use std::collections::BTreeMap;
@@ -82,7 +83,8 @@ impl World {
             disks: flip(3),
         };
         let mut net = Network::default();
-        (net.lost, net.doubled, net.late) = (rng.below(3) * 30, rng.below(3) * 20, [0, 20, 200][rng.below(3) as usize]);
+        (net.lost, net.doubled, net.late) =
+            (rng.below(3) * 30, rng.below(3) * 20, [0, 20, 200][rng.below(3) as usize]);
         net.late_asks = if rng.below(3) == 0 { 500 } else { net.late };
         let count = 3 + rng.below(3) as i32;
         let batch = [3, 12][rng.below(2) as usize];
@@ -122,9 +124,14 @@ impl World {
     fn found(&mut self) {
         for id in 1..=self.nodes.len() as i32 {
             let registration = self.nodes[&id].registration();
-            let epoch = self.decide(|c, at, image| c.register(at, image, registration)).expect("first").expect("registered");
+            let epoch = self
+                .decide(|c, at, image| c.register(at, image, registration))
+                .expect("first")
+                .expect("registered");
             let beat = Heartbeat { id, epoch, offset: epoch, want_fence: false, want_stop: false };
-            self.decide(|c, at, image| c.heartbeat(at, image, beat, &[])).expect("first").expect("active");
+            self.decide(|c, at, image| c.heartbeat(at, image, beat, &[]))
+                .expect("first")
+                .expect("active");
             self.nodes.get_mut(&id).expect("made above").epoch = epoch;
         }
         let min = (1 + self.rng.below(2)).to_string();
@@ -133,11 +140,18 @@ impl World {
             num_partitions: 2,
             replication_factor: 3,
             assignments: Vec::new(),
-            configs: vec![("min.insync.replicas".into(), Some(min.clone())), ("wellhead.durability".into(), Some(class.into()))],
+            configs: vec![
+                ("min.insync.replicas".into(), Some(min.clone())),
+                ("wellhead.durability".into(), Some(class.into())),
+            ],
         };
         let topics = vec![topic("synced", "fsync"), topic("cached", "page-cache")];
         let mut rng = self.rng.clone();
-        let made = self.decide(|_, _, image| image.create_topics(&CreateTopics { topics, validate_only: false }, &mut rng)).expect("first");
+        let made = self
+            .decide(|_, _, image| {
+                image.create_topics(&CreateTopics { topics, validate_only: false }, &mut rng)
+            })
+            .expect("first");
         self.rng = rng;
         assert!(made.iter().all(|t| t.result.is_ok()), "{made:?}");
         let end = self.history.len();
@@ -147,11 +161,16 @@ impl World {
     }
 
     /// One command of the controller: decided, committed, replayed. None without a controller.
-    fn decide<R>(&mut self, command: impl FnOnce(&mut Controller, At, &Image) -> Decision<R>) -> Option<R> {
+    fn decide<R>(
+        &mut self,
+        command: impl FnOnce(&mut Controller, At, &Image) -> Decision<R>,
+    ) -> Option<R> {
         let at = At { now_ms: self.now, offset: self.history.len() as i64 };
         let Decision { records, response } = command(self.controller.as_mut()?, at, &self.image);
         for (value, record) in encode_records(&records).iter().zip(records) {
-            let Ok(Entry::Record(read)) = decode(value) else { panic!("{record:?} is not read again") };
+            let Ok(Entry::Record(read)) = decode(value) else {
+                panic!("{record:?} is not read again")
+            };
             let offset = self.history.len();
             self.note(|| format!("log {offset}: {read:?}"));
             self.before(&read);
@@ -161,11 +180,15 @@ impl World {
         Some(response)
     }
 
-    /// Whoever asked for an unclean election, or trusted the page cache, has said goodbye to what the new leader lacks.
+    /// Whoever asked for an unclean election, or trusted the page cache, has said goodbye to what
+    /// the new leader lacks.
     fn before(&mut self, record: &Record) {
         let Record::PartitionChange(u) = record else { return };
         let Some(leader) = u.leader else { return };
-        let Some((p, page_cache)) = self.image.topic_by_id(u.topic).map(|t| (&t.partitions[u.partition as usize], self.image.rules(t).page_cache))
+        let Some((p, page_cache)) = self
+            .image
+            .topic_by_id(u.topic)
+            .map(|t| (&t.partitions[u.partition as usize], self.image.rules(t).page_cache))
         else {
             return;
         };
@@ -181,9 +204,15 @@ impl World {
         let truth = self.truths.entry(key).or_default();
         truth.since = epoch;
         if !page_cache && !self.plan.unclean {
-            truth.broken = Some(format!("broker {leader} leads {key:?} though it may lack records, and nobody asked for that"));
+            truth.broken = Some(format!(
+                "broker {leader} leads {key:?} though it may lack records, and nobody asked for \
+                 that"
+            ));
         }
-        let held = self.nodes[&leader].parts.get(&key).map_or(&[][..], |part| &part.log.records[..part.log.ends().held(page_cache) as usize]);
+        let held = self.nodes[&leader]
+            .parts
+            .get(&key)
+            .map_or(&[][..], |part| &part.log.records[..part.log.ends().held(page_cache) as usize]);
         let equal = truth.records.iter().zip(held).take_while(|(a, b)| a == b).count();
         truth.before.push(truth.records.clone());
         truth.records.truncate(equal);
@@ -204,7 +233,8 @@ impl World {
         (self.net.lost, self.net.doubled, self.net.late, self.net.late_asks) = (0, 0, 0, 0);
         self.plan.flaps = false;
         self.plan.unclean = false;
-        let before: BTreeMap<Key, usize> = self.truths.iter().map(|(k, t)| (*k, t.records.len())).collect();
+        let before: BTreeMap<Key, usize> =
+            self.truths.iter().map(|(k, t)| (*k, t.records.len())).collect();
         for id in 1..=self.nodes.len() as i32 {
             // It gets a new cable, and its broker another start.
             if self.nodes[&id].disk_failed {
@@ -212,7 +242,8 @@ impl World {
             }
         }
         for node in self.nodes.values_mut() {
-            (node.stuck_until, node.full_until, node.back_at, node.batch) = (0, 0, node.back_at.min(self.now), 50);
+            (node.stuck_until, node.full_until, node.back_at, node.batch) =
+                (0, 0, node.back_at.min(self.now), 50);
         }
         let end = self.now + QUIET_MS;
         while let Err(why) = self.whole(&before) {
@@ -276,7 +307,8 @@ impl World {
         match message {
             Message::Register(registration) => {
                 let incarnation = registration.incarnation;
-                self.decide(|c, at, image| c.register(at, image, registration)).map(|a| Message::Registered { incarnation, answer: code(a) })
+                self.decide(|c, at, image| c.register(at, image, registration))
+                    .map(|a| Message::Registered { incarnation, answer: code(a) })
             }
             Message::Beat(beat, failed) => {
                 let answer = self.decide(|c, at, image| c.heartbeat(at, image, beat, &failed));
@@ -293,13 +325,19 @@ impl World {
             Message::Alter { epoch, ask } => {
                 let (key, partition_epoch) = ((ask.topic, ask.partition), ask.partition_epoch);
                 let members = ask.isr.clone();
-                let answer = self.decide(|c, _, image| c.alter_partitions(image, (from, epoch), &[ask]));
+                let answer =
+                    self.decide(|c, _, image| c.alter_partitions(image, (from, epoch), &[ask]));
                 let one = |a: Result<Vec<_>, _>| a.and_then(|mut all| all.remove(0)).map(drop);
                 let answer = code(one(answer?));
                 // What the leader knows of a broker ends with that broker's life.
-                let other = |(b, epoch): &&(i32, i64)| *epoch != -1 && self.image.node(*b).is_none_or(|n| n.epoch != *epoch);
+                let other = |(b, epoch): &&(i32, i64)| {
+                    *epoch != -1 && self.image.node(*b).is_none_or(|n| n.epoch != *epoch)
+                };
                 if let (Ok(()), Some((b, epoch))) = (&answer, members.iter().find(other)) {
-                    let why = format!("broker {b} is in the ISR of {key:?} for what it held in an earlier life, {epoch}");
+                    let why = format!(
+                        "broker {b} is in the ISR of {key:?} for what it held in an earlier life, \
+                         {epoch}"
+                    );
                     self.truths.entry(key).or_default().broken = Some(why);
                 }
                 Some(Message::Altered { key, partition_epoch, answer })
@@ -342,9 +380,11 @@ impl World {
         let plan = &self.plan;
         let (power, kill) = (happens(plan.power, 250), happens(plan.kills, 250));
         let everyone = happens(plan.all_at_once, 1_000);
-        let (stuck, cut, heal) = (happens(plan.stuck, 300), happens(plan.cuts, 100), happens(true, 100));
+        let (stuck, cut, heal) =
+            (happens(plan.stuck, 300), happens(plan.cuts, 100), happens(true, 100));
         let (controller, stop) = (happens(plan.controllers, 400), happens(plan.stops, 300));
-        let (moves, elections, unclean) = (happens(plan.moves, 80), happens(plan.elections, 100), happens(plan.unclean, 150));
+        let (moves, elections, unclean) =
+            (happens(plan.moves, 80), happens(plan.elections, 100), happens(plan.unclean, 150));
         let settings = happens(plan.settings, 150);
         let (disk, full) = (happens(plan.disks, 300), happens(plan.disks, 300));
         let id = self.any_node();
@@ -417,7 +457,9 @@ impl World {
         let epoch = node.epoch;
         let registered = self.image.node(id).map_or(-1, |b| b.epoch);
         node.stop(&mut self.rng, power, registered, back_at);
-        self.note(|| format!("broker {id} ends, {}", if power { "without power" } else { "killed" }));
+        self.note(|| {
+            format!("broker {id} ends, {}", if power { "without power" } else { "killed" })
+        });
         if noticed {
             self.decide(|c, _, image| c.died(image, id, epoch));
         }

@@ -14,14 +14,20 @@ fn three_members_join_sync_and_beat() {
     }
     assert_eq!(w.beat("nobody", generation), Code::UNKNOWN_MEMBER_ID);
     let d = w.groups.describe(G, 6);
-    assert_eq!((d.group_state.as_str(), d.protocol_data.as_str(), d.members.len()), ("Stable", "range", 3));
+    assert_eq!(
+        (d.group_state.as_str(), d.protocol_data.as_str(), d.members.len()),
+        ("Stable", "range", 3)
+    );
     assert_eq!(d.members[1].member_assignment, Bytes::from_static(b"1"));
     assert_eq!(World::view(&w.restarted()), World::view(&w.groups));
 
     // While they join anew it is still told who reads what.
     assert_eq!(w.leave(&[(&ids[0], None)]), [Code::NO_ERROR]);
     let d = w.groups.describe(G, 6);
-    assert_eq!((d.group_state.as_str(), d.protocol_data.as_str(), d.members.len()), ("PreparingRebalance", "", 2));
+    assert_eq!(
+        (d.group_state.as_str(), d.protocol_data.as_str(), d.members.len()),
+        ("PreparingRebalance", "", 2)
+    );
     assert_eq!(d.members[0].member_assignment, Bytes::from_static(b"1"));
 }
 
@@ -47,12 +53,20 @@ fn the_longest_names_fit_the_log_and_the_answers() {
             session_timeout_ms: 10_000,
             group_instance_id: instance,
             protocol_type: long.clone(),
-            protocols: vec![JoinGroupRequestProtocol { name: long.clone(), metadata: Bytes::new() }],
+            protocols: vec![JoinGroupRequestProtocol {
+                name: long.clone(),
+                metadata: Bytes::new(),
+            }],
             ..JoinGroupRequest::default()
         };
         let (token, mut fx, mut rng) = (w.token(), Effects::default(), Rng::seeded(1));
         w.groups = Groups::new(GroupConfig::default());
-        w.groups.join(w.now, &Joining { token, request: &request, version, client: &client, company: false }, &mut rng, &mut fx);
+        w.groups.join(
+            w.now,
+            &Joining { token, request: &request, version, client: &client, company: false },
+            &mut rng,
+            &mut fx,
+        );
         w.absorb(fx);
         let r = w.joined(token);
         assert_eq!(r.error_code, 0);
@@ -218,7 +232,12 @@ fn a_static_member_returns_without_a_rebalance() {
         let (r1, r2) = (w.joined(t1), w.joined(t2));
         let generation = r1.generation_id;
         let s2 = w.sync_as(&r2.member_id, Some("i2"), generation, &[]);
-        let s1 = w.sync_as(&r1.member_id, Some("i1"), generation, &[(&r1.member_id, "x"), (&r2.member_id, "y")]);
+        let s1 = w.sync_as(
+            &r1.member_id,
+            Some("i1"),
+            generation,
+            &[(&r1.member_id, "x"), (&r2.member_id, "y")],
+        );
         assert_eq!((w.synced(s1), w.synced(s2)), (Ok("x".into()), Ok("y".into())));
 
         // The follower restarts: same generation, same assignment, the old id is fenced.
@@ -236,19 +255,27 @@ fn a_static_member_returns_without_a_rebalance() {
         let s = w.sync_as(&back.member_id, Some("i2"), generation, &[]);
         assert_eq!(w.synced(s), Ok("y".into()));
 
-        // The leader restarts: a new client leads without assigning, an old one is told of another leader.
+        // The leader restarts: a new client leads without assigning, an old one is told of another
+        // leader.
         let t = w.join(join("i1"));
         let back = w.joined(t);
         assert_eq!(back.generation_id, generation);
         if version >= 9 {
-            assert!(back.skip_assignment && back.leader == back.member_id && back.members.len() == 2);
+            assert!(
+                back.skip_assignment && back.leader == back.member_id && back.members.len() == 2
+            );
         } else {
-            assert!(!back.skip_assignment && back.leader == r1.member_id && back.members.is_empty());
+            assert!(
+                !back.skip_assignment && back.leader == r1.member_id && back.members.is_empty()
+            );
         }
         assert_eq!(World::view(&w.restarted()), World::view(&w.groups));
 
         // An administrator removes it by its instance id.
-        assert_eq!(w.leave(&[("", Some("i1")), ("", Some("nope"))]), [Code::NO_ERROR, Code::UNKNOWN_MEMBER_ID]);
+        assert_eq!(
+            w.leave(&[("", Some("i1")), ("", Some("nope"))]),
+            [Code::NO_ERROR, Code::UNKNOWN_MEMBER_ID]
+        );
         assert_eq!(w.state(), State::PreparingRebalance);
     }
 }
@@ -265,8 +292,8 @@ fn a_static_member_that_supports_something_else_makes_a_rebalance() {
     assert_eq!((r.generation_id, r.protocol_name.as_deref()), (2, Some("b")));
 }
 
-/// Cooperative rebalancing needs nothing special of the machine: a member that gives up partitions joins again with a changed
-/// subscription, and the generation moves on.
+/// Cooperative rebalancing needs nothing special of the machine: a member that gives up partitions
+/// joins again with a changed subscription, and the generation moves on.
 #[test]
 fn a_cooperative_member_joins_again_after_giving_up() {
     let mut w = World::new();
@@ -279,11 +306,15 @@ fn a_cooperative_member_joins_again_after_giving_up() {
     let s2 = w.sync(&second, generation, &[]);
     let s1 = w.sync(&ids[0], generation, &[(&ids[0], "half"), (&second, "")]);
     assert_eq!((w.synced(s1), w.synced(s2)), (Ok("half".into()), Ok(String::new())));
-    // The first has revoked its half, says so in its metadata and joins again; the other hears of it by heartbeat.
+    // The first has revoked its half, says so in its metadata and joins again; the other hears of
+    // it by heartbeat.
     let t1 = w.join(Join { member: &ids[0], topics: &["t", "revoked"], ..Join::default() });
     assert_eq!(w.beat(&second, generation), Code::REBALANCE_IN_PROGRESS);
     let t2 = w.join(Join { member: &second, ..Join::default() });
-    assert_eq!((w.joined(t1).generation_id, w.joined(t2).generation_id), (generation + 1, generation + 1));
+    assert_eq!(
+        (w.joined(t1).generation_id, w.joined(t2).generation_id),
+        (generation + 1, generation + 1)
+    );
 }
 
 #[test]
@@ -306,7 +337,9 @@ fn the_protocol_is_voted() {
     let ids: Vec<String> = (0..3).map(|_| w.new_id()).collect();
     let t = w.join(Join { member: &ids[0], protocols: lists[0], ..Join::default() });
     assert_eq!(w.joined(t).protocol_name.as_deref(), Some("a"));
-    let others: Vec<Token> = (1..3).map(|i| w.join(Join { member: &ids[i], protocols: lists[i], ..Join::default() })).collect();
+    let others: Vec<Token> = (1..3)
+        .map(|i| w.join(Join { member: &ids[i], protocols: lists[i], ..Join::default() }))
+        .collect();
     let t = w.join(Join { member: &ids[0], protocols: lists[0], ..Join::default() });
     assert_eq!(w.joined(t).protocol_name.as_deref(), Some("b"));
     for t in others {
@@ -380,11 +413,15 @@ fn a_crowd_that_keeps_coming_does_not_keep_a_group_from_its_records() {
     assert!(waited > 75);
 }
 
-/// A consumer that closes after its group was deleted has left, and hears that of each member and not of the whole.
+/// A consumer that closes after its group was deleted has left, and hears that of each member and
+/// not of the whole.
 #[test]
 fn who_leaves_a_group_that_is_not_there_is_told_so_one_by_one() {
     let mut w = World::new();
-    assert_eq!(w.leave(&[("m", None), ("", Some("i"))]), [Code::UNKNOWN_MEMBER_ID, Code::UNKNOWN_MEMBER_ID]);
+    assert_eq!(
+        w.leave(&[("m", None), ("", Some("i"))]),
+        [Code::UNKNOWN_MEMBER_ID, Code::UNKNOWN_MEMBER_ID]
+    );
     assert_eq!(w.leave(&[]), []);
     assert!(w.groups.is_empty());
 }

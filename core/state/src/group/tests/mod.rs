@@ -1,4 +1,5 @@
-//! Scripts over the machine, with a clock moved by hand and a log that becomes durable when the script says so.
+//! Scripts over the machine, with a clock moved by hand and a log that becomes durable when the
+//! script says so.
 
 mod classic;
 mod model;
@@ -85,7 +86,10 @@ impl World {
             let mut fx = Effects::default();
             self.groups.on_time(self.now, G, &mut fx);
             self.absorb(fx);
-            assert!(self.groups.wake_at(G).is_none_or(|next| next > self.now.mono_ms), "a wake must move on");
+            assert!(
+                self.groups.wake_at(G).is_none_or(|next| next > self.now.mono_ms),
+                "a wake must move on"
+            );
         }
         self.now.wall_ms += end - self.now.mono_ms;
         self.now.mono_ms = end;
@@ -99,7 +103,14 @@ impl World {
             member_id: j.member.into(),
             group_instance_id: j.instance.map(str::to_owned),
             protocol_type: "consumer".into(),
-            protocols: j.protocols.iter().map(|p| JoinGroupRequestProtocol { name: (*p).to_owned(), metadata: subscription(j.topics) }).collect(),
+            protocols: j
+                .protocols
+                .iter()
+                .map(|p| JoinGroupRequestProtocol {
+                    name: (*p).to_owned(),
+                    metadata: subscription(j.topics),
+                })
+                .collect(),
             reason: None,
         };
         let mut fx = Effects::default();
@@ -107,7 +118,13 @@ impl World {
         let mut rng = self.rng.clone();
         self.groups.join(
             self.now,
-            &Joining { token, request: &request, version: j.version, client: &client, company: self.company },
+            &Joining {
+                token,
+                request: &request,
+                version: j.version,
+                client: &client,
+                company: self.company,
+            },
             &mut rng,
             &mut fx,
         );
@@ -124,7 +141,13 @@ impl World {
     fn sync(&mut self, member: &str, generation: i32, assign: &[(&str, &str)]) -> Token {
         self.sync_as(member, None, generation, assign)
     }
-    fn sync_as(&mut self, member: &str, instance: Option<&str>, generation: i32, assign: &[(&str, &str)]) -> Token {
+    fn sync_as(
+        &mut self,
+        member: &str,
+        instance: Option<&str>,
+        generation: i32,
+        assign: &[(&str, &str)],
+    ) -> Token {
         let token = self.token();
         let request = SyncGroupRequest {
             group_id: G.into(),
@@ -135,7 +158,10 @@ impl World {
             protocol_name: None,
             assignments: assign
                 .iter()
-                .map(|(m, a)| SyncGroupRequestAssignment { member_id: (*m).to_owned(), assignment: Bytes::copy_from_slice(a.as_bytes()) })
+                .map(|(m, a)| SyncGroupRequestAssignment {
+                    member_id: (*m).to_owned(),
+                    assignment: Bytes::copy_from_slice(a.as_bytes()),
+                })
                 .collect(),
         };
         let mut fx = Effects::default();
@@ -145,13 +171,20 @@ impl World {
     }
     fn synced(&mut self, token: Token) -> Result<String, Code> {
         match self.replies.remove(&token) {
-            Some(Reply::Sync(r)) if r.error_code == 0 => Ok(String::from_utf8(r.assignment.to_vec()).unwrap()),
+            Some(Reply::Sync(r)) if r.error_code == 0 => {
+                Ok(String::from_utf8(r.assignment.to_vec()).unwrap())
+            }
             Some(Reply::Sync(r)) => Err(Code(r.error_code)),
             other => panic!("sync {token} has {other:?}"),
         }
     }
     fn beat(&mut self, member: &str, generation: i32) -> Code {
-        let request = HeartbeatRequest { group_id: G.into(), generation_id: generation, member_id: member.into(), group_instance_id: None };
+        let request = HeartbeatRequest {
+            group_id: G.into(),
+            generation_id: generation,
+            member_id: member.into(),
+            group_instance_id: None,
+        };
         self.groups.heartbeat(self.now, &request)
     }
     fn leave(&mut self, members: &[(&str, Option<&str>)]) -> Vec<Code> {
@@ -160,7 +193,11 @@ impl World {
             group_id: G.into(),
             members: members
                 .iter()
-                .map(|(m, i)| MemberIdentity { member_id: (*m).to_owned(), group_instance_id: i.map(str::to_owned), reason: None })
+                .map(|(m, i)| MemberIdentity {
+                    member_id: (*m).to_owned(),
+                    group_instance_id: i.map(str::to_owned),
+                    reason: None,
+                })
                 .collect(),
             ..LeaveGroupRequest::default()
         };
@@ -221,16 +258,20 @@ impl World {
         let t = self.join(Join { member: &ids[0], ..Join::default() });
         let mut generation = self.joined(t).generation_id;
         if n > 1 {
-            let tokens: Vec<Token> = ids[1..].iter().map(|m| self.join(Join { member: m, ..Join::default() })).collect();
+            let tokens: Vec<Token> =
+                ids[1..].iter().map(|m| self.join(Join { member: m, ..Join::default() })).collect();
             let t = self.join(Join { member: &ids[0], ..Join::default() });
             generation = self.joined(t).generation_id;
             for t in tokens {
                 self.joined(t);
             }
         }
-        let assign: Vec<(String, String)> = ids.iter().enumerate().map(|(i, m)| (m.clone(), i.to_string())).collect();
-        let assign: Vec<(&str, &str)> = assign.iter().map(|(m, a)| (m.as_str(), a.as_str())).collect();
-        let followers: Vec<Token> = ids[1..].iter().map(|m| self.sync(m, generation, &[])).collect();
+        let assign: Vec<(String, String)> =
+            ids.iter().enumerate().map(|(i, m)| (m.clone(), i.to_string())).collect();
+        let assign: Vec<(&str, &str)> =
+            assign.iter().map(|(m, a)| (m.as_str(), a.as_str())).collect();
+        let followers: Vec<Token> =
+            ids[1..].iter().map(|m| self.sync(m, generation, &[])).collect();
         let t = self.sync(&ids[0], generation, &assign);
         assert_eq!(self.synced(t), Ok("0".into()));
         for (i, t) in followers.into_iter().enumerate() {
@@ -267,15 +308,26 @@ struct Join<'a> {
 }
 impl Default for Join<'_> {
     fn default() -> Self {
-        Self { member: "", instance: None, protocols: &["range"], topics: &["t"], session_ms: 10_000, rebalance_ms: 30_000, version: 9 }
+        Self {
+            member: "",
+            instance: None,
+            protocols: &["range"],
+            topics: &["t"],
+            session_ms: 10_000,
+            rebalance_ms: 30_000,
+            version: 9,
+        }
     }
 }
 
 fn subscription(topics: &[&str]) -> Bytes {
     let mut w = Writer::with_capacity(32);
     w.i16(0);
-    ConsumerProtocolSubscription { topics: topics.iter().map(|t| (*t).to_owned()).collect(), ..ConsumerProtocolSubscription::default() }
-        .encode(&mut w, 0)
-        .unwrap();
+    ConsumerProtocolSubscription {
+        topics: topics.iter().map(|t| (*t).to_owned()).collect(),
+        ..ConsumerProtocolSubscription::default()
+    }
+    .encode(&mut w, 0)
+    .unwrap();
     w.into_bytes()
 }

@@ -42,8 +42,9 @@ fn acts() -> impl Strategy<Value = Vec<Act>> {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 300, ..ProptestConfig::default() })]
 
-    /// Whatever clients do and whenever appends become durable: no illegal transition, no token answered twice, all are answered
-    /// in the end; and while the group is at rest, what the log says is what the machine knows.
+    /// Whatever clients do and whenever appends become durable: no illegal transition, no token
+    /// answered twice, all are answered in the end; and while the group is at rest, what the log
+    /// says is what the machine knows.
     #[test]
     fn replay_equals_the_live_state(acts in acts()) {
         let mut w = World::new();
@@ -57,18 +58,23 @@ proptest! {
             match act {
                 Act::Join(m, changed) => {
                     let id = ids[m].0.clone();
-                    let t = w.join(Join { member: &id, topics: if changed { &["u"] } else { &["t"] }, ..Join::default() });
+                    let topics = if changed { &["u"] } else { &["t"] };
+                    let t = w.join(Join { member: &id, topics, ..Join::default() });
                     joins.insert(t, m);
                     asked.insert(t);
                 }
                 Act::StaticJoin(m) => {
-                    let t = w.join(Join { instance: Some(["s0", "s1", "s2", "s3"][m]), ..Join::default() });
+                    let instance = Some(["s0", "s1", "s2", "s3"][m]);
+                    let t = w.join(Join { instance, ..Join::default() });
                     asked.insert(t);
                 }
                 Act::Sync(m) => {
                     let (id, generation) = ids[m].clone();
-                    let everyone: Vec<String> = w.groups.get(G).map(|g| g.member_ids().map(str::to_owned).collect()).unwrap_or_default();
-                    let assign: Vec<(&str, &str)> = everyone.iter().map(|m| (m.as_str(), &m[m.len() - 4..])).collect();
+                    let everyone: Vec<String> = w.groups.get(G)
+                        .map(|g| g.member_ids().map(str::to_owned).collect())
+                        .unwrap_or_default();
+                    let assign: Vec<(&str, &str)> =
+                        everyone.iter().map(|m| (m.as_str(), &m[m.len() - 4..])).collect();
                     let t = w.sync(&id, generation, &assign);
                     asked.insert(t);
                 }
@@ -76,16 +82,20 @@ proptest! {
                 Act::Leave(m) => {
                     let token = w.token();
                     asked.insert(token);
+                    let member_id = ids[m].0.clone();
                     let request = LeaveGroupRequest {
                         group_id: G.into(),
-                        members: vec![MemberIdentity { member_id: ids[m].0.clone(), ..MemberIdentity::default() }],
+                        members: vec![MemberIdentity { member_id, ..MemberIdentity::default() }],
                         ..LeaveGroupRequest::default()
                     };
                     let mut fx = Effects::default();
                     w.groups.leave(w.now, token, &request, &mut fx);
                     w.absorb(fx);
                 }
-                Act::Commit(m, o) => { let (id, g) = ids[m].clone(); let t = w.commit(&id, g, "t", o); asked.insert(t); }
+                Act::Commit(m, o) => {
+                    let (id, g) = ids[m].clone();
+                    asked.insert(w.commit(&id, g, "t", o));
+                }
                 Act::SimpleCommit(o) => { let t = w.commit("", -1, "s", o); asked.insert(t); }
                 Act::Pass(ms) => w.pass(ms),
                 Act::Durable => w.durable(Ok(())),
@@ -115,9 +125,14 @@ proptest! {
                     }
                 }
             }
-            let at_rest = w.waiting.is_empty() && w.groups.get(G).is_none_or(|g| matches!(g.state(), State::Stable | State::Empty));
+            let rests = |g: &Group| matches!(g.state(), State::Stable | State::Empty);
+            let at_rest = w.waiting.is_empty() && w.groups.get(G).is_none_or(rests);
             if at_rest && !failed {
-                let known: BTreeMap<_, _> = World::view(&w.groups).into_iter().filter(|(id, _)| !w.groups.get(id).unwrap().has_pending_members() || w.restarted().get(id).is_some()).collect();
+                let mut known = World::view(&w.groups);
+                known.retain(|id, _| {
+                    let pending = w.groups.get(id).unwrap().has_pending_members();
+                    !pending || w.restarted().get(id).is_some()
+                });
                 prop_assert_eq!(World::view(&w.restarted()), known);
             }
         }

@@ -83,9 +83,13 @@ fn offsets_of_topics_that_are_read_stay() {
         w.committed(t);
     }
     let (mut fx, token) = (Effects::default(), w.token());
-    let (codes, some) = w.groups.delete_offsets(token, G, &[("t", 0), ("old", 0), ("never", 0)], &mut fx).unwrap();
+    let (codes, some) =
+        w.groups.delete_offsets(token, G, &[("t", 0), ("old", 0), ("never", 0)], &mut fx).unwrap();
     w.absorb(fx);
-    assert_eq!((codes, some), (vec![Code::GROUP_SUBSCRIBED_TO_TOPIC, Code::NO_ERROR, Code::NO_ERROR], true));
+    assert_eq!(
+        (codes, some),
+        (vec![Code::GROUP_SUBSCRIBED_TO_TOPIC, Code::NO_ERROR, Code::NO_ERROR], true)
+    );
     assert_eq!((w.offset("t"), w.offset("old")), (Some(1), None));
     assert_eq!(w.groups.delete_group(token, G, &mut Effects::default()), Code::NON_EMPTY_GROUP);
     assert_eq!(World::view(&w.restarted()), World::view(&w.groups));
@@ -96,8 +100,14 @@ fn metadata_has_a_limit_and_a_recreated_topic_has_no_offset() {
     let mut w = World::new();
     let token = w.token();
     let (one, two) = (TopicId([1; 16]), TopicId([2; 16]));
-    let new =
-        |partition, metadata: String| NewOffset { topic: "t".into(), topic_id: one, partition, offset: 3, leader_epoch: 4, metadata: Some(metadata) };
+    let new = |partition, metadata: String| NewOffset {
+        topic: "t".into(),
+        topic_id: one,
+        partition,
+        offset: 3,
+        leader_epoch: 4,
+        metadata: Some(metadata),
+    };
     let request = OffsetCommit {
         group: G,
         generation: -1,
@@ -118,7 +128,10 @@ fn metadata_has_a_limit_and_a_recreated_topic_has_no_offset() {
     w.groups.commit(w.now, token, &request, &mut fx);
     w.absorb(fx);
     let (ok, too_large) = (Code::NO_ERROR, Code::OFFSET_METADATA_TOO_LARGE);
-    assert_eq!(w.replies.remove(&token), Some(Reply::Commit(vec![ok, too_large, ok, ok, too_large])));
+    assert_eq!(
+        w.replies.remove(&token),
+        Some(Reply::Commit(vec![ok, too_large, ok, ok, too_large]))
+    );
     assert_eq!(w.groups.fetch(G, "t", one, 0).unwrap().leader_epoch, 4);
     assert!(w.groups.fetch(G, "t", two, 0).is_none());
     let restarted = w.restarted();
@@ -160,8 +173,23 @@ fn offsets_expire_after_the_group_was_empty_for_the_retention() {
 
     // A commit with its own retention goes after that.
     let token = w.token();
-    let offsets = vec![NewOffset { topic: "t".into(), topic_id: TopicId::ZERO, partition: 0, offset: 1, leader_epoch: -1, metadata: None }];
-    let request = OffsetCommit { group: G, generation: -1, member_id: "", instance_id: None, retention_ms: 1_000, version: 2, offsets };
+    let offsets = vec![NewOffset {
+        topic: "t".into(),
+        topic_id: TopicId::ZERO,
+        partition: 0,
+        offset: 1,
+        leader_epoch: -1,
+        metadata: None,
+    }];
+    let request = OffsetCommit {
+        group: G,
+        generation: -1,
+        member_id: "",
+        instance_id: None,
+        retention_ms: 1_000,
+        version: 2,
+        offsets,
+    };
     let mut fx = Effects::default();
     w.groups.commit(w.now, token, &request, &mut fx);
     w.absorb(fx);
@@ -209,13 +237,24 @@ fn stopping_answers_everyone() {
     assert_eq!(Code(w.joined(t).error_code), Code::COORDINATOR_NOT_AVAILABLE);
 }
 
-/// Kafka's bytes: an offset key is type 1, group, topic, partition; a value of version 3 is version, offset, epoch, metadata, time.
+/// Kafka's bytes: an offset key is type 1, group, topic, partition; a value of version 3 is
+/// version, offset, epoch, metadata, time.
 #[test]
 fn records_have_kafkas_bytes() {
     let key = codec::offset_key("g", "t", 2);
     assert_eq!(&key[..], [0, 1, 0, 1, b'g', 0, 1, b't', 0, 0, 0, 2]);
-    let c = Committed { offset: 5, leader_epoch: 1, metadata: "m".into(), commit_ms: 9, expire_ms: None, topic_id: TopicId::ZERO };
-    assert_eq!(&codec::offset_value(&c)[..], [0, 3, 0, 0, 0, 0, 0, 0, 0, 5, 0, 0, 0, 1, 0, 1, b'm', 0, 0, 0, 0, 0, 0, 0, 9]);
+    let c = Committed {
+        offset: 5,
+        leader_epoch: 1,
+        metadata: "m".into(),
+        commit_ms: 9,
+        expire_ms: None,
+        topic_id: TopicId::ZERO,
+    };
+    assert_eq!(
+        &codec::offset_value(&c)[..],
+        [0, 3, 0, 0, 0, 0, 0, 0, 0, 5, 0, 0, 0, 1, 0, 1, b'm', 0, 0, 0, 0, 0, 0, 0, 9]
+    );
     assert_eq!(&codec::group_key("g")[..], [0, 2, 0, 1, b'g']);
     assert_eq!(decode(&[0, 3, 0, 1, b'g'], None), Ok(Entry::Other));
     assert!(decode(&[0], None).is_err() && decode(&key, Some(&[0, 9])).is_err());

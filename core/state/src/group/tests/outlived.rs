@@ -29,7 +29,8 @@ fn restarted(instance: Option<&'static str>, other: bool) -> (World, Vec<String>
     (w, ids)
 }
 
-/// A program with its broker inside was killed and begun again: its group waited out the session of the dead member.
+/// A program with its broker inside was killed and begun again: its group waited out the session of
+/// the dead member.
 #[test]
 fn who_shared_the_process_is_not_waited_for() {
     for instance in [None, Some("static")] {
