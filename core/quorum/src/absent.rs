@@ -8,7 +8,8 @@ use std::io;
 pub enum Quorum {}
 
 fn missing() -> io::Error {
-    let why = "this program was compiled without clusters: give the crate `wellhead` the feature `cluster`";
+    let why = "this program was compiled without clusters: give the crate `wellhead` the feature \
+               `cluster`";
     io::Error::new(io::ErrorKind::Unsupported, why)
 }
 

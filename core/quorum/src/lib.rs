@@ -7,8 +7,8 @@
 //! replication and membership are openraft's. Does not own what a command means ([`Image`]),
 //! connections ([`Peers`]), nor who is allowed to speak.
 //!
-//! openraft brings as many crates as all the rest of a broker. So the voter is there with the feature
-//! `cluster` alone; without it nothing else changes, and [`Quorum`] cannot be opened.
+//! openraft brings as many crates as all the rest of a broker. So the voter is there with the
+//! feature `cluster` alone; without it nothing else changes, and [`Quorum`] cannot be opened.
 
 #[cfg(not(feature = "cluster"))]
 mod absent;
@@ -63,11 +63,21 @@ pub enum Refused {
 impl fmt::Display for Refused {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::NotLeader(Some(leader)) => write!(f, "{leader} leads the cluster's metadata, and this node does not"),
-            Self::NotLeader(None) => f.write_str("no leader of the cluster's metadata is known to this node; a majority of the voters must be up"),
-            Self::Unknown(_) => f.write_str("the lead changed before this was committed; look whether it was done before asking again"),
+            Self::NotLeader(Some(leader)) => {
+                write!(f, "{leader} leads the cluster's metadata, and this node does not")
+            }
+            Self::NotLeader(None) => f.write_str(
+                "no leader of the cluster's metadata is known to this node; a majority of the \
+                 voters must be up",
+            ),
+            Self::Unknown(_) => f.write_str(
+                "the lead changed before this was committed; look whether it was done before \
+                 asking again",
+            ),
             Self::Invalid(why) => f.write_str(why),
-            Self::Stopped(why) => write!(f, "this node's part in the cluster's metadata has stopped: {why}"),
+            Self::Stopped(why) => {
+                write!(f, "this node's part in the cluster's metadata has stopped: {why}")
+            }
         }
     }
 }

@@ -1,5 +1,6 @@
-//! Who is in the cluster. A voter is numbered by its directory and not by its node: one whose disk was wiped
-//! has another directory id and is another voter, whose vote does not count for the old one's.
+//! Who is in the cluster. A voter is numbered by its directory and not by its node: one whose disk
+//! was wiped has another directory id and is another voter, whose vote does not count for the old
+//! one's.
 
 use std::fmt;
 use wellhead_base::TopicId;

@@ -32,17 +32,18 @@ pub struct Options {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Times {
     /// A leader is heard at least so often, and an answer to it may take as long. Each voter also
-    /// wakes five times within it to look at its own clocks, which is most of what an idle one does.
+    /// wakes five times within it to look at its own clocks, which is most of what an idle one
+    /// does.
     pub heartbeat_ms: u64,
-    /// A leader that a majority has not answered for the longer time takes no proposals. A voter asks
-    /// for votes when it has heard no leader for that time, and then for one between these two. The
-    /// shorter one is also what a vote may take, with the syncs on both sides and a connection that
-    /// has to be made: half a second on a busy machine. Nobody waits so long where it is known that
-    /// the leader has ended ([`crate::Quorum::gone`]).
+    /// A leader that a majority has not answered for the longer time takes no proposals. A voter
+    /// asks for votes when it has heard no leader for that time, and then for one between these
+    /// two. The shorter one is also what a vote may take, with the syncs on both sides and a
+    /// connection that has to be made: half a second on a busy machine. Nobody waits so long where
+    /// it is known that the leader has ended ([`crate::Quorum::gone`]).
     pub election_ms_min: u64,
     pub election_ms_max: u64,
-    /// Entries that are sent may take so long, the other side's sync included; and a leader whose own
-    /// disk has owed a sync for so long hands over.
+    /// Entries that are sent may take so long, the other side's sync included; and a leader whose
+    /// own disk has owed a sync for so long hands over.
     pub disk_ms: u64,
     /// One piece of a snapshot may take so long.
     pub snapshot_piece_ms: u64,

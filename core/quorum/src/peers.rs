@@ -13,5 +13,11 @@ pub trait Peers: Send + Sync + 'static {
     /// `waits`: the answer waits for the other side's disk. Others must not wait behind it. An
     /// error of the kind `ConnectionRefused` or `NotConnected` has the voter wait longer before it
     /// tries again. An answer that comes after `within` is of no use.
-    fn ask(&self, to: &Member, request: Bytes, waits: bool, within: Duration) -> BoxFuture<'static, io::Result<Bytes>>;
+    fn ask(
+        &self,
+        to: &Member,
+        request: Bytes,
+        waits: bool,
+        within: Duration,
+    ) -> BoxFuture<'static, io::Result<Bytes>>;
 }

@@ -53,13 +53,26 @@ fn image_error(what: &str, e: String) -> io::Error {
 
 impl Applier {
     /// Brings metadata log, quorum's log and image together. Blocks on the disk.
-    pub fn open(checkpoints: Arc<Checkpoints>, entries: &Entries, image: Arc<dyn Image>, blocking: Blocking, room: Arc<Room>) -> io::Result<Self> {
+    pub fn open(
+        checkpoints: Arc<Checkpoints>,
+        entries: &Entries,
+        image: Arc<dyn Image>,
+        blocking: Blocking,
+        room: Arc<Room>,
+    ) -> io::Result<Self> {
         let newest = checkpoints.open()?;
         let log = checkpoints.log.clone();
         let mut at = Position::default();
         if let Some((base, bytes)) = newest {
-            image.restore(base.offset, &bytes).map_err(|e| image_error("the newest metadata snapshot", e))?;
-            at = Position { applied: Some(base.last), membership: base.membership, offset: base.offset, epoch: base.epoch };
+            image
+                .restore(base.offset, &bytes)
+                .map_err(|e| image_error("the newest metadata snapshot", e))?;
+            at = Position {
+                applied: Some(base.last),
+                membership: base.membership,
+                offset: base.offset,
+                epoch: base.epoch,
+            };
         } else {
             image.restore(0, &[]).map_err(|e| image_error("an image without records", e))?;
         }
@@ -79,7 +92,8 @@ impl Applier {
         // log.
         let mut maybe = self.at.clone();
         loop {
-            let some = entries.read(maybe.applied.map_or(0, |l| l.index + 1), u64::MAX, REPLAY_BYTES)?;
+            let some =
+                entries.read(maybe.applied.map_or(0, |l| l.index + 1), u64::MAX, REPLAY_BYTES)?;
             if some.is_empty() {
                 return Ok(self.at.offset);
             }
@@ -87,7 +101,9 @@ impl Applier {
                 maybe.applied = Some(entry.log_id);
                 match &entry.payload {
                     Payload::Blank => {}
-                    Payload::Membership(m) => maybe.membership = Stored::new(Some(entry.log_id), m.clone()),
+                    Payload::Membership(m) => {
+                        maybe.membership = Stored::new(Some(entry.log_id), m.clone());
+                    }
                     Payload::Normal(batch) => {
                         let bytes = placed(batch, &entry, maybe.offset);
                         if !holds(log, maybe.offset, &bytes)? {
@@ -114,12 +130,16 @@ impl Applier {
         let offset = self.at.offset;
         match &entry.payload {
             Payload::Blank => {}
-            Payload::Membership(m) => self.at.membership = Stored::new(Some(entry.log_id), m.clone()),
+            Payload::Membership(m) => {
+                self.at.membership = Stored::new(Some(entry.log_id), m.clone());
+            }
             Payload::Normal(batch) => {
                 let mut bytes = placed(batch, entry, offset);
                 let now_ms = self.checkpoints.clock.wall_ms();
                 let info = AppendInfo { leader_epoch: epoch, origin: Origin::Replication, now_ms };
-                while let Err(e) = self.checkpoints.log.append(&mut bytes, info).map_err(io::Error::other) {
+                while let Err(e) =
+                    self.checkpoints.log.append(&mut bytes, info).map_err(io::Error::other)
+                {
                     if !self.room.again(&e).await {
                         return Err(e);
                     }
@@ -147,7 +167,11 @@ fn holds(log: &PartitionLog, offset: i64, bytes: &[u8]) -> io::Result<bool> {
     if offset >= log.offsets().map_err(io)?.log_end {
         return Ok(false);
     }
-    let there = log.read(offset, bytes.len(), ReadUpTo::LogEnd, true).map_err(io::Error::other)?.to_bytes().map_err(io)?;
+    let there = log
+        .read(offset, bytes.len(), ReadUpTo::LogEnd, true)
+        .map_err(io::Error::other)?
+        .to_bytes()
+        .map_err(io)?;
     let first = Batches::new(&there).next();
     Ok(first.is_some_and(|b| b.is_ok_and(|b| b.bytes() == bytes)))
 }
@@ -187,14 +211,31 @@ impl RaftStateMachine<Types> for Applier {
         }
     }
 
-    async fn install_snapshot(&mut self, meta: &SnapshotMeta, snapshot: Checkpoint) -> io::Result<()> {
-        let last = meta.last_log_id.ok_or_else(|| io::Error::other("a snapshot without an entry"))?;
-        let base = Base { last, membership: meta.last_membership.clone(), offset: snapshot.offset, epoch: snapshot.epoch };
-        self.at = Position { applied: Some(last), membership: base.membership.clone(), offset: base.offset, epoch: base.epoch };
+    async fn install_snapshot(
+        &mut self,
+        meta: &SnapshotMeta,
+        snapshot: Checkpoint,
+    ) -> io::Result<()> {
+        let last =
+            meta.last_log_id.ok_or_else(|| io::Error::other("a snapshot without an entry"))?;
+        let base = Base {
+            last,
+            membership: meta.last_membership.clone(),
+            offset: snapshot.offset,
+            epoch: snapshot.epoch,
+        };
+        self.at = Position {
+            applied: Some(last),
+            membership: base.membership.clone(),
+            offset: base.offset,
+            epoch: base.epoch,
+        };
         let (checkpoints, image) = (self.checkpoints.clone(), self.image.clone());
         let work = move || {
             // First the image: what it does not take must not become what this voter begins with.
-            image.restore(snapshot.offset, &snapshot.bytes).map_err(|e| image_error("a snapshot of the leader's", e))?;
+            image
+                .restore(snapshot.offset, &snapshot.bytes)
+                .map_err(|e| image_error("a snapshot of the leader's", e))?;
             checkpoints.place(base, &snapshot.bytes)
         };
         self.blocking.run(work).await
@@ -227,9 +268,18 @@ impl RaftSnapshotBuilder<Types> for Builder {
     type SnapshotData = Checkpoint;
 
     async fn build_snapshot(&mut self) -> io::Result<Snapshot> {
-        let bytes = self.bytes.clone().map_err(|e| image_error("the image gives no snapshot", e))?;
-        let last = self.at.applied.ok_or_else(|| io::Error::other("there is nothing to take a snapshot of"))?;
-        let base = Base { last, membership: self.at.membership.clone(), offset: self.at.offset, epoch: self.at.epoch };
+        let bytes =
+            self.bytes.clone().map_err(|e| image_error("the image gives no snapshot", e))?;
+        let last = self
+            .at
+            .applied
+            .ok_or_else(|| io::Error::other("there is nothing to take a snapshot of"))?;
+        let base = Base {
+            last,
+            membership: self.at.membership.clone(),
+            offset: self.at.offset,
+            epoch: self.at.epoch,
+        };
         loop {
             let (checkpoints, written) = (self.checkpoints.clone(), (base.clone(), bytes.clone()));
             match self.blocking.run(move || checkpoints.place(written.0, &written.1)).await {

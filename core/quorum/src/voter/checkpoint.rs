@@ -70,7 +70,9 @@ impl Checkpoints {
         for at in [&*self.dir, folder] {
             for (other, _) in self.disk.read_dir(at)? {
                 let other = other.to_string_lossy().into_owned();
-                if (other != name || at != folder) && (other.ends_with(".checkpoint") || other.ends_with(".checkpoint.part")) {
+                if (other != name || at != folder)
+                    && (other.ends_with(".checkpoint") || other.ends_with(".checkpoint.part"))
+                {
                     self.disk.remove_file(&at.join(other))?;
                 }
             }
@@ -99,7 +101,12 @@ impl Checkpoints {
     }
 
     fn read(&self, path: &Path) -> io::Result<Bytes> {
-        let damaged = |what: String| io::Error::new(io::ErrorKind::InvalidData, format!("the snapshot {}: {what}", path.display()));
+        let damaged = |what: String| {
+            io::Error::new(
+                io::ErrorKind::InvalidData,
+                format!("the snapshot {}: {what}", path.display()),
+            )
+        };
         let file = self.disk.open(path, OpenMode::Read).map_err(|e| damaged(e.to_string()))?;
         let n = file.len()?;
         if n > METADATA_SNAPSHOT_BYTES_MAX {

@@ -96,12 +96,20 @@ impl Reader {
     /// A number of things that follow.
     pub fn count(&mut self, max: usize) -> Read<usize> {
         let n = self.u32()? as usize;
-        if n > max || n > self.rest.len() { Err(Malformed("a number of elements is above its bound")) } else { Ok(n) }
+        if n > max || n > self.rest.len() {
+            Err(Malformed("a number of elements is above its bound"))
+        } else {
+            Ok(n)
+        }
     }
     /// An offset of a log, which is not negative.
     pub fn offset(&mut self) -> Read<i64> {
         let offset = self.u64()?;
-        if offset > INDEX_MAX { Err(Malformed("an offset is out of range")) } else { Ok(offset as i64) }
+        if offset > INDEX_MAX {
+            Err(Malformed("an offset is out of range"))
+        } else {
+            Ok(offset as i64)
+        }
     }
     pub fn epoch(&mut self) -> Read<i32> {
         let epoch = self.i32()?;
@@ -129,7 +137,8 @@ impl Reader {
     pub fn member(&mut self) -> Read<Member> {
         let (node_id, directory_id) = (self.i32()?, TopicId(self.array()?));
         let n = self.count(QUORUM_ADDRESSES_MAX)?;
-        let addresses = (0..n).map(|_| Ok(Address { listener: self.text()?, host: self.text()?, port: self.u16()? }));
+        let addresses = (0..n)
+            .map(|_| Ok(Address { listener: self.text()?, host: self.text()?, port: self.u16()? }));
         Ok(Member { node_id, directory_id, addresses: addresses.collect::<Read<_>>()? })
     }
     pub fn membership(&mut self) -> Read<Membership> {
@@ -154,7 +163,9 @@ impl Reader {
     pub fn payload(&mut self) -> Read<Payload> {
         match self.u8()? {
             0 => Ok(Payload::Blank),
-            1 => Batch::new(self.bytes(QUORUM_BATCH_BYTES_MAX)?).map(Payload::Normal).map_err(Malformed),
+            1 => Batch::new(self.bytes(QUORUM_BATCH_BYTES_MAX)?)
+                .map(Payload::Normal)
+                .map_err(Malformed),
             2 => self.membership().map(Payload::Membership),
             _ => Err(Malformed("an entry is of a kind that this version does not know")),
         }
@@ -254,8 +265,14 @@ impl Writer {
 /// Whether a member can be written so that the others read it.
 pub(crate) fn check_member(member: &Member) -> Result<(), String> {
     if member.addresses.len() > QUORUM_ADDRESSES_MAX {
-        return Err(format!("{member} has {} addresses, and {QUORUM_ADDRESSES_MAX} are the most", member.addresses.len()));
+        return Err(format!(
+            "{member} has {} addresses, and {QUORUM_ADDRESSES_MAX} are the most",
+            member.addresses.len()
+        ));
     }
-    let long = member.addresses.iter().find(|a| a.host.len().max(a.listener.len()) > NAME_BYTES_MAX);
-    long.map_or(Ok(()), |a| Err(format!("{member}: the name of {} has more than {NAME_BYTES_MAX} bytes", a.listener)))
+    let long =
+        member.addresses.iter().find(|a| a.host.len().max(a.listener.len()) > NAME_BYTES_MAX);
+    long.map_or(Ok(()), |a| {
+        Err(format!("{member}: the name of {} has more than {NAME_BYTES_MAX} bytes", a.listener))
+    })
 }

@@ -25,7 +25,9 @@ use wellhead_base::TopicId;
 use wellhead_base::bugs::{self, Bug};
 use wellhead_base::env::Clock;
 use wellhead_base::limits::{QUORUM_BATCH_BYTES_MAX, QUORUM_ENTRIES_MAX, QUORUM_SEND_BYTES};
-use wellhead_log::{AppendInfo, Cleanup, LogConfig, LogDir, LogError, Origin, PartitionLog, ReadUpTo};
+use wellhead_log::{
+    AppendInfo, Cleanup, LogConfig, LogDir, LogError, Origin, PartitionLog, ReadUpTo,
+};
 use wellhead_record::{BatchBuilder, BatchRef, Batches, BuilderOptions, NO_HEADERS};
 
 /// Random ids have their version in them, so that no topic gets this one.
@@ -56,7 +58,13 @@ pub(crate) fn io(e: LogError) -> io::Error {
 
 impl Entries {
     /// Blocks on the disk.
-    pub fn open(dir: &LogDir, keeper: Arc<Keeper>, clock: Arc<dyn Clock>, blocking: Blocking, room: Arc<Room>) -> io::Result<Self> {
+    pub fn open(
+        dir: &LogDir,
+        keeper: Arc<Keeper>,
+        clock: Arc<dyn Clock>,
+        blocking: Blocking,
+        room: Arc<Room>,
+    ) -> io::Result<Self> {
         let config = LogConfig {
             segment_bytes: SEGMENT_BYTES,
             segment_ms: i64::MAX,
@@ -66,7 +74,8 @@ impl Entries {
         };
         let log = dir.partition(QUORUM_TOPIC, 0, QUORUM_ID, config).map_err(io)?;
         log.load().map_err(io)?;
-        let shared = Arc::new(Shared { log, keeper, clock, blocking, room, waiting: Mutex::default() });
+        let shared =
+            Arc::new(Shared { log, keeper, clock, blocking, room, waiting: Mutex::default() });
         if let Some(purged) = shared.keeper.kept().purged {
             shared.drop_below(&purged)?;
         }
@@ -94,18 +103,25 @@ impl Entries {
     /// leader of that vote may count on it.
     pub async fn holds(&self, id: LogId, vote: Vote) -> io::Result<bool> {
         self.run(move |s| {
-            let there = s.read(id.index, id.index + 1, usize::MAX)?.pop().is_some_and(|e| e.log_id == id);
+            let there =
+                s.read(id.index, id.index + 1, usize::MAX)?.pop().is_some_and(|e| e.log_id == id);
             Ok(there && s.keeper.vote() == Some(vote) && s.log.high_watermark() > id.index as i64)
         })
         .await
     }
 
-    async fn run<T: Send + 'static>(&self, f: impl FnOnce(&Shared) -> io::Result<T> + Send + 'static) -> io::Result<T> {
+    async fn run<T: Send + 'static>(
+        &self,
+        f: impl FnOnce(&Shared) -> io::Result<T> + Send + 'static,
+    ) -> io::Result<T> {
         let shared = self.shared.clone();
         self.shared.blocking.run(move || f(&shared)).await
     }
     /// The same of a write, which is tried until the disk has room for it.
-    async fn write<T: Send + 'static>(&self, f: impl Fn(&Shared) -> io::Result<T> + Send + Clone + 'static) -> io::Result<T> {
+    async fn write<T: Send + 'static>(
+        &self,
+        f: impl Fn(&Shared) -> io::Result<T> + Send + Clone + 'static,
+    ) -> io::Result<T> {
         loop {
             match self.run(f.clone()).await {
                 Err(e) if self.shared.room.again(&e).await => {}
@@ -150,7 +166,10 @@ impl Shared {
             let before = at;
             for batch in Batches::new(&bytes) {
                 let batch = batch.map_err(io::Error::other)?;
-                if batch.base_offset() as u64 != at || at >= to || (used > 0 && used + batch.len() > bytes_max) {
+                if batch.base_offset() as u64 != at
+                    || at >= to
+                    || (used > 0 && used + batch.len() > bytes_max)
+                {
                     break;
                 }
                 entries.push(decode(&batch, &bytes)?);
@@ -160,7 +179,10 @@ impl Shared {
                 if used > 0 {
                     break;
                 }
-                return Err(io::Error::new(io::ErrorKind::InvalidData, format!("{}: there is no entry {at}", self.log.path().display())));
+                return Err(io::Error::new(
+                    io::ErrorKind::InvalidData,
+                    format!("{}: there is no entry {at}", self.log.path().display()),
+                ));
             }
         }
         Ok(entries)
@@ -168,7 +190,13 @@ impl Shared {
 
     /// Makes the log begin behind `purged`, also when it ends before.
     fn drop_below(&self, purged: &LogId) -> io::Result<()> {
-        begin_at(&self.log, purged.index as i64 + 1, purged.leader_id.term as i32, self.clock.wall_ms()).map_err(io)
+        begin_at(
+            &self.log,
+            purged.index as i64 + 1,
+            purged.leader_id.term as i32,
+            self.clock.wall_ms(),
+        )
+        .map_err(io)
     }
 
     /// Gives the log's end behind them.
@@ -202,13 +230,22 @@ impl Shared {
 
 /// Moves a log's start to `at`, durably. Where the log ends before it, one record that nobody will
 /// read is put below it: a log's offsets go on from its last record.
-pub(crate) fn begin_at(log: &PartitionLog, at: i64, epoch: i32, now_ms: i64) -> Result<(), LogError> {
+pub(crate) fn begin_at(
+    log: &PartitionLog,
+    at: i64,
+    epoch: i32,
+    now_ms: i64,
+) -> Result<(), LogError> {
     let offsets = log.offsets()?;
     if offsets.log_start >= at && offsets.log_end >= at {
         return Ok(());
     }
     if offsets.log_end < at {
-        let options = BuilderOptions { base_offset: at - 1, leader_epoch: epoch, ..BuilderOptions::default() };
+        let options = BuilderOptions {
+            base_offset: at - 1,
+            leader_epoch: epoch,
+            ..BuilderOptions::default()
+        };
         let mut builder = BatchBuilder::new(options);
         let filler = builder.append(now_ms, None, None, NO_HEADERS).and_then(|_| builder.finish());
         let mut filler = filler.map_err(|e| LogError::Invalid(e.to_string().into()))?;
@@ -236,8 +273,13 @@ fn decode(batch: &BatchRef<'_>, bytes: &Bytes) -> io::Result<Entry> {
     batch.verify_crc().map_err(io::Error::other)?;
     let mut scratch = Vec::new();
     // An entry's own bound, and its frame.
-    let mut records = batch.records(&mut scratch, QUORUM_BATCH_BYTES_MAX + READ_BYTES).map_err(io::Error::other)?;
-    let record = records.next().ok_or_else(|| io::Error::other("an entry has no record"))?.map_err(io::Error::other)?;
+    let mut records = batch
+        .records(&mut scratch, QUORUM_BATCH_BYTES_MAX + READ_BYTES)
+        .map_err(io::Error::other)?;
+    let record = records
+        .next()
+        .ok_or_else(|| io::Error::other("an entry has no record"))?
+        .map_err(io::Error::other)?;
     let value = bytes.slice_ref(record.value.unwrap_or_default());
     let mut reader = Reader::new(value);
     let payload: Payload = reader.payload()?;
@@ -246,7 +288,10 @@ fn decode(batch: &BatchRef<'_>, bytes: &Bytes) -> io::Result<Entry> {
 }
 
 impl RaftLogReader<Types> for Entries {
-    async fn try_get_log_entries<R: RangeBounds<u64> + Clone + Debug + OptionalSend>(&mut self, range: R) -> io::Result<Vec<Entry>> {
+    async fn try_get_log_entries<R: RangeBounds<u64> + Clone + Debug + OptionalSend>(
+        &mut self,
+        range: R,
+    ) -> io::Result<Vec<Entry>> {
         let from = match range.start_bound() {
             Bound::Included(n) => *n,
             Bound::Excluded(n) => n + 1,
@@ -277,7 +322,11 @@ impl RaftLogStorage<Types> for Entries {
         self.run(|s| {
             let last_purged_log_id = s.keeper.kept().purged;
             let end = s.log.offsets().map_err(io)?.log_end as u64;
-            let last = if end > s.first() { s.read(end - 1, end, usize::MAX)?.pop().map(|e| e.log_id) } else { None };
+            let last = if end > s.first() {
+                s.read(end - 1, end, usize::MAX)?.pop().map(|e| e.log_id)
+            } else {
+                None
+            };
             Ok(LogState { last_purged_log_id, last_log_id: last.or(last_purged_log_id) })
         })
         .await
@@ -317,7 +366,9 @@ impl RaftLogStorage<Types> for Entries {
         self.run(move |s| {
             let kept = s.keeper.kept();
             if kept.base.is_none_or(|b| b.last.index < log_id.index) {
-                return Err(io::Error::other(format!("entries up to {log_id} are in no snapshot and cannot go")));
+                return Err(io::Error::other(format!(
+                    "entries up to {log_id} are in no snapshot and cannot go"
+                )));
             }
             if kept.purged.is_none_or(|p| p.index < log_id.index) {
                 // First what the file says: entries that it calls purged may still be there, and

@@ -97,7 +97,8 @@ impl Keeper {
 
 fn damaged(path: &Path, what: &str) -> io::Error {
     let what = format!(
-        "{} is damaged: {what}. This voter cannot know how it voted: remove it from the cluster, empty its data directory and let it join anew",
+        "{} is damaged: {what}. This voter cannot know how it voted: remove it from the cluster, \
+         empty its data directory and let it join anew",
         path.display()
     );
     io::Error::new(io::ErrorKind::InvalidData, what)
@@ -148,7 +149,14 @@ fn decode(bytes: Bytes) -> Result<Kept, Malformed> {
         return Err(Malformed("its checksum is wrong"));
     }
     let (vote, purged) = (r.option(Reader::vote)?, r.option(Reader::log_id)?);
-    let base = r.option(|r| Ok(Base { last: r.log_id()?, membership: r.stored()?, offset: r.offset()?, epoch: r.epoch()? }))?;
+    let base = r.option(|r| {
+        Ok(Base {
+            last: r.log_id()?,
+            membership: r.stored()?,
+            offset: r.offset()?,
+            epoch: r.epoch()?,
+        })
+    })?;
     r.end()?;
     Ok(Kept { vote, purged, base })
 }

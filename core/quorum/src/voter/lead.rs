@@ -41,11 +41,17 @@ impl Lead {
             // Marked as seen with the look itself, so that no change falls between the two.
             let found = {
                 let m = metrics.borrow_and_update();
-                m.running_state.as_ref().map_err(|e| Refused::Stopped(e.to_string())).map(|()| f(&m))?
+                m.running_state
+                    .as_ref()
+                    .map_err(|e| Refused::Stopped(e.to_string()))
+                    .map(|()| f(&m))?
             };
             match found {
                 Some(found) => return Ok(found),
-                None => metrics.changed().await.map_err(|_| Refused::Stopped("the voter has ended".into()))?,
+                None => metrics
+                    .changed()
+                    .await
+                    .map_err(|_| Refused::Stopped("the voter has ended".into()))?,
             }
         }
     }
@@ -57,7 +63,8 @@ impl Lead {
         if m.state.is_leader() && m.membership_config.membership().get_node(&m.id).is_some() {
             return Ok(m);
         }
-        let leader = m.current_leader.and_then(|id| m.membership_config.membership().get_node(&id).cloned());
+        let leader =
+            m.current_leader.and_then(|id| m.membership_config.membership().get_node(&id).cloned());
         Err(Refused::NotLeader(leader))
     }
 
@@ -66,7 +73,9 @@ impl Lead {
             match self.raft.change_membership(change.clone(), retain).await {
                 Ok(_) => return Ok(()),
                 // An earlier leader's change is not committed yet.
-                Err(RaftError::APIError(ClientWriteError::ChangeMembershipError(ChangeMembershipError::InProgress(_)))) => {
+                Err(RaftError::APIError(ClientWriteError::ChangeMembershipError(
+                    ChangeMembershipError::InProgress(_),
+                ))) => {
                     self.settled().await?;
                 }
                 Err(e) => return Err(refused(e)),
@@ -85,9 +94,13 @@ impl Lead {
             return Ok(());
         }
         if known.is_none() && members.nodes().count() >= QUORUM_MEMBERS_MAX {
-            return Err(Refused::Invalid(format!("a cluster has at most {QUORUM_MEMBERS_MAX} nodes, and {member} would be one more")));
+            return Err(Refused::Invalid(format!(
+                "a cluster has at most {QUORUM_MEMBERS_MAX} nodes, and {member} would be one more"
+            )));
         }
-        let same_node = |id: &u64| *id != number && members.get_node(id).is_some_and(|m| m.node_id == member.node_id);
+        let same_node = |id: &u64| {
+            *id != number && members.get_node(id).is_some_and(|m| m.node_id == member.node_id)
+        };
         let replaced: BTreeSet<u64> = members.learner_ids().filter(same_node).collect();
         let mut changes = vec![Change::SetNodes(BTreeMap::from([(number, member)]))];
         if !replaced.is_empty() {
@@ -105,22 +118,32 @@ impl Lead {
             return Err(Refused::Invalid("a cluster needs a voter".into()));
         }
         if let Some(stranger) = new.iter().find(|m| members.get_node(&m.number()).is_none()) {
-            return Err(Refused::Invalid(format!("{stranger} is not in this cluster yet, and cannot vote")));
+            return Err(Refused::Invalid(format!(
+                "{stranger} is not in this cluster yet, and cannot vote"
+            )));
         }
         let voters: BTreeSet<u64> = new.iter().map(Member::number).collect();
         if *members.get_joint_config() != std::slice::from_ref(&voters) {
             // Who votes before it has the log holds up what it votes for.
             let old: BTreeSet<u64> = members.voter_ids().collect();
-            let caught_up =
-                |m: &Metrics, id: &u64| m.replication.as_ref().is_some_and(|r| r.get(id).is_some_and(|l| l.map(|l| l.index) >= now.last_log_index));
-            self.until(|m| (!m.state.is_leader() || voters.difference(&old).all(|id| caught_up(m, id))).then_some(())).await?;
+            let caught_up = |m: &Metrics, id: &u64| {
+                m.replication.as_ref().is_some_and(|r| {
+                    r.get(id).is_some_and(|l| l.map(|l| l.index) >= now.last_log_index)
+                })
+            };
+            self.until(|m| {
+                (!m.state.is_leader() || voters.difference(&old).all(|id| caught_up(m, id)))
+                    .then_some(())
+            })
+            .await?;
             self.write(Change::ReplaceAllVoters(voters.clone()), true).await?;
         }
         // The old directories of nodes that vote with a new one.
         let now = self.settled().await?;
         let members = now.membership_config.membership();
         let votes = |old: &Member| new.iter().any(|m| m.node_id == old.node_id);
-        let replaced: BTreeSet<u64> = members.learner_ids().filter(|l| members.get_node(l).is_some_and(votes)).collect();
+        let replaced: BTreeSet<u64> =
+            members.learner_ids().filter(|l| members.get_node(l).is_some_and(votes)).collect();
         if !replaced.is_empty() {
             self.write(Change::RemoveNodes(replaced), true).await?;
         }
@@ -144,7 +167,9 @@ impl Lead {
             return self.write(Change::RemoveNodes(BTreeSet::from([number])), true).await;
         }
         if members.voter_ids().all(|v| v == number) {
-            return Err(Refused::Invalid("the only voter cannot leave: let another node vote first".into()));
+            return Err(Refused::Invalid(
+                "the only voter cannot leave: let another node vote first".into(),
+            ));
         }
         // At once, so that a leader that removes itself leads until that is committed.
         self.write(Change::RemoveVoters(BTreeSet::from([number])), false).await?;
@@ -157,11 +182,26 @@ impl Lead {
     /// See [`crate::Quorum::hand_over`].
     pub async fn hand_over(&self) -> Result<(), Refused> {
         let m = self.raft.metrics().borrow_watched().clone();
-        let heard = |id: &u64| m.heartbeat.as_ref().and_then(|h| *h.get(id)?).is_some_and(|at| at.elapsed() < self.heard);
-        let voters: BTreeSet<u64> = m.membership_config.membership().voter_ids().filter(|v| *v != m.id && heard(v)).collect();
+        let heard = |id: &u64| {
+            m.heartbeat
+                .as_ref()
+                .and_then(|h| *h.get(id)?)
+                .is_some_and(|at| at.elapsed() < self.heard)
+        };
+        let voters: BTreeSet<u64> = m
+            .membership_config
+            .membership()
+            .voter_ids()
+            .filter(|v| *v != m.id && heard(v))
+            .collect();
         let others = m.replication.iter().flatten().filter(|(id, _)| voters.contains(id));
         match others.max_by_key(|(_, matched)| matched.map(|l| l.index)) {
-            Some((best, _)) => self.raft.trigger().transfer_leader(*best).await.map_err(|e: Fatal<Types>| Refused::Stopped(e.to_string())),
+            Some((best, _)) => self
+                .raft
+                .trigger()
+                .transfer_leader(*best)
+                .await
+                .map_err(|e: Fatal<Types>| Refused::Stopped(e.to_string())),
             None => Ok(()),
         }
     }
@@ -182,7 +222,11 @@ impl Lead {
         // As if the leader had named this voter as the next one: the others do not wait until they
         // miss it themselves.
         let named = TransferLeaderRequest::new(vote, me, None);
-        self.raft.handle_transfer_leader(named).await.map(drop).map_err(|e| Refused::Stopped(e.to_string()))
+        self.raft
+            .handle_transfer_leader(named)
+            .await
+            .map(drop)
+            .map_err(|e| Refused::Stopped(e.to_string()))
     }
 
     /// Runs as long as the voter does.
@@ -197,16 +241,23 @@ impl Lead {
             // Its heartbeats need no disk, so that it would go on for ever.
             // Where all disks are slow a change of the lead helps nobody: not again and again.
             let now = clock.mono_ms();
-            let stuck = entries.waits_since().is_some_and(|since| now - since > patience) && now - gave_away_at > 4 * patience;
+            let stuck = entries.waits_since().is_some_and(|since| now - since > patience)
+                && now - gave_away_at > 4 * patience;
             if stuck {
                 gave_away_at = now;
-                tracing::warn!("the disk has not synced for {patience} ms: this node hands over the lead of the cluster's metadata");
+                tracing::warn!(
+                    "the disk has not synced for {patience} ms: this node hands over the lead of \
+                     the cluster's metadata"
+                );
             }
             let (votes, joint) = {
                 let metrics = self.raft.metrics();
                 let m = metrics.borrow_watched();
                 let members = m.committed_membership_config.membership();
-                (members.voter_ids().any(|v| v == m.id), settled(&m) && members.get_joint_config().len() > 1)
+                (
+                    members.voter_ids().any(|v| v == m.id),
+                    settled(&m) && members.get_joint_config().len() > 1,
+                )
             };
             let done = if stuck || !votes {
                 self.hand_over().await

@@ -13,7 +13,9 @@ use openraft::OptionalSend;
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, VoteRequest, VoteResponse};
+use openraft::raft::{
+    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, VoteRequest, VoteResponse,
+};
 use openraft::raft::{TransferLeaderRequest, TransferLeaderResponse};
 use openraft::type_config::alias::SnapshotOf;
 use std::future::Future;
@@ -36,7 +38,14 @@ impl RaftNetworkFactory<Types> for Links {
 
     async fn new_client(&mut self, target: u64, node: &Member) -> Link {
         let (peers, mine) = (self.peers.clone(), self.mine.clone());
-        Link { me: self.me, to: target, member: node.clone(), peers, patience: Some(self.patience), mine }
+        Link {
+            me: self.me,
+            to: target,
+            member: node.clone(),
+            peers,
+            patience: Some(self.patience),
+            mine,
+        }
     }
 
     async fn new_heartbeat_client(&mut self, target: u64, node: &Member) -> Link {
@@ -65,22 +74,32 @@ fn network(why: &str) -> RPCError<Types> {
 impl Link {
     /// The other one as it is known now: openraft keeps a link when an address changes.
     fn member(&self) -> Member {
-        let known = self.mine.get().and_then(|m| m.borrow_watched().membership_config.membership().get_node(&self.to).cloned());
+        let known = self.mine.get().and_then(|m| {
+            m.borrow_watched().membership_config.membership().get_node(&self.to).cloned()
+        });
         known.unwrap_or_else(|| self.member.clone())
     }
 
     async fn ask(&self, request: &Request, within: Duration) -> Rpc<Answer> {
         let to = self.member();
-        let bytes = self.peers.ask(&to, request.encode(), request.body.waits(), within).await.map_err(|e| match e.kind() {
-            io::ErrorKind::ConnectionRefused | io::ErrorKind::NotConnected => RPCError::Unreachable(Unreachable::new(&e)),
-            _ => RPCError::Network(NetworkError::new(&e)),
-        })?;
-        let answer = Answer::decode(bytes).map_err(|e| network(&format!("{to} answers what cannot be read: {e}")))?;
+        let bytes =
+            self.peers.ask(&to, request.encode(), request.body.waits(), within).await.map_err(
+                |e| match e.kind() {
+                    io::ErrorKind::ConnectionRefused | io::ErrorKind::NotConnected => {
+                        RPCError::Unreachable(Unreachable::new(&e))
+                    }
+                    _ => RPCError::Network(NetworkError::new(&e)),
+                },
+            )?;
+        let answer = Answer::decode(bytes)
+            .map_err(|e| network(&format!("{to} answers what cannot be read: {e}")))?;
         let told = match &answer {
             Answer::Refused(why) => {
                 return Err(RPCError::Unreachable(Unreachable::from_string(match why {
                     Refusal::Stranger => format!("another voter is where {to} was"),
-                    Refusal::Version(v) => format!("{to} speaks version {v} of the voters' messages and no later one"),
+                    Refusal::Version(v) => {
+                        format!("{to} speaks version {v} of the voters' messages and no later one")
+                    }
                     Refusal::Malformed => format!("{to} cannot read what this voter sends"),
                     Refusal::Stopped => format!("{to} has stopped"),
                 })));
@@ -89,7 +108,8 @@ impl Link {
             Answer::Installed(v) => Some(v),
             Answer::Append(_) | Answer::Next(_) | Answer::TransferLeader(_) => None,
         };
-        told.map_or(Ok(()), |vote| trust::may_vote(vote, &request.body.vote())).map_err(|why| self.odd(why))?;
+        told.map_or(Ok(()), |vote| trust::may_vote(vote, &request.body.vote()))
+            .map_err(|why| self.odd(why))?;
         Ok(answer)
     }
 
@@ -113,11 +133,17 @@ impl Link {
 impl RaftNetworkV2<Types> for Link {
     type SnapshotData = Checkpoint;
 
-    async fn append_entries(&mut self, rpc: AppendEntriesRequest<Types>, option: RPCOption) -> Rpc<AppendEntriesResponse<Types>> {
+    async fn append_entries(
+        &mut self,
+        rpc: AppendEntriesRequest<Types>,
+        option: RPCOption,
+    ) -> Rpc<AppendEntriesResponse<Types>> {
         let within = self.patience.unwrap_or(option.hard_ttl());
         let request = self.request(Ask::Append(rpc));
         let answer = self.ask(&request, within).await?;
-        let (Ask::Append(sent), Answer::Append(answer)) = (&request.body, answer) else { return Err(self.other()) };
+        let (Ask::Append(sent), Answer::Append(answer)) = (&request.body, answer) else {
+            return Err(self.other());
+        };
         let looked = {
             let mine = self.mine.get().map(|m| m.borrow_watched());
             trust::may_answer(sent, &answer, self.to, mine.as_deref())
@@ -125,11 +151,19 @@ impl RaftNetworkV2<Types> for Link {
         looked.map(|()| answer).map_err(|why| self.odd(why))
     }
 
-    async fn vote(&mut self, rpc: VoteRequest<Types>, option: RPCOption) -> Rpc<VoteResponse<Types>> {
+    async fn vote(
+        &mut self,
+        rpc: VoteRequest<Types>,
+        option: RPCOption,
+    ) -> Rpc<VoteResponse<Types>> {
         self.ask_vote(Ask::Vote(rpc), &option).await
     }
 
-    async fn pre_vote(&mut self, rpc: VoteRequest<Types>, option: RPCOption) -> Rpc<VoteResponse<Types>> {
+    async fn pre_vote(
+        &mut self,
+        rpc: VoteRequest<Types>,
+        option: RPCOption,
+    ) -> Rpc<VoteResponse<Types>> {
         self.ask_vote(Ask::PreVote(rpc), &option).await
     }
 
@@ -140,7 +174,8 @@ impl RaftNetworkV2<Types> for Link {
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         option: RPCOption,
     ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
-        let send = pin!(self.send_pieces(vote, &snapshot.meta, &snapshot.snapshot, option.hard_ttl()));
+        let send =
+            pin!(self.send_pieces(vote, &snapshot.meta, &snapshot.snapshot, option.hard_ttl()));
         match select(pin!(cancel), send).await {
             Either::Left((closed, _)) => Err(closed.into()),
             Either::Right((sent, _)) => sent.map(SnapshotResponse::new).map_err(|e| match e {
@@ -152,7 +187,11 @@ impl RaftNetworkV2<Types> for Link {
         }
     }
 
-    async fn transfer_leader(&mut self, req: TransferLeaderRequest<Types>, option: RPCOption) -> Rpc<TransferLeaderResponse<Types>> {
+    async fn transfer_leader(
+        &mut self,
+        req: TransferLeaderRequest<Types>,
+        option: RPCOption,
+    ) -> Rpc<TransferLeaderResponse<Types>> {
         match self.ask(&self.request(Ask::TransferLeader(req)), option.hard_ttl()).await? {
             Answer::TransferLeader(answer) => Ok(answer),
             _ => Err(self.other()),
@@ -161,7 +200,13 @@ impl RaftNetworkV2<Types> for Link {
 }
 
 impl Link {
-    async fn send_pieces(&self, vote: Vote, meta: &SnapshotMeta, snapshot: &Checkpoint, within: Duration) -> Rpc<Vote> {
+    async fn send_pieces(
+        &self,
+        vote: Vote,
+        meta: &SnapshotMeta,
+        snapshot: &Checkpoint,
+        within: Duration,
+    ) -> Rpc<Vote> {
         let total = snapshot.bytes.len();
         let mut position = 0;
         loop {
@@ -180,7 +225,9 @@ impl Link {
                 Answer::Installed(vote) => return Ok(vote),
                 Answer::Next(next) if next == end as u64 && end < total => position = end,
                 // It has lost what came before, or a piece came twice.
-                Answer::Next(_) => return Err(network(&format!("{} lost a part of the snapshot", self.member()))),
+                Answer::Next(_) => {
+                    return Err(network(&format!("{} lost a part of the snapshot", self.member())));
+                }
                 _ => return Err(self.other()),
             }
         }

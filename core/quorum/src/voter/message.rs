@@ -14,9 +14,12 @@ use super::codec::{Malformed, Read, Reader, Writer};
 use super::types::{Entry, LogId, SnapshotMeta, Types, Vote, one_log};
 use bytes::Bytes;
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, TransferLeaderError, TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendEntriesResponse, TransferLeaderError, TransferLeaderRequest,
+    TransferLeaderResponse, VoteRequest, VoteResponse,
 };
-use wellhead_base::limits::{METADATA_SNAPSHOT_BYTES_MAX, QUORUM_ENTRIES_MAX, QUORUM_MESSAGE_BYTES_MAX};
+use wellhead_base::limits::{
+    METADATA_SNAPSHOT_BYTES_MAX, QUORUM_ENTRIES_MAX, QUORUM_MESSAGE_BYTES_MAX,
+};
 
 /// Raised when a frame of the old version would be misread. A voter refuses what it does not know
 /// by [`Answer::Refused`], which every version can read.
@@ -127,7 +130,11 @@ impl Request {
             1 => Ask::Vote(read_vote_request(r)?),
             2 => Ask::PreVote(read_vote_request(r)?),
             3 => Ask::Piece(read_piece(r)?),
-            4 => Ask::TransferLeader(TransferLeaderRequest::new(leader(r.vote()?)?, r.u64()?, r.option(Reader::log_id)?)),
+            4 => Ask::TransferLeader(TransferLeaderRequest::new(
+                leader(r.vote()?)?,
+                r.u64()?,
+                r.option(Reader::log_id)?,
+            )),
             _ => return Err(Malformed("a request is of a kind that this version does not know")),
         };
         r.end()?;
@@ -162,7 +169,9 @@ impl Ask {
 fn write_ask(w: &mut Writer, ask: &Ask) {
     match ask {
         Ask::Append(a) => {
-            w.vote(&a.vote).maybe_log_id(a.prev_log_id.as_ref()).maybe_log_id(a.leader_commit.as_ref());
+            w.vote(&a.vote)
+                .maybe_log_id(a.prev_log_id.as_ref())
+                .maybe_log_id(a.leader_commit.as_ref());
             w.u32(a.entries.len() as u32);
             for e in &a.entries {
                 w.log_id(&e.log_id).payload(&e.payload);
@@ -172,7 +181,9 @@ fn write_ask(w: &mut Writer, ask: &Ask) {
             w.vote(&v.vote).maybe_log_id(v.last_log_id.as_ref()).flag(v.leadership_transfer);
         }
         Ask::Piece(p) => {
-            w.vote(&p.vote).maybe_log_id(p.meta.last_log_id.as_ref()).stored(&p.meta.last_membership);
+            w.vote(&p.vote)
+                .maybe_log_id(p.meta.last_log_id.as_ref())
+                .stored(&p.meta.last_membership);
             w.offset(p.offset).i32(p.epoch).u64(p.total).u64(p.position).bytes(&p.bytes);
         }
         Ask::TransferLeader(t) => {
@@ -183,7 +194,11 @@ fn write_ask(w: &mut Writer, ask: &Ask) {
 
 /// Only a leader, whom a majority voted for, sends this.
 fn leader(vote: Vote) -> Read<Vote> {
-    if vote.committed { Ok(vote) } else { Err(Malformed("who is no leader sends what only a leader does")) }
+    if vote.committed {
+        Ok(vote)
+    } else {
+        Err(Malformed("who is no leader sends what only a leader does"))
+    }
 }
 
 fn read_append(r: &mut Reader) -> Read<AppendEntriesRequest<Types>> {
@@ -194,14 +209,20 @@ fn read_append(r: &mut Reader) -> Read<AppendEntriesRequest<Types>> {
     let mut last: Option<LogId> = prev_log_id;
     for _ in 0..n {
         let log_id = r.log_id()?;
-        let follows = last.map_or(log_id.index == 0, |l| log_id.index == l.index + 1 && log_id.leader_id >= l.leader_id);
+        let follows = last.map_or(log_id.index == 0, |l| {
+            log_id.index == l.index + 1 && log_id.leader_id >= l.leader_id
+        });
         if !follows || log_id.leader_id.term > vote.leader_id.term {
             return Err(Malformed("an entry does not follow the one before it"));
         }
         last = Some(log_id);
         entries.push(Entry { log_id, payload: r.payload()? });
     }
-    if [prev_log_id, leader_commit].iter().flatten().any(|id| id.leader_id.term > vote.leader_id.term) {
+    if [prev_log_id, leader_commit]
+        .iter()
+        .flatten()
+        .any(|id| id.leader_id.term > vote.leader_id.term)
+    {
         return Err(Malformed("a leader has an entry of a later term"));
     }
     let ids = prev_log_id.into_iter().chain(entries.iter().map(|e| e.log_id));
@@ -212,7 +233,8 @@ fn read_append(r: &mut Reader) -> Read<AppendEntriesRequest<Types>> {
 }
 
 fn read_vote_request(r: &mut Reader) -> Read<VoteRequest<Types>> {
-    let (vote, last_log_id, leadership_transfer) = (r.vote()?, r.option(Reader::log_id)?, r.flag()?);
+    let (vote, last_log_id, leadership_transfer) =
+        (r.vote()?, r.option(Reader::log_id)?, r.flag()?);
     if vote.committed {
         return Err(Malformed("a leader asks for votes"));
     }
@@ -224,16 +246,22 @@ fn read_vote_request(r: &mut Reader) -> Read<VoteRequest<Types>> {
 
 fn read_piece(r: &mut Reader) -> Read<Piece> {
     let vote = leader(r.vote()?)?;
-    let meta = SnapshotMeta { last_log_id: r.option(Reader::log_id)?, last_membership: r.stored()? };
+    let meta =
+        SnapshotMeta { last_log_id: r.option(Reader::log_id)?, last_membership: r.stored()? };
     let (offset, epoch, total, position) = (r.offset()?, r.epoch()?, r.u64()?, r.u64()?);
     let bytes = r.bytes(PIECE_BYTES)?;
     if meta.last_log_id.is_none_or(|l| l.leader_id.term > vote.leader_id.term) {
         return Err(Malformed("a snapshot is of a later term than its sender"));
     }
-    if meta.last_membership.log_id().is_some_and(|m| meta.last_log_id.is_none_or(|l| m.index > l.index || !one_log(&m, &l))) {
+    if meta
+        .last_membership
+        .log_id()
+        .is_some_and(|m| meta.last_log_id.is_none_or(|l| m.index > l.index || !one_log(&m, &l)))
+    {
         return Err(Malformed("a snapshot has members of a time after it"));
     }
-    let fits = total <= METADATA_SNAPSHOT_BYTES_MAX && position.checked_add(bytes.len() as u64).is_some_and(|end| end <= total);
+    let fits = total <= METADATA_SNAPSHOT_BYTES_MAX
+        && position.checked_add(bytes.len() as u64).is_some_and(|end| end <= total);
     if !fits || (bytes.is_empty() && total > 0) {
         return Err(Malformed("a piece of a snapshot does not fit the whole"));
     }
@@ -246,14 +274,20 @@ impl Answer {
         w.u8(VERSION);
         match self {
             Self::Append(AppendEntriesResponse::Success) => w.u8(0),
-            Self::Append(AppendEntriesResponse::PartialSuccess(id)) => w.u8(1).maybe_log_id(id.as_ref()),
+            Self::Append(AppendEntriesResponse::PartialSuccess(id)) => {
+                w.u8(1).maybe_log_id(id.as_ref())
+            }
             Self::Append(AppendEntriesResponse::Conflict) => w.u8(2),
             Self::Append(AppendEntriesResponse::HigherVote(v)) => w.u8(3).vote(v),
-            Self::Vote(v) => w.u8(4).vote(&v.vote).flag(v.vote_granted).maybe_log_id(v.last_log_id.as_ref()),
+            Self::Vote(v) => {
+                w.u8(4).vote(&v.vote).flag(v.vote_granted).maybe_log_id(v.last_log_id.as_ref())
+            }
             Self::Installed(v) => w.u8(5).vote(v),
             Self::Next(position) => w.u8(6).u64(*position),
             Self::TransferLeader(Ok(())) => w.u8(7),
-            Self::TransferLeader(Err(TransferLeaderError::VoteChanged { expected, actual })) => w.u8(8).vote(expected).vote(actual),
+            Self::TransferLeader(Err(TransferLeaderError::VoteChanged { expected, actual })) => {
+                w.u8(8).vote(expected).vote(actual)
+            }
             Self::TransferLeader(Err(TransferLeaderError::LogNotFlushed { expected, actual })) => {
                 w.u8(9).maybe_log_id(expected.as_ref()).maybe_log_id(actual.as_ref())
             }
@@ -281,13 +315,17 @@ impl Answer {
             2 => Self::Append(AppendEntriesResponse::Conflict),
             3 => Self::Append(AppendEntriesResponse::HigherVote(r.vote()?)),
             4 => {
-                let (vote, vote_granted, last_log_id) = (r.vote()?, r.flag()?, r.option(Reader::log_id)?);
+                let (vote, vote_granted, last_log_id) =
+                    (r.vote()?, r.flag()?, r.option(Reader::log_id)?);
                 Self::Vote(VoteResponse { vote, vote_granted, last_log_id })
             }
             5 => Self::Installed(r.vote()?),
             6 => Self::Next(r.u64()?),
             7 => Self::TransferLeader(Ok(())),
-            8 => Self::TransferLeader(Err(TransferLeaderError::VoteChanged { expected: r.vote()?, actual: r.vote()? })),
+            8 => Self::TransferLeader(Err(TransferLeaderError::VoteChanged {
+                expected: r.vote()?,
+                actual: r.vote()?,
+            })),
             9 => {
                 let (expected, actual) = (r.option(Reader::log_id)?, r.option(Reader::log_id)?);
                 Self::TransferLeader(Err(TransferLeaderError::LogNotFlushed { expected, actual }))

@@ -23,10 +23,15 @@ use std::io;
 
 impl Blocking {
     /// Runs `f` to its end, also when nobody waits for it any more.
-    async fn run<T: Send + 'static>(self, f: impl FnOnce() -> io::Result<T> + Send + 'static) -> io::Result<T> {
+    async fn run<T: Send + 'static>(
+        self,
+        f: impl FnOnce() -> io::Result<T> + Send + 'static,
+    ) -> io::Result<T> {
         match self {
             Self::Inline => f(),
-            Self::Threads => tokio::task::spawn_blocking(f).await.unwrap_or_else(|e| Err(io::Error::other(e))),
+            Self::Threads => {
+                tokio::task::spawn_blocking(f).await.unwrap_or_else(|e| Err(io::Error::other(e)))
+            }
         }
     }
 }

@@ -64,9 +64,9 @@ impl Quorum {
     }
 
     /// Makes the directory's metadata the beginning of a quorum whose only voter this is, durably;
-    /// `image` has replayed them. The first leader epoch follows the log's latest. Where others kept the
-    /// metadata until now, `from` is the offset of their next record and their last epoch. Does nothing
-    /// where that was done already. Blocks on the disk.
+    /// `image` has replayed them. The first leader epoch follows the log's latest. Where others
+    /// kept the metadata until now, `from` is the offset of their next record and their last epoch.
+    /// Does nothing where that was done already. Blocks on the disk.
     pub fn begin(o: &Options, from: Option<(i64, i32)>) -> io::Result<()> {
         let keeper = Arc::new(Keeper::open(o.disk.clone(), o.dir.path())?);
         let kept = keeper.kept();
@@ -81,12 +81,21 @@ impl Quorum {
         let epoch = from.map_or_else(|| o.metadata.latest_epoch().unwrap_or(0), |f| f.1).max(0);
         let first = log_id(epoch as u64, 0);
         let number = o.me.number();
-        let members = Membership::new(vec![BTreeSet::from([number])], BTreeMap::from([(number, o.me.clone())])).map_err(io::Error::other)?;
-        let offset = from.map_or_else(|| o.metadata.offsets().map(|l| l.log_end), |f| Ok(f.0)).map_err(io)?;
+        let members = Membership::new(
+            vec![BTreeSet::from([number])],
+            BTreeMap::from([(number, o.me.clone())]),
+        )
+        .map_err(io::Error::other)?;
+        let offset = from
+            .map_or_else(|| o.metadata.offsets().map(|l| l.log_end), |f| Ok(f.0))
+            .map_err(io)?;
         let snapshot = o.image.snapshot().map_err(io::Error::other)?;
         // There is no entry 0 in the log, so that whoever joins gets the snapshot first.
-        keeper.change(|k| (k.purged, k.vote) = (Some(first), Some(Vote::new(epoch as u64, number))))?;
-        let base = Base { last: first, membership: Stored::new(Some(first), members), offset, epoch };
+        keeper.change(|k| {
+            (k.purged, k.vote) = (Some(first), Some(Vote::new(epoch as u64, number)));
+        })?;
+        let base =
+            Base { last: first, membership: Stored::new(Some(first), members), offset, epoch };
         checkpoints(o, &keeper).place(base, &snapshot)
     }
 
@@ -97,12 +106,14 @@ impl Quorum {
         let keeper = Arc::new(Keeper::open(o.disk.clone(), o.dir.path())?);
         if keeper.kept().base.is_none() && o.metadata.offsets().map_err(io)?.log_end > 0 {
             return Err(io::Error::other(format!(
-                "{} has metadata of its own: join with an empty directory, or begin a cluster with this one",
+                "{} has metadata of its own: join with an empty directory, or begin a cluster with \
+                 this one",
                 o.dir.path().display()
             )));
         }
         let checkpoints = checkpoints(&o, &keeper);
-        let (dir, disk, clock, image, blocking) = (o.dir.clone(), o.disk.clone(), o.clock.clone(), o.image.clone(), o.blocking);
+        let (dir, disk, clock, image, blocking) =
+            (o.dir.clone(), o.disk.clone(), o.clock.clone(), o.image.clone(), o.blocking);
         let work = move || {
             let room = Room::open(disk, &dir, blocking);
             let entries = Entries::open(&dir, keeper, clock, blocking, room.clone())?;
@@ -111,15 +122,31 @@ impl Quorum {
         };
         let (entries, applier, room) = blocking.run(work).await?;
         let config = config(&o.times)?;
-        let (heard, patience) = (Duration::from_millis(o.times.election_ms_max), Duration::from_millis(o.times.disk_ms));
+        let (heard, patience) = (
+            Duration::from_millis(o.times.election_ms_max),
+            Duration::from_millis(o.times.disk_ms),
+        );
         let mine = Arc::new(OnceLock::new());
         let links = Links { me, peers: o.peers, patience, mine: mine.clone() };
         let started = Raft::new(me, Arc::new(config), links, entries.clone(), applier);
         let raft = Seeded::scope(o.seed, started).await.map_err(io::Error::other)?;
         let _ = mine.set(raft.metrics());
-        let lead = Arc::new(Lead { raft: raft.clone(), heard, patience, one: tokio::sync::Mutex::default() });
+        let lead = Arc::new(Lead {
+            raft: raft.clone(),
+            heard,
+            patience,
+            one: tokio::sync::Mutex::default(),
+        });
         let care = tokio::spawn(lead.clone().care(entries.clone(), o.clock));
-        Ok(Self { me: o.me, receiver: Receiver::new(me, raft.clone(), entries), raft, lead, care, room, times: o.times })
+        Ok(Self {
+            me: o.me,
+            receiver: Receiver::new(me, raft.clone(), entries),
+            raft,
+            lead,
+            care,
+            room,
+            times: o.times,
+        })
     }
 
     /// Answers another voter. What it gives goes back to that one. It must run to its end, also
@@ -164,7 +191,8 @@ impl Quorum {
         let metrics = self.raft.metrics();
         let m = metrics.borrow_watched();
         // A leader begins with an entry of its own, behind all that was committed.
-        let all_here = m.last_applied.is_some_and(|l| l.leader_id.term == m.current_term) || bugs::on(Bug::LeadsTooEarly);
+        let all_here = m.last_applied.is_some_and(|l| l.leader_id.term == m.current_term)
+            || bugs::on(Bug::LeadsTooEarly);
         (m.state.is_leader() && all_here && m.running_state.is_ok()).then_some(m.current_term)
     }
 
@@ -201,7 +229,9 @@ impl Quorum {
             match answer.await.map_err(|_| ended())? {
                 Ok(written) => return Ok(written.data),
                 // Nothing was done, and most often a majority is heard again in a moment.
-                Err(ClientWriteError::ForwardToLeader(f)) if f.reason == ForwardReason::LeaseExpired && Instant::now() < patience => {
+                Err(ClientWriteError::ForwardToLeader(f))
+                    if f.reason == ForwardReason::LeaseExpired && Instant::now() < patience =>
+                {
                     tokio::time::sleep(Duration::from_millis(self.times.heartbeat_ms)).await;
                 }
                 Err(e) => return Err(refused(RaftError::APIError(e))),
@@ -224,8 +254,8 @@ impl Quorum {
         self.lead.change(&voters).await
     }
 
-    /// Removes this member, whose directory it is by, from the cluster. It is told nothing: it hears
-    /// no more of the others.
+    /// Removes this member, whose directory it is by, from the cluster. It is told nothing: it
+    /// hears no more of the others.
     pub async fn remove(&self, member: &Member) -> Result<(), Refused> {
         self.lead.remove(member.number()).await
     }
@@ -236,15 +266,15 @@ impl Quorum {
         self.lead.hand_over().await
     }
 
-    /// To be told where it is certain that the process of this leader has ended, as its port refuses
-    /// connections: the others elect now and not when they miss it. If it was wrong, that costs an
-    /// election.
+    /// To be told where it is certain that the process of this leader has ended, as its port
+    /// refuses connections: the others elect now and not when they miss it. If it was wrong, that
+    /// costs an election.
     pub async fn gone(&self, leader: &Member) -> Result<(), Refused> {
         self.lead.gone(leader.number()).await
     }
 
-    /// Whether this leader can decide anything: a majority has answered it lately, or it needs nobody. One that is cut off goes on
-    /// leading as far as it knows.
+    /// Whether this leader can decide anything: a majority has answered it lately, or it needs
+    /// nobody. One that is cut off goes on leading as far as it knows.
     pub fn followed(&self) -> bool {
         let metrics = self.raft.metrics();
         let m = metrics.borrow_watched();
@@ -282,14 +312,17 @@ impl Propose for Quorum {
 
 fn status(m: &Metrics) -> Status {
     let members = m.membership_config.membership();
-    let of = |ids: &mut dyn Iterator<Item = u64>| ids.filter_map(|id| members.get_node(&id).cloned()).collect::<Vec<_>>();
+    let of = |ids: &mut dyn Iterator<Item = u64>| {
+        ids.filter_map(|id| members.get_node(&id).cloned()).collect::<Vec<_>>()
+    };
     Status {
         term: m.current_term,
         leader: m.current_leader.and_then(|id| members.get_node(&id).cloned()),
         leads: m.state.is_leader(),
         voters: of(&mut members.voter_ids()),
         learners: of(&mut members.learner_ids()),
-        changing: members.get_joint_config().len() > 1 || m.membership_config.log_id() != m.committed_membership_config.log_id(),
+        changing: members.get_joint_config().len() > 1
+            || m.membership_config.log_id() != m.committed_membership_config.log_id(),
         last: m.last_log_index,
         applied: m.last_applied.map(|l| l.index),
         matched: m.replication.iter().flatten().map(|(id, l)| (*id, l.map(|l| l.index))).collect(),

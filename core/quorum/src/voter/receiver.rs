@@ -34,7 +34,13 @@ pub(crate) struct Receiver {
 
 impl Receiver {
     pub fn new(me: u64, raft: Raft<Types, Applier>, entries: Entries) -> Self {
-        Self { me, raft, entries, incoming: Mutex::new(None), order: tokio::sync::RwLock::default() }
+        Self {
+            me,
+            raft,
+            entries,
+            incoming: Mutex::new(None),
+            order: tokio::sync::RwLock::default(),
+        }
     }
 
     pub async fn receive(&self, request: Bytes) -> Bytes {
@@ -64,12 +70,15 @@ impl Receiver {
         Some(match request.body {
             Ask::Append(a) => {
                 // A heartbeat waits for nothing.
-                let _order = if a.entries.is_empty() { None } else { Some(self.order.read().await) };
+                let _order =
+                    if a.entries.is_empty() { None } else { Some(self.order.read().await) };
                 Answer::Append(self.raft.append_entries(a).await.ok()?)
             }
             Ask::Vote(v) => Answer::Vote(self.raft.vote(v).await.ok()?),
             Ask::PreVote(v) => Answer::Vote(self.raft.pre_vote(v).await.ok()?),
-            Ask::TransferLeader(t) => Answer::TransferLeader(self.raft.handle_transfer_leader(t).await.ok()?),
+            Ask::TransferLeader(t) => {
+                Answer::TransferLeader(self.raft.handle_transfer_leader(t).await.ok()?)
+            }
             Ask::Piece(p) => {
                 let mine = self.raft.metrics().borrow_watched().vote;
                 if p.vote.partial_cmp(&mine).is_none_or(std::cmp::Ordering::is_lt) {
@@ -85,8 +94,13 @@ impl Receiver {
                         {
                             return Some(Answer::Installed(vote));
                         }
-                        let snapshot = SnapshotOf::<Types, Checkpoint> { meta, snapshot: Checkpoint { offset, epoch, bytes } };
-                        Answer::Installed(self.raft.install_full_snapshot(vote, snapshot).await.ok()?.vote)
+                        let snapshot = SnapshotOf::<Types, Checkpoint> {
+                            meta,
+                            snapshot: Checkpoint { offset, epoch, bytes },
+                        };
+                        Answer::Installed(
+                            self.raft.install_full_snapshot(vote, snapshot).await.ok()?.vote,
+                        )
                     }
                 }
             }
@@ -98,9 +112,19 @@ impl Receiver {
     fn gather(&self, from: u64, piece: Piece) -> Result<(SnapshotMeta, Bytes), u64> {
         let mut incoming = self.incoming.lock();
         if piece.position == 0 {
-            *incoming = Some(Incoming { from, vote: piece.vote, meta: piece.meta.clone(), bytes: BytesMut::new() });
+            *incoming = Some(Incoming {
+                from,
+                vote: piece.vote,
+                meta: piece.meta.clone(),
+                bytes: BytesMut::new(),
+            });
         }
-        let Some(i) = incoming.as_mut().filter(|i| i.from == from && i.vote == piece.vote && i.meta == piece.meta) else { return Err(0) };
+        let Some(i) = incoming
+            .as_mut()
+            .filter(|i| i.from == from && i.vote == piece.vote && i.meta == piece.meta)
+        else {
+            return Err(0);
+        };
         if piece.position != i.bytes.len() as u64 {
             return Err(i.bytes.len() as u64);
         }

@@ -1,7 +1,7 @@
 //! Room for the cluster's metadata on a disk that is full. A voter that cannot write would have to
-//! end, and its node with it; but metadata are small. So a file keeps some room for them, and is given
-//! back piece by piece. When that is used up a write waits until somebody makes room, and the others
-//! go on without this voter.
+//! end, and its node with it; but metadata are small. So a file keeps some room for them, and is
+//! given back piece by piece. When that is used up a write waits until somebody makes room, and the
+//! others go on without this voter.
 
 use crate::blocking::Blocking;
 use parking_lot::Mutex;
@@ -32,10 +32,16 @@ pub(crate) struct Room {
 
 /// Whether something was not written for want of room.
 fn is_full(e: &io::Error) -> bool {
-    let kind = |e: &io::Error| matches!(e.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded);
+    let kind = |e: &io::Error| {
+        matches!(e.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
+    };
     let inner = e.get_ref();
-    let of_log = inner.and_then(|e| e.downcast_ref::<LogError>()).is_some_and(|e| matches!(e, LogError::Io { source, .. } if kind(source)));
-    kind(e) || of_log || inner.and_then(|e| e.downcast_ref::<AppendError>()).is_some_and(AppendError::is_full)
+    let of_log = inner
+        .and_then(|e| e.downcast_ref::<LogError>())
+        .is_some_and(|e| matches!(e, LogError::Io { source, .. } if kind(source)));
+    kind(e)
+        || of_log
+        || inner.and_then(|e| e.downcast_ref::<AppendError>()).is_some_and(AppendError::is_full)
 }
 
 impl Room {
@@ -84,14 +90,18 @@ impl Room {
         *left > 0 && cut().is_ok_and(|()| std::mem::replace(&mut *left, less) > less)
     }
 
-    /// Whether a write that failed is to be tried again: for want of room, and there may be some by now.
+    /// Whether a write that failed is to be tried again: for want of room, and there may be some by
+    /// now.
     pub async fn again(&self, e: &io::Error) -> bool {
         if !is_full(e) || self.closed.load(Ordering::Acquire) {
             return false;
         }
         if !self.give() {
             if !self.waits.swap(true, Ordering::AcqRel) {
-                tracing::error!("this node's part in the cluster's metadata waits until there is room on its disk: {e}");
+                tracing::error!(
+                    "this node's part in the cluster's metadata waits until there is room on its \
+                     disk: {e}"
+                );
             }
             tokio::time::sleep(LOOK).await;
         }
@@ -119,7 +129,13 @@ mod tests {
     #[tokio::test]
     async fn room_is_given_back_piece_by_piece_and_kept_again() {
         let dir = tempfile::tempdir().unwrap();
-        let log = LogDir::open(dir.path(), real_disk(), Arc::new(SystemClock::default()), LogDirOptions::default()).unwrap();
+        let log = LogDir::open(
+            dir.path(),
+            real_disk(),
+            Arc::new(SystemClock::default()),
+            LogDirOptions::default(),
+        )
+        .unwrap();
         let room = Room::open(real_disk(), &log, Blocking::Threads);
         let size = || std::fs::metadata(dir.path().join(FILE)).unwrap().len();
         assert_eq!(size(), RESERVE);

@@ -44,10 +44,16 @@ impl AsyncRuntime for Tokio {
     fn sleep_until(deadline: Self::Instant) -> Self::Sleep {
         Inner::sleep_until(deadline)
     }
-    fn timeout<R, F: Future<Output = R> + OptionalSend>(duration: Duration, future: F) -> Self::Timeout<R, F> {
+    fn timeout<R, F: Future<Output = R> + OptionalSend>(
+        duration: Duration,
+        future: F,
+    ) -> Self::Timeout<R, F> {
         Inner::timeout(duration, future)
     }
-    fn timeout_at<R, F: Future<Output = R> + OptionalSend>(deadline: Self::Instant, future: F) -> Self::Timeout<R, F> {
+    fn timeout_at<R, F: Future<Output = R> + OptionalSend>(
+        deadline: Self::Instant,
+        future: F,
+    ) -> Self::Timeout<R, F> {
         Inner::timeout_at(deadline, future)
     }
     fn is_panic(join_error: &Self::JoinError) -> bool {
@@ -110,7 +116,10 @@ impl watch::Watch for InOrder {
 
     fn channel<T: OptionalSend + OptionalSync>(init: T) -> (Sender<T>, Receiver<T>) {
         let ((sender, receiver), waiting) = (tokio_watch::channel(init), Arc::new(Notify::new()));
-        (Sender { value: Some(sender), waiting: waiting.clone() }, Receiver { value: receiver, waiting })
+        (
+            Sender { value: Some(sender), waiting: waiting.clone() },
+            Receiver { value: receiver, waiting },
+        )
     }
 }
 
@@ -145,7 +154,9 @@ impl<T: OptionalSend + OptionalSync> watch::WatchReceiver<InOrder, T> for Receiv
             let mut woken = pin!(self.waiting.notified());
             woken.as_mut().enable();
             // Out of tokio's budget, which would have it say "not yet" and wake nobody.
-            if let Some(changed) = tokio::task::coop::unconstrained(self.value.changed()).now_or_never() {
+            if let Some(changed) =
+                tokio::task::coop::unconstrained(self.value.changed()).now_or_never()
+            {
                 return changed.map_err(|_| RecvError(()));
             }
             woken.await;

@@ -6,7 +6,9 @@ use super::types::{Entry, LogId, Membership, SnapshotMeta, Stored, Types, Vote, 
 use crate::*;
 use bytes::Bytes;
 use openraft::EntryPayload;
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest, VoteRequest, VoteResponse};
+use openraft::raft::{
+    AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest, VoteRequest, VoteResponse,
+};
 use parking_lot::Mutex;
 use proptest::collection::{btree_set, vec};
 use proptest::option::of;
@@ -31,7 +33,11 @@ fn batch(values: &[&str]) -> Batch {
 
 fn member(n: u8) -> Member {
     let address = Address { listener: "CONTROLLER".into(), host: format!("host-{n}"), port: 9092 };
-    Member { node_id: i32::from(n), directory_id: directory(n), addresses: vec![address; usize::from(n % 3)] }
+    Member {
+        node_id: i32::from(n),
+        directory_id: directory(n),
+        addresses: vec![address; usize::from(n % 3)],
+    }
 }
 
 // ---- messages ----
@@ -40,11 +46,13 @@ fn ids() -> impl Strategy<Value = LogId> {
     (0..1_000u64, 0..1_000_000u64).prop_map(|(t, i)| log_id(t, i))
 }
 fn votes() -> impl Strategy<Value = Vote> {
-    (0..2_000u64, any::<u64>(), any::<bool>()).prop_map(|(t, n, c)| if c { Vote::new_committed(t, n) } else { Vote::new(t, n) })
+    (0..2_000u64, any::<u64>(), any::<bool>())
+        .prop_map(|(t, n, c)| if c { Vote::new_committed(t, n) } else { Vote::new(t, n) })
 }
 fn memberships() -> impl Strategy<Value = Membership> {
     btree_set(1..20u8, 1..6).prop_map(|members| {
-        let nodes: BTreeMap<u64, Member> = members.iter().map(|n| (member(*n).number(), member(*n))).collect();
+        let nodes: BTreeMap<u64, Member> =
+            members.iter().map(|n| (member(*n).number(), member(*n))).collect();
         let voters = nodes.keys().copied().take(3).collect();
         Membership::new(vec![voters], nodes).unwrap()
     })
@@ -52,7 +60,9 @@ fn memberships() -> impl Strategy<Value = Membership> {
 fn payloads() -> impl Strategy<Value = EntryPayload<Batch, u64, Member>> {
     prop_oneof![
         Just(EntryPayload::Blank),
-        vec("[a-z]{0,20}", 1..4).prop_map(|v| EntryPayload::Normal(batch(&v.iter().map(String::as_str).collect::<Vec<_>>()))),
+        vec("[a-z]{0,20}", 1..4).prop_map(|v| EntryPayload::Normal(batch(
+            &v.iter().map(String::as_str).collect::<Vec<_>>()
+        ))),
         memberships().prop_map(EntryPayload::Membership),
     ]
 }
@@ -62,28 +72,49 @@ fn leaders() -> impl Strategy<Value = Vote> {
 
 fn elections() -> impl Strategy<Value = VoteRequest<Types>> {
     let parts = (any::<u64>(), 1_000..2_000u64, of(ids()), any::<bool>());
-    parts.prop_map(|(n, term, last_log_id, leadership_transfer)| VoteRequest { vote: Vote::new(term, n), last_log_id, leadership_transfer })
+    parts.prop_map(|(n, term, last_log_id, leadership_transfer)| VoteRequest {
+        vote: Vote::new(term, n),
+        last_log_id,
+        leadership_transfer,
+    })
 }
 
 fn asks() -> impl Strategy<Value = Ask> {
-    let appends = (leaders(), of(ids()), of(ids()), vec(payloads(), 0..5)).prop_map(|(vote, prev_log_id, leader_commit, payloads)| {
-        let (term, first) = prev_log_id.map_or((0, 0), |p| (p.leader_id.term, p.index + 1));
-        let entry = |(n, payload)| Entry { log_id: log_id(term, first + n as u64), payload };
-        let entries: Vec<Entry> = payloads.into_iter().enumerate().map(entry).collect();
-        let ids: Vec<LogId> = prev_log_id.into_iter().chain(entries.iter().map(|e| e.log_id)).collect();
-        let leader_commit = leader_commit.filter(|c| ids.iter().all(|id| one_log(id, c)));
-        Ask::Append(AppendEntriesRequest { vote, prev_log_id, entries, leader_commit })
-    });
-    let pieces = (leaders(), ids(), memberships(), vec(any::<u8>(), 1..50), 0..100u64).prop_map(|(vote, last, members, bytes, position)| {
-        let meta = SnapshotMeta { last_log_id: Some(last), last_membership: Stored::new(Some(last), members) };
-        Ask::Piece(Piece { vote, meta, offset: 7, epoch: 3, total: position + 60, position, bytes: bytes.into() })
-    });
+    let appends = (leaders(), of(ids()), of(ids()), vec(payloads(), 0..5)).prop_map(
+        |(vote, prev_log_id, leader_commit, payloads)| {
+            let (term, first) = prev_log_id.map_or((0, 0), |p| (p.leader_id.term, p.index + 1));
+            let entry = |(n, payload)| Entry { log_id: log_id(term, first + n as u64), payload };
+            let entries: Vec<Entry> = payloads.into_iter().enumerate().map(entry).collect();
+            let ids: Vec<LogId> =
+                prev_log_id.into_iter().chain(entries.iter().map(|e| e.log_id)).collect();
+            let leader_commit = leader_commit.filter(|c| ids.iter().all(|id| one_log(id, c)));
+            Ask::Append(AppendEntriesRequest { vote, prev_log_id, entries, leader_commit })
+        },
+    );
+    let pieces = (leaders(), ids(), memberships(), vec(any::<u8>(), 1..50), 0..100u64).prop_map(
+        |(vote, last, members, bytes, position)| {
+            let meta = SnapshotMeta {
+                last_log_id: Some(last),
+                last_membership: Stored::new(Some(last), members),
+            };
+            Ask::Piece(Piece {
+                vote,
+                meta,
+                offset: 7,
+                epoch: 3,
+                total: position + 60,
+                position,
+                bytes: bytes.into(),
+            })
+        },
+    );
     prop_oneof![
         appends,
         elections().prop_map(Ask::Vote),
         elections().prop_map(Ask::PreVote),
         pieces,
-        (leaders(), any::<u64>(), of(ids())).prop_map(|(v, to, last)| Ask::TransferLeader(TransferLeaderRequest::new(v, to, last))),
+        (leaders(), any::<u64>(), of(ids()))
+            .prop_map(|(v, to, last)| Ask::TransferLeader(TransferLeaderRequest::new(v, to, last))),
     ]
 }
 
@@ -93,11 +124,9 @@ fn answers() -> impl Strategy<Value = Answer> {
         Just(Answer::Append(AppendEntriesResponse::Conflict)),
         of(ids()).prop_map(|id| Answer::Append(AppendEntriesResponse::PartialSuccess(id))),
         votes().prop_map(|v| Answer::Append(AppendEntriesResponse::HigherVote(v))),
-        (votes(), any::<bool>(), of(ids())).prop_map(|(vote, vote_granted, last_log_id)| Answer::Vote(VoteResponse {
-            vote,
-            vote_granted,
-            last_log_id
-        })),
+        (votes(), any::<bool>(), of(ids())).prop_map(|(vote, vote_granted, last_log_id)| {
+            Answer::Vote(VoteResponse { vote, vote_granted, last_log_id })
+        }),
         votes().prop_map(Answer::Installed),
         any::<u64>().prop_map(Answer::Next),
         Just(Answer::TransferLeader(Ok(()))),
@@ -108,7 +137,11 @@ fn answers() -> impl Strategy<Value = Answer> {
 
 proptest! {
     #[test]
-    fn messages_are_read_as_they_were_written(to in any::<u64>(), body in asks(), answer in answers()) {
+    fn messages_are_read_as_they_were_written(
+        to in any::<u64>(),
+        body in asks(),
+        answer in answers(),
+    ) {
         let request = Request { from: body.vote().leader_id.voted_for, to, body };
         prop_assert_eq!(Request::decode(request.encode()).unwrap(), request);
         prop_assert_eq!(Answer::decode(answer.encode()).unwrap(), answer);
@@ -116,7 +149,12 @@ proptest! {
 
     /// Whatever becomes of a message, it is refused or it is one that openraft can be given.
     #[test]
-    fn damaged_messages_do_no_harm(body in asks(), at in any::<prop::sample::Index>(), byte in any::<u8>(), cut in any::<prop::sample::Index>()) {
+    fn damaged_messages_do_no_harm(
+        body in asks(),
+        at in any::<prop::sample::Index>(),
+        byte in any::<u8>(),
+        cut in any::<prop::sample::Index>(),
+    ) {
         let whole = Request { from: body.vote().leader_id.voted_for, to: 2, body }.encode();
         prop_assert!(Request::decode(whole.slice(..cut.index(whole.len()))).is_err());
         let mut bytes = whole.to_vec();
@@ -143,25 +181,48 @@ proptest! {
 /// Voters of different versions read each other, so that the bytes stay what they are.
 #[test]
 fn a_request_for_votes_in_bytes() {
-    let ask = VoteRequest { vote: Vote::new(5, 1), last_log_id: Some(log_id(4, 9)), leadership_transfer: false };
+    let ask = VoteRequest {
+        vote: Vote::new(5, 1),
+        last_log_id: Some(log_id(4, 9)),
+        leadership_transfer: false,
+    };
     let number = |n: u8| [0, 0, 0, 0, 0, 0, 0, n];
-    let expected = [&[1, 1][..], &number(1), &number(2), &number(5), &number(1), &[0, 1], &number(4), &number(9), &[0]].concat();
+    let expected = [
+        &[1, 1][..],
+        &number(1),
+        &number(2),
+        &number(5),
+        &number(1),
+        &[0, 1],
+        &number(4),
+        &number(9),
+        &[0],
+    ]
+    .concat();
     assert_eq!(Request { from: 1, to: 2, body: Ask::Vote(ask) }.encode(), expected);
 }
 
 #[test]
 fn lengths_are_not_trusted() {
     let vote = Vote::new_committed(5, 1);
-    let empty = AppendEntriesRequest { vote, prev_log_id: None, entries: Vec::new(), leader_commit: None };
+    let empty =
+        AppendEntriesRequest { vote, prev_log_id: None, entries: Vec::new(), leader_commit: None };
     let mut bytes = Request { from: 1, to: 2, body: Ask::Append(empty) }.encode().to_vec();
     let n = bytes.len();
     for count in [1, 4_000, 4_097, u32::MAX] {
         bytes[n - 4..].copy_from_slice(&count.to_be_bytes());
-        assert_eq!(Request::decode(bytes.clone().into()), Err(Refusal::Malformed), "{count} entries");
+        assert_eq!(
+            Request::decode(bytes.clone().into()),
+            Err(Refusal::Malformed),
+            "{count} entries"
+        );
     }
     assert_eq!(Request::decode(Bytes::from_static(&[9, 0, 0])), Err(Refusal::Version(VERSION)));
     // What a later version answers can be read as far as it must be.
-    assert_eq!(Answer::decode(Bytes::from_static(&[9, 255, 1, 3, 77])), Ok(Answer::Refused(Refusal::Version(3))));
+    assert_eq!(
+        Answer::decode(Bytes::from_static(&[9, 255, 1, 3, 77])),
+        Ok(Answer::Refused(Refusal::Version(3)))
+    );
 }
 
 #[test]
@@ -185,7 +246,9 @@ struct Values(Mutex<Vec<(i64, String)>>);
 impl Image for Values {
     fn restore(&self, _offset: i64, snapshot: &[u8]) -> Result<(), String> {
         let text = String::from_utf8(snapshot.to_vec()).map_err(|e| e.to_string())?;
-        let lines = text.lines().filter_map(|l| l.split_once(' ').and_then(|(o, v)| Some((o.parse().ok()?, v.to_owned()))));
+        let lines = text.lines().filter_map(|l| {
+            l.split_once(' ').and_then(|(o, v)| Some((o.parse().ok()?, v.to_owned())))
+        });
         *self.0.lock() = lines.collect();
         Ok(())
     }
@@ -193,7 +256,10 @@ impl Image for Values {
         let mut scratch = Vec::new();
         for (n, r) in batch.records(&mut scratch, 1 << 20).map_err(|e| e.to_string())?.enumerate() {
             let value = r.map_err(|e| e.to_string())?.value.unwrap_or_default().to_vec();
-            self.0.lock().push((batch.base_offset() + n as i64, String::from_utf8(value).map_err(|e| e.to_string())?));
+            self.0.lock().push((
+                batch.base_offset() + n as i64,
+                String::from_utf8(value).map_err(|e| e.to_string())?,
+            ));
         }
         Ok(())
     }
@@ -204,7 +270,13 @@ impl Image for Values {
 
 struct Nobody;
 impl Peers for Nobody {
-    fn ask(&self, _: &Member, _: Bytes, _: bool, _: Duration) -> BoxFuture<'static, io::Result<Bytes>> {
+    fn ask(
+        &self,
+        _: &Member,
+        _: Bytes,
+        _: bool,
+        _: Duration,
+    ) -> BoxFuture<'static, io::Result<Bytes>> {
         Box::pin(async { Err(io::ErrorKind::NotConnected.into()) })
     }
 }
@@ -212,10 +284,26 @@ impl Peers for Nobody {
 fn options(path: &Path, me: Member) -> (Options, Arc<Values>) {
     let clock = Arc::new(SystemClock::default());
     let dir = LogDir::open(path, real_disk(), clock.clone(), LogDirOptions::default()).unwrap();
-    let metadata = dir.partition("__cluster_metadata", 0, TopicId::METADATA, LogConfig::default()).unwrap();
+    let metadata =
+        dir.partition("__cluster_metadata", 0, TopicId::METADATA, LogConfig::default()).unwrap();
     let image = Arc::new(Values::default());
-    let (disk, peers, times) = (real_disk(), Arc::new(Nobody), Times { snapshot_entries: 5, ..Times::default() });
-    (Options { me, disk, clock, blocking: Blocking::Threads, seed: 1, dir, metadata, image: image.clone(), peers, times }, image)
+    let (disk, peers, times) =
+        (real_disk(), Arc::new(Nobody), Times { snapshot_entries: 5, ..Times::default() });
+    (
+        Options {
+            me,
+            disk,
+            clock,
+            blocking: Blocking::Threads,
+            seed: 1,
+            dir,
+            metadata,
+            image: image.clone(),
+            peers,
+            times,
+        },
+        image,
+    )
 }
 
 async fn leads(quorum: &Quorum) {
@@ -232,15 +320,23 @@ async fn a_node_alone_becomes_the_first_voter() {
     {
         let (o, _) = options(dir.path(), member(1));
         for (values, last) in [(&["a", "b"][..], 1), (&["c"], 2)] {
-            let info = AppendInfo { leader_epoch: 0, origin: Origin::Coordinator, now_ms: o.clock.wall_ms() };
-            assert_eq!(o.metadata.append(&mut batch(values).bytes().to_vec(), info).unwrap().last_offset, last);
+            let info = AppendInfo {
+                leader_epoch: 0,
+                origin: Origin::Coordinator,
+                now_ms: o.clock.wall_ms(),
+            };
+            assert_eq!(
+                o.metadata.append(&mut batch(values).bytes().to_vec(), info).unwrap().last_offset,
+                last
+            );
         }
         o.metadata.flush().unwrap();
         // It is no voter's directory, and nothing is taken from it unasked.
         let refused = Quorum::open(o).await.err().unwrap().to_string();
         assert!(refused.contains("metadata of its own"), "{refused}");
     }
-    let mut expected: Vec<_> = ["a", "b", "c"].iter().enumerate().map(|(n, v)| (n as i64, (*v).to_owned())).collect();
+    let mut expected: Vec<_> =
+        ["a", "b", "c"].iter().enumerate().map(|(n, v)| (n as i64, (*v).to_owned())).collect();
     for life in 0..3 {
         let (o, image) = options(dir.path(), member(1));
         if life == 0 {
@@ -306,7 +402,8 @@ async fn learns(quorum: &Quorum, learners: &[Member]) {
     let mut now = quorum.status();
     while now.learners != learners {
         let next = tokio::time::timeout(Duration::from_secs(30), quorum.changed(&now)).await;
-        now = next.unwrap_or_else(|_| panic!("{:?} learn, not {learners:?}", now.learners)).unwrap();
+        now =
+            next.unwrap_or_else(|_| panic!("{:?} learn, not {learners:?}", now.learners)).unwrap();
     }
 }
 
@@ -356,30 +453,52 @@ fn speakers() -> impl Strategy<Value = u64> {
 /// Requests of every kind that contradict the log that they meet, or each other.
 fn odd_asks() -> impl Strategy<Value = Ask> {
     let leader = || (0..6u64, speakers()).prop_map(|(t, n)| Vote::new_committed(t, n));
-    let entries = vec((near(), payloads()), 0..4).prop_map(|all| all.into_iter().map(|(log_id, payload)| Entry { log_id, payload }).collect());
-    let appends = (leader(), of(near()), of(near()), entries, any::<bool>()).prop_map(|(vote, prev_log_id, leader_commit, entries, follow)| {
-        let mut entries: Vec<Entry> = entries;
-        if follow {
-            let (term, first) = prev_log_id.map_or((0, 0), |p| (p.leader_id.term, p.index + 1));
-            entries.iter_mut().zip(first..).for_each(|(e, index)| e.log_id = log_id(term.max(e.log_id.leader_id.term), index));
-            entries.sort_by_key(|e| e.log_id.index);
-        }
-        Ask::Append(AppendEntriesRequest { vote, prev_log_id, entries, leader_commit })
+    let entries = vec((near(), payloads()), 0..4).prop_map(|all| {
+        all.into_iter().map(|(log_id, payload)| Entry { log_id, payload }).collect()
     });
-    let pieces = (leader(), of(near()), of(near()), memberships()).prop_map(|(vote, last_log_id, members_at, members)| {
-        let meta = SnapshotMeta { last_log_id, last_membership: Stored::new(members_at, members) };
-        let (offset, epoch) = last_log_id.map_or((0, 0), |l| (l.index as i64, l.leader_id.term as i32));
-        Ask::Piece(Piece { vote, meta, offset, epoch, total: 4, position: 0, bytes: Bytes::from_static(b"1 a\n") })
-    });
-    let votes = (0..6u64, speakers(), of(near()), any::<[bool; 2]>()).prop_map(|(t, n, last_log_id, [leadership_transfer, pre])| {
-        let request = VoteRequest { vote: Vote::new(t, n), last_log_id, leadership_transfer };
-        if pre { Ask::PreVote(request) } else { Ask::Vote(request) }
-    });
+    let appends = (leader(), of(near()), of(near()), entries, any::<bool>()).prop_map(
+        |(vote, prev_log_id, leader_commit, entries, follow)| {
+            let mut entries: Vec<Entry> = entries;
+            if follow {
+                let (term, first) = prev_log_id.map_or((0, 0), |p| (p.leader_id.term, p.index + 1));
+                entries.iter_mut().zip(first..).for_each(|(e, index)| {
+                    e.log_id = log_id(term.max(e.log_id.leader_id.term), index);
+                });
+                entries.sort_by_key(|e| e.log_id.index);
+            }
+            Ask::Append(AppendEntriesRequest { vote, prev_log_id, entries, leader_commit })
+        },
+    );
+    let pieces = (leader(), of(near()), of(near()), memberships()).prop_map(
+        |(vote, last_log_id, members_at, members)| {
+            let meta =
+                SnapshotMeta { last_log_id, last_membership: Stored::new(members_at, members) };
+            let (offset, epoch) =
+                last_log_id.map_or((0, 0), |l| (l.index as i64, l.leader_id.term as i32));
+            Ask::Piece(Piece {
+                vote,
+                meta,
+                offset,
+                epoch,
+                total: 4,
+                position: 0,
+                bytes: Bytes::from_static(b"1 a\n"),
+            })
+        },
+    );
+    let votes = (0..6u64, speakers(), of(near()), any::<[bool; 2]>()).prop_map(
+        |(t, n, last_log_id, [leadership_transfer, pre])| {
+            let request = VoteRequest { vote: Vote::new(t, n), last_log_id, leadership_transfer };
+            if pre { Ask::PreVote(request) } else { Ask::Vote(request) }
+        },
+    );
+    let transfers = (leader(), 1..9u64, of(near()))
+        .prop_map(|(v, to, last)| Ask::TransferLeader(TransferLeaderRequest::new(v, to, last)));
     prop_oneof![
         6 => appends,
         2 => pieces,
         2 => votes,
-        1 => (leader(), 1..9u64, of(near())).prop_map(|(v, to, last)| Ask::TransferLeader(TransferLeaderRequest::new(v, to, last))),
+        1 => transfers,
     ]
 }
 

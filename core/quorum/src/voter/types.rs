@@ -7,7 +7,10 @@ use crate::Refused;
 use crate::batch::{Batch, Committed};
 use crate::members::Member;
 use openraft::errors::{ClientWriteError, RaftError};
-use openraft::type_config::alias::{CommittedLeaderIdOf, EntryOf, LogIdOf, SnapshotMetaOf, StoredMembershipOf, VoteOf, WatchReceiverOf};
+use openraft::type_config::alias::{
+    CommittedLeaderIdOf, EntryOf, LogIdOf, SnapshotMetaOf, StoredMembershipOf, VoteOf,
+    WatchReceiverOf,
+};
 use openraft_rt::deterministic_rng::DeterministicRng;
 use std::cmp::Ordering;
 
@@ -53,8 +56,12 @@ pub(crate) fn one_log(a: &LogId, b: &LogId) -> bool {
 pub(crate) fn refused(e: RaftError<Types, ClientWriteError<Types>>) -> Refused {
     match e {
         RaftError::Fatal(e) => Refused::Stopped(e.to_string()),
-        RaftError::APIError(ClientWriteError::ForwardToLeader(f)) => Refused::NotLeader(f.leader_node),
-        RaftError::APIError(ClientWriteError::LogEntryDiscarded(f)) => Refused::Unknown(f.leader_node),
+        RaftError::APIError(ClientWriteError::ForwardToLeader(f)) => {
+            Refused::NotLeader(f.leader_node)
+        }
+        RaftError::APIError(ClientWriteError::LogEntryDiscarded(f)) => {
+            Refused::Unknown(f.leader_node)
+        }
         RaftError::APIError(e) => Refused::Invalid(e.to_string()),
     }
 }
