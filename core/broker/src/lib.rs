@@ -5,8 +5,8 @@
 //! From the top down: `api` answers requests; `broker` opens a node and listens; `admin` and
 //! `registry` answer HTTP; `open`, `background`, `login` and `admission` work on the whole node.
 //! `node` keeps what follows and says how it fits together: `coordinator`, `commands`, `cluster`,
-//! `shards`, `replication`, `contact`, and `local`, of which the rest are parts. A module names none
-//! above it (`tests/tidy.rs`).
+//! `shards`, `replication`, `contact`, and `local`, of which the rest are parts. A module names
+//! none above it (`tests/tidy.rs`).
 
 mod admin;
 mod admission;

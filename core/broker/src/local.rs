@@ -3,8 +3,8 @@
 //! new settings and deletions mean for open logs and files. Does not own: how the metadata change
 //! (`commands`, `cluster`), groups, other nodes.
 //!
-//! Groups, replication and the cluster work on this, and do not know the node that keeps them. Their
-//! tasks hold it weakly, so that its directories are given up with the node.
+//! Groups, replication and the cluster work on this, and do not know the node that keeps them.
+//! Their tasks hold it weakly, so that its directories are given up with the node.
 
 use crate::blocking::Blocking;
 use crate::config::{Config, log_config};

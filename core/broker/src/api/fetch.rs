@@ -251,7 +251,7 @@ fn asked(view: &FetchRequestView<'_>, version: i16) -> Asked {
     Asked { session_id, epoch, by_id, of_node, entries, forgotten }
 }
 
-/// Looks again whenever a partition has moved, and answers once there is enough or the time is over.
+/// Looks again whenever a partition has moved, and answers once there is enough or time is up.
 async fn wait(
     node: Arc<Node>,
     context: RequestContext,

@@ -1,5 +1,5 @@
 //! SaslHandshake and SaslAuthenticate: how users log in (`login`), and how nodes of a cluster know
-//! each other (`cluster::hello`). Where a listener asks for no logins its clients are answered as
+//! each other (`contact::hello`). Where a listener asks for no logins its clients are answered as
 //! Kafka's broker without SASL does it.
 
 use super::request::{Body, RequestContext};

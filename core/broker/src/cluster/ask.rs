@@ -1,6 +1,6 @@
 //! What a member asks of the controller for its own clients: topics that are missing, producer ids.
 //! Owns: how long it tries, and what those who wait are told when nobody answers. Does not own: the
-//! decisions (`state`), the way to the controller (`cluster`).
+//! decisions (`state`), the way to the controller (`contact`).
 
 use super::Cluster;
 use crate::config::Config;
