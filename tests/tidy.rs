@@ -90,13 +90,17 @@ fn bad_arrows(room: &str, manifest: &str, allowed: &[&str]) -> Vec<String> {
 const BROKER_FLOORS: &[&str] = &[
     "blocking",
     "waiters",
+    "dial",
     "identity",
     "listeners",
     "meters",
     "newcomers",
     "remarks",
     "throttle",
-    "partitions replicas",
+    "news",
+    "seat",
+    "partitions",
+    "replicas",
     "sessions",
     "metadata",
     "security",
@@ -105,7 +109,15 @@ const BROKER_FLOORS: &[&str] = &[
     "dirs",
     "look",
     "care",
-    "node cluster replication coordinator",
+    "local",
+    "contact",
+    "replication",
+    "shards",
+    "cluster",
+    "commands",
+    "coordinator",
+    "node",
+    "admission",
     "login",
     "background",
     "open",
@@ -417,7 +429,7 @@ fn rules_can_fail() {
     assert_eq!(bad_arrows("core/base", "[dependencies]\nwellhead-log.workspace = true\n", &[]).len(), 1);
     assert!(bad_arrows("core/base", "[dev-dependencies]\nwellhead-log.workspace = true\n", &[]).is_empty());
     let floors = |file: &str, text| floor_offences(&format!("core/broker/src/{file}"), text).len();
-    assert_eq!(floors("cluster/links.rs", "use crate::api::Body;\nuse crate::node::Node;"), 1);
+    assert_eq!(floors("login/mod.rs", "use crate::api::Body;\nuse crate::node::Node;"), 1);
     assert_eq!(floors("security/mod.rs", "use crate::node::Node;\nuse crate::Node;"), 2);
     assert_eq!(floors("new.rs", ""), 1);
     assert_eq!(unsafe_offences("core/log/src/x.rs", "fn a() { unsafe { b() } }").len(), 1);

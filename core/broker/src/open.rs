@@ -8,9 +8,11 @@
 pub use crate::blocking::Blocking;
 
 use crate::background;
-use crate::cluster::{Cluster, Dial, Spot};
+use crate::cluster::Cluster;
 use crate::config::Config;
+use crate::dial::Dial;
 use crate::dirs::{Dirs, Places};
+use crate::listeners::Spot;
 use crate::look::{bounds, look, out_of_service};
 use crate::metadata::Metadata;
 use crate::node::{Node, Parts};
@@ -137,7 +139,7 @@ impl Node {
     /// member opens its part of the cluster now.
     pub async fn listens(self: &Arc<Self>, home: &str, spots: Vec<Spot>) -> Result<()> {
         self.found_at(home, spots);
-        if self.member() { Cluster::resume(self.clone()).await } else { Ok(()) }
+        if self.member() { Cluster::resume(&self.membership).await } else { Ok(()) }
     }
 
     /// Starts what the node does by itself. Requests are answered from here on. The tasks end by

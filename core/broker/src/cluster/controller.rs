@@ -8,10 +8,10 @@
 use super::Cluster;
 use super::ask::offsets_factor;
 use super::internal::growth;
-use super::links::{Lane, LinkError, Place};
 use super::voters::Voters;
+use crate::contact::links::{Lane, LinkError, Place};
+use crate::local::Local;
 use crate::metadata::encode_batch;
-use crate::node::Node;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,7 +20,6 @@ use tokio::task::JoinHandle;
 use tokio::time::timeout;
 use wellhead_base::env::Rng;
 use wellhead_base::{Code, Erased, Error, Result};
-use wellhead_net::Peer;
 use wellhead_quorum::{Batch, Refused};
 use wellhead_state::controller::{At, Controller};
 use wellhead_state::image::{Decision, Image, Record};
@@ -69,9 +68,9 @@ impl Cluster {
         self.decide_aside(command).await.map(Erased::take)
     }
     async fn decide_aside(self: &Arc<Self>, command: Command) -> Result<Erased> {
-        let node = self.node.upgrade().ok_or_else(stopping)?;
+        let local = self.local.upgrade().ok_or_else(stopping)?;
         let cluster = self.clone();
-        let task = node.runtime.spawn(async move { cluster.decide_now(command).await });
+        let task = local.runtime.spawn(async move { cluster.decide_now(command).await });
         task.await.unwrap_or_else(|_| Err(stopping()))
     }
 
@@ -111,31 +110,31 @@ impl Cluster {
             *lead = None;
             return Err(refused(&Refused::NotLeader(self.quorum.leader())));
         };
-        let node = self.node.upgrade().ok_or_else(stopping)?;
+        let local = self.local.upgrade().ok_or_else(stopping)?;
         let (batch, offset, response) = {
-            let image = node.metadata.image();
-            let now_ms = node.clock.mono_ms();
+            let image = local.metadata.image();
+            let now_ms = local.clock.mono_ms();
             let known = lead.take().filter(|l| l.term == term);
             let begin = || Lead {
                 term,
                 controller: Controller::new(
                     now_ms,
-                    node.config.int("broker.session.timeout.ms").max(100),
+                    local.config.int("broker.session.timeout.ms").max(100),
                     &image,
                 ),
             };
             let controller = &mut lead.insert(known.unwrap_or_else(begin)).controller;
             // A log without records begins with one that nobody decides.
             let first = image.first_record();
-            let end = node.metadata.log_state().map_err(Error::code)?.log_end;
+            let end = local.metadata.log_state().map_err(Error::code)?.log_end;
             let offset = end + i64::from(first.is_some());
             let Decision { records, response } =
-                command(controller, At { now_ms, offset }, &image, &mut node.rng.lock());
+                command(controller, At { now_ms, offset }, &image, &mut local.rng.lock());
             if records.is_empty() {
                 return Ok(response);
             }
             let records: Vec<Record> = first.into_iter().chain(records).collect();
-            (encode_batch(&records, 0, node.clock.wall_ms()), end, response)
+            (encode_batch(&records, 0, local.clock.wall_ms()), end, response)
         };
         let committed = match batch.and_then(|b| {
             Batch::new(b.into()).map_err(|why| Error::new(Code::INVALID_REQUEST, why))
@@ -155,26 +154,6 @@ impl Cluster {
             return Err(Error::new(Code::UNKNOWN, "the metadata log grew beside its controller"));
         }
         Ok(response)
-    }
-
-    /// For what only nodes may ask: the cluster, if the other side has proven to be the node that
-    /// it speaks for, or may speak for an Apache Kafka (`security::kafka_nodes`).
-    pub fn for_node(node: &Node, peer: &Peer, id: i32) -> Result<Arc<Self>> {
-        let no = |why: String| Err(Error::new(Code::CLUSTER_AUTHORIZATION_FAILED, why));
-        match (node.cluster(), peer.node.get()) {
-            (Some(cluster), Some(from)) if *from == id => Ok(cluster.clone()),
-            (Some(_), Some(from)) => no(format!("node {from} cannot speak for broker {id}")),
-            (Some(cluster), None) if node.speaks_for(peer, id) => {
-                if cluster.quorum.status().members().any(|m| m.node_id == id) {
-                    return no(format!(
-                        "node {id} has proven to be a node of this cluster before, and this one \
-                         proves nothing"
-                    ));
-                }
-                Ok(cluster.clone())
-            }
-            _ => no("only nodes of this cluster may ask for this".into()),
-        }
     }
 
     /// Gives the controller its time for as long as the task lives: sessions that are over, brokers
@@ -205,12 +184,12 @@ impl Cluster {
     /// `begun`: this is the first one of a term. The earlier controller may have ended together
     /// with other nodes, and nobody waits for the sessions of those whose processes are gone.
     async fn tick(self: &Arc<Self>, begun: bool, voters: &mut Voters) {
-        let Some(node) = self.node.upgrade() else { return };
-        let factor = offsets_factor(&node.config, &node.metadata.image());
+        let Some(local) = self.local.upgrade() else { return };
+        let factor = offsets_factor(&local.config, &local.metadata.image());
         let (now_ms, patience_ms) =
-            (node.clock.mono_ms(), node.config.int("wellhead.voter.absence.max.ms"));
-        let asked = usize::try_from(node.config.int("wellhead.voters")).unwrap_or(1);
-        drop(node);
+            (local.clock.mono_ms(), local.config.int("wellhead.voter.absence.max.ms"));
+        let asked = usize::try_from(local.config.int("wellhead.voters")).unwrap_or(1);
+        drop(local);
         let looked = self.decide(move |controller, at, image, _| {
             let there: BTreeSet<i32> = image.nodes().filter(|b| b.active()).map(|b| b.id).collect();
             let silent = controller.silent(at.now_ms, image);
@@ -247,10 +226,12 @@ impl Cluster {
         if id == self.me {
             return;
         }
-        let registered = |node: Arc<Node>| {
-            node.metadata.image().node(id).map(|b| (Place::of_broker(b), b.epoch, b.fenced))
+        let registered = |local: Arc<Local>| {
+            local.metadata.image().node(id).map(|b| (Place::of_broker(b), b.epoch, b.fenced))
         };
-        let Some((place, epoch, fenced)) = self.node.upgrade().and_then(registered) else { return };
+        let Some((place, epoch, fenced)) = self.local.upgrade().and_then(registered) else {
+            return;
+        };
         if leads && fenced {
             return;
         }

@@ -6,7 +6,7 @@
 //!
 //! Invariant: no change leaves fewer voters that are there than before it.
 
-use super::keepers::Keepers;
+use crate::contact::keepers::Keepers;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use tokio::task::JoinHandle;
@@ -87,7 +87,7 @@ impl Voters {
 }
 
 /// Takes out a member; if it votes, a node to spare has its vote before it goes.
-pub(super) async fn let_go(
+pub(crate) async fn let_go(
     quorum: &Keepers,
     member: &Member,
     there: &BTreeSet<i32>,

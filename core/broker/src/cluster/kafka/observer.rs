@@ -7,15 +7,15 @@
 //! Nothing is kept on the disk: a start reads the newest snapshot and the log behind it from the
 //! controllers, as a broker can do nothing without them anyway.
 
-use crate::cluster::links::{Lane, LinkError, Links, Place};
+use crate::cluster::Membership;
 use crate::cluster::voter::Ours;
-use crate::node::Node;
+use crate::contact::keepers::Observer;
+use crate::contact::links::{Lane, LinkError, Links, Place};
 use bytes::{Bytes, BytesMut};
 use std::collections::BTreeMap;
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
-use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 use wellhead_base::limits::METADATA_SNAPSHOT_BYTES_MAX;
 use wellhead_base::{Code, Error, Result, TopicId};
@@ -45,29 +45,17 @@ const BYTES_MAX: i32 = 8 * 1024 * 1024;
 /// A start waits so long for the controllers.
 const START: Duration = Duration::from_secs(60);
 
-/// See the module.
-pub struct Observer {
-    status: watch::Receiver<Status>,
-    task: JoinHandle<()>,
-}
-
-impl Drop for Observer {
-    fn drop(&mut self) {
-        self.task.abort();
-    }
-}
-
 impl Observer {
     /// Reads all that the controllers have by now, and follows them from there on.
-    pub async fn open(node: &Arc<Node>, links: Links) -> Result<Observer> {
+    pub(crate) async fn open(membership: &Arc<Membership>, links: Links) -> Result<Observer> {
+        let local = &membership.local;
         let (tell, status) = watch::channel(nobody());
         let mut reading = Reading {
-            ours: Ours(Arc::downgrade(node)),
-            node: Arc::downgrade(node),
+            ours: Ours(Arc::downgrade(membership)),
             links,
-            me: node.node_id(),
-            cluster: node.dirs.cluster_id().to_owned(),
-            controllers: node.config.kafka_controllers.clone(),
+            me: local.node_id(),
+            cluster: local.dirs.cluster_id().to_owned(),
+            controllers: local.config.kafka_controllers.clone(),
             turn: 0,
             tell,
             offset: 0,
@@ -93,19 +81,7 @@ impl Observer {
                 }
             }
         }
-        Ok(Observer { status, task: node.runtime.spawn(reading.run()) })
-    }
-
-    pub fn status(&self) -> Status {
-        self.status.borrow().clone()
-    }
-    /// Returns when the status is another than `seen`; None at the end.
-    pub async fn changed(&self, seen: &Status) -> Option<Status> {
-        let mut status = self.status.clone();
-        status.wait_for(|now| now != seen).await.ok().map(|s| s.clone())
-    }
-    pub fn close(&self) {
-        self.task.abort();
+        Ok(Observer::of(status, local.runtime.spawn(reading.run())))
     }
 }
 
@@ -145,7 +121,6 @@ impl From<LinkError> for Failed {
 
 struct Reading {
     ours: Ours,
-    node: Weak<Node>,
     links: Links,
     me: i32,
     cluster: String,
@@ -184,7 +159,7 @@ impl Reading {
                     return;
                 }
             }
-            if self.node.strong_count() == 0 {
+            if self.ours.0.strong_count() == 0 {
                 return;
             }
         }
