@@ -12,7 +12,6 @@ pub mod offset;
 mod offsets;
 #[cfg(feature = "tls")]
 mod oidc;
-pub mod partitioner;
 pub mod producer;
 #[cfg(test)]
 mod silence_tests;
@@ -30,3 +29,4 @@ pub use types::{
     TimestampType, TopicMetadata, TopicPartition, TopicPartitionOffset, offset_tail,
 };
 pub use wellhead_base::{Code, Error, Result};
+pub use wellhead_record::partitioner;

@@ -1,5 +1,6 @@
 //! Record batch v2, the unit that Kafka's protocol carries and Kafka's segments hold: build, borrow, iterate, validate, compress. What
-//! stood there before is read too (`old`).
+//! stood there before is read too (`old`). Which partition a key belongs to is here as well
+//! ([`partitioner`]), since producers and streams have to agree on it.
 //!
 //! Owns the layout of a batch and of its records (docs/format.md, "Record batches"), CRC-32C and the codecs. Does not own offsets,
 //! files or sockets: who assigns an offset patches it in place with the functions of [`patch`]. Invariants: every length and count
@@ -15,6 +16,7 @@ pub mod control;
 mod crc;
 mod error;
 mod old;
+pub mod partitioner;
 pub mod patch;
 mod records;
 mod validate;

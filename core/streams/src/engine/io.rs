@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use wellhead_base::env::Rng;
 use wellhead_base::{Code, Error, Result};
-use wellhead_client::partitioner::Partitioner;
+use wellhead_record::partitioner::Partitioner;
 
 /// Records of one partition in offset order; all slices have the same length.
 #[derive(Clone, Copy, Debug, Default)]

@@ -30,7 +30,7 @@ use std::ops::Bound;
 use std::sync::Arc;
 use task::{IdleTime, Task};
 use wellhead_base::{Code, Error, Result};
-use wellhead_client::partitioner::Partitioner;
+use wellhead_record::partitioner::Partitioner;
 
 /// How rows move between subtopologies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

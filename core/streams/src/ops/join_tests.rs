@@ -392,7 +392,7 @@ fn a_table_under_another_key() {
 #[test]
 fn a_foreign_key_join_over_partitions() {
     use wellhead_base::env::Rng;
-    use wellhead_client::partitioner::Partitioner;
+    use wellhead_record::partitioner::Partitioner;
     let (plan, _) = foreign(How::Left);
     let counts = std::collections::BTreeMap::from([("left".to_owned(), 3), ("right".to_owned(), 2)]);
     let mut d = TestDriver::with_partitions(&plan, Functions::default(), &counts).unwrap();

@@ -48,7 +48,7 @@ pub(super) const TABLE: &[Function] = &[
         "murmur2(text or bytes): the hash by which Kafka's clients choose the partition of a key, as they print it (signed, 32 bits)",
         |a| {
             text_or_bytes(a, 0)?;
-            Ok(on_bytes_to_int(|b, _| Some(i64::from(wellhead_client::partitioner::murmur2(b) as i32))))
+            Ok(on_bytes_to_int(|b, _| Some(i64::from(wellhead_record::partitioner::murmur2(b) as i32))))
         },
     ),
     row("kafka_partition", &[], (2, 2), "kafka_partition(key, n): where Kafka's clients put the key (text or bytes) among n partitions", |a| {
@@ -56,7 +56,7 @@ pub(super) const TABLE: &[Function] = &[
         a.want(1, &Type::Int)?;
         Ok(on_bytes_to_int(|b, n| {
             let n = n.filter(|n| *n > 0)?;
-            Some(i64::from(wellhead_client::partitioner::murmur2(b) & 0x7fff_ffff) % n)
+            Some(i64::from(wellhead_record::partitioner::murmur2(b) & 0x7fff_ffff) % n)
         }))
     }),
     row("hex", &["to_hex"], (1, 1), "hex(text or bytes): its bytes as hexadecimal digits in lower case", |a| {

@@ -14,11 +14,11 @@ use std::time::Duration;
 use wellhead_base::env::{Clock, ManualClock, Rng};
 use wellhead_base::{Code, Error, Result};
 use wellhead_client::admin::{NewTopic, OffsetSpec};
-use wellhead_client::partitioner::Partitioner;
 use wellhead_client::{
     DeliveryReport, Event, OFFSET_BEGINNING, OFFSET_END, OFFSET_INVALID, Persisted, ProducerRecord, RecordSet, TimestampType, TopicPartition,
     TopicPartitionOffset,
 };
+use wellhead_record::partitioner::Partitioner;
 use wellhead_record::{BatchBuilder, BuilderOptions, NO_HEADERS};
 
 #[derive(Clone, Debug)]

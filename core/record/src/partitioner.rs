@@ -1,16 +1,19 @@
-//! Which partition a record goes to. Pure; the names are librdkafka's `partitioner` values, and so are the choices: the same key goes
-//! to the same partition whichever client wrote it (`murmur2*` agrees with Java's).
+//! Which partition a record goes to. Pure; the names are librdkafka's `partitioner` values, and so
+//! are the choices: the same key goes to the same partition whichever client wrote it (`murmur2*`
+//! agrees with Java's).
 
 use wellhead_base::env::Rng;
 
-/// A strategy. Records without a key go where the producer's sticky choice is, unless the strategy hashes them too.
+/// A strategy. Records without a key go where the producer's sticky choice is, unless the strategy
+/// hashes them too.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Partitioner {
     /// A random partition for every record.
     Random,
     /// CRC-32 of the key; null and empty keys all go to one partition.
     Consistent,
-    /// CRC-32 of the key; null and empty keys stick to a random partition for a while (librdkafka's default).
+    /// CRC-32 of the key; null and empty keys stick to a random partition for a while (librdkafka's
+    /// default).
     ConsistentRandom,
     /// Java's hash of the key; null keys all go to one partition.
     Murmur2,
@@ -41,15 +44,18 @@ impl Partitioner {
         Self::NAMES.iter().find(|(_, p)| *p == self).expect("every strategy has a row").0
     }
 
-    /// The partition of a record, or None where the producer's sticky choice decides. `partitions` must not be 0.
+    /// The partition of a record, or None where the producer's sticky choice decides. `partitions`
+    /// must not be 0.
     pub fn choose(self, key: Option<&[u8]>, partitions: u32, rng: &mut Rng) -> Option<i32> {
         assert!(partitions > 0, "a topic has at least one partition");
+        let bytes = key.unwrap_or_default();
         let hash = match (self, key) {
             (Self::Random, _) => return Some(rng.below(u64::from(partitions)) as i32),
-            (Self::ConsistentRandom, None | Some([])) | (Self::Murmur2Random | Self::Fnv1aRandom, None) => return None,
-            (Self::Consistent | Self::ConsistentRandom, key) => crc32(key.unwrap_or_default()),
-            (Self::Murmur2 | Self::Murmur2Random, key) => murmur2(key.unwrap_or_default()) & 0x7fff_ffff,
-            (Self::Fnv1a | Self::Fnv1aRandom, key) => fnv1a(key.unwrap_or_default()),
+            (Self::ConsistentRandom, None | Some([])) => return None,
+            (Self::Murmur2Random | Self::Fnv1aRandom, None) => return None,
+            (Self::Consistent | Self::ConsistentRandom, _) => crc32(bytes),
+            (Self::Murmur2 | Self::Murmur2Random, _) => murmur2(bytes) & 0x7fff_ffff,
+            (Self::Fnv1a | Self::Fnv1aRandom, _) => fnv1a(bytes),
         };
         Some((hash % partitions) as i32)
     }
@@ -107,7 +113,8 @@ pub fn fnv1a(key: &[u8]) -> u32 {
 mod tests {
     use super::*;
 
-    /// Computed with confluent-kafka 2.16's murmur2, consistent and fnv1a over 1, 3, 7 and 100 partitions.
+    /// Computed with confluent-kafka 2.16's murmur2, consistent and fnv1a over 1, 3, 7 and 100
+    /// partitions.
     type Row = (&'static [u8], [i32; 4], [i32; 4], [i32; 4]);
     const GOLDEN: &[Row] = &[
         (b"", [0, 0, 2, 81], [0, 0, 0, 0], [0, 0, 2, 35]),
@@ -122,10 +129,12 @@ mod tests {
     #[test]
     fn keys_go_where_librdkafka_sends_them() {
         let mut rng = Rng::seeded(1);
+        let hashes = [Partitioner::Murmur2, Partitioner::Consistent, Partitioner::Fnv1a];
         for (key, murmur2, consistent, fnv1a) in GOLDEN {
             for (i, n) in [1, 3, 7, 100].into_iter().enumerate() {
-                for (p, want) in [(Partitioner::Murmur2, murmur2), (Partitioner::Consistent, consistent), (Partitioner::Fnv1a, fnv1a)] {
-                    assert_eq!(p.choose(Some(key), n, &mut rng), Some(want[i]), "{} of {key:?} over {n}", p.name());
+                for (p, want) in hashes.into_iter().zip([murmur2, consistent, fnv1a]) {
+                    let got = p.choose(Some(key), n, &mut rng);
+                    assert_eq!(got, Some(want[i]), "{} of {key:?} over {n}", p.name());
                 }
             }
         }
@@ -144,7 +153,8 @@ mod tests {
             let p = Partitioner::parse(name).expect("a known name");
             assert_eq!(p.choose(None, 5, &mut rng).is_none(), null, "{name}, null key");
             assert_eq!(p.choose(Some(b""), 5, &mut rng).is_none(), empty, "{name}, empty key");
-            assert!(p.choose(Some(b"k"), 5, &mut rng).is_some_and(|n| (0..5).contains(&n)), "{name}");
+            let keyed = p.choose(Some(b"k"), 5, &mut rng);
+            assert!(keyed.is_some_and(|n| (0..5).contains(&n)), "{name}");
         }
         assert_eq!(Partitioner::parse("roundrobin"), None);
     }
