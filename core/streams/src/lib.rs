@@ -6,6 +6,7 @@
 //! schema registry.
 
 pub mod agg;
+mod avro_text;
 pub mod build;
 pub mod calendar;
 pub mod chunk;

@@ -188,11 +188,6 @@ fn avro_options(schema: &str, framed: bool, schema_id: Option<u32>) -> AvroOptio
     AvroOptions { schema: schema.to_owned(), head, schema_id, writers: Vec::new() }
 }
 
-/// An Avro schema with the types that it takes from others.
-pub(crate) fn avro_written_out(schema: &str, others: &[&str]) -> Result<String> {
-    avro::written_out(schema, others)
-}
-
 /// A format of one column takes one field of a type it knows. No field at all is a reader that uses none.
 fn one_field(format: &str, fields: &[Field], types: &[Type]) -> Result<()> {
     let Some(f) = fields.first() else { return Ok(()) };

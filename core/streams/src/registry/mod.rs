@@ -9,6 +9,8 @@
 #[cfg(test)]
 pub(crate) mod mock;
 
+use crate::avro_text;
+use base64::prelude::{BASE64_STANDARD, Engine};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -202,10 +204,10 @@ impl Registry {
         let schema = match kind {
             SchemaKind::Avro if !references.is_empty() => {
                 let others: Vec<&str> = references.iter().map(|(_, t)| t.as_str()).collect();
-                crate::format::avro_written_out(text, &others)?
+                avro_text::written_out(text, &others)?
             }
             SchemaKind::Avro | SchemaKind::Json => text.to_owned(),
-            SchemaKind::Protobuf => crate::format::base64_of(&wellhead_registry::descriptor_set(text, &references).map_err(wrong)?),
+            SchemaKind::Protobuf => BASE64_STANDARD.encode(wellhead_registry::descriptor_set(text, &references).map_err(wrong)?),
         };
         let schema = Arc::new(RegisteredSchema { id, kind, schema });
         let mut known = self.known.lock();

@@ -19,7 +19,7 @@
 //! **Schemas.** Records are read under the schema that they were written under. Where that is another than the one given, as topics have it
 //! whose schema went on, `writers` has those, and `resolve` makes one of the other by the specification: fields by name or alias, defaults,
 //! wider numbers, symbols. In `AvroHead::Confluent` (framed) a record names its schema by a registry's id; in `AvroHead::SingleObject`,
-//! Avro's own, by a fingerprint. Of a topic whose schemas a registry has, `union` makes the schema that is read.
+//! Avro's own, by a fingerprint. Of a topic whose schemas a registry has, `avro_text::union` makes the schema that is read.
 //!
 //! **Limits.** A length is checked against what remains; an
 //! array or map may not claim more elements than the payload has bytes; recursion ends at `DEPTH_MAX`. Bytes after the record make the row
@@ -28,12 +28,12 @@
 //! **Framed.** Confluent's wire format: a zero byte, the schema's id in four bytes, the record. When `schema_id` is given, another id is a
 //! bad row; without it, any id is read and nothing can be written. Nothing but `"bytes"` stands there without its length.
 
+mod binary;
 mod blocks;
 mod read;
 mod resolve;
 mod schema;
 mod single;
-mod union;
 mod write;
 
 #[cfg(test)]
@@ -42,7 +42,6 @@ mod tests;
 pub use blocks::{Block, Blocks};
 pub(super) use read::Reader;
 pub(super) use schema::Schema;
-pub(super) use union::{union, written_out};
 pub(super) use write::Writer;
 
 use crate::types::Field;

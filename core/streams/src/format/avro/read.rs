@@ -5,7 +5,7 @@ use super::schema::{Id, Node, Schema};
 use super::{AvroHead, AvroOptions, DEPTH_MAX, single};
 use crate::format::column::{Column, Rows};
 use crate::format::{Decoded, Decoder, frame, json, write_base64};
-use crate::types::{Field, Type, nearest};
+use crate::types::{Field, Type};
 use crate::{calendar, decimal};
 use wellhead_base::{Error, Result};
 
@@ -142,34 +142,22 @@ fn field(c: &mut Cursor, plan: &Plan, id: Id, columns: &mut [Column]) -> Result<
     }
 }
 
-/// The error for a column that the schema has not.
-pub(super) fn no_field(schema: &Schema, name: &str) -> Result<Error> {
-    let known = schema.fields("value")?;
-    let names: Vec<&str> = known.iter().map(|f| f.name.as_str()).collect();
-    let near = nearest(name, &names).map(|n| format!("; did you mean \"{n}\"?")).unwrap_or_default();
-    Ok(Error::invalid_arg(format!("the Avro schema has no field \"{name}\" among {}{near}", names.join(", "))))
-}
-
 /// The plan of a whole schema. `own`: it is the one whose columns the fields are, so their types are checked.
 fn root(schema: &Schema, fields: &[Field], own: bool) -> Result<Plan> {
     if schema.record(schema.root).is_some() {
         let mut found = vec![false; fields.len()];
         let plan = plan(schema, schema.root, "", fields, &mut found, own)?;
         return match found.iter().position(|f| !f) {
-            Some(i) => Err(no_field(schema, &fields[i].name)?),
+            Some(i) => Err(schema.no_field(&fields[i].name)?),
             None => Ok(Plan::Record(plan)),
         };
     }
     match fields {
         [] => Ok(Plan::Skip(schema.root)),
-        [f] if own && !schema.fits(schema.root, &f.ty) => Err(misfit(schema, schema.root, f)),
+        [f] if own && !schema.fits(schema.root, &f.ty) => Err(schema.misfit(schema.root, f)),
         [_] => Ok(Plan::Column(0, schema.root)),
         _ => Err(super::one_value(fields)),
     }
-}
-pub(super) fn misfit(schema: &Schema, id: Id, f: &Field) -> Error {
-    let is = schema.column(id);
-    Error::invalid_arg(format!("column \"{}\" is {} where the Avro schema's field is {is}", f.name, f.ty))
 }
 
 fn plan(schema: &Schema, record: Id, prefix: &str, fields: &[Field], found: &mut [bool], own: bool) -> Result<Vec<Plan>> {
@@ -183,7 +171,7 @@ fn plan(schema: &Schema, record: Id, prefix: &str, fields: &[Field], found: &mut
         let whole = fields.iter().position(|f| f.name == name);
         if let Some(i) = whole {
             if own && !schema.fits(*id, &fields[i].ty) {
-                return Err(misfit(schema, *id, &fields[i]));
+                return Err(schema.misfit(*id, &fields[i]));
             }
             found[i] = true;
         }

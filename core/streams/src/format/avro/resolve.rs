@@ -7,8 +7,8 @@
 //! The table of nodes has the writer's (as they are, to be passed over), the reader's behind them (for defaults), and then those made here.
 
 use super::DEPTH_MAX;
+use super::binary::{long, prefixed};
 use super::schema::{Id, Node, Schema};
-use super::write::{long, prefixed};
 use serde_json::Value;
 use std::collections::HashMap;
 use wellhead_base::{Error, Result};

@@ -1,7 +1,8 @@
 //! An Avro schema as a table of nodes, and the columns that it has.
 
-use super::{AvroHead, single};
-use crate::types::{Field, Type};
+use super::{AvroHead, binary, single};
+use crate::avro_text::{full, texts};
+use crate::types::{Field, Type, nearest};
 use serde_json::Value;
 use std::collections::HashMap;
 use wellhead_base::{Error, Result};
@@ -117,7 +118,7 @@ impl Schema {
             Node::Union(branches) => {
                 let branch = branches.iter().position(|b| *self.node(*b) == Node::Null)?;
                 let mut bytes = Vec::new();
-                super::write::long(branch as i64, &mut bytes);
+                binary::long(branch as i64, &mut bytes);
                 Some(bytes)
             }
             _ => None,
@@ -190,6 +191,18 @@ impl Schema {
         let mut out = Vec::new();
         self.flatten(self.root, "", &mut vec![self.root], &mut out)?;
         Ok(out)
+    }
+    /// The error for a column that the schema has not.
+    pub(super) fn no_field(&self, name: &str) -> Result<Error> {
+        let known = self.fields("value")?;
+        let names: Vec<&str> = known.iter().map(|f| f.name.as_str()).collect();
+        let near = nearest(name, &names).map(|n| format!("; did you mean \"{n}\"?")).unwrap_or_default();
+        Ok(Error::invalid_arg(format!("the Avro schema has no field \"{name}\" among {}{near}", names.join(", "))))
+    }
+    /// The error for a column whose type is not that of its field.
+    pub(super) fn misfit(&self, id: Id, f: &Field) -> Error {
+        let is = self.column(id);
+        Error::invalid_arg(format!("column \"{}\" is {} where the Avro schema's field is {is}", f.name, f.ty))
     }
     fn flatten(&self, record: Id, prefix: &str, within: &mut Vec<Id>, out: &mut Vec<Field>) -> Result<()> {
         for (name, id) in self.record(record).unwrap_or_default() {
@@ -342,12 +355,4 @@ fn decimal(v: &Value, size: Option<usize>) -> Option<Node> {
     let scale = if v["scale"].is_null() { 0 } else { number("scale")? };
     let Ok(Type::Decimal { precision, scale }) = Type::decimal(number("precision")?, scale) else { return None };
     Some(Node::Decimal { precision, scale, size })
-}
-
-pub(super) fn texts(list: &Value) -> impl Iterator<Item = &str> {
-    list.as_array().into_iter().flatten().filter_map(Value::as_str)
-}
-
-pub(super) fn full(name: &str, namespace: &str) -> String {
-    if name.contains('.') || namespace.is_empty() { name.to_owned() } else { format!("{namespace}.{name}") }
 }

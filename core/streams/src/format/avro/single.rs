@@ -1,6 +1,6 @@
 //! The fingerprint of a schema, by which Avro's single-object encoding names it: CRC-64-AVRO of its parsing canonical form.
 
-use super::schema::full;
+use crate::avro_text::full;
 use serde_json::Value;
 use std::fmt::Write;
 

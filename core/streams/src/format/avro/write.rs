@@ -4,6 +4,7 @@
 //! names, or from a json column; one that may be null is null where all those columns are. A null where the schema has no null, a number
 //! beyond an int, an unknown symbol and the like are errors that name the column.
 
+use super::binary::{long, prefixed};
 use super::schema::{Id, Node, Schema};
 use super::{AvroHead, AvroOptions, single};
 use crate::decimal;
@@ -45,14 +46,14 @@ impl Writer {
         if schema.record(schema.root).is_none() {
             let [f] = fields else { return Err(super::one_value(fields)) };
             if !takes(&schema, schema.root, &f.ty) {
-                return Err(super::read::misfit(&schema, schema.root, f));
+                return Err(schema.misfit(schema.root, f));
             }
             return Ok(Writer { plan: vec![Plan::Column(0, schema.root)], schema, fields: fields.to_vec(), head, alone: true });
         }
         let mut used = vec![false; fields.len()];
         let mut plan = plan(&schema, schema.root, "", fields, &mut used)?;
         if let Some(i) = used.iter().position(|u| !u) {
-            return Err(super::read::no_field(&schema, &fields[i].name)?);
+            return Err(schema.no_field(&fields[i].name)?);
         }
         if let (inner, Some(null)) = schema.nullable(schema.root) {
             debug_assert!(inner != schema.root);
@@ -295,7 +296,7 @@ fn plan(schema: &Schema, record: Id, prefix: &str, fields: &[Field], used: &mut 
         let (_, null) = schema.nullable(*id);
         out.push(if let Some(i) = fields.iter().position(|f| f.name == name) {
             if !takes(schema, *id, &fields[i].ty) {
-                return Err(super::read::misfit(schema, *id, &fields[i]));
+                return Err(schema.misfit(*id, &fields[i]));
             }
             used[i] = true;
             Plan::Column(i, *id)
@@ -309,19 +310,6 @@ fn plan(schema: &Schema, record: Id, prefix: &str, fields: &[Field], used: &mut 
         });
     }
     Ok(out)
-}
-
-pub(super) fn long(x: i64, out: &mut Vec<u8>) {
-    let mut z = ((x << 1) ^ (x >> 63)) as u64;
-    while z >= 0x80 {
-        out.push(z as u8 | 0x80);
-        z >>= 7;
-    }
-    out.push(z as u8);
-}
-pub(super) fn prefixed(bytes: &[u8], out: &mut Vec<u8>) {
-    long(bytes.len() as i64, out);
-    out.extend_from_slice(bytes);
 }
 
 impl Encoder for Writer {

@@ -24,6 +24,7 @@ pub use whole::Whole;
 pub(super) use write::Writer;
 
 use super::{avro, from_base64, protobuf};
+use crate::avro_text;
 use crate::registry::{RegisteredSchema, Registry, SchemaKind};
 use crate::types::{Field, Type};
 use serde::{Deserialize, Serialize};
@@ -125,7 +126,7 @@ impl Registered {
     }
     /// Avro's schema of all versions.
     fn union(&self) -> Result<String> {
-        avro::union(&self.schemas.iter().map(|s| s.schema.as_str()).collect::<Vec<_>>())
+        avro_text::union(&self.schemas.iter().map(|s| s.schema.as_str()).collect::<Vec<_>>())
     }
     /// Protobuf's message of all versions.
     fn set(&self) -> Result<protobuf::Set> {

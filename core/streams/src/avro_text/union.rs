@@ -4,7 +4,7 @@
 //! it was written. Numbers get the type that holds both, enums all symbols, and what has no type in common is a union of both. The newest
 //! schema comes first, and what it says counts. Types are written out where they are first used, also those that another text defines.
 
-use super::schema::{full, texts};
+use super::{full, texts};
 use serde_json::{Map, Value, json};
 use std::collections::HashMap;
 use wellhead_base::{Error, Result};
@@ -276,11 +276,15 @@ impl Union {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::format::avro::Schema;
+    use crate::format::Format;
+    use crate::types::Field;
 
+    fn fields(schema: String) -> Vec<Field> {
+        let format = Format::Avro { schema, framed: false, schema_id: None };
+        format.fields("value").expect("a schema that stands alone").expect("columns")
+    }
     fn columns(schemas: &[&str]) -> Vec<String> {
-        let schema = Schema::parse(&union(schemas).expect("a union")).expect("a schema");
-        schema.fields("value").expect("columns").iter().map(|f| format!("{} {}", f.name, f.ty)).collect()
+        fields(union(schemas).expect("a union")).iter().map(|f| format!("{} {}", f.name, f.ty)).collect()
     }
     fn record(fields: &str) -> String {
         format!(r#"{{"type":"record","name":"R","namespace":"n","fields":[{fields}]}}"#)
@@ -304,7 +308,7 @@ mod tests {
         let far = r#"{"type":"record","name":"n.R","fields":[{"name":"a","type":"m.X"},{"name":"b","type":"m.X"}]}"#;
         let x = r#"{"type":"fixed","name":"X","namespace":"m","size":4}"#;
         let whole = written_out(far, &[x]).expect("a schema");
-        assert_eq!(Schema::parse(&whole).expect("it stands alone").fields("value").expect("columns").len(), 2);
+        assert_eq!(fields(whole).len(), 2);
         assert!(written_out(far, &[]).expect_err("no type").message().contains("m.X"));
     }
 }
