@@ -8,7 +8,7 @@ use crate::headers::{Header, Headers};
 use crate::keys::Keys;
 use crate::ops::{Counters, Functions};
 use crate::plan::{Kind, NodeOp, Plan};
-use crate::run::Told;
+use crate::told::Told;
 use crate::types::nearest;
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::sync::Arc;

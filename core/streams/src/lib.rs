@@ -25,6 +25,7 @@ pub mod registry;
 pub mod run;
 pub mod sql;
 pub mod state;
+pub mod told;
 pub mod types;
 
 /// The crates of Arrow that columns are made of, in the version that this one takes: a function of a program needs no others.

@@ -6,6 +6,7 @@ mod check;
 mod describe;
 mod names;
 
+pub use crate::agg::Agg;
 pub use check::{Checked, CheckedNode, Edge, Kind, NodeKind, StoreSpec, Subtopology, WINDOW_END, WINDOW_START};
 pub(crate) use check::{dead_letter_fields, sink_columns, sink_key_format};
 pub use describe::Diff;
@@ -192,21 +193,6 @@ pub struct Aggregate {
     pub columns: Vec<(String, Agg)>,
     #[serde(default)]
     pub emit: Emit,
-}
-
-/// One aggregated column.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Agg {
-    /// One of `agg::FUNCTIONS`.
-    pub function: String,
-    #[serde(default)]
-    pub arg: Option<Expr>,
-    /// Of quantile: 0 to 1.
-    #[serde(default)]
-    pub param: Option<f64>,
-    /// Of reduce: an expression over `acc` and `value`; the first value is the first `acc`. Of string_agg: the constant between texts.
-    #[serde(default)]
-    pub reduce: Option<Expr>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -18,12 +18,11 @@ mod restore;
 #[cfg(test)]
 mod sim;
 mod snapshot;
-pub mod told;
 mod topics;
 mod worker;
 
+pub use crate::told::{self, Told};
 pub use query::{Query, Until};
-pub use told::Told;
 pub use topics::settings_of;
 
 use crate::chunk::Chunk;
