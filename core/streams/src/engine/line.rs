@@ -5,7 +5,7 @@
 //! however many partitions there are. Does not own: the queues.
 
 use super::Pace;
-use super::task::TaskId;
+use super::id::TaskId;
 use crate::looks::look;
 use std::collections::BTreeSet;
 

@@ -8,12 +8,13 @@
 //! have something to do, and not with those that there are.
 
 mod find;
+mod id;
 mod io;
 mod line;
 mod task;
 
+pub use id::TaskId;
 pub use io::{Input, OutBatch, Outputs};
-pub use task::TaskId;
 
 use crate::chunk::Chunk;
 use crate::keys::Keys;

@@ -1,6 +1,7 @@
 //! One task: the operators of a subtopology for one partition, and the order in which they get rows.
 
 use super::Shared;
+use super::id::TaskId;
 use super::io::{Input, Outputs, SinkWriter, SourceReader};
 use super::line::Standing;
 use crate::chunk::Chunk;
@@ -11,20 +12,8 @@ use crate::told::{Example, Fate, Told};
 use arrow_array::cast::AsArray;
 use arrow_array::types::Int64Type;
 use std::collections::{BTreeMap, HashMap, VecDeque};
-use std::fmt;
 use std::sync::Arc;
 use wellhead_base::{Code, Error, Result};
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct TaskId {
-    pub subtopology: usize,
-    pub partition: i32,
-}
-impl fmt::Display for TaskId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}_{}", self.subtopology, self.partition)
-    }
-}
 
 /// Rows of one source or move that wait.
 #[derive(Default)]

@@ -12,6 +12,7 @@ mod ending;
 #[cfg(test)]
 mod ends_tests;
 mod former;
+mod input;
 mod port;
 mod query;
 mod restore;

@@ -7,7 +7,7 @@
 use super::clients::Clients;
 use super::ending::bell;
 use super::port::{Cluster, Network, ends};
-use super::{Config, Told, topics, worker::input_of};
+use super::{Config, Told, input::input_of, topics};
 use crate::chunk::{Chunk, Op};
 use crate::engine::{Engine, Moves, Options, TaskId};
 use crate::ops::Functions;

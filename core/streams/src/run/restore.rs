@@ -2,9 +2,9 @@
 //! program that ended before its commit; the keys it names are given back, to be written again with what they have now.
 
 use super::ending::{Ending, stopped};
+use super::input::input_of;
 use super::port::{Cluster, ends};
 use super::snapshot;
-use super::worker::input_of;
 use crate::engine::{Engine, TaskId};
 use crate::plan::StoreSpec;
 use std::collections::{BTreeMap, BTreeSet};

@@ -6,10 +6,10 @@ mod rebalance;
 
 use super::changelog::Writer;
 use super::ending::stopped;
+use super::input::input_of;
 use super::port::{Cluster, Consumer, ends};
 use super::{Ask, Config, Former, Metrics, Status, Told, former, topics};
-use crate::engine::{Engine, Input, Moves, Options, TaskId};
-use crate::headers::Headers;
+use crate::engine::{Engine, Moves, Options, TaskId};
 use crate::ops::{self, Functions};
 use crate::plan::{Checked, Kind, NodeKind};
 use crossbeam_channel::{Receiver, Sender};
@@ -20,7 +20,7 @@ use std::time::Duration;
 use wellhead_base::env::Clock;
 use wellhead_base::{Code, Error, Result};
 use wellhead_client::admin::OffsetSpec;
-use wellhead_client::{Event, OFFSET_BEGINNING, RecordSet, TopicPartition, TopicPartitionOffset};
+use wellhead_client::{Event, OFFSET_BEGINNING, TopicPartition, TopicPartitionOffset};
 
 /// How long the thread waits for records at most before it looks at its clock and its questions.
 const POLL: Duration = Duration::from_millis(20);
@@ -29,20 +29,6 @@ const HOLD_MS: i64 = 5_000;
 /// A partition whose rows wait for those of others is not read further from this many on, until it is down to the other.
 const HELD_ROWS_MAX: usize = 100_000;
 const HELD_ROWS_MIN: usize = 20_000;
-
-/// The first `n` records of a set as the engine takes them.
-pub(super) fn input_of<R>(set: &RecordSet, n: usize, f: impl FnOnce(&Input<'_>) -> R) -> R {
-    let (mut keys, mut values) = (Vec::with_capacity(n), Vec::with_capacity(n));
-    let (mut times, mut offsets) = (Vec::with_capacity(n), Vec::with_capacity(n));
-    for r in set.iter().take(n) {
-        keys.push(r.key);
-        values.push(r.value);
-        times.push(r.timestamp);
-        offsets.push(r.offset);
-    }
-    let headers = if set.has_headers() { Headers::of(set.iter().take(n).map(|r| r.headers())) } else { None };
-    f(&Input { keys: &keys, values: &values, times: &times, offsets: &offsets, headers: headers.as_ref() })
-}
 
 pub struct Worker {
     cluster: Box<dyn Cluster>,
