@@ -5,7 +5,6 @@
 //! programs without them pay nothing.
 
 use crate::format;
-use crate::state::rows;
 use arrow_array::builder::LargeBinaryBuilder;
 use arrow_array::{Array, LargeBinaryArray, StringArray};
 use serde_json::Value;
@@ -50,7 +49,7 @@ fn each(mut bytes: &[u8]) -> impl Iterator<Item = Header<'_>> {
 }
 
 /// Whether these are headers to their last byte.
-fn whole(bytes: &[u8]) -> bool {
+pub(crate) fn whole(bytes: &[u8]) -> bool {
     each(bytes).map(|(name, value)| 8 + name.len() + value.map_or(0, <[u8]>::len)).sum::<usize>() == bytes.len()
 }
 
@@ -152,50 +151,6 @@ impl Sparse {
         }
         let mut some = self.0.iter().peekable();
         Headers::of_bytes((0..rows).map(|i| some.next_if(|(at, _)| *at == i).map(|(_, h)| h.as_slice())))
-    }
-}
-
-/// The headers of the latest row in each slot of an aggregate, until its result goes out.
-#[derive(Default)]
-pub(crate) struct Latest(Vec<Option<Box<[u8]>>>);
-impl Latest {
-    /// Row `rows[i]` came into slot `slots[i]`.
-    pub fn note(&mut self, headers: Option<&Headers>, slots: &[u32], rows: impl Iterator<Item = usize>) {
-        if headers.is_some() || !self.0.is_empty() {
-            slots.iter().zip(rows).for_each(|(s, r)| self.set(*s, headers.and_then(|h| h.bytes(r))));
-        }
-    }
-    pub fn set(&mut self, slot: u32, headers: Option<&[u8]>) {
-        let i = slot as usize;
-        if i >= self.0.len() {
-            if headers.is_none() {
-                return;
-            }
-            self.0.resize(i + 1, None);
-        }
-        self.0[i] = headers.map(Into::into);
-    }
-    /// Their results are out.
-    pub fn forget(&mut self, slots: &[u32]) {
-        slots.iter().for_each(|s| self.set(*s, None));
-    }
-    pub fn get(&self, slot: u32) -> Option<&[u8]> {
-        self.0.get(slot as usize)?.as_deref()
-    }
-    /// What a slot's state ends with: nothing, or the headers that `get` gave.
-    pub fn restore(&mut self, slot: u32, bytes: &[u8]) -> Result<()> {
-        if !bytes.is_empty() && !whole(bytes) {
-            return Err(rows::damaged());
-        }
-        self.set(slot, Some(bytes).filter(|b| !b.is_empty()));
-        Ok(())
-    }
-    /// Of some slots; none for None.
-    pub fn pick(&self, slots: impl IntoIterator<Item = Option<u32>>) -> Option<Headers> {
-        if self.0.is_empty() { None } else { Headers::of_bytes(slots.into_iter().map(|s| self.get(s?))) }
-    }
-    pub fn bytes(&self) -> usize {
-        self.0.capacity() * size_of::<Option<Box<[u8]>>>() + self.0.iter().flatten().map(|h| h.len()).sum::<usize>()
     }
 }
 

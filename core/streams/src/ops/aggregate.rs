@@ -5,14 +5,13 @@
 //! once, when the slice is closed. A closed slice stays for readers for a day, or as long again as a window lasts where that is longer;
 //! of very many groups the earliest slices go before that, whole, and not before the changelog has them (`Past`).
 
+use super::grouping::{Columns, Latest, with_keys};
 use super::past::Past;
-use super::{Cx, NO_KEY, Operator, Passed, Readers, cells::with_keys, table::null_key};
-use crate::agg::{self, Accumulator};
+use super::{Cx, NO_KEY, Operator, Passed, Readers, table::null_key};
+use crate::agg::Accumulator;
 use crate::chunk::{Chunk, Op, kernel};
-use crate::expr::Bound;
-use crate::headers::Latest;
 use crate::keys::{KeyRange, Smallest};
-use crate::plan::{Agg, Aggregate, CheckedNode, Emit, Window};
+use crate::plan::{Aggregate, CheckedNode, Emit, Window};
 use crate::state::rows::{self, Layout, Rows};
 use crate::state::{Dirty, Keys, Store};
 use crate::types::{Schema, Type};
@@ -37,32 +36,6 @@ struct Slice {
     /// Whether readers have a result of the slot, so that its end, or what replaces it, must be told.
     sent: Vec<bool>,
     headers: Latest,
-}
-
-/// The accumulators that a node needs, and the columns they read.
-pub(crate) struct Columns {
-    specs: Vec<Agg>,
-    args: Vec<Option<Bound>>,
-    input: Arc<Schema>,
-    table: bool,
-}
-impl Columns {
-    pub fn new(columns: &[(String, Agg)], input: &Arc<Schema>, table: bool) -> Result<Columns> {
-        let specs: Vec<Agg> = columns.iter().map(|(_, a)| a.clone()).collect();
-        let args = specs.iter().map(|a| a.arg.as_ref().map(|e| Bound::new(e, input)).transpose()).collect::<Result<Vec<_>>>()?;
-        Ok(Columns { specs, args, input: input.clone(), table })
-    }
-    /// The types of the arguments, where there are some.
-    pub fn arg_types(&self) -> Vec<Option<Type>> {
-        self.args.iter().map(|a| a.as_ref().map(|b| b.ty().clone())).collect()
-    }
-    pub fn make(&self) -> Result<Vec<Box<dyn Accumulator>>> {
-        self.specs.iter().map(|a| agg::accumulator(a, &self.input, self.table)).collect()
-    }
-    /// The arguments' columns for a chunk.
-    pub fn eval(&self, chunk: &Chunk) -> Result<Vec<Option<ArrayRef>>> {
-        self.args.iter().map(|a| a.as_ref().map(|b| b.eval(chunk)).transpose()).collect()
-    }
 }
 
 /// Boxed, as there may be very many with few groups.

@@ -2,14 +2,13 @@
 //!
 //! Owns: the slots and what is in them. Does not own: which group and window a slot stands for.
 
-use super::aggregate::Columns;
-use super::{Cx, NO_KEY, Passed, table::null_key, with_values};
+use super::grouping::{Columns, Latest};
 use crate::agg::Accumulator;
 use crate::chunk::{Chunk, Op, kernel};
-use crate::headers::{Headers, Latest};
+use crate::headers::Headers;
 use crate::state::rows::{self, Layout, Rows};
 use crate::types::{Schema, Type};
-use arrow_array::{Array, ArrayRef, BooleanArray, TimestampMillisecondArray, UInt32Array};
+use arrow_array::{ArrayRef, TimestampMillisecondArray, UInt32Array};
 use std::sync::Arc;
 use wellhead_base::Result;
 
@@ -146,15 +145,4 @@ pub(crate) fn results(schema: &Arc<Schema>, cells: &Cells, given: &[Given<'_>]) 
     let times: Vec<i64> = given.iter().map(|g| g.time).collect();
     let headers = cells.headers.pick(given.iter().map(|g| if let Value::Slot(s) = g.value { Some(s) } else { None }));
     Ok(Chunk::new(schema.clone(), columns, times).with_ops(Some(given.iter().map(|g| g.op).collect())).with_headers(headers))
-}
-
-/// The rows of a stream that can be grouped: with a value and a key. The others are counted.
-pub(crate) fn with_keys(chunk: Chunk, cx: &mut Cx<'_>) -> Result<Chunk> {
-    let chunk = with_values(chunk, cx)?;
-    if chunk.key_columns().iter().all(|c| c.null_count() == 0) {
-        return Ok(chunk);
-    }
-    let keep: BooleanArray = (0..chunk.len()).map(|i| Some(!null_key(chunk.key_columns(), i))).collect();
-    cx.skip(&chunk, Passed::not_in(&keep), NO_KEY);
-    chunk.filter(&keep)
 }

@@ -4,7 +4,8 @@ use super::*;
 use crate::build::{Builder, Source};
 use crate::driver::TestDriver;
 use crate::types::Type;
-use arrow_array::{ArrayRef, Int64Array, StringArray};
+use arrow_array::{ArrayRef, Int64Array, RecordBatch, StringArray};
+use std::sync::Arc;
 
 struct Gives(RecordBatch, bool);
 impl Processor for Gives {

@@ -7,6 +7,7 @@ use crate::driver::{Piped, TestDriver};
 use crate::headers::Header;
 use crate::plan::{Emit, How};
 use crate::types::Type;
+use arrow_array::RecordBatch;
 use std::time::Duration;
 
 const S: fn(u64) -> Duration = Duration::from_secs;

@@ -7,16 +7,13 @@ mod adopt;
 pub mod aggregate;
 mod batched;
 mod cells;
+mod functions;
 #[cfg(test)]
 mod given_tests;
+mod grouping;
 #[cfg(test)]
 mod headers_tests;
 mod join;
-mod join_foreign;
-mod join_graced;
-mod join_lookup;
-mod join_streams;
-mod join_tables;
 #[cfg(test)]
 mod join_tests;
 mod past;
@@ -33,14 +30,18 @@ mod user;
 #[cfg(test)]
 mod window_tests;
 
+pub use batched::{BatchedFn, Gave, Why, batched};
+pub use functions::{AnyError, ChunkFn, ForeachFn, Functions, MapFn};
+pub use process::{Clock, ProcessFn, Processor, State};
+pub use table::{Materialize, TableCodec};
+pub(crate) use user::unwound;
+
 use crate::chunk::{Chunk, Op};
 use crate::keys::KeyRange;
 use crate::plan::{Checked, Edge, Kind, NodeKind, NodeOp, Window};
 use crate::state::{Store, TableStore};
 use crate::told::{self, Example, Fate, Told};
-use arrow_array::RecordBatch;
 use std::collections::HashMap;
-use std::sync::Arc;
 use wellhead_base::{Code, Error, Result};
 
 /// What an operator may use while it works on a chunk.
@@ -180,31 +181,6 @@ pub trait Operator: Send {
     }
 }
 
-/// A user's function over a batch: gets the key and value columns and `_timestamp`.
-pub type MapFn = Arc<dyn Fn(&RecordBatch) -> Result<RecordBatch> + Send + Sync>;
-/// A user's function that is told of a batch.
-pub type ForeachFn = Arc<dyn Fn(&RecordBatch) -> Result<()> + Send + Sync>;
-
-/// Told of the rows as the engine has them, with what kind of change each is.
-pub type ChunkFn = Arc<dyn Fn(&Chunk) -> Result<()> + Send + Sync>;
-
-/// The user's functions by the names that the plan has for them.
-#[derive(Clone, Default)]
-pub struct Functions {
-    pub map: HashMap<String, MapFn>,
-    pub foreach: HashMap<String, ForeachFn>,
-    /// The same for those of the library itself.
-    pub chunks: HashMap<String, ChunkFn>,
-    /// Makers of processors, each called once per task.
-    pub process: HashMap<String, ProcessFn>,
-}
-
-pub use batched::{BatchedFn, Gave, Why, batched};
-pub use process::{Clock, ProcessFn, Processor, State};
-pub use table::{Materialize, TableCodec};
-pub use user::AnyError;
-pub(crate) use user::unwound;
-
 impl std::ops::Add for Counters {
     type Output = Counters;
     fn add(self, o: Counters) -> Counters {
@@ -251,14 +227,14 @@ pub(crate) fn built(at: usize, plan: &Checked, functions: &Functions, readers: R
             Ok(Box::new(process::Process::new(node, function, make)?))
         }
         NodeKind::Plan(NodeOp::Join(j)) => join::build(node, plan, j),
-        NodeKind::ForeignLeft { on } => Ok(Box::new(join_foreign::Wants::new(at, node, input, on)?)),
-        NodeKind::ForeignRight { .. } => Ok(Box::new(join_foreign::Answers::new(node, &plan.nodes[node.inputs[1].node]))),
+        NodeKind::ForeignLeft { on } => Ok(Box::new(join::Wants::new(at, node, input, on)?)),
+        NodeKind::ForeignRight { .. } => Ok(Box::new(join::Answers::new(node, &plan.nodes[node.inputs[1].node]))),
         NodeKind::ForeignResolve { left, how } => {
             let side = |at: usize, input: usize| plan.nodes[at].inputs[input].node;
             // Its input is the move behind the answers.
             let answers = input.inputs[0].node;
             let sides = (&plan.nodes[side(*left, 0)], &plan.nodes[side(answers, 1)]);
-            Ok(Box::new(join_foreign::Resolve::new(node, *left, *how, input, sides.0, sides.1, readers.before)))
+            Ok(Box::new(join::Resolve::new(node, *left, *how, input, sides.0, sides.1, readers.before)))
         }
         _ => Err(Error::new(Code::NOT_IMPLEMENTED, format!("{node:?}"))),
     }

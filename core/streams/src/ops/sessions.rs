@@ -7,8 +7,8 @@
 //! What comes out with emit every and emit final does not depend on how rows were cut into chunks. A closed session stays for readers
 //! for a day (`Past`). A row looks at the open sessions near it alone, however many its group has.
 
-use super::aggregate::Columns;
 use super::cells::{self, Cells, Given, Value};
+use super::grouping::{Columns, with_keys};
 use super::past::Past;
 use super::{Cx, Operator, Readers};
 use crate::chunk::{Chunk, Op};
@@ -364,7 +364,7 @@ impl Sessions {
 
 impl Operator for Sessions {
     fn process(&mut self, _port: usize, chunk: Chunk, cx: &mut Cx<'_>) -> Result<()> {
-        let chunk = cells::with_keys(chunk, cx)?;
+        let chunk = with_keys(chunk, cx)?;
         let mut keys = Rows::default();
         rows::encode(&self.by, chunk.key_columns(), chunk.len(), Layout::Ordered, &mut keys);
         let args = self.cells.begin(&chunk)?;

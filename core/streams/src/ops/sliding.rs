@@ -9,8 +9,8 @@
 //! stream time is more than the grace beyond its end; a row is late when all windows that it could be in are closed. The rows alone are
 //! kept in the changelog, as the open windows follow from them. A closed window stays for readers for a day (`Past`), in memory alone.
 
-use super::aggregate::Columns;
 use super::cells::{self, Cells, Given, Value};
+use super::grouping::{Columns, with_keys};
 use super::past::Past;
 use super::{Cx, Operator, Readers};
 use crate::chunk::{Chunk, Op};
@@ -307,7 +307,7 @@ impl Sliding {
 
 impl Operator for Sliding {
     fn process(&mut self, _port: usize, chunk: Chunk, cx: &mut Cx<'_>) -> Result<()> {
-        let chunk = cells::with_keys(chunk, cx)?;
+        let chunk = with_keys(chunk, cx)?;
         let mut keys = Rows::default();
         rows::encode(&self.by, chunk.key_columns(), chunk.len(), Layout::Ordered, &mut keys);
         let args = self.cells.begin(&chunk)?;

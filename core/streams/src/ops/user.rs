@@ -3,7 +3,7 @@
 //! Owns: the check of what a function gave, that a panic is an error like any other, and that each error names its function. Does not
 //! own: when a function is called.
 
-use super::{Functions, ProcessFn, Processor, adopt};
+use super::adopt;
 use crate::chunk::Chunk;
 use crate::types::{Schema, Type};
 use arrow_array::cast::AsArray;
@@ -14,9 +14,6 @@ use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use wellhead_base::{Code, Error, Result};
-
-/// What a function may fail by: `?` makes it of any error, Arrow's among them.
-pub type AnyError = Box<dyn std::error::Error + Send + Sync>;
 
 fn text(panic: &(dyn Any + Send)) -> &str {
     let said = panic.downcast_ref::<&str>().copied().or_else(|| panic.downcast_ref::<String>().map(String::as_str));
@@ -37,46 +34,6 @@ pub(super) fn called<T>(function: &str, call: impl FnOnce() -> Result<T>) -> Res
         Ok(Err(e)) if e.message().starts_with(&name) => Err(e),
         Ok(Err(e)) => Err(Error::new(e.code, format!("{name} failed: {}", e.message()))),
         Err(p) => Err(Error::new(Code::FAIL, format!("{name} panicked: {}", text(&*p)))),
-    }
-}
-
-fn own(e: AnyError) -> Error {
-    match e.downcast::<Error>() {
-        Ok(e) => *e,
-        Err(e) => Error::new(Code::FAIL, e.to_string()),
-    }
-}
-
-impl Functions {
-    /// A function over batches for `map`, by the name that the plan has for it. Any error will do, and ends the program.
-    ///
-    /// ```
-    /// use wellhead_streams::arrow::{arrow_arith, arrow_array};
-    /// use wellhead_streams::ops::Functions;
-    ///
-    /// let functions = Functions::default().with_map("double", |rows| {
-    ///     let n = rows.column_by_name("n").ok_or("there is no column n")?;
-    ///     let twice = arrow_arith::numeric::add(n, n)?;
-    ///     Ok(arrow_array::RecordBatch::try_from_iter([("n", twice)])?)
-    /// });
-    /// ```
-    #[must_use]
-    pub fn with_map(mut self, name: &str, f: impl Fn(&RecordBatch) -> Result<RecordBatch, AnyError> + Send + Sync + 'static) -> Functions {
-        self.map.insert(name.to_owned(), Arc::new(move |rows| f(rows).map_err(own)));
-        self
-    }
-    /// A function that is told of batches, for `foreach`.
-    #[must_use]
-    pub fn with_foreach(mut self, name: &str, f: impl Fn(&RecordBatch) -> Result<(), AnyError> + Send + Sync + 'static) -> Functions {
-        self.foreach.insert(name.to_owned(), Arc::new(move |rows| f(rows).map_err(own)));
-        self
-    }
-    /// A processor for `process`, which is made anew for each task.
-    #[must_use]
-    pub fn with_process<P: Processor + 'static>(mut self, name: &str, make: impl Fn() -> P + Send + Sync + 'static) -> Functions {
-        let make: ProcessFn = Arc::new(move || Box::new(make()));
-        self.process.insert(name.to_owned(), make);
-        self
     }
 }
 
@@ -149,6 +106,7 @@ mod tests {
     use super::*;
     use crate::build::{Builder, Source};
     use crate::driver::TestDriver;
+    use crate::ops::{AnyError, Functions};
     use arrow_array::Int64Array;
 
     /// What comes of three rows of `n`, with a function of two columns `n` and `m`.

@@ -1,24 +1,11 @@
-//! Joins: which operator a join is, and what all of them share. One file per kind: `join_lookup` (stream with table or global table),
-//! `join_graced` (stream with table, waiting), `join_tables`, `join_streams` (within a window), `join_foreign` (by a foreign key).
+//! What all joins share: which rows a kind of join gives, and one side's columns made row by row.
 
-use super::{Operator, TableCodec, join_graced, join_lookup, join_streams, join_tables};
 use crate::chunk::kernel;
-use crate::plan::{Checked, CheckedNode, How, Join, Kind};
+use crate::ops::TableCodec;
+use crate::plan::{CheckedNode, How};
 use crate::state::rows::{self, Rows};
 use arrow_array::{ArrayRef, UInt32Array};
 use wellhead_base::Result;
-
-/// The operator of a join that is one node.
-pub fn build(node: &CheckedNode, plan: &Checked, j: &Join) -> Result<Box<dyn Operator>> {
-    let (left, right) = (&plan.nodes[node.inputs[0].node], &plan.nodes[node.inputs[1].node]);
-    Ok(match (left.shape, right.shape) {
-        (_, Kind::Global) => Box::new(join_lookup::Lookup::new(node, left, right, j, true)?),
-        (Kind::Stream, Kind::Table) if j.grace_ms.is_none() => Box::new(join_lookup::Lookup::new(node, left, right, j, false)?),
-        (Kind::Stream, Kind::Table) => Box::new(join_graced::Graced::new(node, left, right, j)),
-        (Kind::Table, _) => Box::new(join_tables::TableTable::new(node, left, right, j.how)),
-        _ => Box::new(join_streams::StreamStream::new(node, left, right, j)),
-    })
-}
 
 impl How {
     /// Whether the join has a row where a key has a left and a right one, or lacks one.

@@ -4,10 +4,10 @@
 //! are seen by the rows that come after them. As in Kafka Streams a row without a value gives nothing, and one without a key gives
 //! something in a left join only.
 
-use super::join::Picked;
-use super::{Cx, NO_KEY, Operator, Passed, TableCodec, table::null_key, with_values};
+use super::sides::Picked;
 use crate::chunk::Chunk;
 use crate::expr::Bound;
+use crate::ops::{Cx, NO_KEY, Operator, Passed, TableCodec, table::null_key, with_values};
 use crate::plan::{CheckedNode, How, Join};
 use crate::types::Schema;
 use arrow_array::ArrayRef;

@@ -3,9 +3,9 @@
 //! Owns nothing: both tables belong to the task. A change of one side meets what the other side has now, and the result changes with it;
 //! where there was no result and is none, nothing is given. A result's time is the later one of its two rows.
 
-use super::join::{self, Picked};
-use super::{Cx, Operator, TableCodec};
+use super::sides::{self, Picked};
 use crate::chunk::{Chunk, Op};
+use crate::ops::{Cx, Operator, TableCodec};
 use crate::plan::{CheckedNode, How};
 use crate::types::Schema;
 use arrow_array::ArrayRef;
@@ -22,7 +22,7 @@ pub struct TableTable {
 impl TableTable {
     pub fn new(node: &CheckedNode, left: &CheckedNode, right: &CheckedNode, how: How) -> TableTable {
         let tables = [node.inputs[0].node, node.inputs[1].node];
-        TableTable { schema: node.schema.clone(), how, codecs: join::codecs(left, right), tables }
+        TableTable { schema: node.schema.clone(), how, codecs: sides::codecs(left, right), tables }
     }
 }
 
@@ -76,9 +76,9 @@ impl Operator for TableTable {
                 times.push(time);
             }
         }
-        let mut columns: Vec<ArrayRef> = join::take_nullable(chunk.key_columns(), &key)?;
-        let here = join::take_nullable(chunk.value_columns(), &this)?;
-        let there = join::take_nullable(&self.codecs[1 - port].decode_values(others.iter())?, &other)?;
+        let mut columns: Vec<ArrayRef> = sides::take_nullable(chunk.key_columns(), &key)?;
+        let here = sides::take_nullable(chunk.value_columns(), &this)?;
+        let there = sides::take_nullable(&self.codecs[1 - port].decode_values(others.iter())?, &other)?;
         let (left, right) = if port == 0 { (here, there) } else { (there, here) };
         columns.extend(left);
         columns.extend(right);

@@ -8,12 +8,13 @@
 //! and its bytes, so a restart or a row that returns cannot make an old answer look new and wrong: an equal version means an equal row.
 //! Every change of a left row is answered once, also that it went and that it wants nothing, so results come in the order of answers.
 
-use super::join::Picked;
-use super::{Cx, NO_KEY, Operator, Passed, TableCodec, join_tables, table::null_key};
+use super::sides::Picked;
+use super::tables;
 use crate::chunk::{Chunk, Op};
 use crate::expr::Bound;
 use crate::headers::Sparse;
 use crate::keys::{KeyRange, Smallest};
+use crate::ops::{Cx, NO_KEY, Operator, Passed, TableCodec, table::null_key};
 use crate::plan::{CheckedNode, How};
 use crate::state::rows::{self, Rows};
 use crate::state::{Store, TableStore};
@@ -250,7 +251,7 @@ impl Answers {
     fn changes(&mut self, chunk: &Chunk) {
         let keys = self.right.keys(chunk.key_columns(), chunk.len());
         let values = self.right.values(chunk.value_columns(), chunk.len());
-        for (old, new) in join_tables::changes(chunk) {
+        for (old, new) in tables::changes(chunk) {
             let at = new.or(old).expect("a change has a row") as usize;
             let key = keys.get(at);
             let headers = chunk.headers_of(at);

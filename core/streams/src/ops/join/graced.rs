@@ -6,10 +6,11 @@
 //!
 //! Invariant: a key without versions here has its row in the table since a grace ago or longer (or has none since then).
 
-use super::join::Picked;
-use super::{Cx, NO_KEY, Operator, Passed, TableCodec, join_tables, table::null_key, with_values};
+use super::sides::Picked;
+use super::tables;
 use crate::chunk::Chunk;
 use crate::headers::Sparse;
+use crate::ops::{Cx, NO_KEY, Operator, Passed, TableCodec, table::null_key, with_values};
 use crate::plan::{CheckedNode, How, Join};
 use crate::state::rows::{self, Layout, Rows};
 use crate::state::{Store, TableStore};
@@ -122,7 +123,7 @@ impl Graced {
     fn table_changes(&mut self, chunk: &Chunk) {
         let keys = self.right.keys(chunk.key_columns(), chunk.len());
         let values = self.right.values(chunk.value_columns(), chunk.len());
-        for (old, new) in join_tables::changes(chunk) {
+        for (old, new) in tables::changes(chunk) {
             let at = new.or(old).expect("a change has a row") as usize;
             let (key, time) = (keys.get(at), chunk.times[at]);
             let versions = self.versions.entry(key.to_vec()).or_default();

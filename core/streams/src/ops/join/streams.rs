@@ -8,10 +8,10 @@
 //! joined (a row at the very end is still met, as in Kafka Streams). A row that could meet none whose window is open (older than the whole window and grace) is late and changes nothing.
 //! What comes out does not depend on how the rows were cut into chunks. Stream time is that of both sides together.
 
-use super::join::{self, Part};
-use super::{Cx, NO_KEY, NO_VALUE, Operator, Passed, TableCodec, table::null_key};
+use super::sides::{self, Part};
 use crate::chunk::{Chunk, Op};
 use crate::headers::Sparse;
+use crate::ops::{Cx, NO_KEY, NO_VALUE, Operator, Passed, TableCodec, table::null_key};
 use crate::plan::{CheckedNode, How, Join};
 use crate::state::rows;
 use crate::state::{Keys, Store};
@@ -139,7 +139,7 @@ struct Out {
 
 impl StreamStream {
     pub fn new(node: &CheckedNode, left: &CheckedNode, right: &CheckedNode, j: &Join) -> StreamStream {
-        let [l, r] = join::codecs(left, right);
+        let [l, r] = sides::codecs(left, right);
         let side = |codec| Side { codec, slices: BTreeMap::new() };
         let grace = j.grace_ms.unwrap_or(0);
         let mut s = StreamStream {

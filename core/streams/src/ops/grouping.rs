@@ -1,0 +1,95 @@
+//! What all aggregates share, whatever their windows: which rows can be grouped, the columns that
+//! are aggregated, and the headers that a result carries.
+
+use super::{Cx, NO_KEY, Passed, table::null_key, with_values};
+use crate::agg::{self, Accumulator, Agg};
+use crate::chunk::Chunk;
+use crate::expr::Bound;
+use crate::headers::{Headers, whole};
+use crate::state::rows;
+use crate::types::{Schema, Type};
+use arrow_array::{Array, ArrayRef, BooleanArray};
+use std::sync::Arc;
+use wellhead_base::Result;
+
+/// The rows of a stream that can be grouped: with a value and a key. The others are counted.
+pub(crate) fn with_keys(chunk: Chunk, cx: &mut Cx<'_>) -> Result<Chunk> {
+    let chunk = with_values(chunk, cx)?;
+    if chunk.key_columns().iter().all(|c| c.null_count() == 0) {
+        return Ok(chunk);
+    }
+    let keep: BooleanArray = (0..chunk.len()).map(|i| Some(!null_key(chunk.key_columns(), i))).collect();
+    cx.skip(&chunk, Passed::not_in(&keep), NO_KEY);
+    chunk.filter(&keep)
+}
+
+/// The accumulators that a node needs, and the columns they read.
+pub(crate) struct Columns {
+    specs: Vec<Agg>,
+    args: Vec<Option<Bound>>,
+    input: Arc<Schema>,
+    /// Rows may be taken back.
+    pub table: bool,
+}
+impl Columns {
+    pub fn new(columns: &[(String, Agg)], input: &Arc<Schema>, table: bool) -> Result<Columns> {
+        let specs: Vec<Agg> = columns.iter().map(|(_, a)| a.clone()).collect();
+        let args = specs.iter().map(|a| a.arg.as_ref().map(|e| Bound::new(e, input)).transpose()).collect::<Result<Vec<_>>>()?;
+        Ok(Columns { specs, args, input: input.clone(), table })
+    }
+    /// The types of the arguments, where there are some.
+    pub fn arg_types(&self) -> Vec<Option<Type>> {
+        self.args.iter().map(|a| a.as_ref().map(|b| b.ty().clone())).collect()
+    }
+    pub fn make(&self) -> Result<Vec<Box<dyn Accumulator>>> {
+        self.specs.iter().map(|a| agg::accumulator(a, &self.input, self.table)).collect()
+    }
+    /// The arguments' columns for a chunk.
+    pub fn eval(&self, chunk: &Chunk) -> Result<Vec<Option<ArrayRef>>> {
+        self.args.iter().map(|a| a.as_ref().map(|b| b.eval(chunk)).transpose()).collect()
+    }
+}
+
+/// The headers of the latest row in each slot of an aggregate, until its result goes out.
+#[derive(Default)]
+pub(crate) struct Latest(Vec<Option<Box<[u8]>>>);
+impl Latest {
+    /// Row `rows[i]` came into slot `slots[i]`.
+    pub fn note(&mut self, headers: Option<&Headers>, slots: &[u32], rows: impl Iterator<Item = usize>) {
+        if headers.is_some() || !self.0.is_empty() {
+            slots.iter().zip(rows).for_each(|(s, r)| self.set(*s, headers.and_then(|h| h.bytes(r))));
+        }
+    }
+    pub fn set(&mut self, slot: u32, headers: Option<&[u8]>) {
+        let i = slot as usize;
+        if i >= self.0.len() {
+            if headers.is_none() {
+                return;
+            }
+            self.0.resize(i + 1, None);
+        }
+        self.0[i] = headers.map(Into::into);
+    }
+    /// Their results are out.
+    pub fn forget(&mut self, slots: &[u32]) {
+        slots.iter().for_each(|s| self.set(*s, None));
+    }
+    pub fn get(&self, slot: u32) -> Option<&[u8]> {
+        self.0.get(slot as usize)?.as_deref()
+    }
+    /// What a slot's state ends with: nothing, or the headers that `get` gave.
+    pub fn restore(&mut self, slot: u32, bytes: &[u8]) -> Result<()> {
+        if !bytes.is_empty() && !whole(bytes) {
+            return Err(rows::damaged());
+        }
+        self.set(slot, Some(bytes).filter(|b| !b.is_empty()));
+        Ok(())
+    }
+    /// Of some slots; none for None.
+    pub fn pick(&self, slots: impl IntoIterator<Item = Option<u32>>) -> Option<Headers> {
+        if self.0.is_empty() { None } else { Headers::of_bytes(slots.into_iter().map(|s| self.get(s?))) }
+    }
+    pub fn bytes(&self) -> usize {
+        self.0.capacity() * size_of::<Option<Box<[u8]>>>() + self.0.iter().flatten().map(|h| h.len()).sum::<usize>()
+    }
+}
