@@ -2,7 +2,7 @@
 
 use super::column::Function;
 use super::floats;
-use crate::expr::functions::exact;
+use crate::expr::decimal_column;
 use crate::state::rows::{damaged, put_len, take, take_len, take_u64};
 use crate::types::Type;
 use arrow_array::cast::AsArray;
@@ -56,7 +56,7 @@ impl Number for i128 {
         self.wrapping_add((greater.wrapping_sub(self) as u128 / 2) as i128)
     }
     fn output(values: Vec<Option<i128>>, ty: &Type) -> ArrayRef {
-        exact::column(values, None, ty)
+        decimal_column(values, None, ty)
     }
     fn put(self, out: &mut Vec<u8>) {
         out.extend_from_slice(&self.to_be_bytes());

@@ -5,7 +5,7 @@
 
 use super::{Accumulator, floats};
 use crate::decimal;
-use crate::expr::functions::exact;
+use crate::expr::decimal_column;
 use crate::state::rows::{take, take_u64};
 use crate::types::Type;
 use arrow_array::cast::AsArray;
@@ -211,7 +211,7 @@ impl<N: Whole + Into<i128>> Accumulator for SumWhole<N> {
         };
         let results = slots.iter().map(one);
         Ok(match self.ty {
-            Type::Decimal { .. } => exact::column(results.collect(), None, &self.ty),
+            Type::Decimal { .. } => decimal_column(results.collect(), None, &self.ty),
             _ => Arc::new(results.map(|x| i64::try_from(x?).ok()).collect::<Int64Array>()),
         })
     }

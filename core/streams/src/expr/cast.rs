@@ -4,8 +4,7 @@
 //! text to timestamp is ISO 8601; an int or float as timestamp is milliseconds. JSON as anything is its scalar (a JSON string without its
 //! quotes), and as a list its elements, each cast by itself. Text as JSON must be JSON. What has more digits than a decimal's places is rounded, halves away from zero.
 
-use super::eval::{Kernel, Numbers, int_column, strict};
-use super::functions::exact;
+use super::eval::{Kernel, Numbers, decimal_column, int_column, strict};
 use super::{civil, json};
 use crate::chunk::kernel as arrow_error;
 use crate::decimal;
@@ -137,7 +136,7 @@ fn exact_kernel(from: &Type, to: &Type) -> Option<Kernel> {
             }
             _ => return None,
         };
-        return Some(Arc::new(move |args, _| Ok(exact::column(units(args[0].array()), None, &to))));
+        return Some(Arc::new(move |args, _| Ok(decimal_column(units(args[0].array()), None, &to))));
     }
     let Type::Decimal { scale, .. } = *from else { return None };
     match to {

@@ -1,15 +1,15 @@
 //! A bound expression over a chunk. Owns the two shapes of a value (a column, or one value for all rows) and the readers that let a
 //! kernel take either without expanding the second.
 
-use super::bind::Bound;
 use crate::chunk::{Chunk, kernel};
+use crate::decimal::fits;
 use crate::types::Type;
 use arrow_array::cast::AsArray;
 use arrow_array::types::{ArrowPrimitiveType, Int64Type, TimestampMillisecondType};
-use arrow_array::{Array, ArrayRef, BinaryArray, BooleanArray, Datum, Int64Array, StringArray, UInt32Array, new_null_array};
-use arrow_buffer::{ArrowNativeType, NullBuffer};
+use arrow_array::{Array, ArrayRef, BinaryArray, Datum, Decimal128Array, Int64Array, StringArray, UInt32Array, new_null_array};
+use arrow_buffer::{ArrowNativeType, BooleanBuffer, NullBuffer};
 use std::sync::Arc;
-use wellhead_base::{Error, Result};
+use wellhead_base::Result;
 
 /// What an expression gives for the rows of a chunk.
 #[derive(Clone, Debug)]
@@ -71,29 +71,8 @@ impl Datum for Value {
     }
 }
 
-impl Bound {
-    /// One value per row of the chunk.
-    pub fn eval(&self, chunk: &Chunk) -> Result<ArrayRef> {
-        self.value(chunk)?.into_array(chunk.len())
-    }
-    /// The same without expanding what is one value for all rows.
-    pub fn value(&self, chunk: &Chunk) -> Result<Value> {
-        let v = value(&self.node, chunk)?;
-        debug_assert_eq!(*v.array().data_type(), self.ty.arrow(), "an expression gives its type");
-        debug_assert!(v.is_scalar() || v.array().len() == chunk.len(), "and a value per row");
-        Ok(v)
-    }
-    /// The rows for which a condition holds: null stays null, and the chunk's filter drops it. `Bound::condition` makes sure while the
-    /// plan is made that it is one.
-    pub fn filter(&self, chunk: &Chunk) -> Result<BooleanArray> {
-        if self.ty != Type::Bool {
-            return Err(Error::invalid_arg(format!("{self:?} is no condition")));
-        }
-        Ok(self.eval(chunk)?.as_boolean().clone())
-    }
-}
-
-fn value(node: &Node, chunk: &Chunk) -> Result<Value> {
+/// What a part of an expression gives for the rows of a chunk.
+pub(super) fn value(node: &Node, chunk: &Chunk) -> Result<Value> {
     let rows = chunk.len();
     Ok(match node {
         Node::Column(i) => Value::Array(chunk.columns[*i].clone()),
@@ -229,4 +208,13 @@ impl<'a> Numbers<'a, i64> {
 pub(crate) fn int_column(values: Vec<i64>, nulls: Option<NullBuffer>, ty: &Type) -> ArrayRef {
     let a = Int64Array::new(values.into(), nulls);
     if *ty == Type::Timestamp { Arc::new(a.reinterpret_cast::<TimestampMillisecondType>()) } else { Arc::new(a) }
+}
+
+/// A column of units; what there is none of, or what has too many digits, is null.
+pub(crate) fn decimal_column(values: Vec<Option<i128>>, nulls: Option<NullBuffer>, ty: &Type) -> ArrayRef {
+    let Type::Decimal { precision, .. } = *ty else { unreachable!("a column of decimals is {ty}") };
+    let good = BooleanBuffer::collect_bool(values.len(), |i| values[i].is_some_and(|x| fits(x, precision)));
+    let nulls = if good.count_set_bits() == values.len() { nulls } else { NullBuffer::union(nulls.as_ref(), Some(&good.into())) };
+    let units: Vec<i128> = values.into_iter().map(Option::unwrap_or_default).collect();
+    Arc::new(Decimal128Array::new(units.into(), nulls).with_data_type(ty.arrow()))
 }

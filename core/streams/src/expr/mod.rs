@@ -1,6 +1,6 @@
 //! Expressions over the columns of a chunk. This file owns what they are; `build` makes them in Rust, `display` writes their one text,
 //! `text` reads them from SQL, `bind` resolves them against a schema and `eval` computes them. `functions` is the table of what can be
-//! called.
+//! called. From the ground up: `eval`, `cast`, `typed`, `functions`, `bind`.
 
 mod bind;
 mod build;
@@ -13,12 +13,14 @@ pub(crate) mod json;
 #[cfg(test)]
 mod tests;
 pub(crate) mod text;
+mod typed;
 
 pub use bind::Bound;
 pub use build::{CaseBuilder, call, case, col, lit};
 pub use civil::{format_millis, parse_duration, parse_millis};
 pub(crate) use display::ident;
 pub use eval::Value;
+pub(crate) use eval::decimal_column;
 
 use crate::decimal::Decimal;
 use crate::types::{Schema, Type};

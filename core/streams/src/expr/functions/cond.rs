@@ -3,8 +3,8 @@
 use super::compare::{self, Op};
 use super::{Args, Function, MANY, Outcome, row};
 use crate::chunk::kernel as arrow_error;
-use crate::expr::bind::Typed;
 use crate::expr::eval::{Node, Value, apply};
+use crate::expr::typed::Typed;
 use crate::types::Type;
 use arrow_array::cast::AsArray;
 use arrow_array::{Array, BooleanArray};

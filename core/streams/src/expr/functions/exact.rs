@@ -3,13 +3,10 @@
 //! needs more than 38 digits is null.
 
 use super::{Args, Outcome};
-use crate::decimal::{self, DIGITS_MAX, fits, power};
-use crate::expr::eval::{Kernel, Numbers, int_column, strict};
+use crate::decimal::{self, DIGITS_MAX, power};
+use crate::expr::eval::{Kernel, Numbers, decimal_column, int_column, strict};
 use crate::types::Type;
 use arrow_array::types::Decimal128Type;
-use arrow_array::{ArrayRef, Decimal128Array};
-use arrow_buffer::{BooleanBuffer, NullBuffer};
-use std::sync::Arc;
 use wellhead_base::Result;
 
 /// An operator over two numbers of which one is a decimal and the other a decimal, an int or a constant. None where it is not so: an int
@@ -88,7 +85,7 @@ pub(super) fn unary(args: &mut Args<'_>) -> Result<Option<Outcome>> {
                     let ty = of(precision + 1, scale);
                     let kernel = strict(ty.clone(), move |args, rows, nulls| {
                         let (x, digits) = (Numbers::of::<Decimal128Type>(&args[0]), Numbers::ints(&args[1]));
-                        Ok(column((0..rows).map(|i| to(x.get(i), scale, digits.get(i))).collect(), nulls, &ty))
+                        Ok(decimal_column((0..rows).map(|i| to(x.get(i), scale, digits.get(i))).collect(), nulls, &ty))
                     });
                     Outcome::Kernel(of(precision + 1, scale), kernel)
                 }
@@ -117,19 +114,11 @@ fn cut(x: i128, scale: u8, digits: i64) -> Option<i128> {
 fn of(precision: u8, scale: u8) -> Type {
     Type::Decimal { precision: precision.clamp(scale.max(1), DIGITS_MAX), scale }
 }
-/// A column of units; what there is none of, or what has too many digits, is null.
-pub(crate) fn column(values: Vec<Option<i128>>, nulls: Option<NullBuffer>, ty: &Type) -> ArrayRef {
-    let Type::Decimal { precision, .. } = *ty else { unreachable!("a column of decimals is {ty}") };
-    let good = BooleanBuffer::collect_bool(values.len(), |i| values[i].is_some_and(|x| fits(x, precision)));
-    let nulls = if good.count_set_bits() == values.len() { nulls } else { NullBuffer::union(nulls.as_ref(), Some(&good.into())) };
-    let units: Vec<i128> = values.into_iter().map(Option::unwrap_or_default).collect();
-    Arc::new(Decimal128Array::new(units.into(), nulls).with_data_type(ty.arrow()))
-}
 fn pairs(precision: u8, scale: u8, f: impl Fn(i128, i128) -> Option<i128> + Send + Sync + 'static) -> Outcome {
     let ty = of(precision, scale);
     let kernel: Kernel = strict(ty.clone(), move |args, rows, nulls| {
         let (a, b) = (Numbers::of::<Decimal128Type>(&args[0]), Numbers::of::<Decimal128Type>(&args[1]));
-        Ok(column((0..rows).map(|i| f(a.get(i), b.get(i))).collect(), nulls, &ty))
+        Ok(decimal_column((0..rows).map(|i| f(a.get(i), b.get(i))).collect(), nulls, &ty))
     });
     Outcome::Kernel(of(precision, scale), kernel)
 }
@@ -137,7 +126,7 @@ fn singles(precision: u8, scale: u8, f: impl Fn(i128) -> Option<i128> + Send + S
     let ty = of(precision, scale);
     let kernel: Kernel = strict(ty.clone(), move |args, _, nulls| {
         let a = Numbers::of::<Decimal128Type>(&args[0]);
-        Ok(column(a.values.iter().map(|x| f(*x)).collect(), nulls, &ty))
+        Ok(decimal_column(a.values.iter().map(|x| f(*x)).collect(), nulls, &ty))
     });
     Outcome::Kernel(of(precision, scale), kernel)
 }

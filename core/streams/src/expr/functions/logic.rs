@@ -26,7 +26,7 @@ fn fold(args: &mut Args<'_>, decides: bool) -> Result<Outcome> {
     }
     // Constants either settle it or say nothing.
     let value = |a: &BooleanArray| a.is_valid(0).then(|| a.value(0));
-    let known = |a: &super::super::bind::Typed| a.constant().and_then(|c| value(c.as_boolean()));
+    let known = |a: &super::super::typed::Typed| a.constant().and_then(|c| value(c.as_boolean()));
     if let Some(i) = args.list.iter().position(|a| known(a) == Some(decides)) {
         return Ok(Outcome::Done(args.list.swap_remove(i)));
     }

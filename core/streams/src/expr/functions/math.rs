@@ -21,7 +21,7 @@ pub(super) const TABLE: &[Function] = &[
     row("log10", &[], (1, 1), "log10(a); null where a is not above zero", |a| float(a, |x| (x.log10(), positive(x)))),
     row("log2", &[], (1, 1), "log2(a); null where a is not above zero", |a| float(a, |x| (x.log2(), positive(x)))),
     row("pow", &["power"], (2, 2), "pow(a, b): a to the power of b, a float", |a| both(a, |a, b| (a.powf(b), true))),
-    row("pi", &[], (0, 0), "pi()", |_| Ok(Outcome::Done(crate::expr::bind::constant(&crate::expr::Scalar::Float(std::f64::consts::PI))))),
+    row("pi", &[], (0, 0), "pi()", |_| Ok(Outcome::Done(crate::expr::typed::constant(&crate::expr::Scalar::Float(std::f64::consts::PI))))),
     row("degrees", &[], (1, 1), "degrees(a): of an angle in radians", |a| float(a, |x| (x.to_degrees(), true))),
     row("radians", &[], (1, 1), "radians(a): of an angle in degrees", |a| float(a, |x| (x.to_radians(), true))),
     row("sin", &[], (1, 1), "sin(a), in radians", |a| float(a, |x| finite(x, x.sin()))),

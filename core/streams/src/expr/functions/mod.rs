@@ -6,7 +6,7 @@ mod bytes;
 mod compare;
 mod cond;
 mod dates;
-pub(crate) mod exact;
+mod exact;
 mod letters;
 mod logic;
 mod math;
@@ -16,7 +16,7 @@ mod nested;
 mod strings;
 mod time;
 
-use super::bind::{Args, Outcome};
+use super::typed::{Args, Outcome};
 use crate::types::nearest;
 use wellhead_base::{Error, Result};
 

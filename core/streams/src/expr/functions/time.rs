@@ -31,7 +31,7 @@ pub(super) const TABLE: &[Function] = &[
         match a.constant_text(0) {
             Some(text) => {
                 let ms = crate::expr::parse_duration(text).map_err(|e| a.error(e.message()))?;
-                a.list[0] = super::super::bind::constant(&crate::expr::Scalar::Int(ms));
+                a.list[0] = super::super::typed::constant(&crate::expr::Scalar::Int(ms));
             }
             None => a.want(0, &Type::Int)?,
         }
