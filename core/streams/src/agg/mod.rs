@@ -113,6 +113,19 @@ pub fn arguments(name: &str) -> std::ops::RangeInclusive<usize> {
     }
 }
 
+/// The first aggregate inside an expression.
+pub(crate) fn aggregate_in(e: &Expr) -> Option<&Expr> {
+    let mut found = None;
+    e.walk(&mut |part| {
+        if let Expr::Call { name, .. } = part
+            && FUNCTIONS.contains(&name.as_str())
+        {
+            found.get_or_insert(part);
+        }
+    });
+    found
+}
+
 fn arg_type(a: &Agg, schema: &Schema) -> Result<Option<Type>> {
     a.arg.as_ref().map(|e| Ok(Bound::new(e, schema)?.ty().clone())).transpose()
 }

@@ -4,8 +4,8 @@
 //! that what is left is a tree that any engine of SQL knows: a window becomes a call `TUMBLE(time, milliseconds)` in GROUP BY, WITHIN of
 //! a join stands beside the tree, and GRACE goes, as no row is late for a question that ends. Does not own: who answers.
 
-use super::parse::aggregate_in;
 use super::{Catalog, Entry, Place};
+use crate::agg::aggregate_in;
 use crate::expr::text::{self, Source};
 use crate::expr::{Expr, parse_duration};
 use crate::types::Type;

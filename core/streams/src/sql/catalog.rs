@@ -7,7 +7,7 @@
 use super::lower::{self, Relation};
 use super::names;
 use super::options::Reader;
-use super::{Answer, Column, Kind, Options, Place, Query, Show, Statement};
+use super::{Column, Kind, Options, Place, Query, Show, Statement};
 use crate::expr::Expr;
 use crate::format::Format;
 use crate::plan::{self, Checked, NodeId, NodeOp, Plan, Sink, Source, SourceKind};
@@ -32,6 +32,22 @@ pub struct Entry {
     /// How late rows of it may be where a query does not say so.
     #[serde(default)]
     pub grace_ms: i64,
+}
+
+/// What a statement gave.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Answer {
+    /// It is done; a line that says so.
+    Done(String),
+    /// SHOW: name and what it is, a line each. DESCRIBE: column and type.
+    Rows(Vec<(String, String)>),
+    /// EXPLAIN: several lines.
+    Text(String),
+    /// SELECT: the plan's node that gives the rows.
+    Query(NodeId),
+    /// CREATE ... AS: a stream or table that is made by the plan's node.
+    Made { name: String, node: NodeId },
 }
 
 #[derive(Clone)]

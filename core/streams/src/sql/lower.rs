@@ -1,8 +1,7 @@
 //! A query into nodes of a plan: join, filter, aggregate, filter, select, in this order. Owns which column a name in the query means.
 
-use super::parse::aggregate_in;
 use super::{Item, Places, Query, names};
-use crate::agg;
+use crate::agg::{self, aggregate_in};
 use crate::expr::{Bound, PSEUDO};
 use crate::expr::{Expr, Scalar, col};
 use crate::headers;

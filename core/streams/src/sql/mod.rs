@@ -21,10 +21,10 @@ mod values;
 mod writers_tests;
 
 pub use ask::{Question, WINDOWS, aggregates, like_pattern, type_of};
-pub use catalog::{Catalog, Entry};
+pub use catalog::{Answer, Catalog, Entry};
 pub use parse::{ended, parse, parse_one, parse_placed, parse_script};
 pub(crate) use session::run;
-pub use session::{Answer, Session, run_json};
+pub use session::{Session, run_json};
 pub use values::{Written, rows_of};
 
 use crate::expr::{Expr, Scalar};

@@ -1,25 +1,9 @@
 //! Statements of a text over one plan: all that a program has, whoever made it.
 
-use super::{Catalog, Entry, Kind, Place, Statement, parse_placed};
+use super::{Answer, Catalog, Entry, Kind, Place, Statement, parse_placed};
 use crate::plan::{self, NodeId, Plan};
 use serde::{Deserialize, Serialize};
 use wellhead_base::{Code, Error, Result};
-
-/// What a statement gave.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Answer {
-    /// It is done; a line that says so.
-    Done(String),
-    /// SHOW: name and what it is, a line each. DESCRIBE: column and type.
-    Rows(Vec<(String, String)>),
-    /// EXPLAIN: several lines.
-    Text(String),
-    /// SELECT: the plan's node that gives the rows.
-    Query(NodeId),
-    /// CREATE ... AS: a stream or table that is made by the plan's node.
-    Made { name: String, node: NodeId },
-}
 
 /// The streams and tables of a program and the plan that is made of its statements.
 #[derive(Clone, Default)]

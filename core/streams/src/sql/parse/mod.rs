@@ -9,7 +9,6 @@ mod scope;
 mod tests;
 
 pub(super) use cursor::clause;
-pub(super) use scope::aggregate_in;
 
 use super::{Place, Show, Statement, ask};
 use crate::expr::text::{Plain, Reader, Sql};

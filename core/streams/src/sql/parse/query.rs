@@ -2,7 +2,8 @@
 
 use super::super::{From, Item, Join, Places, Query, Windowed};
 use super::cursor::{Text, placed};
-use super::scope::{Scope, aggregate_in};
+use super::scope::Scope;
+use crate::agg::aggregate_in;
 use crate::expr::Expr;
 use crate::expr::text::{Reader, Tree};
 use crate::plan::{Emit, How, Window};

@@ -2,7 +2,7 @@
 
 use super::super::{From, Place};
 use super::cursor::placed;
-use crate::agg;
+use crate::agg::{self, aggregate_in};
 use crate::expr::text::{Names, Reader};
 use crate::expr::{Expr, Scalar, call, functions};
 use sqlparser::ast;
@@ -71,17 +71,4 @@ impl Scope<'_> {
         }
         Ok(call(name, args))
     }
-}
-
-/// The first aggregate inside an expression.
-pub fn aggregate_in(e: &Expr) -> Option<&Expr> {
-    let mut found = None;
-    e.walk(&mut |part| {
-        if let Expr::Call { name, .. } = part
-            && agg::FUNCTIONS.contains(&name.as_str())
-        {
-            found.get_or_insert(part);
-        }
-    });
-    found
 }
