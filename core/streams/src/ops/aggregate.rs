@@ -5,7 +5,7 @@
 //! once, when the slice is closed. A closed slice stays for readers for a day, or as long again as a window lasts where that is longer;
 //! of very many groups the earliest slices go before that, whole, and not before the changelog has them (`Past`).
 
-use super::grouping::{Columns, Latest, with_keys};
+use super::grouping::{Columns, Latest, put_aside, with_keys};
 use super::past::Past;
 use super::{Cx, NO_KEY, Operator, Passed, Readers, table::null_key};
 use crate::agg::Accumulator;
@@ -445,11 +445,7 @@ impl Operator for GroupBy {
         if !partly.is_empty() {
             cx.partly_late(&chunk.take(&partly)?, self.stream_time);
         }
-        if !late.is_empty() {
-            let late = chunk.take(&late)?;
-            cx.late(&late, self.stream_time);
-            cx.aside(late);
-        }
+        put_aside(&chunk, &late, self.stream_time, cx)?;
         for (start, rows) in by_window {
             let all = rows.len() == chunk.len();
             self.add_to_slice(start, &chunk, &args, (!all).then_some(&rows[..]), cx)?;

@@ -1,14 +1,17 @@
 //! What aggregates over sessions and sliding windows share: accumulators by slot, and results as chunks.
 //!
-//! Owns: the slots and what is in them. Does not own: which group and window a slot stands for.
+//! Owns: the slots, what is in them, and what readers last saw of them. Does not own: which group and window a slot stands for.
 
 use super::grouping::{Columns, Latest};
 use crate::agg::Accumulator;
 use crate::chunk::{Chunk, Op, kernel};
 use crate::headers::Headers;
+use crate::keys::KeyRange;
+use crate::state::Keys;
 use crate::state::rows::{self, Layout, Rows};
 use crate::types::{Schema, Type};
 use arrow_array::{ArrayRef, TimestampMillisecondArray, UInt32Array};
+use std::collections::HashMap;
 use std::sync::Arc;
 use wellhead_base::Result;
 
@@ -21,11 +24,13 @@ pub(crate) struct Cells {
     /// Those of the chunk in hand, and of the latest row of each slot.
     coming: Option<Headers>,
     headers: Latest,
+    /// What readers know of slots that changed since, encoded.
+    old: HashMap<u32, Vec<u8>>,
 }
 impl Cells {
     pub fn new(args: Columns) -> Result<Cells> {
         let columns = args.make()?;
-        Ok(Cells { args, columns, free: Vec::new(), len: 0, room: 0, coming: None, headers: Latest::default() })
+        Ok(Cells { args, columns, free: Vec::new(), len: 0, room: 0, coming: None, headers: Latest::default(), old: HashMap::new() })
     }
     /// The arguments of a chunk, whose rows come next.
     pub fn begin(&mut self, chunk: &Chunk) -> Result<Vec<Option<ArrayRef>>> {
@@ -83,17 +88,28 @@ impl Cells {
     pub fn clear(&mut self) -> Result<()> {
         self.columns = self.args.make()?;
         (self.free, self.len, self.room, self.headers) = (Vec::new(), 0, 0, Latest::default());
+        self.old.clear();
         Ok(())
     }
     pub fn bytes(&self) -> usize {
         self.columns.iter().map(|c| c.bytes()).sum::<usize>() + self.free.capacity() * 4 + self.headers.bytes()
     }
-    /// What readers now see of these slots, as bytes for `Value::Old`.
-    pub fn encode(&self, schema: &Schema, slots: &[u32]) -> Result<Rows> {
+    /// Notes what readers now see of these slots, which are about to change.
+    pub fn remember(&mut self, schema: &Schema, slots: &[u32]) -> Result<()> {
         let types: Vec<Type> = schema.value_fields().iter().map(|f| f.ty.clone()).collect();
         let mut out = Rows::default();
         rows::encode(&types, &self.output(slots)?, slots.len(), Layout::Plain, &mut out);
-        Ok(out)
+        for (i, slot) in slots.iter().enumerate() {
+            self.old.insert(*slot, out.get(i).to_vec());
+        }
+        Ok(())
+    }
+    pub fn remembers(&self, slot: u32) -> bool {
+        self.old.contains_key(&slot)
+    }
+    /// What was noted of a slot, for `Value::Old`; it is forgotten here.
+    pub fn take_old(&mut self, slot: u32) -> Option<Vec<u8>> {
+        self.old.remove(&slot)
     }
 }
 
@@ -145,4 +161,15 @@ pub(crate) fn results(schema: &Arc<Schema>, cells: &Cells, given: &[Given<'_>]) 
     let times: Vec<i64> = given.iter().map(|g| g.time).collect();
     let headers = cells.headers.pick(given.iter().map(|g| if let Value::Slot(s) = g.value { Some(s) } else { None }));
     Ok(Chunk::new(schema.clone(), columns, times).with_ops(Some(given.iter().map(|g| g.op).collect())).with_headers(headers))
+}
+
+/// The groups in which wanted keys may lie, in the order of their keys.
+pub(crate) fn asked_for(groups: &Keys, wanted: &KeyRange, schema: &Schema) -> Vec<u32> {
+    // The key's last two columns are the window's.
+    let mut found: Vec<u32> = match wanted.prefix(schema.key_len() - 2) {
+        Some(g) => groups.find(g).into_iter().collect(),
+        None => groups.iter().collect(),
+    };
+    found.sort_unstable_by(|a, b| groups.key(*a).cmp(groups.key(*b)));
+    found
 }

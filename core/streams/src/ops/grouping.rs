@@ -1,5 +1,5 @@
-//! What all aggregates share, whatever their windows: which rows can be grouped, the columns that
-//! are aggregated, and the headers that a result carries.
+//! What all aggregates share, whatever their windows: which rows can be grouped, what becomes of
+//! late ones, the columns that are aggregated, and the headers that a result carries.
 
 use super::{Cx, NO_KEY, Passed, table::null_key, with_values};
 use crate::agg::{self, Accumulator, Agg};
@@ -21,6 +21,16 @@ pub(crate) fn with_keys(chunk: Chunk, cx: &mut Cx<'_>) -> Result<Chunk> {
     let keep: BooleanArray = (0..chunk.len()).map(|i| Some(!null_key(chunk.key_columns(), i))).collect();
     cx.skip(&chunk, Passed::not_in(&keep), NO_KEY);
     chunk.filter(&keep)
+}
+
+/// These rows of a chunk came when their windows were closed: they are counted and put aside.
+pub(crate) fn put_aside(chunk: &Chunk, late: &[u32], stream_time: i64, cx: &mut Cx<'_>) -> Result<()> {
+    if !late.is_empty() {
+        let late = chunk.take(late)?;
+        cx.late(&late, stream_time);
+        cx.aside(late);
+    }
+    Ok(())
 }
 
 /// The accumulators that a node needs, and the columns they read.

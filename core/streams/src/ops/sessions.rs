@@ -8,8 +8,8 @@
 //! for a day (`Past`). A row looks at the open sessions near it alone, however many its group has.
 
 use super::cells::{self, Cells, Given, Value};
-use super::grouping::{Columns, with_keys};
-use super::past::Past;
+use super::grouping::{Columns, put_aside, with_keys};
+use super::past::Closed;
 use super::{Cx, Operator, Readers};
 use crate::chunk::{Chunk, Op};
 use crate::keys::KeyRange;
@@ -20,7 +20,7 @@ use crate::state::{Dirty, Keys, Store};
 use crate::types::{Schema, Type};
 use arrow_array::ArrayRef;
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet, BinaryHeap, HashMap, VecDeque};
+use std::collections::{BinaryHeap, VecDeque};
 use std::sync::Arc;
 use wellhead_base::Result;
 
@@ -86,8 +86,6 @@ pub struct Sessions {
     stream_time: i64,
     events: Vec<Event>,
     pending: Dirty,
-    /// What readers know of sessions that changed since.
-    old: HashMap<u32, Vec<u8>>,
     dirty: Dirty,
     /// Keys in the changelog that are no longer.
     gone: Vec<Vec<u8>>,
@@ -95,10 +93,7 @@ pub struct Sessions {
     swallowed: Vec<u32>,
     /// Closed by rows of the chunk that is worked on: nothing meets them, and their results are still to be given.
     shut: Vec<u32>,
-    /// Closed ones for those who ask: by group and bounds, and by their ends.
-    past: BTreeMap<(u32, i64, i64), u32>,
-    ages: BTreeSet<(i64, u32)>,
-    kept: Past,
+    past: Closed,
 }
 
 impl Sessions {
@@ -120,14 +115,11 @@ impl Sessions {
             stream_time: NEVER,
             events: Vec::new(),
             pending: Dirty::default(),
-            old: HashMap::new(),
             dirty: Dirty::default(),
             gone: Vec::new(),
             swallowed: Vec::new(),
             shut: Vec::new(),
-            past: BTreeMap::new(),
-            ages: BTreeSet::new(),
-            kept: Past::new(readers.past),
+            past: Closed::new(readers.past),
         })
     }
     fn closed(&self, end: i64) -> bool {
@@ -135,7 +127,7 @@ impl Sessions {
     }
     /// Whether nobody may ask for it any more.
     fn over(&self, end: i64) -> bool {
-        self.closed(end.saturating_add(self.kept.span(0)))
+        self.closed(end.saturating_add(self.past.kept.span(0)))
     }
     fn make(&mut self, key: &[u8], start: i64, end: i64) -> u32 {
         let (group, _) = self.groups.insert(key);
@@ -183,7 +175,7 @@ impl Sessions {
         if list.all == 0 {
             self.groups.remove(group);
         }
-        self.old.remove(&slot);
+        self.cells.take_old(slot);
     }
     /// Sessions that stream time has closed leave the lists, so that rows need not look at them.
     fn shut(&mut self) {
@@ -210,25 +202,21 @@ impl Sessions {
             return;
         }
         self.past.insert((s.group, s.start, s.end), slot);
-        self.ages.insert((s.end, slot));
-        self.kept.count += 1;
     }
     fn forget_past(&mut self, slot: u32) {
         let s = self.sessions[slot as usize];
-        self.past.remove(&(s.group, s.start, s.end));
-        self.ages.remove(&(s.end, slot));
-        self.kept.count -= 1;
+        self.past.remove((s.group, s.start, s.end), slot);
         self.forget(slot);
         self.cells.give_back(slot);
     }
     /// Drops closed sessions that are over, or too many.
     fn expire(&mut self) {
-        while let Some((end, slot)) = self.ages.first().copied() {
+        while let Some((end, slot)) = self.past.oldest() {
             if !self.over(end) {
-                if !self.kept.too_many() || self.dirty.marked(slot) {
+                if !self.past.kept.too_many() || self.dirty.marked(slot) {
                     return;
                 }
-                self.kept.since = self.kept.since.max(end);
+                self.past.kept.since = self.past.kept.since.max(end);
             }
             self.forget_past(slot);
         }
@@ -239,14 +227,10 @@ impl Sessions {
         if !self.before {
             return Ok(());
         }
-        let mut fresh: Vec<u32> = slots.iter().copied().filter(|s| self.sessions[*s as usize].known.is_some() && !self.old.contains_key(s)).collect();
+        let mut fresh: Vec<u32> = slots.iter().copied().filter(|s| self.sessions[*s as usize].known.is_some() && !self.cells.remembers(*s)).collect();
         fresh.sort_unstable();
         fresh.dedup();
-        let rows = self.cells.encode(&self.schema, &fresh)?;
-        for (i, s) in fresh.into_iter().enumerate() {
-            self.old.insert(s, rows.get(i).to_vec());
-        }
-        Ok(())
+        self.cells.remember(&self.schema, &fresh)
     }
     fn flush(&mut self, batch: &mut Batch, args: &[Option<ArrayRef>]) -> Result<()> {
         self.remember(&batch.slots)?;
@@ -260,7 +244,7 @@ impl Sessions {
         self.remember(slots)?;
         let first = &mut self.sessions[slots[0] as usize];
         if let Some(bounds) = first.known.take() {
-            let old = self.old.remove(&slots[0]);
+            let old = self.cells.take_old(slots[0]);
             self.events.push(Event::Gone { group: first.group, bounds, old });
         }
         for other in &slots[1..] {
@@ -268,7 +252,7 @@ impl Sessions {
             let o = self.sessions[*other as usize];
             let first = &mut self.sessions[slots[0] as usize];
             first.end = first.end.max(o.end);
-            let old = self.old.remove(other);
+            let old = self.cells.take_old(*other);
             if let Some(bounds) = o.known {
                 self.events.push(Event::Gone { group: o.group, bounds, old });
             }
@@ -299,7 +283,7 @@ impl Sessions {
                         continue;
                     }
                     let key = self.groups.key(s.group);
-                    let old = self.old.remove(&slot);
+                    let old = self.cells.take_old(slot);
                     let now = |op| Given { key, start: s.start, end: s.end, op, time: s.end, value: Value::Slot(slot) };
                     match s.known {
                         Some((start, end)) if (start, end) != (s.start, s.end) => {
@@ -427,11 +411,7 @@ impl Operator for Sessions {
             }
             Emit::Changes => {}
         }
-        if !late.is_empty() {
-            let late = chunk.take(&late)?;
-            cx.late(&late, self.stream_time);
-            cx.aside(late);
-        }
+        put_aside(&chunk, &late, self.stream_time, cx)?;
         self.close(cx)
     }
 
@@ -450,18 +430,13 @@ impl Operator for Sessions {
     }
 
     fn find(&self, keys: &KeyRange) -> Result<Option<Chunk>> {
-        // The key's last two columns are the window's.
-        let mut groups: Vec<u32> = match keys.prefix(self.schema.key_len() - 2) {
-            Some(g) => self.groups.find(g).into_iter().collect(),
-            None => self.groups.iter().collect(),
-        };
-        groups.sort_unstable_by(|a, b| self.groups.key(*a).cmp(self.groups.key(*b)));
+        let groups = cells::asked_for(&self.groups, keys, &self.schema);
         let mut given = Vec::new();
-        let past = |g: u32| self.past.range((g, i64::MIN, i64::MIN)..=(g, i64::MAX, i64::MAX)).map(|(_, slot)| slot);
-        for slot in groups.iter().flat_map(|g| past(*g).chain(&self.lists[*g as usize].open)) {
-            let s = &self.sessions[*slot as usize];
+        let open = |g: u32| self.lists[g as usize].open.iter().copied();
+        for slot in groups.iter().flat_map(|g| self.past.of(*g).map(|(_, slot)| slot).chain(open(*g))) {
+            let s = &self.sessions[slot as usize];
             let key = self.groups.key(s.group);
-            given.push(Given { key, start: s.start, end: s.end, op: Op::Insert, time: s.end, value: Value::Slot(*slot) });
+            given.push(Given { key, start: s.start, end: s.end, op: Op::Insert, time: s.end, value: Value::Slot(slot) });
         }
         keys.cut(&cells::results(&self.schema, &self.cells, &given)?).map(Some)
     }
@@ -501,7 +476,7 @@ impl Store for Sessions {
         let group = self.groups.find(key);
         let (open, past) = group.map_or((None, None), |g| {
             let at = self.place(g, start, |slot| self.sessions[slot as usize].end == end);
-            (at.map(|at| self.lists[g as usize].open[at]), self.past.get(&(g, start, end)).copied())
+            (at.map(|at| self.lists[g as usize].open[at]), self.past.get((g, start, end)))
         });
         let Some(value) = value else {
             if let Some(slot) = open {
@@ -513,7 +488,7 @@ impl Store for Sessions {
             return Ok(());
         };
         let closed = self.closed(end);
-        if closed && (self.over(end) || end < self.kept.since) {
+        if closed && (self.over(end) || end < self.past.kept.since) {
             return Ok(());
         }
         let slot = match open.or(past) {
@@ -546,24 +521,16 @@ impl Store for Sessions {
         (self.groups, self.lists, self.sessions) = (Keys::default(), Vec::new(), Vec::new());
         self.ends.clear();
         self.events.clear();
-        self.old.clear();
         self.gone.clear();
         self.swallowed.clear();
         self.shut.clear();
         self.past.clear();
-        self.ages.clear();
-        self.kept.clear();
         (self.pending, self.dirty) = (Dirty::default(), Dirty::default());
         self.stream_time = NEVER;
     }
     fn bytes(&self) -> usize {
         let lists: usize = self.lists.iter().map(|l| l.open.capacity() * 4 + size_of::<List>()).sum();
-        self.cells.bytes()
-            + self.groups.bytes()
-            + lists
-            + self.sessions.capacity() * size_of::<Session>()
-            + self.ends.len() * 24
-            + self.past.len() * 60
+        self.cells.bytes() + self.groups.bytes() + lists + self.sessions.capacity() * size_of::<Session>() + self.ends.len() * 24 + self.past.bytes()
     }
     fn time(&self) -> Option<i64> {
         (self.stream_time != NEVER).then_some(self.stream_time)
@@ -572,11 +539,11 @@ impl Store for Sessions {
         self.stream_time = self.stream_time.max(time);
     }
     fn since(&self) -> Option<i64> {
-        Some(self.kept.since)
+        Some(self.past.kept.since)
     }
     fn set_since(&mut self, since: Option<i64>) {
         // An earlier release kept no closed session, and did not write its last changes.
-        self.kept.since = since.unwrap_or(self.stream_time.saturating_sub(self.gap).saturating_sub(self.grace));
+        self.past.kept.since = since.unwrap_or(self.stream_time.saturating_sub(self.gap).saturating_sub(self.grace));
     }
 }
 

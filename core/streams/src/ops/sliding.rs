@@ -10,8 +10,8 @@
 //! kept in the changelog, as the open windows follow from them. A closed window stays for readers for a day (`Past`), in memory alone.
 
 use super::cells::{self, Cells, Given, Value};
-use super::grouping::{Columns, with_keys};
-use super::past::Past;
+use super::grouping::{Columns, put_aside, with_keys};
+use super::past::Closed;
 use super::{Cx, Operator, Readers};
 use crate::chunk::{Chunk, Op};
 use crate::keys::KeyRange;
@@ -20,7 +20,7 @@ use crate::state::rows::{self, Layout, Rows};
 use crate::state::{Dirty, Keys, Store};
 use crate::types::{Schema, Type};
 use arrow_array::ArrayRef;
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use wellhead_base::Result;
 
@@ -62,14 +62,10 @@ pub struct Sliding {
     /// Open windows by start, and rows by time, to be dropped.
     starts: BTreeSet<(i64, u32)>,
     times: BTreeSet<(i64, u64, u32)>,
-    /// Closed windows for those who ask: by group and start, and by start.
-    past: BTreeMap<(u32, i64), u32>,
-    ages: BTreeSet<(i64, u32)>,
-    kept: Past,
+    past: Closed,
     seq: u64,
     stream_time: i64,
     pending: Dirty,
-    old: HashMap<u32, Vec<u8>>,
     /// Rows that the changelog does not have, by arrival.
     dirty: BTreeMap<u64, (u32, i64)>,
 }
@@ -94,13 +90,10 @@ impl Sliding {
             panes: Vec::new(),
             starts: BTreeSet::new(),
             times: BTreeSet::new(),
-            past: BTreeMap::new(),
-            ages: BTreeSet::new(),
-            kept: Past::new(readers.past),
+            past: Closed::new(readers.past),
             seq: 0,
             stream_time: NEVER,
             pending: Dirty::default(),
-            old: HashMap::new(),
             dirty: BTreeMap::new(),
         })
     }
@@ -112,7 +105,7 @@ impl Sliding {
     }
     /// Whether nobody may ask for it any more.
     fn over(&self, start: i64) -> bool {
-        self.closed(start.saturating_add(self.kept.span(0)))
+        self.closed(start.saturating_add(self.past.kept.span(0)))
     }
     /// Every window that a row of this time is in begins at it or before.
     fn late(&self, time: i64) -> bool {
@@ -189,12 +182,8 @@ impl Sliding {
         if !self.before {
             return Ok(());
         }
-        let fresh: Vec<u32> = slots.iter().copied().filter(|s| self.panes[*s as usize].known && !self.old.contains_key(s)).collect();
-        let rows = self.cells.encode(&self.schema, &fresh)?;
-        for (i, s) in fresh.into_iter().enumerate() {
-            self.old.insert(s, rows.get(i).to_vec());
-        }
-        Ok(())
+        let fresh: Vec<u32> = slots.iter().copied().filter(|s| self.panes[*s as usize].known && !self.cells.remembers(*s)).collect();
+        self.cells.remember(&self.schema, &fresh)
     }
     fn row(&mut self, i: usize, key: &[u8], time: i64, stored: &[u8], args: &[Option<ArrayRef>]) -> Result<()> {
         let group = self.group(key);
@@ -227,7 +216,7 @@ impl Sliding {
         let mut given = Vec::with_capacity(slots.len());
         for slot in &slots {
             let p = self.panes[*slot as usize];
-            let old = self.old.remove(slot);
+            let old = self.cells.take_old(*slot);
             let (key, end) = (self.groups.key(p.group), self.end(p.start));
             let of = |op, value| Given { key, start: p.start, end, op, time: p.time, value };
             let op = if old.is_some() { Op::After } else { Op::Insert };
@@ -273,16 +262,15 @@ impl Sliding {
         for slot in closed {
             let p = self.panes[slot as usize];
             self.of[p.group as usize].windows.remove(&p.start);
-            self.old.remove(&slot);
-            self.past.insert((p.group, p.start), slot);
-            self.ages.insert((p.start, slot));
-            self.kept.count += 1;
+            self.cells.take_old(slot);
+            self.past.insert((p.group, p.start, self.end(p.start)), slot);
         }
-        while let Some((start, slot)) = self.ages.first().copied().filter(|(s, _)| self.over(*s) || self.kept.too_many()) {
-            let group = self.panes[slot as usize].group;
-            self.ages.remove(&(start, slot));
-            self.past.remove(&(group, start));
-            self.kept.count -= 1;
+        while let Some((end, slot)) = self.past.oldest() {
+            let Pane { group, start, .. } = self.panes[slot as usize];
+            if !self.over(start) && !self.past.kept.too_many() {
+                break;
+            }
+            self.past.remove((group, start, end), slot);
             self.cells.give_back(slot);
             self.leave(group);
         }
@@ -296,12 +284,9 @@ impl Sliding {
     }
     /// A group goes with the last that is kept of it. A window is closed before its last row is of no use.
     fn leave(&mut self, group: u32) {
-        if self.of[group as usize].rows.is_empty() && self.closed_of(group).next().is_none() {
+        if self.of[group as usize].rows.is_empty() && self.past.of(group).next().is_none() {
             self.groups.remove(group);
         }
-    }
-    fn closed_of(&self, group: u32) -> impl Iterator<Item = (i64, u32)> + '_ {
-        self.past.range((group, i64::MIN)..=(group, i64::MAX)).map(|((_, start), slot)| (*start, *slot))
     }
 }
 
@@ -331,11 +316,7 @@ impl Operator for Sliding {
                 Emit::Changes => {}
             }
         }
-        if !late.is_empty() {
-            let late = chunk.take(&late)?;
-            cx.late(&late, self.stream_time);
-            cx.aside(late);
-        }
+        put_aside(&chunk, &late, self.stream_time, cx)?;
         self.close(cx)
     }
 
@@ -354,16 +335,11 @@ impl Operator for Sliding {
     }
 
     fn find(&self, keys: &KeyRange) -> Result<Option<Chunk>> {
-        // The key's last two columns are the window's.
-        let mut groups: Vec<u32> = match keys.prefix(self.schema.key_len() - 2) {
-            Some(g) => self.groups.find(g).into_iter().collect(),
-            None => self.groups.iter().collect(),
-        };
-        groups.sort_unstable_by(|a, b| self.groups.key(*a).cmp(self.groups.key(*b)));
+        let groups = cells::asked_for(&self.groups, keys, &self.schema);
         let mut given = Vec::new();
         for g in groups {
             let open = self.of[g as usize].windows.iter().map(|(start, slot)| (*start, *slot));
-            for (start, slot) in self.closed_of(g).chain(open) {
+            for (start, slot) in self.past.of(g).chain(open) {
                 let time = self.panes[slot as usize].time;
                 let key = self.groups.key(g);
                 given.push(Given { key, start, end: self.end(start), op: Op::Insert, time, value: Value::Slot(slot) });
@@ -439,9 +415,6 @@ impl Store for Sliding {
         self.starts.clear();
         self.times.clear();
         self.past.clear();
-        self.ages.clear();
-        self.kept.clear();
-        self.old.clear();
         self.dirty.clear();
         self.pending = Dirty::default();
         (self.seq, self.stream_time) = (0, NEVER);
