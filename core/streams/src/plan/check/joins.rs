@@ -17,19 +17,6 @@ impl Checker<'_> {
         if self.strict {
             Self::only_options(&l, &r, j)?;
         }
-        let outer_ok = |shape: &str| {
-            if j.how == How::Outer { Err(Error::invalid_arg(format!("a {shape} join is inner or left, not outer"))) } else { Ok(()) }
-        };
-        let same_keys = || {
-            let types = |n: &CheckedNode| n.schema.key_fields().iter().map(|f| f.ty.clone()).collect::<Vec<_>>();
-            if l.schema.key_len() == 0 || r.schema.key_len() == 0 {
-                return Err(Error::invalid_arg("both sides of a join need a key: give the source one, or use select_key"));
-            }
-            if types(&l) != types(&r) {
-                return Err(Error::invalid_arg(format!("the keys of a join have the same types, and these are {} and {}", l.schema, r.schema)));
-            }
-            Ok(())
-        };
         let schema = joined_schema(&l.schema, &r.schema, &j.prefix)?;
         let kind = NodeKind::Plan(NodeOp::Join(j.clone()));
         let out = |inputs: [usize; 2], shape: Kind, located: Option<usize>, store: Option<StoreSpec>| CheckedNode {
@@ -45,7 +32,7 @@ impl Checker<'_> {
         };
         Ok(match (l.shape, r.shape) {
             (Kind::Stream, Kind::Stream) => {
-                same_keys()?;
+                same_keys(&l, &r)?;
                 if j.on.is_some() {
                     return Err(Error::invalid_arg("two streams are joined by their keys: use select_key"));
                 }
@@ -56,8 +43,8 @@ impl Checker<'_> {
                 self.add(out([left, right], Kind::Stream, located, store))
             }
             (Kind::Stream, Kind::Table) => {
-                outer_ok("stream-table")?;
-                same_keys()?;
+                not_outer(j, "stream-table")?;
+                same_keys(&l, &r)?;
                 let (left, right) = self.together(id, left, right)?;
                 // What a move brings is kept behind it, where the stream's rows are.
                 let kept = self.materialize(id, right);
@@ -66,7 +53,7 @@ impl Checker<'_> {
                 self.add(out([left, kept], Kind::Stream, located, store))
             }
             (_, Kind::Global) => {
-                outer_ok("global table")?;
+                not_outer(j, "global table")?;
                 Self::only_streams(&l)?;
                 let on = j.on.clone().unwrap_or_else(|| l.schema.key_fields().iter().map(|f| Expr::Col(f.name.clone())).collect());
                 Self::lookup_types(&on, &l, &r)?;
@@ -74,7 +61,7 @@ impl Checker<'_> {
             }
             (Kind::Table, Kind::Table) if j.on.is_some() => self.foreign(id, left, right, j, schema.clone())?,
             (Kind::Table, Kind::Table) => {
-                same_keys()?;
+                same_keys(&l, &r)?;
                 // Each row would meet itself, and one change would be two.
                 if left == right {
                     return Err(Error::invalid_arg(
@@ -168,9 +155,7 @@ impl Checker<'_> {
     }
 
     fn foreign(&mut self, id: NodeId, left: usize, right: usize, j: &Join, schema: Arc<Schema>) -> Result<usize> {
-        if j.how == How::Outer {
-            return Err(Error::invalid_arg("a foreign-key join is inner or left, not outer"));
-        }
+        not_outer(j, "foreign-key")?;
         let on = j.on.clone().unwrap_or_default();
         let (l, r) = (self.nodes[left].clone(), self.nodes[right].clone());
         Self::lookup_types(&on, &l, &r)?;
@@ -224,6 +209,21 @@ impl Checker<'_> {
             origin: id,
         }))
     }
+}
+
+fn not_outer(j: &Join, kind: &str) -> Result<()> {
+    if j.how == How::Outer { Err(Error::invalid_arg(format!("a {kind} join is inner or left, not outer"))) } else { Ok(()) }
+}
+
+fn same_keys(l: &CheckedNode, r: &CheckedNode) -> Result<()> {
+    let types = |n: &CheckedNode| n.schema.key_fields().iter().map(|f| f.ty.clone()).collect::<Vec<_>>();
+    if l.schema.key_len() == 0 || r.schema.key_len() == 0 {
+        return Err(Error::invalid_arg("both sides of a join need a key: give the source one, or use select_key"));
+    }
+    if types(&l) != types(&r) {
+        return Err(Error::invalid_arg(format!("the keys of a join have the same types, and these are {} and {}", l.schema, r.schema)));
+    }
+    Ok(())
 }
 
 /// The left side's columns and the right side's value columns.

@@ -1,0 +1,107 @@
+//! Aggregates: which options go together, how long windows may be, and the columns that come out.
+
+use super::Checker;
+use crate::agg;
+use crate::expr::Expr;
+use crate::limits::{WINDOW_MS_MAX, WINDOWS_PER_ROW_MAX};
+use crate::plan::{Aggregate, CheckedNode, Edge, Emit, Kind, NodeId, NodeKind, NodeOp, WINDOW_END, WINDOW_START, Window};
+use crate::types::{Field, Schema, Type};
+use wellhead_base::{Error, Result};
+
+impl Checker<'_> {
+    pub(super) fn aggregate(&mut self, id: NodeId, input: usize, a: &Aggregate) -> Result<usize> {
+        let from = self.nodes[input].clone();
+        let table = from.shape == Kind::Table;
+        self.aggregate_options(a, table)?;
+        let span = span(a)?;
+        let mut by = Vec::new();
+        for name in &a.by {
+            by.push((name.clone(), Expr::Col(name.clone())));
+            from.schema.find(name)?;
+        }
+        // The rows carry the groups as their key from here on.
+        let keyed = from.schema.key_len() == by.len() && from.schema.key_fields().iter().zip(&a.by).all(|(f, n)| f.name == *n);
+        let keyed = if keyed { input } else { self.select_key(id, input, &by)? };
+        let at = self.located(id, keyed, by.len())?;
+        let schema = self.nodes[at].schema.clone();
+        let mut fields = schema.key_fields().to_vec();
+        if a.window.is_some() {
+            fields.push(Field::new(WINDOW_START, Type::Timestamp));
+            fields.push(Field::new(WINDOW_END, Type::Timestamp));
+        }
+        let key = fields.len();
+        for (name, g) in &a.columns {
+            fields.push(Field::new(name, agg::result_type(g, &schema, table)?));
+        }
+        let retention = a.window.map(|w| match w {
+            // Rows are kept, and a new window may begin a size before the earliest row that is not late.
+            Window::Sliding { size_ms } => size_ms.saturating_mul(2).saturating_add(a.grace_ms),
+            _ => span.saturating_add(a.grace_ms),
+        });
+        let store = Some(self.store(id, "aggregate", retention));
+        let n = CheckedNode {
+            kind: NodeKind::Plan(NodeOp::Aggregate(a.clone())),
+            inputs: vec![Edge { node: at, port: 0 }],
+            schema: Schema::new(fields, key)?,
+            shape: Kind::Table,
+            located: Some(by.len()),
+            window: a.window,
+            store,
+            origin: id,
+            subtopology: 0,
+        };
+        Ok(self.add(n))
+    }
+
+    /// `table`: its input is one.
+    fn aggregate_options(&self, a: &Aggregate, table: bool) -> Result<()> {
+        if a.columns.is_empty() {
+            return Err(Error::invalid_arg("an aggregate needs at least one column, as n = count()"));
+        }
+        if table && a.window.is_some() {
+            return Err(Error::invalid_arg("a table has no windows: its rows are what holds now"));
+        }
+        if self.strict && a.window.is_none() && a.grace_ms > 0 {
+            return Err(Error::invalid_arg("grace needs a window: without one no row is ever late"));
+        }
+        for (name, g) in a.columns.iter().filter(|_| self.strict) {
+            let of = |function: &str| Err(Error::invalid_arg(format!("\"{name}\": {}() does not take what is {function}()'s", g.function)));
+            match g.function.as_str() {
+                f if f != "quantile" && g.param.is_some() => return of("quantile"),
+                f if !matches!(f, "reduce" | "string_agg") && g.reduce.is_some() => return of("reduce"),
+                _ => {}
+            }
+        }
+        if a.emit == Emit::Final && a.window.is_none() {
+            return Err(Error::invalid_arg("emit final needs a window: without one no result is ever final"));
+        }
+        Ok(())
+    }
+}
+
+/// How long a window is, or the gap of a session, in milliseconds; 0 without one.
+fn span(a: &Aggregate) -> Result<i64> {
+    let span = match a.window {
+        None => 0,
+        Some(Window::Tumbling { size_ms } | Window::Sliding { size_ms }) => size_ms,
+        Some(Window::Hopping { size_ms, advance_ms }) => {
+            if advance_ms < 1 || advance_ms > size_ms {
+                return Err(Error::invalid_arg(format!("a hopping window of {size_ms} ms advances by 1 to {size_ms} ms, not by {advance_ms}")));
+            }
+            if size_ms / advance_ms > WINDOWS_PER_ROW_MAX {
+                return Err(Error::invalid_arg(format!(
+                    "each row would be in {} windows; {} are the most",
+                    size_ms / advance_ms,
+                    WINDOWS_PER_ROW_MAX
+                )));
+            }
+            size_ms
+        }
+        Some(Window::Session { gap_ms }) => gap_ms,
+    };
+    let longest = WINDOW_MS_MAX;
+    if a.window.is_some() && !(1..=longest).contains(&span) || !(0..=longest).contains(&a.grace_ms) {
+        return Err(Error::invalid_arg(format!("a window is 1 to {longest} ms long and its grace 0 to {longest} ms")));
+    }
+    Ok(span)
+}

@@ -1,0 +1,93 @@
+//! The last step: checked nodes are cut into subtopologies, each with the topics that it reads.
+
+use super::Checker;
+use crate::plan::{Checked, Kind, NodeKind, NodeOp, SourceKind, Subtopology};
+use std::collections::{BTreeMap, BTreeSet};
+
+impl Checker<'_> {
+    /// Cuts the subtopologies: nodes that rows or look-ups connect without a move are one.
+    pub(super) fn finish(mut self) -> Checked {
+        let mut group = self.connected();
+        let mut numbers: BTreeMap<usize, usize> = BTreeMap::new();
+        let mut subtopologies: Vec<Subtopology> = Vec::new();
+        for at in 0..self.nodes.len() {
+            if self.nodes[at].shape == Kind::Global {
+                continue;
+            }
+            let r = root(&mut group, at);
+            let n = *numbers.entry(r).or_insert_with(|| {
+                subtopologies.push(Subtopology::default());
+                subtopologies.len() - 1
+            });
+            self.nodes[at].subtopology = n;
+            subtopologies[n].nodes.push(at);
+            match &self.nodes[at].kind {
+                NodeKind::Plan(NodeOp::Source(s)) => {
+                    subtopologies[n].sources.insert(s.topic.clone());
+                }
+                NodeKind::Move { topic, .. } => {
+                    subtopologies[n].moves.insert(topic.clone());
+                }
+                _ => {}
+            }
+        }
+        for at in 0..self.nodes.len() {
+            let joins =
+                matches!(self.nodes[at].kind, NodeKind::Plan(NodeOp::Join(_)) | NodeKind::ForeignRight { .. } | NodeKind::ForeignResolve { .. });
+            if joins {
+                let mut topics = BTreeSet::new();
+                for e in self.nodes[at].inputs.clone() {
+                    self.source_topics(e.node, &mut topics);
+                }
+                let n = self.nodes[at].subtopology;
+                subtopologies[n].copartitioned.extend(topics);
+            }
+        }
+        Checked { plan: self.plan.clone(), nodes: self.nodes, subtopologies, of_plan: self.of_plan }
+    }
+
+    /// Of each node another one that it is connected with; `root` finds the first of them.
+    fn connected(&self) -> Vec<usize> {
+        let mut group: Vec<usize> = (0..self.nodes.len()).collect();
+        for at in 0..self.nodes.len() {
+            let mut near: Vec<usize> = Vec::new();
+            if !matches!(self.nodes[at].kind, NodeKind::Move { .. }) {
+                near.extend(
+                    self.nodes[at]
+                        .inputs
+                        .iter()
+                        .map(|e| e.node)
+                        .filter(|n| self.nodes[*n].shape != Kind::Global || self.nodes[at].shape == Kind::Global),
+                );
+            }
+            if let NodeKind::ForeignResolve { left, .. } = &self.nodes[at].kind {
+                near.push(*left);
+            }
+            for n in near {
+                let (a, b) = (root(&mut group, at), root(&mut group, n));
+                group[a.max(b)] = a.min(b);
+            }
+        }
+        group
+    }
+
+    /// The topics whose records reach a node without a move.
+    fn source_topics(&self, at: usize, out: &mut BTreeSet<String>) {
+        let n = &self.nodes[at];
+        match &n.kind {
+            NodeKind::Plan(NodeOp::Source(s)) if s.kind != SourceKind::Global => {
+                out.insert(s.topic.clone());
+            }
+            NodeKind::Move { .. } => {}
+            _ => n.inputs.iter().for_each(|e| self.source_topics(e.node, out)),
+        }
+    }
+}
+
+fn root(group: &mut [usize], mut n: usize) -> usize {
+    while group[n] != n {
+        group[n] = group[group[n]];
+        n = group[n];
+    }
+    n
+}
