@@ -221,31 +221,7 @@ impl Catalog {
                 Ok(made)
             }
             Statement::Replace(s) => self.replace(plan, s),
-            Statement::Insert { into, query } => {
-                no_limit(query)?;
-                let o = self.objects[self.object(into)?].clone();
-                let Some(sink) = o.entry.sink.clone() else {
-                    return Err(Error::invalid_arg(format!("{into} is no topic but made by the program: rows cannot be inserted into it")));
-                };
-                if o.kind != Kind::Stream {
-                    return Err(Error::invalid_arg(format!("{into} is {}; rows are inserted into streams", article(o.kind))));
-                }
-                let mut r = self.query(plan, query)?;
-                if r.table {
-                    r.node = plan.push(NodeOp::ToStream, vec![r.node]);
-                }
-                for f in o.schema.fields() {
-                    let ty = &r.schema.fields()[r.schema.find(&f.name)?].ty;
-                    if *ty != f.ty {
-                        return Err(Error::invalid_arg(format!("the column {} of {into} is {}, and the query gives {ty}", f.name, f.ty)));
-                    }
-                }
-                let names = |fields: &[Field]| fields.iter().map(|f| f.name.clone()).collect::<Vec<_>>();
-                let key = (o.schema.key_len() > 0).then(|| names(o.schema.key_fields()));
-                plan.push(NodeOp::Sink(Sink { columns: Some(names(o.schema.value_fields())), key, ..sink }), vec![r.node]);
-                plan.check()?;
-                Ok(Answer::Done(format!("rows go into {into}")))
-            }
+            Statement::Insert { into, query } => self.insert(plan, into, query),
             Statement::Select(q) => {
                 no_limit(q)?;
                 let node = self.query(plan, q)?.node;
@@ -258,25 +234,8 @@ impl Catalog {
                 me.query(&mut alone, q)?;
                 Ok(Answer::Text(alone.check()?.describe()))
             }
-            Statement::Show(what) => {
-                let streams = match what {
-                    Show::Streams => true,
-                    Show::Tables => false,
-                    Show::Topics => return Err(by_hand("SHOW TOPICS")),
-                    Show::Queries => return Err(by_hand("SHOW QUERIES")),
-                };
-                let of = |o: &&Arc<Object>| (o.kind == Kind::Stream) == streams;
-                let one = |o: &Arc<Object>| {
-                    let on = o.topic().map_or_else(|| "made by the program".to_owned(), |t| format!("on topic {t}"));
-                    (o.entry.name.clone(), format!("{} {on}", o.kind))
-                };
-                Ok(Answer::Rows(self.objects.iter().filter(of).map(one).collect()))
-            }
-            Statement::Describe(name) => {
-                let o = &self.objects[self.object(name)?];
-                let one = |(i, f): (usize, &Field)| (f.name.clone(), if i < o.schema.key_len() { format!("{} KEY", f.ty) } else { f.ty.to_string() });
-                Ok(Answer::Rows(o.schema.fields().iter().enumerate().map(one).collect()))
-            }
+            Statement::Show(what) => self.show(*what),
+            Statement::Describe(name) => self.describe(name),
             Statement::Drop { kind, name, if_exists, delete_topic } => {
                 if *if_exists && self.place(name).is_none() {
                     return Ok(Answer::Done(format!("{name} is not there")));
@@ -284,23 +243,71 @@ impl Catalog {
                 if *delete_topic {
                     return Err(by_hand("DELETE TOPIC"));
                 }
-                let at = self.object(name)?;
-                if (self.objects[at].kind == Kind::Stream) != (*kind == Kind::Stream) {
-                    let is = self.objects[at].kind;
-                    return Err(Error::invalid_arg(format!(
-                        "{name} is {}: DROP {} {name}",
-                        article(is),
-                        if is == Kind::Stream { "STREAM" } else { "TABLE" }
-                    )));
-                }
-                self.no_part(at)?;
-                self.remove(at);
-                Ok(Answer::Done(format!("{name} is gone")))
+                self.drop_object(*kind, name)
             }
             Statement::Values { .. } => Err(by_hand("INSERT INTO ... VALUES")),
             Statement::Ask(_) => Err(by_hand("a question that ends")),
             Statement::Terminate(_) => Err(by_hand("TERMINATE")),
         }
+    }
+
+    fn insert(&mut self, plan: &mut Plan, into: &str, query: &Query) -> Result<Answer> {
+        no_limit(query)?;
+        let o = self.objects[self.object(into)?].clone();
+        let Some(sink) = o.entry.sink.clone() else {
+            return Err(Error::invalid_arg(format!("{into} is no topic but made by the program: rows cannot be inserted into it")));
+        };
+        if o.kind != Kind::Stream {
+            return Err(Error::invalid_arg(format!("{into} is {}; rows are inserted into streams", article(o.kind))));
+        }
+        let mut r = self.query(plan, query)?;
+        if r.table {
+            r.node = plan.push(NodeOp::ToStream, vec![r.node]);
+        }
+        for f in o.schema.fields() {
+            let ty = &r.schema.fields()[r.schema.find(&f.name)?].ty;
+            if *ty != f.ty {
+                return Err(Error::invalid_arg(format!("the column {} of {into} is {}, and the query gives {ty}", f.name, f.ty)));
+            }
+        }
+        let names = |fields: &[Field]| fields.iter().map(|f| f.name.clone()).collect::<Vec<_>>();
+        let key = (o.schema.key_len() > 0).then(|| names(o.schema.key_fields()));
+        plan.push(NodeOp::Sink(Sink { columns: Some(names(o.schema.value_fields())), key, ..sink }), vec![r.node]);
+        plan.check()?;
+        Ok(Answer::Done(format!("rows go into {into}")))
+    }
+    fn show(&self, what: Show) -> Result<Answer> {
+        let streams = match what {
+            Show::Streams => true,
+            Show::Tables => false,
+            Show::Topics => return Err(by_hand("SHOW TOPICS")),
+            Show::Queries => return Err(by_hand("SHOW QUERIES")),
+        };
+        let of = |o: &&Arc<Object>| (o.kind == Kind::Stream) == streams;
+        let one = |o: &Arc<Object>| {
+            let on = o.topic().map_or_else(|| "made by the program".to_owned(), |t| format!("on topic {t}"));
+            (o.entry.name.clone(), format!("{} {on}", o.kind))
+        };
+        Ok(Answer::Rows(self.objects.iter().filter(of).map(one).collect()))
+    }
+    fn describe(&self, name: &str) -> Result<Answer> {
+        let o = &self.objects[self.object(name)?];
+        let one = |(i, f): (usize, &Field)| (f.name.clone(), if i < o.schema.key_len() { format!("{} KEY", f.ty) } else { f.ty.to_string() });
+        Ok(Answer::Rows(o.schema.fields().iter().enumerate().map(one).collect()))
+    }
+    fn drop_object(&mut self, kind: Kind, name: &str) -> Result<Answer> {
+        let at = self.object(name)?;
+        if (self.objects[at].kind == Kind::Stream) != (kind == Kind::Stream) {
+            let is = self.objects[at].kind;
+            return Err(Error::invalid_arg(format!(
+                "{name} is {}: DROP {} {name}",
+                article(is),
+                if is == Kind::Stream { "STREAM" } else { "TABLE" }
+            )));
+        }
+        self.no_part(at)?;
+        self.remove(at);
+        Ok(Answer::Done(format!("{name} is gone")))
     }
 
     fn taken(&self, name: &str, may_be: bool) -> Result<bool> {

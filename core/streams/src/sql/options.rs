@@ -19,6 +19,53 @@ const FORMATS: [&str; 12] = ["raw", "text", "json", "connect_json", "csv", "int6
 /// What ksqlDB calls an option that is here, and its name here.
 const OTHERS: [(&str, &str); 2] = [("kafka_topic", "topic"), ("value_format", "format")];
 
+/// What the options of a format are called.
+struct Names {
+    format: &'static str,
+    schema: &'static str,
+    schema_file: &'static str,
+    schema_id: &'static str,
+    framed: &'static str,
+    descriptors: &'static str,
+    descriptors_file: &'static str,
+    message: &'static str,
+    delimiter: &'static str,
+    writers: &'static str,
+    writers_file: &'static str,
+    single_object: &'static str,
+    subject: &'static str,
+}
+const OF_VALUE: Names = Names {
+    format: "format",
+    schema: "schema",
+    schema_file: "schema_file",
+    schema_id: "schema_id",
+    framed: "framed",
+    descriptors: "descriptors",
+    descriptors_file: "descriptors_file",
+    message: "message",
+    delimiter: "delimiter",
+    writers: "writers",
+    writers_file: "writers_file",
+    single_object: "single_object",
+    subject: "subject",
+};
+const OF_KEY: Names = Names {
+    format: "key_format",
+    schema: "key_schema",
+    schema_file: "key_schema_file",
+    schema_id: "key_schema_id",
+    framed: "key_framed",
+    descriptors: "key_descriptors",
+    descriptors_file: "key_descriptors_file",
+    message: "key_message",
+    delimiter: "key_delimiter",
+    writers: "key_writers",
+    writers_file: "key_writers_file",
+    single_object: "key_single_object",
+    subject: "key_subject",
+};
+
 /// Options, each read once; what is left over is a mistake.
 pub(super) struct Reader<'a> {
     with: &'a Options,
@@ -69,62 +116,14 @@ impl<'a> Reader<'a> {
     }
     /// The format of a topic's values.
     pub fn value_format(&mut self, topic: &str) -> Result<Option<Format>> {
-        self.format(
-            &format!("{topic}-value"),
-            [
-                "format",
-                "schema",
-                "schema_file",
-                "schema_id",
-                "framed",
-                "descriptors",
-                "descriptors_file",
-                "message",
-                "delimiter",
-                "writers",
-                "writers_file",
-                "single_object",
-                "subject",
-            ],
-        )
+        self.format(&format!("{topic}-value"), &OF_VALUE)
     }
     pub fn key_format(&mut self, topic: &str) -> Result<Option<Format>> {
-        self.format(
-            &format!("{topic}-key"),
-            [
-                "key_format",
-                "key_schema",
-                "key_schema_file",
-                "key_schema_id",
-                "key_framed",
-                "key_descriptors",
-                "key_descriptors_file",
-                "key_message",
-                "key_delimiter",
-                "key_writers",
-                "key_writers_file",
-                "key_single_object",
-                "key_subject",
-            ],
-        )
+        self.format(&format!("{topic}-key"), &OF_KEY)
     }
     /// A format, and the options that some formats need: they are read only with a format that has them, so that others are left over.
-    fn format(&mut self, of_topic: &str, names: [&'static str; 13]) -> Result<Option<Format>> {
-        let [
-            format,
-            schema,
-            schema_file,
-            schema_id,
-            framed,
-            descriptors,
-            descriptors_file,
-            message,
-            delimiter,
-            writers,
-            writers_file,
-            single_object,
-            subject,
-        ] = names;
+    fn format(&mut self, of_topic: &str, names: &Names) -> Result<Option<Format>> {
+        let Names { format, schema_id, framed, delimiter, .. } = *names;
         let Some(text) = self.text(format)? else { return Ok(None) };
         Ok(Some(match text.to_ascii_lowercase().as_str() {
             "raw" | "bytes" => Format::Raw,
@@ -146,63 +145,67 @@ impl<'a> Reader<'a> {
             "int64" | "long" => Format::Int64,
             "int32" => Format::Int32,
             "double" => Format::Double,
-            "avro" => {
-                let schema = match self.inline_or_file(schema, schema_file)? {
-                    Some(Given::Inline(text)) => text,
-                    Some(Given::File(path, bytes)) => String::from_utf8(bytes).map_err(|_| Error::invalid_arg(format!("{path} is not UTF-8")))?,
-                    None => {
-                        let own = format!("{schema} = '...', {schema_file} = 'bid.avsc'");
-                        return self.registered(of_topic, Some(SchemaKind::Avro), subject, message, &own).map(Some);
-                    }
-                };
-                let (is_framed, schema_id) = self.frame(framed, schema_id)?;
-                let (others, single) = (self.writers(writers, writers_file)?, self.bool(single_object)?.unwrap_or(false));
-                let head = match (is_framed, single) {
-                    (true, true) => return Err(Error::invalid_arg(format!("{framed} and {single_object} are two heads, and a record has one"))),
-                    (true, _) => AvroHead::Confluent,
-                    (_, true) => AvroHead::SingleObject,
-                    _ => AvroHead::None,
-                };
-                if others.is_empty() && !single {
-                    Format::Avro { schema, framed: is_framed, schema_id }
-                } else {
-                    Format::AvroWith(AvroOptions { schema, head, schema_id, writers: others })
-                }
-            }
-            "protobuf" => {
-                let descriptors = match self.inline_or_file(descriptors, descriptors_file)? {
-                    Some(Given::Inline(text)) => from_base64(&text).map_err(|e| Error::invalid_arg(format!("the option {descriptors}: {e}")))?,
-                    Some(Given::File(_, bytes)) => bytes,
-                    None => {
-                        let own = format!("what protoc writes in {descriptors_file} = 'bid.desc' or {descriptors} = '...' in base64");
-                        return self.registered(of_topic, Some(SchemaKind::Protobuf), subject, message, &own).map(Some);
-                    }
-                };
-                let Some(message) = self.text(message)? else {
-                    return Err(Error::invalid_arg(format!("the format protobuf needs the name of its message: {message} = 'shop.Bid'")));
-                };
-                match self.frame(framed, schema_id)? {
-                    (true, schema_id) => Format::FramedProtobuf { descriptors, message, schema_id },
-                    _ => Format::Protobuf { descriptors, message },
-                }
-            }
-            "json_schema" | "json_sr" => self.registered(of_topic, Some(SchemaKind::Json), subject, message, "")?,
-            "registry" => self.registered(of_topic, None, subject, message, "")?,
+            "avro" => self.avro(of_topic, names)?,
+            "protobuf" => self.protobuf(of_topic, names)?,
+            "json_schema" | "json_sr" => self.registered(of_topic, Some(SchemaKind::Json), names, "")?,
+            "registry" => self.registered(of_topic, None, names, "")?,
             other => {
                 let near = nearest(other, &FORMATS).map(|n| format!("; did you mean '{n}'?")).unwrap_or_default();
                 return Err(Error::invalid_arg(format!("'{text}' is no format of SQL's: {}{near}", FORMATS.join(", "))));
             }
         }))
     }
+    fn avro(&mut self, of_topic: &str, names: &Names) -> Result<Format> {
+        let Names { schema, schema_file, schema_id, framed, single_object, .. } = *names;
+        let schema = match self.inline_or_file(schema, schema_file)? {
+            Some(Given::Inline(text)) => text,
+            Some(Given::File(path, bytes)) => String::from_utf8(bytes).map_err(|_| Error::invalid_arg(format!("{path} is not UTF-8")))?,
+            None => {
+                let own = format!("{schema} = '...', {schema_file} = 'bid.avsc'");
+                return self.registered(of_topic, Some(SchemaKind::Avro), names, &own);
+            }
+        };
+        let (is_framed, schema_id) = self.frame(framed, schema_id)?;
+        let (others, single) = (self.writers(names.writers, names.writers_file)?, self.bool(single_object)?.unwrap_or(false));
+        let head = match (is_framed, single) {
+            (true, true) => return Err(Error::invalid_arg(format!("{framed} and {single_object} are two heads, and a record has one"))),
+            (true, _) => AvroHead::Confluent,
+            (_, true) => AvroHead::SingleObject,
+            _ => AvroHead::None,
+        };
+        Ok(if others.is_empty() && !single {
+            Format::Avro { schema, framed: is_framed, schema_id }
+        } else {
+            Format::AvroWith(AvroOptions { schema, head, schema_id, writers: others })
+        })
+    }
+    fn protobuf(&mut self, of_topic: &str, names: &Names) -> Result<Format> {
+        let Names { descriptors, descriptors_file, message, schema_id, framed, .. } = *names;
+        let descriptors = match self.inline_or_file(descriptors, descriptors_file)? {
+            Some(Given::Inline(text)) => from_base64(&text).map_err(|e| Error::invalid_arg(format!("the option {descriptors}: {e}")))?,
+            Some(Given::File(_, bytes)) => bytes,
+            None => {
+                let own = format!("what protoc writes in {descriptors_file} = 'bid.desc' or {descriptors} = '...' in base64");
+                return self.registered(of_topic, Some(SchemaKind::Protobuf), names, &own);
+            }
+        };
+        let Some(message) = self.text(message)? else {
+            return Err(Error::invalid_arg(format!("the format protobuf needs the name of its message: {message} = 'shop.Bid'")));
+        };
+        Ok(match self.frame(framed, schema_id)? {
+            (true, schema_id) => Format::FramedProtobuf { descriptors, message, schema_id },
+            _ => Format::Protobuf { descriptors, message },
+        })
+    }
     /// What a registry knows; `own` is how the schema can be given without one.
-    fn registered(&mut self, of_topic: &str, kind: Option<SchemaKind>, subject: &'static str, message: &'static str, own: &str) -> Result<Format> {
+    fn registered(&mut self, of_topic: &str, kind: Option<SchemaKind>, names: &Names, own: &str) -> Result<Format> {
         let registry = self.text("registry")?.or_else(|| self.registry.map(str::to_owned));
         let Some(registry) = registry else {
             let either = if own.is_empty() { String::new() } else { format!("{own}, or ") };
             return Err(Error::invalid_arg(format!("the format needs its schema: {either}registry = 'http://localhost:8081', which has it")));
         };
-        let subject = self.text(subject)?.unwrap_or_else(|| of_topic.to_owned());
-        let message = if kind == Some(SchemaKind::Protobuf) { self.text(message)? } else { None };
+        let subject = self.text(names.subject)?.unwrap_or_else(|| of_topic.to_owned());
+        let message = if kind == Some(SchemaKind::Protobuf) { self.text(names.message)? } else { None };
         Ok(Format::Registered(Registered { registry, subject, kind, message, schemas: Vec::new() }))
     }
     /// Whether records have the head of Confluent's serializers, and their schema's id in it.

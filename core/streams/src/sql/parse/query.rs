@@ -1,6 +1,6 @@
 //! A query that goes on: SELECT with its joins, groups and windows. Words that SQL has not (EMIT, WITHIN, GRACE, TUMBLE...) are read here.
 
-use super::super::{From, Item, Join, Places, Query, Windowed};
+use super::super::{From, Item, Join, Place, Places, Query, Windowed};
 use super::cursor::{Text, placed};
 use super::scope::Scope;
 use crate::agg::aggregate_in;
@@ -26,80 +26,23 @@ enum Raw {
     Expr(Tree, Option<String>),
 }
 
+/// A query as it is written. Names mean something only when the streams are known, which come later in the text.
+struct Clauses {
+    items: Vec<Raw>,
+    from: From,
+    joins: Vec<(Join, Tree)>,
+    filter: Option<Tree>,
+    group_by: Vec<Tree>,
+    window: Option<Windowed>,
+    having: Option<Tree>,
+    emit: Option<Emit>,
+    limit: Option<u64>,
+    places: Places,
+}
+
 impl Text<'_> {
     pub fn query(&mut self) -> Result<Query> {
-        self.wants("SELECT")?;
-        if self.sees("DISTINCT") {
-            return Err(self.unexpected("SELECT DISTINCT never ends over a stream: GROUP BY the columns, with count(*)"));
-        }
-        // Names mean something only when the streams are known, which come later in the text.
-        let mut places = Places::default();
-        let mut items = Vec::new();
-        loop {
-            places.items.push(self.place());
-            items.push(self.item()?);
-            if !self.takes_token(&Token::Comma) {
-                break;
-            }
-        }
-        self.wants("FROM")?;
-        let at = self.place();
-        let from = self.from()?;
-        places.names.push((from.name.clone(), at));
-        let mut joins = Vec::new();
-        while let Some(how) = self.join_word()? {
-            let at = self.place();
-            places.joins.push(at);
-            joins.push(self.join(how)?);
-            places.names.push((joins.last().expect("it was just read").0.with.name.clone(), at));
-        }
-        let filter = if self.takes("WHERE") { Some((self.place(), self.tree()?)) } else { None };
-        let filter = filter.map(|(at, e)| {
-            places.filter = at;
-            e
-        });
-        let mut group_by = Vec::new();
-        let mut window = None;
-        if self.takes("WINDOW") {
-            places.window = self.place();
-            window = Some(self.window()?);
-        }
-        if self.takes("GROUP") {
-            self.wants("BY")?;
-            loop {
-                let at = self.place();
-                if ["TUMBLE", "HOP", "SESSION", "SLIDE"].iter().any(|w| self.sees_then(w, &Token::LParen)) {
-                    if window.is_some() {
-                        return Err(self.unexpected("a query has one window"));
-                    }
-                    places.window = at;
-                    window = Some(self.window()?);
-                } else {
-                    places.groups.push(at);
-                    group_by.push(self.tree()?);
-                }
-                if !self.takes_token(&Token::Comma) {
-                    break;
-                }
-            }
-        }
-        let having = if self.takes("HAVING") {
-            places.having = self.place();
-            Some(self.tree()?)
-        } else {
-            None
-        };
-        let (mut emit, mut limit) = (self.emit()?, None);
-        places.limit = self.place();
-        if self.takes("LIMIT") {
-            limit = Some(self.count("LIMIT")?);
-            emit = emit.or(self.emit()?);
-        }
-        for (word, why) in NEVER {
-            if self.sees(word) {
-                return Err(self.unexpected(format!("there is no {word} in a query that goes on: {why}")));
-            }
-        }
+        let Clauses { items, from, joins, filter, group_by, window, having, emit, limit, mut places } = self.clauses()?;
         let sources: Vec<&From> = std::iter::once(&from).chain(joins.iter().map(|j| &j.0.with)).collect();
         for (i, s) in sources.iter().enumerate().skip(1) {
             if sources[..i].iter().any(|t| t.shown() == s.shown()) {
@@ -132,6 +75,88 @@ impl Text<'_> {
         let joins = joins.iter().map(|j| j.0.clone()).zip(on).map(|(j, on)| Join { on, ..j }).collect();
         places.names.extend(scope.seen.take());
         Ok(Query { items, from: from.clone(), joins, filter, group_by, window, having, emit, limit, places })
+    }
+    fn clauses(&mut self) -> Result<Clauses> {
+        self.wants("SELECT")?;
+        if self.sees("DISTINCT") {
+            return Err(self.unexpected("SELECT DISTINCT never ends over a stream: GROUP BY the columns, with count(*)"));
+        }
+        let mut places = Places::default();
+        let items = self.items(&mut places)?;
+        self.wants("FROM")?;
+        let at = self.place();
+        let from = self.from()?;
+        places.names.push((from.name.clone(), at));
+        let mut joins = Vec::new();
+        while let Some(how) = self.join_word()? {
+            let at = self.place();
+            places.joins.push(at);
+            joins.push(self.join(how)?);
+            places.names.push((joins.last().expect("it was just read").0.with.name.clone(), at));
+        }
+        let filter = self.condition("WHERE", &mut places.filter)?;
+        let (group_by, window) = self.groups(&mut places)?;
+        let having = self.condition("HAVING", &mut places.having)?;
+        let (mut emit, mut limit) = (self.emit()?, None);
+        places.limit = self.place();
+        if self.takes("LIMIT") {
+            limit = Some(self.count("LIMIT")?);
+            emit = emit.or(self.emit()?);
+        }
+        for (word, why) in NEVER {
+            if self.sees(word) {
+                return Err(self.unexpected(format!("there is no {word} in a query that goes on: {why}")));
+            }
+        }
+        Ok(Clauses { items, from, joins, filter, group_by, window, having, emit, limit, places })
+    }
+    fn items(&mut self, places: &mut Places) -> Result<Vec<Raw>> {
+        let mut items = Vec::new();
+        loop {
+            places.items.push(self.place());
+            items.push(self.item()?);
+            if !self.takes_token(&Token::Comma) {
+                break;
+            }
+        }
+        Ok(items)
+    }
+    /// What stands behind a word, if that comes next, and where.
+    fn condition(&mut self, word: &str, at: &mut Place) -> Result<Option<Tree>> {
+        if !self.takes(word) {
+            return Ok(None);
+        }
+        *at = self.place();
+        self.tree().map(Some)
+    }
+    /// WINDOW and GROUP BY; the window may stand in either.
+    fn groups(&mut self, places: &mut Places) -> Result<(Vec<Tree>, Option<Windowed>)> {
+        let mut group_by = Vec::new();
+        let mut window = None;
+        if self.takes("WINDOW") {
+            places.window = self.place();
+            window = Some(self.window()?);
+        }
+        if self.takes("GROUP") {
+            self.wants("BY")?;
+            loop {
+                let at = self.place();
+                if ["TUMBLE", "HOP", "SESSION", "SLIDE"].iter().any(|w| self.sees_then(w, &Token::LParen)) {
+                    if window.is_some() {
+                        return Err(self.unexpected("a query has one window"));
+                    }
+                    places.window = at;
+                    window = Some(self.window()?);
+                } else {
+                    places.groups.push(at);
+                    group_by.push(self.tree()?);
+                }
+                if !self.takes_token(&Token::Comma) {
+                    break;
+                }
+            }
+        }
+        Ok((group_by, window))
     }
     fn item(&mut self) -> Result<Raw> {
         if self.takes_token(&Token::Mul) {
