@@ -72,29 +72,15 @@ impl<'a> Reader<'a> {
             },
             ast::Expr::BinaryOp { left, op, right } => self.binary(e, left, op, right, depth)?,
             ast::Expr::Function(f) => self.function(e, f, depth)?,
-            other => self.form(other, depth)?,
+            other => self.condition(other, depth)?,
         })
     }
 
-    /// The forms that an expression is seldom made of. They are apart since what is nested takes the room of `at` on the stack, again for
-    /// each level.
-    fn form(&self, e: &ast::Expr, depth: usize) -> Result<Expr> {
+    /// The forms that an expression is seldom made of, first those that ask something of a value. They are apart since what is nested takes the room of `at` on the stack, again for each level.
+    fn condition(&self, e: &ast::Expr, depth: usize) -> Result<Expr> {
         let sub = |e: &ast::Expr| self.at(e, depth + 1);
         let negate = |negated: bool, e: Expr| if negated { e.not() } else { e };
         Ok(match e {
-            ast::Expr::TypedString(t) => {
-                let ty = self.data_type(e, &t.data_type)?;
-                let Some(text) = string(&t.value.value) else { return Err(self.no(e, "a text is wanted here")) };
-                if let Type::Decimal { .. } = ty {
-                    let d = crate::Decimal::parse(text).ok_or_else(|| self.no(e, format!("'{text}' is not a decimal of at most 38 digits")))?;
-                    return Ok(d.into());
-                }
-                if ty != Type::Timestamp {
-                    return Err(self.no(e, format!("write CAST('{text}' AS {ty})")));
-                }
-                let ms = civil::parse_millis(text).ok_or_else(|| self.no(e, format!("'{text}' is not a timestamp")))?;
-                Expr::Lit(Scalar::Timestamp(ms))
-            }
             ast::Expr::IsNull(x) | ast::Expr::IsUnknown(x) => sub(x)?.is_null(),
             ast::Expr::IsNotNull(x) | ast::Expr::IsNotUnknown(x) => sub(x)?.is_not_null(),
             ast::Expr::IsTrue(x) => call("coalesce", [sub(x)?, false.into()]),
@@ -124,6 +110,15 @@ impl<'a> Reader<'a> {
             ast::Expr::RLike { negated, expr, pattern, .. } => {
                 negate(*negated, self.row_function(e, "regexp_matches", vec![sub(expr)?, sub(pattern)?])?)
             }
+            _ => self.form(e, depth)?,
+        })
+    }
+
+    /// CASE, casts, and constants with their type before them.
+    fn form(&self, e: &ast::Expr, depth: usize) -> Result<Expr> {
+        let sub = |e: &ast::Expr| self.at(e, depth + 1);
+        Ok(match e {
+            ast::Expr::TypedString(t) => self.typed_text(e, t)?,
             ast::Expr::Case { operand, conditions, else_result, .. } => {
                 let operand = operand.as_deref().map(&sub).transpose()?;
                 let mut when = Vec::new();
@@ -139,6 +134,28 @@ impl<'a> Reader<'a> {
                 call("date_trunc", ["day".into(), cast(sub(expr)?, Type::Timestamp)])
             }
             ast::Expr::Cast { expr, data_type, format: None, .. } => cast(sub(expr)?, self.data_type(e, data_type)?),
+            _ => self.worded_call(e, depth)?,
+        })
+    }
+
+    fn typed_text(&self, e: &ast::Expr, t: &ast::TypedString) -> Result<Expr> {
+        let ty = self.data_type(e, &t.data_type)?;
+        let Some(text) = string(&t.value.value) else { return Err(self.no(e, "a text is wanted here")) };
+        if let Type::Decimal { .. } = ty {
+            let d = crate::Decimal::parse(text).ok_or_else(|| self.no(e, format!("'{text}' is not a decimal of at most 38 digits")))?;
+            return Ok(d.into());
+        }
+        if ty != Type::Timestamp {
+            return Err(self.no(e, format!("write CAST('{text}' AS {ty})")));
+        }
+        let ms = civil::parse_millis(text).ok_or_else(|| self.no(e, format!("'{text}' is not a timestamp")))?;
+        Ok(Expr::Lit(Scalar::Timestamp(ms)))
+    }
+
+    /// Functions that SQL writes with words between their arguments.
+    fn worded_call(&self, e: &ast::Expr, depth: usize) -> Result<Expr> {
+        let sub = |e: &ast::Expr| self.at(e, depth + 1);
+        Ok(match e {
             ast::Expr::Extract { field, expr, .. } => {
                 let field = field.to_string().trim_matches('\'').to_ascii_lowercase();
                 self.row_function(e, "date_part", vec![field.into(), sub(expr)?])?
@@ -176,16 +193,7 @@ impl<'a> Reader<'a> {
                 args.extend(overlay_for.as_deref().map(sub).transpose()?);
                 self.row_function(e, "splice", args)?
             }
-            ast::Expr::Wildcard(_) | ast::Expr::QualifiedWildcard(..) => {
-                return Err(self.no(e, "* stands for columns only after SELECT and in count(*)"));
-            }
-            ast::Expr::Subquery(_) | ast::Expr::Exists { .. } | ast::Expr::InSubquery { .. } | ast::Expr::InUnnest { .. } => {
-                return Err(self.no(e, "a query inside an expression has no meaning over a stream; join with it instead"));
-            }
-            ast::Expr::AtTimeZone { .. } => return Err(self.no(e, "AT TIME ZONE is not known here: times are UTC, and INTERVAL moves them")),
-            ast::Expr::SimilarTo { .. } => return Err(self.no(e, "SIMILAR TO is not known here: write regexp_matches(text, 'pattern')")),
-            ast::Expr::Array(_) => return Err(self.no(e, "a list cannot be written out here")),
-            _ => return Err(self.no(e, "this expression is not known here")),
+            _ => return Err(self.no(e, why_not(e))),
         })
     }
 
@@ -361,6 +369,20 @@ impl<'a> Reader<'a> {
     fn row_function(&self, e: &ast::Expr, name: &str, args: Vec<Expr>) -> Result<Expr> {
         let f = functions::find(name).map_err(|x| self.no(e, x.message()))?;
         Ok(call(f.name, args))
+    }
+}
+
+/// What is said of a form that has no meaning here.
+fn why_not(e: &ast::Expr) -> &'static str {
+    match e {
+        ast::Expr::Wildcard(_) | ast::Expr::QualifiedWildcard(..) => "* stands for columns only after SELECT and in count(*)",
+        ast::Expr::Subquery(_) | ast::Expr::Exists { .. } | ast::Expr::InSubquery { .. } | ast::Expr::InUnnest { .. } => {
+            "a query inside an expression has no meaning over a stream; join with it instead"
+        }
+        ast::Expr::AtTimeZone { .. } => "AT TIME ZONE is not known here: times are UTC, and INTERVAL moves them",
+        ast::Expr::SimilarTo { .. } => "SIMILAR TO is not known here: write regexp_matches(text, 'pattern')",
+        ast::Expr::Array(_) => "a list cannot be written out here",
+        _ => "this expression is not known here",
     }
 }
 

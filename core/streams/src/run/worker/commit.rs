@@ -21,24 +21,7 @@ impl Worker {
         if !std::mem::take(&mut r.dirty) && r.repair.is_empty() {
             return Ok(None);
         }
-        // Moved rows have no place in a topic that could be committed: they are worked off, even before others that are expected.
-        if r.engine.moves_wait() {
-            r.engine.run(true)?;
-            r.engine.round()?;
-        }
-        for b in r.engine.take_outputs() {
-            r.writer.write(&b)?;
-        }
-        let mut failed = None;
-        let (options, writer) = (&self.options, &mut r.writer);
-        r.engine.drain(&mut |id, spec, key, value| {
-            if failed.is_none() {
-                failed = writer.change(&options.changelog_topic(&spec.name), id.partition, key, value).err();
-            }
-        });
-        if let Some(e) = failed {
-            return Err(e);
-        }
+        self.write_all(r)?;
         self.repair(r)?;
         r.writer.settle()?;
         // Somebody who was thought dead wrote into a changelog of ours: its keys are written again, behind what it wrote.
@@ -56,23 +39,7 @@ impl Worker {
             self.repair(r)?;
             r.writer.settle()?;
         }
-        let mut offsets = r.input_offsets();
-        offsets.iter_mut().for_each(|o| o.metadata.clone_from(&r.mark));
-        let mut times: BTreeMap<(String, i32), String> = BTreeMap::new();
-        let tasks: Vec<TaskId> = r.engine.tasks().collect();
-        for id in tasks {
-            for s in r.engine.stores(id) {
-                if let Some(t) = r.engine.store_time(id, &s.name) {
-                    let since = r.engine.store_since(id, &s.name).map_or_else(String::new, |s| format!(" since={s}"));
-                    times.insert((self.options.changelog_topic(&s.name), id.partition), format!("time={t}{since}"));
-                }
-            }
-        }
-        for (topic, partition, next) in r.writer.ends() {
-            let mut o = TopicPartitionOffset::new(topic.clone(), partition, next);
-            o.metadata = times.remove(&(topic.to_string(), partition));
-            offsets.push(o);
-        }
+        let offsets = self.offsets(r);
         if offsets.is_empty() {
             return Ok(None);
         }
@@ -98,6 +65,48 @@ impl Worker {
             }
             Some(e) => Err(Error::new(e.code, format!("the commit failed: {}", e.message()))),
         }
+    }
+
+    /// Hands the outputs and the changes of state to the writer.
+    fn write_all(&self, r: &mut Running) -> Result<()> {
+        // Moved rows have no place in a topic that could be committed: they are worked off, even before others that are expected.
+        if r.engine.moves_wait() {
+            r.engine.run(true)?;
+            r.engine.round()?;
+        }
+        for b in r.engine.take_outputs() {
+            r.writer.write(&b)?;
+        }
+        let mut failed = None;
+        let (options, writer) = (&self.options, &mut r.writer);
+        r.engine.drain(&mut |id, spec, key, value| {
+            if failed.is_none() {
+                failed = writer.change(&options.changelog_topic(&spec.name), id.partition, key, value).err();
+            }
+        });
+        failed.map_or(Ok(()), Err)
+    }
+
+    /// What is committed: where each input goes on, and where each changelog ends, with the time of its store.
+    fn offsets(&self, r: &mut Running) -> Vec<TopicPartitionOffset> {
+        let mut offsets = r.input_offsets();
+        offsets.iter_mut().for_each(|o| o.metadata.clone_from(&r.mark));
+        let mut times: BTreeMap<(String, i32), String> = BTreeMap::new();
+        let tasks: Vec<TaskId> = r.engine.tasks().collect();
+        for id in tasks {
+            for s in r.engine.stores(id) {
+                if let Some(t) = r.engine.store_time(id, &s.name) {
+                    let since = r.engine.store_since(id, &s.name).map_or_else(String::new, |s| format!(" since={s}"));
+                    times.insert((self.options.changelog_topic(&s.name), id.partition), format!("time={t}{since}"));
+                }
+            }
+        }
+        for (topic, partition, next) in r.writer.ends() {
+            let mut o = TopicPartitionOffset::new(topic.clone(), partition, next);
+            o.metadata = times.remove(&(topic.to_string(), partition));
+            offsets.push(o);
+        }
+        offsets
     }
 
     /// Deletes moved rows that are committed: their topics keep everything else for ever. What fails is tried again with the next commit.
