@@ -1,5 +1,6 @@
-//! What a record of about 66 bytes costs as JSON: read with two and with four of its members used, where records share a shape and where
-//! their members come in any order, beside serde_json into a struct; and written. `cargo bench -p wellhead-streams --bench json`.
+//! What a record of about 66 bytes costs as JSON: read with two and with four of its members used,
+//! where records share a shape and where their members come in any order, beside serde_json into a
+//! struct; and written. `cargo bench -p wellhead-streams --bench json`.
 
 use criterion::{Criterion, Throughput, criterion_group, criterion_main};
 use serde::Deserialize;
@@ -39,8 +40,12 @@ struct Two<'a> {
 }
 
 fn benches(c: &mut Criterion) {
-    let four =
-        [Field::new("user", Type::String), Field::new("kind", Type::String), Field::new("amount", Type::Float), Field::new("ts", Type::Timestamp)];
+    let four = [
+        Field::new("user", Type::String),
+        Field::new("kind", Type::String),
+        Field::new("amount", Type::Float),
+        Field::new("ts", Type::Timestamp),
+    ];
     let two = [four[0].clone(), four[2].clone()];
     let none: [Field; 0] = [];
     let same = records(false);

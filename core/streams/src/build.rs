@@ -1,6 +1,7 @@
 //! The Rust front: a plan by method calls.
 //!
-//! Expressions are `Expr` values or SQL text. A mistake does not stop the chain: `Builder::plan` gives the first one.
+//! Expressions are `Expr` values or SQL text. A mistake does not stop the chain: `Builder::plan`
+//! gives the first one.
 //!
 //! ```no_run
 //! use wellhead_streams::build::{Builder, Source, count, hop, sum};
@@ -8,7 +9,8 @@
 //! use std::time::Duration;
 //!
 //! let b = Builder::new();
-//! let bids = b.stream(Source::json("bids", &[("auction", Type::Int), ("price", Type::Float), ("ts", Type::Timestamp)]).time("ts"));
+//! let columns = [("auction", Type::Int), ("price", Type::Float), ("ts", Type::Timestamp)];
+//! let bids = b.stream(Source::json("bids", &columns).time("ts"));
 //! let hot = bids
 //!     .filter("price > 100")
 //!     .group_by(&["auction"])
@@ -23,7 +25,9 @@
 
 use crate::expr::Expr;
 use crate::format::{Format, Registered};
-use crate::plan::{self, Agg, Aggregate, Emit, How, Join, NodeId, NodeOp, Plan, Sink, SourceKind, Window};
+use crate::plan::{
+    self, Agg, Aggregate, Emit, How, Join, NodeId, NodeOp, Plan, Sink, SourceKind, Window,
+};
 use crate::sql;
 use crate::types::{Field, Type};
 use std::cell::RefCell;
@@ -89,17 +93,20 @@ impl Builder {
     pub fn global_table(&self, source: Source) -> Global {
         Global(self.source(source, SourceKind::Global))
     }
-    /// Runs SQL statements over the streams and tables that there are: those that `name` named, topics that are read already by their own
-    /// names, and what earlier statements made. Gives what the last SELECT or CREATE ... AS made. A mistake leaves the plan as it was
-    /// before the statement with it.
+    /// Runs SQL statements over the streams and tables that there are: those that `name` named,
+    /// topics that are read already by their own names, and what earlier statements made. Gives
+    /// what the last SELECT or CREATE ... AS made. A mistake leaves the plan as it was before the
+    /// statement with it.
     ///
     /// ```no_run
     /// # use wellhead_streams::build::{Builder, Source};
     /// # use wellhead_streams::Type;
     /// let b = Builder::new();
-    /// let bids = b.stream(Source::json("bids", &[("auction", Type::Int), ("price", Type::Float)]));
+    /// let columns = [("auction", Type::Int), ("price", Type::Float)];
+    /// let bids = b.stream(Source::json("bids", &columns));
     /// b.name("big", &bids.filter("price > 100"))?;
-    /// let hot = b.sql("CREATE TABLE hot AS SELECT auction, count(*) AS n FROM big GROUP BY auction")?.table()?;
+    /// let text = "CREATE TABLE hot AS SELECT auction, count(*) AS n FROM big GROUP BY auction";
+    /// let hot = b.sql(text)?.table()?;
     /// hot.filter("n > 10").to("hottest");
     /// # Ok::<(), wellhead_streams::Error>(())
     /// ```
@@ -191,14 +198,20 @@ impl Ran {
     pub fn stream(self) -> Result<Stream> {
         match self.rows {
             Some(Rows::Stream(s)) => Ok(s),
-            other => Err(Error::invalid_arg(format!("the statements made {}, and no stream", made(other.as_ref())))),
+            other => Err(Error::invalid_arg(format!(
+                "the statements made {}, and no stream",
+                made(other.as_ref())
+            ))),
         }
     }
     /// The table that was made.
     pub fn table(self) -> Result<Table> {
         match self.rows {
             Some(Rows::Table(t)) => Ok(t),
-            other => Err(Error::invalid_arg(format!("the statements made {}, and no table", made(other.as_ref())))),
+            other => Err(Error::invalid_arg(format!(
+                "the statements made {}, and no table",
+                made(other.as_ref())
+            ))),
         }
     }
 }
@@ -232,11 +245,13 @@ impl Source {
     pub fn csv(topic: &str, columns: &[(&str, Type)]) -> Source {
         Self::new(topic, Format::Csv { delimiter: ',' }, fields(columns))
     }
-    /// Values are Avro, Protobuf or JSON as a schema registry (`http://localhost:8081`) has their schemas: it says the columns, those of all
-    /// versions. It is asked now.
+    /// Values are Avro, Protobuf or JSON as a schema registry (`http://localhost:8081`) has their
+    /// schemas: it says the columns, those of all versions. It is asked now.
     pub fn registered(topic: &str, registry: &str) -> Result<Source> {
         let format = Format::Registered(Registered::value(registry, topic).found()?);
-        let columns = format.fields("value")?.ok_or_else(|| Error::invalid_arg(format!("the schema of {topic} says no columns: name them")))?;
+        let columns = format.fields("value")?.ok_or_else(|| {
+            Error::invalid_arg(format!("the schema of {topic} says no columns: name them"))
+        })?;
         Ok(Self::new(topic, format, columns))
     }
     pub fn new(topic: &str, format: Format, columns: Vec<Field>) -> Source {
@@ -393,7 +408,10 @@ impl Node {
     fn expr(&self, e: impl IntoExpr) -> Expr {
         self.builder.note(e.into_expr()).unwrap_or(Expr::Lit(crate::expr::Scalar::Null))
     }
-    fn exprs<E: IntoExpr>(&self, list: impl IntoIterator<Item = (impl Into<String>, E)>) -> Vec<(String, Expr)> {
+    fn exprs<E: IntoExpr>(
+        &self,
+        list: impl IntoIterator<Item = (impl Into<String>, E)>,
+    ) -> Vec<(String, Expr)> {
         list.into_iter().map(|(n, e)| (n.into(), self.expr(e))).collect()
     }
     fn sink(&self, sink: To) {
@@ -408,7 +426,14 @@ impl Node {
 pub struct To(Sink);
 impl From<&str> for To {
     fn from(topic: &str) -> To {
-        To(Sink { topic: topic.to_owned(), format: Format::Json, key_format: None, columns: None, key: None, partitions: None })
+        To(Sink {
+            topic: topic.to_owned(),
+            format: Format::Json,
+            key_format: None,
+            columns: None,
+            key: None,
+            partitions: None,
+        })
     }
 }
 impl To {
@@ -489,16 +514,25 @@ impl Stream {
         Stream(self.0.then(NodeOp::Filter { when }))
     }
     /// These columns alone, beside the key.
-    pub fn select<E: IntoExpr>(&self, columns: impl IntoIterator<Item = (impl Into<String>, E)>) -> Stream {
+    pub fn select<E: IntoExpr>(
+        &self,
+        columns: impl IntoIterator<Item = (impl Into<String>, E)>,
+    ) -> Stream {
         let columns = self.0.exprs(columns);
         Stream(self.0.then(NodeOp::Select { columns, keep: false }))
     }
     /// These columns beside those that are there.
-    pub fn with<E: IntoExpr>(&self, columns: impl IntoIterator<Item = (impl Into<String>, E)>) -> Stream {
+    pub fn with<E: IntoExpr>(
+        &self,
+        columns: impl IntoIterator<Item = (impl Into<String>, E)>,
+    ) -> Stream {
         let columns = self.0.exprs(columns);
         Stream(self.0.then(NodeOp::Select { columns, keep: true }))
     }
-    pub fn select_key<E: IntoExpr>(&self, columns: impl IntoIterator<Item = (impl Into<String>, E)>) -> Stream {
+    pub fn select_key<E: IntoExpr>(
+        &self,
+        columns: impl IntoIterator<Item = (impl Into<String>, E)>,
+    ) -> Stream {
         let columns = self.0.exprs(columns);
         Stream(self.0.then(NodeOp::SelectKey { columns }))
     }
@@ -506,13 +540,17 @@ impl Stream {
     pub fn explode(&self, column: &str) -> Stream {
         Stream(self.0.then(NodeOp::Explode { column: column.to_owned() }))
     }
-    /// A function over batches, by the name under which it is given to the program; it makes these value columns.
+    /// A function over batches, by the name under which it is given to the program; it makes these
+    /// value columns.
     pub fn map(&self, function: &str, columns: &[(&str, Type)]) -> Stream {
         Stream(self.0.then(NodeOp::Map { function: function.to_owned(), fields: fields(columns) }))
     }
-    /// A function with state per key and timers, by the name under which its maker is given to the program; it makes these value columns.
+    /// A function with state per key and timers, by the name under which its maker is given to the
+    /// program; it makes these value columns.
     pub fn process(&self, function: &str, columns: &[(&str, Type)]) -> Stream {
-        Stream(self.0.then(NodeOp::Process { function: function.to_owned(), fields: fields(columns) }))
+        Stream(
+            self.0.then(NodeOp::Process { function: function.to_owned(), fields: fields(columns) }),
+        )
     }
     pub fn foreach(&self, function: &str) -> Stream {
         Stream(self.0.then(NodeOp::Foreach { function: function.to_owned() }))
@@ -523,13 +561,17 @@ impl Stream {
     /// A stream per condition; a row goes to the first that holds, and to none where none does.
     pub fn branch<E: IntoExpr>(&self, conditions: impl IntoIterator<Item = E>) -> Vec<Stream> {
         let mut before: Vec<Expr> = Vec::new();
-        let holds = |e: &Expr| Expr::Call { name: "coalesce".into(), args: vec![e.clone(), Expr::Lit(crate::expr::Scalar::Bool(false))] };
+        let holds = |e: &Expr| Expr::Call {
+            name: "coalesce".into(),
+            args: vec![e.clone(), Expr::Lit(crate::expr::Scalar::Bool(false))],
+        };
         let mut out = Vec::new();
         for c in conditions {
             let c = self.0.expr(c);
-            let when = before
-                .iter()
-                .fold(c.clone(), |w, b| Expr::Call { name: "and".into(), args: vec![w, Expr::Call { name: "not".into(), args: vec![holds(b)] }] });
+            let when = before.iter().fold(c.clone(), |w, b| Expr::Call {
+                name: "and".into(),
+                args: vec![w, Expr::Call { name: "not".into(), args: vec![holds(b)] }],
+            });
             before.push(c);
             out.push(Stream(self.0.then(NodeOp::Filter { when })));
         }
@@ -557,7 +599,12 @@ impl Stream {
         Stream(self.0.then(NodeOp::DeadLetters))
     }
     pub fn join_stream(&self, right: &Stream, how: How, within: Within) -> Stream {
-        let j = Join { before_ms: ms(within.before), after_ms: ms(within.after), grace_ms: Some(ms(within.grace)), ..plain_join(how) };
+        let j = Join {
+            before_ms: ms(within.before),
+            after_ms: ms(within.after),
+            grace_ms: Some(ms(within.grace)),
+            ..plain_join(how)
+        };
         Stream(self.0.join(&right.0, j))
     }
     pub fn join_table(&self, right: &Table, how: How) -> Stream {
@@ -568,7 +615,12 @@ impl Stream {
         Stream(self.0.join(&right.0, Join { grace_ms: Some(ms(grace)), ..plain_join(how) }))
     }
     /// Looks the expressions up in a global table's key.
-    pub fn join_global<E: IntoExpr>(&self, right: &Global, how: How, on: impl IntoIterator<Item = E>) -> Stream {
+    pub fn join_global<E: IntoExpr>(
+        &self,
+        right: &Global,
+        how: How,
+        on: impl IntoIterator<Item = E>,
+    ) -> Stream {
         let on = on.into_iter().map(|e| self.0.expr(e)).collect();
         Stream(self.0.join(&right.0, Join { on: Some(on), ..plain_join(how) }))
     }
@@ -589,11 +641,17 @@ impl Table {
         let when = self.0.expr(when);
         Table(self.0.then(NodeOp::Filter { when }))
     }
-    pub fn select<E: IntoExpr>(&self, columns: impl IntoIterator<Item = (impl Into<String>, E)>) -> Table {
+    pub fn select<E: IntoExpr>(
+        &self,
+        columns: impl IntoIterator<Item = (impl Into<String>, E)>,
+    ) -> Table {
         let columns = self.0.exprs(columns);
         Table(self.0.then(NodeOp::Select { columns, keep: false }))
     }
-    pub fn with<E: IntoExpr>(&self, columns: impl IntoIterator<Item = (impl Into<String>, E)>) -> Table {
+    pub fn with<E: IntoExpr>(
+        &self,
+        columns: impl IntoIterator<Item = (impl Into<String>, E)>,
+    ) -> Table {
         let columns = self.0.exprs(columns);
         Table(self.0.then(NodeOp::Select { columns, keep: true }))
     }
@@ -610,7 +668,12 @@ impl Table {
         Table(self.0.join(&right.0, plain_join(how)))
     }
     /// By a foreign key: expressions over this table's columns that are the other's key.
-    pub fn join_on<E: IntoExpr>(&self, right: &Table, how: How, on: impl IntoIterator<Item = E>) -> Table {
+    pub fn join_on<E: IntoExpr>(
+        &self,
+        right: &Table,
+        how: How,
+        on: impl IntoIterator<Item = E>,
+    ) -> Table {
         let on = on.into_iter().map(|e| self.0.expr(e)).collect();
         Table(self.0.join(&right.0, Join { on: Some(on), ..plain_join(how) }))
     }
@@ -641,7 +704,16 @@ pub struct Grouped {
 impl Grouped {
     fn new(from: &Node, columns: &[&str]) -> Grouped {
         let by = columns.iter().map(|c| (*c).to_owned()).collect();
-        Grouped { from: from.clone(), spec: Aggregate { by, window: None, grace_ms: 0, columns: vec![], emit: Emit::default() } }
+        Grouped {
+            from: from.clone(),
+            spec: Aggregate {
+                by,
+                window: None,
+                grace_ms: 0,
+                columns: vec![],
+                emit: Emit::default(),
+            },
+        }
     }
     pub fn window(mut self, w: Window) -> Grouped {
         self.spec.window = Some(w);
@@ -661,7 +733,10 @@ impl Grouped {
         for c in columns {
             let of = |e: &Option<Result<Expr>>| e.as_ref().and_then(|r| b.note(r.clone()));
             let (arg, reduce) = (of(&c.arg), of(&c.reduce));
-            self.spec.columns.push((c.name.clone(), Agg { function: c.function.to_owned(), arg, param: c.param, reduce }));
+            self.spec.columns.push((
+                c.name.clone(),
+                Agg { function: c.function.to_owned(), arg, param: c.param, reduce },
+            ));
         }
         Table(self.from.then(NodeOp::Aggregate(self.spec.clone())))
     }

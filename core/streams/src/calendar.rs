@@ -55,9 +55,10 @@ impl Text<'_> {
     }
 }
 
-/// A date ("2024-02-29", which is its midnight) or a date and a time ("2024-02-29T12:30:05.250Z"; a space in place of the T, no seconds,
-/// no fraction, and +01:00, +0100 or +01 in place of the Z, also behind a space, are understood). Without a zone it is UTC. What is finer than a millisecond is
-/// dropped. None for what is not such a time, also for a 30th of February.
+/// A date ("2024-02-29", which is its midnight) or a date and a time ("2024-02-29T12:30:05.250Z"; a
+/// space in place of the T, no seconds, no fraction, and +01:00, +0100 or +01 in place of the Z,
+/// also behind a space, are understood). Without a zone it is UTC. What is finer than a millisecond
+/// is dropped. None for what is not such a time, also for a 30th of February.
 pub fn parse(text: &str) -> Option<i64> {
     let mut t = Text(text.trim_ascii().as_bytes());
     let year = t.digits(4)?;
@@ -110,15 +111,18 @@ pub fn parse(text: &str) -> Option<i64> {
         t.eat(b":");
         t.digits(2)?
     };
-    (t.0.is_empty() && hours < 24 && minutes < 60).then_some(local - sign * (hours * 60 + minutes) * 60_000)
+    (t.0.is_empty() && hours < 24 && minutes < 60)
+        .then_some(local - sign * (hours * 60 + minutes) * 60_000)
 }
 
-/// "2024-02-29T12:30:05.250Z". Years outside 0 to 9999 carry a sign, as ISO 8601 has it; `parse` does not read those.
+/// "2024-02-29T12:30:05.250Z". Years outside 0 to 9999 carry a sign, as ISO 8601 has it; `parse`
+/// does not read those.
 pub fn write(ms: i64, out: &mut Vec<u8>) {
     use std::io::Write;
     let (year, month, day) = date_of(ms.div_euclid(DAY_MS));
     let rest = ms.rem_euclid(DAY_MS);
-    let (hour, minute, second, milli) = (rest / 3_600_000, rest / 60_000 % 60, rest / 1000 % 60, rest % 1000);
+    let (hour, minute, second, milli) =
+        (rest / 3_600_000, rest / 60_000 % 60, rest / 1000 % 60, rest % 1000);
     let wrote = if (0..=9999).contains(&year) {
         write!(out, "{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}.{milli:03}Z")
     } else {

@@ -1,18 +1,24 @@
-//! The unit of work: rows as columns, with a time each and, where they are changes of a table, what kind of change each row is.
+//! The unit of work: rows as columns, with a time each and, where they are changes of a table, what
+//! kind of change each row is.
 //!
-//! Owns: the row kinds and the reshaping that every operator needs (filter, take, join of chunks). Columns are shared, so a clone is
-//! cheap. Invariants: every column, `times` and `ops` have the same length, and a column has the type that the schema says.
+//! Owns: the row kinds and the reshaping that every operator needs (filter, take, join of chunks).
+//! Columns are shared, so a clone is cheap. Invariants: every column, `times` and `ops` have the
+//! same length, and a column has the type that the schema says.
 
 use crate::headers::Headers;
 use crate::types::Schema;
-use arrow_array::{Array, ArrayRef, BooleanArray, Int64Array, RecordBatch, RecordBatchOptions, UInt32Array, new_null_array};
+use arrow_array::{
+    Array, ArrayRef, BooleanArray, Int64Array, RecordBatch, RecordBatchOptions, UInt32Array,
+    new_null_array,
+};
 use arrow_buffer::ScalarBuffer;
 use std::sync::Arc;
 use wellhead_base::{Code, Error, Result};
 
-/// What a row says. A stream has `Insert` rows, and `Delete` rows where a record had no value (their value columns are null). The
-/// changes of a table come as `Insert` (a new key), `Delete` (a key that goes; with the row that was) or as a pair of `Before` and
-/// `After` of one key, next to each other.
+/// What a row says. A stream has `Insert` rows, and `Delete` rows where a record had no value
+/// (their value columns are null). The changes of a table come as `Insert` (a new key), `Delete` (a
+/// key that goes; with the row that was) or as a pair of `Before` and `After` of one key, next to
+/// each other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[repr(u8)]
 pub enum Op {
@@ -50,25 +56,35 @@ pub struct Chunk {
     pub headers: Option<Headers>,
 }
 
-/// An Arrow kernel's error. Operators check types before they call one, so it is a fault of ours or memory that ran out.
+/// An Arrow kernel's error. Operators check types before they call one, so it is a fault of ours or
+/// memory that ran out.
 pub fn kernel(e: arrow_schema::ArrowError) -> Error {
     Error::new(Code::FAIL, format!("a column operation failed: {e}"))
 }
 
 impl Chunk {
-    pub fn new(schema: Arc<Schema>, columns: Vec<ArrayRef>, times: impl Into<ScalarBuffer<i64>>) -> Chunk {
-        let c = Chunk { schema, columns, times: times.into(), ops: None, origin: None, headers: None };
+    pub fn new(
+        schema: Arc<Schema>,
+        columns: Vec<ArrayRef>,
+        times: impl Into<ScalarBuffer<i64>>,
+    ) -> Chunk {
+        let c =
+            Chunk { schema, columns, times: times.into(), ops: None, origin: None, headers: None };
         c.check();
         c
     }
     pub fn with_ops(mut self, ops: Option<Arc<[Op]>>) -> Chunk {
-        // A chunk without a row kind other than Insert is plain: operators have a shorter way for those.
+        // A chunk without a row kind other than Insert is plain: operators have a shorter way for
+        // those.
         self.ops = ops.filter(|o| o.iter().any(|x| *x != Op::Insert));
         self.check();
         self
     }
     pub fn with_headers(mut self, headers: Option<Headers>) -> Chunk {
-        debug_assert!(headers.as_ref().is_none_or(|h| h.len() == self.len()), "headers for each row");
+        debug_assert!(
+            headers.as_ref().is_none_or(|h| h.len() == self.len()),
+            "headers for each row"
+        );
         self.headers = headers;
         self
     }
@@ -77,9 +93,19 @@ impl Chunk {
         self.headers.as_ref()?.bytes(row)
     }
     fn check(&self) {
-        debug_assert_eq!(self.columns.len(), self.schema.len(), "a column for each field of {}", self.schema);
+        debug_assert_eq!(
+            self.columns.len(),
+            self.schema.len(),
+            "a column for each field of {}",
+            self.schema
+        );
         for (c, f) in self.columns.iter().zip(self.schema.fields()) {
-            debug_assert_eq!(c.len(), self.times.len(), "column {} is as long as the chunk", f.name);
+            debug_assert_eq!(
+                c.len(),
+                self.times.len(),
+                "column {} is as long as the chunk",
+                f.name
+            );
             debug_assert_eq!(*c.data_type(), f.ty.arrow(), "column {} has its type", f.name);
         }
         debug_assert!(self.ops.as_ref().is_none_or(|o| o.len() == self.times.len()));
@@ -116,7 +142,8 @@ impl Chunk {
             return Ok(self.clone());
         }
         let p = arrow_select::filter::FilterBuilder::new(keep).optimize().build();
-        let columns = self.columns.iter().map(|c| p.filter(c).map_err(kernel)).collect::<Result<Vec<_>>>()?;
+        let columns =
+            self.columns.iter().map(|c| p.filter(c).map_err(kernel)).collect::<Result<Vec<_>>>()?;
         let chosen = |i: &usize| keep.is_valid(*i) && keep.value(*i);
         let rows: Vec<usize> = (0..self.len()).filter(chosen).collect();
         Ok(self.rebuilt(columns, &rows))
@@ -124,7 +151,11 @@ impl Chunk {
     /// The rows at `rows`, in that order; a row may come several times.
     pub fn take(&self, rows: &[u32]) -> Result<Chunk> {
         let index = UInt32Array::from_iter_values(rows.iter().copied());
-        let columns = self.columns.iter().map(|c| arrow_select::take::take(c, &index, None).map_err(kernel)).collect::<Result<Vec<_>>>()?;
+        let columns = self
+            .columns
+            .iter()
+            .map(|c| arrow_select::take::take(c, &index, None).map_err(kernel))
+            .collect::<Result<Vec<_>>>()?;
         let rows: Vec<usize> = rows.iter().map(|r| *r as usize).collect();
         Ok(self.rebuilt(columns, &rows))
     }
@@ -132,8 +163,11 @@ impl Chunk {
         let times: Vec<i64> = rows.iter().map(|r| self.times[*r]).collect();
         let ops = self.ops.as_ref().map(|o| rows.iter().map(|r| o[*r]).collect::<Arc<[Op]>>());
         let origin = self.origin.as_ref().map(|o| {
-            let offsets =
-                if o.offsets.is_empty() { ScalarBuffer::from(vec![]) } else { rows.iter().map(|r| o.offsets[*r]).collect::<Vec<_>>().into() };
+            let offsets = if o.offsets.is_empty() {
+                ScalarBuffer::from(vec![])
+            } else {
+                rows.iter().map(|r| o.offsets[*r]).collect::<Vec<_>>().into()
+            };
             Arc::new(Origin { topic: o.topic.clone(), partition: o.partition, offsets })
         });
         let mut c = Chunk::new(self.schema.clone(), columns, times).with_ops(ops);
@@ -147,10 +181,11 @@ impl Chunk {
     /// `len` rows from `from` on, without a copy of the columns.
     pub fn slice(&self, from: usize, len: usize) -> Chunk {
         let columns = self.columns.iter().map(|c| c.slice(from, len)).collect();
-        let mut c =
-            Chunk::new(self.schema.clone(), columns, self.times.slice(from, len)).with_ops(self.ops.as_ref().map(|o| o[from..from + len].into()));
+        let mut c = Chunk::new(self.schema.clone(), columns, self.times.slice(from, len))
+            .with_ops(self.ops.as_ref().map(|o| o[from..from + len].into()));
         c.origin = self.origin.as_ref().map(|o| {
-            let offsets = if o.offsets.is_empty() { o.offsets.clone() } else { o.offsets.slice(from, len) };
+            let offsets =
+                if o.offsets.is_empty() { o.offsets.clone() } else { o.offsets.slice(from, len) };
             Arc::new(Origin { topic: o.topic.clone(), partition: o.partition, offsets })
         });
         c.with_headers(self.headers.as_ref().and_then(|h| h.slice(from, len)))
@@ -168,9 +203,13 @@ impl Chunk {
             })
             .collect::<Result<Vec<_>>>()?;
         let times: Vec<i64> = chunks.iter().flat_map(|c| c.times.iter().copied()).collect();
-        let ops = chunks.iter().any(|c| c.ops.is_some()).then(|| chunks.iter().flat_map(|c| (0..c.len()).map(|i| c.op(i))).collect::<Arc<[Op]>>());
+        let ops = chunks.iter().any(|c| c.ops.is_some()).then(|| {
+            chunks.iter().flat_map(|c| (0..c.len()).map(|i| c.op(i))).collect::<Arc<[Op]>>()
+        });
         let headers = Headers::join(chunks.iter().map(|c| (c.headers.as_ref(), c.len())));
-        Ok(Some(Chunk::new(first.schema.clone(), columns, times).with_ops(ops).with_headers(headers)))
+        Ok(Some(
+            Chunk::new(first.schema.clone(), columns, times).with_ops(ops).with_headers(headers),
+        ))
     }
     /// No rows.
     pub fn empty(schema: &Arc<Schema>) -> Chunk {
@@ -179,12 +218,28 @@ impl Chunk {
     }
     /// As Arrow's own batch, with the columns of the key first and a last column `_timestamp`.
     pub fn to_record_batch(&self) -> Result<RecordBatch> {
-        let mut fields: Vec<arrow_schema::Field> =
-            self.schema.fields().iter().map(|f| arrow_schema::Field::new(&f.name, f.ty.arrow(), true)).collect();
-        fields.push(arrow_schema::Field::new("_timestamp", crate::types::Type::Timestamp.arrow(), false));
+        let mut fields: Vec<arrow_schema::Field> = self
+            .schema
+            .fields()
+            .iter()
+            .map(|f| arrow_schema::Field::new(&f.name, f.ty.arrow(), true))
+            .collect();
+        fields.push(arrow_schema::Field::new(
+            "_timestamp",
+            crate::types::Type::Timestamp.arrow(),
+            false,
+        ));
         let mut columns = self.columns.clone();
-        columns.push(Arc::new(Int64Array::new(self.times.clone(), None).reinterpret_cast::<arrow_array::types::TimestampMillisecondType>()));
+        columns.push(Arc::new(
+            Int64Array::new(self.times.clone(), None)
+                .reinterpret_cast::<arrow_array::types::TimestampMillisecondType>(),
+        ));
         let options = RecordBatchOptions::new().with_row_count(Some(self.len()));
-        RecordBatch::try_new_with_options(Arc::new(arrow_schema::Schema::new(fields)), columns, &options).map_err(kernel)
+        RecordBatch::try_new_with_options(
+            Arc::new(arrow_schema::Schema::new(fields)),
+            columns,
+            &options,
+        )
+        .map_err(kernel)
     }
 }

@@ -1,5 +1,6 @@
-//! Exact decimals: a whole number of units, each worth ten to the power of minus the scale. Owns their texts, read and written digit by
-//! digit and never by way of a double, and what casts and arithmetic need of them. A column's precision and scale are its `Type`'s.
+//! Exact decimals: a whole number of units, each worth ten to the power of minus the scale. Owns
+//! their texts, read and written digit by digit and never by way of a double, and what casts and
+//! arithmetic need of them. A column's precision and scale are its `Type`'s.
 
 use arrow_buffer::i256;
 use serde::{Deserialize, Serialize};
@@ -24,10 +25,12 @@ pub(crate) enum Fault {
     TooLarge,
 }
 
-/// A number's text in units of the scale, halves away from zero, and whether that is all of it. Exponents are understood; blanks are not.
+/// A number's text in units of the scale, halves away from zero, and whether that is all of it.
+/// Exponents are understood; blanks are not.
 pub(crate) fn read(text: &[u8], scale: u8) -> Result<(i128, bool), Fault> {
     let parts = Parts::of(text).ok_or(Fault::NoNumber)?;
-    // So many of the digits stand before the last place that the scale has; there may be fewer digits than that, or a negative number.
+    // So many of the digits stand before the last place that the scale has; there may be fewer
+    // digits than that, or a negative number.
     let keep = parts.point.saturating_add(i64::from(scale));
     let mut units = 0i128;
     let mut rest = parts.digits();
@@ -40,11 +43,17 @@ pub(crate) fn read(text: &[u8], scale: u8) -> Result<(i128, bool), Fault> {
     }
     if units != 0 {
         let missing = u32::try_from(keep - taken).map_err(|_| Fault::TooLarge)?;
-        units = 10i128.checked_pow(missing).and_then(|p| units.checked_mul(p)).ok_or(Fault::TooLarge)?;
+        units = 10i128
+            .checked_pow(missing)
+            .and_then(|p| units.checked_mul(p))
+            .ok_or(Fault::TooLarge)?;
     }
-    // Before the first digit there are zeros, so that only a place right behind what was kept can round up.
+    // Before the first digit there are zeros, so that only a place right behind what was kept can
+    // round up.
     let next = if keep < 0 { None } else { rest.next() };
-    let whole = next.is_none_or(|d| d == 0) && rest.all(|d| d == 0) && (keep >= 0 || parts.digits().all(|d| d == 0));
+    let whole = next.is_none_or(|d| d == 0)
+        && rest.all(|d| d == 0)
+        && (keep >= 0 || parts.digits().all(|d| d == 0));
     if next.is_some_and(|d| d >= 5) {
         units += 1;
     }
@@ -71,7 +80,9 @@ impl<'a> Parts<'a> {
         };
         let point = mantissa.iter().position(|b| *b == b'.').unwrap_or(mantissa.len());
         let digits = mantissa.len() - usize::from(point < mantissa.len());
-        if digits == 0 || mantissa.iter().enumerate().any(|(i, b)| i != point && !b.is_ascii_digit()) {
+        if digits == 0
+            || mantissa.iter().enumerate().any(|(i, b)| i != point && !b.is_ascii_digit())
+        {
             return None;
         }
         let exponent = match exponent {
@@ -86,7 +97,8 @@ impl<'a> Parts<'a> {
                     return None;
                 }
                 // Beyond this any number is zero or too large, whatever its digits are.
-                let n = digits.iter().fold(0i64, |n, d| (n * 10 + i64::from(d - b'0')).min(1 << 40));
+                let n =
+                    digits.iter().fold(0i64, |n, d| (n * 10 + i64::from(d - b'0')).min(1 << 40));
                 if down { -n } else { n }
             }
         };
@@ -97,7 +109,8 @@ impl<'a> Parts<'a> {
     }
 }
 
-/// Appends the text: all places that the scale has, and a zero before the point where nothing else stands there.
+/// Appends the text: all places that the scale has, and a zero before the point where nothing else
+/// stands there.
 pub(crate) fn write(units: i128, scale: u8, out: &mut String) {
     let scale = usize::from(scale);
     let start = out.len() + usize::from(units < 0);
@@ -146,7 +159,8 @@ fn divide(units: i128, by: i128) -> i128 {
     if r.unsigned_abs() >= by.unsigned_abs().div_ceil(2) { q + units.signum() } else { q }
 }
 
-/// `a * 10^up / b`, cut toward zero; none for a division by zero and for what does not fit 128 bits.
+/// `a * 10^up / b`, cut toward zero; none for a division by zero and for what does not fit 128
+/// bits.
 pub(crate) fn ratio(a: i128, up: u8, b: i128) -> Option<i128> {
     match a.checked_mul(power(up)) {
         Some(a) if up <= DIGITS_MAX => a.checked_div(b),
@@ -173,7 +187,8 @@ pub struct Decimal {
     scale: u8,
 }
 impl Decimal {
-    /// `units` are worth ten to the power of minus `scale` each. None where there are more than 38 digits, before or behind the point.
+    /// `units` are worth ten to the power of minus `scale` each. None where there are more than 38
+    /// digits, before or behind the point.
     pub fn new(units: i128, scale: u8) -> Option<Decimal> {
         (scale <= DIGITS_MAX && fits(units, DIGITS_MAX)).then_some(Decimal { units, scale })
     }
@@ -182,11 +197,14 @@ impl Decimal {
         let text = text.trim().as_bytes();
         let parts = Parts::of(text)?;
         let digits = parts.digits().count() as i64;
-        let scale = u8::try_from(digits.saturating_sub(parts.point).max(0)).ok().filter(|s| *s <= DIGITS_MAX)?;
+        let scale = u8::try_from(digits.saturating_sub(parts.point).max(0))
+            .ok()
+            .filter(|s| *s <= DIGITS_MAX)?;
         let (units, _) = read(text, scale).ok()?;
         Decimal::new(units, scale)
     }
-    /// A double by its digits. None where it has more than the 15 of which a double is sure: there its text may have said others.
+    /// A double by its digits. None where it has more than the 15 of which a double is sure: there
+    /// its text may have said others.
     pub(crate) fn of_float(x: f64) -> Option<Decimal> {
         let text = x.to_string();
         let digits = text.bytes().filter(u8::is_ascii_digit).skip_while(|d| *d == b'0').count();
@@ -198,7 +216,8 @@ impl Decimal {
     /// The units of a column of that type; none where it would lose a digit.
     pub fn at(self, precision: u8, scale: u8) -> Option<i128> {
         let units = rescale(self.units, self.scale, scale).filter(|u| fits(*u, precision))?;
-        (scale >= self.scale || rescale(units, scale, self.scale) == Some(self.units)).then_some(units)
+        (scale >= self.scale || rescale(units, scale, self.scale) == Some(self.units))
+            .then_some(units)
     }
     pub fn scale(self) -> u8 {
         self.scale
@@ -225,7 +244,11 @@ impl Serialize for Decimal {
 impl<'de> Deserialize<'de> for Decimal {
     fn deserialize<D: serde::Deserializer<'de>>(d: D) -> Result<Self, D::Error> {
         let text = String::deserialize(d)?;
-        let wrong = || serde::de::Error::custom(format!("\"{text}\" is no decimal number of at most {DIGITS_MAX} digits"));
+        let wrong = || {
+            serde::de::Error::custom(format!(
+                "\"{text}\" is no decimal number of at most {DIGITS_MAX} digits"
+            ))
+        };
         Decimal::parse(&text).ok_or_else(wrong)
     }
 }
@@ -254,7 +277,11 @@ mod tests {
             ("0e99999999999999999999", 2, Ok((0, true))),
             ("1e99999999999999999999", 2, Err(Fault::TooLarge)),
             ("0.1000000000000000055511151231257827021181583404541015625", 1, Ok((1, false))),
-            ("123456789012345678901234567890.12345678", 8, Ok((12_345_678_901_234_567_890_123_456_789_012_345_678, true))),
+            (
+                "123456789012345678901234567890.12345678",
+                8,
+                Ok((12_345_678_901_234_567_890_123_456_789_012_345_678, true)),
+            ),
             ("1234567890123456789012345678901234567890", 0, Err(Fault::TooLarge)),
             ("", 2, Err(Fault::NoNumber)),
             ("-", 2, Err(Fault::NoNumber)),
@@ -297,7 +324,10 @@ mod tests {
     }
     #[test]
     fn rounding_and_division() {
-        assert_eq!([125, -125, 124, 126].map(|u| rescale(u, 1, 0)), [Some(13), Some(-13), Some(12), Some(13)]);
+        assert_eq!(
+            [125, -125, 124, 126].map(|u| rescale(u, 1, 0)),
+            [Some(13), Some(-13), Some(12), Some(13)]
+        );
         assert_eq!(rescale(5, 0, 38), None);
         assert_eq!(ratio(10, 4, 3), Some(33_333));
         assert_eq!(ratio(power(37), 10, power(20)), Some(power(27)));
@@ -305,7 +335,10 @@ mod tests {
         assert_eq!((ratio(1, 0, 0), remainder(1, 0, 0, 5)), (None, None));
         assert_eq!(remainder(power(37) + 7, 3, 10, 2), Some(0));
         assert_eq!((to_float(110, 2), to_float(-5, 38)), (1.1, -5e-38));
-        assert_eq!((from_float(1.1, 2), from_float(1e300, 0), from_float(f64::NAN, 0)), (Some(110), None, None));
+        assert_eq!(
+            (from_float(1.1, 2), from_float(1e300, 0), from_float(f64::NAN, 0)),
+            (Some(110), None, None)
+        );
     }
     proptest! {
         #[test]
@@ -315,7 +348,12 @@ mod tests {
             write(units, scale, &mut text);
             prop_assert_eq!(read(text.as_bytes(), scale), Ok((units, true)), "{}", text);
             prop_assert_eq!(Decimal::parse(&text), Decimal::new(units, scale));
-            prop_assert_eq!(to_float(units, scale).to_bits(), text.parse::<f64>().unwrap().to_bits(), "{}", text);
+            prop_assert_eq!(
+                to_float(units, scale).to_bits(),
+                text.parse::<f64>().unwrap().to_bits(),
+                "{}",
+                text
+            );
         }
         #[test]
         fn any_text(text in "[-+.eE0-9 ]{0,12}", scale in 0..=DIGITS_MAX) {

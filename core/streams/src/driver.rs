@@ -1,6 +1,8 @@
-//! A plan without a broker: records in with their times, outputs to read, state to look at. For tests of programs, in every language.
+//! A plan without a broker: records in with their times, outputs to read, state to look at. For
+//! tests of programs, in every language.
 //!
-//! Every record is processed to its end before `pipe` returns, and time is what the test says it is; nothing sleeps.
+//! Every record is processed to its end before `pipe` returns, and time is what the test says it
+//! is; nothing sleeps.
 
 use crate::chunk::Chunk;
 use crate::engine::{Engine, Input, Moves, Options, TaskId};
@@ -42,39 +44,74 @@ impl TestDriver {
     pub fn new(plan: &Plan, functions: Functions) -> Result<TestDriver> {
         Self::with_partitions(plan, functions, &BTreeMap::new())
     }
-    /// The same with more partitions for some source topics. An error (UNKNOWN_TOPIC_OR_PART) for one that the plan does not read.
-    pub fn with_partitions(plan: &Plan, functions: Functions, partitions: &BTreeMap<String, i32>) -> Result<TestDriver> {
+    /// The same with more partitions for some source topics. An error (UNKNOWN_TOPIC_OR_PART) for
+    /// one that the plan does not read.
+    pub fn with_partitions(
+        plan: &Plan,
+        functions: Functions,
+        partitions: &BTreeMap<String, i32>,
+    ) -> Result<TestDriver> {
         let driver = Self::open(plan, functions, partitions)?;
         partitions.keys().try_for_each(|t| driver.reads(t))?;
         Ok(driver)
     }
-    fn open(plan: &Plan, functions: Functions, partitions: &BTreeMap<String, i32>) -> Result<TestDriver> {
+    fn open(
+        plan: &Plan,
+        functions: Functions,
+        partitions: &BTreeMap<String, i32>,
+    ) -> Result<TestDriver> {
         let checked = Arc::new(plan.check()?);
-        let counts: BTreeMap<String, i32> =
-            checked.sources().map(|(_, s)| (s.topic.clone(), partitions.get(&s.topic).copied().unwrap_or(1))).collect();
-        let mut engine = Engine::new(checked, functions, Options::new("test"), &counts, Moves::Local)?;
+        let counts: BTreeMap<String, i32> = checked
+            .sources()
+            .map(|(_, s)| (s.topic.clone(), partitions.get(&s.topic).copied().unwrap_or(1)))
+            .collect();
+        let mut engine =
+            Engine::new(checked, functions, Options::new("test"), &counts, Moves::Local)?;
         for (subtopology, n) in engine.partitions().to_vec().into_iter().enumerate() {
             for partition in 0..n {
                 engine.open(TaskId { subtopology, partition })?;
             }
         }
-        Ok(TestDriver { engine, counts, offsets: HashMap::new(), written: HashMap::new(), wall_ms: 0 })
+        Ok(TestDriver {
+            engine,
+            counts,
+            offsets: HashMap::new(),
+            written: HashMap::new(),
+            wall_ms: 0,
+        })
     }
 
     /// One record into partition 0.
-    pub fn pipe(&mut self, topic: &str, key: Option<&[u8]>, value: Option<&[u8]>, timestamp: i64) -> Result<()> {
+    pub fn pipe(
+        &mut self,
+        topic: &str,
+        key: Option<&[u8]>,
+        value: Option<&[u8]>,
+        timestamp: i64,
+    ) -> Result<()> {
         self.pipe_batch(topic, 0, &[(key, value, timestamp)])
     }
-    /// Several records of one partition at once, as a fetch brings them; then everything that comes of them.
+    /// Several records of one partition at once, as a fetch brings them; then everything that comes
+    /// of them.
     pub fn pipe_batch(&mut self, topic: &str, partition: i32, records: &[Piped<'_>]) -> Result<()> {
         self.pipe_with_headers(topic, partition, records, &[])
     }
-    /// The same of records with headers: a list of them for each record; records beyond the lists have none.
-    pub fn pipe_with_headers(&mut self, topic: &str, partition: i32, records: &[Piped<'_>], headers: &[&[Header<'_>]]) -> Result<()> {
+    /// The same of records with headers: a list of them for each record; records beyond the lists
+    /// have none.
+    pub fn pipe_with_headers(
+        &mut self,
+        topic: &str,
+        partition: i32,
+        records: &[Piped<'_>],
+        headers: &[&[Header<'_>]],
+    ) -> Result<()> {
         self.reads(topic)?;
         let n = self.counts[topic];
         if !(0..n).contains(&partition) {
-            return Err(Error::new(Code::UNKNOWN_PARTITION, format!("{topic} has {n} partition(s), and no {partition}")));
+            return Err(Error::new(
+                Code::UNKNOWN_PARTITION,
+                format!("{topic} has {n} partition(s), and no {partition}"),
+            ));
         }
         let next = self.offsets.entry((topic.to_owned(), partition)).or_insert(0);
         let first = *next;
@@ -83,8 +120,16 @@ impl TestDriver {
         let values: Vec<_> = records.iter().map(|r| r.1).collect();
         let times: Vec<_> = records.iter().map(|r| r.2).collect();
         let offsets: Vec<_> = (first..).take(records.len()).collect();
-        let headers = Headers::of((0..records.len()).map(|i| headers.get(i).copied().unwrap_or_default().iter().copied()));
-        let input = Input { keys: &keys, values: &values, times: &times, offsets: &offsets, headers: headers.as_ref() };
+        let headers = Headers::of(
+            (0..records.len()).map(|i| headers.get(i).copied().unwrap_or_default().iter().copied()),
+        );
+        let input = Input {
+            keys: &keys,
+            values: &values,
+            times: &times,
+            offsets: &offsets,
+            headers: headers.as_ref(),
+        };
         self.engine.feed(topic, partition, &input, self.wall_ms)?;
         self.settle()
     }
@@ -93,8 +138,12 @@ impl TestDriver {
             return Ok(());
         }
         let topics: Vec<&str> = self.counts.keys().map(String::as_str).collect();
-        let near = nearest(topic, &topics).map(|n| format!("; did you mean {n}?")).unwrap_or_default();
-        Err(Error::new(Code::UNKNOWN_TOPIC_OR_PART, format!("the plan does not read {topic}, but {}{near}", topics.join(", "))))
+        let near =
+            nearest(topic, &topics).map(|n| format!("; did you mean {n}?")).unwrap_or_default();
+        Err(Error::new(
+            Code::UNKNOWN_TOPIC_OR_PART,
+            format!("the plan does not read {topic}, but {}{near}", topics.join(", ")),
+        ))
     }
     fn settle(&mut self) -> Result<()> {
         self.engine.turn(true, None)?;
@@ -105,9 +154,16 @@ impl TestDriver {
         for b in self.engine.take_outputs() {
             let to = self.written.entry(b.topic.to_string()).or_default();
             to.extend((0..b.len()).map(|i| {
-                let record = Record { key: b.key(i).map(<[u8]>::to_vec), value: b.value(i).map(<[u8]>::to_vec), timestamp: b.times[i] };
+                let record = Record {
+                    key: b.key(i).map(<[u8]>::to_vec),
+                    value: b.value(i).map(<[u8]>::to_vec),
+                    timestamp: b.times[i],
+                };
                 let headers = b.headers.iter().flat_map(|h| h.get(i));
-                (record, headers.map(|(name, v)| (name.to_owned(), v.map(<[u8]>::to_vec))).collect())
+                (
+                    record,
+                    headers.map(|(name, v)| (name.to_owned(), v.map(<[u8]>::to_vec))).collect(),
+                )
             }));
         }
     }
@@ -127,7 +183,8 @@ impl TestDriver {
     /// The next record that was written to a topic.
     ///
     /// # Panics
-    /// When the plan does not write the topic: a test that nothing goes there would be green for ever. `take` gives an error instead.
+    /// When the plan does not write the topic: a test that nothing goes there would be green for
+    /// ever. `take` gives an error instead.
     pub fn read(&mut self, topic: &str) -> Option<Record> {
         self.take(topic, 1).unwrap_or_else(|e| panic!("{}", e.message())).pop()
     }
@@ -138,7 +195,8 @@ impl TestDriver {
     pub fn read_all(&mut self, topic: &str) -> Vec<Record> {
         self.take(topic, usize::MAX).unwrap_or_else(|e| panic!("{}", e.message()))
     }
-    /// The next records that were written to a topic, at most so many. An error (UNKNOWN_TOPIC_OR_PART) when the plan does not write it.
+    /// The next records that were written to a topic, at most so many. An error
+    /// (UNKNOWN_TOPIC_OR_PART) when the plan does not write it.
     pub fn take(&mut self, topic: &str, max: usize) -> Result<Vec<Record>> {
         Ok(self.take_with_headers(topic, max)?.into_iter().map(|(r, _)| r).collect())
     }
@@ -147,15 +205,22 @@ impl TestDriver {
         if let Some(q) = self.written.get_mut(topic) {
             return Ok(q.drain(..q.len().min(max)).collect());
         }
-        let sinks = self.engine.plan().plan.nodes.iter().filter_map(|n| if let NodeOp::Sink(s) = &n.op { Some(s.topic.as_str()) } else { None });
+        let sinks = self.engine.plan().plan.nodes.iter().filter_map(|n| {
+            if let NodeOp::Sink(s) = &n.op { Some(s.topic.as_str()) } else { None }
+        });
         let mut topics: Vec<&str> = sinks.collect();
         if topics.contains(&topic) {
             return Ok(Vec::new());
         }
         topics.sort_unstable();
         topics.dedup();
-        let near = nearest(topic, &topics).map(|n| format!("; did you mean {n}?")).unwrap_or_default();
-        let writes = if topics.is_empty() { "writes no topic".to_owned() } else { format!("does not write {topic}, but {}", topics.join(", ")) };
+        let near =
+            nearest(topic, &topics).map(|n| format!("; did you mean {n}?")).unwrap_or_default();
+        let writes = if topics.is_empty() {
+            "writes no topic".to_owned()
+        } else {
+            format!("does not write {topic}, but {}", topics.join(", "))
+        };
         Err(Error::new(Code::UNKNOWN_TOPIC_OR_PART, format!("the plan {writes}{near}")))
     }
     /// What a table of the plan holds.
@@ -184,15 +249,23 @@ impl TestDriver {
     pub fn told(&self) -> Told {
         self.engine.told()
     }
-    /// Stops the program and starts it again from its changelogs, as after a crash right behind a commit.
+    /// Stops the program and starts it again from its changelogs, as after a crash right behind a
+    /// commit.
     pub fn restart(&mut self, plan: &Plan, functions: Functions) -> Result<()> {
         let mut changes: Vec<(TaskId, String, Vec<u8>, Vec<u8>)> = Vec::new();
         let mut times = Vec::new();
         let tasks: Vec<TaskId> = self.engine.tasks().collect();
         for id in &tasks {
             for s in self.engine.stores(*id) {
-                self.engine.scan(*id, &s.name, &mut |k, v| changes.push((*id, s.name.clone(), k.to_vec(), v.to_vec())))?;
-                times.push((*id, s.name.clone(), self.engine.store_time(*id, &s.name), self.engine.store_since(*id, &s.name)));
+                self.engine.scan(*id, &s.name, &mut |k, v| {
+                    changes.push((*id, s.name.clone(), k.to_vec(), v.to_vec()))
+                })?;
+                times.push((
+                    *id,
+                    s.name.clone(),
+                    self.engine.store_time(*id, &s.name),
+                    self.engine.store_since(*id, &s.name),
+                ));
             }
         }
         let counts = self.counts.clone();

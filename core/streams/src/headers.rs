@@ -1,8 +1,9 @@
 //! The headers of records on their way through a program.
 //!
-//! Owns: how they lie in memory and in state. Does not own: whose headers a row has, which each operator says: those of the record that
-//! it was made of, and an aggregate's result those of the latest row in it. Where no row has headers there is nothing of this, so that
-//! programs without them pay nothing.
+//! Owns: how they lie in memory and in state. Does not own: whose headers a row has, which each
+//! operator says: those of the record that it was made of, and an aggregate's result those of the
+//! latest row in it. Where no row has headers there is nothing of this, so that programs without
+//! them pay nothing.
 
 use crate::format;
 use arrow_array::builder::LargeBinaryBuilder;
@@ -20,7 +21,8 @@ pub type Header<'a> = (&'a str, Option<&'a [u8]>);
 #[derive(Clone, Debug, PartialEq)]
 pub struct Headers(LargeBinaryArray);
 
-/// Appends a header: the length of its name (4 bytes, little-endian), the name, that of its value and one (0: null), the value.
+/// Appends a header: the length of its name (4 bytes, little-endian), the name, that of its value
+/// and one (0: null), the value.
 fn put(to: &mut Vec<u8>, (name, value): Header<'_>) {
     let len = |n: usize| u32::try_from(n).expect("a record is smaller than 4 GiB").to_le_bytes();
     to.extend_from_slice(&len(name.len()));
@@ -50,12 +52,15 @@ fn each(mut bytes: &[u8]) -> impl Iterator<Item = Header<'_>> {
 
 /// Whether these are headers to their last byte.
 pub(crate) fn whole(bytes: &[u8]) -> bool {
-    each(bytes).map(|(name, value)| 8 + name.len() + value.map_or(0, <[u8]>::len)).sum::<usize>() == bytes.len()
+    each(bytes).map(|(name, value)| 8 + name.len() + value.map_or(0, <[u8]>::len)).sum::<usize>()
+        == bytes.len()
 }
 
 impl Headers {
     /// Of the rows' headers; None where no row has any.
-    pub fn of<'a, H: IntoIterator<Item = Header<'a>>>(rows: impl IntoIterator<Item = H>) -> Option<Headers> {
+    pub fn of<'a, H: IntoIterator<Item = Header<'a>>>(
+        rows: impl IntoIterator<Item = H>,
+    ) -> Option<Headers> {
         let (mut all, mut row) = (LargeBinaryBuilder::new(), Vec::new());
         for headers in rows {
             row.clear();
@@ -65,7 +70,9 @@ impl Headers {
         Headers::some(all)
     }
     /// Of what `bytes` gave.
-    pub(crate) fn of_bytes<'a>(rows: impl IntoIterator<Item = Option<&'a [u8]>>) -> Option<Headers> {
+    pub(crate) fn of_bytes<'a>(
+        rows: impl IntoIterator<Item = Option<&'a [u8]>>,
+    ) -> Option<Headers> {
         let mut all = LargeBinaryBuilder::new();
         rows.into_iter().for_each(|r| all.append_option(r.filter(|r| !r.is_empty())));
         Headers::some(all)
@@ -88,17 +95,19 @@ impl Headers {
     pub(crate) fn bytes(&self, row: usize) -> Option<&[u8]> {
         self.0.is_valid(row).then(|| self.0.value(row))
     }
-    /// As expressions see them (`_headers`): an object for each row that has some, of texts, or of base64 where a value is none. Of headers
-    /// of one name the last counts.
+    /// As expressions see them (`_headers`): an object for each row that has some, of texts, or of
+    /// base64 where a value is none. Of headers of one name the last counts.
     pub(crate) fn json(&self) -> StringArray {
-        let text = |v: &[u8]| std::str::from_utf8(v).map_or_else(|_| format::base64_of(v), str::to_owned);
+        let text =
+            |v: &[u8]| std::str::from_utf8(v).map_or_else(|_| format::base64_of(v), str::to_owned);
         let one = |row| {
             let members = self.get(row).map(|(name, v)| (name.to_owned(), v.map(text).into()));
             self.0.is_valid(row).then(|| Value::Object(members.collect()).to_string())
         };
         (0..self.len()).map(one).collect()
     }
-    /// What a program made of them, in a column of that name: where it has an object, its members in place of the row's own.
+    /// What a program made of them, in a column of that name: where it has an object, its members
+    /// in place of the row's own.
     pub(crate) fn given(own: Option<&Headers>, column: &StringArray) -> Result<Option<Headers>> {
         let mut rows = Vec::with_capacity(column.len());
         for row in 0..column.len() {
@@ -106,8 +115,15 @@ impl Headers {
                 rows.push(own.and_then(|h| h.bytes(row)).map(<[u8]>::to_vec));
                 continue;
             }
-            let wrong = || Error::invalid_arg(format!("{COLUMN} is an object of texts, not {}", format::quoted(column.value(row))));
-            let Ok(Value::Object(members)) = serde_json::from_str(column.value(row)) else { return Err(wrong()) };
+            let wrong = || {
+                Error::invalid_arg(format!(
+                    "{COLUMN} is an object of texts, not {}",
+                    format::quoted(column.value(row))
+                ))
+            };
+            let Ok(Value::Object(members)) = serde_json::from_str(column.value(row)) else {
+                return Err(wrong());
+            };
             let mut bytes = Vec::new();
             for (name, v) in &members {
                 match v {
@@ -129,9 +145,13 @@ impl Headers {
         (part.null_count() < len).then_some(Headers(part))
     }
     /// Those of several chunks, which come with their numbers of rows.
-    pub(crate) fn join<'a>(parts: impl Iterator<Item = (Option<&'a Headers>, usize)> + Clone) -> Option<Headers> {
+    pub(crate) fn join<'a>(
+        parts: impl Iterator<Item = (Option<&'a Headers>, usize)> + Clone,
+    ) -> Option<Headers> {
         let some = parts.clone().any(|(h, _)| h.is_some());
-        some.then(|| Headers::of_bytes(parts.flat_map(|(h, rows)| (0..rows).map(move |i| h?.bytes(i)))))?
+        some.then(|| {
+            Headers::of_bytes(parts.flat_map(|(h, rows)| (0..rows).map(move |i| h?.bytes(i))))
+        })?
     }
 }
 
@@ -150,7 +170,9 @@ impl Sparse {
             return None;
         }
         let mut some = self.0.iter().peekable();
-        Headers::of_bytes((0..rows).map(|i| some.next_if(|(at, _)| *at == i).map(|(_, h)| h.as_slice())))
+        Headers::of_bytes(
+            (0..rows).map(|i| some.next_if(|(at, _)| *at == i).map(|(_, h)| h.as_slice())),
+        )
     }
 }
 
@@ -160,15 +182,30 @@ mod tests {
 
     #[test]
     fn what_is_kept_is_what_came() {
-        let rows: [&[Header<'_>]; 4] = [&[("a", Some(b"1")), ("a", None), ("", Some(b""))], &[], &[("é", Some(b"\xff"))], &[]];
+        let rows: [&[Header<'_>]; 4] =
+            [&[("a", Some(b"1")), ("a", None), ("", Some(b""))], &[], &[("é", Some(b"\xff"))], &[]];
         let h = Headers::of(rows.iter().map(|r| r.iter().copied())).expect("some have headers");
-        let of = |h: &Headers| (0..h.len()).map(|i| h.get(i).map(|(k, v)| (k.to_owned(), v.map(<[u8]>::to_vec))).collect()).collect::<Vec<Vec<_>>>();
-        let want: Vec<Vec<_>> = rows.iter().map(|r| r.iter().map(|(k, v)| ((*k).to_owned(), v.map(<[u8]>::to_vec))).collect()).collect();
+        let of = |h: &Headers| {
+            (0..h.len())
+                .map(|i| h.get(i).map(|(k, v)| (k.to_owned(), v.map(<[u8]>::to_vec))).collect())
+                .collect::<Vec<Vec<_>>>()
+        };
+        let want: Vec<Vec<_>> = rows
+            .iter()
+            .map(|r| r.iter().map(|(k, v)| ((*k).to_owned(), v.map(<[u8]>::to_vec))).collect())
+            .collect();
         assert_eq!(of(&h), want);
-        assert_eq!(of(&h.pick([Some(2), None, Some(0)]).unwrap()), [want[2].clone(), vec![], want[0].clone()]);
+        assert_eq!(
+            of(&h.pick([Some(2), None, Some(0)]).unwrap()),
+            [want[2].clone(), vec![], want[0].clone()]
+        );
         assert_eq!(of(&Headers::join([(None, 1), (Some(&h), 4)].into_iter()).unwrap())[1..], want);
         // Nothing is kept of rows without headers.
-        assert!(h.slice(1, 1).is_none() && h.pick([Some(1), Some(3)]).is_none() && Headers::of([[]; 3]).is_none());
+        assert!(
+            h.slice(1, 1).is_none()
+                && h.pick([Some(1), Some(3)]).is_none()
+                && Headers::of([[]; 3]).is_none()
+        );
         assert!(Headers::join([(None, 3)].into_iter()).is_none());
     }
 

@@ -1,15 +1,18 @@
 //! Which keys of a table a reader wants: one, a range of them, or the next page.
 //!
-//! Owns: how a reader's values become encoded keys, and the order of pages. A key's columns compare one after the other, nulls first, texts
-//! by their bytes; a bound may name the first columns alone. Everything here is done on the program's thread between two batches, so what
-//! it costs is the looking (one hash for a key; each key compared, for a range or a page) and the rows that are given.
+//! Owns: how a reader's values become encoded keys, and the order of pages. A key's columns compare
+//! one after the other, nulls first, texts by their bytes; a bound may name the first columns
+//! alone. Everything here is done on the program's thread between two batches, so what it costs is
+//! the looking (one hash for a key; each key compared, for a range or a page) and the rows that are
+//! given.
 
 use crate::chunk::Chunk;
 use crate::decimal;
 use crate::state::rows::{self, Layout, Rows};
 use crate::types::{Field, Schema, Type};
 use arrow_array::{
-    ArrayRef, BinaryArray, BooleanArray, Decimal128Array, Float64Array, Int64Array, StringArray, TimestampMillisecondArray, new_null_array,
+    ArrayRef, BinaryArray, BooleanArray, Decimal128Array, Float64Array, Int64Array, StringArray,
+    TimestampMillisecondArray, new_null_array,
 };
 use serde::Deserialize;
 use serde_json::Value;
@@ -17,10 +20,11 @@ use std::collections::BinaryHeap;
 use std::sync::Arc;
 use wellhead_base::{Error, Result};
 
-/// What a reader wants, as JSON: `{"from":["UA"],"to":["UA",1700000000000],"after":[...],"limit":1000}`. Bounds are values of the key's
-/// columns in their order, or of the first of them, and both are included; a bound that is not there is no bound. `after` is a whole key:
-/// the last one of the page before. Timestamps are milliseconds, bytes base64,
-/// decimals numbers or texts of them.
+/// What a reader wants, as JSON:
+/// `{"from":["UA"],"to":["UA",1700000000000],"after":[...],"limit":1000}`. Bounds are values of the
+/// key's columns in their order, or of the first of them, and both are included; a bound that is
+/// not there is no bound. `after` is a whole key: the last one of the page before. Timestamps are
+/// milliseconds, bytes base64, decimals numbers or texts of them.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Keys {
@@ -39,9 +43,16 @@ impl Keys {
         Keys { from: Some(key.clone()), to: Some(key), ..Keys::default() }
     }
     /// From one key to another, both included.
-    pub fn range(from: impl IntoIterator<Item = impl Into<Value>>, to: impl IntoIterator<Item = impl Into<Value>>) -> Keys {
+    pub fn range(
+        from: impl IntoIterator<Item = impl Into<Value>>,
+        to: impl IntoIterator<Item = impl Into<Value>>,
+    ) -> Keys {
         let list = |i: Vec<Value>| (!i.is_empty()).then_some(i);
-        Keys { from: list(from.into_iter().map(Into::into).collect()), to: list(to.into_iter().map(Into::into).collect()), ..Keys::default() }
+        Keys {
+            from: list(from.into_iter().map(Into::into).collect()),
+            to: list(to.into_iter().map(Into::into).collect()),
+            ..Keys::default()
+        }
     }
     pub fn limit(mut self, rows: usize) -> Keys {
         self.limit = Some(rows);
@@ -55,7 +66,8 @@ impl Keys {
         if text.is_empty() {
             return Ok(Keys::all());
         }
-        serde_json::from_str(text).map_err(|e| Error::invalid_arg(format!("the keys cannot be read: {e}")))
+        serde_json::from_str(text)
+            .map_err(|e| Error::invalid_arg(format!("the keys cannot be read: {e}")))
     }
     /// Over the key of a table.
     pub fn bind(&self, schema: &Schema) -> Result<KeyRange> {
@@ -64,22 +76,38 @@ impl Keys {
             let Some(key) = key else { return Ok(None) };
             if key.len() > fields.len() || whole && key.len() != fields.len() {
                 let names: Vec<&str> = fields.iter().map(|f| f.name.as_str()).collect();
-                return Err(Error::invalid_arg(format!("the key has the columns {}, and {} value(s) were given", names.join(", "), key.len())));
+                return Err(Error::invalid_arg(format!(
+                    "the key has the columns {}, and {} value(s) were given",
+                    names.join(", "),
+                    key.len()
+                )));
             }
             encode(fields, key).map(Some)
         };
         let mut hi = bytes(&self.to, false)?;
         if let Some(hi) = &mut hi {
-            // Each column begins with a byte of 0 or 1, so that this is behind every key that begins so.
+            // Each column begins with a byte of 0 or 1, so that this is behind every key that
+            // begins so.
             hi.push(0xff);
         }
         let common = match (&self.from, &self.to) {
             (Some(a), Some(b)) => a.iter().zip(b).take_while(|(x, y)| x == y).count(),
             _ => 0,
         };
-        // The encoded columns that all wanted keys begin with; a prefix of them is what a store may look up.
-        let ends = (0..=common).map(|n| encode(fields, self.from.as_ref().map_or(&[][..], |f| &f[..n])).map(|b| b.len())).collect::<Result<_>>()?;
-        Ok(KeyRange { lo: bytes(&self.from, false)?, hi, after: bytes(&self.after, true)?, limit: self.limit.unwrap_or(usize::MAX), ends })
+        // The encoded columns that all wanted keys begin with; a prefix of them is what a store may
+        // look up.
+        let ends = (0..=common)
+            .map(|n| {
+                encode(fields, self.from.as_ref().map_or(&[][..], |f| &f[..n])).map(|b| b.len())
+            })
+            .collect::<Result<_>>()?;
+        Ok(KeyRange {
+            lo: bytes(&self.from, false)?,
+            hi,
+            after: bytes(&self.after, true)?,
+            limit: self.limit.unwrap_or(usize::MAX),
+            ends,
+        })
     }
 }
 
@@ -92,7 +120,12 @@ fn encode(fields: &[Field], key: &[Value]) -> Result<Vec<u8>> {
 }
 /// A value as a column of one row.
 fn column(f: &Field, v: &Value) -> Result<ArrayRef> {
-    let wrong = || Error::invalid_arg(format!("{v} is no value of the key's column {}, which is {}", f.name, f.ty));
+    let wrong = || {
+        Error::invalid_arg(format!(
+            "{v} is no value of the key's column {}, which is {}",
+            f.name, f.ty
+        ))
+    };
     if v.is_null() {
         return Ok(new_null_array(&f.ty.arrow(), 1));
     }
@@ -101,21 +134,37 @@ fn column(f: &Field, v: &Value) -> Result<ArrayRef> {
         Type::Int => Arc::new(Int64Array::from(vec![v.as_i64().ok_or_else(wrong)?])),
         Type::Float => Arc::new(Float64Array::from(vec![v.as_f64().ok_or_else(wrong)?])),
         Type::Decimal { scale, precision } => {
-            // A number went by way of a double, which is sure of 15 digits: more of them come as text.
+            // A number went by way of a double, which is sure of 15 digits: more of them come as
+            // text.
             let text = v.as_str().map_or_else(|| v.to_string(), str::to_owned);
             let sure = !v.is_f64() || text.bytes().filter(u8::is_ascii_digit).count() <= 15;
-            let units = decimal::read(text.as_bytes(), *scale).ok().filter(|(x, all)| *all && sure && decimal::fits(*x, *precision));
-            Arc::new(Decimal128Array::from(vec![units.ok_or_else(wrong)?.0]).with_data_type(f.ty.arrow()))
+            let units = decimal::read(text.as_bytes(), *scale)
+                .ok()
+                .filter(|(x, all)| *all && sure && decimal::fits(*x, *precision));
+            Arc::new(
+                Decimal128Array::from(vec![units.ok_or_else(wrong)?.0])
+                    .with_data_type(f.ty.arrow()),
+            )
         }
         Type::String => Arc::new(StringArray::from(vec![v.as_str().ok_or_else(wrong)?])),
         // A text is JSON's own text; anything else is written as JSON.
-        Type::Json => Arc::new(StringArray::from(vec![v.as_str().map_or_else(|| v.to_string(), str::to_owned)])),
+        Type::Json => Arc::new(StringArray::from(vec![
+            v.as_str().map_or_else(|| v.to_string(), str::to_owned),
+        ])),
         Type::Bytes => {
-            let bytes = crate::format::from_base64(v.as_str().ok_or_else(wrong)?).map_err(|_| wrong())?;
+            let bytes =
+                crate::format::from_base64(v.as_str().ok_or_else(wrong)?).map_err(|_| wrong())?;
             Arc::new(BinaryArray::from_iter_values([bytes]))
         }
-        Type::Timestamp => Arc::new(TimestampMillisecondArray::from(vec![v.as_i64().ok_or_else(wrong)?])),
-        Type::List(_) => return Err(Error::invalid_arg(format!("the key's column {} is a list: such keys are read by scanning", f.name))),
+        Type::Timestamp => {
+            Arc::new(TimestampMillisecondArray::from(vec![v.as_i64().ok_or_else(wrong)?]))
+        }
+        Type::List(_) => {
+            return Err(Error::invalid_arg(format!(
+                "the key's column {} is a list: such keys are read by scanning",
+                f.name
+            )));
+        }
     })
 }
 
@@ -133,7 +182,9 @@ pub struct KeyRange {
 }
 impl KeyRange {
     pub fn contains(&self, key: &[u8]) -> bool {
-        self.lo.as_deref().is_none_or(|lo| key >= lo) && self.hi.as_deref().is_none_or(|hi| key < hi) && self.after.as_deref().is_none_or(|a| key > a)
+        self.lo.as_deref().is_none_or(|lo| key >= lo)
+            && self.hi.as_deref().is_none_or(|hi| key < hi)
+            && self.after.as_deref().is_none_or(|a| key > a)
     }
     /// The first `columns` columns of the key, where all wanted keys have the same.
     pub fn prefix(&self, columns: usize) -> Option<&[u8]> {

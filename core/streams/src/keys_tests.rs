@@ -1,4 +1,5 @@
-//! Tables asked for keys, ranges and pages, over several partitions: always the same rows that the whole table has.
+//! Tables asked for keys, ranges and pages, over several partitions: always the same rows that the
+//! whole table has.
 
 use crate::build::{Builder, Column, Grouped, HasNode, Source, count, session, sliding, tumbling};
 use crate::driver::TestDriver;
@@ -13,24 +14,35 @@ use std::time::Duration;
 
 fn rows(c: &Chunk) -> Vec<Value> {
     let (mut out, mut ends) = (Vec::new(), Vec::new());
-    Format::Json.encoder(c.schema.fields()).unwrap().encode(&c.columns, &mut out, &mut ends).unwrap();
+    Format::Json
+        .encoder(c.schema.fields())
+        .unwrap()
+        .encode(&c.columns, &mut out, &mut ends)
+        .unwrap();
     let mut from = 0;
-    let mut one = |end: usize| serde_json::from_slice(&out[std::mem::replace(&mut from, end)..end]).unwrap();
+    let mut one =
+        |end: usize| serde_json::from_slice(&out[std::mem::replace(&mut from, end)..end]).unwrap();
     ends.into_iter().map(&mut one).collect()
 }
 fn key(c: &Chunk, row: &Value) -> Vec<Value> {
     c.schema.key_fields().iter().map(|f| row[&f.name].clone()).collect()
 }
 
-/// Every key alone, the pages of every length, and ranges: what they give is what the whole table has.
+/// Every key alone, the pages of every length, and ranges: what they give is what the whole table
+/// has.
 fn check(d: &mut TestDriver, node: NodeId, what: &str) -> Vec<Value> {
     let whole = d.table(node).unwrap();
     let all = rows(&whole);
     let keys: Vec<Vec<Value>> = all.iter().map(|r| key(&whole, r)).collect();
     for (row, k) in all.iter().zip(&keys) {
-        assert_eq!(rows(&d.find(node, &Keys::of(k.clone())).unwrap()), std::slice::from_ref(row), "{what}: {k:?}");
+        assert_eq!(
+            rows(&d.find(node, &Keys::of(k.clone())).unwrap()),
+            std::slice::from_ref(row),
+            "{what}: {k:?}"
+        );
         let first = d.find(node, &Keys::of([k[0].clone()])).unwrap();
-        let want: Vec<Value> = all.iter().zip(&keys).filter(|(_, x)| x[0] == k[0]).map(|(r, _)| r.clone()).collect();
+        let want: Vec<Value> =
+            all.iter().zip(&keys).filter(|(_, x)| x[0] == k[0]).map(|(r, _)| r.clone()).collect();
         assert_eq!(rows(&first), want, "{what}: all that begin with {:?}", k[0]);
     }
     for page in 1..=all.len() + 1 {
@@ -50,7 +62,11 @@ fn check(d: &mut TestDriver, node: NodeId, what: &str) -> Vec<Value> {
             let found = rows(&d.find(node, &Keys::range(from.clone(), to.clone())).unwrap());
             assert_eq!(found, all[i..=j], "{what}: {from:?} to {to:?}");
         }
-        assert_eq!(rows(&d.find(node, &Keys { from: Some(from.clone()), ..Keys::all() }).unwrap()), all[i..], "{what}");
+        assert_eq!(
+            rows(&d.find(node, &Keys { from: Some(from.clone()), ..Keys::all() }).unwrap()),
+            all[i..],
+            "{what}"
+        );
     }
     all
 }
@@ -73,7 +89,8 @@ fn tables_and_what_is_made_of_them() {
     let right = b.table(Source::json("right", &[("m", Type::Int)]).key("k", Type::String));
     let big = left.filter("n > 2");
     let twice = big.select([("twice", "n * 2")]);
-    let joins: Vec<_> = [How::Inner, How::Left, How::Outer].into_iter().map(|how| left.join(&right, how)).collect();
+    let joins: Vec<_> =
+        [How::Inner, How::Left, How::Outer].into_iter().map(|how| left.join(&right, how)).collect();
     let over = joins[2].filter("m > 1");
     let mut d = driver(&b, &["left", "right"]);
     for (i, k) in ["a1", "a2", "a3", "b1", "b2", "c"].into_iter().enumerate() {
@@ -83,7 +100,9 @@ fn tables_and_what_is_made_of_them() {
     for (i, k) in ["a2", "b1", "b2", "d1", "d2"].into_iter().enumerate() {
         put(&mut d, "right", k, Some(json!({"m": i})), 20 + i as i64);
     }
-    let keys = |rows: &[Value]| rows.iter().map(|r| r["k"].as_str().unwrap().to_owned()).collect::<Vec<_>>().join(" ");
+    let keys = |rows: &[Value]| {
+        rows.iter().map(|r| r["k"].as_str().unwrap().to_owned()).collect::<Vec<_>>().join(" ")
+    };
     assert_eq!(keys(&check(&mut d, left.node_id(), "a table")), "a1 a2 a3 b1 c");
     assert_eq!(keys(&check(&mut d, big.node_id(), "a filter")), "b1 c");
     let rows = check(&mut d, twice.node_id(), "columns");
@@ -100,12 +119,17 @@ fn tables_and_what_is_made_of_them() {
 #[test]
 fn joins_by_a_foreign_key() {
     let b = Builder::new();
-    let left = b.table(Source::json("left", &[("n", Type::Int), ("of", Type::String)]).key("k", Type::String));
+    let left = b.table(
+        Source::json("left", &[("n", Type::Int), ("of", Type::String)]).key("k", Type::String),
+    );
     let names = b.table(Source::json("names", &[("name", Type::String)]).key("id", Type::String));
-    let joins: Vec<_> = [How::Inner, How::Left].into_iter().map(|how| left.join_on(&names, how, ["of"])).collect();
+    let joins: Vec<_> =
+        [How::Inner, How::Left].into_iter().map(|how| left.join_on(&names, how, ["of"])).collect();
     // One partition of each: rows go where the partitioner says.
     let mut d = driver(&b, &[]);
-    let mut give = |topic: &str, k: &str, v: Value| d.pipe(topic, Some(k.as_bytes()), Some(v.to_string().as_bytes()), 5).unwrap();
+    let mut give = |topic: &str, k: &str, v: Value| {
+        d.pipe(topic, Some(k.as_bytes()), Some(v.to_string().as_bytes()), 5).unwrap()
+    };
     for (i, k) in ["a1", "a2", "a3", "b"].into_iter().enumerate() {
         give("left", k, json!({"n": i, "of": format!("x{}", i % 2)}));
     }
@@ -134,14 +158,21 @@ fn groups_windows_and_sessions() {
     for (i, k) in ["a", "b", "a", "c", "ab", "a", "b", "b"].into_iter().enumerate() {
         put(&mut d, "in", k, Some(json!({"v": i})), 7 * i as i64);
     }
-    let counts: Vec<usize> = tables.iter().map(|(what, t)| check(&mut d, t.node_id(), what).len()).collect();
+    let counts: Vec<usize> =
+        tables.iter().map(|(what, t)| check(&mut d, t.node_id(), what).len()).collect();
     assert_eq!((counts[0], counts[1], counts[2]), (4, 7, 8), "{counts:?}");
     let windows = tables[1].1.node_id();
     // Windows of a key from one time to another.
-    let found = rows(&d.find(windows, &Keys::range(json_list(json!(["a", 10])), json_list(json!(["a", 30])))).unwrap());
+    let found = rows(
+        &d.find(windows, &Keys::range(json_list(json!(["a", 10])), json_list(json!(["a", 30]))))
+            .unwrap(),
+    );
     assert_eq!(
         found,
-        [json!({"k": "a", "window_start": 10, "window_end": 20, "n": 1}), json!({"k": "a", "window_start": 30, "window_end": 40, "n": 1})]
+        [
+            json!({"k": "a", "window_start": 10, "window_end": 20, "n": 1}),
+            json!({"k": "a", "window_start": 30, "window_end": 40, "n": 1})
+        ]
     );
     assert_eq!(d.find(windows, &Keys::of(["nobody"])).unwrap().len(), 0);
     assert_eq!(d.find(windows, &Keys::all().limit(0)).unwrap().len(), 0);
@@ -153,13 +184,22 @@ fn json_list(v: Value) -> Vec<Value> {
 #[test]
 fn keys_that_cannot_be() {
     let b = Builder::new();
-    let t = b.table(Source::json("t", &[("n", Type::Int)]).keys(&[("k", Type::Int), ("b", Type::Bytes)], Format::Json));
+    let t = b.table(
+        Source::json("t", &[("n", Type::Int)])
+            .keys(&[("k", Type::Int), ("b", Type::Bytes)], Format::Json),
+    );
     let s = b.stream(Source::json("s", &[("n", Type::Int)]));
     s.filter("n > 1").to("out");
     let mut d = driver(&b, &[]);
     for (keys, part) in [
-        (Keys::of(json_list(json!([1, "eA==", 3]))), "the key has the columns k, b, and 3 value(s) were given"),
-        (Keys::of(json_list(json!(["x"]))), "\"x\" is no value of the key's column k, which is int"),
+        (
+            Keys::of(json_list(json!([1, "eA==", 3]))),
+            "the key has the columns k, b, and 3 value(s) were given",
+        ),
+        (
+            Keys::of(json_list(json!(["x"]))),
+            "\"x\" is no value of the key's column k, which is int",
+        ),
         (Keys::of(json_list(json!([1, "%"]))), "no value of the key's column b, which is bytes"),
         (Keys::all().after(json_list(json!([1]))), "1 value(s) were given"),
     ] {
@@ -171,7 +211,8 @@ fn keys_that_cannot_be() {
     assert_eq!(Keys::from_json("").unwrap(), Keys::all());
 }
 
-/// What is equal is one key, whatever its bytes were and wherever its rows lay: minus zero, and numbers that are none.
+/// What is equal is one key, whatever its bytes were and wherever its rows lay: minus zero, and
+/// numbers that are none.
 #[test]
 fn equal_floats_are_one_key() {
     let b = Builder::new();
@@ -180,11 +221,16 @@ fn equal_floats_are_one_key() {
     let zeros = rows_in.select([("zero", "round(x)")]).group_by(&["zero"]).agg(&[count("n")]);
     let wilds = rows_in.select([("wild", wild)]).group_by(&["wild"]).agg(&[count("n")]);
     let names = b.table(Source::json("names", &[("name", Type::String)]).key("zero", Type::Float));
-    rows_in.select_key([("zero", "round(x)")]).join_table(&names, How::Inner).select([("name", "name")]).to("out");
+    rows_in
+        .select_key([("zero", "round(x)")])
+        .join_table(&names, How::Inner)
+        .select([("name", "name")])
+        .to("out");
     let mut d = driver(&b, &["in", "names"]);
     for (partition, key) in [(0, "-0.0"), (1, "0.0"), (2, "0")] {
         let value = json!({"name": key}).to_string();
-        d.pipe_batch("names", partition, &[(Some(key.as_bytes()), Some(value.as_bytes()), 1)]).unwrap();
+        d.pipe_batch("names", partition, &[(Some(key.as_bytes()), Some(value.as_bytes()), 1)])
+            .unwrap();
     }
     for (partition, x) in [(0, -0.4), (1, -0.2), (2, 0.1), (0, 0.3)] {
         let value = json!({ "x": x }).to_string();
@@ -206,7 +252,12 @@ fn decimals_are_keys() {
     let table = prices.group_by(&["price"]).agg(&[count("n")]);
     let mut d = driver(&b, &["prices"]);
     for (i, price) in ["12.5", "\"12.50\"", "-3", "700", "-3.00"].into_iter().enumerate() {
-        d.pipe_batch("prices", i as i32 % 3, &[(None, Some(format!("{{\"price\":{price}}}").as_bytes()), 1)]).unwrap();
+        d.pipe_batch(
+            "prices",
+            i as i32 % 3,
+            &[(None, Some(format!("{{\"price\":{price}}}").as_bytes()), 1)],
+        )
+        .unwrap();
     }
     let all = check(&mut d, table.node_id(), "decimals");
     // A number of so many digits is a text in a key: JSON's readers make a double of it.

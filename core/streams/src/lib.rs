@@ -1,9 +1,10 @@
 //! Stream processing over any Kafka-protocol log: a plan of operators, run by tasks over columns.
 //!
-//! `types`, `chunk`, `decimal`: columns. `expr`: expressions. `format`: bytes of records to columns and back. `plan`: what is to be done, checked
-//! and named. `ops`, `agg`, `state`: how. `engine`: tasks, time and the commit barrier, pure. `driver`: the engine without a broker, for
-//! tests. Everything here takes time and input as arguments; `run` alone talks to a broker and looks at a clock, and `registry` to a
-//! schema registry.
+//! `types`, `chunk`, `decimal`: columns. `expr`: expressions. `format`: bytes of records to columns
+//! and back. `plan`: what is to be done, checked and named. `ops`, `agg`, `state`: how. `engine`:
+//! tasks, time and the commit barrier, pure. `driver`: the engine without a broker, for tests.
+//! Everything here takes time and input as arguments; `run` alone talks to a broker and looks at a
+//! clock, and `registry` to a schema registry.
 
 pub mod agg;
 mod avro_text;
@@ -28,9 +29,13 @@ pub mod state;
 pub mod told;
 pub mod types;
 
-/// The crates of Arrow that columns are made of, in the version that this one takes: a function of a program needs no others.
+/// The crates of Arrow that columns are made of, in the version that this one takes: a function of
+/// a program needs no others.
 pub mod arrow {
-    pub use {arrow_arith, arrow_array, arrow_buffer, arrow_cast, arrow_ord, arrow_schema, arrow_select, arrow_string};
+    pub use {
+        arrow_arith, arrow_array, arrow_buffer, arrow_cast, arrow_ord, arrow_schema, arrow_select,
+        arrow_string,
+    };
 }
 
 /// The columns' own types, for those who look at results without a dependency on Arrow of theirs.

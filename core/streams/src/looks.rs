@@ -1,4 +1,5 @@
-//! How often a search looks at something, counted in tests: what costs more the more there is shows there without a clock.
+//! How often a search looks at something, counted in tests: what costs more the more there is shows
+//! there without a clock.
 
 #[cfg(test)]
 thread_local! {

@@ -71,7 +71,9 @@ impl Told {
         }
         match self.entries.iter_mut().find(|e| e.fate == fate && e.source == source) {
             Some(e) => e.count += count,
-            None => self.entries.push(Entry { fate, source: source.to_owned(), count, first: first() }),
+            None => {
+                self.entries.push(Entry { fate, source: source.to_owned(), count, first: first() })
+            }
         }
     }
     /// What another one counted, behind what this one did.
@@ -127,10 +129,17 @@ impl fmt::Display for Told {
 impl fmt::Display for Entry {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (one, many) = match self.fate {
-            Fate::Unreadable => ("could not be read and is left out", "could not be read and are left out"),
-            Fate::DeadLetter => ("could not be read and went to the dead letters", "could not be read and went to the dead letters"),
+            Fate::Unreadable => {
+                ("could not be read and is left out", "could not be read and are left out")
+            }
+            Fate::DeadLetter => (
+                "could not be read and went to the dead letters",
+                "could not be read and went to the dead letters",
+            ),
             Fate::Late => ("came too late and is left out", "came too late and are left out"),
-            Fate::PartlyLate => ("came too late for some of its windows", "came too late for some of their windows"),
+            Fate::PartlyLate => {
+                ("came too late for some of its windows", "came too late for some of their windows")
+            }
             Fate::Aside => ("came too late and went to late()", "came too late and went to late()"),
             Fate::Skipped => ("is left out", "are left out"),
         };
@@ -156,7 +165,8 @@ impl fmt::Display for Example {
 
 /// A time between rows, in the largest unit that it has two of.
 pub(crate) fn span(ms: i64) -> String {
-    let units = [(86_400_000, "days"), (3_600_000, "hours"), (60_000, "minutes"), (1000, "seconds")];
+    let units =
+        [(86_400_000, "days"), (3_600_000, "hours"), (60_000, "minutes"), (1000, "seconds")];
     match units.iter().find(|(size, _)| ms / size >= 2) {
         Some((size, unit)) => format!("{} {unit}", ms / size),
         None => format!("{ms} ms"),
@@ -168,7 +178,12 @@ mod tests {
     use super::*;
 
     fn at(offset: i64, reason: &str) -> Example {
-        Example { partition: Some(0), offset: Some(offset), reason: reason.to_owned(), ..Example::default() }
+        Example {
+            partition: Some(0),
+            offset: Some(offset),
+            reason: reason.to_owned(),
+            ..Example::default()
+        }
     }
 
     #[test]
@@ -180,16 +195,29 @@ mod tests {
         told.add(Fate::Unreadable, "orders", 3, || unreachable!("it is not the first"));
         let mut other = Told::default();
         other.add(Fate::Unreadable, "orders", 1, || at(4, "another"));
-        other.add(Fate::Skipped, "a.csv", 1, || Example { line: Some(7), reason: "it has no key".to_owned(), ..Example::default() });
+        other.add(Fate::Skipped, "a.csv", 1, || Example {
+            line: Some(7),
+            reason: "it has no key".to_owned(),
+            ..Example::default()
+        });
         told.merge(&other);
-        let text = "6 rows of orders could not be read and are left out; the first: partition 0, offset 17: it is no JSON\n\
-                    1 row of a.csv is left out: line 7: it has no key";
+        let text = "6 rows of orders could not be read and are left out; the first: partition 0, \
+                    offset 17: it is no JSON\n1 row of a.csv is left out: line 7: it has no key";
         assert_eq!(told.to_string(), text);
         let e = told.strict().unwrap_err();
         assert_eq!((e.code, e.message()), (Code::BAD_MSG, text));
         let json = serde_json::to_string(&told).unwrap();
-        assert!(json.starts_with(r#"[{"fate":"unreadable","source":"orders","count":6,"first":{"partition":0,"offset":17,"#), "{json}");
-        assert!(json.contains(r#""text":"6 rows of orders could not be read and are left out; the first: "#), "{json}");
+        let head = concat!(
+            r#"[{"fate":"unreadable","source":"orders","count":6,"#,
+            r#""first":{"partition":0,"offset":17,"#
+        );
+        assert!(json.starts_with(head), "{json}");
+        assert!(
+            json.contains(
+                r#""text":"6 rows of orders could not be read and are left out; the first: "#
+            ),
+            "{json}"
+        );
         // What a reader got is told and no loss.
         let mut taken = Told::default();
         taken.add(Fate::DeadLetter, "orders", 1, || at(1, "it is no JSON"));
@@ -199,6 +227,9 @@ mod tests {
 
     #[test]
     fn a_span_has_a_unit_that_people_read() {
-        assert_eq!([1, 1999, 2000, 7_200_000, 200_000_000].map(span), ["1 ms", "1999 ms", "2 seconds", "2 hours", "2 days"]);
+        assert_eq!(
+            [1, 1999, 2000, 7_200_000, 200_000_000].map(span),
+            ["1 ms", "1999 ms", "2 seconds", "2 hours", "2 days"]
+        );
     }
 }

@@ -1,4 +1,5 @@
-//! The types of columns, and the schema that names them. Owns the correspondence to Arrow's types; nothing else decides it.
+//! The types of columns, and the schema that names them. Owns the correspondence to Arrow's types;
+//! nothing else decides it.
 
 use crate::decimal::DIGITS_MAX;
 use arrow_schema::{DataType, TimeUnit};
@@ -7,8 +8,8 @@ use std::fmt;
 use std::sync::Arc;
 use wellhead_base::{Error, Result};
 
-/// A column's type. Integers are 64 bits and floats double precision: one width each keeps every operator small, and what a narrower
-/// source holds fits.
+/// A column's type. Integers are 64 bits and floats double precision: one width each keeps every
+/// operator small, and what a narrower source holds fits.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Type {
     Bool,
@@ -35,8 +36,8 @@ impl Type {
             return Ok(Type::Decimal { precision, scale });
         }
         Err(Error::invalid_arg(format!(
-            "decimal({precision},{scale}) is no type: a decimal has 1 to {DIGITS_MAX} digits, and as \
-             many or fewer of them behind the point"
+            "decimal({precision},{scale}) is no type: a decimal has 1 to {DIGITS_MAX} digits, and \
+             as many or fewer of them behind the point"
         )))
     }
     /// Arrow's type of the column. JSON is text there.
@@ -49,26 +50,44 @@ impl Type {
             Type::String | Type::Json => DataType::Utf8,
             Type::Bytes => DataType::Binary,
             Type::Timestamp => DataType::Timestamp(TimeUnit::Millisecond, None),
-            Type::List(of) => DataType::List(Arc::new(arrow_schema::Field::new("item", of.arrow(), true))),
+            Type::List(of) => {
+                DataType::List(Arc::new(arrow_schema::Field::new("item", of.arrow(), true)))
+            }
         }
     }
-    /// The type that holds a column of Arrow's, where there is one. Narrow numbers are widened and views are read as what they view.
+    /// The type that holds a column of Arrow's, where there is one. Narrow numbers are widened and
+    /// views are read as what they view.
     pub fn of_arrow(t: &DataType) -> Option<Type> {
         Some(match t {
             DataType::Boolean => Type::Bool,
-            DataType::Int8 | DataType::Int16 | DataType::Int32 | DataType::Int64 | DataType::UInt8 | DataType::UInt16 | DataType::UInt32 => Type::Int,
+            DataType::Int8
+            | DataType::Int16
+            | DataType::Int32
+            | DataType::Int64
+            | DataType::UInt8
+            | DataType::UInt16
+            | DataType::UInt32 => Type::Int,
             DataType::UInt64 => Type::Int,
             DataType::Float16 | DataType::Float32 | DataType::Float64 => Type::Float,
-            DataType::Decimal32(p, s) | DataType::Decimal64(p, s) | DataType::Decimal128(p, s) | DataType::Decimal256(p, s) => {
+            DataType::Decimal32(p, s)
+            | DataType::Decimal64(p, s)
+            | DataType::Decimal128(p, s)
+            | DataType::Decimal256(p, s) => {
                 // A negative scale stands for zeros before the point.
                 let precision = i16::from(*p) - i16::from((*s).min(0));
-                Type::decimal(u8::try_from(precision).ok()?, u8::try_from((*s).max(0)).ok()?).ok()?
+                Type::decimal(u8::try_from(precision).ok()?, u8::try_from((*s).max(0)).ok()?)
+                    .ok()?
             }
             DataType::Utf8 | DataType::LargeUtf8 | DataType::Utf8View => Type::String,
-            DataType::Binary | DataType::LargeBinary | DataType::BinaryView | DataType::FixedSizeBinary(_) => Type::Bytes,
+            DataType::Binary
+            | DataType::LargeBinary
+            | DataType::BinaryView
+            | DataType::FixedSizeBinary(_) => Type::Bytes,
             DataType::Timestamp(_, _) | DataType::Date32 | DataType::Date64 => Type::Timestamp,
             DataType::Dictionary(_, v) => Type::of_arrow(v)?,
-            DataType::List(f) | DataType::LargeList(f) => Type::List(Box::new(Type::of_arrow(f.data_type())?)),
+            DataType::List(f) | DataType::LargeList(f) => {
+                Type::List(Box::new(Type::of_arrow(f.data_type())?))
+            }
             _ => return None,
         })
     }
@@ -79,7 +98,9 @@ impl Type {
     pub fn fits(&self, other: &Type) -> bool {
         match (self, other) {
             (a, b) if a == b => true,
-            (Type::Decimal { precision: p, scale: s }, Type::Decimal { precision, scale }) => s <= scale && p - s <= precision - scale,
+            (Type::Decimal { precision: p, scale: s }, Type::Decimal { precision, scale }) => {
+                s <= scale && p - s <= precision - scale
+            }
             // 19 digits, and no integer of 64 bits has more.
             (Type::Int, Type::Decimal { precision, scale }) => precision - scale >= 19,
             _ => false,
@@ -101,7 +122,8 @@ impl Type {
         }
         Ok(match lower.as_str() {
             "bool" | "boolean" => Type::Bool,
-            "int" | "integer" | "bigint" | "int8" | "int16" | "int32" | "int64" | "smallint" | "long" => Type::Int,
+            "int" | "integer" | "bigint" | "int8" | "int16" | "int32" | "int64" | "smallint"
+            | "long" => Type::Int,
             "float" | "double" | "real" | "float32" | "float64" | "double precision" => Type::Float,
             "string" | "str" | "text" | "varchar" | "utf8" | "uuid" => Type::String,
             "bytes" | "binary" | "bytea" | "varbinary" | "blob" => Type::Bytes,
@@ -109,15 +131,17 @@ impl Type {
             "json" => Type::Json,
             _ => {
                 return Err(Error::invalid_arg(format!(
-                    "\"{t}\" is not a type: bool, int, float, decimal(digits, behind the point), string, bytes, \
-                     timestamp, json (objects and maps too) or list<...> of one of them"
+                    "\"{t}\" is not a type: bool, int, float, decimal(digits, behind the point), \
+                     string, bytes, timestamp, json (objects and maps too) or list<...> of one of \
+                     them"
                 )));
             }
         })
     }
 }
 
-/// The `(10, 2)` of a decimal: without it 38 digits, 10 of them behind the point; with one number none behind it.
+/// The `(10, 2)` of a decimal: without it 38 digits, 10 of them behind the point; with one number
+/// none behind it.
 fn digits(t: &str, rest: &str) -> Result<Type> {
     if rest.is_empty() {
         return Type::decimal(DIGITS_MAX, 10);
@@ -128,8 +152,8 @@ fn digits(t: &str, rest: &str) -> Result<Type> {
         Some([precision]) => Type::decimal(*precision, 0),
         Some([precision, scale]) => Type::decimal(*precision, *scale),
         _ => Err(Error::invalid_arg(format!(
-            "\"{t}\" is not a type: a decimal is written decimal(10,2), for 10 digits of which 2 are \
-             behind the point, and has at most {DIGITS_MAX}"
+            "\"{t}\" is not a type: a decimal is written decimal(10,2), for 10 digits of which 2 \
+             are behind the point, and has at most {DIGITS_MAX}"
         ))),
     }
 }
@@ -174,7 +198,8 @@ impl Field {
     }
 }
 
-/// The columns of a chunk. The first `key` of them are the record's key, the others its value; names are unique.
+/// The columns of a chunk. The first `key` of them are the record's key, the others its value;
+/// names are unique.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Schema {
     fields: Vec<Field>,
@@ -187,7 +212,10 @@ impl Schema {
         assert!(key <= fields.len(), "the key's columns are among the columns");
         for (i, f) in fields.iter().enumerate() {
             if fields[..i].iter().any(|g| g.name == f.name) {
-                return Err(Error::invalid_arg(format!("there are two columns named \"{}\"", f.name)));
+                return Err(Error::invalid_arg(format!(
+                    "there are two columns named \"{}\"",
+                    f.name
+                )));
             }
         }
         Ok(Arc::new(Schema { fields, key }))
@@ -218,23 +246,36 @@ impl Schema {
     pub fn find(&self, name: &str) -> Result<usize> {
         self.index(name).ok_or_else(|| {
             let names: Vec<&str> = self.fields.iter().map(|f| f.name.as_str()).collect();
-            let near = nearest(name, &names).map(|n| format!("; did you mean \"{n}\"?")).unwrap_or_default();
-            Error::invalid_arg(format!("there is no column \"{name}\" among {}{near}", names.join(", ")))
+            let near = nearest(name, &names)
+                .map(|n| format!("; did you mean \"{n}\"?"))
+                .unwrap_or_default();
+            Error::invalid_arg(format!(
+                "there is no column \"{name}\" among {}{near}",
+                names.join(", ")
+            ))
         })
     }
     pub fn arrow(&self) -> arrow_schema::SchemaRef {
-        Arc::new(arrow_schema::Schema::new(self.fields.iter().map(|f| arrow_schema::Field::new(&f.name, f.ty.arrow(), true)).collect::<Vec<_>>()))
+        Arc::new(arrow_schema::Schema::new(
+            self.fields
+                .iter()
+                .map(|f| arrow_schema::Field::new(&f.name, f.ty.arrow(), true))
+                .collect::<Vec<_>>(),
+        ))
     }
 }
 
 impl fmt::Display for Schema {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let list = |fields: &[Field]| fields.iter().map(|f| format!("{} {}", f.name, f.ty)).collect::<Vec<_>>().join(", ");
+        let list = |fields: &[Field]| {
+            fields.iter().map(|f| format!("{} {}", f.name, f.ty)).collect::<Vec<_>>().join(", ")
+        };
         write!(f, "[{}] {}", list(self.key_fields()), list(self.value_fields()))
     }
 }
 
-/// The name that is nearest to a misspelt one, where one is near: at most a third of its letters differ.
+/// The name that is nearest to a misspelt one, where one is near: at most a third of its letters
+/// differ.
 pub fn nearest<'a>(name: &str, among: &[&'a str]) -> Option<&'a str> {
     let lower = name.to_lowercase();
     let best = among.iter().map(|n| (strsim::levenshtein(&lower, &n.to_lowercase()), *n)).min()?;
@@ -259,7 +300,15 @@ mod tests {
             assert_eq!(Type::parse(want), Ok(ty.clone()));
             assert_eq!(Type::of_arrow(&ty.arrow()), Some(ty));
         }
-        for wrong in ["decimal(39, 2)", "decimal(0)", "decimal(2, 3)", "decimal(a)", "decimal(1,2,3)", "decimal(10", "decimals"] {
+        for wrong in [
+            "decimal(39, 2)",
+            "decimal(0)",
+            "decimal(2, 3)",
+            "decimal(a)",
+            "decimal(1,2,3)",
+            "decimal(10",
+            "decimals",
+        ] {
             let e = Type::parse(wrong).expect_err(wrong);
             assert!(e.message().contains("decimal"), "{e}");
         }

@@ -10,7 +10,13 @@ pub fn topic(bootstrap: &str, name: &str, partitions: &str) -> Result<()> {
     let admin = Admin::new([("bootstrap.servers", bootstrap)])?;
     // The records are of 2023, and would be removed by their age while somebody measures.
     let configs = vec![("retention.ms".to_owned(), "-1".to_owned())];
-    let new = NewTopic { name: name.to_owned(), partitions: number(partitions)? as i32, replication: -1, configs, ..NewTopic::default() };
+    let new = NewTopic {
+        name: name.to_owned(),
+        partitions: number(partitions)? as i32,
+        replication: -1,
+        configs,
+        ..NewTopic::default()
+    };
     for (_, r) in admin.create_topics(&[new], WAIT, false)? {
         r?;
     }
@@ -18,14 +24,21 @@ pub fn topic(bootstrap: &str, name: &str, partitions: &str) -> Result<()> {
 }
 
 fn producer(bootstrap: &str) -> Result<Producer> {
-    Producer::new([("bootstrap.servers", bootstrap), ("linger.ms", "20"), ("queue.buffering.max.messages", "1000000"), ("batch.size", "262144")])
+    Producer::new([
+        ("bootstrap.servers", bootstrap),
+        ("linger.ms", "20"),
+        ("queue.buffering.max.messages", "1000000"),
+        ("batch.size", "262144"),
+    ])
 }
 
 fn send(p: &Producer, r: &ProducerRecord<'_>) -> Result<()> {
     loop {
         match p.send(r) {
             Ok(()) => return Ok(()),
-            Err(e) if e.code == wellhead_streams::Code::QUEUE_FULL => drop(p.poll_reports(10_000, Duration::from_millis(50))),
+            Err(e) if e.code == wellhead_streams::Code::QUEUE_FULL => {
+                drop(p.poll_reports(10_000, Duration::from_millis(50)))
+            }
             Err(e) => return Err(e),
         }
     }
@@ -33,12 +46,22 @@ fn send(p: &Producer, r: &ProducerRecord<'_>) -> Result<()> {
 
 fn delivered(p: &Producer) -> Result<()> {
     let left = p.flush(Duration::from_secs(120));
-    if left > 0 { Err(Error::invalid_arg(format!("{left} records were not delivered"))) } else { Ok(()) }
+    if left > 0 {
+        Err(Error::invalid_arg(format!("{left} records were not delivered")))
+    } else {
+        Ok(())
+    }
 }
 
-/// Ten records a millisecond of event time, each of exactly 66 bytes, and in TOPIC-users a record for each key. With as many keys as
-/// records each key comes once.
-pub fn generate(bootstrap: &str, name: &str, records: &str, partitions: &str, keys: &str) -> Result<()> {
+/// Ten records a millisecond of event time, each of exactly 66 bytes, and in TOPIC-users a record
+/// for each key. With as many keys as records each key comes once.
+pub fn generate(
+    bootstrap: &str,
+    name: &str,
+    records: &str,
+    partitions: &str,
+    keys: &str,
+) -> Result<()> {
     let (records, keys) = (number(records)?, number(keys)?);
     topic(bootstrap, name, partitions)?;
     let users = format!("{name}-users");
@@ -46,8 +69,18 @@ pub fn generate(bootstrap: &str, name: &str, records: &str, partitions: &str, ke
     let p = producer(bootstrap)?;
     for user in 0..keys {
         let key = format!("u{user:06}");
-        let value = format!("{{\"tier\":\"{}\",\"since\":{}}}", if user % 10 == 0 { "gold" } else { "plain" }, 2000 + user % 20);
-        send(&p, &ProducerRecord { timestamp_ms: 1_600_000_000_000, ..ProducerRecord::to(&users).key(key.as_bytes()).value(value.as_bytes()) })?;
+        let value = format!(
+            "{{\"tier\":\"{}\",\"since\":{}}}",
+            if user % 10 == 0 { "gold" } else { "plain" },
+            2000 + user % 20
+        );
+        send(
+            &p,
+            &ProducerRecord {
+                timestamp_ms: 1_600_000_000_000,
+                ..ProducerRecord::to(&users).key(key.as_bytes()).value(value.as_bytes())
+            },
+        )?;
     }
     let mut seed = 1u64;
     for i in 0..records {
@@ -56,8 +89,15 @@ pub fn generate(bootstrap: &str, name: &str, records: &str, partitions: &str, ke
         let amount = 100 + (seed >> 20) % 900;
         let key = format!("u{user:06}");
         let time = 1_700_000_000_000 + i / 10;
-        let value = format!("{{\"user\":\"{key}\",\"amount\":{amount},\"ts\":{time},\"kind\":\"clicks\"}}");
-        send(&p, &ProducerRecord { timestamp_ms: time, ..ProducerRecord::to(name).key(key.as_bytes()).value(value.as_bytes()) })?;
+        let value =
+            format!("{{\"user\":\"{key}\",\"amount\":{amount},\"ts\":{time},\"kind\":\"clicks\"}}");
+        send(
+            &p,
+            &ProducerRecord {
+                timestamp_ms: time,
+                ..ProducerRecord::to(name).key(key.as_bytes()).value(value.as_bytes())
+            },
+        )?;
         if i == 0 {
             eprintln!("a record has {} bytes: {value}", value.len());
         }

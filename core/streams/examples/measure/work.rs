@@ -19,19 +19,51 @@ pub fn plan(workload: &str, topic: &str) -> Result<Plan> {
         let columns = [("user", Type::String), ("amount", Type::Int), ("ts", Type::Timestamp)];
         Source::json(topic, &[&columns, more].concat()).time("ts")
     };
-    let by_key = || b.stream(Source::json(topic, &[("ts", Type::Timestamp)]).key("user", Type::String).time("ts")).group_by(&["user"]);
+    let by_key = || {
+        b.stream(
+            Source::json(topic, &[("ts", Type::Timestamp)]).key("user", Type::String).time("ts"),
+        )
+        .group_by(&["user"])
+    };
     match workload {
-        "stateless" => b.stream(all(&[])).filter("amount < 550").select([("user", "user"), ("twice", "amount * 2")]).to(out),
-        "pass" => b.stream(all(&[("sent", Type::Int)])).filter("amount < 550").select([("user", "user"), ("sent", "sent")]).to(out),
+        "stateless" => b
+            .stream(all(&[]))
+            .filter("amount < 550")
+            .select([("user", "user"), ("twice", "amount * 2")])
+            .to(out),
+        "pass" => b
+            .stream(all(&[("sent", Type::Int)]))
+            .filter("amount < 550")
+            .select([("user", "user"), ("sent", "sent")])
+            .to(out),
         "words" => b.stream(all(&[])).group_by(&["user"]).agg(&[count("n")]).to(out),
         "count" => by_key().agg(&[count("n")]).to(out),
         "tumbling" => by_key().window(tumbling(ten)).agg(&[count("n")]).to(out),
-        "hop" => by_key().window(hop(ten, Duration::from_secs(2))).emit(Emit::Final).agg(&[count("n")]).to(out),
-        "session" => by_key().window(session(Duration::from_millis(500))).emit(Emit::Final).agg(&[count("n")]).to(out),
+        "hop" => by_key()
+            .window(hop(ten, Duration::from_secs(2)))
+            .emit(Emit::Final)
+            .agg(&[count("n")])
+            .to(out),
+        "session" => by_key()
+            .window(session(Duration::from_millis(500)))
+            .emit(Emit::Final)
+            .agg(&[count("n")])
+            .to(out),
         "join" => {
-            let users = b.table(Source::json(&format!("{topic}-users"), &[("tier", Type::String)]).key("user", Type::String));
-            let clicks = b.stream(Source::json(topic, &[("amount", Type::Int), ("ts", Type::Timestamp)]).key("user", Type::String).time("ts"));
-            clicks.join_table(&users, How::Inner).filter("tier = 'gold'").select([("amount", "amount"), ("tier", "tier")]).to(out);
+            let users = b.table(
+                Source::json(&format!("{topic}-users"), &[("tier", Type::String)])
+                    .key("user", Type::String),
+            );
+            let clicks = b.stream(
+                Source::json(topic, &[("amount", Type::Int), ("ts", Type::Timestamp)])
+                    .key("user", Type::String)
+                    .time("ts"),
+            );
+            clicks
+                .join_table(&users, How::Inner)
+                .filter("tier = 'gold'")
+                .select([("amount", "amount"), ("tier", "tier")])
+                .to(out);
         }
         _ => return Err(Error::invalid_arg(format!("no workload \"{workload}\""))),
     }
@@ -49,7 +81,11 @@ pub struct Probe {
 }
 impl Probe {
     pub fn new(application: &str, bootstrap: &str, topic: &str) -> Result<Probe> {
-        let consumer = Consumer::new([("bootstrap.servers", bootstrap), ("group.id", application), ("enable.auto.commit", "false")])?;
+        let consumer = Consumer::new([
+            ("bootstrap.servers", bootstrap),
+            ("group.id", application),
+            ("enable.auto.commit", "false"),
+        ])?;
         let n = consumer.metadata(Some(topic), WAIT)?.topics[0].partitions.len() as i32;
         Ok(Probe { consumer, partitions: (0..n).map(|p| TopicPartition::new(topic, p)).collect() })
     }
@@ -101,10 +137,12 @@ pub fn run(workload: &str, bootstrap: &str, topic: &str, records: &str) -> Resul
     println!(
         "{}",
         serde_json::json!({
-            "side": "wellhead", "workload": workload, "records": records, "seconds": all.as_secs_f64(),
-            "per_second": records as f64 / all.as_secs_f64(),
-            "per_second_warm": (records / 2) as f64 / all.saturating_sub(half.unwrap_or(all)).as_secs_f64(),
-            "cpu_us_per_record": cpu * 1e6 / records as f64, "memory_mb": rss, "records_out": m.counters.records_out, "state_bytes": m.state_bytes,
+            "side": "wellhead", "workload": workload, "records": records,
+            "seconds": all.as_secs_f64(), "per_second": records as f64 / all.as_secs_f64(),
+            "per_second_warm":
+                (records / 2) as f64 / all.saturating_sub(half.unwrap_or(all)).as_secs_f64(),
+            "cpu_us_per_record": cpu * 1e6 / records as f64, "memory_mb": rss,
+            "records_out": m.counters.records_out, "state_bytes": m.state_bytes,
         })
     );
     Ok(())
@@ -112,7 +150,11 @@ pub fn run(workload: &str, bootstrap: &str, topic: &str, records: &str) -> Resul
 
 /// Runs until it is killed; says "running" when it is.
 pub fn app(workload: &str, bootstrap: &str, topic: &str) -> Result<()> {
-    let app = App::start(&plan(workload, topic)?, Functions::default(), config(&format!("app-{workload}-{}", std::process::id()), bootstrap))?;
+    let app = App::start(
+        &plan(workload, topic)?,
+        Functions::default(),
+        config(&format!("app-{workload}-{}", std::process::id()), bootstrap),
+    )?;
     app.wait_running(WAIT)?;
     println!("running");
     app.wait_ended(Duration::from_secs(3600))
@@ -142,8 +184,10 @@ pub fn restore(bootstrap: &str, topic: &str, records: &str) -> Result<()> {
         }
         println!(
             "{}",
-            serde_json::json!({ "side": "wellhead", "workload": name, "keys": records, "seconds": seconds,
-                "restore_seconds": m.restore_ms as f64 / 1000.0, "memory_mb": usage().1 })
+            serde_json::json!({
+                "side": "wellhead", "workload": name, "keys": records, "seconds": seconds,
+                "restore_seconds": m.restore_ms as f64 / 1000.0, "memory_mb": usage().1,
+            })
         );
     }
     let _ = std::fs::remove_dir_all(state);

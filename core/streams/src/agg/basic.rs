@@ -6,7 +6,10 @@ use crate::state::rows::{damaged, take, take_len};
 use crate::types::Type;
 use arrow_array::cast::AsArray;
 use arrow_array::types::{Decimal128Type, Float64Type, Int64Type, TimestampMillisecondType};
-use arrow_array::{Array, ArrayRef, BinaryArray, BooleanArray, Decimal128Array, Float64Array, Int64Array, StringArray, TimestampMillisecondArray};
+use arrow_array::{
+    Array, ArrayRef, BinaryArray, BooleanArray, Decimal128Array, Float64Array, Int64Array,
+    StringArray, TimestampMillisecondArray,
+};
 use std::marker::PhantomData;
 use std::sync::Arc;
 use wellhead_base::Result;
@@ -30,7 +33,11 @@ impl Count {
     fn add(&mut self, slots: &[u32], arg: Option<&ArrayRef>, by: i64) {
         match arg.filter(|a| self.of_arg && a.null_count() > 0) {
             None => slots.iter().for_each(|s| self.counts[*s as usize] += by),
-            Some(a) => slots.iter().enumerate().filter(|(i, _)| a.is_valid(*i)).for_each(|(_, s)| self.counts[*s as usize] += by),
+            Some(a) => slots
+                .iter()
+                .enumerate()
+                .filter(|(i, _)| a.is_valid(*i))
+                .for_each(|(_, s)| self.counts[*s as usize] += by),
         }
     }
 }
@@ -227,7 +234,14 @@ impl<T: Value> Extreme<T> {
 }
 impl<T: Value> Function for Extreme<T> {
     type State = Option<T>;
-    fn rows(&self, states: &mut [Option<T>], slots: &[u32], arg: Option<&ArrayRef>, _: &[i64], by: i64) -> Result<()> {
+    fn rows(
+        &self,
+        states: &mut [Option<T>],
+        slots: &[u32],
+        arg: Option<&ArrayRef>,
+        _: &[i64],
+        by: i64,
+    ) -> Result<()> {
         only_in(by)?;
         let a = arg.expect("min and max have an argument");
         let row = T::rows(a);

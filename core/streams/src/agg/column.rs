@@ -1,7 +1,8 @@
-//! Aggregates whose groups know nothing of each other: each group has a state, and the function says what rows do to it.
+//! Aggregates whose groups know nothing of each other: each group has a state, and the function
+//! says what rows do to it.
 //!
-//! Owns what those functions have in common: a state for each slot, that a group begins with an empty one, and what is left of a group that
-//! went into another (nothing).
+//! Owns what those functions have in common: a state for each slot, that a group begins with an
+//! empty one, and what is left of a group that went into another (nothing).
 
 use super::{Accumulator, no_retract};
 use arrow_array::ArrayRef;
@@ -9,11 +10,20 @@ use wellhead_base::Result;
 
 pub trait Function: Send {
     type State: Default + Send + 'static;
-    /// Row i goes into `states[slots[i]]`, or where `by` is -1 out of it again; then there are no times.
-    fn rows(&self, states: &mut [Self::State], slots: &[u32], arg: Option<&ArrayRef>, times: &[i64], by: i64) -> Result<()>;
+    /// Row i goes into `states[slots[i]]`, or where `by` is -1 out of it again; then there are no
+    /// times.
+    fn rows(
+        &self,
+        states: &mut [Self::State],
+        slots: &[u32],
+        arg: Option<&ArrayRef>,
+        times: &[i64],
+        by: i64,
+    ) -> Result<()>;
     /// `from` is the later one.
     fn merge(&self, into: &mut Self::State, from: Self::State);
-    fn output<'a>(&self, states: impl Iterator<Item = &'a Self::State> + Clone) -> Result<ArrayRef>;
+    fn output<'a>(&self, states: impl Iterator<Item = &'a Self::State> + Clone)
+    -> Result<ArrayRef>;
     fn write(&self, state: &Self::State, out: &mut Vec<u8>);
     fn read(&self, from: &mut &[u8]) -> Result<Self::State>;
     /// What a state has beside its own size.

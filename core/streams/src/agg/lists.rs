@@ -12,7 +12,8 @@ use arrow_buffer::OffsetBuffer;
 use std::sync::Arc;
 use wellhead_base::Result;
 
-/// The values in the order of their arrival, nulls among them. Of equal ones the first goes when one is taken back.
+/// The values in the order of their arrival, nulls among them. Of equal ones the first goes when
+/// one is taken back.
 pub struct Collect {
     pub ty: [Type; 1],
     /// The texts that are not null, with this one between them, in place of a list.
@@ -20,7 +21,14 @@ pub struct Collect {
 }
 impl Function for Collect {
     type State = Rows;
-    fn rows(&self, states: &mut [Rows], slots: &[u32], arg: Option<&ArrayRef>, _: &[i64], by: i64) -> Result<()> {
+    fn rows(
+        &self,
+        states: &mut [Rows],
+        slots: &[u32],
+        arg: Option<&ArrayRef>,
+        _: &[i64],
+        by: i64,
+    ) -> Result<()> {
         let values = encoded(&self.ty, arg, Layout::Plain);
         for (i, s) in slots.iter().enumerate() {
             let list = &mut states[*s as usize];
@@ -43,7 +51,9 @@ impl Function for Collect {
         from.iter().for_each(|v| into.push(v));
     }
     fn output<'a>(&self, lists: impl Iterator<Item = &'a Rows> + Clone) -> Result<ArrayRef> {
-        let items = rows::decode(&self.ty, lists.clone().flat_map(Rows::iter).map(Some), Layout::Plain)?.remove(0);
+        let items =
+            rows::decode(&self.ty, lists.clone().flat_map(Rows::iter).map(Some), Layout::Plain)?
+                .remove(0);
         if let Some(between) = &self.between {
             let mut texts = items.as_string::<i32>().iter();
             let one = |list: &Rows| {
@@ -80,8 +90,9 @@ impl Function for Collect {
     }
 }
 
-/// An expression over `acc`, what there is, and `value`, what comes. The first value that is not null is the first `acc`; nulls are passed
-/// over. Sessions that become one are reduced with the later one as `value`, so over sessions the expression must be associative.
+/// An expression over `acc`, what there is, and `value`, what comes. The first value that is not
+/// null is the first `acc`; nulls are passed over. Sessions that become one are reduced with the
+/// later one as `value`, so over sessions the expression must be associative.
 pub struct Reduce {
     ty: [Type; 1],
     schema: Arc<Schema>,
@@ -97,9 +108,21 @@ impl Reduce {
     }
     /// One step for slots that differ from each other: `values` has a row for each.
     fn step(&mut self, slots: &[u32], values: ArrayRef, times: &[i64]) -> Result<()> {
-        let acc = rows::decode(&self.ty, slots.iter().map(|s| self.slots[*s as usize].as_deref()), Layout::Plain)?.remove(0);
-        let out = self.reduce.eval(&Chunk::new(self.schema.clone(), vec![acc, values.clone()], times.to_vec()))?;
-        let (out, first) = (encoded(&self.ty, Some(&out), Layout::Plain), encoded(&self.ty, Some(&values), Layout::Plain));
+        let acc = rows::decode(
+            &self.ty,
+            slots.iter().map(|s| self.slots[*s as usize].as_deref()),
+            Layout::Plain,
+        )?
+        .remove(0);
+        let out = self.reduce.eval(&Chunk::new(
+            self.schema.clone(),
+            vec![acc, values.clone()],
+            times.to_vec(),
+        ))?;
+        let (out, first) = (
+            encoded(&self.ty, Some(&out), Layout::Plain),
+            encoded(&self.ty, Some(&values), Layout::Plain),
+        );
         for (i, s) in slots.iter().enumerate() {
             match &mut self.slots[*s as usize] {
                 Some(acc) => {
@@ -122,7 +145,8 @@ impl Accumulator for Reduce {
     }
     fn update(&mut self, slots: &[u32], arg: Option<&ArrayRef>, times: &[i64]) -> Result<()> {
         let arg = arg.expect("reduce has an argument");
-        // Round n has the n-th row of each slot: rows of one slot go one after the other, and others along with them.
+        // Round n has the n-th row of each slot: rows of one slot go one after the other, and
+        // others along with them.
         let mut rounds: Vec<Vec<u32>> = Vec::new();
         for (i, s) in slots.iter().enumerate().filter(|(i, _)| arg.is_valid(*i)) {
             let n = &mut self.rounds[*s as usize];
@@ -136,7 +160,8 @@ impl Accumulator for Reduce {
             self.rounds[*s as usize] = 0;
         }
         for rows in rounds {
-            let values = arrow_select::take::take(arg, &UInt32Array::from(rows.clone()), None).map_err(kernel)?;
+            let values = arrow_select::take::take(arg, &UInt32Array::from(rows.clone()), None)
+                .map_err(kernel)?;
             let of: Vec<u32> = rows.iter().map(|i| slots[*i as usize]).collect();
             let when: Vec<i64> = rows.iter().map(|i| times[*i as usize]).collect();
             self.step(&of, values, &when)?;
@@ -152,7 +177,12 @@ impl Accumulator for Reduce {
         self.step(&[into], value, &[0])
     }
     fn output(&self, slots: &[u32]) -> Result<ArrayRef> {
-        Ok(rows::decode(&self.ty, slots.iter().map(|s| self.slots[*s as usize].as_deref()), Layout::Plain)?.remove(0))
+        Ok(rows::decode(
+            &self.ty,
+            slots.iter().map(|s| self.slots[*s as usize].as_deref()),
+            Layout::Plain,
+        )?
+        .remove(0))
     }
     fn write(&self, slot: u32, out: &mut Vec<u8>) {
         let v = &self.slots[slot as usize];
@@ -171,6 +201,9 @@ impl Accumulator for Reduce {
         Ok(())
     }
     fn bytes(&self) -> usize {
-        self.slots.iter().map(|s| s.as_ref().map_or(0, Vec::capacity) + size_of::<Option<Vec<u8>>>() + 4).sum()
+        self.slots
+            .iter()
+            .map(|s| s.as_ref().map_or(0, Vec::capacity) + size_of::<Option<Vec<u8>>>() + 4)
+            .sum()
     }
 }

@@ -73,7 +73,14 @@ pub struct Median<N> {
 }
 impl<N: Number> Function for Median<N> {
     type State = Vec<N>;
-    fn rows(&self, states: &mut [Vec<N>], slots: &[u32], arg: Option<&ArrayRef>, _: &[i64], by: i64) -> Result<()> {
+    fn rows(
+        &self,
+        states: &mut [Vec<N>],
+        slots: &[u32],
+        arg: Option<&ArrayRef>,
+        _: &[i64],
+        by: i64,
+    ) -> Result<()> {
         let mut changed = Vec::new();
         for (s, v) in slots.iter().zip(N::column(arg)) {
             let Some(v) = v else { continue };

@@ -1,6 +1,7 @@
 //! Aggregates: a column of accumulators, one per slot of a group table. One file per kind.
 //!
-//! Owns: what a function makes of its rows. Does not own: groups, windows and when results go out (`ops::aggregate`).
+//! Owns: what a function makes of its rows. Does not own: groups, windows and when results go out
+//! (`ops::aggregate`).
 
 mod basic;
 mod column;
@@ -37,12 +38,14 @@ pub struct Agg {
     /// Of quantile: 0 to 1.
     #[serde(default)]
     pub param: Option<f64>,
-    /// Of reduce: an expression over `acc` and `value`; the first value is the first `acc`. Of string_agg: the constant between texts.
+    /// Of reduce: an expression over `acc` and `value`; the first value is the first `acc`. Of
+    /// string_agg: the constant between texts.
     #[serde(default)]
     pub reduce: Option<Expr>,
 }
 
-/// One aggregated column. Slots are given out by the group table; a slot must be `reset` before it is used for another group.
+/// One aggregated column. Slots are given out by the group table; a slot must be `reset` before it
+/// is used for another group.
 pub trait Accumulator: Send {
     /// Makes room for slots below `slots`.
     fn resize(&mut self, slots: usize);
@@ -51,7 +54,8 @@ pub trait Accumulator: Send {
     fn update(&mut self, slots: &[u32], arg: Option<&ArrayRef>, times: &[i64]) -> Result<()>;
     /// Takes rows out again that were put in. Only on accumulators made for tables.
     fn retract(&mut self, slots: &[u32], arg: Option<&ArrayRef>) -> Result<()>;
-    /// All that is in `from` goes into `into` as well (sessions that become one). `from` is the later one.
+    /// All that is in `from` goes into `into` as well (sessions that become one). `from` is the
+    /// later one.
     fn merge(&mut self, into: u32, from: u32) -> Result<()>;
     /// The results of these slots.
     fn output(&self, slots: &[u32]) -> Result<ArrayRef>;
@@ -133,12 +137,16 @@ fn arg_type(a: &Agg, schema: &Schema) -> Result<Option<Type>> {
 /// The type of an aggregate's results. `table`: rows may be taken back.
 pub fn result_type(a: &Agg, schema: &Schema, table: bool) -> Result<Type> {
     let arg = arg_type(a, schema)?;
-    let need = |what: &str| arg.clone().ok_or_else(|| Error::invalid_arg(format!("{}() needs {what}", a.function)));
+    let need = |what: &str| {
+        arg.clone().ok_or_else(|| Error::invalid_arg(format!("{}() needs {what}", a.function)))
+    };
     Ok(match a.function.as_str() {
         "count" => Type::Int,
         "sum" => match need("a number")? {
             // Ten digits more than one of its numbers has, as DataFusion has it.
-            Type::Decimal { precision, scale } => Type::decimal((precision + 10).min(DIGITS_MAX), scale)?,
+            Type::Decimal { precision, scale } => {
+                Type::decimal((precision + 10).min(DIGITS_MAX), scale)?
+            }
             t if t.numeric() => t,
             t => return Err(Error::invalid_arg(format!("sum() adds numbers, not {t}"))),
         },
@@ -152,25 +160,53 @@ pub fn result_type(a: &Agg, schema: &Schema, table: bool) -> Result<Type> {
             t => return Err(Error::invalid_arg(format!("mean() is of numbers, not {t}"))),
         },
         "min" | "max" => match need("a column")? {
-            t @ (Type::Int | Type::Float | Type::Decimal { .. } | Type::String | Type::Timestamp | Type::Bool | Type::Bytes) => t,
+            t @ (Type::Int
+            | Type::Float
+            | Type::Decimal { .. }
+            | Type::String
+            | Type::Timestamp
+            | Type::Bool
+            | Type::Bytes) => t,
             t => return Err(Error::invalid_arg(format!("{}() cannot order {t}", a.function))),
         },
         "stddev" | "stddev_pop" | "variance" | "var_pop" => match need("a number")? {
             t if t.numeric() => Type::Float,
-            t => return Err(Error::invalid_arg(format!("{}() is of numbers, not {t}", a.function))),
+            t => {
+                return Err(Error::invalid_arg(format!("{}() is of numbers, not {t}", a.function)));
+            }
         },
         "bool_and" | "bool_or" => match need("a condition")? {
             Type::Bool => Type::Bool,
-            t => return Err(Error::invalid_arg(format!("{}() is of conditions, not {t}", a.function))),
+            t => {
+                return Err(Error::invalid_arg(format!(
+                    "{}() is of conditions, not {t}",
+                    a.function
+                )));
+            }
         },
         "string_agg" => match need("a text")? {
-            Type::String if matches!(a.reduce, None | Some(Expr::Lit(Scalar::String(_)))) => Type::String,
-            Type::String => return Err(Error::invalid_arg("what string_agg() puts between texts is a constant text, as string_agg(name, ', ')")),
-            t => return Err(Error::invalid_arg(format!("string_agg() joins texts, not {t}: write CAST(... AS string)"))),
+            Type::String if matches!(a.reduce, None | Some(Expr::Lit(Scalar::String(_)))) => {
+                Type::String
+            }
+            Type::String => {
+                return Err(Error::invalid_arg(
+                    "what string_agg() puts between texts is a constant text, as string_agg(name, \
+                     ', ')",
+                ));
+            }
+            t => {
+                return Err(Error::invalid_arg(format!(
+                    "string_agg() joins texts, not {t}: write CAST(... AS string)"
+                )));
+            }
         },
         "first" | "last" => need("a column")?,
         "collect" => match need("a column")? {
-            t @ Type::List(_) => return Err(Error::invalid_arg(format!("collect() makes lists of plain values, not of {t}"))),
+            t @ Type::List(_) => {
+                return Err(Error::invalid_arg(format!(
+                    "collect() makes lists of plain values, not of {t}"
+                )));
+            }
             t => Type::List(Box::new(t)),
         },
         "count_distinct" => {
@@ -185,28 +221,44 @@ pub fn result_type(a: &Agg, schema: &Schema, table: bool) -> Result<Type> {
         "quantile" => {
             let t = need("a number")?;
             if !t.numeric() || !a.param.is_some_and(|p| (0.0..=1.0).contains(&p)) {
-                return Err(Error::invalid_arg("quantile() needs a number and a parameter from 0 to 1, as quantile(delay, 0.99)"));
+                return Err(Error::invalid_arg(
+                    "quantile() needs a number and a parameter from 0 to 1, as quantile(delay, \
+                     0.99)",
+                ));
             }
             if table {
-                return Err(Error::invalid_arg("quantile() cannot take rows back, and a table's rows change; median() can"));
+                return Err(Error::invalid_arg(
+                    "quantile() cannot take rows back, and a table's rows change; median() can",
+                ));
             }
             Type::Float
         }
         "reduce" => {
             let t = need("a column")?;
-            let Some(r) = &a.reduce else { return Err(Error::invalid_arg("reduce() needs an expression over acc and value")) };
+            let Some(r) = &a.reduce else {
+                return Err(Error::invalid_arg("reduce() needs an expression over acc and value"));
+            };
             let got = Bound::new(r, &*reduce_schema(&t)?)?.ty().clone();
             if got != t {
-                return Err(Error::invalid_arg(format!("reduce() of {t} must give {t} again, and \"{r}\" gives {got}")));
+                return Err(Error::invalid_arg(format!(
+                    "reduce() of {t} must give {t} again, and \"{r}\" gives {got}"
+                )));
             }
             if table {
-                return Err(Error::invalid_arg("reduce() cannot take rows back, and a table's rows change"));
+                return Err(Error::invalid_arg(
+                    "reduce() cannot take rows back, and a table's rows change",
+                ));
             }
             t
         }
         other => {
-            let near = nearest(other, FUNCTIONS).map(|n| format!("; did you mean {n}?")).unwrap_or_default();
-            return Err(Error::invalid_arg(format!("\"{other}\" is no aggregate: {}{near}", FUNCTIONS.join(", "))));
+            let near = nearest(other, FUNCTIONS)
+                .map(|n| format!("; did you mean {n}?"))
+                .unwrap_or_default();
+            return Err(Error::invalid_arg(format!(
+                "\"{other}\" is no aggregate: {}{near}",
+                FUNCTIONS.join(", ")
+            )));
         }
     })
 }
@@ -229,29 +281,47 @@ pub fn accumulator(a: &Agg, schema: &Schema, table: bool) -> Result<Box<dyn Accu
         ("count", arg) => Box::new(basic::Count::new(arg.is_some())),
         ("sum", Some(Type::Int)) => Box::new(sums::SumWhole::<i64>::new(out, None)),
         ("sum", Some(Type::Decimal { .. })) => Box::new(sums::SumWhole::<i128>::new(out, None)),
-        ("mean", Some(Type::Decimal { scale, .. })) => Box::new(sums::SumWhole::<i128>::new(out, Some(scale))),
+        ("mean", Some(Type::Decimal { scale, .. })) => {
+            Box::new(sums::SumWhole::<i128>::new(out, Some(scale)))
+        }
         ("sum" | "mean", _) => Box::new(sums::SumFloat::new(a.function == "mean")),
-        ("stddev" | "stddev_pop", _) => column(spread::Spread { sample: a.function == "stddev", root: true }),
-        ("variance" | "var_pop", _) => column(spread::Spread { sample: a.function == "variance", root: false }),
+        ("stddev" | "stddev_pop", _) => {
+            column(spread::Spread { sample: a.function == "stddev", root: true })
+        }
+        ("variance" | "var_pop", _) => {
+            column(spread::Spread { sample: a.function == "variance", root: false })
+        }
         ("bool_and" | "bool_or", _) => column(spread::Truth { and: a.function == "bool_and" }),
         ("string_agg", _) => {
             // As DuckDB has it where nothing is said.
-            let between = if let Some(Expr::Lit(Scalar::String(s))) = &a.reduce { s.clone() } else { ",".to_owned() };
+            let between = if let Some(Expr::Lit(Scalar::String(s))) = &a.reduce {
+                s.clone()
+            } else {
+                ",".to_owned()
+            };
             column(lists::Collect { ty: [Type::String], between: Some(between) })
         }
-        ("min" | "max", Some(t)) if table => column(ordered::ExtremeOfTable { ty: [t], max: a.function == "max" }),
+        ("min" | "max", Some(t)) if table => {
+            column(ordered::ExtremeOfTable { ty: [t], max: a.function == "max" })
+        }
         ("min" | "max", Some(t)) => basic::extreme(&t, a.function == "max"),
-        ("first" | "last", Some(t)) if table => column(ordered::ByTimeOfTable { ty: [t], last: a.function == "last" }),
+        ("first" | "last", Some(t)) if table => {
+            column(ordered::ByTimeOfTable { ty: [t], last: a.function == "last" })
+        }
         ("first" | "last", Some(t)) => Box::new(ordered::ByTime::new(t, a.function == "last")),
         ("collect", Some(t)) => column(lists::Collect { ty: [t], between: None }),
         ("count_distinct", Some(t)) if table => column(sketch::CountDistinctOfTable { ty: [t] }),
         ("count_distinct", Some(t)) => column(sketch::CountDistinct { ty: [t] }),
-        ("median", Some(Type::Decimal { .. })) => column(median::Median::<i128> { ty: out, of: PhantomData }),
+        ("median", Some(Type::Decimal { .. })) => {
+            column(median::Median::<i128> { ty: out, of: PhantomData })
+        }
         ("median", _) => column(median::Median::<f64> { ty: out, of: PhantomData }),
         ("quantile", _) => column(sketch::Quantile { q: a.param.unwrap_or(0.5) }),
         ("reduce", Some(t)) => {
             let schema = reduce_schema(&t)?;
-            let reduce = a.reduce.as_ref().ok_or_else(|| Error::invalid_arg("reduce() needs an expression over acc and value"))?;
+            let reduce = a.reduce.as_ref().ok_or_else(|| {
+                Error::invalid_arg("reduce() needs an expression over acc and value")
+            })?;
             let reduce = Bound::new(reduce, &schema)?;
             Box::new(lists::Reduce::new(t, schema, reduce))
         }
@@ -272,7 +342,8 @@ fn floats(arg: Option<&ArrayRef>) -> Float64Array {
     }
 }
 
-/// A column's values as bytes, equal where the values are: there is one zero and one value that is not a number.
+/// A column's values as bytes, equal where the values are: there is one zero and one value that is
+/// not a number.
 fn encoded(ty: &[Type; 1], arg: Option<&ArrayRef>, layout: Layout) -> Rows {
     let arg = arg.expect("the function has an argument");
     let mut out = Rows::default();

@@ -1,5 +1,5 @@
-//! first, last, min and max where values are kept as bytes: first and last of a stream, and all four of a table, whose rows may be taken
-//! back and which therefore keeps every value.
+//! first, last, min and max where values are kept as bytes: first and last of a stream, and all
+//! four of a table, whose rows may be taken back and which therefore keeps every value.
 
 use super::column::Function;
 use super::{Accumulator, encoded, no_retract};
@@ -23,7 +23,8 @@ fn take_count(from: &mut &[u8]) -> Result<usize> {
     if n > from.len() { Err(damaged()) } else { Ok(n) }
 }
 
-/// The value of the row with the least or greatest event time; among equal times that of the first or last to arrive. Null is a value.
+/// The value of the row with the least or greatest event time; among equal times that of the first
+/// or last to arrive. Null is a value.
 pub struct ByTime {
     ty: [Type; 1],
     last: bool,
@@ -124,18 +125,30 @@ impl Timed {
     }
 }
 
-/// The same of a table. A row that is taken back is known by its value alone: of equal ones the earliest goes.
+/// The same of a table. A row that is taken back is known by its value alone: of equal ones the
+/// earliest goes.
 pub struct ByTimeOfTable {
     pub ty: [Type; 1],
     pub last: bool,
 }
 impl Function for ByTimeOfTable {
     type State = Timed;
-    fn rows(&self, states: &mut [Timed], slots: &[u32], arg: Option<&ArrayRef>, times: &[i64], by: i64) -> Result<()> {
+    fn rows(
+        &self,
+        states: &mut [Timed],
+        slots: &[u32],
+        arg: Option<&ArrayRef>,
+        times: &[i64],
+        by: i64,
+    ) -> Result<()> {
         let values = encoded(&self.ty, arg, Layout::Plain);
         for (i, s) in slots.iter().enumerate() {
             let s = &mut states[*s as usize];
-            if by > 0 { s.put((times[i], s.next), values.get(i)) } else { s.take_back(values.get(i)) }
+            if by > 0 {
+                s.put((times[i], s.next), values.get(i))
+            } else {
+                s.take_back(values.get(i))
+            }
         }
         Ok(())
     }
@@ -144,7 +157,10 @@ impl Function for ByTimeOfTable {
         from.values.iter().for_each(|((t, n), v)| into.put((*t, behind + n), v));
     }
     fn output<'a>(&self, states: impl Iterator<Item = &'a Timed> + Clone) -> Result<ArrayRef> {
-        let one = |s: &'a Timed| if self.last { s.values.last_key_value() } else { s.values.first_key_value() }.map(|(_, v)| &**v);
+        let one = |s: &'a Timed| {
+            if self.last { s.values.last_key_value() } else { s.values.first_key_value() }
+                .map(|(_, v)| &**v)
+        };
         Ok(rows::decode(&self.ty, states.map(one), Layout::Plain)?.remove(0))
     }
     fn write(&self, s: &Timed, out: &mut Vec<u8>) {
@@ -164,7 +180,10 @@ impl Function for ByTimeOfTable {
         Ok(s)
     }
     fn more_bytes(&self, states: &[Timed]) -> usize {
-        let one = |s: &Timed| s.values.values().map(|v| v.len() + 80).sum::<usize>() + s.places.keys().map(|v| v.len() + 80).sum::<usize>();
+        let one = |s: &Timed| {
+            s.values.values().map(|v| v.len() + 80).sum::<usize>()
+                + s.places.keys().map(|v| v.len() + 80).sum::<usize>()
+        };
         states.iter().map(one).sum()
     }
 }
@@ -190,7 +209,14 @@ fn add_to(values: &mut Values, value: &[u8], by: i64) {
 }
 impl Function for ExtremeOfTable {
     type State = Values;
-    fn rows(&self, states: &mut [Values], slots: &[u32], arg: Option<&ArrayRef>, _: &[i64], by: i64) -> Result<()> {
+    fn rows(
+        &self,
+        states: &mut [Values],
+        slots: &[u32],
+        arg: Option<&ArrayRef>,
+        _: &[i64],
+        by: i64,
+    ) -> Result<()> {
         let values = encoded(&self.ty, arg, Layout::Ordered);
         let a = arg.expect("min and max have an argument");
         for (i, s) in slots.iter().enumerate().filter(|(i, _)| a.is_valid(*i)) {
@@ -202,7 +228,9 @@ impl Function for ExtremeOfTable {
         from.iter().for_each(|(v, n)| add_to(into, v, *n));
     }
     fn output<'a>(&self, states: impl Iterator<Item = &'a Values> + Clone) -> Result<ArrayRef> {
-        let one = |s: &'a Values| if self.max { s.last_key_value() } else { s.first_key_value() }.map(|(v, _)| &**v);
+        let one = |s: &'a Values| {
+            if self.max { s.last_key_value() } else { s.first_key_value() }.map(|(v, _)| &**v)
+        };
         Ok(rows::decode(&self.ty, states.map(one), Layout::Ordered)?.remove(0))
     }
     fn write(&self, values: &Values, out: &mut Vec<u8>) {

@@ -11,20 +11,23 @@ use wellhead_base::Result;
 
 /// Up to so many different values are counted exactly.
 const EXACT: usize = 256;
-/// HyperLogLog's registers: 2 to the power of this, one byte each. The standard error is 1.04 / 64 = 1.6 %.
+/// HyperLogLog's registers: 2 to the power of this, one byte each. The standard error is 1.04 / 64
+/// = 1.6 %.
 const P: u32 = 12;
 const REGISTERS: usize = 1 << P;
 
 /// FNV-1a, mixed once more: hashes stand in changelogs, so they must be the same for ever.
 fn hash(bytes: &[u8]) -> u64 {
-    let mut h = bytes.iter().fold(0xcbf2_9ce4_8422_2325u64, |h, b| (h ^ u64::from(*b)).wrapping_mul(0x0100_0000_01b3));
+    let mut h = bytes
+        .iter()
+        .fold(0xcbf2_9ce4_8422_2325u64, |h, b| (h ^ u64::from(*b)).wrapping_mul(0x0100_0000_01b3));
     h = (h ^ (h >> 33)).wrapping_mul(0xff51_afd7_ed55_8ccd);
     h = (h ^ (h >> 33)).wrapping_mul(0xc4ce_b9fe_1a85_ec53);
     h ^ (h >> 33)
 }
 
-/// The values' hashes, sorted, or registers once there are too many. Which of the two it is follows from the values alone, not from their
-/// order or from what was merged.
+/// The values' hashes, sorted, or registers once there are too many. Which of the two it is follows
+/// from the values alone, not from their order or from what was merged.
 pub enum Distinct {
     Exact(Vec<u64>),
     Estimate(Box<[u8; REGISTERS]>),
@@ -82,8 +85,8 @@ impl Distinct {
     }
 }
 
-/// Ertl's estimator ("New cardinality estimation algorithms for HyperLogLog sketches", 2017): it needs no table of corrections and is
-/// good over the whole range.
+/// Ertl's estimator ("New cardinality estimation algorithms for HyperLogLog sketches", 2017): it
+/// needs no table of corrections and is good over the whole range.
 fn estimate(registers: &[u8; REGISTERS]) -> f64 {
     const Q: usize = 64 - P as usize;
     let m = REGISTERS as f64;
@@ -98,7 +101,8 @@ fn estimate(registers: &[u8; REGISTERS]) -> f64 {
     z += m * sigma(f64::from(counts[0]) / m);
     m * m / (2.0 * std::f64::consts::LN_2 * z)
 }
-/// The sum goes on until it no longer changes, bit by bit: it grows and is bounded, so that is soon.
+/// The sum goes on until it no longer changes, bit by bit: it grows and is bounded, so that is
+/// soon.
 #[expect(clippy::float_cmp)]
 fn sigma(mut x: f64) -> f64 {
     if x == 1.0 {
@@ -132,14 +136,21 @@ fn tau(mut x: f64) -> f64 {
     }
 }
 
-/// Different values, without null. Up to 256 of them the count is exact; beyond, it is estimated with a standard error of 1.6 % in 4 KiB
-/// per group.
+/// Different values, without null. Up to 256 of them the count is exact; beyond, it is estimated
+/// with a standard error of 1.6 % in 4 KiB per group.
 pub struct CountDistinct {
     pub ty: [Type; 1],
 }
 impl Function for CountDistinct {
     type State = Distinct;
-    fn rows(&self, states: &mut [Distinct], slots: &[u32], arg: Option<&ArrayRef>, _: &[i64], by: i64) -> Result<()> {
+    fn rows(
+        &self,
+        states: &mut [Distinct],
+        slots: &[u32],
+        arg: Option<&ArrayRef>,
+        _: &[i64],
+        by: i64,
+    ) -> Result<()> {
         only_in(by)?;
         let values = encoded(&self.ty, arg, Layout::Plain);
         let a = arg.expect("count_distinct has an argument");
@@ -178,7 +189,9 @@ impl Function for CountDistinct {
                 }
                 Distinct::Exact((0..n).map(|_| take_u64(from)).collect::<Result<_>>()?)
             }
-            1 => Distinct::Estimate(Box::new(take(from, REGISTERS)?.try_into().expect("so many were taken"))),
+            1 => Distinct::Estimate(Box::new(
+                take(from, REGISTERS)?.try_into().expect("so many were taken"),
+            )),
             _ => return Err(damaged()),
         })
     }
@@ -211,7 +224,14 @@ fn count(values: &mut Counted, value: &[u8], by: i64) {
 }
 impl Function for CountDistinctOfTable {
     type State = Counted;
-    fn rows(&self, states: &mut [Counted], slots: &[u32], arg: Option<&ArrayRef>, _: &[i64], by: i64) -> Result<()> {
+    fn rows(
+        &self,
+        states: &mut [Counted],
+        slots: &[u32],
+        arg: Option<&ArrayRef>,
+        _: &[i64],
+        by: i64,
+    ) -> Result<()> {
         let values = encoded(&self.ty, arg, Layout::Plain);
         let a = arg.expect("count_distinct has an argument");
         for (i, s) in slots.iter().enumerate().filter(|(i, _)| a.is_valid(*i)) {
@@ -250,11 +270,13 @@ impl Function for CountDistinctOfTable {
     }
 }
 
-/// Half of the relative width of a bucket: an answer is at most this much off the value at its rank.
+/// Half of the relative width of a bucket: an answer is at most this much off the value at its
+/// rank.
 const ERROR: f64 = 0.01;
 const GAMMA: f64 = (1.0 + ERROR) / (1.0 - ERROR);
 
-/// How many values of a sign are between gamma^(i-1) and gamma^i, by i in order. Doubles have at most 71,800 such buckets.
+/// How many values of a sign are between gamma^(i-1) and gamma^i, by i in order. Doubles have at
+/// most 71,800 such buckets.
 #[derive(Clone, Default)]
 struct Buckets(Vec<(i32, u64)>);
 impl Buckets {
@@ -282,7 +304,14 @@ pub struct Sketch {
 impl Default for Sketch {
     fn default() -> Self {
         let none = Buckets::default;
-        Sketch { negative: none(), zeros: 0, positive: none(), not_numbers: 0, min: f64::INFINITY, max: f64::NEG_INFINITY }
+        Sketch {
+            negative: none(),
+            zeros: 0,
+            positive: none(),
+            not_numbers: 0,
+            min: f64::INFINITY,
+            max: f64::NEG_INFINITY,
+        }
     }
 }
 /// The bucket of infinity.
@@ -293,7 +322,11 @@ fn bucket(v: f64) -> i32 {
 }
 /// The value whose relative distance to both ends of the bucket is the same.
 fn middle(bucket: i32) -> f64 {
-    if bucket == INFINITE { f64::INFINITY } else { 2.0 * (f64::from(bucket) * GAMMA.ln()).exp() / (GAMMA + 1.0) }
+    if bucket == INFINITE {
+        f64::INFINITY
+    } else {
+        2.0 * (f64::from(bucket) * GAMMA.ln()).exp() / (GAMMA + 1.0)
+    }
 }
 impl Sketch {
     fn add(&mut self, v: f64) {
@@ -341,13 +374,21 @@ impl Sketch {
     }
 }
 
-/// The value below which a part of the values is, without nulls: of n values that at rank floor(q * (n - 1)), at most 1 % off.
+/// The value below which a part of the values is, without nulls: of n values that at rank floor(q *
+/// (n - 1)), at most 1 % off.
 pub struct Quantile {
     pub q: f64,
 }
 impl Function for Quantile {
     type State = Sketch;
-    fn rows(&self, states: &mut [Sketch], slots: &[u32], arg: Option<&ArrayRef>, _: &[i64], by: i64) -> Result<()> {
+    fn rows(
+        &self,
+        states: &mut [Sketch],
+        slots: &[u32],
+        arg: Option<&ArrayRef>,
+        _: &[i64],
+        by: i64,
+    ) -> Result<()> {
         only_in(by)?;
         let a = floats(arg);
         for (i, s) in slots.iter().enumerate().filter(|(i, _)| a.is_valid(*i)) {
@@ -374,12 +415,14 @@ impl Function for Quantile {
         }
     }
     fn read(&self, from: &mut &[u8]) -> Result<Sketch> {
-        let mut s = Sketch { zeros: take_u64(from)?, not_numbers: take_u64(from)?, ..Sketch::default() };
+        let mut s =
+            Sketch { zeros: take_u64(from)?, not_numbers: take_u64(from)?, ..Sketch::default() };
         s.min = f64::from_bits(take_u64(from)?);
         s.max = f64::from_bits(take_u64(from)?);
         for b in [&mut s.negative, &mut s.positive] {
             for _ in 0..take_len(from)? {
-                let at = i32::from_be_bytes(take(from, 4)?.try_into().expect("four bytes were taken"));
+                let at =
+                    i32::from_be_bytes(take(from, 4)?.try_into().expect("four bytes were taken"));
                 b.0.push((at, take_u64(from)?));
             }
         }

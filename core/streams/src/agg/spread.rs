@@ -1,5 +1,6 @@
-//! How far values lie apart (stddev, variance), and whether all or some are true. Owns: that rows can be taken back, so that a table's
-//! result is that of its rows now, and that the order of rows changes nothing but a last digit.
+//! How far values lie apart (stddev, variance), and whether all or some are true. Owns: that rows
+//! can be taken back, so that a table's result is that of its rows now, and that the order of rows
+//! changes nothing but a last digit.
 
 use super::column::Function;
 use super::floats;
@@ -80,7 +81,14 @@ pub struct Spread {
 }
 impl Function for Spread {
     type State = Moments;
-    fn rows(&self, states: &mut [Moments], slots: &[u32], arg: Option<&ArrayRef>, _: &[i64], by: i64) -> Result<()> {
+    fn rows(
+        &self,
+        states: &mut [Moments],
+        slots: &[u32],
+        arg: Option<&ArrayRef>,
+        _: &[i64],
+        by: i64,
+    ) -> Result<()> {
         let a = floats(arg);
         for (i, s) in slots.iter().enumerate().filter(|(i, _)| a.is_valid(*i)) {
             states[*s as usize].add(a.value(i), by);
@@ -91,7 +99,8 @@ impl Function for Spread {
         into.merge(&from);
     }
     fn output<'a>(&self, states: impl Iterator<Item = &'a Moments> + Clone) -> Result<ArrayRef> {
-        let one = |s: &Moments| s.variance(self.sample).map(|v| if self.root { v.sqrt() } else { v });
+        let one =
+            |s: &Moments| s.variance(self.sample).map(|v| if self.root { v.sqrt() } else { v });
         Ok(Arc::new(states.map(one).collect::<Float64Array>()))
     }
     fn write(&self, s: &Moments, out: &mut Vec<u8>) {
@@ -101,7 +110,8 @@ impl Function for Spread {
     }
     fn read(&self, from: &mut &[u8]) -> Result<Moments> {
         let (count, wild) = (take_i64(from)?, take_i64(from)?);
-        let mut exact = || -> Result<Exact> { Ok(Exact { sum: take_f64(from)?, error: take_f64(from)? }) };
+        let mut exact =
+            || -> Result<Exact> { Ok(Exact { sum: take_f64(from)?, error: take_f64(from)? }) };
         Ok(Moments { count, wild, sum: exact()?, squares: exact()? })
     }
 }
@@ -113,7 +123,14 @@ pub struct Truth {
 impl Function for Truth {
     /// How many are true, and how many false.
     type State = (i64, i64);
-    fn rows(&self, states: &mut [(i64, i64)], slots: &[u32], arg: Option<&ArrayRef>, _: &[i64], by: i64) -> Result<()> {
+    fn rows(
+        &self,
+        states: &mut [(i64, i64)],
+        slots: &[u32],
+        arg: Option<&ArrayRef>,
+        _: &[i64],
+        by: i64,
+    ) -> Result<()> {
         let a = arg.expect("the function has an argument").as_boolean();
         for (i, s) in slots.iter().enumerate().filter(|(i, _)| a.is_valid(*i)) {
             let (yes, no) = &mut states[*s as usize];

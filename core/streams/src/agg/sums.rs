@@ -1,7 +1,9 @@
-//! sum and mean. Owns: that a sum is that of the rows that are in it now. What was too large or infinite for a moment leaves nothing behind
-//! when its row is taken back, so what a slot's number cannot hold is kept beside it.
+//! sum and mean. Owns: that a sum is that of the rows that are in it now. What was too large or
+//! infinite for a moment leaves nothing behind when its row is taken back, so what a slot's number
+//! cannot hold is kept beside it.
 //!
-//! State: the sum, the count and, where there is more than the sum can hold, a changed bit of the count and the rest behind it.
+//! State: the sum, the count and, where there is more than the sum can hold, a changed bit of the
+//! count and the rest behind it.
 
 use super::{Accumulator, floats};
 use crate::decimal;
@@ -132,14 +134,16 @@ impl<N: Whole> Sums<N> {
         let (sum, around) = self.sums[into as usize].plus(v);
         self.sums[into as usize] = sum;
         self.counts[into as usize] += self.counts[from as usize];
-        let turns = self.turns.get(&from).copied().unwrap_or(0) + if around { if v < N::default() { -1 } else { 1 } } else { 0 };
+        let turns = self.turns.get(&from).copied().unwrap_or(0)
+            + if around { if v < N::default() { -1 } else { 1 } } else { 0 };
         if turns != 0 {
             self.turn(into, turns);
         }
     }
     /// The sum, where it is one of the type's numbers.
     fn get(&self, slot: u32) -> Option<N> {
-        (self.counts[slot as usize] != 0 && !self.turns.contains_key(&slot)).then(|| self.sums[slot as usize])
+        (self.counts[slot as usize] != 0 && !self.turns.contains_key(&slot))
+            .then(|| self.sums[slot as usize])
     }
     fn write(&self, slot: u32, out: &mut Vec<u8>) {
         let turns = self.turns.get(&slot);
@@ -162,8 +166,8 @@ impl<N: Whole> Sums<N> {
     }
 }
 
-/// The sum of ints or of decimals, null where it has more digits than its type; or the mean of decimals, cut and not rounded behind its
-/// last place, as DataFusion has it.
+/// The sum of ints or of decimals, null where it has more digits than its type; or the mean of
+/// decimals, cut and not rounded behind its last place, as DataFusion has it.
 pub struct SumWhole<N> {
     all: Sums<N>,
     /// That of the result.
@@ -180,9 +184,15 @@ impl<N: Whole + Into<i128>> SumWhole<N> {
     fn mean(&self, slot: u32, places: u8) -> Option<i128> {
         let (count, sum) = (self.all.counts[slot as usize], self.all.sums[slot as usize].into());
         let turns = i256::from_parts(0, self.all.turns.get(&slot).copied().unwrap_or(0).into());
-        let Type::Decimal { scale, .. } = self.ty else { unreachable!("a mean of decimals is one") };
+        let Type::Decimal { scale, .. } = self.ty else {
+            unreachable!("a mean of decimals is one")
+        };
         let up = i256::from_i128(decimal::power(scale - places));
-        i256::from_i128(sum).wrapping_add(turns).checked_mul(up)?.checked_div(i256::from_i128(count.into()))?.to_i128()
+        i256::from_i128(sum)
+            .wrapping_add(turns)
+            .checked_mul(up)?
+            .checked_div(i256::from_i128(count.into()))?
+            .to_i128()
     }
 }
 impl<N: Whole + Into<i128>> Accumulator for SumWhole<N> {
@@ -226,8 +236,8 @@ impl<N: Whole + Into<i128>> Accumulator for SumWhole<N> {
     }
 }
 
-/// A float sum with its error carried along (Neumaier), so that the order of rows changes a result by less than a unit in its last place
-/// in all but contrived cases.
+/// A float sum with its error carried along (Neumaier), so that the order of rows changes a result
+/// by less than a unit in its last place in all but contrived cases.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(super) struct Exact {
     pub sum: f64,
@@ -236,7 +246,8 @@ pub(super) struct Exact {
 impl Exact {
     pub fn add(&mut self, v: f64) {
         let next = self.sum + v;
-        self.error += if self.sum.abs() >= v.abs() { (self.sum - next) + v } else { (v - next) + self.sum };
+        self.error +=
+            if self.sum.abs() >= v.abs() { (self.sum - next) + v } else { (v - next) + self.sum };
         self.sum = next;
     }
     pub fn merge(&mut self, o: Exact) {
@@ -249,7 +260,9 @@ impl Exact {
         (sum, (self.sum - sum) + self.error)
     }
     pub fn put(self, out: &mut Vec<u8>) {
-        [self.sum, self.error].iter().for_each(|x| out.extend_from_slice(&x.to_bits().to_be_bytes()));
+        [self.sum, self.error]
+            .iter()
+            .for_each(|x| out.extend_from_slice(&x.to_bits().to_be_bytes()));
     }
     fn total(self) -> f64 {
         // Only state of an old version has infinities in it; then the plain sum is the answer.
@@ -257,7 +270,8 @@ impl Exact {
     }
 }
 
-/// Numbers from here on are summed apart, in units of `FAR`: neither their sum nor that of the others can overflow then.
+/// Numbers from here on are summed apart, in units of `FAR`: neither their sum nor that of the
+/// others can overflow then.
 const HUGE: f64 = f64::from_bits((1023 + 960) << 52);
 const FAR: f64 = (1u128 << 64) as f64;
 
@@ -376,7 +390,8 @@ impl Accumulator for SumFloat {
         let (count, more) = take_count(from)?;
         self.counts[slot as usize] = count;
         if more {
-            let (infinite, minus_infinite, not_numbers) = (i64::take(from)?, i64::take(from)?, i64::take(from)?);
+            let (infinite, minus_infinite, not_numbers) =
+                (i64::take(from)?, i64::take(from)?, i64::take(from)?);
             let huge = Exact { sum: take_f64(from)?, error: take_f64(from)? };
             self.odd.insert(slot, Odd { infinite, minus_infinite, not_numbers, huge });
         }

@@ -1,5 +1,6 @@
-//! Aggregates against plain models: what a slot gives is the same however its rows were cut into chunks, mixed with those of other slots,
-//! put together from parts that were merged, and written and read on the way.
+//! Aggregates against plain models: what a slot gives is the same however its rows were cut into
+//! chunks, mixed with those of other slots, put together from parts that were merged, and written
+//! and read on the way.
 
 use super::*;
 use crate::expr::{Expr, Scalar};
@@ -15,7 +16,8 @@ fn agg(function: &str) -> Agg {
     let call = |name: &str, args: Vec<Expr>| Expr::Call { name: name.to_owned(), args };
     let col = |n: &str| Expr::Col(n.to_owned());
     // acc * 31 + value is neither commutative nor associative: it shows every row out of place.
-    let reduce = call("+", vec![call("*", vec![col("acc"), Expr::Lit(Scalar::Int(31))]), col("value")]);
+    let reduce =
+        call("+", vec![call("*", vec![col("acc"), Expr::Lit(Scalar::Int(31))]), col("value")]);
     Agg {
         function: function.to_owned(),
         arg: Some(col("x")),
@@ -32,8 +34,16 @@ fn make(function: &str, ty: &Type, table: bool) -> Box<dyn Accumulator> {
 fn column(ty: &Type, values: &[Option<i64>]) -> ArrayRef {
     match ty {
         Type::Int => Arc::new(values.iter().copied().collect::<Int64Array>()),
-        Type::Float => Arc::new(values.iter().map(|v| v.map(|v| v as f64 / 2.0)).collect::<Float64Array>()),
-        Type::Decimal { .. } => Arc::new(values.iter().map(|v| v.map(i128::from)).collect::<Decimal128Array>().with_data_type(ty.arrow())),
+        Type::Float => {
+            Arc::new(values.iter().map(|v| v.map(|v| v as f64 / 2.0)).collect::<Float64Array>())
+        }
+        Type::Decimal { .. } => Arc::new(
+            values
+                .iter()
+                .map(|v| v.map(i128::from))
+                .collect::<Decimal128Array>()
+                .with_data_type(ty.arrow()),
+        ),
         _ => Arc::new(values.iter().map(|v| v.map(|v| format!("v{v}"))).collect::<StringArray>()),
     }
 }
@@ -49,8 +59,17 @@ struct Row {
     trip: bool,
 }
 fn rows_of(values: i64) -> impl Strategy<Value = Vec<Row>> {
-    let row = (0..3u32, proptest::option::weighted(0.9, 0..values), 0..20i64, any::<bool>(), proptest::bool::weighted(0.1));
-    proptest::collection::vec(row.prop_map(|(slot, value, time, cut, trip)| Row { slot, value, time, cut, trip }), 0..60)
+    let row = (
+        0..3u32,
+        proptest::option::weighted(0.9, 0..values),
+        0..20i64,
+        any::<bool>(),
+        proptest::bool::weighted(0.1),
+    );
+    proptest::collection::vec(
+        row.prop_map(|(slot, value, time, cut, trip)| Row { slot, value, time, cut, trip }),
+        0..60,
+    )
 }
 
 fn feed(a: &mut dyn Accumulator, ty: &Type, rows: &[Row]) {
@@ -124,7 +143,13 @@ proptest! {
                     trip(&mut *cut, r.slot);
                 }
             }
-            prop_assert_eq!(&whole.output(&[0, 1, 2]).unwrap(), &cut.output(&[0, 1, 2]).unwrap(), "{} of {}", f, ty);
+            prop_assert_eq!(
+                &whole.output(&[0, 1, 2]).unwrap(),
+                &cut.output(&[0, 1, 2]).unwrap(),
+                "{} of {}",
+                f,
+                ty
+            );
         }
     }
 
@@ -139,7 +164,14 @@ proptest! {
                 let mut a = make(f, ty, table);
                 let mut parts: Vec<u32> = vec![4];
                 for r in &rows {
-                    feed(&mut *a, ty, &[Row { slot: 0, ..r.clone() }, Row { slot: *parts.last().unwrap(), ..r.clone() }]);
+                    feed(
+                        &mut *a,
+                        ty,
+                        &[
+                            Row { slot: 0, ..r.clone() },
+                            Row { slot: *parts.last().unwrap(), ..r.clone() },
+                        ],
+                    );
                     if r.cut && parts.len() < 8 {
                         parts.push(4 + parts.len() as u32);
                     }
@@ -148,7 +180,13 @@ proptest! {
                     let last = parts.pop().unwrap();
                     a.merge(*parts.last().unwrap(), last).unwrap();
                 }
-                prop_assert_eq!(&a.output(&[0]).unwrap(), &a.output(&[4]).unwrap(), "{} of {}", f, ty);
+                prop_assert_eq!(
+                    &a.output(&[0]).unwrap(),
+                    &a.output(&[4]).unwrap(),
+                    "{} of {}",
+                    f,
+                    ty
+                );
             }
         }
     }
@@ -161,21 +199,36 @@ proptest! {
             feed(&mut *plain, ty, &rows);
             let mut noisy = make(f, ty, true);
             // Of equal values the earliest goes, so noise is earlier than all.
-            let noise: Vec<Row> = noise.iter().map(|r| Row { time: -1 - r.time, ..r.clone() }).collect();
+            let noise: Vec<Row> =
+                noise.iter().map(|r| Row { time: -1 - r.time, ..r.clone() }).collect();
             feed(&mut *noisy, ty, &noise);
             feed(&mut *noisy, ty, &rows);
             (0..3).for_each(|s| trip(&mut *noisy, s));
             let slots: Vec<u32> = noise.iter().map(|r| r.slot).collect();
             let values: Vec<Option<i64>> = noise.iter().map(|r| r.value).collect();
             noisy.retract(&slots, Some(&column(ty, &values))).unwrap();
-            prop_assert_eq!(&plain.output(&[0, 1, 2]).unwrap(), &noisy.output(&[0, 1, 2]).unwrap(), "{} of {}", f, ty);
+            prop_assert_eq!(
+                &plain.output(&[0, 1, 2]).unwrap(),
+                &noisy.output(&[0, 1, 2]).unwrap(),
+                "{} of {}",
+                f,
+                ty
+            );
         }
     }
 
     /// A rank's value is at most 1 % away.
     #[test]
-    fn quantiles_are_near(values in proptest::collection::vec(prop_oneof![-1e12..1e12f64, -1.0..1.0f64, Just(0.0)], 1..200), q in 0.0..=1.0f64) {
-        let mut a = accumulator(&Agg { param: Some(q), ..agg("quantile") }, &schema(&Type::Float), false).unwrap();
+    fn quantiles_are_near(
+        values in proptest::collection::vec(
+            prop_oneof![-1e12..1e12f64, -1.0..1.0f64, Just(0.0)],
+            1..200,
+        ),
+        q in 0.0..=1.0f64,
+    ) {
+        let mut a =
+            accumulator(&Agg { param: Some(q), ..agg("quantile") }, &schema(&Type::Float), false)
+                .unwrap();
         a.resize(1);
         let c: ArrayRef = Arc::new(Float64Array::from(values.clone()));
         a.update(&vec![0; values.len()], Some(&c), &vec![0; values.len()]).unwrap();
@@ -196,12 +249,18 @@ fn damaged_state() {
                 continue;
             }
             let mut a = make(f, ty, table);
-            let rows: Vec<Row> = (0..20).map(|i| Row { slot: 0, value: Some(i % 7), time: i, cut: false, trip: false }).collect();
+            let rows: Vec<Row> = (0..20)
+                .map(|i| Row { slot: 0, value: Some(i % 7), time: i, cut: false, trip: false })
+                .collect();
             feed(&mut *a, ty, &rows);
             let mut bytes = Vec::new();
             a.write(0, &mut bytes);
             for n in 0..bytes.len() {
-                assert!(a.read(1, &mut &bytes[..n]).is_err(), "{f} of {ty}, table {table}: {n} of {} bytes", bytes.len());
+                assert!(
+                    a.read(1, &mut &bytes[..n]).is_err(),
+                    "{f} of {ty}, table {table}: {n} of {} bytes",
+                    bytes.len()
+                );
             }
         }
     }
@@ -214,7 +273,9 @@ fn ints(a: &ArrayRef) -> Vec<Option<i64>> {
 #[test]
 fn first_and_last_are_by_time_and_then_by_arrival() {
     let rows = [(5, 1), (3, 2), (3, 3), (9, 4), (9, 5), (7, 6)];
-    for (f, table, expected) in [("first", false, 2), ("first", true, 2), ("last", false, 5), ("last", true, 5)] {
+    for (f, table, expected) in
+        [("first", false, 2), ("first", true, 2), ("last", false, 5), ("last", true, 5)]
+    {
         let mut a = make(f, &Type::Int, table);
         let c: ArrayRef = Arc::new(rows.iter().map(|r| Some(r.1)).collect::<Int64Array>());
         a.update(&[0; 6], Some(&c), &rows.map(|r| r.0)).unwrap();
@@ -248,7 +309,9 @@ fn distinct_counts() {
     for target in [0i64, 1, 255, 256, 257, 1000, 5000, 20_000] {
         while n < target {
             let to = target.min(n + 5000);
-            let c: ArrayRef = Arc::new((n..to).flat_map(|v| [Some(v * 7), Some(v * 7), None]).collect::<Int64Array>());
+            let c: ArrayRef = Arc::new(
+                (n..to).flat_map(|v| [Some(v * 7), Some(v * 7), None]).collect::<Int64Array>(),
+            );
             let half = if n % 2 == 0 { 1 } else { 2 };
             for slot in [0, half] {
                 a.update(&vec![slot; c.len()], Some(&c), &vec![0; c.len()]).unwrap();
@@ -274,7 +337,9 @@ fn distinct_counts() {
 #[test]
 fn quantiles_of_what_is_no_plain_number() {
     let floats = |q: f64, values: &[f64]| {
-        let mut a = accumulator(&Agg { param: Some(q), ..agg("quantile") }, &schema(&Type::Float), false).unwrap();
+        let mut a =
+            accumulator(&Agg { param: Some(q), ..agg("quantile") }, &schema(&Type::Float), false)
+                .unwrap();
         a.resize(1);
         let c: ArrayRef = Arc::new(Float64Array::from(values.to_vec()));
         a.update(&vec![0; values.len()], Some(&c), &vec![0; values.len()]).unwrap();
@@ -296,7 +361,10 @@ fn what_is_taken_back_leaves_nothing() {
     let column = |ty: &Type, values: &[f64]| -> ArrayRef {
         match ty {
             Type::Int => Arc::new(values.iter().map(|v| *v as i64).collect::<Int64Array>()),
-            Type::Decimal { .. } => Arc::new(Decimal128Array::from_iter_values(values.iter().map(|v| *v as i128)).with_data_type(ty.arrow())),
+            Type::Decimal { .. } => Arc::new(
+                Decimal128Array::from_iter_values(values.iter().map(|v| *v as i128))
+                    .with_data_type(ty.arrow()),
+            ),
             _ => Arc::new(Float64Array::from(values.to_vec())),
         }
     };
@@ -339,7 +407,10 @@ fn sums_that_no_number_holds() {
     let mut a = make("mean", &Type::Float, false);
     let large: ArrayRef = Arc::new(Float64Array::from(vec![1.7e308; 4]));
     a.update(&[0; 4], Some(&large), &[0; 4]).unwrap();
-    assert_eq!(a.output(&[0]).unwrap().as_primitive::<Float64Type>().value(0).to_bits(), 1.7e308f64.to_bits());
+    assert_eq!(
+        a.output(&[0]).unwrap().as_primitive::<Float64Type>().value(0).to_bits(),
+        1.7e308f64.to_bits()
+    );
 }
 
 /// State that was written before sums had more than one number.
@@ -350,14 +421,25 @@ fn state_of_the_first_release() {
     a.read(0, &mut &old[..]).unwrap();
     assert_eq!(ints(&a.output(&[0]).unwrap()), [Some(7)]);
     let mut a = make("sum", &Type::Float, true);
-    let old = [&1.5f64.to_bits().to_be_bytes()[..], &0f64.to_bits().to_be_bytes(), &(-1i64).to_be_bytes()].concat();
+    let old = [
+        &1.5f64.to_bits().to_be_bytes()[..],
+        &0f64.to_bits().to_be_bytes(),
+        &(-1i64).to_be_bytes(),
+    ]
+    .concat();
     a.read(0, &mut &old[..]).unwrap();
-    assert_eq!(a.output(&[0]).unwrap().as_primitive::<Float64Type>().value(0).to_bits(), 1.5f64.to_bits());
+    assert_eq!(
+        a.output(&[0]).unwrap().as_primitive::<Float64Type>().value(0).to_bits(),
+        1.5f64.to_bits()
+    );
 }
 
 #[test]
 fn money() {
-    let amounts: ArrayRef = Arc::new(Decimal128Array::from(vec![Some(1), None, Some(10), Some(9_999_999_999)]).with_data_type(MONEY.arrow()));
+    let amounts: ArrayRef = Arc::new(
+        Decimal128Array::from(vec![Some(1), None, Some(10), Some(9_999_999_999)])
+            .with_data_type(MONEY.arrow()),
+    );
     for (f, ty, want) in [
         ("sum", "decimal(20,2)", "100000000.10"),
         ("mean", "decimal(14,6)", "33333333.366666"),
@@ -371,6 +453,12 @@ fn money() {
         let out = a.output(&[0, 1]).unwrap();
         assert_eq!((out.data_type(), out.is_null(1)), (&result.arrow(), true), "{f}");
         let Type::Decimal { scale, .. } = result else { unreachable!() };
-        assert_eq!(crate::Decimal::new(out.as_primitive::<Decimal128Type>().value(0), scale).unwrap().to_string(), want, "{f}");
+        assert_eq!(
+            crate::Decimal::new(out.as_primitive::<Decimal128Type>().value(0), scale)
+                .unwrap()
+                .to_string(),
+            want,
+            "{f}"
+        );
     }
 }

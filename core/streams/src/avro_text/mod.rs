@@ -15,5 +15,9 @@ pub fn texts(list: &Value) -> impl Iterator<Item = &str> {
 
 /// A name with its namespace, unless it has one of its own.
 pub fn full(name: &str, namespace: &str) -> String {
-    if name.contains('.') || namespace.is_empty() { name.to_owned() } else { format!("{namespace}.{name}") }
+    if name.contains('.') || namespace.is_empty() {
+        name.to_owned()
+    } else {
+        format!("{namespace}.{name}")
+    }
 }

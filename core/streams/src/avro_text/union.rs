@@ -1,8 +1,10 @@
 //! The schemas of one topic as one that reads them all.
 //!
-//! A field that any of them has is there; where it says no default itself it may be null, so that a record without it can be read, whenever
-//! it was written. Numbers get the type that holds both, enums all symbols, and what has no type in common is a union of both. The newest
-//! schema comes first, and what it says counts. Types are written out where they are first used, also those that another text defines.
+//! A field that any of them has is there; where it says no default itself it may be null, so that a
+//! record without it can be read, whenever it was written. Numbers get the type that holds both,
+//! enums all symbols, and what has no type in common is a union of both. The newest schema comes
+//! first, and what it says counts. Types are written out where they are first used, also those that
+//! another text defines.
 
 use super::{full, texts};
 use serde_json::{Map, Value, json};
@@ -19,7 +21,8 @@ type Names = HashMap<String, (Value, String)>;
 
 /// Schema texts, the newest last, as one.
 pub fn union(schemas: &[&str]) -> Result<String> {
-    let (newest, older) = schemas.split_last().ok_or_else(|| Error::invalid_arg("a union of no schemas"))?;
+    let (newest, older) =
+        schemas.split_last().ok_or_else(|| Error::invalid_arg("a union of no schemas"))?;
     let mut all = one(newest, newest, &[], true)?;
     for schema in older.iter().rev() {
         all = one(&all, schema, &[], true)?;
@@ -33,7 +36,10 @@ pub fn written_out(schema: &str, others: &[&str]) -> Result<String> {
 }
 
 fn one(newer: &str, older: &str, others: &[&str], optional: bool) -> Result<String> {
-    let read = |text: &str| serde_json::from_str::<Value>(text).map_err(|e| Error::invalid_arg(format!("the Avro schema is not JSON: {e}")));
+    let read = |text: &str| {
+        serde_json::from_str::<Value>(text)
+            .map_err(|e| Error::invalid_arg(format!("the Avro schema is not JSON: {e}")))
+    };
     let (a, b) = (read(newer)?, read(older)?);
     let mut names = [Names::new(), Names::new()];
     for (text, names) in [&a, &b].into_iter().zip(&mut names) {
@@ -45,7 +51,8 @@ fn one(newer: &str, older: &str, others: &[&str], optional: bool) -> Result<Stri
     let root = |v, names| Place { names, v, space: "" };
     let mut union = Union { optional, ..Union::default() };
     let made = union.both(root(&a, &names[0]), root(&b, &names[1]), 0);
-    made.map(|v| v.to_string()).map_err(|e| Error::invalid_arg(format!("the Avro schema is wrong: {e}")))
+    made.map(|v| v.to_string())
+        .map_err(|e| Error::invalid_arg(format!("the Avro schema is wrong: {e}")))
 }
 
 /// Notes the types that a schema defines.
@@ -54,12 +61,22 @@ fn define(v: &Value, space: &str, names: &mut Names) {
         Value::Array(branches) => branches.iter().for_each(|b| define(b, space, names)),
         Value::Object(o) => match v["type"].as_str() {
             Some(kind) if NAMED.contains(&kind) => {
-                let name = full(v["name"].as_str().unwrap_or_default(), v["namespace"].as_str().unwrap_or(space));
+                let name = full(
+                    v["name"].as_str().unwrap_or_default(),
+                    v["namespace"].as_str().unwrap_or(space),
+                );
                 let within = name.rsplit_once('.').map_or("", |(n, _)| n).to_owned();
                 names.insert(name, (v.clone(), space.to_owned()));
-                v["fields"].as_array().into_iter().flatten().for_each(|f| define(&f["type"], &within, names));
+                v["fields"]
+                    .as_array()
+                    .into_iter()
+                    .flatten()
+                    .for_each(|f| define(&f["type"], &within, names));
             }
-            Some(_) => ["items", "values"].iter().filter_map(|m| o.get(*m)).for_each(|inner| define(inner, space, names)),
+            Some(_) => ["items", "values"]
+                .iter()
+                .filter_map(|m| o.get(*m))
+                .for_each(|inner| define(inner, space, names)),
             None => define(&v["type"], space, names),
         },
         _ => {}
@@ -88,7 +105,14 @@ impl<'a> Place<'a> {
                     return Ok(Place { v, space, ..p });
                 }
                 Value::Object(_) => match &p.v["type"] {
-                    Value::String(s) if PLAIN.contains(&s.as_str()) || NAMED.contains(&s.as_str()) || s == "array" || s == "map" => return Ok(p),
+                    Value::String(s)
+                        if PLAIN.contains(&s.as_str())
+                            || NAMED.contains(&s.as_str())
+                            || s == "array"
+                            || s == "map" =>
+                    {
+                        return Ok(p);
+                    }
                     Value::Null => return Err(format!("no type in {}", p.v)),
                     inner => p.at(inner),
                 },
@@ -102,7 +126,10 @@ impl<'a> Place<'a> {
     }
     /// The full name of what has one.
     fn name(&self) -> String {
-        full(self.v["name"].as_str().unwrap_or_default(), self.v["namespace"].as_str().unwrap_or(self.space))
+        full(
+            self.v["name"].as_str().unwrap_or_default(),
+            self.v["namespace"].as_str().unwrap_or(self.space),
+        )
     }
     fn fields(&self) -> Vec<&'a Value> {
         self.v["fields"].as_array().into_iter().flatten().collect()
@@ -117,7 +144,9 @@ impl<'a> Place<'a> {
         if self.word() != other.word() {
             return self.number().is_some() && other.number().is_some();
         }
-        let short = |p: &Place| p.v["name"].as_str().and_then(|n| n.rsplit('.').next()).unwrap_or_default().to_owned();
+        let short = |p: &Place| {
+            p.v["name"].as_str().and_then(|n| n.rsplit('.').next()).unwrap_or_default().to_owned()
+        };
         short(self) == short(other) && self.v["scale"] == other.v["scale"]
     }
 }
@@ -142,16 +171,33 @@ impl Union {
         }
         if let (Some((wide, whole)), Some((other, other_whole))) = (a.number(), b.number()) {
             let double = whole != other_whole && wide.max(other) > 0 && wide.min(other) > 0;
-            return Ok(if double { json!("double") } else { if other > wide { b } else { a }.v.clone() });
+            return Ok(if double {
+                json!("double")
+            } else {
+                if other > wide { b } else { a }.v.clone()
+            });
         }
         let texts = ["string", "bytes"];
         if a.word() != b.word() {
-            let readable = texts.contains(&a.word()) && texts.contains(&b.word()) && a.v["logicalType"].is_null() && b.v["logicalType"].is_null();
-            return if readable { Ok(a.v.clone()) } else { Ok(json!([self.both(a, a, depth)?, self.both(b, b, depth)?])) };
+            let readable = texts.contains(&a.word())
+                && texts.contains(&b.word())
+                && a.v["logicalType"].is_null()
+                && b.v["logicalType"].is_null();
+            return if readable {
+                Ok(a.v.clone())
+            } else {
+                Ok(json!([self.both(a, a, depth)?, self.both(b, b, depth)?]))
+            };
         }
         match a.word() {
-            "array" => Ok(json!({ "type": "array", "items": self.both(a.at(&a.v["items"]), b.at(&b.v["items"]), depth)? })),
-            "map" => Ok(json!({ "type": "map", "values": self.both(a.at(&a.v["values"]), b.at(&b.v["values"]), depth)? })),
+            "array" => {
+                let items = self.both(a.at(&a.v["items"]), b.at(&b.v["items"]), depth)?;
+                Ok(json!({ "type": "array", "items": items }))
+            }
+            "map" => {
+                let values = self.both(a.at(&a.v["values"]), b.at(&b.v["values"]), depth)?;
+                Ok(json!({ "type": "map", "values": values }))
+            }
             word if NAMED.contains(&word) => self.named(a, b, depth),
             _ if a.v["scale"] != b.v["scale"] => Ok(json!([a.v, b.v])),
             _ => Ok(a.v.clone()),
@@ -164,9 +210,11 @@ impl Union {
                 _ => Ok(vec![p]),
             }
         }
-        let mut pairs: Vec<(Place, Option<Place>)> = of(a)?.into_iter().map(|p| (p, None)).collect();
+        let mut pairs: Vec<(Place, Option<Place>)> =
+            of(a)?.into_iter().map(|p| (p, None)).collect();
         for branch in of(b)? {
-            let same = pairs.iter().position(|(p, _)| p.word() == branch.word() && p.alike(&branch));
+            let same =
+                pairs.iter().position(|(p, _)| p.word() == branch.word() && p.alike(&branch));
             match same.or_else(|| pairs.iter().position(|(p, _)| p.alike(&branch))) {
                 Some(i) => {
                     pairs[i].1.get_or_insert(branch);
@@ -174,7 +222,10 @@ impl Union {
                 None => pairs.push((branch, None)),
             }
         }
-        let all = pairs.into_iter().map(|(x, y)| self.both(x, y.unwrap_or(x), depth)).collect::<Result<Vec<_>, _>>()?;
+        let all = pairs
+            .into_iter()
+            .map(|(x, y)| self.both(x, y.unwrap_or(x), depth))
+            .collect::<Result<Vec<_>, _>>()?;
         Ok(Value::Array(all))
     }
     fn named(&mut self, a: Place, b: Place, depth: usize) -> Result<Value, String> {
@@ -202,7 +253,8 @@ impl Union {
         match a.word() {
             "enum" => {
                 let mut symbols: Vec<&str> = texts(&a.v["symbols"]).collect();
-                let more: Vec<&str> = texts(&b.v["symbols"]).filter(|s| !symbols.contains(s)).collect();
+                let more: Vec<&str> =
+                    texts(&b.v["symbols"]).filter(|s| !symbols.contains(s)).collect();
                 symbols.extend(more);
                 out.insert("symbols".to_owned(), json!(symbols));
                 if let Some(default) = a.v.get("default") {
@@ -222,15 +274,24 @@ impl Union {
     }
     fn fields(&mut self, a: Place, b: Place, depth: usize) -> Result<Value, String> {
         let (newer, older) = (a.fields(), b.fields());
-        let spaces = [a, b].map(|p| p.name().rsplit_once('.').map_or(String::new(), |(space, _)| space.to_owned()));
+        let spaces = [a, b].map(|p| {
+            p.name().rsplit_once('.').map_or(String::new(), |(space, _)| space.to_owned())
+        });
         let mut found = vec![false; older.len()];
         let mut out = Vec::new();
         for f in &newer {
-            let by_alias = || older.iter().position(|o| texts(&f["aliases"]).any(|n| o["name"] == n));
-            let same = older.iter().position(|o| o["name"] == f["name"]).or_else(by_alias).filter(|i| !found[*i]);
+            let by_alias =
+                || older.iter().position(|o| texts(&f["aliases"]).any(|n| o["name"] == n));
+            let same = older
+                .iter()
+                .position(|o| o["name"] == f["name"])
+                .or_else(by_alias)
+                .filter(|i| !found[*i]);
             let ours = Place { v: &f["type"], space: &spaces[0], ..a };
             let theirs = same.map(|i| Place { v: &older[i]["type"], space: &spaces[1], ..b });
-            let ty = self.both(ours, theirs.unwrap_or(ours), depth).map_err(|e| format!("field {}: {e}", f["name"]))?;
+            let ty = self
+                .both(ours, theirs.unwrap_or(ours), depth)
+                .map_err(|e| format!("field {}: {e}", f["name"]))?;
             let mut aliases: Vec<&str> = texts(&f["aliases"]).collect();
             if let Some(i) = same {
                 found[i] = true;
@@ -240,7 +301,8 @@ impl Union {
         }
         for (f, _) in older.iter().zip(&found).filter(|(_, found)| !**found) {
             let place = Place { v: &f["type"], space: &spaces[1], ..b };
-            let ty = self.both(place, place, depth).map_err(|e| format!("field {}: {e}", f["name"]))?;
+            let ty =
+                self.both(place, place, depth).map_err(|e| format!("field {}: {e}", f["name"]))?;
             out.push(self.field(f, ty, &texts(&f["aliases"]).collect::<Vec<_>>()));
         }
         Ok(Value::Array(out))
@@ -258,7 +320,9 @@ impl Union {
             None if self.optional => {
                 out["default"] = Value::Null;
                 match ty {
-                    Value::Array(branches) if branches.iter().any(|b| b == "null") => Value::Array(branches),
+                    Value::Array(branches) if branches.iter().any(|b| b == "null") => {
+                        Value::Array(branches)
+                    }
                     Value::Array(mut branches) => {
                         branches.insert(0, json!("null"));
                         Value::Array(branches)
@@ -284,7 +348,10 @@ mod tests {
         format.fields("value").expect("a schema that stands alone").expect("columns")
     }
     fn columns(schemas: &[&str]) -> Vec<String> {
-        fields(union(schemas).expect("a union")).iter().map(|f| format!("{} {}", f.name, f.ty)).collect()
+        fields(union(schemas).expect("a union"))
+            .iter()
+            .map(|f| format!("{} {}", f.name, f.ty))
+            .collect()
     }
     fn record(fields: &str) -> String {
         format!(r#"{{"type":"record","name":"R","namespace":"n","fields":[{fields}]}}"#)
@@ -292,8 +359,14 @@ mod tests {
 
     #[test]
     fn every_field_of_every_version_is_there() {
-        let old = record(r#"{"name":"id","type":"int"},{"name":"gone","type":"string"},{"name":"at","type":"string"}"#);
-        let new = record(r#"{"name":"id","type":"double"},{"name":"mail","type":"string","default":""},{"name":"at","type":"long"}"#);
+        let old = record(
+            r#"{"name":"id","type":"int"},{"name":"gone","type":"string"},
+                {"name":"at","type":"string"}"#,
+        );
+        let new = record(
+            r#"{"name":"id","type":"double"},{"name":"mail","type":"string","default":""},
+                {"name":"at","type":"long"}"#,
+        );
         assert_eq!(columns(&[&old, &new]), ["id float", "mail string", "at json", "gone string"]);
         assert_eq!(columns(&[&new, &old]), ["id float", "gone string", "at json", "mail string"]);
         assert_eq!(columns(&["\"int\"", "\"long\""]), ["value int"]);
@@ -301,11 +374,15 @@ mod tests {
 
     #[test]
     fn types_by_name_within_each_other_and_in_themselves() {
-        let node =
-            record(r#"{"name":"next","type":["null","R"]},{"name":"e","type":{"type":"enum","name":"E","symbols":["A"]}},{"name":"f","type":"E"}"#);
+        let node = record(
+            r#"{"name":"next","type":["null","R"]},
+                {"name":"e","type":{"type":"enum","name":"E","symbols":["A"]}},
+                {"name":"f","type":"E"}"#,
+        );
         let other = node.replace("\"A\"", "\"B\",\"A\"");
         assert_eq!(columns(&[&node, &other]), ["next json", "e string", "f string"]);
-        let far = r#"{"type":"record","name":"n.R","fields":[{"name":"a","type":"m.X"},{"name":"b","type":"m.X"}]}"#;
+        let far = r#"{"type":"record","name":"n.R","fields":[{"name":"a","type":"m.X"},
+            {"name":"b","type":"m.X"}]}"#;
         let x = r#"{"type":"fixed","name":"X","namespace":"m","size":4}"#;
         let whole = written_out(far, &[x]).expect("a schema");
         assert_eq!(fields(whole).len(), 2);

@@ -108,9 +108,19 @@ pub(crate) struct SourceReader {
 
 impl SourceReader {
     pub fn new(source: &plan::Source, schema: &Arc<Schema>) -> Result<SourceReader> {
-        let key = if source.key.is_empty() { None } else { Some(source.key_format.decoder(&source.key)?) };
+        let key = if source.key.is_empty() {
+            None
+        } else {
+            Some(source.key_format.decoder(&source.key)?)
+        };
         let dead_schema = Schema::new(plan::dead_letter_fields(), 1)?;
-        Ok(SourceReader { key, value: source.format.decoder(&source.fields)?, source: source.clone(), schema: schema.clone(), dead_schema })
+        Ok(SourceReader {
+            key,
+            value: source.format.decoder(&source.fields)?,
+            source: source.clone(),
+            schema: schema.clone(),
+            dead_schema,
+        })
     }
 
     pub fn read(&mut self, topic: &str, partition: i32, input: &Input<'_>) -> Result<Read> {
@@ -157,16 +167,23 @@ impl SourceReader {
         if self.source.strict
             && let Some((i, why)) = bad.first_key_value()
         {
-            return Err(Error::new(Code::BAD_MSG, format!("{topic}-{partition} at offset {}: {why}", input.offsets[*i])));
+            return Err(Error::new(
+                Code::BAD_MSG,
+                format!("{topic}-{partition} at offset {}: {why}", input.offsets[*i]),
+            ));
         }
-        let ops: Option<Arc<[Op]>> = input
-            .values
-            .iter()
-            .any(Option::is_none)
-            .then(|| input.values.iter().map(|v| if v.is_none() { Op::Delete } else { Op::Insert }).collect());
-        let mut rows = Chunk::new(self.schema.clone(), columns, times).with_ops(ops).with_headers(input.headers.cloned());
+        let ops: Option<Arc<[Op]>> = input.values.iter().any(Option::is_none).then(|| {
+            input.values.iter().map(|v| if v.is_none() { Op::Delete } else { Op::Insert }).collect()
+        });
+        let mut rows = Chunk::new(self.schema.clone(), columns, times)
+            .with_ops(ops)
+            .with_headers(input.headers.cloned());
         let topic: Arc<str> = topic.into();
-        rows.origin = Some(Arc::new(Origin { topic: topic.clone(), partition, offsets: input.offsets.to_vec().into() }));
+        rows.origin = Some(Arc::new(Origin {
+            topic: topic.clone(),
+            partition,
+            offsets: input.offsets.to_vec().into(),
+        }));
         if bad.is_empty() {
             return Ok(Read { rows, dead: Chunk::empty(&self.dead_schema) });
         }
@@ -183,7 +200,10 @@ impl SourceReader {
         ];
         let times: Vec<i64> = at().map(|i| input.times[i].max(0)).collect();
         let headers = input.headers.and_then(|h| h.pick(at().map(Some)));
-        Ok(Read { rows, dead: Chunk::new(self.dead_schema.clone(), columns, times).with_headers(headers) })
+        Ok(Read {
+            rows,
+            dead: Chunk::new(self.dead_schema.clone(), columns, times).with_headers(headers),
+        })
     }
 }
 
@@ -203,13 +223,27 @@ impl SinkWriter {
     pub fn new(sink: &plan::Sink, node: &CheckedNode) -> Result<SinkWriter> {
         let schema = &node.schema;
         let (key, value) = plan::sink_columns(sink, schema)?;
-        let picked = |list: &[usize]| list.iter().map(|i| schema.fields()[*i].clone()).collect::<Vec<_>>();
-        let key_encoder = if key.is_empty() { None } else { Some(plan::sink_key_format(sink, &picked(&key)).encoder(&picked(&key))?) };
+        let picked =
+            |list: &[usize]| list.iter().map(|i| schema.fields()[*i].clone()).collect::<Vec<_>>();
+        let key_encoder = if key.is_empty() {
+            None
+        } else {
+            Some(plan::sink_key_format(sink, &picked(&key)).encoder(&picked(&key))?)
+        };
         let value_encoder = sink.format.encoder(&picked(&value))?;
-        let headers = schema.index(headers::COLUMN).filter(|i| schema.fields()[*i].ty == Type::Json);
+        let headers =
+            schema.index(headers::COLUMN).filter(|i| schema.fields()[*i].ty == Type::Json);
         // The one row of a table without a key: its changes stay in order.
         let partition = if node.shape == plan::Kind::Table && key.is_empty() { 0 } else { -1 };
-        Ok(SinkWriter { topic: sink.topic.as_str().into(), partition, key, value, key_encoder, value_encoder, headers })
+        Ok(SinkWriter {
+            topic: sink.topic.as_str().into(),
+            partition,
+            key,
+            value,
+            key_encoder,
+            value_encoder,
+            headers,
+        })
     }
     /// Gives how many records it wrote.
     pub fn write(&mut self, chunk: &Chunk, outputs: &mut Outputs) -> Result<u64> {
@@ -221,7 +255,8 @@ impl SinkWriter {
             _ => chunk.clone(),
         };
         let mut b = OutBatch::new(&self.topic, self.partition);
-        let picked = |list: &[usize]| list.iter().map(|i| chunk.columns[*i].clone()).collect::<Vec<_>>();
+        let picked =
+            |list: &[usize]| list.iter().map(|i| chunk.columns[*i].clone()).collect::<Vec<_>>();
         let keys = rows::key_columns(&picked(&self.key));
         match &mut self.key_encoder {
             Some(e) => {
@@ -237,7 +272,9 @@ impl SinkWriter {
         self.value_encoder.encode(&values, &mut b.values.bytes, &mut b.values.ends)?;
         // Kafka's serializers of one value make no payload of null.
         let alone = values.first().filter(|_| self.value_encoder.null_is_none());
-        b.null_values = (0..chunk.len()).map(|i| chunk.op(i) == Op::Delete || alone.is_some_and(|c| c.is_null(i))).collect();
+        b.null_values = (0..chunk.len())
+            .map(|i| chunk.op(i) == Op::Delete || alone.is_some_and(|c| c.is_null(i)))
+            .collect();
         b.times = chunk.times.to_vec();
         b.headers = match self.headers {
             Some(i) => Headers::given(chunk.headers.as_ref(), chunk.columns[i].as_string())?,
@@ -265,8 +302,14 @@ const MOVE_VERSION: u8 = 1;
 
 impl MoveCodec {
     pub fn new(node: &CheckedNode, options: &Options, partitions: i32) -> Result<MoveCodec> {
-        let NodeKind::Move { by, topic, key_format, .. } = &node.kind else { unreachable!("only moves have a codec") };
-        let encoder = if *by == 0 { None } else { Some(Mutex::new(key_format.encoder(&node.schema.key_fields()[..*by])?)) };
+        let NodeKind::Move { by, topic, key_format, .. } = &node.kind else {
+            unreachable!("only moves have a codec")
+        };
+        let encoder = if *by == 0 {
+            None
+        } else {
+            Some(Mutex::new(key_format.encoder(&node.schema.key_fields()[..*by])?))
+        };
         Ok(MoveCodec {
             topic: options.move_topic(topic).into(),
             schema: node.schema.clone(),
@@ -281,12 +324,17 @@ impl MoveCodec {
         let mut keys = Rows::default();
         match &self.encoder {
             None => keys.ends = vec![0; chunk.len()],
-            Some(e) => e.lock().encode(&rows::key_columns(&chunk.columns[..self.by]), &mut keys.bytes, &mut keys.ends)?,
+            Some(e) => e.lock().encode(
+                &rows::key_columns(&chunk.columns[..self.by]),
+                &mut keys.bytes,
+                &mut keys.ends,
+            )?,
         }
         Ok(keys)
     }
     fn partition(&self, key: &[u8]) -> i32 {
-        // Where the partitioner leaves keys to chance (empty ones), the first partition is as good as any and the same every time.
+        // Where the partitioner leaves keys to chance (empty ones), the first partition is as good
+        // as any and the same every time.
         self.partitioner.choose(Some(key), self.partitions as u32, &mut Rng::seeded(0)).unwrap_or(0)
     }
     /// The rows by their partitions.
@@ -301,7 +349,10 @@ impl MoveCodec {
         }
         let mut out = Vec::new();
         for (p, rows) in rows.iter().enumerate().filter(|(_, r)| !r.is_empty()) {
-            out.push((p as i32, if rows.len() == chunk.len() { chunk.clone() } else { chunk.take(rows)? }));
+            out.push((
+                p as i32,
+                if rows.len() == chunk.len() { chunk.clone() } else { chunk.take(rows)? },
+            ));
         }
         Ok(out)
     }
@@ -329,7 +380,12 @@ impl MoveCodec {
         let mut ops = Vec::with_capacity(input.len());
         let mut bodies = Vec::with_capacity(input.len());
         for v in input.values {
-            let bad = || Error::new(Code::BAD_MSG, format!("{} has a record that is no moved row of this version", self.topic));
+            let bad = || {
+                Error::new(
+                    Code::BAD_MSG,
+                    format!("{} has a record that is no moved row of this version", self.topic),
+                )
+            };
             let (version, rest) = v.and_then(|v| v.split_first()).ok_or_else(bad)?;
             let (op, body) = rest.split_first().ok_or_else(bad)?;
             let op = [Op::Insert, Op::Delete, Op::Before, Op::After].get(*op as usize).copied();
@@ -340,7 +396,8 @@ impl MoveCodec {
             bodies.push(Some(body));
         }
         let columns = rows::decode(&self.types, bodies, Layout::Plain)?;
-        let rows = Chunk::new(self.schema.clone(), columns, input.times.to_vec()).with_ops(Some(ops.into()));
+        let rows = Chunk::new(self.schema.clone(), columns, input.times.to_vec())
+            .with_ops(Some(ops.into()));
         Ok(rows.with_headers(input.headers.cloned()))
     }
 }

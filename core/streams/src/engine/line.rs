@@ -1,8 +1,8 @@
 //! Which task goes next, without a look at the others.
 //!
-//! Owns: what is known of each task's queues, by time. The engine says how a task stands whenever its
-//! queues changed (`note`); what is asked costs a search in an ordered set for each subtopology,
-//! however many partitions there are. Does not own: the queues.
+//! Owns: what is known of each task's queues, by time. The engine says how a task stands whenever
+//! its queues changed (`note`); what is asked costs a search in an ordered set for each
+//! subtopology, however many partitions there are. Does not own: the queues.
 
 use super::Pace;
 use super::id::TaskId;
@@ -63,13 +63,22 @@ impl Line {
     pub fn waiting(&self) -> impl Iterator<Item = TaskId> + '_ {
         let of = |(subtopology, l)| {
             let l: &Lane = l;
-            l.all.iter().inspect(|_| look()).map(move |(_, partition)| TaskId { subtopology, partition: *partition })
+            l.all
+                .iter()
+                .inspect(|_| look())
+                .map(move |(_, partition)| TaskId { subtopology, partition: *partition })
         };
         self.0.iter().enumerate().flat_map(of)
     }
-    /// The task whose next row is the earliest, of those that may go on. `force`: rows wait for none that are expected.
+    /// The task whose next row is the earliest, of those that may go on. `force`: rows wait for
+    /// none that are expected.
     pub fn next(&self, pace: &[Option<Pace>], force: bool) -> Option<TaskId> {
-        let waits = |s: usize| !force && pace[s].as_ref().is_some_and(|p| p.peers.iter().any(|peer| self.0[*peer].expecting > 0));
+        let waits = |s: usize| {
+            !force
+                && pace[s]
+                    .as_ref()
+                    .is_some_and(|p| p.peers.iter().any(|peer| self.0[*peer].expecting > 0))
+        };
         let lanes = self.0.iter().enumerate().filter(|(s, _)| !waits(*s));
         let heads = lanes.filter_map(|(subtopology, l)| {
             let (time, partition) = *(if force { &l.all } else { &l.ready }).first()?;
@@ -81,7 +90,10 @@ impl Line {
     pub fn until(&self, id: TaskId, pace: &[Option<Pace>]) -> i64 {
         let Some(p) = &pace[id.subtopology] else { return i64::MAX };
         let others = p.peers.iter().filter_map(|s| {
-            let mut heads = self.0[*s].all.iter().filter(|(_, partition)| (*s, *partition) != (id.subtopology, id.partition));
+            let mut heads = self.0[*s]
+                .all
+                .iter()
+                .filter(|(_, partition)| (*s, *partition) != (id.subtopology, id.partition));
             heads.next().map(|(time, _)| *time)
         });
         others.min().map_or(i64::MAX, |t| t.saturating_add(p.slack))
@@ -98,15 +110,23 @@ mod tests {
     struct Plain(BTreeMap<TaskId, Standing>);
     impl Plain {
         fn next(&self, pace: &[Option<Pace>], force: bool) -> Option<TaskId> {
-            let expected = |s: &usize| self.0.iter().any(|(id, t)| id.subtopology == *s && t.expects);
-            let waits = |id: &TaskId| !force && pace[id.subtopology].as_ref().is_some_and(|p| p.peers.iter().any(expected));
+            let expected =
+                |s: &usize| self.0.iter().any(|(id, t)| id.subtopology == *s && t.expects);
+            let waits = |id: &TaskId| {
+                !force
+                    && pace[id.subtopology].as_ref().is_some_and(|p| p.peers.iter().any(expected))
+            };
             let may = self.0.iter().filter(|(id, t)| !waits(id) && (force || !t.expects));
             may.filter_map(|(id, t)| Some((t.first?, *id))).min().map(|(_, id)| id)
         }
         fn until(&self, id: TaskId, pace: &[Option<Pace>]) -> i64 {
             let Some(p) = &pace[id.subtopology] else { return i64::MAX };
-            let others = self.0.iter().filter(|(o, _)| **o != id && p.peers.contains(&o.subtopology));
-            others.filter_map(|(_, t)| t.first).min().map_or(i64::MAX, |t| t.saturating_add(p.slack))
+            let others =
+                self.0.iter().filter(|(o, _)| **o != id && p.peers.contains(&o.subtopology));
+            others
+                .filter_map(|(_, t)| t.first)
+                .min()
+                .map_or(i64::MAX, |t| t.saturating_add(p.slack))
         }
     }
 
@@ -115,22 +135,37 @@ mod tests {
         for seed in 0..50 {
             let mut rng = Rng::seeded(seed);
             let peers = BTreeSet::from([0, 1]);
-            let pace = [Some(Pace { peers: peers.clone(), slack: 5 }), Some(Pace { peers, slack: 0 }), None];
+            let pace = [
+                Some(Pace { peers: peers.clone(), slack: 5 }),
+                Some(Pace { peers, slack: 0 }),
+                None,
+            ];
             let (mut line, mut plain) = (Line::new(3), Plain(BTreeMap::new()));
             for step in 0..300 {
-                let id = TaskId { subtopology: rng.below(3) as usize, partition: rng.below(4) as i32 };
-                let is = Standing { first: (rng.below(3) > 0).then(|| rng.below(20) as i64), expects: rng.below(6) == 0 };
+                let id =
+                    TaskId { subtopology: rng.below(3) as usize, partition: rng.below(4) as i32 };
+                let is = Standing {
+                    first: (rng.below(3) > 0).then(|| rng.below(20) as i64),
+                    expects: rng.below(6) == 0,
+                };
                 let was = plain.0.insert(id, is).unwrap_or_default();
                 line.note(id, was, is);
                 for force in [false, true] {
                     let next = line.next(&pace, force);
                     assert_eq!(next, plain.next(&pace, force), "seed {seed}, step {step}");
                     if let Some(id) = next {
-                        assert_eq!(line.until(id, &pace), plain.until(id, &pace), "seed {seed}, step {step}");
+                        assert_eq!(
+                            line.until(id, &pace),
+                            plain.until(id, &pace),
+                            "seed {seed}, step {step}"
+                        );
                     }
                 }
                 assert_eq!(line.is_empty(), plain.0.values().all(|t| t.first.is_none()));
-                assert_eq!(line.waiting().collect::<BTreeSet<_>>().len(), plain.0.values().filter(|t| t.first.is_some()).count());
+                assert_eq!(
+                    line.waiting().collect::<BTreeSet<_>>().len(),
+                    plain.0.values().filter(|t| t.first.is_some()).count()
+                );
             }
         }
     }

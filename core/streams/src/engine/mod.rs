@@ -1,11 +1,14 @@
-//! The tasks of one process: records in, records out, changes of state, all as values. Pure: no clock, no thread, no broker.
+//! The tasks of one process: records in, records out, changes of state, all as values. Pure: no
+//! clock, no thread, no broker.
 //!
-//! Owns: which operator gets which chunk in which order, time across inputs, rows moving between tasks, and what a commit consists of.
-//! Does not own: where records come from and go to (`run`, `driver`).
+//! Owns: which operator gets which chunk in which order, time across inputs, rows moving between
+//! tasks, and what a commit consists of. Does not own: where records come from and go to (`run`,
+//! `driver`).
 //!
-//! A caller feeds records, lets the engine take its `turn`, takes the outputs, and at a commit drains the changes: at that point every
-//! record that was fed is in the state and in the outputs, and nowhere else (the barrier). What a turn costs grows with the tasks that
-//! have something to do, and not with those that there are.
+//! A caller feeds records, lets the engine take its `turn`, takes the outputs, and at a commit
+//! drains the changes: at that point every record that was fed is in the state and in the outputs,
+//! and nowhere else (the barrier). What a turn costs grows with the tasks that have something to
+//! do, and not with those that there are.
 
 mod find;
 mod id;
@@ -46,14 +49,19 @@ pub enum Moves {
 pub struct Options {
     /// The start of internal topics' names.
     pub application: String,
-    /// Which partition a moved row goes to; the producers of topics that are joined must use the same one.
+    /// Which partition a moved row goes to; the producers of topics that are joined must use the
+    /// same one.
     pub partitioner: Partitioner,
     /// So many results of closed windows each table keeps for those who ask; 0: nobody will.
     pub past_max: usize,
 }
 impl Options {
     pub fn new(application: impl Into<String>) -> Options {
-        Options { application: application.into(), partitioner: Partitioner::ConsistentRandom, past_max: PAST_RESULTS_MAX }
+        Options {
+            application: application.into(),
+            partitioner: Partitioner::ConsistentRandom,
+            past_max: PAST_RESULTS_MAX,
+        }
     }
     /// The topic of a move.
     pub fn move_topic(&self, name: &str) -> String {
@@ -65,8 +73,9 @@ impl Options {
     }
 }
 
-/// Subtopologies whose rows meet in windows or joins behind a move. Their tasks stay together in event time: none gets further ahead of
-/// the others' next rows than `slack`, so that it makes no row of theirs late.
+/// Subtopologies whose rows meet in windows or joins behind a move. Their tasks stay together in
+/// event time: none gets further ahead of the others' next rows than `slack`, so that it makes no
+/// row of theirs late.
 pub(crate) struct Pace {
     peers: BTreeSet<usize>,
     /// The shortest grace behind them, milliseconds.
@@ -118,7 +127,13 @@ pub struct Engine {
 
 impl Engine {
     /// An engine without tasks. `counts` has the number of partitions of every source topic.
-    pub fn new(plan: Arc<Checked>, functions: Functions, options: Options, counts: &BTreeMap<String, i32>, moves: Moves) -> Result<Engine> {
+    pub fn new(
+        plan: Arc<Checked>,
+        functions: Functions,
+        options: Options,
+        counts: &BTreeMap<String, i32>,
+        moves: Moves,
+    ) -> Result<Engine> {
         let partitions = plan.partitions(counts)?;
         let mut readers: Vec<[Vec<(usize, usize)>; 2]> = vec![Default::default(); plan.nodes.len()];
         for (at, n) in plan.nodes.iter().enumerate() {
@@ -148,12 +163,29 @@ impl Engine {
         }
         let feeding = feeding(&plan);
         let pace = pace(&plan, &feeding);
-        let has_timers = |s: &plan::Subtopology| s.nodes.iter().any(|n| matches!(plan.nodes[*n].kind, NodeKind::Plan(NodeOp::Process { .. })));
+        let has_timers = |s: &plan::Subtopology| {
+            s.nodes
+                .iter()
+                .any(|n| matches!(plan.nodes[*n].kind, NodeKind::Plan(NodeOp::Process { .. })))
+        };
         let timers = plan.subtopologies.iter().map(has_timers).collect();
         let idles = plan.sources().any(|(_, s)| s.idle_after_ms.is_some());
-        let past = partitions.iter().map(|n| options.past_max.div_ceil((*n).max(1) as usize)).collect();
+        let past =
+            partitions.iter().map(|n| options.past_max.div_ceil((*n).max(1) as usize)).collect();
         let line = Line::new(plan.subtopologies.len());
-        let shared = Arc::new(Shared { plan, functions, partitions, readers, before, movers, feeding, pace, timers, past, idles });
+        let shared = Arc::new(Shared {
+            plan,
+            functions,
+            partitions,
+            readers,
+            before,
+            movers,
+            feeding,
+            pace,
+            timers,
+            past,
+            idles,
+        });
         Ok(Engine {
             shared,
             moves,
@@ -200,7 +232,8 @@ impl Engine {
             self.told.merge(&t.told);
         }
     }
-    /// Right behind a commit: rows that still wait are forgotten, since they will be read again from what was committed; state stays.
+    /// Right behind a commit: rows that still wait are forgotten, since they will be read again
+    /// from what was committed; state stays.
     pub fn park(&mut self) {
         for (id, t) in &mut self.tasks {
             t.park();
@@ -227,14 +260,25 @@ impl Engine {
         (n.shape != Kind::Global).then_some(TaskId { subtopology: n.subtopology, partition })
     }
     fn node_of(&self, topic: &str) -> Result<usize> {
-        self.topics.get(topic).copied().ok_or_else(|| Error::new(Code::UNKNOWN_TOPIC_OR_PART, format!("the plan does not read {topic}")))
+        self.topics.get(topic).copied().ok_or_else(|| {
+            Error::new(Code::UNKNOWN_TOPIC_OR_PART, format!("the plan does not read {topic}"))
+        })
     }
     fn task(&mut self, id: TaskId) -> Result<&mut Task> {
-        self.tasks.get_mut(&id).ok_or_else(|| Error::new(Code::STATE, format!("this process does not have task {id}")))
+        self.tasks
+            .get_mut(&id)
+            .ok_or_else(|| Error::new(Code::STATE, format!("this process does not have task {id}")))
     }
 
-    /// Records of a partition, in order. They wait in the task's queue for `run`. `now_ms` is the wall clock.
-    pub fn feed(&mut self, topic: &str, partition: i32, input: &Input<'_>, now_ms: i64) -> Result<()> {
+    /// Records of a partition, in order. They wait in the task's queue for `run`. `now_ms` is the
+    /// wall clock.
+    pub fn feed(
+        &mut self,
+        topic: &str,
+        partition: i32,
+        input: &Input<'_>,
+        now_ms: i64,
+    ) -> Result<()> {
         let node = self.node_of(topic)?;
         if self.shared.plan.nodes[node].shape == Kind::Global {
             return self.feed_global(node, topic, partition, input);
@@ -245,23 +289,39 @@ impl Engine {
         self.note(id);
         fed
     }
-    fn feed_global(&mut self, node: usize, topic: &str, partition: i32, input: &Input<'_>) -> Result<()> {
+    fn feed_global(
+        &mut self,
+        node: usize,
+        topic: &str,
+        partition: i32,
+        input: &Input<'_>,
+    ) -> Result<()> {
         let reader = self.global_readers.get_mut(&node).expect("global sources have a reader");
         let read = reader.read(topic, partition, input)?;
         if !read.dead.is_empty() {
             task::tell_dead(&mut self.told, topic, &read.dead, Fate::Unreadable);
         }
-        let kept = self.shared.readers[node][0].iter().map(|(n, _)| *n).find(|n| matches!(self.shared.plan.nodes[*n].kind, NodeKind::Materialize));
+        let kept = self.shared.readers[node][0]
+            .iter()
+            .map(|(n, _)| *n)
+            .find(|n| matches!(self.shared.plan.nodes[*n].kind, NodeKind::Materialize));
         let kept = kept.expect("a global source is kept");
         let table = self.globals.entry(kept).or_default();
         let mut skipped = Passed::default();
-        Materialize::new(kept, &self.shared.plan.nodes[kept].schema).take(table, &read.rows, &mut skipped)?;
-        ops::tell(&mut self.told, Fate::Skipped, (&read.rows, skipped), topic, || NO_KEY.to_owned());
+        Materialize::new(kept, &self.shared.plan.nodes[kept].schema).take(
+            table,
+            &read.rows,
+            &mut skipped,
+        )?;
+        ops::tell(&mut self.told, Fate::Skipped, (&read.rows, skipped), topic, || {
+            NO_KEY.to_owned()
+        });
         // A global table comes back by reading its topic; its changes are nobody's.
         table.drain(&mut |_, _| {});
         Ok(())
     }
-    /// More records of this partition are known to exist: others of the task wait for them, so that rows are taken by their time.
+    /// More records of this partition are known to exist: others of the task wait for them, so that
+    /// rows are taken by their time.
     pub fn expect_more(&mut self, topic: &str, partition: i32, more: bool) -> Result<()> {
         let node = self.node_of(topic)?;
         let id = TaskId { subtopology: self.shared.plan.nodes[node].subtopology, partition };
@@ -276,17 +336,20 @@ impl Engine {
     pub fn is_idle(&self) -> bool {
         self.line.is_empty()
     }
-    /// One turn, whoever has it: rows that were fed are worked on, then what gathered meanwhile is given, then what the wall clock
-    /// (`now_ms`, where there is one) makes due. `force`: rows do not wait for others that are expected.
+    /// One turn, whoever has it: rows that were fed are worked on, then what gathered meanwhile is
+    /// given, then what the wall clock (`now_ms`, where there is one) makes due. `force`: rows do
+    /// not wait for others that are expected.
     pub fn turn(&mut self, force: bool, now_ms: Option<i64>) -> Result<()> {
         self.run(force)?;
         self.round()?;
         now_ms.map_or(Ok(()), |now| self.tick(now))
     }
-    /// Works until nothing is left that could be worked on. `force`: rows do not wait for others that are expected (a barrier).
+    /// Works until nothing is left that could be worked on. `force`: rows do not wait for others
+    /// that are expected (a barrier).
     ///
-    /// The task whose next row is the earliest goes first, and where rows of several tasks meet behind a move it goes on no further than
-    /// the others allow (`Pace`): a backlog of several partitions is worked off in the order of event time.
+    /// The task whose next row is the earliest goes first, and where rows of several tasks meet
+    /// behind a move it goes on no further than the others allow (`Pace`): a backlog of several
+    /// partitions is worked off in the order of event time.
     pub fn run(&mut self, force: bool) -> Result<()> {
         let shared = self.shared.clone();
         while let Some(id) = self.line.next(&shared.pace, force) {
@@ -310,7 +373,8 @@ impl Engine {
                 Moves::Topics => mover.write(&chunk, &mut self.outputs)?,
                 Moves::Local => {
                     for (partition, part) in mover.split(&chunk)? {
-                        let id = TaskId { subtopology: shared.plan.nodes[node].subtopology, partition };
+                        let id =
+                            TaskId { subtopology: shared.plan.nodes[node].subtopology, partition };
                         self.task(id)?.push(node, part);
                         self.note(id);
                     }
@@ -319,7 +383,8 @@ impl Engine {
         }
         Ok(())
     }
-    /// Gives what gathered since the last round: changed results, closed windows. Call it when there is no more input for now.
+    /// Gives what gathered since the last round: changed results, closed windows. Call it when
+    /// there is no more input for now.
     pub fn round(&mut self) -> Result<()> {
         self.stir_timers();
         // Upstream first; what reaches a task that had its round waits for the next one.
@@ -341,9 +406,12 @@ impl Engine {
     pub fn tick(&mut self, now_ms: i64) -> Result<()> {
         let shared = self.shared.clone();
         if shared.timers.contains(&true) {
-            let ids: Vec<TaskId> = self.tasks.keys().copied().filter(|id| shared.timers[id.subtopology]).collect();
+            let ids: Vec<TaskId> =
+                self.tasks.keys().copied().filter(|id| shared.timers[id.subtopology]).collect();
             for id in ids {
-                self.act(id, |task, shared, globals, outputs| task.wall(now_ms, shared, globals, outputs))?;
+                self.act(id, |task, shared, globals, outputs| {
+                    task.wall(now_ms, shared, globals, outputs)
+                })?;
             }
         }
         if !shared.idles {
@@ -351,14 +419,18 @@ impl Engine {
         }
         for (subtopology, feeding) in shared.feeding.iter().enumerate() {
             let Some(time) = self.idle_time(feeding, now_ms) else { continue };
-            let ids: Vec<TaskId> = self.tasks.keys().copied().filter(|id| id.subtopology == subtopology).collect();
+            let ids: Vec<TaskId> =
+                self.tasks.keys().copied().filter(|id| id.subtopology == subtopology).collect();
             for id in ids {
-                self.act(id, |task, shared, globals, outputs| task.advance(time, shared, globals, outputs))?;
+                self.act(id, |task, shared, globals, outputs| {
+                    task.advance(time, shared, globals, outputs)
+                })?;
             }
         }
         Ok(())
     }
-    /// Event time goes on where every source that may be idle is, also behind moves; rows are late there otherwise.
+    /// Event time goes on where every source that may be idle is, also behind moves; rows are late
+    /// there otherwise.
     fn idle_time(&self, feeding: &BTreeSet<usize>, now_ms: i64) -> Option<i64> {
         if feeding.iter().any(|s| !self.line.is_idle(*s)) {
             return None;
@@ -376,10 +448,23 @@ impl Engine {
     /// Event time is at least `time` in every task: windows before it close.
     pub fn advance(&mut self, time: i64) -> Result<()> {
         let ids: Vec<TaskId> = self.tasks.keys().copied().collect();
-        ids.into_iter().try_for_each(|id| self.act(id, |task, shared, globals, outputs| task.advance(time, shared, globals, outputs)))
+        ids.into_iter().try_for_each(|id| {
+            self.act(id, |task, shared, globals, outputs| {
+                task.advance(time, shared, globals, outputs)
+            })
+        })
     }
     /// Does something to a task, with what comes of it downstream.
-    fn act(&mut self, id: TaskId, act: impl FnOnce(&mut Task, &Arc<Shared>, &HashMap<usize, TableStore>, &mut Outputs) -> Result<()>) -> Result<()> {
+    fn act(
+        &mut self,
+        id: TaskId,
+        act: impl FnOnce(
+            &mut Task,
+            &Arc<Shared>,
+            &HashMap<usize, TableStore>,
+            &mut Outputs,
+        ) -> Result<()>,
+    ) -> Result<()> {
         let shared = self.shared.clone();
         let Some(task) = self.tasks.get_mut(&id) else { return Ok(()) };
         act(task, &shared, &self.globals, &mut self.outputs)?;
@@ -391,7 +476,8 @@ impl Engine {
     pub fn take_outputs(&mut self) -> Vec<OutBatch> {
         self.outputs.take()
     }
-    /// Every change of state since the last call, for the changelogs: (task, store, key, value or None where it went).
+    /// Every change of state since the last call, for the changelogs: (task, store, key, value or
+    /// None where it went).
     pub fn drain(&mut self, each: &mut OnTaskChange<'_>) {
         let shared = self.shared.clone();
         for (id, task) in &mut self.tasks {
@@ -400,7 +486,11 @@ impl Engine {
     }
     /// The stores of a task.
     pub fn stores(&self, id: TaskId) -> Vec<StoreSpec> {
-        self.shared.plan.subtopologies[id.subtopology].nodes.iter().filter_map(|n| self.shared.plan.nodes[*n].store.clone()).collect()
+        self.shared.plan.subtopologies[id.subtopology]
+            .nodes
+            .iter()
+            .filter_map(|n| self.shared.plan.nodes[*n].store.clone())
+            .collect()
     }
     /// A store's stream time, for the commit.
     pub fn store_time(&mut self, id: TaskId, store: &str) -> Option<i64> {
@@ -408,13 +498,25 @@ impl Engine {
         self.tasks.get_mut(&id)?.with_store(&shared, store, |s| s.time()).flatten()
     }
     /// Puts one change of a changelog or a snapshot back. `set_time` comes first.
-    pub fn restore(&mut self, id: TaskId, store: &str, key: &[u8], value: Option<&[u8]>) -> Result<()> {
+    pub fn restore(
+        &mut self,
+        id: TaskId,
+        store: &str,
+        key: &[u8],
+        value: Option<&[u8]>,
+    ) -> Result<()> {
         let shared = self.shared.clone();
         let gone = || Error::new(Code::STATE, format!("task {id} has no store {store}"));
         self.task(id)?.with_store(&shared, store, |s| s.apply(key, value)).ok_or_else(gone)?
     }
     /// `since`: what `store_since` gave, None where an earlier release committed.
-    pub fn set_time(&mut self, id: TaskId, store: &str, time: i64, since: Option<i64>) -> Result<()> {
+    pub fn set_time(
+        &mut self,
+        id: TaskId,
+        store: &str,
+        time: i64,
+        since: Option<i64>,
+    ) -> Result<()> {
         let shared = self.shared.clone();
         self.task(id)?.with_store(&shared, store, |s| {
             s.set_time(time);
@@ -437,7 +539,9 @@ impl Engine {
     pub fn waiting(&self) -> impl Iterator<Item = (&str, i32, usize)> {
         self.line.waiting().flat_map(move |id| {
             let rows = self.tasks[&id].waiting();
-            rows.filter_map(move |(node, rows)| Some((self.names.get(&node)?.as_str(), id.partition, rows)))
+            rows.filter_map(move |(node, rows)| {
+                Some((self.names.get(&node)?.as_str(), id.partition, rows))
+            })
         })
     }
     /// Rows that were moved in memory wait in a queue.
@@ -451,12 +555,18 @@ impl Engine {
         self.tasks.get(&id)?.first_waiting(node)
     }
     /// Everything in a store, for a snapshot.
-    pub fn scan(&mut self, id: TaskId, store: &str, each: &mut dyn FnMut(&[u8], &[u8])) -> Result<()> {
+    pub fn scan(
+        &mut self,
+        id: TaskId,
+        store: &str,
+        each: &mut dyn FnMut(&[u8], &[u8]),
+    ) -> Result<()> {
         let shared = self.shared.clone();
         self.task(id)?.with_store(&shared, store, |s| s.scan(each));
         Ok(())
     }
-    /// Records of a table's source topic go into its store without being processed: that topic is the changelog.
+    /// Records of a table's source topic go into its store without being processed: that topic is
+    /// the changelog.
     pub fn restore_source(&mut self, topic: &str, partition: i32, input: &Input<'_>) -> Result<()> {
         let node = self.node_of(topic)?;
         let id = TaskId { subtopology: self.shared.plan.nodes[node].subtopology, partition };
@@ -464,22 +574,37 @@ impl Engine {
         self.task(id)?.restore_source(&shared, node, topic, input)
     }
 
-    /// What a table node holds in this process, over all its tasks, sorted by key. `node` is the plan's node.
+    /// What a table node holds in this process, over all its tasks, sorted by key. `node` is the
+    /// plan's node.
     pub fn view(&mut self, node: usize) -> Result<Chunk> {
         self.find(node, &Keys::all())
     }
     /// The same of some keys.
     pub fn find(&mut self, node: usize, keys: &Keys) -> Result<Chunk> {
-        let at = *self.shared.plan.of_plan.get(node).ok_or_else(|| Error::invalid_arg(format!("the plan has no node {node}")))?;
+        let at = *self
+            .shared
+            .plan
+            .of_plan
+            .get(node)
+            .ok_or_else(|| Error::invalid_arg(format!("the plan has no node {node}")))?;
         let shared = self.shared.clone();
         let n = &shared.plan.nodes[at];
-        let no = || Error::invalid_arg(format!("node {node} ({}) keeps no table that could be asked", n.schema));
+        let no = || {
+            Error::invalid_arg(format!(
+                "node {node} ({}) keeps no table that could be asked",
+                n.schema
+            ))
+        };
         if n.shape == Kind::Stream {
             return Err(no());
         }
         let range = keys.bind(&n.schema)?;
         if n.shape == Kind::Global {
-            return find::in_table(&n.schema, self.globals.get(&at).unwrap_or(&TableStore::default()), &range);
+            return find::in_table(
+                &n.schema,
+                self.globals.get(&at).unwrap_or(&TableStore::default()),
+                &range,
+            );
         }
         let mut parts = Vec::new();
         for (_, t) in self.tasks.iter_mut().filter(|(id, _)| id.subtopology == n.subtopology) {
@@ -502,12 +627,14 @@ impl Engine {
     /// About how much memory state takes.
     pub fn state_bytes(&mut self) -> usize {
         let shared = self.shared.clone();
-        self.tasks.values_mut().map(|t| t.state_bytes(&shared)).sum::<usize>() + self.globals.values().map(TableStore::bytes).sum::<usize>()
+        self.tasks.values_mut().map(|t| t.state_bytes(&shared)).sum::<usize>()
+            + self.globals.values().map(TableStore::bytes).sum::<usize>()
     }
 }
 
 fn feeding(plan: &Checked) -> Vec<BTreeSet<usize>> {
-    let mut out: Vec<BTreeSet<usize>> = (0..plan.subtopologies.len()).map(|s| BTreeSet::from([s])).collect();
+    let mut out: Vec<BTreeSet<usize>> =
+        (0..plan.subtopologies.len()).map(|s| BTreeSet::from([s])).collect();
     // A chain of moves needs a pass for each link.
     for _ in 0..out.len() {
         for n in plan.nodes.iter().filter(|n| matches!(n.kind, NodeKind::Move { .. })) {
@@ -521,13 +648,19 @@ fn feeding(plan: &Checked) -> Vec<BTreeSet<usize>> {
 fn pace(plan: &Checked, feeding: &[BTreeSet<usize>]) -> Vec<Option<Pace>> {
     let mut out: Vec<Option<Pace>> = (0..feeding.len()).map(|_| None).collect();
     for (behind, above) in feeding.iter().enumerate().filter(|(_, f)| f.len() > 1) {
-        // What comes too late for these is lost to them, or meets something else. A count without windows does not care.
-        let graces = plan.nodes.iter().filter(|n| n.subtopology == behind).filter_map(|n| match &n.kind {
-            NodeKind::Plan(NodeOp::Aggregate(a)) if a.window.is_some() => Some(a.grace_ms),
-            NodeKind::Plan(NodeOp::Join(j)) if n.inputs.iter().any(|e| plan.nodes[e.node].shape == Kind::Stream) => Some(j.grace_ms.unwrap_or(0)),
-            NodeKind::Plan(NodeOp::Process { .. }) => Some(0),
-            _ => None,
-        });
+        // What comes too late for these is lost to them, or meets something else. A count without
+        // windows does not care.
+        let graces =
+            plan.nodes.iter().filter(|n| n.subtopology == behind).filter_map(|n| match &n.kind {
+                NodeKind::Plan(NodeOp::Aggregate(a)) if a.window.is_some() => Some(a.grace_ms),
+                NodeKind::Plan(NodeOp::Join(j))
+                    if n.inputs.iter().any(|e| plan.nodes[e.node].shape == Kind::Stream) =>
+                {
+                    Some(j.grace_ms.unwrap_or(0))
+                }
+                NodeKind::Plan(NodeOp::Process { .. }) => Some(0),
+                _ => None,
+            });
         let Some(slack) = graces.min() else { continue };
         for s in above.iter().filter(|s| **s != behind) {
             let p = out[*s].get_or_insert_with(|| Pace { peers: BTreeSet::new(), slack });
@@ -538,27 +671,32 @@ fn pace(plan: &Checked, feeding: &[BTreeSet<usize>]) -> Vec<Option<Pace>> {
     out
 }
 
-/// A join of two tables looks at what the other table has now, which must be what it was told of. So a table's change goes to the joins
-/// that look it up before it goes on anywhere else, from where it may reach the same join by its other side; and to the last of these
-/// joins first, since one may lead to another.
+/// A join of two tables looks at what the other table has now, which must be what it was told of.
+/// So a table's change goes to the joins that look it up before it goes on anywhere else, from
+/// where it may reach the same join by its other side; and to the last of these joins first, since
+/// one may lead to another.
 fn joins_first(plan: &Checked, readers: &mut [[Vec<(usize, usize)>; 2]]) {
     let looks_up = |reader: usize| {
         let n = &plan.nodes[reader];
-        matches!(n.kind, NodeKind::Plan(NodeOp::Join(_))) && n.inputs.iter().all(|e| plan.nodes[e.node].shape == Kind::Table)
+        matches!(n.kind, NodeKind::Plan(NodeOp::Join(_)))
+            && n.inputs.iter().all(|e| plan.nodes[e.node].shape == Kind::Table)
     };
     for (at, ports) in readers.iter_mut().enumerate() {
         if plan.nodes[at].shape == Kind::Table {
             // Stable: the others stay in their order.
-            ports[0].sort_by_key(|(reader, _)| if looks_up(*reader) { (0, usize::MAX - reader) } else { (1, 0) });
+            ports[0].sort_by_key(
+                |(reader, _)| if looks_up(*reader) { (0, usize::MAX - reader) } else { (1, 0) },
+            );
         }
     }
 }
 
-/// Whether some reader of each node's changes must know what was before: aggregates of tables and filters do; sinks, streams and kept
-/// tables do not (a kept table knows by itself).
+/// Whether some reader of each node's changes must know what was before: aggregates of tables and
+/// filters do; sinks, streams and kept tables do not (a kept table knows by itself).
 fn needs_before(plan: &Checked, readers: &[[Vec<(usize, usize)>; 2]]) -> Vec<bool> {
     let mut out = vec![false; plan.nodes.len()];
-    // Inputs come first in the order of nodes, so going backwards every reader is decided before what it reads.
+    // Inputs come first in the order of nodes, so going backwards every reader is decided before
+    // what it reads.
     for at in (0..plan.nodes.len()).rev() {
         out[at] = plan.nodes[at].shape == Kind::Table
             && readers[at][0].iter().any(|(r, _)| match &plan.nodes[*r].kind {

@@ -1,4 +1,5 @@
-//! One task: the operators of a subtopology for one partition, and the order in which they get rows.
+//! One task: the operators of a subtopology for one partition, and the order in which they get
+//! rows.
 
 use super::Shared;
 use super::id::TaskId;
@@ -49,7 +50,8 @@ pub(crate) enum IdleTime {
 /// Told of a store's change: its key, and its value or None where it went.
 pub(crate) type OnChange<'a> = dyn FnMut(&StoreSpec, &[u8], Option<&[u8]>) + 'a;
 
-/// Records that could not be read; `dead` is what a source made of them (`plan::dead_letter_fields`).
+/// Records that could not be read; `dead` is what a source made of them
+/// (`plan::dead_letter_fields`).
 pub(super) fn tell_dead(told: &mut Told, topic: &str, dead: &Chunk, fate: Fate) {
     let number = |column: usize| dead.columns[column].as_primitive::<Int64Type>().value(0);
     told.add(fate, topic, dead.len() as u64, || Example {
@@ -116,30 +118,50 @@ impl Task {
                 }
                 NodeKind::ForeignLeft { .. } => {
                     // Two nodes work on it, so it lies here.
-                    t.operators.insert(at, ops::built(at, shared.plan.as_ref(), &shared.functions, readers)?);
+                    t.operators.insert(
+                        at,
+                        ops::built(at, shared.plan.as_ref(), &shared.functions, readers)?,
+                    );
                     t.tables.insert(at, TableStore::default());
                 }
                 _ => {
-                    t.operators.insert(at, ops::built(at, shared.plan.as_ref(), &shared.functions, readers)?);
+                    t.operators.insert(
+                        at,
+                        ops::built(at, shared.plan.as_ref(), &shared.functions, readers)?,
+                    );
                 }
             }
         }
         Ok(t)
     }
 
-    pub fn feed(&mut self, shared: &Shared, node: usize, topic: &str, input: &Input<'_>, now_ms: i64) -> Result<()> {
+    pub fn feed(
+        &mut self,
+        shared: &Shared,
+        node: usize,
+        topic: &str,
+        input: &Input<'_>,
+        now_ms: i64,
+    ) -> Result<()> {
         self.counters.records_in += input.len() as u64;
         if let Some(mover) = shared.movers.get(&node) {
             let rows = mover.read(input)?;
             self.push(node, rows);
             return Ok(());
         }
-        let reader = self.readers.get_mut(&node).ok_or_else(|| Error::new(Code::STATE, format!("task {} does not read {topic}", self.id)))?;
+        let reader = self.readers.get_mut(&node).ok_or_else(|| {
+            Error::new(Code::STATE, format!("task {} does not read {topic}", self.id))
+        })?;
         let read = reader.read(topic, self.id.partition, input)?;
         if !read.dead.is_empty() {
             self.counters.dead += read.dead.len() as u64;
             let taken = !shared.readers[node][1].is_empty();
-            tell_dead(&mut self.told, topic, &read.dead, if taken { Fate::DeadLetter } else { Fate::Unreadable });
+            tell_dead(
+                &mut self.told,
+                topic,
+                &read.dead,
+                if taken { Fate::DeadLetter } else { Fate::Unreadable },
+            );
             // Dead letters wait in a queue of their own kind: they have no place in event time.
             for (to, _) in &shared.readers[node][1] {
                 self.queues.entry(*to).or_default().chunks.push_back(read.dead.clone());
@@ -165,24 +187,50 @@ impl Task {
         self.moved.clear();
     }
     pub fn moves_wait(&self, shared: &Shared) -> bool {
-        self.queues.iter().any(|(n, q)| !q.chunks.is_empty() && !matches!(shared.plan.nodes[*n].kind, NodeKind::Plan(NodeOp::Source(_))))
+        self.queues.iter().any(|(n, q)| {
+            !q.chunks.is_empty()
+                && !matches!(shared.plan.nodes[*n].kind, NodeKind::Plan(NodeOp::Source(_)))
+        })
     }
     pub fn first_waiting(&self, node: usize) -> Option<i64> {
         let c = self.queues.get(&node)?.chunks.front()?;
         c.origin.as_ref()?.offsets.first().copied()
     }
     pub fn standing(&self) -> Standing {
-        Standing { first: self.queues.values().filter_map(Queue::head).min(), expects: self.queues.values().any(|q| q.more && q.chunks.is_empty()) }
+        Standing {
+            first: self.queues.values().filter_map(Queue::head).min(),
+            expects: self.queues.values().any(|q| q.more && q.chunks.is_empty()),
+        }
     }
     /// The sources and moves of which rows wait, and how many.
     pub fn waiting(&self) -> impl Iterator<Item = (usize, usize)> + '_ {
-        self.queues.iter().map(|(n, q)| (*n, q.chunks.iter().map(Chunk::len).sum::<usize>())).filter(|(_, rows)| *rows > 0)
+        self.queues
+            .iter()
+            .map(|(n, q)| (*n, q.chunks.iter().map(Chunk::len).sum::<usize>()))
+            .filter(|(_, rows)| *rows > 0)
     }
     /// Works on the rows that are next by time, up to `until`; there is one.
-    pub fn step(&mut self, until: i64, shared: &Arc<Shared>, globals: &HashMap<usize, TableStore>, outputs: &mut Outputs) -> Result<()> {
-        let (node, _) = self.queues.iter().filter_map(|(n, q)| Some((*n, q.head()?))).min_by_key(|(n, t)| (*t, *n)).expect("a row waits");
+    pub fn step(
+        &mut self,
+        until: i64,
+        shared: &Arc<Shared>,
+        globals: &HashMap<usize, TableStore>,
+        outputs: &mut Outputs,
+    ) -> Result<()> {
+        let (node, _) = self
+            .queues
+            .iter()
+            .filter_map(|(n, q)| Some((*n, q.head()?)))
+            .min_by_key(|(n, t)| (*t, *n))
+            .expect("a row waits");
         // Up to where another input has something earlier.
-        let limit = self.queues.iter().filter(|(n, _)| **n != node).filter_map(|(_, q)| q.head()).min().map_or(until, |l| l.min(until));
+        let limit = self
+            .queues
+            .iter()
+            .filter(|(n, _)| **n != node)
+            .filter_map(|(_, q)| q.head())
+            .min()
+            .map_or(until, |l| l.min(until));
         let queue = self.queues.get_mut(&node).expect("it was found");
         let chunk = queue.chunks.pop_front().expect("it has a head");
         let n = chunk.times.iter().position(|t| *t > limit).unwrap_or(chunk.len()).max(1);
@@ -214,7 +262,9 @@ impl Task {
                     let sink = self.sinks.get_mut(reader).expect("the task has its sinks");
                     self.counters.records_out += sink.write(&chunk, outputs)?;
                 }
-                _ => self.act(shared, globals, outputs, *reader, |op, cx| op.process(*input, chunk.clone(), cx))?,
+                _ => self.act(shared, globals, outputs, *reader, |op, cx| {
+                    op.process(*input, chunk.clone(), cx)
+                })?,
             }
         }
         Ok(())
@@ -230,7 +280,14 @@ impl Task {
     ) -> Result<()> {
         let Some(mut op) = self.operators.remove(&node) else { return Ok(()) };
         let at = (&*shared.plan, node);
-        let mut cx = Cx { tables: &mut self.tables, globals, out: Vec::new(), counters: &mut self.counters, told: &mut self.told, at };
+        let mut cx = Cx {
+            tables: &mut self.tables,
+            globals,
+            out: Vec::new(),
+            counters: &mut self.counters,
+            told: &mut self.told,
+            at,
+        };
         let done = act(&mut *op, &mut cx);
         let out = cx.out;
         self.operators.insert(node, op);
@@ -253,13 +310,30 @@ impl Task {
         }
         Ok(())
     }
-    pub fn round(&mut self, shared: &Arc<Shared>, globals: &HashMap<usize, TableStore>, outputs: &mut Outputs) -> Result<()> {
+    pub fn round(
+        &mut self,
+        shared: &Arc<Shared>,
+        globals: &HashMap<usize, TableStore>,
+        outputs: &mut Outputs,
+    ) -> Result<()> {
         self.all(shared, globals, outputs, |op, cx| op.round(cx))
     }
-    pub fn advance(&mut self, time: i64, shared: &Arc<Shared>, globals: &HashMap<usize, TableStore>, outputs: &mut Outputs) -> Result<()> {
+    pub fn advance(
+        &mut self,
+        time: i64,
+        shared: &Arc<Shared>,
+        globals: &HashMap<usize, TableStore>,
+        outputs: &mut Outputs,
+    ) -> Result<()> {
         self.all(shared, globals, outputs, |op, cx| op.advance(time, cx))
     }
-    pub fn wall(&mut self, now_ms: i64, shared: &Arc<Shared>, globals: &HashMap<usize, TableStore>, outputs: &mut Outputs) -> Result<()> {
+    pub fn wall(
+        &mut self,
+        now_ms: i64,
+        shared: &Arc<Shared>,
+        globals: &HashMap<usize, TableStore>,
+        outputs: &mut Outputs,
+    ) -> Result<()> {
         self.all(shared, globals, outputs, |op, cx| op.wall(now_ms, cx))
     }
     /// How far event time has come by the wall clock in sources that may be idle. No row waits.
@@ -268,7 +342,10 @@ impl Task {
         if known().any(|i| now_ms - i.wall_ms < i.after_ms) {
             return IdleTime::Busy;
         }
-        known().map(|i| i.time.saturating_add(now_ms - i.wall_ms)).min().map_or(IdleTime::Unknown, IdleTime::At)
+        known()
+            .map(|i| i.time.saturating_add(now_ms - i.wall_ms))
+            .min()
+            .map_or(IdleTime::Unknown, IdleTime::At)
     }
 
     pub fn drain(&mut self, shared: &Shared, each: &mut OnChange<'_>) {
@@ -288,7 +365,12 @@ impl Task {
             }
         }
     }
-    pub fn with_store<R>(&mut self, shared: &Shared, name: &str, f: impl FnOnce(&mut dyn Store) -> R) -> Option<R> {
+    pub fn with_store<R>(
+        &mut self,
+        shared: &Shared,
+        name: &str,
+        f: impl FnOnce(&mut dyn Store) -> R,
+    ) -> Option<R> {
         let at = shared.plan.subtopologies[self.id.subtopology]
             .nodes
             .iter()
@@ -298,12 +380,24 @@ impl Task {
             None => self.operators.get_mut(at)?.store().map(f),
         }
     }
-    pub fn restore_source(&mut self, shared: &Shared, node: usize, topic: &str, input: &Input<'_>) -> Result<()> {
-        let reader = self.readers.get_mut(&node).ok_or_else(|| Error::new(Code::STATE, format!("task {} does not read {topic}", self.id)))?;
+    pub fn restore_source(
+        &mut self,
+        shared: &Shared,
+        node: usize,
+        topic: &str,
+        input: &Input<'_>,
+    ) -> Result<()> {
+        let reader = self.readers.get_mut(&node).ok_or_else(|| {
+            Error::new(Code::STATE, format!("task {} does not read {topic}", self.id))
+        })?;
         let rows = reader.read(topic, self.id.partition, input)?.rows;
         for (kept, _) in &shared.readers[node][0] {
             if let Some(table) = self.tables.get_mut(kept) {
-                Materialize::new(*kept, &shared.plan.nodes[*kept].schema).take(table, &rows, &mut Passed::default())?;
+                Materialize::new(*kept, &shared.plan.nodes[*kept].schema).take(
+                    table,
+                    &rows,
+                    &mut Passed::default(),
+                )?;
                 table.drain(&mut |_, _| {});
             }
         }

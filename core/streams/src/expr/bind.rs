@@ -1,6 +1,7 @@
-//! Resolves an expression against a schema: names become places, types are found, coercions are written down as casts, and what does not
-//! depend on the row is computed. All that is wrong with an expression is said here; computing it later cannot fail for its types.
-//! Which coercions there are is said in `typed`.
+//! Resolves an expression against a schema: names become places, types are found, coercions are
+//! written down as casts, and what does not depend on the row is computed. All that is wrong with
+//! an expression is said here; computing it later cannot fail for its types. Which coercions there
+//! are is said in `typed`.
 
 use super::eval::{self, Node, Value, choose};
 use super::functions::{self, Function};
@@ -28,13 +29,20 @@ impl Bound {
         let typed = bind(expr, schema, 0)?;
         // A null that nothing has given a type is a string, as good as any.
         let typed = if typed.ty.is_none() { coerce(typed, &Type::String, expr)? } else { typed };
-        Ok(Bound { node: typed.node, ty: typed.ty.unwrap_or(Type::String), text: expr.to_string().into() })
+        Ok(Bound {
+            node: typed.node,
+            ty: typed.ty.unwrap_or(Type::String),
+            text: expr.to_string().into(),
+        })
     }
     /// The same for a condition: an error where the result is not bool.
     pub fn condition(expr: &Expr, schema: &Schema) -> Result<Bound> {
         let typed = bind(expr, schema, 0)?;
         if !matches!(typed.ty, None | Some(Type::Bool)) {
-            return Err(Error::invalid_arg(format!("the condition {expr} is {}, not bool", name(typed.ty.as_ref()))));
+            return Err(Error::invalid_arg(format!(
+                "the condition {expr} is {}, not bool",
+                name(typed.ty.as_ref())
+            )));
         }
         let typed = coerce(typed, &Type::Bool, expr)?;
         Ok(Bound { node: typed.node, ty: Type::Bool, text: expr.to_string().into() })
@@ -61,8 +69,8 @@ impl Bound {
         debug_assert!(v.is_scalar() || v.array().len() == chunk.len(), "and a value per row");
         Ok(v)
     }
-    /// The rows for which a condition holds: null stays null, and the chunk's filter drops it. `Bound::condition` makes sure while the
-    /// plan is made that it is one.
+    /// The rows for which a condition holds: null stays null, and the chunk's filter drops it.
+    /// `Bound::condition` makes sure while the plan is made that it is one.
     pub fn filter(&self, chunk: &Chunk) -> Result<BooleanArray> {
         if self.ty != Type::Bool {
             return Err(Error::invalid_arg(format!("{self:?} is no condition")));
@@ -78,14 +86,18 @@ impl fmt::Debug for Bound {
 
 fn bind(expr: &Expr, schema: &Schema, depth: usize) -> Result<Typed> {
     if depth > DEPTH_MAX {
-        return Err(Error::invalid_arg(format!("an expression may be nested {DEPTH_MAX} deep and no deeper; compute parts of it in a step before")));
+        return Err(Error::invalid_arg(format!(
+            "an expression may be nested {DEPTH_MAX} deep and no deeper; compute parts of it in a \
+             step before"
+        )));
     }
     match expr {
         Expr::Col(name) => column(name, schema),
         Expr::Lit(s) => Ok(constant(s)),
         Expr::Call { name, args } => {
             let f = functions::find(name)?;
-            let bound = args.iter().map(|a| bind(a, schema, depth + 1)).collect::<Result<Vec<_>>>()?;
+            let bound =
+                args.iter().map(|a| bind(a, schema, depth + 1)).collect::<Result<Vec<_>>>()?;
             call(f, bound, args)
         }
         Expr::Case { when, otherwise } => {
@@ -98,7 +110,10 @@ fn bind(expr: &Expr, schema: &Schema, depth: usize) -> Result<Typed> {
             for (condition, then) in when {
                 let c = bind(condition, schema, depth + 1)?;
                 if !matches!(c.ty, None | Some(Type::Bool)) {
-                    return Err(Error::invalid_arg(format!("the condition {condition} of a CASE is {}, not bool", name(c.ty.as_ref()))));
+                    return Err(Error::invalid_arg(format!(
+                        "the condition {condition} of a CASE is {}, not bool",
+                        name(c.ty.as_ref())
+                    )));
                 }
                 conditions.push(coerce(c, &Type::Bool, condition)?);
                 values.push(bind(then, schema, depth + 1)?);
@@ -144,7 +159,12 @@ fn call(f: &'static Function, list: Vec<Typed>, source: &[Expr]) -> Result<Typed
             (a, usize::MAX) => format!("at least {a}"),
             (a, b) => format!("{a} to {b}"),
         };
-        return Err(Error::invalid_arg(format!("{} takes {want} arguments, not {}: {}", f.name, list.len(), f.doc)));
+        return Err(Error::invalid_arg(format!(
+            "{} takes {want} arguments, not {}: {}",
+            f.name,
+            list.len(),
+            f.doc
+        )));
     }
     let mut args = Args { function: f.name, list, source };
     match (f.bind)(&mut args)? {
@@ -161,8 +181,13 @@ fn choice(conditions: Vec<Typed>, mut args: Args<'_>) -> Result<Typed> {
     let mut values: Vec<Node> = args.list.into_iter().map(|a| a.node).collect();
     let otherwise = values.pop().expect("there is a value more than conditions");
     let when: Vec<(Node, Node)> = conditions.into_iter().map(|c| c.node).zip(values).collect();
-    let fixed = |n: &Node| if let Node::Const(a) = n { Some(Value::Scalar(a.clone())) } else { None };
-    let folded = when.iter().map(|(c, t)| Some((fixed(c)?, fixed(t)?))).collect::<Option<Vec<_>>>().zip(fixed(&otherwise));
+    let fixed =
+        |n: &Node| if let Node::Const(a) = n { Some(Value::Scalar(a.clone())) } else { None };
+    let folded = when
+        .iter()
+        .map(|(c, t)| Some((fixed(c)?, fixed(t)?)))
+        .collect::<Option<Vec<_>>>()
+        .zip(fixed(&otherwise));
     let node = match folded {
         Some((when, otherwise)) => Node::Const(choose(when, otherwise, 1)?.array().clone()),
         None => Node::Case { when, otherwise: Box::new(otherwise) },

@@ -77,11 +77,13 @@ macro_rules! methods {
         })*
     };
 }
-// `eq`, `ne`, `lt`... of `PartialEq` and `PartialOrd` take references and give bool, so nothing is hidden by these.
+// `eq`, `ne`, `lt`... of `PartialEq` and `PartialOrd` take references and give bool, so nothing is
+// hidden by these.
 #[allow(clippy::should_implement_trait)]
 impl Expr {
     methods! {
-        eq => "=", ne => "!=", lt => "<", le => "<=", gt => ">", ge => ">=", and => "and", or => "or", like => "like", pow => "pow",
+        eq => "=", ne => "!=", lt => "<", le => "<=", gt => ">", ge => ">=",
+        and => "and", or => "or", like => "like", pow => "pow",
         is_distinct => "is_distinct", concat => "||",
     }
     pub fn not(self) -> Expr {

@@ -1,8 +1,11 @@
-//! Casts between types. A value that cannot be cast gives null, never an error: one bad record must not stop the others.
+//! Casts between types. A value that cannot be cast gives null, never an error: one bad record must
+//! not stop the others.
 //!
-//! Text to a number drops blanks around it; float to int rounds halves to even, text to int away from zero; text to bool knows true/t/yes/1 and false/f/no/0;
-//! text to timestamp is ISO 8601; an int or float as timestamp is milliseconds. JSON as anything is its scalar (a JSON string without its
-//! quotes), and as a list its elements, each cast by itself. Text as JSON must be JSON. What has more digits than a decimal's places is rounded, halves away from zero.
+//! Text to a number drops blanks around it; float to int rounds halves to even, text to int away
+//! from zero; text to bool knows true/t/yes/1 and false/f/no/0; text to timestamp is ISO 8601; an
+//! int or float as timestamp is milliseconds. JSON as anything is its scalar (a JSON string without
+//! its quotes), and as a list its elements, each cast by itself. Text as JSON must be JSON. What
+//! has more digits than a decimal's places is rounded, halves away from zero.
 
 use super::eval::{Kernel, Numbers, decimal_column, int_column, strict};
 use super::{civil, json};
@@ -13,7 +16,10 @@ use crate::types::{Field, Type};
 use arrow_array::builder::StringBuilder;
 use arrow_array::cast::AsArray;
 use arrow_array::types::{Decimal128Type, Float64Type, Int64Type};
-use arrow_array::{Array, ArrayRef, BinaryArray, BooleanArray, Float64Array, Int64Array, ListArray, StringArray, TimestampMillisecondArray};
+use arrow_array::{
+    Array, ArrayRef, BinaryArray, BooleanArray, Float64Array, Int64Array, ListArray, StringArray,
+    TimestampMillisecondArray,
+};
 use std::borrow::Cow;
 use std::fmt::Write;
 use std::sync::Arc;
@@ -56,59 +62,112 @@ pub(crate) fn kernel(from: &Type, to: &Type) -> Result<Kernel> {
     }
     if let (Type::String | Type::Json, Type::List(of)) = (from, to) {
         let elements = list_kernel(&Type::Json, of)?;
-        return Ok(Arc::new(move |args, rows| elements(&[super::Value::Array(json_lists(args[0].array().as_string())?)], rows)));
+        return Ok(Arc::new(move |args, rows| {
+            elements(&[super::Value::Array(json_lists(args[0].array().as_string())?)], rows)
+        }));
     }
     if let Some(kernel) = exact_kernel(from, to) {
         return Ok(kernel);
     }
     let js = *from == Type::Json;
     let one: fn(&ArrayRef, bool) -> Result<ArrayRef> = match (from, to) {
-        (Type::String | Type::Json, Type::Int) => |a, js| Ok(Arc::new(texts(a.as_string(), js).map(|s| text_to_int(&s?)).collect::<Int64Array>())),
-        (Type::String | Type::Json, Type::Float) => {
-            |a, js| Ok(Arc::new(texts(a.as_string(), js).map(|s| text_to_float(&s?)).collect::<Float64Array>()))
-        }
-        (Type::String | Type::Json, Type::Bool) => {
-            |a, js| Ok(Arc::new(texts(a.as_string(), js).map(|s| text_to_bool(&s?)).collect::<BooleanArray>()))
-        }
-        (Type::String, Type::Timestamp) => {
-            |a, _| Ok(Arc::new(a.as_string::<i32>().iter().map(|s| civil::parse_millis(s?)).collect::<TimestampMillisecondArray>()))
-        }
+        (Type::String | Type::Json, Type::Int) => |a, js| {
+            Ok(Arc::new(texts(a.as_string(), js).map(|s| text_to_int(&s?)).collect::<Int64Array>()))
+        },
+        (Type::String | Type::Json, Type::Float) => |a, js| {
+            Ok(Arc::new(
+                texts(a.as_string(), js).map(|s| text_to_float(&s?)).collect::<Float64Array>(),
+            ))
+        },
+        (Type::String | Type::Json, Type::Bool) => |a, js| {
+            Ok(Arc::new(
+                texts(a.as_string(), js).map(|s| text_to_bool(&s?)).collect::<BooleanArray>(),
+            ))
+        },
+        (Type::String, Type::Timestamp) => |a, _| {
+            Ok(Arc::new(
+                a.as_string::<i32>()
+                    .iter()
+                    .map(|s| civil::parse_millis(s?))
+                    .collect::<TimestampMillisecondArray>(),
+            ))
+        },
         // A number in JSON is milliseconds.
         (Type::Json, Type::Timestamp) => |a, _| {
             let read = |s: Cow<'_, str>| civil::parse_millis(&s).or_else(|| text_to_int(&s));
-            Ok(Arc::new(texts(a.as_string(), true).map(|s| read(s?)).collect::<TimestampMillisecondArray>()))
+            Ok(Arc::new(
+                texts(a.as_string(), true).map(|s| read(s?)).collect::<TimestampMillisecondArray>(),
+            ))
         },
-        (Type::Json, Type::String) => |a, _| Ok(Arc::new(texts(a.as_string(), true).collect::<StringArray>())),
+        (Type::Json, Type::String) => {
+            |a, _| Ok(Arc::new(texts(a.as_string(), true).collect::<StringArray>()))
+        }
         (Type::String, Type::Json) => |a, _| {
             let valid = |s: &str| serde_json::from_str::<serde::de::IgnoredAny>(s).is_ok();
-            Ok(Arc::new(a.as_string::<i32>().iter().map(|s| s.filter(|s| valid(s))).collect::<StringArray>()))
+            Ok(Arc::new(
+                a.as_string::<i32>()
+                    .iter()
+                    .map(|s| s.filter(|s| valid(s)))
+                    .collect::<StringArray>(),
+            ))
         },
-        (Type::String | Type::Json, Type::Bytes) => |a, _| Ok(Arc::new(BinaryArray::from(a.as_string::<i32>().clone()))),
-        (Type::Bytes, Type::String) => {
-            |a, _| Ok(Arc::new(a.as_binary::<i32>().iter().map(|b| std::str::from_utf8(b?).ok()).collect::<StringArray>()))
+        (Type::String | Type::Json, Type::Bytes) => {
+            |a, _| Ok(Arc::new(BinaryArray::from(a.as_string::<i32>().clone())))
         }
+        (Type::Bytes, Type::String) => |a, _| {
+            Ok(Arc::new(
+                a.as_binary::<i32>()
+                    .iter()
+                    .map(|b| std::str::from_utf8(b?).ok())
+                    .collect::<StringArray>(),
+            ))
+        },
         (Type::Bytes, Type::Json) => |a, _| {
-            let read = |b| std::str::from_utf8(b).ok().filter(|s| serde_json::from_str::<serde::de::IgnoredAny>(s).is_ok());
+            let read = |b| {
+                std::str::from_utf8(b)
+                    .ok()
+                    .filter(|s| serde_json::from_str::<serde::de::IgnoredAny>(s).is_ok())
+            };
             Ok(Arc::new(a.as_binary::<i32>().iter().map(|b| read(b?)).collect::<StringArray>()))
         },
-        (Type::Int | Type::Bool, Type::Float) | (Type::Int, Type::Bool) | (Type::Bool, Type::Int) => {
+        (Type::Int | Type::Bool, Type::Float)
+        | (Type::Int, Type::Bool)
+        | (Type::Bool, Type::Int) => {
             let to = to.arrow();
-            return Ok(Arc::new(move |args, _| arrow_cast::cast(args[0].array(), &to).map_err(arrow_error)));
+            return Ok(Arc::new(move |args, _| {
+                arrow_cast::cast(args[0].array(), &to).map_err(arrow_error)
+            }));
         }
-        (Type::Float, Type::Bool) => {
-            |a, _| Ok(Arc::new(a.as_primitive::<Float64Type>().iter().map(|x| x.map(|x| x != 0.0)).collect::<BooleanArray>()))
+        (Type::Float, Type::Bool) => |a, _| {
+            Ok(Arc::new(
+                a.as_primitive::<Float64Type>()
+                    .iter()
+                    .map(|x| x.map(|x| x != 0.0))
+                    .collect::<BooleanArray>(),
+            ))
+        },
+        (Type::Float, Type::Int) => {
+            |a, _| Ok(Arc::new(a.as_primitive::<Float64Type>().unary_opt::<_, Int64Type>(rounded)))
         }
-        (Type::Float, Type::Int) => |a, _| Ok(Arc::new(a.as_primitive::<Float64Type>().unary_opt::<_, Int64Type>(rounded))),
-        (Type::Float, Type::Timestamp) => {
-            |a, _| Ok(Arc::new(a.as_primitive::<Float64Type>().iter().map(|x| rounded(x?)).collect::<TimestampMillisecondArray>()))
-        }
+        (Type::Float, Type::Timestamp) => |a, _| {
+            Ok(Arc::new(
+                a.as_primitive::<Float64Type>()
+                    .iter()
+                    .map(|x| rounded(x?))
+                    .collect::<TimestampMillisecondArray>(),
+            ))
+        },
         (Type::Int, Type::Timestamp) | (Type::Timestamp, Type::Int) => {
             let to = to.clone();
-            return Ok(strict(to.clone(), move |args, _, nulls| Ok(int_column(Numbers::ints(&args[0]).values.to_vec(), nulls, &to))));
+            return Ok(strict(to.clone(), move |args, _, nulls| {
+                Ok(int_column(Numbers::ints(&args[0]).values.to_vec(), nulls, &to))
+            }));
         }
         (_, Type::String | Type::Json) => {
             let (from, quoted) = (from.clone(), *to == Type::Json);
-            return Ok(Arc::new(move |args, _| Ok(Arc::new(write_column(args[0].array(), &from, quoted)))));
+            return Ok(Arc::new(move |args, _| {
+                Ok(Arc::new(write_column(args[0].array(), &from, quoted)))
+            }));
         }
         _ => return Err(none()),
     };
@@ -125,27 +184,53 @@ fn exact_kernel(from: &Type, to: &Type) -> Option<Kernel> {
         let units: Units = match from {
             Type::String | Type::Json => {
                 let js = *from == Type::Json;
-                let read = move |s: Cow<'_, str>| decimal::read(s.trim().as_bytes(), scale).ok().map(|r| r.0);
+                let read = move |s: Cow<'_, str>| {
+                    decimal::read(s.trim().as_bytes(), scale).ok().map(|r| r.0)
+                };
                 Box::new(move |a: &ArrayRef| texts(a.as_string(), js).map(|s| read(s?)).collect())
             }
-            Type::Int => Box::new(move |a: &ArrayRef| a.as_primitive::<Int64Type>().iter().map(|x| decimal::rescale(x?.into(), 0, scale)).collect()),
-            Type::Float => Box::new(move |a: &ArrayRef| a.as_primitive::<Float64Type>().iter().map(|x| decimal::from_float(x?, scale)).collect()),
+            Type::Int => Box::new(move |a: &ArrayRef| {
+                a.as_primitive::<Int64Type>()
+                    .iter()
+                    .map(|x| decimal::rescale(x?.into(), 0, scale))
+                    .collect()
+            }),
+            Type::Float => Box::new(move |a: &ArrayRef| {
+                a.as_primitive::<Float64Type>()
+                    .iter()
+                    .map(|x| decimal::from_float(x?, scale))
+                    .collect()
+            }),
             Type::Decimal { scale: had, .. } => {
                 let had = *had;
-                Box::new(move |a: &ArrayRef| a.as_primitive::<Decimal128Type>().iter().map(|x| decimal::rescale(x?, had, scale)).collect())
+                Box::new(move |a: &ArrayRef| {
+                    a.as_primitive::<Decimal128Type>()
+                        .iter()
+                        .map(|x| decimal::rescale(x?, had, scale))
+                        .collect()
+                })
             }
             _ => return None,
         };
-        return Some(Arc::new(move |args, _| Ok(decimal_column(units(args[0].array()), None, &to))));
+        return Some(Arc::new(move |args, _| {
+            Ok(decimal_column(units(args[0].array()), None, &to))
+        }));
     }
     let Type::Decimal { scale, .. } = *from else { return None };
     match to {
         Type::Int => Some(Arc::new(move |args, _| {
             let whole = |x: i128| i64::try_from(decimal::rescale(x, scale, 0)?).ok();
-            Ok(Arc::new(args[0].array().as_primitive::<Decimal128Type>().unary_opt::<_, Int64Type>(whole)))
+            Ok(Arc::new(
+                args[0].array().as_primitive::<Decimal128Type>().unary_opt::<_, Int64Type>(whole),
+            ))
         })),
         Type::Float => Some(Arc::new(move |args, _| {
-            Ok(Arc::new(args[0].array().as_primitive::<Decimal128Type>().unary::<_, Float64Type>(|x| decimal::to_float(x, scale))))
+            Ok(Arc::new(
+                args[0]
+                    .array()
+                    .as_primitive::<Decimal128Type>()
+                    .unary::<_, Float64Type>(|x| decimal::to_float(x, scale)),
+            ))
         })),
         _ => None,
     }
@@ -154,8 +239,10 @@ fn exact_kernel(from: &Type, to: &Type) -> Option<Kernel> {
 /// Texts as lists of JSON. What is no array is null.
 fn json_lists(a: &StringArray) -> Result<ArrayRef> {
     let array = |s: &&str| serde_json::from_str::<Vec<serde::de::IgnoredAny>>(s).is_ok();
-    let objects: Vec<Option<String>> = a.iter().map(|s| s.filter(array).map(|s| format!("{{\"l\":{s}}}"))).collect();
-    let objects: Vec<Option<&[u8]>> = objects.iter().map(|o| o.as_deref().map(str::as_bytes)).collect();
+    let objects: Vec<Option<String>> =
+        a.iter().map(|s| s.filter(array).map(|s| format!("{{\"l\":{s}}}"))).collect();
+    let objects: Vec<Option<&[u8]>> =
+        objects.iter().map(|o| o.as_deref().map(str::as_bytes)).collect();
     let field = Field::new("l", Type::List(Box::new(Type::Json)));
     Ok(Format::Json.decoder(&[field])?.decode(&objects).columns.remove(0))
 }
@@ -190,7 +277,13 @@ fn write_column(a: &ArrayRef, ty: &Type, quoted: bool) -> StringArray {
 }
 
 /// Appends the text of one value; false where it has none. Members of lists are written as JSON.
-pub(crate) fn write_value(a: &ArrayRef, ty: &Type, row: usize, quoted: bool, out: &mut String) -> bool {
+pub(crate) fn write_value(
+    a: &ArrayRef,
+    ty: &Type,
+    row: usize,
+    quoted: bool,
+    out: &mut String,
+) -> bool {
     match ty {
         Type::Bool => out.push_str(if a.as_boolean().value(row) { "true" } else { "false" }),
         Type::Int => {
@@ -204,7 +297,9 @@ pub(crate) fn write_value(a: &ArrayRef, ty: &Type, row: usize, quoted: bool, out
             // The shortest text that reads as this number, and never as an int.
             let _ = write!(out, "{x:?}");
         }
-        Type::Decimal { scale, .. } => decimal::write(a.as_primitive::<Decimal128Type>().value(row), *scale, out),
+        Type::Decimal { scale, .. } => {
+            decimal::write(a.as_primitive::<Decimal128Type>().value(row), *scale, out)
+        }
         Type::String if quoted => json::quote(a.as_string::<i32>().value(row), out),
         Type::String | Type::Json => out.push_str(a.as_string::<i32>().value(row)),
         Type::Bytes => {
@@ -215,7 +310,10 @@ pub(crate) fn write_value(a: &ArrayRef, ty: &Type, row: usize, quoted: bool, out
             let quote = if quoted { "\"" } else { "" };
             let start = out.len();
             out.push_str(quote);
-            if !civil::write_millis(a.as_primitive::<arrow_array::types::TimestampMillisecondType>().value(row), out) {
+            if !civil::write_millis(
+                a.as_primitive::<arrow_array::types::TimestampMillisecondType>().value(row),
+                out,
+            ) {
                 out.truncate(start);
                 return false;
             }

@@ -27,15 +27,24 @@ pub fn parse_millis(text: &str) -> Option<i64> {
 }
 
 /// Units with one length, in milliseconds. A month or a year has none.
-const UNITS: [(&str, i64); 6] =
-    [("millisecond", 1), ("second", 1000), ("minute", 60_000), ("hour", 3_600_000), ("day", DAY_MS), ("week", 7 * DAY_MS)];
+const UNITS: [(&str, i64); 6] = [
+    ("millisecond", 1),
+    ("second", 1000),
+    ("minute", 60_000),
+    ("hour", 3_600_000),
+    ("day", DAY_MS),
+    ("week", 7 * DAY_MS),
+];
 
-/// Reads `10s`, `500ms`, `1.5 hours`, `1h 30m`, `INTERVAL`'s texts too. The error says what was not understood.
+/// Reads `10s`, `500ms`, `1.5 hours`, `1h 30m`, `INTERVAL`'s texts too. The error says what was not
+/// understood.
 pub fn parse_duration(text: &str) -> Result<i64> {
     let (_, ms) = parse_parts(text, false)?;
     // Fractions of a unit are not exact themselves.
     if (ms - ms.round()).abs() > 1e-3 {
-        return Err(Error::invalid_arg(format!("'{text}' is not a length of time: it has no whole number of milliseconds")));
+        return Err(Error::invalid_arg(format!(
+            "'{text}' is not a length of time: it has no whole number of milliseconds"
+        )));
     }
     Ok(ms.round() as i64)
 }
@@ -44,20 +53,31 @@ pub(crate) fn parse_interval(text: &str, calendar: bool) -> Result<(i64, i64)> {
     parse_parts(text, calendar).map(|(months, ms)| (months, ms.round() as i64))
 }
 fn parse_parts(text: &str, calendar: bool) -> Result<(i64, f64)> {
-    let wrong = |what: String| Error::invalid_arg(format!("'{text}' is not a length of time: {what}"));
+    let wrong =
+        |what: String| Error::invalid_arg(format!("'{text}' is not a length of time: {what}"));
     let mut rest = text.trim();
     let (mut total, mut months) = (0f64, 0i64);
     if rest.is_empty() {
         return Err(wrong("it is empty".to_owned()));
     }
     while !rest.is_empty() {
-        let digits = rest.find(|c: char| !(c.is_ascii_digit() || c == '.' || c == '-' || c == '+')).unwrap_or(rest.len());
-        let number: f64 = rest[..digits].parse().map_err(|_| wrong(format!("a number and a unit are wanted at \"{rest}\"")))?;
+        let digits = rest
+            .find(|c: char| !(c.is_ascii_digit() || c == '.' || c == '-' || c == '+'))
+            .unwrap_or(rest.len());
+        let number: f64 = rest[..digits]
+            .parse()
+            .map_err(|_| wrong(format!("a number and a unit are wanted at \"{rest}\"")))?;
         let after = rest[digits..].trim_start();
         let letters = after.find(|c: char| !c.is_ascii_alphabetic()).unwrap_or(after.len());
-        match months_of(&after[..letters]).filter(|_| calendar && number.fract() == 0.0 && number.abs() < 1e6) {
+        match months_of(&after[..letters])
+            .filter(|_| calendar && number.fract() == 0.0 && number.abs() < 1e6)
+        {
             Some(of) => months += of * number as i64,
-            None => total += number * unit_millis(&after[..letters]).map_err(|e| wrong(e.message().to_owned()))? as f64,
+            None => {
+                total += number
+                    * unit_millis(&after[..letters]).map_err(|e| wrong(e.message().to_owned()))?
+                        as f64
+            }
         }
         rest = after[letters..].trim_start();
     }
@@ -86,14 +106,21 @@ pub(crate) fn unit_millis(unit: &str) -> Result<i64> {
         "d" => "day",
         "w" => "week",
         "month" | "months" | "mon" | "year" | "years" | "y" | "quarter" | "quarters" => {
-            return Err(Error::invalid_arg(format!("a {} has no fixed length; say days", u.trim_end_matches('s'))));
+            return Err(Error::invalid_arg(format!(
+                "a {} has no fixed length; say days",
+                u.trim_end_matches('s')
+            )));
         }
         other => other.strip_suffix('s').unwrap_or(other),
     };
     UNITS.iter().find(|(n, _)| *n == full).map(|(_, ms)| *ms).ok_or_else(|| {
         let known: Vec<&str> = UNITS.iter().map(|(n, _)| *n).collect();
-        let near = nearest(full, &known).map(|n| format!("; did you mean {n}?")).unwrap_or_default();
+        let near =
+            nearest(full, &known).map(|n| format!("; did you mean {n}?")).unwrap_or_default();
         let shown = if unit.is_empty() { "nothing".to_owned() } else { format!("\"{unit}\"") };
-        Error::invalid_arg(format!("{shown} is not a unit of {} (or ms, s, m, h, d, w){near}", known.join(", ")))
+        Error::invalid_arg(format!(
+            "{shown} is not a unit of {} (or ms, s, m, h, d, w){near}",
+            known.join(", ")
+        ))
     })
 }

@@ -1,12 +1,14 @@
-//! The one text of an expression. Names of stores and topics are made of it, so it must not change: the golden texts in `tests` say
-//! what it is. `Expr::parse` reads it back to the same expression, with a function's alias replaced by its name.
+//! The one text of an expression. Names of stores and topics are made of it, so it must not change:
+//! the golden texts in `tests` say what it is. `Expr::parse` reads it back to the same expression,
+//! with a function's alias replaced by its name.
 
 use super::{Expr, Scalar, format_millis, functions};
 use crate::types::Type;
 use std::fmt::{self, Display, Formatter};
 
-/// Words that SQL takes for itself where a column may stand. The list is ours and not the parser's, so that a new parser changes no
-/// text; a test holds that each other word of the parser reads as a column.
+/// Words that SQL takes for itself where a column may stand. The list is ours and not the parser's,
+/// so that a new parser changes no text; a test holds that each other word of the parser reads as a
+/// column.
 const RESERVED: [&str; 54] = [
     "all",
     "and",
@@ -66,11 +68,17 @@ const RESERVED: [&str; 54] = [
 
 /// An identifier, in quotes where it could not be read without.
 pub(crate) fn ident(name: &str, f: &mut Formatter<'_>) -> fmt::Result {
-    let plain = name.starts_with(|c: char| c.is_ascii_alphabetic() || c == '_') && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
-    if plain && !RESERVED.contains(&name.to_ascii_lowercase().as_str()) { f.write_str(name) } else { write!(f, "\"{}\"", name.replace('"', "\"\"")) }
+    let plain = name.starts_with(|c: char| c.is_ascii_alphabetic() || c == '_')
+        && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
+    if plain && !RESERVED.contains(&name.to_ascii_lowercase().as_str()) {
+        f.write_str(name)
+    } else {
+        write!(f, "\"{}\"", name.replace('"', "\"\""))
+    }
 }
 
-/// Operators that stand between their arguments. All of them are written in parentheses: no reader has to know which binds tighter.
+/// Operators that stand between their arguments. All of them are written in parentheses: no reader
+/// has to know which binds tighter.
 fn infix(name: &str) -> Option<&'static str> {
     Some(match name {
         "=" => "=",
@@ -140,7 +148,8 @@ impl Display for Expr {
                         f.write_str("))")
                     }
                     _ => {
-                        // A name that is no word (an operator with too few arguments, an unknown function) must not read as something else.
+                        // A name that is no word (an operator with too few arguments, an unknown
+                        // function) must not read as something else.
                         if functions::lookup(name).is_some()
                             && name.starts_with(|c: char| c.is_ascii_alphabetic())
                             && !["in", "and", "or", "not"].contains(&name)
@@ -183,7 +192,9 @@ impl Display for Scalar {
             // Debug keeps ".0" or an exponent, which is what makes the text a float again.
             Scalar::Float(x) if x.is_finite() => write!(f, "{x:?}"),
             Scalar::Float(x) => write!(f, "CAST('{x}' AS float)"),
-            Scalar::Decimal(d) => write!(f, "CAST('{d}' AS decimal({},{}))", d.precision(), d.scale()),
+            Scalar::Decimal(d) => {
+                write!(f, "CAST('{d}' AS decimal({},{}))", d.precision(), d.scale())
+            }
             Scalar::String(s) => write!(f, "'{}'", s.replace('\'', "''")),
             Scalar::Bytes(b) => {
                 f.write_str("X'")?;

@@ -1,12 +1,15 @@
-//! A bound expression over a chunk. Owns the two shapes of a value (a column, or one value for all rows) and the readers that let a
-//! kernel take either without expanding the second.
+//! A bound expression over a chunk. Owns the two shapes of a value (a column, or one value for all
+//! rows) and the readers that let a kernel take either without expanding the second.
 
 use crate::chunk::{Chunk, kernel};
 use crate::decimal::fits;
 use crate::types::Type;
 use arrow_array::cast::AsArray;
 use arrow_array::types::{ArrowPrimitiveType, Int64Type, TimestampMillisecondType};
-use arrow_array::{Array, ArrayRef, BinaryArray, Datum, Decimal128Array, Int64Array, StringArray, UInt32Array, new_null_array};
+use arrow_array::{
+    Array, ArrayRef, BinaryArray, Datum, Decimal128Array, Int64Array, StringArray, UInt32Array,
+    new_null_array,
+};
 use arrow_buffer::{ArrowNativeType, BooleanBuffer, NullBuffer};
 use std::sync::Arc;
 use wellhead_base::Result;
@@ -20,8 +23,9 @@ pub enum Value {
     Scalar(ArrayRef),
 }
 
-/// Computes a function. At least one of the arguments is an array unless all are arrays of one row: what the arguments share for all rows
-/// is computed once and stays a scalar. The result has as many rows as were asked for.
+/// Computes a function. At least one of the arguments is an array unless all are arrays of one row:
+/// what the arguments share for all rows is computed once and stays a scalar. The result has as
+/// many rows as were asked for.
 pub(crate) type Kernel = Arc<dyn Fn(&[Value], usize) -> Result<ArrayRef> + Send + Sync>;
 
 #[derive(Clone)]
@@ -58,7 +62,10 @@ impl Value {
         match self {
             Value::Array(a) => Ok(a),
             Value::Scalar(a) if a.is_null(0) => Ok(new_null_array(a.data_type(), rows)),
-            Value::Scalar(a) => arrow_select::take::take(&a, &UInt32Array::from(vec![0; rows]), None).map_err(kernel),
+            Value::Scalar(a) => {
+                arrow_select::take::take(&a, &UInt32Array::from(vec![0; rows]), None)
+                    .map_err(kernel)
+            }
         }
     }
     fn step(&self) -> usize {
@@ -77,11 +84,20 @@ pub(super) fn value(node: &Node, chunk: &Chunk) -> Result<Value> {
     Ok(match node {
         Node::Column(i) => Value::Array(chunk.columns[*i].clone()),
         Node::Const(a) => Value::Scalar(a.clone()),
-        Node::Time => Value::Array(Arc::new(Int64Array::new(chunk.times.clone(), None).reinterpret_cast::<TimestampMillisecondType>())),
-        Node::Topic => Value::Scalar(Arc::new(StringArray::from(vec![chunk.origin.as_ref().map(|o| o.topic.to_string())]))),
-        Node::Partition => Value::Scalar(Arc::new(Int64Array::from(vec![chunk.origin.as_ref().map(|o| i64::from(o.partition))]))),
+        Node::Time => Value::Array(Arc::new(
+            Int64Array::new(chunk.times.clone(), None)
+                .reinterpret_cast::<TimestampMillisecondType>(),
+        )),
+        Node::Topic => Value::Scalar(Arc::new(StringArray::from(vec![
+            chunk.origin.as_ref().map(|o| o.topic.to_string()),
+        ]))),
+        Node::Partition => Value::Scalar(Arc::new(Int64Array::from(vec![
+            chunk.origin.as_ref().map(|o| i64::from(o.partition)),
+        ]))),
         Node::Offset => match &chunk.origin {
-            Some(o) if o.offsets.len() == rows => Value::Array(Arc::new(Int64Array::new(o.offsets.clone(), None))),
+            Some(o) if o.offsets.len() == rows => {
+                Value::Array(Arc::new(Int64Array::new(o.offsets.clone(), None)))
+            }
             _ => Value::Scalar(Arc::new(Int64Array::from(vec![None]))),
         },
         Node::Headers => match &chunk.headers {
@@ -93,7 +109,10 @@ pub(super) fn value(node: &Node, chunk: &Chunk) -> Result<Value> {
             apply(kernel, args, rows)?
         }
         Node::Case { when, otherwise } => {
-            let when = when.iter().map(|(c, t)| Ok((value(c, chunk)?, value(t, chunk)?))).collect::<Result<Vec<_>>>()?;
+            let when = when
+                .iter()
+                .map(|(c, t)| Ok((value(c, chunk)?, value(t, chunk)?)))
+                .collect::<Result<Vec<_>>>()?;
             choose(when, value(otherwise, chunk)?, rows)?
         }
     })
@@ -125,8 +144,12 @@ pub(crate) fn choose(when: Vec<(Value, Value)>, otherwise: Value, rows: usize) -
     Ok(result)
 }
 
-/// A kernel whose result is null where any argument is: it never sees a null scalar, and `nulls` are the rows it may skip.
-pub(crate) fn strict(ty: Type, f: impl Fn(&[Value], usize, Option<NullBuffer>) -> Result<ArrayRef> + Send + Sync + 'static) -> Kernel {
+/// A kernel whose result is null where any argument is: it never sees a null scalar, and `nulls`
+/// are the rows it may skip.
+pub(crate) fn strict(
+    ty: Type,
+    f: impl Fn(&[Value], usize, Option<NullBuffer>) -> Result<ArrayRef> + Send + Sync + 'static,
+) -> Kernel {
     Arc::new(move |args, rows| {
         if args.iter().any(|a| a.is_scalar() && a.array().is_null(0)) {
             return Ok(new_null_array(&ty.arrow(), rows));
@@ -136,7 +159,9 @@ pub(crate) fn strict(ty: Type, f: impl Fn(&[Value], usize, Option<NullBuffer>) -
 }
 /// The rows in which an argument is null.
 pub(crate) fn nulls(args: &[Value]) -> Option<NullBuffer> {
-    args.iter().filter(|a| !a.is_scalar()).fold(None, |n, a| NullBuffer::union(n.as_ref(), a.array().nulls()))
+    args.iter()
+        .filter(|a| !a.is_scalar())
+        .fold(None, |n, a| NullBuffer::union(n.as_ref(), a.array().nulls()))
 }
 
 /// Strings of a value by row.
@@ -207,14 +232,28 @@ impl<'a> Numbers<'a, i64> {
 /// Integers as the column of a type: integers or timestamps.
 pub(crate) fn int_column(values: Vec<i64>, nulls: Option<NullBuffer>, ty: &Type) -> ArrayRef {
     let a = Int64Array::new(values.into(), nulls);
-    if *ty == Type::Timestamp { Arc::new(a.reinterpret_cast::<TimestampMillisecondType>()) } else { Arc::new(a) }
+    if *ty == Type::Timestamp {
+        Arc::new(a.reinterpret_cast::<TimestampMillisecondType>())
+    } else {
+        Arc::new(a)
+    }
 }
 
 /// A column of units; what there is none of, or what has too many digits, is null.
-pub(crate) fn decimal_column(values: Vec<Option<i128>>, nulls: Option<NullBuffer>, ty: &Type) -> ArrayRef {
+pub(crate) fn decimal_column(
+    values: Vec<Option<i128>>,
+    nulls: Option<NullBuffer>,
+    ty: &Type,
+) -> ArrayRef {
     let Type::Decimal { precision, .. } = *ty else { unreachable!("a column of decimals is {ty}") };
-    let good = BooleanBuffer::collect_bool(values.len(), |i| values[i].is_some_and(|x| fits(x, precision)));
-    let nulls = if good.count_set_bits() == values.len() { nulls } else { NullBuffer::union(nulls.as_ref(), Some(&good.into())) };
+    let good = BooleanBuffer::collect_bool(values.len(), |i| {
+        values[i].is_some_and(|x| fits(x, precision))
+    });
+    let nulls = if good.count_set_bits() == values.len() {
+        nulls
+    } else {
+        NullBuffer::union(nulls.as_ref(), Some(&good.into()))
+    };
     let units: Vec<i128> = values.into_iter().map(Option::unwrap_or_default).collect();
     Arc::new(Decimal128Array::new(units.into(), nulls).with_data_type(ty.arrow()))
 }

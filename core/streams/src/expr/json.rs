@@ -1,5 +1,6 @@
-//! Finds a value inside JSON text without parsing the rest: members before it are skipped byte by byte. Owns paths (`$.a.b[0]`). Does not
-//! check the text: of text that is no JSON it finds something or nothing, and never panics.
+//! Finds a value inside JSON text without parsing the rest: members before it are skipped byte by
+//! byte. Owns paths (`$.a.b[0]`). Does not check the text: of text that is no JSON it finds
+//! something or nothing, and never panics.
 
 use std::borrow::Cow;
 
@@ -10,7 +11,8 @@ pub(crate) enum Step {
     Index(i64),
 }
 
-/// Reads `$.a.b[0]`, `$['a b']`, `$."a b"` and the same without `$`; a quote inside brackets is doubled. The error says what is wrong at which byte.
+/// Reads `$.a.b[0]`, `$['a b']`, `$."a b"` and the same without `$`; a quote inside brackets is
+/// doubled. The error says what is wrong at which byte.
 pub(crate) fn parse_path(path: &str) -> Result<Vec<Step>, String> {
     let mut steps = Vec::new();
     let b = path.as_bytes();
@@ -19,28 +21,40 @@ pub(crate) fn parse_path(path: &str) -> Result<Vec<Step>, String> {
     let mut bare = i == 0;
     while i < b.len() {
         if b[i] == b'[' {
-            let end = closing(b, i).ok_or_else(|| format!("the [ at byte {i} of '{path}' is not closed"))?;
+            let end = closing(b, i)
+                .ok_or_else(|| format!("the [ at byte {i} of '{path}' is not closed"))?;
             let inner = path[i + 1..end].trim();
             let quoted = |q: char| inner.len() >= 2 && inner.starts_with(q) && inner.ends_with(q);
             steps.push(if quoted('\'') || quoted('"') {
                 let q = &inner[..1];
                 Step::Key(inner[1..inner.len() - 1].replace(&q.repeat(2), q))
             } else {
-                Step::Index(inner.parse().map_err(|_| format!("'{inner}' at byte {} of '{path}' is neither a number nor in quotes", i + 1))?)
+                Step::Index(inner.parse().map_err(|_| {
+                    format!(
+                        "'{inner}' at byte {} of '{path}' is neither a number nor in quotes",
+                        i + 1
+                    )
+                })?)
             });
             i = end + 1;
         } else {
             if b[i] == b'.' {
                 i += 1;
             } else if !bare {
-                return Err(format!("a step of '{path}' begins with . or [, not with what is at byte {i}"));
+                return Err(format!(
+                    "a step of '{path}' begins with . or [, not with what is at byte {i}"
+                ));
             }
             if b.get(i) == Some(&b'"') {
-                let end = b[i + 1..].iter().position(|c| *c == b'"').ok_or_else(|| format!("the quote at byte {i} of '{path}' is not closed"))?;
+                let end = b[i + 1..]
+                    .iter()
+                    .position(|c| *c == b'"')
+                    .ok_or_else(|| format!("the quote at byte {i} of '{path}' is not closed"))?;
                 steps.push(Step::Key(path[i + 1..i + 1 + end].to_owned()));
                 i += end + 2;
             } else {
-                let end = b[i..].iter().position(|c| matches!(c, b'.' | b'[')).map_or(b.len(), |n| i + n);
+                let end =
+                    b[i..].iter().position(|c| matches!(c, b'.' | b'[')).map_or(b.len(), |n| i + n);
                 if end == i {
                     return Err(format!("there is an empty step at byte {i} of '{path}'"));
                 }
@@ -71,7 +85,11 @@ pub(crate) fn path_text(steps: &[Step]) -> String {
     for s in steps {
         match s {
             Step::Index(i) => out.extend(["[", &i.to_string(), "]"]),
-            Step::Key(k) if !k.is_empty() && k.bytes().all(|c| c.is_ascii_alphanumeric() || c == b'_') => out.extend([".", k]),
+            Step::Key(k)
+                if !k.is_empty() && k.bytes().all(|c| c.is_ascii_alphanumeric() || c == b'_') =>
+            {
+                out.extend([".", k])
+            }
             Step::Key(k) => out.extend(["[\"", &k.replace('"', "\"\""), "\"]"]),
         }
     }
@@ -156,10 +174,16 @@ fn skip(b: &[u8], i: usize) -> Option<usize> {
                 i += 1;
             }
         }
-        _ => Some(b[i..].iter().position(|c| matches!(c, b',' | b'}' | b']' | b' ' | b'\n' | b'\r' | b'\t')).map_or(b.len(), |n| i + n)),
+        _ => Some(
+            b[i..]
+                .iter()
+                .position(|c| matches!(c, b',' | b'}' | b']' | b' ' | b'\n' | b'\r' | b'\t'))
+                .map_or(b.len(), |n| i + n),
+        ),
     }
 }
-/// Where the value of a member begins. Of several with one name the last counts, so the object is read to its end.
+/// Where the value of a member begins. Of several with one name the last counts, so the object is
+/// read to its end.
 fn member(b: &[u8], at: usize, key: &str) -> Option<usize> {
     if b.get(at) != Some(&b'{') {
         return None;
@@ -168,8 +192,10 @@ fn member(b: &[u8], at: usize, key: &str) -> Option<usize> {
     while b.get(i) == Some(&b'"') {
         let Some(end) = skip_string(b, i) else { break };
         let name = &b[i + 1..end - 1];
-        let same =
-            name == key.as_bytes() || (name.contains(&b'\\') && std::str::from_utf8(&b[i..end]).is_ok_and(|s| text(s).is_some_and(|t| t == key)));
+        let same = name == key.as_bytes()
+            || (name.contains(&b'\\')
+                && std::str::from_utf8(&b[i..end])
+                    .is_ok_and(|s| text(s).is_some_and(|t| t == key)));
         i = space(b, end);
         if b.get(i) != Some(&b':') {
             break;
@@ -217,14 +243,19 @@ fn element(b: &[u8], at: usize, index: i64) -> Option<usize> {
     (n == index && b.get(i).is_some_and(|c| !matches!(c, b']' | b','))).then_some(i)
 }
 
-/// A JSON value as plain text: a string without its quotes, null as nothing, anything else as it is written.
+/// A JSON value as plain text: a string without its quotes, null as nothing, anything else as it is
+/// written.
 pub(crate) fn text(value: &str) -> Option<Cow<'_, str>> {
     let v = value.trim_ascii();
     match v.as_bytes().first()? {
         b'n' if v == "null" => None,
         b'"' => {
             let inner = v.get(1..v.len() - 1).filter(|_| v.len() >= 2 && v.ends_with('"'))?;
-            if inner.contains('\\') { serde_json::from_str(v).ok().map(Cow::Owned) } else { Some(Cow::Borrowed(inner)) }
+            if inner.contains('\\') {
+                serde_json::from_str(v).ok().map(Cow::Owned)
+            } else {
+                Some(Cow::Borrowed(inner))
+            }
         }
         _ => Some(Cow::Borrowed(v)),
     }
@@ -239,7 +270,11 @@ pub(crate) fn quote(s: &str, out: &mut String) {
             '\n' => out.push_str("\\n"),
             '\r' => out.push_str("\\r"),
             '\t' => out.push_str("\\t"),
-            c if (c as u32) < 0x20 => out.extend(["\\u00", if c as u32 >= 0x10 { "1" } else { "0" }, &format!("{:x}", c as u32 & 15)]),
+            c if (c as u32) < 0x20 => out.extend([
+                "\\u00",
+                if c as u32 >= 0x10 { "1" } else { "0" },
+                &format!("{:x}", c as u32 & 15),
+            ]),
             c => out.push(c),
         }
     }

@@ -1,6 +1,7 @@
-//! Expressions over the columns of a chunk. This file owns what they are; `build` makes them in Rust, `display` writes their one text,
-//! `text` reads them from SQL, `bind` resolves them against a schema and `eval` computes them. `functions` is the table of what can be
-//! called. From the ground up: `eval`, `cast`, `typed`, `functions`, `bind`.
+//! Expressions over the columns of a chunk. This file owns what they are; `build` makes them in
+//! Rust, `display` writes their one text, `text` reads them from SQL, `bind` resolves them against
+//! a schema and `eval` computes them. `functions` is the table of what can be called. From the
+//! ground up: `eval`, `cast`, `typed`, `functions`, `bind`.
 
 mod bind;
 mod build;
@@ -45,7 +46,8 @@ pub enum Scalar {
     Timestamp(i64),
 }
 
-/// An expression. As JSON: `{"col":"price"}`, `{"lit":{"int":100}}`, `{"call":{"name":">","args":[...]}}`,
+/// An expression. As JSON: `{"col":"price"}`, `{"lit":{"int":100}}`,
+/// `{"call":{"name":">","args":[...]}}`,
 /// `{"case":{"when":[[cond,then],...],"otherwise":...}}`, `{"cast":{"expr":...,"to":"int"}}`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -68,10 +70,17 @@ pub enum Expr {
     },
 }
 
-/// The columns that every chunk has beside those of its schema, and `_headers`, a JSON object; a column of the schema with that name hides it.
-pub const PSEUDO: [(&str, Type); 4] = [("_timestamp", Type::Timestamp), ("_topic", Type::String), ("_partition", Type::Int), ("_offset", Type::Int)];
+/// The columns that every chunk has beside those of its schema, and `_headers`, a JSON object; a
+/// column of the schema with that name hides it.
+pub const PSEUDO: [(&str, Type); 4] = [
+    ("_timestamp", Type::Timestamp),
+    ("_topic", Type::String),
+    ("_partition", Type::Int),
+    ("_offset", Type::Int),
+];
 
-/// How deep an expression may be nested: every walk over one is recursive, and its text comes from users.
+/// How deep an expression may be nested: every walk over one is recursive, and its text comes from
+/// users.
 pub const DEPTH_MAX: usize = 64;
 
 impl Expr {
@@ -96,7 +105,9 @@ impl Expr {
         match self {
             Expr::Col(_) | Expr::Lit(_) => Vec::new(),
             Expr::Call { args, .. } => args.iter().collect(),
-            Expr::Case { when, otherwise } => when.iter().flat_map(|(c, t)| [c, t]).chain(otherwise.as_deref()).collect(),
+            Expr::Case { when, otherwise } => {
+                when.iter().flat_map(|(c, t)| [c, t]).chain(otherwise.as_deref()).collect()
+            }
             Expr::Cast { expr, .. } => vec![expr],
         }
     }

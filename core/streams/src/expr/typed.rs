@@ -1,9 +1,11 @@
 //! Parts of an expression with their types, and how one becomes another type: what `bind` and the
 //! functions that it calls both work with.
 //!
-//! Coercions, and there are no others: null takes any type; int becomes float beside a float; json becomes what stands beside it (float
-//! beside a number); a string *constant* is read as what stands beside it; an int constant beside a timestamp is milliseconds. Beside a
-//! decimal an int is one too, and so is a constant with a point, by its digits; beside a column of floats a decimal is a float.
+//! Coercions, and there are no others: null takes any type; int becomes float beside a float; json
+//! becomes what stands beside it (float beside a number); a string *constant* is read as what
+//! stands beside it; an int constant beside a timestamp is milliseconds. Beside a decimal an int is
+//! one too, and so is a constant with a point, by its digits; beside a column of floats a decimal
+//! is a float.
 
 use super::eval::{Kernel, Node, Value, apply};
 use super::{Expr, Scalar, cast};
@@ -12,7 +14,8 @@ use crate::types::{Type, nearest};
 use arrow_array::cast::AsArray;
 use arrow_array::types::{Float64Type, Int64Type};
 use arrow_array::{
-    Array, ArrayRef, BinaryArray, BooleanArray, Decimal128Array, Float64Array, Int64Array, StringArray, TimestampMillisecondArray, new_null_array,
+    Array, ArrayRef, BinaryArray, BooleanArray, Decimal128Array, Float64Array, Int64Array,
+    StringArray, TimestampMillisecondArray, new_null_array,
 };
 use std::fmt;
 use std::sync::Arc;
@@ -39,7 +42,9 @@ pub(super) fn name(ty: Option<&Type>) -> String {
 
 pub(crate) fn constant(s: &Scalar) -> Typed {
     let (array, ty): (ArrayRef, _) = match s {
-        Scalar::Null => return Typed { node: Node::Const(new_null_array(&Type::String.arrow(), 1)), ty: None },
+        Scalar::Null => {
+            return Typed { node: Node::Const(new_null_array(&Type::String.arrow(), 1)), ty: None };
+        }
         Scalar::Bool(b) => (Arc::new(BooleanArray::from(vec![*b])), Type::Bool),
         Scalar::Int(i) => (Arc::new(Int64Array::from(vec![*i])), Type::Int),
         Scalar::Float(x) => (Arc::new(Float64Array::from(vec![*x])), Type::Float),
@@ -49,15 +54,25 @@ pub(crate) fn constant(s: &Scalar) -> Typed {
         }
         Scalar::String(s) => (Arc::new(StringArray::from(vec![s.as_str()])), Type::String),
         Scalar::Bytes(b) => (Arc::new(BinaryArray::from(vec![b.as_slice()])), Type::Bytes),
-        Scalar::Timestamp(t) => (Arc::new(TimestampMillisecondArray::from(vec![*t])), Type::Timestamp),
+        Scalar::Timestamp(t) => {
+            (Arc::new(TimestampMillisecondArray::from(vec![*t])), Type::Timestamp)
+        }
     };
     Typed { node: Node::Const(array), ty: Some(ty) }
 }
 
 /// A kernel over these parts; its result, where they all are constants.
-pub(super) fn node(list: Vec<Typed>, ty: Type, kernel: Kernel, deterministic: bool) -> Result<Typed> {
+pub(super) fn node(
+    list: Vec<Typed>,
+    ty: Type,
+    kernel: Kernel,
+    deterministic: bool,
+) -> Result<Typed> {
     let args: Vec<Node> = list.into_iter().map(|a| a.node).collect();
-    let fixed: Vec<Value> = args.iter().filter_map(|a| if let Node::Const(c) = a { Some(Value::Scalar(c.clone())) } else { None }).collect();
+    let fixed: Vec<Value> = args
+        .iter()
+        .filter_map(|a| if let Node::Const(c) = a { Some(Value::Scalar(c.clone())) } else { None })
+        .collect();
     let node = if deterministic && !args.is_empty() && fixed.len() == args.len() {
         Node::Const(apply(&kernel, fixed, 1)?.array().clone())
     } else {
@@ -69,7 +84,9 @@ pub(super) fn node(list: Vec<Typed>, ty: Type, kernel: Kernel, deterministic: bo
 /// An explicit cast.
 pub(crate) fn convert(from: Typed, to: &Type) -> Result<Typed> {
     match &from.ty {
-        None => Ok(Typed { node: Node::Const(new_null_array(&to.arrow(), 1)), ty: Some(to.clone()) }),
+        None => {
+            Ok(Typed { node: Node::Const(new_null_array(&to.arrow(), 1)), ty: Some(to.clone()) })
+        }
         Some(ty) if ty == to => Ok(from),
         Some(ty) => {
             let kernel = cast::kernel(ty, to)?;
@@ -91,10 +108,15 @@ pub(super) fn coerce(from: Typed, to: &Type, source: &Expr) -> Result<Typed> {
         _ => false,
     };
     if !allowed {
-        return Err(Error::invalid_arg(format!("{source} is {ty}, and {to} is wanted: write CAST({source} AS {to}) if that is meant")));
+        return Err(Error::invalid_arg(format!(
+            "{source} is {ty}, and {to} is wanted: write CAST({source} AS {to}) if that is meant"
+        )));
     }
     let was_null = from.constant().is_some_and(|c| c.is_null(0));
-    let text = from.constant().filter(|_| *ty == Type::String && !was_null).map(|c| c.as_string::<i32>().value(0).to_owned());
+    let text = from
+        .constant()
+        .filter(|_| *ty == Type::String && !was_null)
+        .map(|c| c.as_string::<i32>().value(0).to_owned());
     let typed = convert(from, to)?;
     if let Some(text) = text
         && typed.constant().is_some_and(|c| c.is_null(0))
@@ -138,7 +160,8 @@ impl Args<'_> {
     /// Makes an argument this type, or says that it cannot be.
     pub fn want(&mut self, i: usize, ty: &Type) -> Result<()> {
         let source = self.source.get(i).cloned().unwrap_or(Expr::Lit(Scalar::Null));
-        let typed = coerce(self.list[i].clone(), ty, &source).map_err(|e| self.error(e.message()))?;
+        let typed =
+            coerce(self.list[i].clone(), ty, &source).map_err(|e| self.error(e.message()))?;
         self.list[i] = typed;
         Ok(())
     }
@@ -152,7 +175,9 @@ impl Args<'_> {
     pub fn want_number(&mut self, i: usize) -> Result<Type> {
         match self.ty(i) {
             Some(t @ (Type::Int | Type::Float)) => Ok(t.clone()),
-            None | Some(Type::Json | Type::Decimal { .. }) => self.want(i, &Type::Float).map(|()| Type::Float),
+            None | Some(Type::Json | Type::Decimal { .. }) => {
+                self.want(i, &Type::Float).map(|()| Type::Float)
+            }
             Some(_) => Err(self.error(format!("{} is not a number", self.describe(i)))),
         }
     }
@@ -168,8 +193,8 @@ impl Args<'_> {
         }
         Ok(ty)
     }
-    /// A constant beside a decimal is one by its digits, as many as it has; what is no such number stays, and so does a double of more
-    /// digits than it is sure of.
+    /// A constant beside a decimal is one by its digits, as many as it has; what is no such number
+    /// stays, and so does a double of more digits than it is sure of.
     pub fn settle(&mut self, i: usize) {
         let Some(c) = self.list[i].constant().filter(|c| c.is_valid(0)) else { return };
         let exact = match self.ty(i) {
@@ -188,19 +213,37 @@ impl Args<'_> {
         // Constants that will be read as what stands beside them have no say.
         let others = any(&|i| self.ty(i).is_some() && !is(i, &Type::String));
         let times = any(&|i| is(i, &Type::Timestamp));
-        let yields =
-            |i: usize| (others && self.list[i].constant_of(&Type::String)) || (times && self.list[i].constant_of(&Type::Int)) || is(i, &Type::Json);
+        let yields = |i: usize| {
+            (others && self.list[i].constant_of(&Type::String))
+                || (times && self.list[i].constant_of(&Type::Int))
+                || is(i, &Type::Json)
+        };
         let mut found: Option<(usize, Type)> = None;
         for i in of.iter().copied().filter(|i| !yields(*i)) {
             let Some(ty) = self.ty(i) else { continue };
             found = Some(match found {
                 None => (i, ty.clone()),
                 Some((j, t)) if t == *ty => (j, t),
-                Some((j, t)) if t == Type::Float && ty.numeric() || t.numeric() && *ty == Type::Float => (j, Type::Float),
+                Some((j, t))
+                    if t == Type::Float && ty.numeric() || t.numeric() && *ty == Type::Float =>
+                {
+                    (j, Type::Float)
+                }
                 Some((j, t)) if t.numeric() && ty.numeric() => (j, self.wider(&t, ty, j, i)?),
-                Some((j, t)) if matches!((&t, ty), (Type::String, Type::Bytes) | (Type::Bytes, Type::String)) => (j, Type::Bytes),
+                Some((j, t))
+                    if matches!(
+                        (&t, ty),
+                        (Type::String, Type::Bytes) | (Type::Bytes, Type::String)
+                    ) =>
+                {
+                    (j, Type::Bytes)
+                }
                 Some((j, _)) => {
-                    return Err(self.error(format!("{} and {} have no type in common; cast one of them", self.describe(j), self.describe(i))));
+                    return Err(self.error(format!(
+                        "{} and {} have no type in common; cast one of them",
+                        self.describe(j),
+                        self.describe(i)
+                    )));
                 }
             });
         }
@@ -217,16 +260,24 @@ impl Args<'_> {
     }
     /// The decimal that holds all of two types, one of which is a decimal.
     fn wider(&self, a: &Type, b: &Type, i: usize, j: usize) -> Result<Type> {
-        let digits = |t: &Type| if let Type::Decimal { precision, scale } = t { (precision - scale, *scale) } else { (20, 0) };
+        let digits = |t: &Type| {
+            if let Type::Decimal { precision, scale } = t {
+                (precision - scale, *scale)
+            } else {
+                (20, 0)
+            }
+        };
         let ((before_a, behind_a), (before_b, behind_b)) = (digits(a), digits(b));
         let (before, behind) = (before_a.max(before_b), behind_a.max(behind_b));
         if before + behind > DIGITS_MAX {
-            // A constant of twenty places stands beside an int: a double is near enough, and was all there was.
+            // A constant of twenty places stands beside an int: a double is near enough, and was
+            // all there was.
             if [i, j].iter().any(|i| self.list[*i].constant().is_some()) {
                 return Ok(Type::Float);
             }
             return Err(self.error(format!(
-                "{} and {} have no type in common: it would have {} digits, and {DIGITS_MAX} are the most; cast one of them",
+                "{} and {} have no type in common: it would have {} digits, and {DIGITS_MAX} are \
+                 the most; cast one of them",
                 self.describe(i),
                 self.describe(j),
                 before + behind
@@ -246,10 +297,17 @@ impl Args<'_> {
             return Err(self.error(format!("{} must be a constant: {what}", self.describe(i))));
         };
         let word = text.trim().to_ascii_lowercase();
-        if known.contains(&word.as_str()) || word.strip_suffix('s').is_some_and(|w| known.contains(&w)) {
-            return Ok(word.strip_suffix('s').filter(|w| known.contains(w)).unwrap_or(&word).to_owned());
+        if known.contains(&word.as_str())
+            || word.strip_suffix('s').is_some_and(|w| known.contains(&w))
+        {
+            return Ok(word
+                .strip_suffix('s')
+                .filter(|w| known.contains(w))
+                .unwrap_or(&word)
+                .to_owned());
         }
-        let near = nearest(&word, known).map(|n| format!("; did you mean '{n}'?")).unwrap_or_default();
+        let near =
+            nearest(&word, known).map(|n| format!("; did you mean '{n}'?")).unwrap_or_default();
         Err(self.error(format!("'{text}' is not {what}: one of {}{near}", known.join(", "))))
     }
 }

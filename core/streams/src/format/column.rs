@@ -1,12 +1,17 @@
-//! A column while it grows: what every decoder appends its values to. Owns validity and offsets; the arrays that come out are Arrow's.
+//! A column while it grows: what every decoder appends its values to. Owns validity and offsets;
+//! the arrays that come out are Arrow's.
 //!
-//! Invariants: a column has one entry for each row appended so far; a row that turns out bad is either cut off again (`truncate`) or made
-//! null where it stands (`void`). Offsets are 32 bits in Arrow, so a column refuses bytes beyond 2 GiB instead of overflowing.
+//! Invariants: a column has one entry for each row appended so far; a row that turns out bad is
+//! either cut off again (`truncate`) or made null where it stands (`void`). Offsets are 32 bits in
+//! Arrow, so a column refuses bytes beyond 2 GiB instead of overflowing.
 
 use crate::decimal;
 use crate::types::Type;
 use arrow_array::types::TimestampMillisecondType;
-use arrow_array::{ArrayRef, BinaryArray, BooleanArray, Decimal128Array, Float64Array, Int64Array, ListArray, PrimitiveArray, StringArray};
+use arrow_array::{
+    ArrayRef, BinaryArray, BooleanArray, Decimal128Array, Float64Array, Int64Array, ListArray,
+    PrimitiveArray, StringArray,
+};
 use arrow_buffer::{BooleanBuffer, Buffer, NullBuffer, OffsetBuffer, ScalarBuffer};
 use std::sync::Arc;
 
@@ -106,16 +111,24 @@ impl Column {
     }
     /// The same from a number's text, which has to fit digit by digit: nothing is rounded.
     pub fn decimal_text(&mut self, text: &[u8]) -> Result<(), String> {
-        let Type::Decimal { precision, scale } = self.ty else { unreachable!("a decimal for a column of {}", self.ty) };
+        let Type::Decimal { precision, scale } = self.ty else {
+            unreachable!("a decimal for a column of {}", self.ty)
+        };
         let shown = || super::quoted(&String::from_utf8_lossy(text));
         match decimal::read(text, scale) {
             Err(decimal::Fault::NoNumber) => Err(format!("{} is not a number", shown())),
-            Ok((_, false)) => Err(format!("{} has more than {scale} digits behind the point", shown())),
+            Ok((_, false)) => {
+                Err(format!("{} has more than {scale} digits behind the point", shown()))
+            }
             Ok((units, true)) if decimal::fits(units, precision) => {
                 self.decimal(units);
                 Ok(())
             }
-            _ => Err(format!("{} has more than {} digits before the point", shown(), precision - scale)),
+            _ => Err(format!(
+                "{} has more than {} digits before the point",
+                shown(),
+                precision - scale
+            )),
         }
     }
     /// Bytes; a column of text takes UTF-8 only, which the caller has checked.
@@ -125,8 +138,9 @@ impl Column {
             Ok(())
         })
     }
-    /// Bytes of `source`, if they are few and not at its end: 16 are copied, whatever their number is, which costs less than to copy as
-    /// many as there are. None, and nothing appended, where that cannot be.
+    /// Bytes of `source`, if they are few and not at its end: 16 are copied, whatever their number
+    /// is, which costs less than to copy as many as there are. None, and nothing appended, where
+    /// that cannot be.
     #[inline]
     pub fn short(&mut self, source: &[u8], from: usize, to: usize) -> Option<()> {
         let Data::Bytes(ends, bytes) = &mut self.data else { return None };
@@ -141,10 +155,16 @@ impl Column {
         Some(())
     }
     /// Bytes that `write` appends. What it appended is taken back if it fails.
-    pub fn bytes_with<E: From<&'static str>>(&mut self, write: impl FnOnce(&mut Vec<u8>) -> Result<(), E>) -> Result<(), E> {
-        let Data::Bytes(ends, bytes) = &mut self.data else { unreachable!("bytes for a column of {}", self.ty) };
+    pub fn bytes_with<E: From<&'static str>>(
+        &mut self,
+        write: impl FnOnce(&mut Vec<u8>) -> Result<(), E>,
+    ) -> Result<(), E> {
+        let Data::Bytes(ends, bytes) = &mut self.data else {
+            unreachable!("bytes for a column of {}", self.ty)
+        };
         let before = bytes.len();
-        let wrote = write(bytes).and_then(|()| i32::try_from(bytes.len()).map_err(|_| E::from(TOO_LONG)));
+        let wrote =
+            write(bytes).and_then(|()| i32::try_from(bytes.len()).map_err(|_| E::from(TOO_LONG)));
         match wrote {
             Ok(end) => ends.push(end),
             Err(e) => {
@@ -157,13 +177,18 @@ impl Column {
     }
     /// The column of a list's elements; append them, then call `list`.
     pub fn elements(&mut self) -> &mut Column {
-        let Data::List(_, child) = &mut self.data else { unreachable!("elements for a column of {}", self.ty) };
+        let Data::List(_, child) = &mut self.data else {
+            unreachable!("elements for a column of {}", self.ty)
+        };
         child
     }
     /// Ends a list: the elements appended since the last one ended are its own.
     pub fn list(&mut self) -> Result<(), &'static str> {
-        let Data::List(ends, child) = &mut self.data else { unreachable!("a list for a column of {}", self.ty) };
-        let end = i32::try_from(child.len()).map_err(|_| "the column would hold more than 2^31 list elements in one chunk")?;
+        let Data::List(ends, child) = &mut self.data else {
+            unreachable!("a list for a column of {}", self.ty)
+        };
+        let end = i32::try_from(child.len())
+            .map_err(|_| "the column would hold more than 2^31 list elements in one chunk")?;
         ends.push(end);
         self.valid.push(true);
         Ok(())
@@ -197,16 +222,27 @@ impl Column {
         }
     }
     pub fn finish(self) -> ArrayRef {
-        let nulls = (self.nulls > 0).then(|| NullBuffer::new(BooleanBuffer::from(self.valid.as_slice())));
+        let nulls =
+            (self.nulls > 0).then(|| NullBuffer::new(BooleanBuffer::from(self.valid.as_slice())));
         let offsets = |ends: Vec<i32>| OffsetBuffer::new(ScalarBuffer::from(ends));
         match (self.data, &self.ty) {
-            (Data::Bool(v), _) => Arc::new(BooleanArray::new(BooleanBuffer::from(v.as_slice()), nulls)),
-            (Data::Int(v), Type::Timestamp) => Arc::new(PrimitiveArray::<TimestampMillisecondType>::new(v.into(), nulls)),
+            (Data::Bool(v), _) => {
+                Arc::new(BooleanArray::new(BooleanBuffer::from(v.as_slice()), nulls))
+            }
+            (Data::Int(v), Type::Timestamp) => {
+                Arc::new(PrimitiveArray::<TimestampMillisecondType>::new(v.into(), nulls))
+            }
             (Data::Int(v), _) => Arc::new(Int64Array::new(v.into(), nulls)),
             (Data::Float(v), _) => Arc::new(Float64Array::new(v.into(), nulls)),
-            (Data::Decimal(v), ty) => Arc::new(Decimal128Array::new(v.into(), nulls).with_data_type(ty.arrow())),
-            (Data::Bytes(ends, bytes), Type::Bytes) => Arc::new(BinaryArray::new(offsets(ends), Buffer::from_vec(bytes), nulls)),
-            (Data::Bytes(ends, bytes), _) => Arc::new(StringArray::new(offsets(ends), Buffer::from_vec(bytes), nulls)),
+            (Data::Decimal(v), ty) => {
+                Arc::new(Decimal128Array::new(v.into(), nulls).with_data_type(ty.arrow()))
+            }
+            (Data::Bytes(ends, bytes), Type::Bytes) => {
+                Arc::new(BinaryArray::new(offsets(ends), Buffer::from_vec(bytes), nulls))
+            }
+            (Data::Bytes(ends, bytes), _) => {
+                Arc::new(StringArray::new(offsets(ends), Buffer::from_vec(bytes), nulls))
+            }
             (Data::List(ends, child), Type::List(of)) => {
                 let item = Arc::new(arrow_schema::Field::new("item", of.arrow(), true));
                 Arc::new(ListArray::new(item, offsets(ends), child.finish(), nulls))
@@ -216,7 +252,8 @@ impl Column {
     }
 }
 
-/// The columns of a decoder that reads row by row: a row's values are appended one column after the other, and `bad` takes them back.
+/// The columns of a decoder that reads row by row: a row's values are appended one column after the
+/// other, and `bad` takes them back.
 pub(crate) struct Rows {
     pub columns: Vec<Column>,
     bad: Vec<(usize, String)>,
@@ -225,7 +262,11 @@ pub(crate) struct Rows {
 
 impl Rows {
     pub fn new(fields: &[crate::types::Field], rows: usize) -> Rows {
-        Rows { columns: fields.iter().map(|f| Column::new(&f.ty, rows)).collect(), bad: Vec::new(), row: 0 }
+        Rows {
+            columns: fields.iter().map(|f| Column::new(&f.ty, rows)).collect(),
+            bad: Vec::new(),
+            row: 0,
+        }
     }
     /// The row's end: columns that got nothing are null, and all are if the row is bad.
     pub fn end(&mut self, outcome: Result<(), String>) {
@@ -242,6 +283,10 @@ impl Rows {
         }
     }
     pub fn finish(self) -> super::Decoded {
-        super::Decoded { columns: self.columns.into_iter().map(Column::finish).collect(), bad: self.bad, stop: None }
+        super::Decoded {
+            columns: self.columns.into_iter().map(Column::finish).collect(),
+            bad: self.bad,
+            stop: None,
+        }
     }
 }

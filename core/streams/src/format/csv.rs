@@ -1,10 +1,12 @@
 //! One line of separated fields, quoted as RFC 4180 has it, in the order of the columns.
 //!
-//! A field without quotes is what stands between the delimiters; it has no quote and no line break in it, and spaces around it belong to
-//! a text and to nothing else. A field in quotes may hold anything, a quote as two; spaces around the quotes are none of it. Nothing
-//! between two delimiters is null; `""` is an empty text. One line break at the line's end is allowed and not written, whichever system's
-//! it is or what is left of it, and so is a byte-order mark at its beginning. A line with fewer fields than columns is a bad row; fields
-//! beyond the columns are skipped, though they must be well-formed. A value's text is what `text` reads and writes.
+//! A field without quotes is what stands between the delimiters; it has no quote and no line break
+//! in it, and spaces around it belong to a text and to nothing else. A field in quotes may hold
+//! anything, a quote as two; spaces around the quotes are none of it. Nothing between two
+//! delimiters is null; `""` is an empty text. One line break at the line's end is allowed and not
+//! written, whichever system's it is or what is left of it, and so is a byte-order mark at its
+//! beginning. A line with fewer fields than columns is a bad row; fields beyond the columns are
+//! skipped, though they must be well-formed. A value's text is what `text` reads and writes.
 //!
 //! The crate `csv`, which reads files, is not used here: it cannot tell a null from `""`, and it
 //! takes a broken line without a word.
@@ -18,19 +20,26 @@ use wellhead_base::{Error, Result};
 pub(super) struct Csv {
     fields: Vec<Field>,
     delimiter: u8,
-    /// A field in quotes without its doubled quotes, or a value's text before it is known whether it needs quotes.
+    /// A field in quotes without its doubled quotes, or a value's text before it is known whether
+    /// it needs quotes.
     scratch: Vec<u8>,
 }
 
 impl Csv {
     pub fn new(delimiter: char, fields: &[Field]) -> Result<Csv> {
         if let Some(f) = fields.iter().find(|f| matches!(f.ty, Type::List(_))) {
-            return Err(Error::invalid_arg(format!("a field of CSV holds no list, and column \"{}\" is {}", f.name, f.ty)));
+            return Err(Error::invalid_arg(format!(
+                "a field of CSV holds no list, and column \"{}\" is {}",
+                f.name, f.ty
+            )));
         }
-        let byte = u8::try_from(delimiter).ok().filter(|b| b.is_ascii() && !matches!(b, b'"' | b'\n' | b'\r'));
+        let byte = u8::try_from(delimiter)
+            .ok()
+            .filter(|b| b.is_ascii() && !matches!(b, b'"' | b'\n' | b'\r'));
         let Some(delimiter) = byte else {
             return Err(Error::invalid_arg(format!(
-                "{delimiter:?} cannot separate the fields of CSV: one ASCII character, no quote and no line break"
+                "{delimiter:?} cannot separate the fields of CSV: one ASCII character, no quote \
+                 and no line break"
             )));
         };
         Ok(Csv { fields: fields.to_vec(), delimiter, scratch: Vec::new() })
@@ -42,16 +51,24 @@ impl Csv {
         let bytes = line.as_bytes();
         let (mut at, mut n) = (0, 0);
         loop {
-            let spaces = bytes[at..].iter().take_while(|b| **b == b' ' && self.delimiter != b' ').count();
+            let spaces =
+                bytes[at..].iter().take_while(|b| **b == b' ' && self.delimiter != b' ').count();
             let quoted = bytes.get(at + spaces) == Some(&b'"');
-            // The delimiter, quotes and line breaks are ASCII, so that a cut there is between characters.
+            // The delimiter, quotes and line breaks are ASCII, so that a cut there is between
+            // characters.
             let field = if quoted {
                 at = self.quoted(bytes, at + spaces + 1)?;
-                at += bytes[at..].iter().take_while(|b| **b == b' ' && self.delimiter != b' ').count();
+                at += bytes[at..]
+                    .iter()
+                    .take_while(|b| **b == b' ' && self.delimiter != b' ')
+                    .count();
                 std::str::from_utf8(&self.scratch).map_err(|e| super::not_utf8(&e))?
             } else {
                 let rest = &bytes[at..];
-                let end = rest.iter().position(|b| *b == self.delimiter || matches!(b, b'"' | b'\n' | b'\r')).unwrap_or(rest.len());
+                let end = rest
+                    .iter()
+                    .position(|b| *b == self.delimiter || matches!(b, b'"' | b'\n' | b'\r'))
+                    .unwrap_or(rest.len());
                 let from = at;
                 at += end;
                 &line[from..at]
@@ -60,18 +77,26 @@ impl Csv {
                 Some(b) if *b != self.delimiter => {
                     return Err(match b {
                         b'\n' | b'\r' => format!("a second line begins at byte {at}"),
-                        _ if quoted => format!("something follows the quotes of field {} at byte {at}", n + 1),
-                        _ => format!("a quote within field {}, which is not in quotes, at byte {at}", n + 1),
+                        _ if quoted => {
+                            format!("something follows the quotes of field {} at byte {at}", n + 1)
+                        }
+                        _ => format!(
+                            "a quote within field {}, which is not in quotes, at byte {at}",
+                            n + 1
+                        ),
                     });
                 }
                 _ => {}
             }
             if let Some(column) = rows.columns.get_mut(n) {
-                let field = if *column.ty() == Type::String { field } else { field.trim_matches(' ') };
+                let field =
+                    if *column.ty() == Type::String { field } else { field.trim_matches(' ') };
                 if field.is_empty() && !quoted {
                     column.null();
                 } else {
-                    text::read(field, column).map_err(|e| format!("field {} (\"{}\"): {e}", n + 1, self.fields[n].name))?;
+                    text::read(field, column).map_err(|e| {
+                        format!("field {} (\"{}\"): {e}", n + 1, self.fields[n].name)
+                    })?;
                 }
             }
             n += 1;
@@ -82,9 +107,16 @@ impl Csv {
         }
         if n < self.fields.len() {
             let others = [',', ';', '\t', '|'].into_iter().filter(|d| *d as u8 != self.delimiter);
-            let other = others.map(|d| (line.matches(d).count(), d)).max().filter(|(count, _)| count + 1 >= self.fields.len());
+            let other = others
+                .map(|d| (line.matches(d).count(), d))
+                .max()
+                .filter(|(count, _)| count + 1 >= self.fields.len());
             let hint = other.map(|(_, d)| format!(": is its delimiter {d:?}?")).unwrap_or_default();
-            return Err(format!("{n} field{} where {} columns were declared{hint}", if n == 1 { "" } else { "s" }, self.fields.len()));
+            return Err(format!(
+                "{n} field{} where {} columns were declared{hint}",
+                if n == 1 { "" } else { "s" },
+                self.fields.len()
+            ));
         }
         Ok(())
     }
@@ -93,7 +125,9 @@ impl Csv {
         self.scratch.clear();
         loop {
             let rest = &bytes[at..];
-            let Some(end) = rest.iter().position(|b| *b == b'"') else { return Err("the line ends within quotes".to_owned()) };
+            let Some(end) = rest.iter().position(|b| *b == b'"') else {
+                return Err("the line ends within quotes".to_owned());
+            };
             self.scratch.extend_from_slice(&rest[..end]);
             at += end + 1;
             if bytes.get(at) != Some(&b'"') {
@@ -117,7 +151,12 @@ impl Decoder for Csv {
 }
 
 impl Encoder for Csv {
-    fn encode(&mut self, columns: &[ArrayRef], out: &mut Vec<u8>, ends: &mut Vec<usize>) -> Result<()> {
+    fn encode(
+        &mut self,
+        columns: &[ArrayRef],
+        out: &mut Vec<u8>,
+        ends: &mut Vec<usize>,
+    ) -> Result<()> {
         let rows = columns_of(&self.fields, columns)?;
         for row in 0..rows {
             for (i, (f, column)) in self.fields.iter().zip(columns).enumerate() {
@@ -160,12 +199,18 @@ mod tests {
         (0..n).map(|i| Field::new(format!("c{i}"), Type::String)).collect()
     }
     fn read(delimiter: char, fields: &[Field], line: &str) -> Result<Vec<Option<String>>, String> {
-        let mut d = Format::Csv { delimiter }.decoder(fields).expect("a decoder").decode(&[Some(line.as_bytes())]);
+        let mut d = Format::Csv { delimiter }
+            .decoder(fields)
+            .expect("a decoder")
+            .decode(&[Some(line.as_bytes())]);
         if let Some((_, why)) = d.bad.pop() {
             assert!(d.columns.iter().all(|c| c.is_null(0)), "a bad row is null");
             return Err(why);
         }
-        Ok(d.columns.iter().map(|c| c.is_valid(0).then(|| c.as_string::<i32>().value(0).to_owned())).collect())
+        Ok(d.columns
+            .iter()
+            .map(|c| c.is_valid(0).then(|| c.as_string::<i32>().value(0).to_owned()))
+            .collect())
     }
 
     #[test]
@@ -192,7 +237,8 @@ mod tests {
             (',', "a,x\"y\"", Err("a quote within field 2, which is not in quotes, at byte 3")),
             (',', "\"a\" x,b", Err("something follows the quotes of field 1 at byte 4")),
         ] {
-            let want = want.map(|w| w.map(|c| c.map(str::to_owned)).to_vec()).map_err(str::to_owned);
+            let want =
+                want.map(|w| w.map(|c| c.map(str::to_owned)).to_vec()).map_err(str::to_owned);
             assert_eq!(read(delimiter, &texts(2), line), want, "{line:?}");
         }
     }
@@ -201,10 +247,21 @@ mod tests {
     fn types_and_refusals() {
         let fs = [Field::new("n", Type::Int), Field::new("t", Type::Timestamp)];
         let mut d = Format::Csv { delimiter: ',' }.decoder(&fs).expect("a decoder");
-        let got = d.decode(&[Some(b"5,2023-11-14T22:13:20Z"), Some(b", 1700000000000 "), Some(b"x,"), None]);
-        assert_eq!(got.bad, [(2, "field 1 (\"n\"): \"x\" is not an integer of 64 bits".to_owned())]);
+        let got = d.decode(&[
+            Some(b"5,2023-11-14T22:13:20Z"),
+            Some(b", 1700000000000 "),
+            Some(b"x,"),
+            None,
+        ]);
+        assert_eq!(
+            got.bad,
+            [(2, "field 1 (\"n\"): \"x\" is not an integer of 64 bits".to_owned())]
+        );
         assert_eq!(super::super::integers(&got.columns[1])[..2], [1_700_000_000_000; 2]);
-        assert_eq!((0..4).map(|r| got.columns[0].is_valid(r)).collect::<Vec<_>>(), [true, false, false, false]);
+        assert_eq!(
+            (0..4).map(|r| got.columns[0].is_valid(r)).collect::<Vec<_>>(),
+            [true, false, false, false]
+        );
         for delimiter in ['"', '\n', 'é'] {
             assert!(Format::Csv { delimiter }.decoder(&fs).is_err());
         }
@@ -217,23 +274,39 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_is_written_is_read(rows in proptest::collection::vec(proptest::array::uniform3(any::<Option<String>>()), 1..6), delimiter in proptest::sample::select(&[',', ';', '\t', '|', ' '][..])) {
+        fn what_is_written_is_read(
+            rows in proptest::collection::vec(
+                proptest::array::uniform3(any::<Option<String>>()),
+                1..6,
+            ),
+            delimiter in proptest::sample::select(&[',', ';', '\t', '|', ' '][..]),
+        ) {
             let fs = texts(3);
             let columns: Vec<ArrayRef> = (0..3)
-                .map(|i| std::sync::Arc::new(arrow_array::StringArray::from(rows.iter().map(|r| r[i].clone()).collect::<Vec<_>>())) as ArrayRef)
+                .map(|i| {
+                    std::sync::Arc::new(arrow_array::StringArray::from(
+                        rows.iter().map(|r| r[i].clone()).collect::<Vec<_>>(),
+                    )) as ArrayRef
+                })
                 .collect();
             let (mut out, mut ends) = (Vec::new(), Vec::new());
             let format = Format::Csv { delimiter };
             format.encoder(&fs)?.encode(&columns, &mut out, &mut ends)?;
             let mut from = 0;
-            let payloads: Vec<Option<&[u8]>> = ends.iter().map(|e| Some(&out[std::mem::replace(&mut from, *e)..*e])).collect();
+            let payloads: Vec<Option<&[u8]>> =
+                ends.iter().map(|e| Some(&out[std::mem::replace(&mut from, *e)..*e])).collect();
             let d = format.decoder(&fs)?.decode(&payloads);
             prop_assert_eq!(d.bad, vec![]);
             prop_assert_eq!(d.columns, columns);
         }
 
         #[test]
-        fn any_bytes(line in proptest::collection::vec(prop_oneof![proptest::sample::select(&b"\",\r\n1a\xff"[..]), any::<u8>()], 0..30)) {
+        fn any_bytes(
+            line in proptest::collection::vec(
+                prop_oneof![proptest::sample::select(&b"\",\r\n1a\xff"[..]), any::<u8>()],
+                0..30,
+            ),
+        ) {
             let d = Format::Csv { delimiter: ',' }.decoder(&texts(2))?.decode(&[Some(&line), None]);
             for (row, _) in &d.bad {
                 prop_assert!(d.columns.iter().all(|c| c.is_null(*row)));

@@ -1,7 +1,8 @@
-//! The head that Confluent's serializers put before a record: a zero byte, and the schema's id in a registry in four bytes. Protobuf's has
-//! then the place of its message in the schema (`protobuf`).
+//! The head that Confluent's serializers put before a record: a zero byte, and the schema's id in a
+//! registry in four bytes. Protobuf's has then the place of its message in the schema (`protobuf`).
 //!
-//! Owns: the head, and formats that are otherwise as without it. Avro's reader looks into it itself, as it picks a schema by the id.
+//! Owns: the head, and formats that are otherwise as without it. Avro's reader looks into it
+//! itself, as it picks a schema by the id.
 
 use super::{Decoded, Decoder, Encoder};
 use arrow_array::ArrayRef;
@@ -17,7 +18,10 @@ pub(super) fn open(payload: &[u8]) -> Result<(u32, &[u8]), String> {
         return Err(format!("{} bytes where the schema's id alone takes 5", payload.len()));
     };
     if head[0] != 0 {
-        return Err(format!("the first byte is {} and not the 0 of Confluent's wire format", head[0]));
+        return Err(format!(
+            "the first byte is {} and not the 0 of Confluent's wire format",
+            head[0]
+        ));
     }
     Ok((u32::from_be_bytes([head[1], head[2], head[3], head[4]]), rest))
 }
@@ -34,7 +38,9 @@ impl Reader {
     fn open<'a>(&self, payload: &'a [u8]) -> Result<&'a [u8], String> {
         let (id, rest) = open(payload)?;
         match self.schema_id {
-            Some(want) if want != id => Err(format!("written under schema {id} where {want} is read")),
+            Some(want) if want != id => {
+                Err(format!("written under schema {id} where {want} is read"))
+            }
             _ => self.pass.as_ref().map_or(Ok(rest), |pass| pass(rest)),
         }
     }
@@ -44,7 +50,8 @@ impl Decoder for Reader {
         let mut bad = Vec::new();
         let mut records = Vec::with_capacity(payloads.len());
         for (row, payload) in payloads.iter().enumerate() {
-            records.push(payload.and_then(|p| self.open(p).map_err(|why| bad.push((row, why))).ok()));
+            records
+                .push(payload.and_then(|p| self.open(p).map_err(|why| bad.push((row, why))).ok()));
         }
         let mut all = self.of.decode(&records);
         all.bad.extend(bad);
@@ -60,13 +67,27 @@ pub(super) struct Writer {
     plain: (Vec<u8>, Vec<usize>),
 }
 impl Writer {
-    pub fn new(format: &str, of: Box<dyn Encoder>, schema_id: Option<u32>, place: &[u8]) -> Result<Writer> {
-        let id = schema_id.ok_or_else(|| Error::invalid_arg(format!("framed {format} is written with the schema's id: give schema_id")))?;
+    pub fn new(
+        format: &str,
+        of: Box<dyn Encoder>,
+        schema_id: Option<u32>,
+        place: &[u8],
+    ) -> Result<Writer> {
+        let id = schema_id.ok_or_else(|| {
+            Error::invalid_arg(format!(
+                "framed {format} is written with the schema's id: give schema_id"
+            ))
+        })?;
         Ok(Writer { of, head: [&head(id)[..], place].concat(), plain: Default::default() })
     }
 }
 impl Encoder for Writer {
-    fn encode(&mut self, columns: &[ArrayRef], out: &mut Vec<u8>, ends: &mut Vec<usize>) -> Result<()> {
+    fn encode(
+        &mut self,
+        columns: &[ArrayRef],
+        out: &mut Vec<u8>,
+        ends: &mut Vec<usize>,
+    ) -> Result<()> {
         let (bytes, rows) = &mut self.plain;
         bytes.clear();
         rows.clear();

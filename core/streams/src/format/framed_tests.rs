@@ -9,11 +9,18 @@ fn vectors() -> Value {
 }
 fn hex(v: &Value) -> Vec<u8> {
     let text = v["hex"].as_str().expect("hex");
-    (0..text.len()).step_by(2).map(|i| u8::from_str_radix(&text[i..i + 2], 16).expect("hex")).collect()
+    (0..text.len())
+        .step_by(2)
+        .map(|i| u8::from_str_radix(&text[i..i + 2], 16).expect("hex"))
+        .collect()
 }
 fn format(v: Value) -> Format {
     let format: Format = serde_json::from_value(v.clone()).expect("a format");
-    assert_eq!(serde_json::to_value(&format).expect("it is written"), v, "what is read is what was written");
+    assert_eq!(
+        serde_json::to_value(&format).expect("it is written"),
+        v,
+        "what is read is what was written"
+    );
     format
 }
 fn fields_of(format: &Format, given: &Value) -> Vec<Field> {
@@ -21,14 +28,22 @@ fn fields_of(format: &Format, given: &Value) -> Vec<Field> {
         let (name, ty) = f.as_str().expect("a text").split_once(' ').expect("a name and a type");
         Field::new(name, Type::parse(ty).expect("a type"))
     };
-    format.fields("value").expect("a schema").unwrap_or_else(|| given.as_array().expect("fields").iter().map(named).collect())
+    format
+        .fields("value")
+        .expect("a schema")
+        .unwrap_or_else(|| given.as_array().expect("fields").iter().map(named).collect())
 }
 fn decode(format: &Format, fields: &[Field], payloads: &[&[u8]]) -> Decoded {
     let payloads: Vec<Option<&[u8]>> = payloads.iter().map(|p| Some(*p)).collect();
     format.decoder(fields).expect("a decoder").decode(&payloads)
 }
 fn row(fields: &[Field], d: &Decoded, i: usize) -> Value {
-    fields.iter().zip(&d.columns).map(|(f, c)| (f.name.clone(), cell(&f.ty, c, i))).collect::<serde_json::Map<_, _>>().into()
+    fields
+        .iter()
+        .zip(&d.columns)
+        .map(|(f, c)| (f.name.clone(), cell(&f.ty, c, i)))
+        .collect::<serde_json::Map<_, _>>()
+        .into()
 }
 fn why(format: &Format, fields: &[Field], payload: &[u8]) -> String {
     decode(format, fields, &[payload]).bad.pop().expect("a bad row").1
@@ -39,39 +54,70 @@ fn as_confluent_writes_it() {
     let v = vectors();
     let descriptors = BASE64.decode(v["descriptors"].as_str().expect("a text")).expect("base64");
     for r in v["framed"].as_array().expect("rows") {
-        let (kind, of) = r["format"].as_object().expect("an object").iter().next().expect("a format");
+        let (kind, of) =
+            r["format"].as_object().expect("an object").iter().next().expect("a format");
         let payload = hex(r);
         let made = |schema_id: &Value| match kind.as_str() {
             "avro" => json!({"avro": {"schema": of, "framed": true, "schema_id": schema_id}}),
             "json" if schema_id.is_null() => json!({"json": {"framed": true}}),
             "json" => json!({"json": {"framed": true, "schema_id": schema_id}}),
-            _ if schema_id.is_null() => json!({"protobuf": {"descriptors": descriptors, "message": of, "framed": true}}),
-            _ => json!({"protobuf": {"descriptors": descriptors, "message": of, "framed": true, "schema_id": schema_id}}),
+            _ if schema_id.is_null() => {
+                json!({"protobuf": {"descriptors": descriptors, "message": of, "framed": true}})
+            }
+            _ => {
+                json!({
+                    "protobuf": {
+                        "descriptors": descriptors,
+                        "message": of,
+                        "framed": true,
+                        "schema_id": schema_id,
+                    },
+                })
+            }
         };
         let (one, any) = (format(made(&r["schema_id"])), format(made(&Value::Null)));
         let fields = fields_of(&one, of);
         for f in [&one, &any] {
             let d = decode(f, &fields, &[&payload]);
-            assert_eq!((&d.bad, row(&fields, &d, 0)), (&vec![], r["columns"].clone()), "{kind} {of}");
+            assert_eq!(
+                (&d.bad, row(&fields, &d, 0)),
+                (&vec![], r["columns"].clone()),
+                "{kind} {of}"
+            );
         }
         let columns = decode(&one, &fields, &[&payload]).columns;
         let mut out = Vec::new();
-        one.encoder(&fields).expect("an encoder").encode(&columns, &mut out, &mut Vec::new()).expect("encoded");
+        one.encoder(&fields)
+            .expect("an encoder")
+            .encode(&columns, &mut out, &mut Vec::new())
+            .expect("encoded");
         assert_eq!(out, payload, "{kind} {of}");
         // Without the id nothing is written, and another one is another schema.
         assert!(any.encoder(&fields).err().expect("no id").message().contains("give schema_id"));
         let mut other = payload.clone();
         other[4] += 100;
         let id = r["schema_id"].as_u64().expect("an id");
-        assert_eq!(why(&one, &fields, &other), format!("written under schema {} where {id} is read", id + 100));
-        assert!(why(&any, &fields, &payload[..4]).contains("4 bytes where the schema's id alone takes 5"));
+        assert_eq!(
+            why(&one, &fields, &other),
+            format!("written under schema {} where {id} is read", id + 100)
+        );
+        assert!(
+            why(&any, &fields, &payload[..4])
+                .contains("4 bytes where the schema's id alone takes 5")
+        );
         other[0] = b'{';
         assert!(why(&any, &fields, &other).contains("the first byte is 123 and not the 0"));
     }
     // Another message of the schema is not read as this one.
-    let order = format(json!({"protobuf": {"descriptors": descriptors, "message": "shop.Order", "framed": true}}));
+    let order = format(
+        json!({"protobuf": {"descriptors": descriptors, "message": "shop.Order", "framed": true}}),
+    );
     let fields = fields_of(&order, &Value::Null);
-    for (place, what) in [(&b"\x02\x02"[..], "message [1] of its schema"), (b"\x04\x00\x00", "message [0, 0]"), (b"\x02", "ends too early")] {
+    for (place, what) in [
+        (&b"\x02\x02"[..], "message [1] of its schema"),
+        (b"\x04\x00\x00", "message [0, 0]"),
+        (b"\x02", "ends too early"),
+    ] {
         let e = why(&order, &fields, &[b"\0\0\0\0\x07", place].concat());
         assert!(e.contains(what), "{e}");
     }
@@ -84,12 +130,17 @@ fn at(v: &Value, name: &str) -> Value {
     name.split('.').fold(v.clone(), |v, part| v[part].clone())
 }
 
-/// An integer that became a double is written as an integer within JSON, where they are the same number.
+/// An integer that became a double is written as an integer within JSON, where they are the same
+/// number.
 fn plain(v: Value) -> Value {
     match v {
         Value::Number(n) => n.as_f64().into(),
         Value::Array(items) => items.into_iter().map(plain).collect(),
-        Value::Object(members) => members.into_iter().map(|(k, v)| (k, plain(v))).collect::<serde_json::Map<_, _>>().into(),
+        Value::Object(members) => members
+            .into_iter()
+            .map(|(k, v)| (k, plain(v)))
+            .collect::<serde_json::Map<_, _>>()
+            .into(),
         v => v,
     }
 }
@@ -98,7 +149,14 @@ fn plain(v: Value) -> Value {
 fn schemas_are_resolved_as_fastavro_does() {
     for (n, v) in vectors()["resolved"].as_array().expect("schemas").iter().enumerate() {
         let text = |of: &str| v[of].to_string();
-        let f = format(json!({"avro": {"schema": text("reader"), "framed": false, "schema_id": null, "writers": [{"schema": text("writer")}]}}));
+        let f = format(json!({
+            "avro": {
+                "schema": text("reader"),
+                "framed": false,
+                "schema_id": null,
+                "writers": [{"schema": text("writer")}],
+            },
+        }));
         let fields = fields_of(&f, &Value::Null);
         let rows = v["rows"].as_array().expect("rows");
         let payloads: Vec<Vec<u8>> = rows.iter().map(hex).collect();
@@ -107,18 +165,26 @@ fn schemas_are_resolved_as_fastavro_does() {
         assert_eq!(d.bad, [], "{n}");
         for (i, r) in rows.iter().enumerate() {
             for (f, c) in fields.iter().zip(&d.columns) {
-                let want = if f.name == "value" { r["read"].clone() } else { at(&r["read"], &f.name) };
+                let want =
+                    if f.name == "value" { r["read"].clone() } else { at(&r["read"], &f.name) };
                 assert_eq!(plain(cell(&f.ty, c, i)), plain(want), "{n}: {} of row {i}", f.name);
             }
         }
         // Also where a record is one column, and where nothing is read.
         if let Some(whole) = v["reader"]["fields"].as_array() {
-            let whole: Vec<Field> = whole.iter().map(|f| Field::new(f["name"].as_str().expect("a name"), Type::Json)).collect();
-            let whole: Vec<Field> = whole.into_iter().filter(|f| fields.iter().all(|g| g.name != f.name || g.ty == Type::Json)).collect();
+            let whole: Vec<Field> = whole
+                .iter()
+                .map(|f| Field::new(f["name"].as_str().expect("a name"), Type::Json))
+                .collect();
+            let whole: Vec<Field> = whole
+                .into_iter()
+                .filter(|f| fields.iter().all(|g| g.name != f.name || g.ty == Type::Json))
+                .collect();
             let d = decode(&f, &whole, &slices);
             assert_eq!(d.bad, []);
             for (i, r) in rows.iter().enumerate() {
-                let want: serde_json::Map<_, _> = whole.iter().map(|f| (f.name.clone(), r["read"][&f.name].clone())).collect();
+                let want: serde_json::Map<_, _> =
+                    whole.iter().map(|f| (f.name.clone(), r["read"][&f.name].clone())).collect();
                 assert_eq!(plain(row(&whole, &d, i)), plain(want.into()));
             }
         }
@@ -128,59 +194,125 @@ fn schemas_are_resolved_as_fastavro_does() {
 
 #[test]
 fn schemas_that_do_not_go_together() {
-    let record = |fields: Value| json!({"type": "record", "name": "R", "fields": fields}).to_string();
+    let record =
+        |fields: Value| json!({"type": "record", "name": "R", "fields": fields}).to_string();
     let a = |ty: &str| record(json!([{"name": "a", "type": ty}]));
     let refused = |writer: String, reader: String| {
-        let options = AvroOptions { schema: reader, writers: vec![WriterSchema { id: None, schema: writer }], ..AvroOptions::default() };
+        let options = AvroOptions {
+            schema: reader,
+            writers: vec![WriterSchema { id: None, schema: writer }],
+            ..AvroOptions::default()
+        };
         Format::AvroWith(options).decoder(&[]).err().expect("an error").message().to_owned()
     };
     let begin = "what was written under one Avro schema cannot be read as the other: ";
-    assert_eq!(refused(a("long"), a("int")), format!("{begin}field \"a\": long where the reader's schema has another type"));
+    assert_eq!(
+        refused(a("long"), a("int")),
+        format!("{begin}field \"a\": long where the reader's schema has another type")
+    );
     let new = record(json!([{"name": "b", "type": "int"}]));
-    assert_eq!(refused(a("int"), new), format!("{begin}field \"b\" was not written, and it has no default"));
+    assert_eq!(
+        refused(a("int"), new),
+        format!("{begin}field \"b\" was not written, and it has no default")
+    );
     let bad = record(json!([{"name": "b", "type": "int", "default": "x"}]));
-    assert_eq!(refused(a("int"), bad), format!("{begin}the default of field \"b\": \"x\" is none of its type"));
+    assert_eq!(
+        refused(a("int"), bad),
+        format!("{begin}the default of field \"b\": \"x\" is none of its type")
+    );
     let ring = record(json!([{"name": "r", "type": "R", "default": {}}]));
     assert!(refused(a("int"), ring).contains("too deep"));
     // A symbol or a branch that the reader has not makes the row bad, and no other.
-    let e = |symbols: Value| record(json!([{"name": "e", "type": {"type": "enum", "name": "E", "symbols": symbols}}]));
-    let options =
-        AvroOptions { schema: e(json!(["A"])), writers: vec![WriterSchema { id: None, schema: e(json!(["A", "B"])) }], ..AvroOptions::default() };
+    let e = |symbols: Value| {
+        record(json!([{"name": "e", "type": {"type": "enum", "name": "E", "symbols": symbols}}]))
+    };
+    let options = AvroOptions {
+        schema: e(json!(["A"])),
+        writers: vec![WriterSchema { id: None, schema: e(json!(["A", "B"])) }],
+        ..AvroOptions::default()
+    };
     let f = Format::AvroWith(options);
     let fields = fields_of(&f, &Value::Null);
     let d = decode(&f, &fields, &[b"\0", b"\x02"]);
-    assert_eq!(d.bad, [(1, "field \"e\": the symbol \"B\", which the reader's schema has not".to_owned())]);
+    assert_eq!(
+        d.bad,
+        [(1, "field \"e\": the symbol \"B\", which the reader's schema has not".to_owned())]
+    );
     let options = AvroOptions {
         schema: a("int"),
-        writers: vec![WriterSchema { id: None, schema: record(json!([{"name": "a", "type": ["null", "int"]}])) }],
+        writers: vec![WriterSchema {
+            id: None,
+            schema: record(json!([{"name": "a", "type": ["null", "int"]}])),
+        }],
         ..AvroOptions::default()
     };
-    let d = decode(&Format::AvroWith(options), &[Field::new("a", Type::Int)], &[b"\x02\x02", b"\0"]);
-    assert_eq!(d.bad, [(1, "field \"a\": null where the reader's schema has another type".to_owned())]);
+    let d =
+        decode(&Format::AvroWith(options), &[Field::new("a", Type::Int)], &[b"\x02\x02", b"\0"]);
+    assert_eq!(
+        d.bad,
+        [(1, "field \"a\": null where the reader's schema has another type".to_owned())]
+    );
 }
 
 /// A topic whose schema went on: each record names its own.
 #[test]
 fn records_name_their_schemas() {
-    let record = |fields: Value| json!({"type": "record", "name": "R", "fields": fields}).to_string();
+    let record =
+        |fields: Value| json!({"type": "record", "name": "R", "fields": fields}).to_string();
     let old = record(json!([{"name": "a", "type": "int"}]));
-    let new = record(json!([{"name": "b", "type": "string", "default": "?"}, {"name": "a", "type": "long"}]));
-    let framed = json!({"avro": {"schema": new, "framed": true, "schema_id": 8, "writers": [{"id": 7, "schema": old}]}});
+    let new = record(
+        json!([{"name": "b", "type": "string", "default": "?"}, {"name": "a", "type": "long"}]),
+    );
+    let framed = json!({
+        "avro": {
+            "schema": new,
+            "framed": true,
+            "schema_id": 8,
+            "writers": [{"id": 7, "schema": old}],
+        },
+    });
     let f = format(framed);
     let fields = fields_of(&f, &Value::Null);
-    let d = decode(&f, &fields, &[b"\0\0\0\0\x07\x02", b"\0\0\0\0\x08\x02x\x04", b"\0\0\0\0\x09\x02"]);
-    assert_eq!((row(&fields, &d, 0), row(&fields, &d, 1)), (json!({"a": 1, "b": "?"}), json!({"a": 2, "b": "x"})));
+    let d =
+        decode(&f, &fields, &[b"\0\0\0\0\x07\x02", b"\0\0\0\0\x08\x02x\x04", b"\0\0\0\0\x09\x02"]);
+    assert_eq!(
+        (row(&fields, &d, 0), row(&fields, &d, 1)),
+        (json!({"a": 1, "b": "?"}), json!({"a": 2, "b": "x"}))
+    );
     assert_eq!(d.bad, [(2, "written under schema 9 where 7 or 8 is read".to_owned())]);
 
-    let f = format(json!({"avro": {"schema": new, "framed": false, "schema_id": null, "single_object": true, "writers": [{"schema": old}]}}));
-    let of = |schema: &str| avro::Schema::parse(schema).expect("a schema").fingerprint().to_le_bytes();
-    let (first, second) = ([&b"\xc3\x01"[..], &of(&old), b"\x02"].concat(), [&b"\xc3\x01"[..], &of(&new), b"\x02x\x04"].concat());
+    let f = format(json!({
+        "avro": {
+            "schema": new,
+            "framed": false,
+            "schema_id": null,
+            "single_object": true,
+            "writers": [{"schema": old}],
+        },
+    }));
+    let of =
+        |schema: &str| avro::Schema::parse(schema).expect("a schema").fingerprint().to_le_bytes();
+    let (first, second) = (
+        [&b"\xc3\x01"[..], &of(&old), b"\x02"].concat(),
+        [&b"\xc3\x01"[..], &of(&new), b"\x02x\x04"].concat(),
+    );
     let d = decode(&f, &fields, &[&first, &second, b"\xc3\x01\0\0\0\0\0\0\0\0\x02", b"\x02"]);
-    assert_eq!((row(&fields, &d, 0), row(&fields, &d, 1)), (json!({"a": 1, "b": "?"}), json!({"a": 2, "b": "x"})));
-    assert!(d.bad[0].1.contains("fingerprint 0000000000000000") && d.bad[1].1.contains("does not begin as an object"), "{:?}", d.bad);
+    assert_eq!(
+        (row(&fields, &d, 0), row(&fields, &d, 1)),
+        (json!({"a": 1, "b": "?"}), json!({"a": 2, "b": "x"}))
+    );
+    assert!(
+        d.bad[0].1.contains("fingerprint 0000000000000000")
+            && d.bad[1].1.contains("does not begin as an object"),
+        "{:?}",
+        d.bad
+    );
     let mut out = Vec::new();
     let columns: Vec<ArrayRef> = d.columns.iter().map(|c| c.slice(1, 1)).collect();
-    f.encoder(&fields).expect("an encoder").encode(&columns, &mut out, &mut Vec::new()).expect("encoded");
+    f.encoder(&fields)
+        .expect("an encoder")
+        .encode(&columns, &mut out, &mut Vec::new())
+        .expect("encoded");
     assert_eq!(out, second);
 }
 
@@ -205,7 +337,10 @@ fn features_of_editions() {
         assert_eq!((&d.bad, row(&fields, &d, 0)), (&vec![], r["columns"].clone()));
         // Written it is what Google's runtime writes.
         let mut out = Vec::new();
-        f.encoder(&fields).expect("an encoder").encode(&d.columns, &mut out, &mut Vec::new()).expect("encoded");
+        f.encoder(&fields)
+            .expect("an encoder")
+            .encode(&d.columns, &mut out, &mut Vec::new())
+            .expect("encoded");
         assert_eq!(out, payload);
     }
     let without = f.encoder(&[Field::new("id", Type::String)]).err().expect("an error");

@@ -1,12 +1,13 @@
 //! Bytes of records to columns and back.
 //!
-//! One file per format. What they share is here and in `column` (a growing column), `time` (ISO 8601) and `text` (the text of one value).
-//! A payload that cannot be read is a bad row, null in every column and with its reason; it is never a panic and never makes an
-//! allocation that the payload's own length does not pay for. A null payload is a row of nulls and not bad.
+//! One file per format. What they share is here and in `column` (a growing column), `time`
+//! (ISO 8601) and `text` (the text of one value). A payload that cannot be read is a bad row, null
+//! in every column and with its reason; it is never a panic and never makes an allocation that the
+//! payload's own length does not pay for. A null payload is a row of nulls and not bad.
 //!
-//! Encoders of one column (raw, text, int64, int32, double, Avro that is no record) write nothing for a null and say by `null_is_none`
-//! that it is a null payload, as Kafka's serializers have it. Releases before wrote a payload of no bytes: where that can be no value it
-//! is read as null.
+//! Encoders of one column (raw, text, int64, int32, double, Avro that is no record) write nothing
+//! for a null and say by `null_is_none` that it is a null payload, as Kafka's serializers have it.
+//! Releases before wrote a payload of no bytes: where that can be no value it is read as null.
 
 mod avro;
 mod column;
@@ -32,7 +33,9 @@ pub use registered::{Registered, Whole, read_json};
 
 use crate::registry::SchemaKind;
 use crate::types::{Field, Type};
-use arrow_array::{Array, ArrayRef, cast::AsArray, types::Int64Type, types::TimestampMillisecondType};
+use arrow_array::{
+    Array, ArrayRef, cast::AsArray, types::Int64Type, types::TimestampMillisecondType,
+};
 use base64::Engine;
 use wellhead_base::{Error, Result};
 
@@ -53,39 +56,45 @@ pub enum Format {
     Int32,
     /// One double of 8 bytes, big-endian (Kafka's DoubleSerializer).
     Double,
-    /// Avro's binary encoding of one record under this schema (JSON text), without a header, or behind the five bytes of Confluent's
-    /// wire format when `framed`.
+    /// Avro's binary encoding of one record under this schema (JSON text), without a header, or
+    /// behind the five bytes of Confluent's wire format when `framed`.
     Avro {
         schema: String,
         framed: bool,
-        /// The id under which the schema is registered: written in the frame, and the only one read when given.
+        /// The id under which the schema is registered: written in the frame, and the only one read
+        /// when given.
         schema_id: Option<u32>,
     },
     /// Avro of several schemas, or in its single-object encoding.
     AvroWith(AvroOptions),
     /// A Protobuf message of a FileDescriptorSet.
     Protobuf { descriptors: Vec<u8>, message: String },
-    /// JSON as Kafka Connect's converter has it with schemas: in every record the schema, and the columns in its `payload`.
+    /// JSON as Kafka Connect's converter has it with schemas: in every record the schema, and the
+    /// columns in its `payload`.
     ConnectJson,
-    /// JSON as Confluent's serializer for JSON Schema writes it: behind the schema's id in a registry, which is as in `Avro`.
+    /// JSON as Confluent's serializer for JSON Schema writes it: behind the schema's id in a
+    /// registry, which is as in `Avro`.
     FramedJson { schema_id: Option<u32> },
-    /// Protobuf as Confluent's serializer writes it: behind the schema's id, which is as in `Avro`, and the message's place in it.
+    /// Protobuf as Confluent's serializer writes it: behind the schema's id, which is as in `Avro`,
+    /// and the message's place in it.
     FramedProtobuf { descriptors: Vec<u8>, message: String, schema_id: Option<u32> },
     /// Any of the last three, by the schemas that a registry has.
     Registered(Registered),
 }
 
-/// What a decoder made of some records: a column for each field, and the rows that could not be read (null in every column) with the
-/// reason why.
+/// What a decoder made of some records: a column for each field, and the rows that could not be
+/// read (null in every column) with the reason why.
 #[derive(Debug, Default)]
 pub struct Decoded {
     pub columns: Vec<ArrayRef>,
     pub bad: Vec<(usize, String)>,
-    /// Why nothing was read at all: what is left out for this would be lost. Then there are no columns.
+    /// Why nothing was read at all: what is left out for this would be lost. Then there are no
+    /// columns.
     pub stop: Option<Error>,
 }
 
-/// Reads payloads into columns. Made once per source, so that it may keep buffers and what it learnt of the records' shape.
+/// Reads payloads into columns. Made once per source, so that it may keep buffers and what it
+/// learnt of the records' shape.
 pub trait Decoder: Send {
     /// A null payload gives a row of nulls, which is not bad.
     fn decode(&mut self, payloads: &[Option<&[u8]>]) -> Decoded;
@@ -93,8 +102,14 @@ pub trait Decoder: Send {
 
 /// Writes rows of columns as payloads.
 pub trait Encoder: Send {
-    /// Appends each row's bytes to `out` and the end of each row's bytes to `ends`. The columns are those that the encoder was made for.
-    fn encode(&mut self, columns: &[ArrayRef], out: &mut Vec<u8>, ends: &mut Vec<usize>) -> Result<()>;
+    /// Appends each row's bytes to `out` and the end of each row's bytes to `ends`. The columns are
+    /// those that the encoder was made for.
+    fn encode(
+        &mut self,
+        columns: &[ArrayRef],
+        out: &mut Vec<u8>,
+        ends: &mut Vec<usize>,
+    ) -> Result<()>;
     /// Whether a null of the only column is a null payload.
     fn null_is_none(&self) -> bool {
         false
@@ -102,7 +117,8 @@ pub trait Encoder: Send {
 }
 
 impl Format {
-    /// A decoder into `fields`, which may be some of those that there are; an error where the format cannot give them.
+    /// A decoder into `fields`, which may be some of those that there are; an error where the
+    /// format cannot give them.
     pub fn decoder(&self, fields: &[Field]) -> Result<Box<dyn Decoder>> {
         Ok(match self {
             Format::Raw => Box::new(raw::Raw::new(fields)?),
@@ -112,17 +128,31 @@ impl Format {
             Format::Int32 => Box::new(number::Number::new(number::Width::Int32, fields)?),
             Format::Double => Box::new(number::Number::new(number::Width::Double, fields)?),
             Format::Csv { delimiter } => Box::new(csv::Csv::new(*delimiter, fields)?),
-            Format::Avro { schema, framed, schema_id } => Box::new(avro::Reader::new(&avro_options(schema, *framed, *schema_id), fields)?),
-            Format::AvroWith(options) => Box::new(avro::Reader::new(options, fields)?),
-            Format::Protobuf { descriptors, message } => Box::new(protobuf::Reader::new(protobuf::Set::parse(descriptors, message)?, fields)?),
-            Format::ConnectJson => Box::new(connect::Reader::new(fields)),
-            Format::FramedJson { schema_id } => {
-                Box::new(frame::Reader { of: Box::new(json::Reader::new(fields)), schema_id: *schema_id, pass: None })
+            Format::Avro { schema, framed, schema_id } => {
+                Box::new(avro::Reader::new(&avro_options(schema, *framed, *schema_id), fields)?)
             }
+            Format::AvroWith(options) => Box::new(avro::Reader::new(options, fields)?),
+            Format::Protobuf { descriptors, message } => Box::new(protobuf::Reader::new(
+                protobuf::Set::parse(descriptors, message)?,
+                fields,
+            )?),
+            Format::ConnectJson => Box::new(connect::Reader::new(fields)),
+            Format::FramedJson { schema_id } => Box::new(frame::Reader {
+                of: Box::new(json::Reader::new(fields)),
+                schema_id: *schema_id,
+                pass: None,
+            }),
             Format::FramedProtobuf { descriptors, message, schema_id } => {
-                let (set, own) = (protobuf::Set::parse(descriptors, message)?, protobuf::Set::parse(descriptors, message)?);
+                let (set, own) = (
+                    protobuf::Set::parse(descriptors, message)?,
+                    protobuf::Set::parse(descriptors, message)?,
+                );
                 let of = Box::new(protobuf::Reader::new(set, fields)?);
-                Box::new(frame::Reader { of, schema_id: *schema_id, pass: Some(Box::new(move |bytes| own.pass(bytes))) })
+                Box::new(frame::Reader {
+                    of,
+                    schema_id: *schema_id,
+                    pass: Some(Box::new(move |bytes| own.pass(bytes))),
+                })
             }
             Format::Registered(r) => Box::new(registered::Reader::new(r, fields)?),
         })
@@ -137,35 +167,58 @@ impl Format {
             Format::Int32 => Box::new(number::Number::new(number::Width::Int32, fields)?),
             Format::Double => Box::new(number::Number::new(number::Width::Double, fields)?),
             Format::Csv { delimiter } => Box::new(csv::Csv::new(*delimiter, fields)?),
-            Format::Avro { schema, framed, schema_id } => Box::new(avro::Writer::new(&avro_options(schema, *framed, *schema_id), fields)?),
+            Format::Avro { schema, framed, schema_id } => {
+                Box::new(avro::Writer::new(&avro_options(schema, *framed, *schema_id), fields)?)
+            }
             Format::AvroWith(options) => Box::new(avro::Writer::new(options, fields)?),
-            Format::Protobuf { descriptors, message } => Box::new(protobuf::Writer::new(protobuf::Set::parse(descriptors, message)?, fields)?),
+            Format::Protobuf { descriptors, message } => Box::new(protobuf::Writer::new(
+                protobuf::Set::parse(descriptors, message)?,
+                fields,
+            )?),
             Format::ConnectJson => Box::new(connect::Writer::new(fields)),
-            Format::FramedJson { schema_id } => Box::new(frame::Writer::new("JSON", Box::new(json::Writer::new(fields)), *schema_id, &[])?),
+            Format::FramedJson { schema_id } => Box::new(frame::Writer::new(
+                "JSON",
+                Box::new(json::Writer::new(fields)),
+                *schema_id,
+                &[],
+            )?),
             Format::FramedProtobuf { descriptors, message, schema_id } => {
                 let set = protobuf::Set::parse(descriptors, message)?;
                 let place = set.place();
-                Box::new(frame::Writer::new("Protobuf", Box::new(protobuf::Writer::new(set, fields)?), *schema_id, &place)?)
+                Box::new(frame::Writer::new(
+                    "Protobuf",
+                    Box::new(protobuf::Writer::new(set, fields)?),
+                    *schema_id,
+                    &place,
+                )?)
             }
             Format::Registered(r) => Box::new(registered::Writer::new(r, fields)?),
         })
     }
-    /// As what a topic holds that is to be read: what a registry has is looked up. Without `declared` columns it has to be there.
+    /// As what a topic holds that is to be read: what a registry has is looked up. Without
+    /// `declared` columns it has to be there.
     pub fn read(self, declared: bool) -> Result<Format> {
         match self {
-            Format::Registered(r) if r.schemas.is_empty() => r.looked_up(declared).map(Format::Registered),
+            Format::Registered(r) if r.schemas.is_empty() => {
+                r.looked_up(declared).map(Format::Registered)
+            }
             other => Ok(other),
         }
     }
-    /// As what is to be written to a topic. Schemas are made of columns but for Protobuf's, which have to be there.
+    /// As what is to be written to a topic. Schemas are made of columns but for Protobuf's, which
+    /// have to be there.
     pub fn written(self) -> Result<Format> {
         match self {
-            Format::Registered(r) if r.kind == Some(SchemaKind::Protobuf) && r.schemas.is_empty() => r.found().map(Format::Registered),
+            Format::Registered(r)
+                if r.kind == Some(SchemaKind::Protobuf) && r.schemas.is_empty() =>
+            {
+                r.found().map(Format::Registered)
+            }
             other => Ok(other),
         }
     }
-    /// The columns that a reader gets who names none: `name` for formats of one column; those of the schema for Avro and Protobuf; None for
-    /// JSON and CSV, where they must be named.
+    /// The columns that a reader gets who names none: `name` for formats of one column; those of
+    /// the schema for Avro and Protobuf; None for JSON and CSV, where they must be named.
     /// An error is a schema that is none.
     pub fn fields(&self, name: &str) -> Result<Option<Vec<Field>>> {
         Ok(match self {
@@ -173,9 +226,14 @@ impl Format {
             Format::Text => Some(vec![Field::new(name, Type::String)]),
             Format::Int64 | Format::Int32 => Some(vec![Field::new(name, Type::Int)]),
             Format::Double => Some(vec![Field::new(name, Type::Float)]),
-            Format::Json | Format::ConnectJson | Format::FramedJson { .. } | Format::Csv { .. } => None,
-            Format::Avro { schema, .. } | Format::AvroWith(AvroOptions { schema, .. }) => Some(avro::Schema::parse(schema)?.fields(name)?),
-            Format::Protobuf { descriptors, message } | Format::FramedProtobuf { descriptors, message, .. } => {
+            Format::Json | Format::ConnectJson | Format::FramedJson { .. } | Format::Csv { .. } => {
+                None
+            }
+            Format::Avro { schema, .. } | Format::AvroWith(AvroOptions { schema, .. }) => {
+                Some(avro::Schema::parse(schema)?.fields(name)?)
+            }
+            Format::Protobuf { descriptors, message }
+            | Format::FramedProtobuf { descriptors, message, .. } => {
                 Some(protobuf::Set::parse(descriptors, message)?.fields()?)
             }
             Format::Registered(r) => r.fields(name)?,
@@ -188,16 +246,26 @@ fn avro_options(schema: &str, framed: bool, schema_id: Option<u32>) -> AvroOptio
     AvroOptions { schema: schema.to_owned(), head, schema_id, writers: Vec::new() }
 }
 
-/// A format of one column takes one field of a type it knows. No field at all is a reader that uses none.
+/// A format of one column takes one field of a type it knows. No field at all is a reader that uses
+/// none.
 fn one_field(format: &str, fields: &[Field], types: &[Type]) -> Result<()> {
     let Some(f) = fields.first() else { return Ok(()) };
     if fields.len() > 1 {
         let names: Vec<&str> = fields.iter().map(|f| f.name.as_str()).collect();
-        return Err(Error::invalid_arg(format!("the format {format} holds one column, not {}: {}", fields.len(), names.join(", "))));
+        return Err(Error::invalid_arg(format!(
+            "the format {format} holds one column, not {}: {}",
+            fields.len(),
+            names.join(", ")
+        )));
     }
     if !types.contains(&f.ty) {
         let known: Vec<String> = types.iter().map(Type::to_string).collect();
-        return Err(Error::invalid_arg(format!("the format {format} holds {}, and column \"{}\" is {}", known.join(" or "), f.name, f.ty)));
+        return Err(Error::invalid_arg(format!(
+            "the format {format} holds {}, and column \"{}\" is {}",
+            known.join(" or "),
+            f.name,
+            f.ty
+        )));
     }
     Ok(())
 }
@@ -211,11 +279,20 @@ fn one_column<'a>(fields: &[Field], columns: &'a [ArrayRef]) -> Result<&'a Array
 /// The columns are those that the encoder was made for, so that it may read them by their types.
 fn columns_of(fields: &[Field], columns: &[ArrayRef]) -> Result<usize> {
     if fields.len() != columns.len() {
-        return Err(Error::invalid_arg(format!("{} columns for an encoder of {}", columns.len(), fields.len())));
+        return Err(Error::invalid_arg(format!(
+            "{} columns for an encoder of {}",
+            columns.len(),
+            fields.len()
+        )));
     }
     for (f, c) in fields.iter().zip(columns) {
         if *c.data_type() != f.ty.arrow() {
-            return Err(Error::invalid_arg(format!("column \"{}\" is {} where the encoder writes {}", f.name, c.data_type(), f.ty)));
+            return Err(Error::invalid_arg(format!(
+                "column \"{}\" is {} where the encoder writes {}",
+                f.name,
+                c.data_type(),
+                f.ty
+            )));
         }
     }
     let rows = columns.first().map_or(0, |c| c.len());
@@ -246,7 +323,8 @@ pub(crate) fn quoted(text: &str) -> String {
     format!("{head:?}{}", if text.len() > head.len() { "..." } else { "" })
 }
 
-/// A text without the byte-order mark that programs of Windows put before their first line: it is no letter, and no JSON either.
+/// A text without the byte-order mark that programs of Windows put before their first line: it is
+/// no letter, and no JSON either.
 fn unmarked(text: &[u8]) -> &[u8] {
     text.strip_prefix(b"\xef\xbb\xbf").unwrap_or(text)
 }
@@ -258,7 +336,8 @@ fn not_utf8(e: &std::str::Utf8Error) -> String {
 /// Base64 with the standard alphabet; the padding may be left out.
 const BASE64: base64::engine::GeneralPurpose = base64::engine::GeneralPurpose::new(
     &base64::alphabet::STANDARD,
-    base64::engine::GeneralPurposeConfig::new().with_decode_padding_mode(base64::engine::DecodePaddingMode::Indifferent),
+    base64::engine::GeneralPurposeConfig::new()
+        .with_decode_padding_mode(base64::engine::DecodePaddingMode::Indifferent),
 );
 
 /// The bytes of base64, as an option's text has them.
@@ -278,6 +357,8 @@ fn base64_text(text: &[u8], column: &mut Column) -> Result<(), String> {
 fn write_base64(bytes: &[u8], out: &mut Vec<u8>) {
     let at = out.len();
     out.resize(at + bytes.len().div_ceil(3) * 4, 0);
-    let n = BASE64.encode_slice(bytes, &mut out[at..]).expect("base64 takes four letters for three bytes");
+    let n = BASE64
+        .encode_slice(bytes, &mut out[at..])
+        .expect("base64 takes four letters for three bytes");
     debug_assert_eq!(at + n, out.len());
 }

@@ -1,4 +1,5 @@
-//! Numbers of a fixed width, big-endian: what Kafka's LongSerializer, IntegerSerializer and DoubleSerializer write.
+//! Numbers of a fixed width, big-endian: what Kafka's LongSerializer, IntegerSerializer and
+//! DoubleSerializer write.
 
 use super::column::Rows;
 use super::{Decoded, Decoder, Encoder, one_column, one_field};
@@ -39,9 +40,14 @@ impl Decoder for Number {
                     Ok(())
                 }
                 (Some(bytes), Some(column)) => match self.width {
-                    Width::Int64 => exact(bytes, "an integer").map(|b| column.int(i64::from_be_bytes(b))),
-                    Width::Int32 => exact(bytes, "an integer of 32 bits").map(|b| column.int(i64::from(i32::from_be_bytes(b)))),
-                    Width::Double => exact(bytes, "a double").map(|b| column.float(f64::from_be_bytes(b))),
+                    Width::Int64 => {
+                        exact(bytes, "an integer").map(|b| column.int(i64::from_be_bytes(b)))
+                    }
+                    Width::Int32 => exact(bytes, "an integer of 32 bits")
+                        .map(|b| column.int(i64::from(i32::from_be_bytes(b)))),
+                    Width::Double => {
+                        exact(bytes, "a double").map(|b| column.float(f64::from_be_bytes(b)))
+                    }
                 },
                 _ => Ok(()),
             };
@@ -54,8 +60,14 @@ fn exact<const N: usize>(bytes: &[u8], what: &str) -> Result<[u8; N], String> {
     bytes.try_into().map_err(|_| format!("{} bytes where {N} make {what}", bytes.len()))
 }
 impl Encoder for Number {
-    /// An integer beyond 32 bits is an error where the format has 32: it would come back as another.
-    fn encode(&mut self, columns: &[ArrayRef], out: &mut Vec<u8>, ends: &mut Vec<usize>) -> Result<()> {
+    /// An integer beyond 32 bits is an error where the format has 32: it would come back as
+    /// another.
+    fn encode(
+        &mut self,
+        columns: &[ArrayRef],
+        out: &mut Vec<u8>,
+        ends: &mut Vec<usize>,
+    ) -> Result<()> {
         let column = one_column(&self.fields, columns)?;
         if self.width == Width::Double {
             let values = column.as_primitive::<Float64Type>();
@@ -74,7 +86,10 @@ impl Encoder for Number {
                     out.extend_from_slice(&x.to_be_bytes());
                 } else {
                     let small = i32::try_from(*x).map_err(|_| {
-                        Error::invalid_arg(format!("{x} of column \"{}\" does not fit the 32 bits of the format int32", self.fields[0].name))
+                        Error::invalid_arg(format!(
+                            "{x} of column \"{}\" does not fit the 32 bits of the format int32",
+                            self.fields[0].name
+                        ))
                     })?;
                     out.extend_from_slice(&small.to_be_bytes());
                 }

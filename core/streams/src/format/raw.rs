@@ -29,7 +29,12 @@ impl Decoder for Raw {
     }
 }
 impl Encoder for Raw {
-    fn encode(&mut self, columns: &[ArrayRef], out: &mut Vec<u8>, ends: &mut Vec<usize>) -> Result<()> {
+    fn encode(
+        &mut self,
+        columns: &[ArrayRef],
+        out: &mut Vec<u8>,
+        ends: &mut Vec<usize>,
+    ) -> Result<()> {
         let column = one_column(&self.fields, columns)?.as_binary::<i32>();
         for row in 0..column.len() {
             if column.is_valid(row) {

@@ -2,7 +2,8 @@
 
 use super::*;
 
-/// One value of a column as JSON, so that columns can be compared with what serde_json reads. Bytes are base64, and json is read again.
+/// One value of a column as JSON, so that columns can be compared with what serde_json reads. Bytes
+/// are base64, and json is read again.
 pub(super) fn cell(ty: &Type, column: &ArrayRef, row: usize) -> serde_json::Value {
     if column.is_null(row) {
         return serde_json::Value::Null;
@@ -13,10 +14,14 @@ pub(super) fn cell(ty: &Type, column: &ArrayRef, row: usize) -> serde_json::Valu
         Type::Float => column.as_primitive::<arrow_array::types::Float64Type>().value(row).into(),
         Type::Decimal { scale, .. } => {
             let units = column.as_primitive::<arrow_array::types::Decimal128Type>().value(row);
-            crate::Decimal::new(units, *scale).expect("a column holds no more digits").to_string().into()
+            crate::Decimal::new(units, *scale)
+                .expect("a column holds no more digits")
+                .to_string()
+                .into()
         }
         Type::String => column.as_string::<i32>().value(row).into(),
-        Type::Json => serde_json::from_str(column.as_string::<i32>().value(row)).expect("a json column holds JSON"),
+        Type::Json => serde_json::from_str(column.as_string::<i32>().value(row))
+            .expect("a json column holds JSON"),
         Type::Bytes => BASE64.encode(column.as_binary::<i32>().value(row)).into(),
         Type::List(of) => {
             let items = column.as_list::<i32>().value(row);
@@ -31,12 +36,42 @@ fn decode(format: &Format, ty: Type, payloads: &[Option<&[u8]>]) -> Decoded {
 
 #[test]
 fn one_column_formats_return_what_they_wrote() {
-    let ints: ArrayRef = std::sync::Arc::new(arrow_array::Int64Array::from(vec![Some(1), None, Some(-5), Some(i64::from(i32::MAX))]));
-    let floats: ArrayRef = std::sync::Arc::new(arrow_array::Float64Array::from(vec![Some(1.5), None, Some(-0.0), Some(1e300)]));
-    let texts: ArrayRef = std::sync::Arc::new(arrow_array::StringArray::from(vec![Some("é"), None, Some(""), Some("x")]));
-    let bytes: ArrayRef = std::sync::Arc::new(arrow_array::BinaryArray::from(vec![Some(&b"\xff"[..]), None, Some(b""), Some(b"x")]));
-    let bools: ArrayRef = std::sync::Arc::new(arrow_array::BooleanArray::from(vec![Some(true), None, Some(false), Some(true)]));
-    let times: ArrayRef = std::sync::Arc::new(arrow_array::TimestampMillisecondArray::from(vec![Some(1), None, Some(-5), Some(1_700_000_000_123)]));
+    let ints: ArrayRef = std::sync::Arc::new(arrow_array::Int64Array::from(vec![
+        Some(1),
+        None,
+        Some(-5),
+        Some(i64::from(i32::MAX)),
+    ]));
+    let floats: ArrayRef = std::sync::Arc::new(arrow_array::Float64Array::from(vec![
+        Some(1.5),
+        None,
+        Some(-0.0),
+        Some(1e300),
+    ]));
+    let texts: ArrayRef = std::sync::Arc::new(arrow_array::StringArray::from(vec![
+        Some("é"),
+        None,
+        Some(""),
+        Some("x"),
+    ]));
+    let bytes: ArrayRef = std::sync::Arc::new(arrow_array::BinaryArray::from(vec![
+        Some(&b"\xff"[..]),
+        None,
+        Some(b""),
+        Some(b"x"),
+    ]));
+    let bools: ArrayRef = std::sync::Arc::new(arrow_array::BooleanArray::from(vec![
+        Some(true),
+        None,
+        Some(false),
+        Some(true),
+    ]));
+    let times: ArrayRef = std::sync::Arc::new(arrow_array::TimestampMillisecondArray::from(vec![
+        Some(1),
+        None,
+        Some(-5),
+        Some(1_700_000_000_123),
+    ]));
     for (format, ty, column, first) in [
         (Format::Raw, Type::Bytes, &bytes, &b"\xff"[..]),
         (Format::Text, Type::String, &texts, "é".as_bytes()),
@@ -70,7 +105,11 @@ fn one_column_formats_return_what_they_wrote() {
         assert_eq!(&d.columns[0], column, "{format:?} {ty}");
         // Releases before wrote a null as no bytes.
         let d = decode(&format, ty.clone(), &[Some(b"")]);
-        assert_eq!((d.bad.len(), d.columns[0].is_null(0)), (0, !matches!(ty, Type::String | Type::Bytes)), "{format:?} {ty}");
+        assert_eq!(
+            (d.bad.len(), d.columns[0].is_null(0)),
+            (0, !matches!(ty, Type::String | Type::Bytes)),
+            "{format:?} {ty}"
+        );
     }
 }
 
@@ -83,10 +122,18 @@ fn a_byte_order_mark_is_no_part_of_a_value() {
         (Format::Csv { delimiter: ',' }, Type::Int, "\u{feff}\"12\",x"),
         (Format::Json, Type::Int, "\u{feff}{\"x\":12}"),
     ] {
-        let d = decode(&format, ty.clone(), &[Some(payload.as_bytes()), Some(payload.trim_start_matches('\u{feff}').as_bytes())]);
+        let d = decode(
+            &format,
+            ty.clone(),
+            &[Some(payload.as_bytes()), Some(payload.trim_start_matches('\u{feff}').as_bytes())],
+        );
         assert_eq!(d.bad, vec![], "{format:?} {ty}");
         let want = if ty == Type::Int { serde_json::Value::from(12) } else { "12".into() };
-        assert_eq!([cell(&ty, &d.columns[0], 0), cell(&ty, &d.columns[0], 1)], [want.clone(), want], "{format:?} {ty}");
+        assert_eq!(
+            [cell(&ty, &d.columns[0], 0), cell(&ty, &d.columns[0], 1)],
+            [want.clone(), want],
+            "{format:?} {ty}"
+        );
     }
 }
 
@@ -99,10 +146,20 @@ fn bad_rows_say_why() {
         (Format::Text, Type::String, b"ab\xff", "not UTF-8 from byte 2 on"),
         (Format::Text, Type::Int, b"12a", "\"12a\" is not an integer of 64 bits"),
         (Format::Text, Type::Int, b" ", "\" \" is not an integer of 64 bits"),
-        (Format::Text, Type::Int, b"9223372036854775808", "\"9223372036854775808\" is not an integer of 64 bits"),
+        (
+            Format::Text,
+            Type::Int,
+            b"9223372036854775808",
+            "\"9223372036854775808\" is not an integer of 64 bits",
+        ),
         (Format::Text, Type::Float, b"1,5", "\"1,5\" is not a number"),
         (Format::Text, Type::Bool, b"yes", "\"yes\" is not true or false"),
-        (Format::Text, Type::Timestamp, b"noon", "\"noon\" is not a time (ISO 8601, or milliseconds)"),
+        (
+            Format::Text,
+            Type::Timestamp,
+            b"noon",
+            "\"noon\" is not a time (ISO 8601, or milliseconds)",
+        ),
         (Format::Text, Type::Json, b"{", "not JSON: ends too early at byte 1"),
     ] {
         let d = decode(&format, ty, &[Some(payload), None]);
@@ -113,14 +170,36 @@ fn bad_rows_say_why() {
 
 #[test]
 fn a_format_refuses_columns_it_cannot_hold() {
-    let message = |f: Format, fields: &[Field]| f.decoder(fields).err().expect("an error").message().to_owned();
+    let message = |f: Format, fields: &[Field]| {
+        f.decoder(fields).err().expect("an error").message().to_owned()
+    };
     let x = |ty| Field::new("x", ty);
-    assert_eq!(message(Format::Int64, &[x(Type::String)]), "the format int64 holds int or timestamp, and column \"x\" is string");
-    assert_eq!(message(Format::Raw, &[x(Type::Bytes), Field::new("y", Type::Bytes)]), "the format raw holds one column, not 2: x, y");
+    assert_eq!(
+        message(Format::Int64, &[x(Type::String)]),
+        "the format int64 holds int or timestamp, and column \"x\" is string"
+    );
+    assert_eq!(
+        message(Format::Raw, &[x(Type::Bytes), Field::new("y", Type::Bytes)]),
+        "the format raw holds one column, not 2: x, y"
+    );
     let big: ArrayRef = std::sync::Arc::new(arrow_array::Int64Array::from(vec![1 << 40]));
-    let e = Format::Int32.encoder(&[x(Type::Int)]).expect("an encoder").encode(&[big], &mut Vec::new(), &mut Vec::new());
-    assert_eq!(e.expect_err("too big").message(), "1099511627776 of column \"x\" does not fit the 32 bits of the format int32");
+    let e = Format::Int32.encoder(&[x(Type::Int)]).expect("an encoder").encode(
+        &[big],
+        &mut Vec::new(),
+        &mut Vec::new(),
+    );
+    assert_eq!(
+        e.expect_err("too big").message(),
+        "1099511627776 of column \"x\" does not fit the 32 bits of the format int32"
+    );
     let text: ArrayRef = std::sync::Arc::new(arrow_array::StringArray::from(vec!["a"]));
-    let e = Format::Json.encoder(&[x(Type::Int)]).expect("an encoder").encode(&[text], &mut Vec::new(), &mut Vec::new());
-    assert_eq!(e.expect_err("another type").message(), "column \"x\" is Utf8 where the encoder writes int");
+    let e = Format::Json.encoder(&[x(Type::Int)]).expect("an encoder").encode(
+        &[text],
+        &mut Vec::new(),
+        &mut Vec::new(),
+    );
+    assert_eq!(
+        e.expect_err("another type").message(),
+        "column \"x\" is Utf8 where the encoder writes int"
+    );
 }

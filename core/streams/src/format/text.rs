@@ -1,7 +1,8 @@
 //! One column as text: strings as they are, other types as their text.
 //!
-//! Also owns the text of a single value, which CSV shares. Text is read strictly: no spaces around a number, "true" and "false" in any
-//! case, and a time as ISO 8601 or as a number of milliseconds. A byte-order mark before it is no part of it.
+//! Also owns the text of a single value, which CSV shares. Text is read strictly: no spaces around
+//! a number, "true" and "false" in any case, and a time as ISO 8601 or as a number of milliseconds.
+//! A byte-order mark before it is no part of it.
 
 use super::column::{Column, Rows};
 use super::{Decoded, Decoder, Encoder, base64_text, json, one_column, one_field};
@@ -18,7 +19,11 @@ pub(super) struct Text {
 impl Text {
     pub fn new(fields: &[Field]) -> Result<Text> {
         if !matches!(fields, [Field { ty: Type::Decimal { .. }, .. }]) {
-            one_field("text", fields, &[Type::String, Type::Int, Type::Float, Type::Bool, Type::Timestamp, Type::Json])?;
+            one_field(
+                "text",
+                fields,
+                &[Type::String, Type::Int, Type::Float, Type::Bool, Type::Timestamp, Type::Json],
+            )?;
         }
         Ok(Text { fields: fields.to_vec() })
     }
@@ -45,7 +50,12 @@ impl Decoder for Text {
     }
 }
 impl Encoder for Text {
-    fn encode(&mut self, columns: &[ArrayRef], out: &mut Vec<u8>, ends: &mut Vec<usize>) -> Result<()> {
+    fn encode(
+        &mut self,
+        columns: &[ArrayRef],
+        out: &mut Vec<u8>,
+        ends: &mut Vec<usize>,
+    ) -> Result<()> {
         let column = one_column(&self.fields, columns)?;
         for row in 0..column.len() {
             if column.is_valid(row) {
@@ -88,13 +98,23 @@ pub(super) fn read(text: &str, column: &mut Column) -> Result<(), String> {
 /// Appends a value's text. The row is not null. Not for lists.
 pub(super) fn write(ty: &Type, column: &ArrayRef, row: usize, out: &mut Vec<u8>) {
     match ty {
-        Type::String | Type::Json => out.extend_from_slice(column.as_string::<i32>().value(row).as_bytes()),
+        Type::String | Type::Json => {
+            out.extend_from_slice(column.as_string::<i32>().value(row).as_bytes())
+        }
         Type::Bytes => super::write_base64(column.as_binary::<i32>().value(row), out),
-        Type::Int => write!(out, "{}", super::integers(column)[row]).expect("a vector takes what is written"),
-        // Debug keeps the ".0" of a whole number and turns to exponents where the digits would go on; both read back to the same double.
-        Type::Float => write!(out, "{:?}", column.as_primitive::<Float64Type>().value(row)).expect("a vector takes what is written"),
-        Type::Decimal { scale, .. } => decimal::write_bytes(column.as_primitive::<Decimal128Type>().value(row), *scale, out),
-        Type::Bool => out.extend_from_slice(if column.as_boolean().value(row) { b"true" } else { b"false" }),
+        Type::Int => {
+            write!(out, "{}", super::integers(column)[row]).expect("a vector takes what is written")
+        }
+        // Debug keeps the ".0" of a whole number and turns to exponents where the digits would go
+        // on; both read back to the same double.
+        Type::Float => write!(out, "{:?}", column.as_primitive::<Float64Type>().value(row))
+            .expect("a vector takes what is written"),
+        Type::Decimal { scale, .. } => {
+            decimal::write_bytes(column.as_primitive::<Decimal128Type>().value(row), *scale, out)
+        }
+        Type::Bool => {
+            out.extend_from_slice(if column.as_boolean().value(row) { b"true" } else { b"false" })
+        }
         Type::Timestamp => calendar::write(super::integers(column)[row], out),
         Type::List(_) => unreachable!("a list has no text; the encoder was not made"),
     }

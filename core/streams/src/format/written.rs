@@ -40,7 +40,8 @@ enum Written {
     Registered(Registered),
 }
 
-/// JSON with options: `{"json": {"framed": true, "schema_id": 7}}` or `{"json": {"connect": true}}`.
+/// JSON with options: `{"json": {"framed": true, "schema_id": 7}}` or
+/// `{"json": {"connect": true}}`.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
 struct JsonOptions {
@@ -78,13 +79,24 @@ impl Serialize for Format {
             Format::Int64 => Written::Int64,
             Format::Int32 => Written::Int32,
             Format::Double => Written::Double,
-            Format::Avro { schema, framed, schema_id } => Written::Avro { schema, framed, schema_id, single_object: false, writers: Vec::new() },
+            Format::Avro { schema, framed, schema_id } => Written::Avro {
+                schema,
+                framed,
+                schema_id,
+                single_object: false,
+                writers: Vec::new(),
+            },
             Format::AvroWith(AvroOptions { schema, head, schema_id, writers }) => {
-                let (framed, single_object) = (head == AvroHead::Confluent, head == AvroHead::SingleObject);
+                let (framed, single_object) =
+                    (head == AvroHead::Confluent, head == AvroHead::SingleObject);
                 Written::Avro { schema, framed, schema_id, single_object, writers }
             }
-            Format::Protobuf { descriptors, message } => Written::Protobuf { descriptors, message, framed: false, schema_id: None },
-            Format::FramedProtobuf { descriptors, message, schema_id } => Written::Protobuf { descriptors, message, framed: true, schema_id },
+            Format::Protobuf { descriptors, message } => {
+                Written::Protobuf { descriptors, message, framed: false, schema_id: None }
+            }
+            Format::FramedProtobuf { descriptors, message, schema_id } => {
+                Written::Protobuf { descriptors, message, framed: true, schema_id }
+            }
             Format::Registered(r) => Written::Registered(r),
         };
         written.serialize(s)
@@ -97,7 +109,9 @@ impl<'de> Deserialize<'de> for Format {
         if let Some(options) = value.get("json") {
             let o = JsonOptions::deserialize(options).map_err(D::Error::custom)?;
             return match (o.framed, o.schema_id) {
-                _ if o.connect && o.framed => Err(D::Error::custom("json is framed or connect, and not both")),
+                _ if o.connect && o.framed => {
+                    Err(D::Error::custom("json is framed or connect, and not both"))
+                }
                 (false, None) if o.connect => Ok(Format::ConnectJson),
                 (true, schema_id) => Ok(Format::FramedJson { schema_id }),
                 (false, None) => Ok(Format::Json),
@@ -112,7 +126,9 @@ impl<'de> Deserialize<'de> for Format {
             Written::Int64 => Format::Int64,
             Written::Int32 => Format::Int32,
             Written::Double => Format::Double,
-            Written::Avro { schema, framed, schema_id, single_object: false, writers } if writers.is_empty() => {
+            Written::Avro { schema, framed, schema_id, single_object: false, writers }
+                if writers.is_empty() =>
+            {
                 Format::Avro { schema, framed, schema_id }
             }
             Written::Avro { framed: true, single_object: true, .. } => {
@@ -127,9 +143,15 @@ impl<'de> Deserialize<'de> for Format {
                 Format::AvroWith(AvroOptions { schema, head, schema_id, writers })
             }
             Written::Registered(r) => Format::Registered(r),
-            Written::Protobuf { descriptors, message, framed: true, schema_id } => Format::FramedProtobuf { descriptors, message, schema_id },
-            Written::Protobuf { schema_id: Some(_), .. } => return Err(D::Error::custom(unframed("protobuf"))),
-            Written::Protobuf { descriptors, message, .. } => Format::Protobuf { descriptors, message },
+            Written::Protobuf { descriptors, message, framed: true, schema_id } => {
+                Format::FramedProtobuf { descriptors, message, schema_id }
+            }
+            Written::Protobuf { schema_id: Some(_), .. } => {
+                return Err(D::Error::custom(unframed("protobuf")));
+            }
+            Written::Protobuf { descriptors, message, .. } => {
+                Format::Protobuf { descriptors, message }
+            }
         })
     }
 }

@@ -1,7 +1,8 @@
 //! Columns that a function of the user gave, as the engine's own.
 //!
-//! Owns: which of Arrow's types say what a declared type says, and that every value comes over: what does not fit is an error with its
-//! row, and never a null. Whether a type is taken does not depend on the values, but for numbers that have to be whole.
+//! Owns: which of Arrow's types say what a declared type says, and that every value comes over:
+//! what does not fit is an error with its row, and never a null. Whether a type is taken does not
+//! depend on the values, but for numbers that have to be whole.
 //!
 //! | declared | Arrow |
 //! |---|---|
@@ -25,7 +26,8 @@ use arrow_cast::display::array_value_to_string;
 use arrow_schema::{DataType, Field};
 use std::sync::Arc;
 
-/// The column as one of that type, or what is wrong with it: the end of "the function gave `name` ...".
+/// The column as one of that type, or what is wrong with it: the end of "the function gave `name`
+/// ...".
 pub(super) fn column(given: &ArrayRef, ty: &Type) -> Result<ArrayRef, String> {
     let from = given.data_type();
     match from {
@@ -50,7 +52,8 @@ pub(super) fn column(given: &ArrayRef, ty: &Type) -> Result<ArrayRef, String> {
     }
     let made = plain(given, &ty.arrow())?;
     let lost = |i: &usize| given.is_valid(*i) && made.is_null(*i);
-    let mut wrong = (made.null_count() > given.null_count()).then(|| (0..given.len()).find(lost)).flatten();
+    let mut wrong =
+        (made.null_count() > given.null_count()).then(|| (0..given.len()).find(lost)).flatten();
     if wrong.is_none() && *ty == Type::Int && !from.is_integer() {
         wrong = fraction(given, &made)?;
     }
@@ -64,7 +67,10 @@ pub(super) fn column(given: &ArrayRef, ty: &Type) -> Result<ArrayRef, String> {
                 Type::Int => "an int of 64 bits".to_owned(),
                 ty => format!("a {ty}"),
             };
-            Err(format!("with {} in row {row}, which is not {what}", array_value_to_string(given, row).unwrap_or_default()))
+            Err(format!(
+                "with {} in row {row}, which is not {what}",
+                array_value_to_string(given, row).unwrap_or_default()
+            ))
         }
     }
 }
@@ -83,7 +89,9 @@ fn fraction(given: &ArrayRef, made: &ArrayRef) -> Result<Option<usize>, String> 
     if given.data_type().is_floating() {
         let floats = plain(given, &DataType::Float64)?;
         let floats = floats.as_primitive::<Float64Type>();
-        return Ok((0..floats.len()).find(|i| floats.is_valid(*i) && floats.value(*i).fract() != 0.0));
+        return Ok(
+            (0..floats.len()).find(|i| floats.is_valid(*i) && floats.value(*i).fract() != 0.0)
+        );
     }
     changed(given, made)
 }
@@ -101,13 +109,17 @@ fn refused(from: &DataType, ty: &Type) -> String {
 }
 
 fn plain(given: &ArrayRef, to: &DataType) -> Result<ArrayRef, String> {
-    arrow_cast::cast(given, to).map_err(|e| format!("as {}, which cannot be read: {e}", given.data_type()))
+    arrow_cast::cast(given, to)
+        .map_err(|e| format!("as {}, which cannot be read: {e}", given.data_type()))
 }
 
 /// Lists of any kind as plain ones, whose elements are those of their rows alone.
 fn lists(given: &ArrayRef) -> Result<Option<ListArray>, String> {
-    let (DataType::List(of) | DataType::LargeList(of) | DataType::FixedSizeList(of, _) | DataType::ListView(of) | DataType::LargeListView(of)) =
-        given.data_type()
+    let (DataType::List(of)
+    | DataType::LargeList(of)
+    | DataType::FixedSizeList(of, _)
+    | DataType::ListView(of)
+    | DataType::LargeListView(of)) = given.data_type()
     else {
         return Ok(None);
     };
@@ -121,7 +133,8 @@ fn lists(given: &ArrayRef) -> Result<Option<ListArray>, String> {
 }
 
 fn list(given: &ArrayRef, of: &Type) -> Result<ArrayRef, String> {
-    let all = lists(given)?.ok_or_else(|| refused(given.data_type(), &Type::List(Box::new(of.clone()))))?;
+    let all = lists(given)?
+        .ok_or_else(|| refused(given.data_type(), &Type::List(Box::new(of.clone()))))?;
     let values = column(all.values(), of).map_err(|e| format!("with elements {e}"))?;
     let item = Arc::new(Field::new("item", of.arrow(), true));
     Ok(Arc::new(ListArray::new(item, all.offsets().clone(), values, all.nulls().cloned())))
@@ -143,7 +156,11 @@ fn json(given: &ArrayRef) -> Result<ArrayRef, String> {
         for row in (0..rows).filter(|i| column.is_valid(*i)) {
             let text = column.value(row);
             format::check_json(text).map_err(|e| {
-                let hint = if text.starts_with(['{', '[', '"']) { "" } else { "; a text stands in quotes in JSON" };
+                let hint = if text.starts_with(['{', '[', '"']) {
+                    ""
+                } else {
+                    "; a text stands in quotes in JSON"
+                };
                 format!("with {} in row {row}, which is not JSON ({e}){hint}", format::quoted(text))
             })?;
         }
@@ -172,12 +189,19 @@ impl Tree {
         Ok(match given.data_type() {
             DataType::Struct(fields) => {
                 let of = given.as_struct();
-                let parts = fields.iter().zip(of.columns()).map(|(f, c)| Ok((f.name().clone(), Tree::of(c)?)));
+                let parts = fields
+                    .iter()
+                    .zip(of.columns())
+                    .map(|(f, c)| Ok((f.name().clone(), Tree::of(c)?)));
                 Tree::Struct(of.clone(), parts.collect::<Result<_, String>>()?)
             }
             DataType::Map(_, _) => {
                 let of = given.as_map();
-                Tree::Map(of.clone(), Box::new(Tree::of(of.keys())?), Box::new(Tree::of(of.values())?))
+                Tree::Map(
+                    of.clone(),
+                    Box::new(Tree::of(of.keys())?),
+                    Box::new(Tree::of(of.values())?),
+                )
             }
             _ if without_value(given) => Tree::Leaf(Type::String, column(given, &Type::String)?),
             DataType::Dictionary(_, of) => Tree::of(&plain(given, of)?)?,

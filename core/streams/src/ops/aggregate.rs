@@ -1,9 +1,12 @@
-//! group_by: over everything, and over tumbling and hopping windows. Sessions and sliding windows are `sessions` and `sliding`.
+//! group_by: over everything, and over tumbling and hopping windows. Sessions and sliding windows
+//! are `sessions` and `sliding`.
 //!
-//! Owns: groups per window slice, late rows, when results go out, and when a slice is dropped. Invariants: a slice is open until stream
-//! time passes its end and grace; a row whose window is closed is late and changes nothing; with emit final each group of a slice goes out
-//! once, when the slice is closed. A closed slice stays for readers for a day, or as long again as a window lasts where that is longer;
-//! of very many groups the earliest slices go before that, whole, and not before the changelog has them (`Past`).
+//! Owns: groups per window slice, late rows, when results go out, and when a slice is dropped.
+//! Invariants: a slice is open until stream time passes its end and grace; a row whose window is
+//! closed is late and changes nothing; with emit final each group of a slice goes out once, when
+//! the slice is closed. A closed slice stays for readers for a day, or as long again as a window
+//! lasts where that is longer; of very many groups the earliest slices go before that, whole, and
+//! not before the changelog has them (`Past`).
 
 use super::grouping::{Columns, Latest, put_aside, with_keys};
 use super::past::Past;
@@ -33,7 +36,8 @@ struct Slice {
     dirty: Dirty,
     /// Changed since results last went out.
     pending: Dirty,
-    /// Whether readers have a result of the slot, so that its end, or what replaces it, must be told.
+    /// Whether readers have a result of the slot, so that its end, or what replaces it, must be
+    /// told.
     sent: Vec<bool>,
     headers: Latest,
 }
@@ -54,7 +58,8 @@ pub struct GroupBy {
     stream_time: i64,
     /// Readers need to know what a result replaces.
     before: bool,
-    /// Results that went out, where readers need them again as what was before: per slice and slot, encoded.
+    /// Results that went out, where readers need them again as what was before: per slice and slot,
+    /// encoded.
     gone: Vec<Vec<u8>>,
     old: BTreeMap<(i64, u32), Vec<u8>>,
     keys: Rows,
@@ -63,8 +68,15 @@ pub struct GroupBy {
 const NEVER: i64 = i64::MIN;
 
 impl GroupBy {
-    /// `input` is the schema of the rows, whose key is the groups. With `readers.before` a reader needs what was before.
-    pub fn new(node: &CheckedNode, spec: &Aggregate, input: &Arc<Schema>, table: bool, readers: Readers) -> Result<GroupBy> {
+    /// `input` is the schema of the rows, whose key is the groups. With `readers.before` a reader
+    /// needs what was before.
+    pub fn new(
+        node: &CheckedNode,
+        spec: &Aggregate,
+        input: &Arc<Schema>,
+        table: bool,
+        readers: Readers,
+    ) -> Result<GroupBy> {
         let by = input.key_fields().iter().map(|f| f.ty.clone()).collect();
         let columns = Columns::new(&spec.columns, input, table)?;
         Ok(GroupBy {
@@ -90,7 +102,9 @@ impl GroupBy {
         }
     }
     fn closed(&self, start: i64) -> bool {
-        self.spec.window.is_some() && start.saturating_add(self.size()).saturating_add(self.spec.grace_ms) <= self.stream_time
+        self.spec.window.is_some()
+            && start.saturating_add(self.size()).saturating_add(self.spec.grace_ms)
+                <= self.stream_time
     }
     /// Whether nobody may ask for it any more.
     fn over(&self, start: i64) -> bool {
@@ -100,7 +114,8 @@ impl GroupBy {
     fn all_slices(&self) -> impl Iterator<Item = (&i64, &Slice)> {
         self.past.iter().chain(&self.slices).map(|(start, s)| (start, &**s))
     }
-    /// The starts of the windows that a time is in, earliest first. As in Kafka Streams none starts before the epoch.
+    /// The starts of the windows that a time is in, earliest first. As in Kafka Streams none starts
+    /// before the epoch.
     fn windows(&self, time: i64, out: &mut Vec<i64>) {
         out.clear();
         match self.spec.window {
@@ -123,7 +138,14 @@ impl GroupBy {
     }
 
     /// Rows `rows` (all where None) of a chunk go into one slice.
-    fn add_to_slice(&mut self, start: i64, chunk: &Chunk, args: &[Option<ArrayRef>], rows: Option<&[u32]>, cx: &mut Cx<'_>) -> Result<()> {
+    fn add_to_slice(
+        &mut self,
+        start: i64,
+        chunk: &Chunk,
+        args: &[Option<ArrayRef>],
+        rows: Option<&[u32]>,
+        cx: &mut Cx<'_>,
+    ) -> Result<()> {
         let n = rows.map_or(chunk.len(), <[u32]>::len);
         let keys = std::mem::take(&mut self.keys);
         let row = |i: usize| rows.map_or(i, |r| r[i] as usize);
@@ -132,7 +154,8 @@ impl GroupBy {
         let mut slots: Vec<u32> = Vec::with_capacity(n);
         let mut times: Vec<i64> = Vec::with_capacity(n);
         while from < n {
-            // With emit every, one go ends where a group comes again, so that each of its rows has a result.
+            // With emit every, one go ends where a group comes again, so that each of its rows has
+            // a result.
             slots.clear();
             times.clear();
             let mut seen = Dirty::default();
@@ -160,7 +183,10 @@ impl GroupBy {
                 let part = match (arg, rows) {
                     (None, _) => None,
                     (Some(a), None) => Some(a.slice(from, to - from)),
-                    (Some(a), Some(r)) => Some(arrow_select::take::take(a, &UInt32Array::from(r[from..to].to_vec()), None).map_err(kernel)?),
+                    (Some(a), Some(r)) => Some(
+                        arrow_select::take::take(a, &UInt32Array::from(r[from..to].to_vec()), None)
+                            .map_err(kernel)?,
+                    ),
                 };
                 c.update(&slots, part.as_ref(), &times)?;
             }
@@ -183,7 +209,12 @@ impl GroupBy {
     }
 
     /// A table's changes: what was goes out of its group, what is comes in.
-    fn table_changes(&mut self, chunk: &Chunk, args: &[Option<ArrayRef>], cx: &mut Cx<'_>) -> Result<()> {
+    fn table_changes(
+        &mut self,
+        chunk: &Chunk,
+        args: &[Option<ArrayRef>],
+        cx: &mut Cx<'_>,
+    ) -> Result<()> {
         let keys = std::mem::take(&mut self.keys);
         let mut passed = Passed::default();
         for i in 0..chunk.len() {
@@ -214,7 +245,8 @@ impl GroupBy {
             slice.dirty.mark(slot);
             slice.pending.mark(slot);
             // The first half of a pair within one group is no state that anybody should see.
-            let half = chunk.op(i) == Op::Before && i + 1 < chunk.len() && keys.get(i) == keys.get(i + 1);
+            let half =
+                chunk.op(i) == Op::Before && i + 1 < chunk.len() && keys.get(i) == keys.get(i + 1);
             if self.spec.emit == Emit::Every && !half {
                 let slots = self.slice(0)?.pending.take();
                 self.give(0, &slots, cx)?;
@@ -225,14 +257,19 @@ impl GroupBy {
         Ok(())
     }
 
-    /// Notes what readers last saw of these groups, before they change. What changed since it was new, they have not seen.
+    /// Notes what readers last saw of these groups, before they change. What changed since it was
+    /// new, they have not seen.
     fn remember(&mut self, start: i64, slots: &[u32]) -> Result<()> {
         // A final result is the first one.
         if !self.before || self.spec.emit == Emit::Final {
             return Ok(());
         }
         let Some(slice) = self.slices.get(&start) else { return Ok(()) };
-        let fresh: Vec<u32> = slots.iter().copied().filter(|s| slice.sent[*s as usize] && !self.old.contains_key(&(start, *s))).collect();
+        let fresh: Vec<u32> = slots
+            .iter()
+            .copied()
+            .filter(|s| slice.sent[*s as usize] && !self.old.contains_key(&(start, *s)))
+            .collect();
         if fresh.is_empty() {
             return Ok(());
         }
@@ -270,7 +307,8 @@ impl GroupBy {
             return Ok(());
         }
         let types: Vec<Type> = self.schema.value_fields().iter().map(|f| f.ty.clone()).collect();
-        let olds: Vec<Option<Vec<u8>>> = slots.iter().map(|s| self.old.remove(&(start, *s))).collect();
+        let olds: Vec<Option<Vec<u8>>> =
+            slots.iter().map(|s| self.old.remove(&(start, *s))).collect();
         let old_columns = rows::decode(&types, olds.iter().map(|o| o.as_deref()), Layout::Plain)?;
         let (mut row, mut picks, mut ops) = (Vec::new(), Vec::new(), Vec::new());
         for (i, s) in slots.iter().enumerate() {
@@ -291,7 +329,11 @@ impl GroupBy {
         for (n, o) in now.value_columns().iter().zip(&old_columns) {
             columns.push(rows::interleave(&[n, o], &picks)?);
         }
-        cx.emit(Chunk::new(self.schema.clone(), columns, wide.times.clone()).with_ops(Some(ops.into())).with_headers(wide.headers));
+        cx.emit(
+            Chunk::new(self.schema.clone(), columns, wide.times.clone())
+                .with_ops(Some(ops.into()))
+                .with_headers(wide.headers),
+        );
         let slice = self.slices.get_mut(&start).expect("it was there");
         for s in slots {
             let i = *s as usize;
@@ -307,16 +349,24 @@ impl GroupBy {
     }
 
     fn results(&self, start: i64, slice: &Slice, slots: &[u32]) -> Result<Chunk> {
-        let mut columns = rows::decode(&self.by, slots.iter().map(|s| Some(slice.keys.key(*s))), Layout::Ordered)?;
+        let mut columns = rows::decode(
+            &self.by,
+            slots.iter().map(|s| Some(slice.keys.key(*s))),
+            Layout::Ordered,
+        )?;
         if self.spec.window.is_some() {
             columns.push(Arc::new(TimestampMillisecondArray::from_value(start, slots.len())));
-            columns.push(Arc::new(TimestampMillisecondArray::from_value(start.saturating_add(self.size()), slots.len())));
+            columns.push(Arc::new(TimestampMillisecondArray::from_value(
+                start.saturating_add(self.size()),
+                slots.len(),
+            )));
         }
         for c in &slice.columns {
             columns.push(c.output(slots)?);
         }
         let times: Vec<i64> = slots.iter().map(|s| slice.times[*s as usize]).collect();
-        Ok(Chunk::new(self.schema.clone(), columns, times).with_headers(slice.headers.pick(slots.iter().map(|s| Some(*s)))))
+        Ok(Chunk::new(self.schema.clone(), columns, times)
+            .with_headers(slice.headers.pick(slots.iter().map(|s| Some(*s)))))
     }
 
     /// Closes slices, with their results where those are final, and drops those that are over.
@@ -343,7 +393,9 @@ impl GroupBy {
     }
     /// Drops closed slices that are over, or too many.
     fn forget(&mut self) {
-        while let Some((start, clean)) = self.past.first_key_value().map(|(start, s)| (*start, s.dirty.is_empty())) {
+        while let Some((start, clean)) =
+            self.past.first_key_value().map(|(start, s)| (*start, s.dirty.is_empty()))
+        {
             let recent = !self.closed(start.saturating_add(self.size()));
             let goes = self.over(start) || self.kept.too_many() && !recent && clean;
             if !goes {
@@ -377,7 +429,8 @@ impl Slice {
     fn fresh(&mut self, slot: u32) {
         let n = slot as usize + 1;
         if n > self.times.len() {
-            // Grows by doubling, so that one new group at a time is cheap; from one on, as many windows have no more.
+            // Grows by doubling, so that one new group at a time is cheap; from one on, as many
+            // windows have no more.
             let n = n.next_power_of_two();
             self.times.resize(n, NEVER);
             self.rows.resize(n, 0);
@@ -396,7 +449,13 @@ impl Operator for GroupBy {
     fn process(&mut self, _port: usize, chunk: Chunk, cx: &mut Cx<'_>) -> Result<()> {
         self.keys.clear();
         if self.columns.table {
-            rows::encode(&self.by, chunk.key_columns(), chunk.len(), Layout::Ordered, &mut self.keys);
+            rows::encode(
+                &self.by,
+                chunk.key_columns(),
+                chunk.len(),
+                Layout::Ordered,
+                &mut self.keys,
+            );
             let args = self.columns.eval(&chunk)?;
             return self.table_changes(&chunk, &args, cx);
         }
@@ -409,7 +468,8 @@ impl Operator for GroupBy {
         if self.spec.window.is_none() {
             return self.add_to_slice(0, &chunk, &args, None, cx);
         }
-        // Which rows go into which window. Rows mostly come in the order of their time, so the last window is the first guess.
+        // Which rows go into which window. Rows mostly come in the order of their time, so the last
+        // window is the first guess.
         let mut by_window: BTreeMap<i64, Vec<u32>> = BTreeMap::new();
         let (mut late, mut partly): (Vec<u32>, Vec<u32>) = Default::default();
         let mut starts = Vec::new();
@@ -426,7 +486,10 @@ impl Operator for GroupBy {
                 }
                 open = true;
                 if *s != guess.0 {
-                    let last = std::mem::replace(&mut guess, (*s, by_window.remove(s).unwrap_or_default()));
+                    let last = std::mem::replace(
+                        &mut guess,
+                        (*s, by_window.remove(s).unwrap_or_default()),
+                    );
                     if !last.1.is_empty() {
                         by_window.insert(last.0, last.1);
                     }
@@ -455,7 +518,12 @@ impl Operator for GroupBy {
 
     fn round(&mut self, cx: &mut Cx<'_>) -> Result<()> {
         if self.spec.emit == Emit::Changes {
-            let due: Vec<i64> = self.slices.iter().filter(|(_, s)| !s.pending.is_empty()).map(|(s, _)| *s).collect();
+            let due: Vec<i64> = self
+                .slices
+                .iter()
+                .filter(|(_, s)| !s.pending.is_empty())
+                .map(|(s, _)| *s)
+                .collect();
             for start in due {
                 let slots = self.slices.get_mut(&start).expect("it is listed").pending.take();
                 self.give(start, &slots, cx)?;
@@ -527,8 +595,8 @@ impl Operator for GroupBy {
     }
 }
 
-/// Changelog: key = 8 bytes of the window's start (0 without windows) and the group; value = time, rows, each accumulator, and the headers
-/// of the latest row where it has some.
+/// Changelog: key = 8 bytes of the window's start (0 without windows) and the group; value = time,
+/// rows, each accumulator, and the headers of the latest row where it has some.
 impl Store for GroupBy {
     fn drain(&mut self, each: &mut crate::state::OnKey<'_>) {
         let mut key = Vec::new();
@@ -602,7 +670,12 @@ impl Store for GroupBy {
         self.stream_time = NEVER;
     }
     fn bytes(&self) -> usize {
-        let one = |s: &Slice| s.keys.bytes() + s.times.capacity() * 24 + s.headers.bytes() + s.columns.iter().map(|c| c.bytes()).sum::<usize>();
+        let one = |s: &Slice| {
+            s.keys.bytes()
+                + s.times.capacity() * 24
+                + s.headers.bytes()
+                + s.columns.iter().map(|c| c.bytes()).sum::<usize>()
+        };
         self.all_slices().map(|(_, s)| one(s)).sum()
     }
     fn time(&self) -> Option<i64> {
@@ -615,8 +688,13 @@ impl Store for GroupBy {
         self.spec.window.map(|_| self.kept.since)
     }
     fn set_since(&mut self, since: Option<i64>) {
-        // An earlier release did not write the last changes of what it no longer kept: as long again as a window lasts.
-        let earlier = self.stream_time.saturating_sub(self.spec.grace_ms).saturating_sub(self.size().saturating_mul(2)).saturating_add(1);
+        // An earlier release did not write the last changes of what it no longer kept: as long
+        // again as a window lasts.
+        let earlier = self
+            .stream_time
+            .saturating_sub(self.spec.grace_ms)
+            .saturating_sub(self.size().saturating_mul(2))
+            .saturating_add(1);
         self.kept.since = since.unwrap_or(earlier);
     }
 }

@@ -1,8 +1,11 @@
-//! A processor on the other side of a border, for which state and timers go across with the rows: one call a batch, and no call back.
+//! A processor on the other side of a border, for which state and timers go across with the rows:
+//! one call a batch, and no call back.
 //!
-//! Owns: how they travel. A batch gets two columns more, `_key` (rows of one key have the same number, from 0 in the order of their first
-//! rows) and `_state` (what the key has, in its first row; null where it has nothing, and in its other rows). What is given back beside
-//! rows are changes in their order, as columns `_key`, `what` (a number of `Change`), `value` (bytes of Put) and `time` (milliseconds).
+//! Owns: how they travel. A batch gets two columns more, `_key` (rows of one key have the same
+//! number, from 0 in the order of their first rows) and `_state` (what the key has, in its first
+//! row; null where it has nothing, and in its other rows). What is given back beside rows are
+//! changes in their order, as columns `_key`, `what` (a number of `Change`), `value` (bytes of Put)
+//! and `time` (milliseconds).
 
 use super::process::{Clock, ProcessFn, Processor, State};
 use crate::chunk::kernel;
@@ -18,7 +21,8 @@ use wellhead_base::{Error, Result};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Why {
     Rows = 0,
-    /// Timers on event time are due; the rows are their keys, and `_timestamp` is what they were set for.
+    /// Timers on event time are due; the rows are their keys, and `_timestamp` is what they were
+    /// set for.
     EventTimers = 1,
     WallTimers = 2,
 }
@@ -51,7 +55,12 @@ struct Batched {
     f: BatchedFn,
 }
 impl Batched {
-    fn call(&self, why: Why, batch: &RecordBatch, state: &mut State<'_>) -> Result<Option<RecordBatch>> {
+    fn call(
+        &self,
+        why: Why,
+        batch: &RecordBatch,
+        state: &mut State<'_>,
+    ) -> Result<Option<RecordBatch>> {
         let mut numbers: HashMap<Vec<u8>, i64> = HashMap::new();
         // The first row of each key, by its number.
         let mut first: Vec<usize> = Vec::new();
@@ -82,10 +91,21 @@ impl Batched {
         Ok(gave.rows)
     }
     fn apply(&self, changes: &RecordBatch, first: &[usize], state: &mut State<'_>) -> Result<()> {
-        let wrong = |what: String| Error::invalid_arg(format!("the function \"{}\" gave changes of state that {what}", self.name));
+        let wrong = |what: String| {
+            Error::invalid_arg(format!(
+                "the function \"{}\" gave changes of state that {what}",
+                self.name
+            ))
+        };
         let column = |name: &str, ty: &DataType| {
-            let c = changes.column_by_name(name).ok_or_else(|| wrong(format!("have no column {name}")))?;
-            if c.data_type() == ty { Ok(c) } else { Err(wrong(format!("have a column {name} of {}, not {ty}", c.data_type()))) }
+            let c = changes
+                .column_by_name(name)
+                .ok_or_else(|| wrong(format!("have no column {name}")))?;
+            if c.data_type() == ty {
+                Ok(c)
+            } else {
+                Err(wrong(format!("have a column {name} of {}, not {ty}", c.data_type())))
+            }
         };
         let key = column("_key", &DataType::Int64)?.as_primitive::<Int64Type>();
         let what = column("what", &DataType::Int64)?.as_primitive::<Int64Type>();
@@ -93,9 +113,18 @@ impl Batched {
         let time = column("time", &DataType::Int64)?.as_primitive::<Int64Type>();
         for i in 0..changes.num_rows() {
             let n = key.value(i);
-            let row = usize::try_from(n).ok().and_then(|n| first.get(n)).filter(|_| key.is_valid(i));
-            let row = *row.ok_or_else(|| wrong(format!("are of key {n}, and the batch has {}", first.len())))?;
-            let at = || if time.is_valid(i) { Ok(time.value(i)) } else { Err(wrong("have a timer without its time".to_owned())) };
+            let row =
+                usize::try_from(n).ok().and_then(|n| first.get(n)).filter(|_| key.is_valid(i));
+            let row = *row.ok_or_else(|| {
+                wrong(format!("are of key {n}, and the batch has {}", first.len()))
+            })?;
+            let at = || {
+                if time.is_valid(i) {
+                    Ok(time.value(i))
+                } else {
+                    Err(wrong("have a timer without its time".to_owned()))
+                }
+            };
             match what.value(i) {
                 PUT if value.is_valid(i) => state.put(row, value.value(i)),
                 PUT => return Err(wrong("put no value".to_owned())),
@@ -111,11 +140,24 @@ impl Batched {
     }
 }
 impl Processor for Batched {
-    fn process(&mut self, batch: &RecordBatch, state: &mut State<'_>) -> Result<Option<RecordBatch>> {
+    fn process(
+        &mut self,
+        batch: &RecordBatch,
+        state: &mut State<'_>,
+    ) -> Result<Option<RecordBatch>> {
         self.call(Why::Rows, batch, state)
     }
-    fn timers(&mut self, due: &RecordBatch, clock: Clock, state: &mut State<'_>) -> Result<Option<RecordBatch>> {
-        self.call(if clock == Clock::Event { Why::EventTimers } else { Why::WallTimers }, due, state)
+    fn timers(
+        &mut self,
+        due: &RecordBatch,
+        clock: Clock,
+        state: &mut State<'_>,
+    ) -> Result<Option<RecordBatch>> {
+        self.call(
+            if clock == Clock::Event { Why::EventTimers } else { Why::WallTimers },
+            due,
+            state,
+        )
     }
 }
 
@@ -139,9 +181,13 @@ mod tests {
     /// Two rows of one key and one of another, with what the function gives.
     fn run(f: impl Fn(&RecordBatch) -> Result<Gave> + Send + Sync + 'static) -> Result<()> {
         let b = Builder::new();
-        b.stream(Source::json("in", &[("n", Type::Int)]).key("k", Type::String)).process("mine", &[("n", Type::Int)]).to("out");
+        b.stream(Source::json("in", &[("n", Type::Int)]).key("k", Type::String))
+            .process("mine", &[("n", Type::Int)])
+            .to("out");
         let mut functions = Functions::default();
-        functions.process.insert("mine".to_owned(), batched("mine", Arc::new(move |_, _, rows| f(rows))));
+        functions
+            .process
+            .insert("mine".to_owned(), batched("mine", Arc::new(move |_, _, rows| f(rows))));
         let mut d = TestDriver::new(&b.plan().unwrap(), functions).unwrap();
         let one = |k: &'static str, t| (Some(k.as_bytes()), Some(&b"{\"n\":1}"[..]), t);
         d.pipe_batch("in", 0, &[one("a", 1), one("b", 2), one("a", 3)])?;
@@ -152,11 +198,16 @@ mod tests {
     fn keys_have_numbers_and_the_first_row_the_state() {
         let turn = std::sync::atomic::AtomicUsize::new(0);
         run(move |rows| {
-            let key: Vec<i64> = rows.column_by_name("_key").unwrap().as_primitive::<Int64Type>().values().to_vec();
-            let state: Vec<Option<&[u8]>> = rows.column_by_name("_state").unwrap().as_binary::<i32>().iter().collect();
+            let key: Vec<i64> =
+                rows.column_by_name("_key").unwrap().as_primitive::<Int64Type>().values().to_vec();
+            let state: Vec<Option<&[u8]>> =
+                rows.column_by_name("_state").unwrap().as_binary::<i32>().iter().collect();
             if turn.fetch_add(1, std::sync::atomic::Ordering::Relaxed) == 0 {
                 assert_eq!((key, state), (vec![0, 1, 0], vec![None, None, None]));
-                return Ok(Gave { rows: None, changes: Some(changes(0, PUT, Some(b"kept"), None)) });
+                return Ok(Gave {
+                    rows: None,
+                    changes: Some(changes(0, PUT, Some(b"kept"), None)),
+                });
             }
             assert_eq!((key, state), (vec![0, 1], vec![None, Some(&b"kept"[..])]));
             Ok(Gave::default())
@@ -174,8 +225,13 @@ mod tests {
             (changes(0, 9, None, None), "do 9, which is nothing"),
             (changes(0, PUT, Some(b"x"), None).project(&[0, 1, 2]).unwrap(), "no column time"),
         ] {
-            let e = run(move |_| Ok(Gave { rows: None, changes: Some(batch.clone()) })).unwrap_err();
-            assert!(e.message().contains(part) && e.message().contains("\"mine\""), "{}", e.message());
+            let e =
+                run(move |_| Ok(Gave { rows: None, changes: Some(batch.clone()) })).unwrap_err();
+            assert!(
+                e.message().contains(part) && e.message().contains("\"mine\""),
+                "{}",
+                e.message()
+            );
         }
     }
 }

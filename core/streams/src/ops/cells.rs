@@ -1,6 +1,8 @@
-//! What aggregates over sessions and sliding windows share: accumulators by slot, and results as chunks.
+//! What aggregates over sessions and sliding windows share: accumulators by slot, and results as
+//! chunks.
 //!
-//! Owns: the slots, what is in them, and what readers last saw of them. Does not own: which group and window a slot stands for.
+//! Owns: the slots, what is in them, and what readers last saw of them. Does not own: which group
+//! and window a slot stands for.
 
 use super::grouping::{Columns, Latest};
 use crate::agg::Accumulator;
@@ -30,7 +32,16 @@ pub(crate) struct Cells {
 impl Cells {
     pub fn new(args: Columns) -> Result<Cells> {
         let columns = args.make()?;
-        Ok(Cells { args, columns, free: Vec::new(), len: 0, room: 0, coming: None, headers: Latest::default(), old: HashMap::new() })
+        Ok(Cells {
+            args,
+            columns,
+            free: Vec::new(),
+            len: 0,
+            room: 0,
+            coming: None,
+            headers: Latest::default(),
+            old: HashMap::new(),
+        })
     }
     /// The arguments of a chunk, whose rows come next.
     pub fn begin(&mut self, chunk: &Chunk) -> Result<Vec<Option<ArrayRef>>> {
@@ -56,18 +67,28 @@ impl Cells {
         self.free.push(slot);
     }
     /// Row `rows[i]` of the arguments goes into `slots[i]`.
-    pub fn update(&mut self, slots: &[u32], args: &[Option<ArrayRef>], rows: &[u32], times: &[i64]) -> Result<()> {
+    pub fn update(
+        &mut self,
+        slots: &[u32],
+        args: &[Option<ArrayRef>],
+        rows: &[u32],
+        times: &[i64],
+    ) -> Result<()> {
         if slots.is_empty() {
             return Ok(());
         }
         let index = UInt32Array::from_iter_values(rows.iter().copied());
         for (c, a) in self.columns.iter_mut().zip(args) {
-            let part = a.as_ref().map(|a| arrow_select::take::take(a, &index, None).map_err(kernel)).transpose()?;
+            let part = a
+                .as_ref()
+                .map(|a| arrow_select::take::take(a, &index, None).map_err(kernel))
+                .transpose()?;
             c.update(slots, part.as_ref(), times)?;
         }
         Ok(())
     }
-    /// Row `rows[i]` of the chunk in hand is the latest of `slots[i]`: its headers are those of the result.
+    /// Row `rows[i]` of the chunk in hand is the latest of `slots[i]`: its headers are those of the
+    /// result.
     pub fn latest(&mut self, slots: &[u32], rows: impl Iterator<Item = u32>) {
         self.headers.note(self.coming.as_ref(), slots, rows.map(|r| r as usize));
     }
@@ -92,7 +113,9 @@ impl Cells {
         Ok(())
     }
     pub fn bytes(&self) -> usize {
-        self.columns.iter().map(|c| c.bytes()).sum::<usize>() + self.free.capacity() * 4 + self.headers.bytes()
+        self.columns.iter().map(|c| c.bytes()).sum::<usize>()
+            + self.free.capacity() * 4
+            + self.headers.bytes()
     }
     /// Notes what readers now see of these slots, which are about to change.
     pub fn remember(&mut self, schema: &Schema, slots: &[u32]) -> Result<()> {
@@ -133,10 +156,14 @@ pub(crate) struct Given<'a> {
 pub(crate) fn results(schema: &Arc<Schema>, cells: &Cells, given: &[Given<'_>]) -> Result<Chunk> {
     let types: Vec<Type> = schema.fields().iter().map(|f| f.ty.clone()).collect();
     let key = schema.key_len();
-    let mut columns = rows::decode(&types[..key - 2], given.iter().map(|g| Some(g.key)), Layout::Ordered)?;
-    columns.push(Arc::new(TimestampMillisecondArray::from_iter_values(given.iter().map(|g| g.start))));
-    columns.push(Arc::new(TimestampMillisecondArray::from_iter_values(given.iter().map(|g| g.end))));
-    let (mut slots, mut olds, mut picks) = (Vec::new(), Vec::new(), Vec::with_capacity(given.len()));
+    let mut columns =
+        rows::decode(&types[..key - 2], given.iter().map(|g| Some(g.key)), Layout::Ordered)?;
+    columns
+        .push(Arc::new(TimestampMillisecondArray::from_iter_values(given.iter().map(|g| g.start))));
+    columns
+        .push(Arc::new(TimestampMillisecondArray::from_iter_values(given.iter().map(|g| g.end))));
+    let (mut slots, mut olds, mut picks) =
+        (Vec::new(), Vec::new(), Vec::with_capacity(given.len()));
     for g in given {
         match &g.value {
             Value::Slot(s) => {
@@ -159,8 +186,12 @@ pub(crate) fn results(schema: &Arc<Schema>, cells: &Cells, given: &[Given<'_>]) 
         }
     }
     let times: Vec<i64> = given.iter().map(|g| g.time).collect();
-    let headers = cells.headers.pick(given.iter().map(|g| if let Value::Slot(s) = g.value { Some(s) } else { None }));
-    Ok(Chunk::new(schema.clone(), columns, times).with_ops(Some(given.iter().map(|g| g.op).collect())).with_headers(headers))
+    let headers = cells
+        .headers
+        .pick(given.iter().map(|g| if let Value::Slot(s) = g.value { Some(s) } else { None }));
+    Ok(Chunk::new(schema.clone(), columns, times)
+        .with_ops(Some(given.iter().map(|g| g.op).collect()))
+        .with_headers(headers))
 }
 
 /// The groups in which wanted keys may lie, in the order of their keys.

@@ -32,7 +32,8 @@ pub struct Functions {
 }
 
 impl Functions {
-    /// A function over batches for `map`, by the name that the plan has for it. Any error will do, and ends the program.
+    /// A function over batches for `map`, by the name that the plan has for it. Any error will do,
+    /// and ends the program.
     ///
     /// ```
     /// use wellhead_streams::arrow::{arrow_arith, arrow_array};
@@ -45,19 +46,31 @@ impl Functions {
     /// });
     /// ```
     #[must_use]
-    pub fn with_map(mut self, name: &str, f: impl Fn(&RecordBatch) -> Result<RecordBatch, AnyError> + Send + Sync + 'static) -> Functions {
+    pub fn with_map(
+        mut self,
+        name: &str,
+        f: impl Fn(&RecordBatch) -> Result<RecordBatch, AnyError> + Send + Sync + 'static,
+    ) -> Functions {
         self.map.insert(name.to_owned(), Arc::new(move |rows| f(rows).map_err(own)));
         self
     }
     /// A function that is told of batches, for `foreach`.
     #[must_use]
-    pub fn with_foreach(mut self, name: &str, f: impl Fn(&RecordBatch) -> Result<(), AnyError> + Send + Sync + 'static) -> Functions {
+    pub fn with_foreach(
+        mut self,
+        name: &str,
+        f: impl Fn(&RecordBatch) -> Result<(), AnyError> + Send + Sync + 'static,
+    ) -> Functions {
         self.foreach.insert(name.to_owned(), Arc::new(move |rows| f(rows).map_err(own)));
         self
     }
     /// A processor for `process`, which is made anew for each task.
     #[must_use]
-    pub fn with_process<P: Processor + 'static>(mut self, name: &str, make: impl Fn() -> P + Send + Sync + 'static) -> Functions {
+    pub fn with_process<P: Processor + 'static>(
+        mut self,
+        name: &str,
+        make: impl Fn() -> P + Send + Sync + 'static,
+    ) -> Functions {
         let make: ProcessFn = Arc::new(move || Box::new(make()));
         self.process.insert(name.to_owned(), make);
         self

@@ -9,39 +9,56 @@ use std::sync::Arc;
 
 struct Gives(RecordBatch, bool);
 impl Processor for Gives {
-    fn process(&mut self, _batch: &RecordBatch, state: &mut State<'_>) -> Result<Option<RecordBatch>> {
+    fn process(
+        &mut self,
+        _batch: &RecordBatch,
+        state: &mut State<'_>,
+    ) -> Result<Option<RecordBatch>> {
         state.set_timer(0, Clock::Event, 0);
         Ok(self.1.then(|| self.0.clone()))
     }
-    fn timers(&mut self, _due: &RecordBatch, _clock: Clock, _state: &mut State<'_>) -> Result<Option<RecordBatch>> {
+    fn timers(
+        &mut self,
+        _due: &RecordBatch,
+        _clock: Clock,
+        _state: &mut State<'_>,
+    ) -> Result<Option<RecordBatch>> {
         Ok((!self.1).then(|| self.0.clone()))
     }
 }
 
-/// What a function that gives this one row writes, or by what it ends the program: as map, as process and as its timers.
+/// What a function that gives this one row writes, or by what it ends the program: as map, as
+/// process and as its timers.
 fn give(row: &RecordBatch) -> [Result<String>; 3] {
     let f = row.clone();
     let functions = Functions::default().with_map("map", move |_| Ok(f.clone()));
     let (now, due) = (Gives(row.clone(), true), Gives(row.clone(), false));
     let (now, due) = (parking_lot::Mutex::new(Some(now)), parking_lot::Mutex::new(Some(due)));
-    let once = |p: parking_lot::Mutex<Option<Gives>>| move || p.lock().take().expect("there is one task");
+    let once =
+        |p: parking_lot::Mutex<Option<Gives>>| move || p.lock().take().expect("there is one task");
     let functions = functions.with_process("process", once(now)).with_process("timers", once(due));
     ["map", "process", "timers"].map(|name| {
         let b = Builder::new();
         let rows = b.stream(Source::json("in", &[("v", Type::Int)]).key("k", Type::String));
         let columns = [("tag", Type::Json)];
-        if name == "map" { rows.map(name, &columns) } else { rows.process(name, &columns) }.to("out");
+        if name == "map" { rows.map(name, &columns) } else { rows.process(name, &columns) }
+            .to("out");
         let mut d = TestDriver::new(&b.plan()?, functions.clone())?;
         d.pipe("in", Some(b"a"), Some(br#"{"v":1}"#), 5)?;
         let r = d.read("out").expect("a row");
-        Ok(format!("{} at {}", String::from_utf8(r.value.expect("a value")).expect("a text"), r.timestamp))
+        Ok(format!(
+            "{} at {}",
+            String::from_utf8(r.value.expect("a value")).expect("a text"),
+            r.timestamp
+        ))
     })
 }
 fn row(tag: &str, time: Option<ArrayRef>) -> RecordBatch {
     let tag: ArrayRef = Arc::new(StringArray::from(vec![tag]));
     let mut columns = vec![("tag", tag)];
     columns.extend(time.map(|t| ("_timestamp", t)));
-    RecordBatch::try_from_iter_with_nullable(columns.into_iter().map(|(n, c)| (n, c, true))).expect("columns of one length")
+    RecordBatch::try_from_iter_with_nullable(columns.into_iter().map(|(n, c)| (n, c, true)))
+        .expect("columns of one length")
 }
 
 #[test]
@@ -59,7 +76,11 @@ fn json_and_times_that_are_none_end_the_program() {
     ] {
         for (got, name) in give(&row).into_iter().zip(["map", "process", "timers"]) {
             let e = got.expect_err(why);
-            assert!(e.message().contains(why) && e.message().contains(&format!("\"{name}\"")), "{}", e.message());
+            assert!(
+                e.message().contains(why) && e.message().contains(&format!("\"{name}\"")),
+                "{}",
+                e.message()
+            );
         }
     }
 }

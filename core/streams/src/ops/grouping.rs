@@ -18,13 +18,19 @@ pub(crate) fn with_keys(chunk: Chunk, cx: &mut Cx<'_>) -> Result<Chunk> {
     if chunk.key_columns().iter().all(|c| c.null_count() == 0) {
         return Ok(chunk);
     }
-    let keep: BooleanArray = (0..chunk.len()).map(|i| Some(!null_key(chunk.key_columns(), i))).collect();
+    let keep: BooleanArray =
+        (0..chunk.len()).map(|i| Some(!null_key(chunk.key_columns(), i))).collect();
     cx.skip(&chunk, Passed::not_in(&keep), NO_KEY);
     chunk.filter(&keep)
 }
 
 /// These rows of a chunk came when their windows were closed: they are counted and put aside.
-pub(crate) fn put_aside(chunk: &Chunk, late: &[u32], stream_time: i64, cx: &mut Cx<'_>) -> Result<()> {
+pub(crate) fn put_aside(
+    chunk: &Chunk,
+    late: &[u32],
+    stream_time: i64,
+    cx: &mut Cx<'_>,
+) -> Result<()> {
     if !late.is_empty() {
         let late = chunk.take(late)?;
         cx.late(&late, stream_time);
@@ -44,7 +50,10 @@ pub(crate) struct Columns {
 impl Columns {
     pub fn new(columns: &[(String, Agg)], input: &Arc<Schema>, table: bool) -> Result<Columns> {
         let specs: Vec<Agg> = columns.iter().map(|(_, a)| a.clone()).collect();
-        let args = specs.iter().map(|a| a.arg.as_ref().map(|e| Bound::new(e, input)).transpose()).collect::<Result<Vec<_>>>()?;
+        let args = specs
+            .iter()
+            .map(|a| a.arg.as_ref().map(|e| Bound::new(e, input)).transpose())
+            .collect::<Result<Vec<_>>>()?;
         Ok(Columns { specs, args, input: input.clone(), table })
     }
     /// The types of the arguments, where there are some.
@@ -65,9 +74,17 @@ impl Columns {
 pub(crate) struct Latest(Vec<Option<Box<[u8]>>>);
 impl Latest {
     /// Row `rows[i]` came into slot `slots[i]`.
-    pub fn note(&mut self, headers: Option<&Headers>, slots: &[u32], rows: impl Iterator<Item = usize>) {
+    pub fn note(
+        &mut self,
+        headers: Option<&Headers>,
+        slots: &[u32],
+        rows: impl Iterator<Item = usize>,
+    ) {
         if headers.is_some() || !self.0.is_empty() {
-            slots.iter().zip(rows).for_each(|(s, r)| self.set(*s, headers.and_then(|h| h.bytes(r))));
+            slots
+                .iter()
+                .zip(rows)
+                .for_each(|(s, r)| self.set(*s, headers.and_then(|h| h.bytes(r))));
         }
     }
     pub fn set(&mut self, slot: u32, headers: Option<&[u8]>) {
@@ -97,9 +114,14 @@ impl Latest {
     }
     /// Of some slots; none for None.
     pub fn pick(&self, slots: impl IntoIterator<Item = Option<u32>>) -> Option<Headers> {
-        if self.0.is_empty() { None } else { Headers::of_bytes(slots.into_iter().map(|s| self.get(s?))) }
+        if self.0.is_empty() {
+            None
+        } else {
+            Headers::of_bytes(slots.into_iter().map(|s| self.get(s?)))
+        }
     }
     pub fn bytes(&self) -> usize {
-        self.0.capacity() * size_of::<Option<Box<[u8]>>>() + self.0.iter().flatten().map(|h| h.len()).sum::<usize>()
+        self.0.capacity() * size_of::<Option<Box<[u8]>>>()
+            + self.0.iter().flatten().map(|h| h.len()).sum::<usize>()
     }
 }

@@ -1,24 +1,45 @@
-//! Joins against Kafka Streams' published tables (tests/vectors/kafka_join_tables.json): every row of every table, and again with a
-//! restart before each row. Behind them what the tables do not show: late rows, rows without a key, waiting for a table, times.
+//! Joins against Kafka Streams' published tables (tests/vectors/kafka_join_tables.json): every row
+//! of every table, and again with a restart before each row. Behind them what the tables do not
+//! show: late rows, rows without a key, waiting for a table, times.
 
 use super::Functions;
 use crate::driver::{Record, TestDriver};
 use crate::expr::Expr;
 use crate::format::Format;
-use crate::plan::{Agg, Aggregate, Emit, How, Join, NodeId, NodeOp, Plan, Sink, Source, SourceKind};
+use crate::plan::{
+    Agg, Aggregate, Emit, How, Join, NodeId, NodeOp, Plan, Sink, Source, SourceKind,
+};
 use crate::types::{Field, Type};
 use serde_json::Value;
 
 fn source(topic: &str, kind: SourceKind, format: Format, fields: Vec<Field>) -> NodeOp {
     let key = vec![Field::new("k", Type::String)];
     let (topic, key_format) = (topic.to_owned(), Format::Text);
-    NodeOp::Source(Source { topic, kind, key, key_format, fields, format, time: None, idle_after_ms: None, from_latest: false, strict: true })
+    NodeOp::Source(Source {
+        topic,
+        kind,
+        key,
+        key_format,
+        fields,
+        format,
+        time: None,
+        idle_after_ms: None,
+        from_latest: false,
+        strict: true,
+    })
 }
 fn text(topic: &str, kind: SourceKind) -> NodeOp {
     source(topic, kind, Format::Text, vec![Field::new("v", Type::String)])
 }
 fn sink(topic: &str) -> NodeOp {
-    NodeOp::Sink(Sink { topic: topic.to_owned(), format: Format::Json, key_format: None, columns: None, key: None, partitions: None })
+    NodeOp::Sink(Sink {
+        topic: topic.to_owned(),
+        format: Format::Json,
+        key_format: None,
+        columns: None,
+        key: None,
+        partitions: None,
+    })
 }
 fn join(how: How) -> Join {
     Join { how, on: None, before_ms: 0, after_ms: 0, grace_ms: None, prefix: "right_".to_owned() }
@@ -59,10 +80,21 @@ fn timed(records: &[Record]) -> Vec<(String, i64)> {
 
 /// The rows of a table, without its head.
 fn table(name: &str) -> Vec<Vec<String>> {
-    let all: Value = serde_json::from_str(include_str!("../../../../tests/vectors/kafka_join_tables.json")).unwrap();
-    let (_, rows) = all.as_object().unwrap().iter().find(|(k, _)| k.starts_with(name)).expect("the table is there");
-    let rows: Vec<Vec<String>> =
-        rows.as_array().unwrap().iter().map(|r| r.as_array().unwrap().iter().map(|c| c.as_str().unwrap().to_owned()).collect()).collect();
+    let all: Value =
+        serde_json::from_str(include_str!("../../../../tests/vectors/kafka_join_tables.json"))
+            .unwrap();
+    let (_, rows) = all
+        .as_object()
+        .unwrap()
+        .iter()
+        .find(|(k, _)| k.starts_with(name))
+        .expect("the table is there");
+    let rows: Vec<Vec<String>> = rows
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|r| r.as_array().unwrap().iter().map(|c| c.as_str().unwrap().to_owned()).collect())
+        .collect();
     assert!(rows.len() > 8, "{name} has {} rows", rows.len());
     rows[1..].to_vec()
 }
@@ -81,7 +113,10 @@ fn play(name: &str, plan: &Plan, expected: usize, restart: Option<usize>) {
             }
         }
         let got = pairs(&d.read_all("out"));
-        assert_eq!(got, row[expected], "{name}, column {expected}, row at {time}, restart before row {restart:?}");
+        assert_eq!(
+            got, row[expected],
+            "{name}, column {expected}, row at {time}, restart before row {restart:?}"
+        );
     }
 }
 fn play_all(name: &str, plan: &Plan, expected: usize) {
@@ -91,41 +126,62 @@ fn play_all(name: &str, plan: &Plan, expected: usize) {
     }
 }
 
-/// The table says 5 s of grace and has a row come out alone at the very end; Kafka's own code does it a millisecond later.
+/// The table says 5 s of grace and has a row come out alone at the very end; Kafka's own code does
+/// it a millisecond later.
 #[test]
 fn stream_stream_table() {
     for (how, column) in [(How::Inner, 3), (How::Left, 4), (How::Outer, 5)] {
         let j = Join { before_ms: 15_000, after_ms: 15_000, grace_ms: Some(4_999), ..join(how) };
-        play_all("stream-stream", &joined(text("left", SourceKind::Stream), text("right", SourceKind::Stream), j).0, column);
+        play_all(
+            "stream-stream",
+            &joined(text("left", SourceKind::Stream), text("right", SourceKind::Stream), j).0,
+            column,
+        );
     }
 }
 
 #[test]
 fn table_table_table() {
     for (how, column) in [(How::Inner, 3), (How::Left, 4), (How::Outer, 5)] {
-        play_all("table-table", &joined(text("left", SourceKind::Table), text("right", SourceKind::Table), join(how)).0, column);
+        play_all(
+            "table-table",
+            &joined(text("left", SourceKind::Table), text("right", SourceKind::Table), join(how)).0,
+            column,
+        );
     }
 }
 
 #[test]
 fn stream_table_table() {
     for (how, column) in [(How::Inner, 3), (How::Left, 4)] {
-        play_all("stream-table", &joined(text("left", SourceKind::Stream), text("right", SourceKind::Table), join(how)).0, column);
+        play_all(
+            "stream-table",
+            &joined(text("left", SourceKind::Stream), text("right", SourceKind::Table), join(how))
+                .0,
+            column,
+        );
     }
 }
 
-/// A global table gives what a table gives, as the driver reads it in the order in which records are piped.
+/// A global table gives what a table gives, as the driver reads it in the order in which records
+/// are piped.
 #[test]
 fn stream_global_table() {
     for (how, column) in [(How::Inner, 3), (How::Left, 4)] {
-        let (plan, _) = joined(text("left", SourceKind::Stream), text("right", SourceKind::Global), join(how));
+        let (plan, _) =
+            joined(text("left", SourceKind::Stream), text("right", SourceKind::Global), join(how));
         play("stream-table", &plan, column, None);
     }
 }
 
 fn foreign(how: How) -> (Plan, NodeId) {
-    let left = source("left", SourceKind::Table, Format::Json, vec![Field::new("fk", Type::String)]);
-    joined(left, text("right", SourceKind::Table), Join { on: Some(vec![Expr::Col("fk".to_owned())]), ..join(how) })
+    let left =
+        source("left", SourceKind::Table, Format::Json, vec![Field::new("fk", Type::String)]);
+    joined(
+        left,
+        text("right", SourceKind::Table),
+        Join { on: Some(vec![Expr::Col("fk".to_owned())]), ..join(how) },
+    )
 }
 /// (k,1) as key and value.
 fn cell(text: &str) -> Option<(String, String)> {
@@ -156,7 +212,8 @@ fn foreign_key_table() {
                     d.restart(&plan, Functions::default()).unwrap();
                 }
                 let time = row[0].parse::<i64>().unwrap();
-                // Where a row of the table has both, one result comes of them: the right one was there.
+                // Where a row of the table has both, one result comes of them: the right one was
+                // there.
                 if let Some((k, v)) = cell(&row[2]) {
                     pipe(&mut d, "right", Some(&k), Some(&v), time);
                 }
@@ -164,7 +221,11 @@ fn foreign_key_table() {
                     pipe(&mut d, "left", Some(&k), Some(&left_value(&fk)), time);
                 }
                 let got = foreign_rows(&d.read_all("out"));
-                assert_eq!(got, row[column], "{how:?}, row {}, restart before row {restart}", row[0]);
+                assert_eq!(
+                    got, row[column],
+                    "{how:?}, row {}, restart before row {restart}",
+                    row[0]
+                );
             }
         }
     }
@@ -199,16 +260,32 @@ fn set(of: &mut Model, key: &str, value: Option<String>) {
     };
 }
 
-/// What an aggregate behind a foreign-key join sees are real changes alone: after each step it is the count over the whole join.
+/// What an aggregate behind a foreign-key join sees are real changes alone: after each step it is
+/// the count over the whole join.
 #[test]
 fn an_aggregate_of_a_foreign_key_join() {
     for how in [How::Inner, How::Left] {
         let mut p = Plan::default();
-        let l = p.push(source("left", SourceKind::Table, Format::Json, vec![Field::new("fk", Type::String)]), vec![]);
+        let l = p.push(
+            source("left", SourceKind::Table, Format::Json, vec![Field::new("fk", Type::String)]),
+            vec![],
+        );
         let r = p.push(text("right", SourceKind::Table), vec![]);
-        let j = p.push(NodeOp::Join(Join { on: Some(vec![Expr::Col("fk".to_owned())]), ..join(how) }), vec![l, r]);
-        let n = ("n".to_owned(), Agg { function: "count".to_owned(), arg: None, param: None, reduce: None });
-        let a = Aggregate { by: vec!["v".to_owned()], window: None, grace_ms: 0, columns: vec![n], emit: Emit::Changes };
+        let j = p.push(
+            NodeOp::Join(Join { on: Some(vec![Expr::Col("fk".to_owned())]), ..join(how) }),
+            vec![l, r],
+        );
+        let n = (
+            "n".to_owned(),
+            Agg { function: "count".to_owned(), arg: None, param: None, reduce: None },
+        );
+        let a = Aggregate {
+            by: vec!["v".to_owned()],
+            window: None,
+            grace_ms: 0,
+            columns: vec![n],
+            emit: Emit::Changes,
+        };
         let a = p.push(NodeOp::Aggregate(a), vec![j]);
         p.push(sink("out"), vec![a]);
         let mut d = driver(&p);
@@ -237,8 +314,12 @@ fn an_aggregate_of_a_foreign_key_join() {
             }
             let view = d.table(a).unwrap();
             use arrow_array::cast::AsArray;
-            let (keys, counts) = (view.columns[0].as_string::<i32>(), view.columns[1].as_primitive::<arrow_array::types::Int64Type>());
-            let got: std::collections::BTreeMap<String, i64> = (0..view.len()).map(|i| (keys.value(i).to_owned(), counts.value(i))).collect();
+            let (keys, counts) = (
+                view.columns[0].as_string::<i32>(),
+                view.columns[1].as_primitive::<arrow_array::types::Int64Type>(),
+            );
+            let got: std::collections::BTreeMap<String, i64> =
+                (0..view.len()).map(|i| (keys.value(i).to_owned(), counts.value(i))).collect();
             assert_eq!(got, expected, "{how:?}, step {step}");
         }
     }
@@ -246,7 +327,8 @@ fn an_aggregate_of_a_foreign_key_join() {
 
 #[test]
 fn results_of_tables_have_the_later_time() {
-    let (plan, _) = joined(text("left", SourceKind::Table), text("right", SourceKind::Table), join(How::Outer));
+    let (plan, _) =
+        joined(text("left", SourceKind::Table), text("right", SourceKind::Table), join(How::Outer));
     let mut d = driver(&plan);
     pipe(&mut d, "left", Some("k"), Some("A"), 10);
     pipe(&mut d, "right", Some("k"), Some("a"), 4);
@@ -256,12 +338,18 @@ fn results_of_tables_have_the_later_time() {
     assert_eq!(timed(&d.read_all("out")), expected.map(|(s, t)| (s.to_owned(), t)));
 }
 
-/// Kafka Streams 4 (KIP-962): a left row without a key comes out of a left join alone, and of an outer one from both sides.
+/// Kafka Streams 4 (KIP-962): a left row without a key comes out of a left join alone, and of an
+/// outer one from both sides.
 #[test]
 fn rows_without_a_key() {
     let stream = |right, how| {
         let ms = if right == SourceKind::Stream { 5 } else { 0 };
-        joined(text("left", SourceKind::Stream), text("right", right), Join { before_ms: ms, after_ms: ms, ..join(how) }).0
+        joined(
+            text("left", SourceKind::Stream),
+            text("right", right),
+            Join { before_ms: ms, after_ms: ms, ..join(how) },
+        )
+        .0
     };
     for (right, how, expected) in [
         (SourceKind::Table, How::Inner, ""),
@@ -282,8 +370,14 @@ fn rows_without_a_key() {
 #[test]
 fn late_rows_of_two_streams() {
     let mut p = Plan::default();
-    let (l, r) = (p.push(text("left", SourceKind::Stream), vec![]), p.push(text("right", SourceKind::Stream), vec![]));
-    let j = p.push(NodeOp::Join(Join { before_ms: 2, after_ms: 10, grace_ms: Some(3), ..join(How::Outer) }), vec![l, r]);
+    let (l, r) = (
+        p.push(text("left", SourceKind::Stream), vec![]),
+        p.push(text("right", SourceKind::Stream), vec![]),
+    );
+    let j = p.push(
+        NodeOp::Join(Join { before_ms: 2, after_ms: 10, grace_ms: Some(3), ..join(How::Outer) }),
+        vec![l, r],
+    );
     p.push(sink("out"), vec![j]);
     let late = p.push(NodeOp::Late, vec![j]);
     p.push(sink("late"), vec![late]);
@@ -307,16 +401,23 @@ fn late_rows_of_two_streams() {
     assert_eq!(timed(&d.read_all("out")), [("[D, b]".to_owned(), 115)]);
     pipe(&mut d, "right", Some("x"), Some("c"), 200);
     d.advance_time(205).unwrap();
-    assert_eq!(timed(&d.read_all("out")), [("[null, a]".to_owned(), 110)], "and c's window has its end in it");
+    assert_eq!(
+        timed(&d.read_all("out")),
+        [("[null, a]".to_owned(), 110)],
+        "and c's window has its end in it"
+    );
     d.advance_time(206).unwrap();
     assert_eq!(timed(&d.read_all("out")), [("[null, c]".to_owned(), 200)]);
 }
 
-/// A row comes out alone only when stream time is past its window and grace; another key's row at the very end had closed it.
+/// A row comes out alone only when stream time is past its window and grace; another key's row at
+/// the very end had closed it.
 #[test]
 fn a_partner_at_the_very_end_of_the_window_is_met() {
     let stream = |topic| text(topic, SourceKind::Stream);
-    for (how, grace) in [(How::Inner, 0), (How::Left, 0), (How::Outer, 0), (How::Left, 5), (How::Outer, 5)] {
+    for (how, grace) in
+        [(How::Inner, 0), (How::Left, 0), (How::Outer, 0), (How::Left, 5), (How::Outer, 5)]
+    {
         for (one, other) in [("left", "right"), ("right", "left")] {
             let j = Join { before_ms: 10, after_ms: 10, grace_ms: Some(grace), ..join(how) };
             let mut d = driver(&joined(stream("left"), stream("right"), j).0);
@@ -324,7 +425,11 @@ fn a_partner_at_the_very_end_of_the_window_is_met() {
             pipe(&mut d, other, Some("else"), Some("b"), 110 + grace);
             pipe(&mut d, other, Some("k"), Some("a"), 110);
             let met = if one == "left" { "[A, a]" } else { "[a, A]" };
-            assert_eq!(timed(&d.read_all("out")), [(met.to_owned(), 110)], "{how:?} {one}, grace {grace}");
+            assert_eq!(
+                timed(&d.read_all("out")),
+                [(met.to_owned(), 110)],
+                "{how:?} {one}, grace {grace}"
+            );
         }
     }
 }
@@ -334,14 +439,22 @@ type Step<'a> = (&'a str, &'a str, Option<&'a str>, i64, &'a [(&'a str, i64)]);
 
 #[test]
 fn rows_that_wait_for_a_table() {
-    let j = |how| joined(text("left", SourceKind::Stream), text("right", SourceKind::Table), Join { grace_ms: Some(10), ..join(how) }).0;
+    let j = |how| {
+        joined(
+            text("left", SourceKind::Stream),
+            text("right", SourceKind::Table),
+            Join { grace_ms: Some(10), ..join(how) },
+        )
+        .0
+    };
     let plan = j(How::Left);
     for restart in 0..9 {
         let mut d = driver(&plan);
         let steps: [Step<'_>; 9] = [
             ("right", "k", Some("a"), 0, &[]),
             ("left", "k", Some("A"), 5, &[]),
-            // The table of 7 is not what the row of 5 sees, and that of 4 is, although it comes later.
+            // The table of 7 is not what the row of 5 sees, and that of 4 is, although it comes
+            // later.
             ("right", "k", Some("c"), 7, &[]),
             ("right", "k", Some("b"), 4, &[]),
             ("left", "k", Some("B"), 8, &[]),
@@ -356,7 +469,8 @@ fn rows_that_wait_for_a_table() {
                 d.restart(&plan, Functions::default()).unwrap();
             }
             pipe(&mut d, topic, Some(key), *value, *time);
-            let expected: Vec<(String, i64)> = expected.iter().map(|(s, t)| ((*s).to_owned(), *t)).collect();
+            let expected: Vec<(String, i64)> =
+                expected.iter().map(|(s, t)| ((*s).to_owned(), *t)).collect();
             assert_eq!(timed(&d.read_all("out")), expected, "step {n}, restart before {restart}");
         }
         d.advance_time(50).unwrap();
@@ -373,8 +487,19 @@ fn rows_that_wait_for_a_table() {
 fn a_table_under_another_key() {
     let mut p = Plan::default();
     let l = p.push(text("left", SourceKind::Table), vec![]);
-    let r = p.push(source("right", SourceKind::Table, Format::Json, vec![Field::new("to", Type::String), Field::new("w", Type::Int)]), vec![]);
-    let r = p.push(NodeOp::SelectKey { columns: vec![("to".to_owned(), Expr::Col("to".to_owned()))] }, vec![r]);
+    let r = p.push(
+        source(
+            "right",
+            SourceKind::Table,
+            Format::Json,
+            vec![Field::new("to", Type::String), Field::new("w", Type::Int)],
+        ),
+        vec![],
+    );
+    let r = p.push(
+        NodeOp::SelectKey { columns: vec![("to".to_owned(), Expr::Col("to".to_owned()))] },
+        vec![r],
+    );
     let moved = p.push(NodeOp::Repartition { partitions: None }, vec![r]);
     let j = p.push(NodeOp::Join(join(How::Inner)), vec![l, moved]);
     p.push(sink("out"), vec![j]);
@@ -388,17 +513,21 @@ fn a_table_under_another_key() {
     assert_eq!(got[1].value, None);
 }
 
-/// Left and right rows lie in different partitions of different numbers: wants and answers go to where their keys are.
+/// Left and right rows lie in different partitions of different numbers: wants and answers go to
+/// where their keys are.
 #[test]
 fn a_foreign_key_join_over_partitions() {
     use wellhead_base::env::Rng;
     use wellhead_record::partitioner::Partitioner;
     let (plan, _) = foreign(How::Left);
-    let counts = std::collections::BTreeMap::from([("left".to_owned(), 3), ("right".to_owned(), 2)]);
+    let counts =
+        std::collections::BTreeMap::from([("left".to_owned(), 3), ("right".to_owned(), 2)]);
     let mut d = TestDriver::with_partitions(&plan, Functions::default(), &counts).unwrap();
     let mut put = |topic: &str, key: &str, value: Option<&str>, time: i64| {
         let n = counts[topic] as u32;
-        let p = Partitioner::ConsistentRandom.choose(Some(key.as_bytes()), n, &mut Rng::seeded(0)).unwrap();
+        let p = Partitioner::ConsistentRandom
+            .choose(Some(key.as_bytes()), n, &mut Rng::seeded(0))
+            .unwrap();
         d.pipe_batch(topic, p, &[(Some(key.as_bytes()), value.map(str::as_bytes), time)]).unwrap();
     };
     let (mut lefts, mut rights) = (Model::new(), Model::new());
@@ -420,7 +549,12 @@ fn a_foreign_key_join_over_partitions() {
         let row = r.value.is_some().then(|| format!("{},{}", member(&r, "fk"), member(&r, "v")));
         set(&mut last, &key, row);
     }
-    let expected: Model = lefts.iter().map(|(k, fk)| (k.clone(), format!("{fk},{}", rights.get(fk).map_or("null", String::as_str)))).collect();
+    let expected: Model = lefts
+        .iter()
+        .map(|(k, fk)| {
+            (k.clone(), format!("{fk},{}", rights.get(fk).map_or("null", String::as_str)))
+        })
+        .collect();
     assert!(expected.len() > 3, "seed 11 leaves rows");
     assert_eq!(last, expected);
 }

@@ -1,7 +1,8 @@
 //! Operators: what a node of the plan does with a chunk. One file per kind.
 //!
-//! An operator belongs to one task. It takes chunks on numbered inputs and gives chunks through its context; it knows no topic, clock or
-//! thread. Tables that are looked up belong to the task and are reached through the context.
+//! An operator belongs to one task. It takes chunks on numbered inputs and gives chunks through its
+//! context; it knows no topic, clock or thread. Tables that are looked up belong to the task and
+//! are reached through the context.
 
 mod adopt;
 pub mod aggregate;
@@ -63,7 +64,11 @@ impl Cx<'_> {
     fn name(&self) -> String {
         let (plan, at) = self.at;
         let node = &plan.plan.nodes[plan.nodes[at].origin];
-        format!("the {}{}", node.op.word(), node.name.as_ref().map_or_else(String::new, |n| format!(" {n}")))
+        format!(
+            "the {}{}",
+            node.op.word(),
+            node.name.as_ref().map_or_else(String::new, |n| format!(" {n}"))
+        )
     }
     /// Rows that are passed over.
     pub fn skip(&mut self, chunk: &Chunk, rows: Passed, why: &str) {
@@ -78,7 +83,12 @@ impl Cx<'_> {
         self.counters.late += rows.len() as u64;
         let (plan, at) = self.at;
         let taken = plan.nodes.iter().any(|n| n.inputs.contains(&Edge { node: at, port: 1 }));
-        self.behind(if taken { Fate::Aside } else { Fate::Late }, rows, stream_time, "its window was closed");
+        self.behind(
+            if taken { Fate::Aside } else { Fate::Late },
+            rows,
+            stream_time,
+            "its window was closed",
+        );
     }
     /// These rows came when some of what they belong to was closed.
     pub fn partly_late(&mut self, rows: &Chunk, stream_time: i64) {
@@ -108,7 +118,13 @@ impl Cx<'_> {
 }
 
 /// `made_by`: whose rows they are where they are no records of a topic.
-pub(crate) fn tell(told: &mut Told, fate: Fate, (chunk, rows): (&Chunk, Passed), made_by: &str, why: impl FnOnce() -> String) {
+pub(crate) fn tell(
+    told: &mut Told,
+    fate: Fate,
+    (chunk, rows): (&Chunk, Passed),
+    made_by: &str,
+    why: impl FnOnce() -> String,
+) {
     let from = chunk.origin.as_ref();
     let first = || Example {
         partition: from.map(|o| o.partition),
@@ -148,14 +164,16 @@ pub struct Counters {
     pub dead: u64,
     /// Rows that came after their window was closed.
     pub late: u64,
-    /// Rows without a key or without a value where one is needed, which Kafka Streams skips as well.
+    /// Rows without a key or without a value where one is needed, which Kafka Streams skips as
+    /// well.
     pub skipped: u64,
 }
 
 pub trait Operator: Send {
     /// A chunk on input `port`.
     fn process(&mut self, port: usize, chunk: Chunk, cx: &mut Cx<'_>) -> Result<()>;
-    /// All input that there was has been processed: give what is due (changes that were gathered, windows that are closed).
+    /// All input that there was has been processed: give what is due (changes that were gathered,
+    /// windows that are closed).
     fn round(&mut self, _cx: &mut Cx<'_>) -> Result<()> {
         Ok(())
     }
@@ -171,7 +189,8 @@ pub trait Operator: Send {
     fn store(&mut self) -> Option<&mut dyn Store> {
         None
     }
-    /// The wanted rows of its state (key columns, value columns), sorted by key; None where there is nothing to ask.
+    /// The wanted rows of its state (key columns, value columns), sorted by key; None where there
+    /// is nothing to ask.
     fn find(&self, _keys: &KeyRange) -> Result<Option<Chunk>> {
         Ok(None)
     }
@@ -204,10 +223,20 @@ pub struct Readers {
 }
 
 /// The operator of a checked node. `before`: its readers need to know what a change replaces.
-pub fn build(at: usize, plan: &Checked, functions: &Functions, before: bool) -> Result<Box<dyn Operator>> {
+pub fn build(
+    at: usize,
+    plan: &Checked,
+    functions: &Functions,
+    before: bool,
+) -> Result<Box<dyn Operator>> {
     built(at, plan, functions, Readers { before, ..Readers::default() })
 }
-pub(crate) fn built(at: usize, plan: &Checked, functions: &Functions, readers: Readers) -> Result<Box<dyn Operator>> {
+pub(crate) fn built(
+    at: usize,
+    plan: &Checked,
+    functions: &Functions,
+    readers: Readers,
+) -> Result<Box<dyn Operator>> {
     let node = &plan.nodes[at];
     let input = &plan.nodes[node.inputs[0].node];
     if let Some(op) = stateless::build(node, &input.schema, functions)? {
@@ -219,22 +248,39 @@ pub(crate) fn built(at: usize, plan: &Checked, functions: &Functions, readers: R
             None | Some(Window::Tumbling { .. } | Window::Hopping { .. }) => {
                 Ok(Box::new(aggregate::GroupBy::new(node, a, &input.schema, table, readers)?))
             }
-            Some(Window::Session { .. }) => Ok(Box::new(sessions::Sessions::new(node, a, &input.schema, readers)?)),
-            Some(Window::Sliding { .. }) => Ok(Box::new(sliding::Sliding::new(node, a, &input.schema, readers)?)),
+            Some(Window::Session { .. }) => {
+                Ok(Box::new(sessions::Sessions::new(node, a, &input.schema, readers)?))
+            }
+            Some(Window::Sliding { .. }) => {
+                Ok(Box::new(sliding::Sliding::new(node, a, &input.schema, readers)?))
+            }
         },
         NodeKind::Plan(NodeOp::Process { function, .. }) => {
-            let make = functions.process.get(function).ok_or_else(|| stateless::unknown(function, functions.process.keys()))?;
+            let make = functions
+                .process
+                .get(function)
+                .ok_or_else(|| stateless::unknown(function, functions.process.keys()))?;
             Ok(Box::new(process::Process::new(node, function, make)?))
         }
         NodeKind::Plan(NodeOp::Join(j)) => join::build(node, plan, j),
         NodeKind::ForeignLeft { on } => Ok(Box::new(join::Wants::new(at, node, input, on)?)),
-        NodeKind::ForeignRight { .. } => Ok(Box::new(join::Answers::new(node, &plan.nodes[node.inputs[1].node]))),
+        NodeKind::ForeignRight { .. } => {
+            Ok(Box::new(join::Answers::new(node, &plan.nodes[node.inputs[1].node])))
+        }
         NodeKind::ForeignResolve { left, how } => {
             let side = |at: usize, input: usize| plan.nodes[at].inputs[input].node;
             // Its input is the move behind the answers.
             let answers = input.inputs[0].node;
             let sides = (&plan.nodes[side(*left, 0)], &plan.nodes[side(answers, 1)]);
-            Ok(Box::new(join::Resolve::new(node, *left, *how, input, sides.0, sides.1, readers.before)))
+            Ok(Box::new(join::Resolve::new(
+                node,
+                *left,
+                *how,
+                input,
+                sides.0,
+                sides.1,
+                readers.before,
+            )))
         }
         _ => Err(Error::new(Code::NOT_IMPLEMENTED, format!("{node:?}"))),
     }
@@ -244,7 +290,8 @@ pub(crate) fn built(at: usize, plan: &Checked, functions: &Functions, readers: R
 pub(crate) const NO_VALUE: &str = "it has no value";
 pub(crate) const NO_KEY: &str = "it has no key";
 
-/// The rows of a chunk that a stream operator with a memory works on: those with a value. The others are counted as skipped.
+/// The rows of a chunk that a stream operator with a memory works on: those with a value. The
+/// others are counted as skipped.
 pub(crate) fn with_values(chunk: Chunk, cx: &mut Cx<'_>) -> Result<Chunk> {
     let Some(ops) = &chunk.ops else { return Ok(chunk) };
     let keep: arrow_array::BooleanArray = ops.iter().map(|o| Some(*o != Op::Delete)).collect();

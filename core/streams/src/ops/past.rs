@@ -1,8 +1,9 @@
 //! How long closed windows are kept for those who ask.
 //!
-//! Owns: the span, the greatest number, and the point from which on everything is there. An operator drops a window for its age, which
-//! whoever reads the changelog later does as well; or as there are too many, and then it says so by `since`, so that a restart does not
-//! bring back half a window.
+//! Owns: the span, the greatest number, and the point from which on everything is there. An
+//! operator drops a window for its age, which whoever reads the changelog later does as well; or as
+//! there are too many, and then it says so by `since`, so that a restart does not bring back half a
+//! window.
 
 use crate::limits::PAST_MS;
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,11 +1,15 @@
-//! Random plans over random rows: what comes out when rows come in chunks of any length, with restarts between them, is what comes out row by
-//! row without one.
+//! Random plans over random rows: what comes out when rows come in chunks of any length, with
+//! restarts between them, is what comes out row by row without one.
 //!
-//! Where every result is determined (joins of streams, final results of windows) the outputs are equal record by record; where a chunk may
-//! skip a result that another replaces at once (changes), what is left at the end is.
+//! Where every result is determined (joins of streams, final results of windows) the outputs are
+//! equal record by record; where a chunk may skip a result that another replaces at once (changes),
+//! what is left at the end is.
 
 use super::Functions;
-use crate::build::{self, Builder, Source, Stream, Table, Within, collect, count, count_distinct, last, max, reduce, sum, within};
+use crate::build::{
+    self, Builder, Source, Stream, Table, Within, collect, count, count_distinct, last, max,
+    reduce, sum, within,
+};
 use crate::driver::TestDriver;
 use crate::plan::{Emit, How, Plan};
 use crate::types::Type;
@@ -29,8 +33,17 @@ struct Recipe {
     last_filter: bool,
 }
 fn recipe() -> impl Strategy<Value = Recipe> {
-    (any::<bool>(), any::<bool>(), 0..6u8, 0..3u8, 0..6u8, 0..6u8, any::<bool>())
-        .prop_map(|(filter, rekey, join, how, window, function, last_filter)| Recipe { filter, rekey, join, how, window, function, last_filter })
+    (any::<bool>(), any::<bool>(), 0..6u8, 0..3u8, 0..6u8, 0..6u8, any::<bool>()).prop_map(
+        |(filter, rekey, join, how, window, function, last_filter)| Recipe {
+            filter,
+            rekey,
+            join,
+            how,
+            window,
+            function,
+            last_filter,
+        },
+    )
 }
 
 fn source(topic: &str) -> Source {
@@ -40,7 +53,8 @@ fn source(topic: &str) -> Source {
 /// The plan, and whether its outputs are determined record by record.
 fn plan(r: Recipe) -> (Plan, bool) {
     let b = Builder::new();
-    let (mut left, right, table) = (b.stream(source("left")), b.stream(source("right")), b.table(source("table")));
+    let (mut left, right, table) =
+        (b.stream(source("left")), b.stream(source("right")), b.table(source("table")));
     if r.filter {
         left = left.filter("v % 4 <> 1");
     }
@@ -65,7 +79,10 @@ fn plan(r: Recipe) -> (Plan, bool) {
         }
         _ => {
             exact = false;
-            finish_table(&table.join_on(&totals(&right), inner_or_left, ["cast(v % 3 as string)"]), r);
+            finish_table(
+                &table.join_on(&totals(&right), inner_or_left, ["cast(v % 3 as string)"]),
+                r,
+            );
             return (b.plan().unwrap(), exact);
         }
     };
@@ -78,7 +95,12 @@ fn plan(r: Recipe) -> (Plan, bool) {
         4 => count_distinct("n", "w"),
         _ => reduce("n", "v", "acc * 3 + value"),
     };
-    let windows = [build::tumbling(ms(10)), build::hop(ms(10), ms(4)), build::session(ms(5)), build::sliding(ms(7))];
+    let windows = [
+        build::tumbling(ms(10)),
+        build::hop(ms(10), ms(4)),
+        build::session(ms(5)),
+        build::sliding(ms(7)),
+    ];
     match windows.get(usize::from(r.window)) {
         Some(w) => grouped.window(*w).grace(ms(3)).emit(Emit::Final).agg(&[column]).to("out"),
         None if r.window == 4 => {
@@ -107,7 +129,11 @@ fn rows() -> impl Strategy<Value = Vec<Row>> {
     // Times go forward, with some that come late.
     proptest::collection::vec((0..3u8, 0..4u8, value, 0..12i64), 1..60).prop_map(|rows| {
         let steps = rows.into_iter().enumerate();
-        steps.map(|(i, (topic, key, value, back))| (topic, key, value, (100 + 2 * i as i64) - if back > 8 { back * 2 } else { 0 })).collect()
+        steps
+            .map(|(i, (topic, key, value, back))| {
+                (topic, key, value, (100 + 2 * i as i64) - if back > 8 { back * 2 } else { 0 })
+            })
+            .collect()
     })
 }
 
@@ -122,10 +148,21 @@ fn run(p: &Plan, rows: &[Row], cuts: Option<&[u8]>) -> Output {
     while at < rows.len() {
         let n = cut.as_mut().map_or(7, |c| *c.next().unwrap());
         // A chunk is of one topic.
-        let same = rows[at..].iter().take(1 + usize::from(n % 7)).take_while(|r| r.0 == rows[at].0).count();
-        let batch: Vec<_> =
-            rows[at..at + same].iter().map(|(_, k, v, t)| (k.to_string(), v.map(|(v, w)| format!(r#"{{"v":{v},"w":{w}}}"#)), *t)).collect();
-        let batch: Vec<_> = batch.iter().map(|(k, v, t)| (Some(k.as_bytes()), v.as_ref().map(|v| v.as_bytes()), *t)).collect();
+        let same = rows[at..]
+            .iter()
+            .take(1 + usize::from(n % 7))
+            .take_while(|r| r.0 == rows[at].0)
+            .count();
+        let batch: Vec<_> = rows[at..at + same]
+            .iter()
+            .map(|(_, k, v, t)| {
+                (k.to_string(), v.map(|(v, w)| format!(r#"{{"v":{v},"w":{w}}}"#)), *t)
+            })
+            .collect();
+        let batch: Vec<_> = batch
+            .iter()
+            .map(|(k, v, t)| (Some(k.as_bytes()), v.as_ref().map(|v| v.as_bytes()), *t))
+            .collect();
         // A plan does not read all three.
         let _ = d.pipe_batch(["left", "right", "table"][usize::from(rows[at].0)], 0, &batch);
         if cuts.is_some() && n.is_multiple_of(3) {
@@ -135,7 +172,8 @@ fn run(p: &Plan, rows: &[Row], cuts: Option<&[u8]>) -> Output {
     }
     d.advance_time(10_000).unwrap();
     let text = |b: Option<Vec<u8>>| b.map(|b| String::from_utf8(b).unwrap());
-    let records = d.read_all("out").into_iter().map(|r| (text(r.key), text(r.value), r.timestamp)).collect();
+    let records =
+        d.read_all("out").into_iter().map(|r| (text(r.key), text(r.value), r.timestamp)).collect();
     Output { records, late: d.counters().late }
 }
 fn at_the_end(o: &Output) -> BTreeMap<Option<String>, String> {
@@ -152,7 +190,11 @@ fn at_the_end(o: &Output) -> BTreeMap<Option<String>, String> {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(256))]
     #[test]
-    fn chunks_and_restarts_change_nothing(recipe in recipe(), rows in rows(), cuts in proptest::collection::vec(any::<u8>(), 6)) {
+    fn chunks_and_restarts_change_nothing(
+        recipe in recipe(),
+        rows in rows(),
+        cuts in proptest::collection::vec(any::<u8>(), 6),
+    ) {
         let (p, exact) = plan(recipe);
         let (one, cut) = (run(&p, &rows, None), run(&p, &rows, Some(&cuts)));
         if exact {

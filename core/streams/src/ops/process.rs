@@ -1,8 +1,11 @@
-//! A user's operator: a function over batches that keeps bytes per key and is called back by timers.
+//! A user's operator: a function over batches that keeps bytes per key and is called back by
+//! timers.
 //!
-//! Owns: the state, the timers, and both in the changelog. Does not own: what the function does. A batch is the rows of a chunk, so a
-//! function sees the timers that its own batch made due behind that batch. Each timer is given once; one that is set while timers are
-//! given and is due already is given with the next batch, round or advance of time, so a function cannot keep the task for itself.
+//! Owns: the state, the timers, and both in the changelog. Does not own: what the function does. A
+//! batch is the rows of a chunk, so a function sees the timers that its own batch made due behind
+//! that batch. Each timer is given once; one that is set while timers are given and is due already
+//! is given with the next batch, round or advance of time, so a function cannot keep the task for
+//! itself.
 
 use super::{Cx, Operator, TableCodec, user};
 use crate::chunk::Chunk;
@@ -15,13 +18,25 @@ use std::collections::{BTreeSet, HashSet};
 use std::sync::Arc;
 use wellhead_base::Result;
 
-/// The user's side. Made once per task, so what is kept in `self` is of that task alone and gone after a restart.
+/// The user's side. Made once per task, so what is kept in `self` is of that task alone and gone
+/// after a restart.
 pub trait Processor: Send {
-    /// Rows as `Functions::map` gets them: key columns, value columns, `_timestamp`. Row n of the batch is row n of `state`. What is given
-    /// is the node's value columns; with another number of rows than the batch, also the key columns and `_timestamp`.
-    fn process(&mut self, batch: &RecordBatch, state: &mut State<'_>) -> Result<Option<RecordBatch>>;
-    /// Timers that are due, by time: key columns, and in `_timestamp` the time that each was set for. Gives rows likewise.
-    fn timers(&mut self, _due: &RecordBatch, _clock: Clock, _state: &mut State<'_>) -> Result<Option<RecordBatch>> {
+    /// Rows as `Functions::map` gets them: key columns, value columns, `_timestamp`. Row n of the
+    /// batch is row n of `state`. What is given is the node's value columns; with another number of
+    /// rows than the batch, also the key columns and `_timestamp`.
+    fn process(
+        &mut self,
+        batch: &RecordBatch,
+        state: &mut State<'_>,
+    ) -> Result<Option<RecordBatch>>;
+    /// Timers that are due, by time: key columns, and in `_timestamp` the time that each was set
+    /// for. Gives rows likewise.
+    fn timers(
+        &mut self,
+        _due: &RecordBatch,
+        _clock: Clock,
+        _state: &mut State<'_>,
+    ) -> Result<Option<RecordBatch>> {
         Ok(None)
     }
 }
@@ -123,10 +138,17 @@ impl Process {
             event_time: None,
         })
     }
-    /// The timers that are due by now. Those that the function sets meanwhile wait for the next time.
+    /// The timers that are due by now. Those that the function sets meanwhile wait for the next
+    /// time.
     fn fire(&mut self, clock: Clock, now: i64, cx: &mut Cx<'_>) -> Result<()> {
         let from = (clock, i64::MIN, Vec::new());
-        let due: Vec<Timer> = self.kept.timers.range(from..).take_while(|(c, t, _)| *c == clock && *t <= now).cloned().collect();
+        let due: Vec<Timer> = self
+            .kept
+            .timers
+            .range(from..)
+            .take_while(|(c, t, _)| *c == clock && *t <= now)
+            .cloned()
+            .collect();
         if due.is_empty() {
             return Ok(());
         }
@@ -142,7 +164,8 @@ impl Process {
         let chunk = Chunk::new(self.timer_schema.clone(), columns, times);
         let mut state = State { keys: &keys, kept: &mut self.kept, event_time: self.event_time };
         let (rows, processor) = (chunk.to_record_batch()?, &mut self.processor);
-        if let Some(out) = user::called(&self.name, || processor.timers(&rows, clock, &mut state))? {
+        if let Some(out) = user::called(&self.name, || processor.timers(&rows, clock, &mut state))?
+        {
             cx.emit(user::batch(&self.name, &self.schema, &chunk, &out)?);
         }
         Ok(())
@@ -179,7 +202,8 @@ impl Operator for Process {
     }
 }
 
-/// Key 0 and the row's key: its value, as a table has it. Key 1, clock (a byte), time (8 bytes, big-endian) and the row's key: a timer.
+/// Key 0 and the row's key: its value, as a table has it. Key 1, clock (a byte), time (8 bytes,
+/// big-endian) and the row's key: a timer.
 fn timer_key(t: &Timer) -> Vec<u8> {
     [&[1, t.0 as u8][..], &t.1.to_be_bytes(), &t.2].concat()
 }

@@ -1,4 +1,5 @@
-//! A processor that counts per key and says its count ten milliseconds after the key's first row, by event time and by the wall clock.
+//! A processor that counts per key and says its count ten milliseconds after the key's first row,
+//! by event time and by the wall clock.
 
 use super::*;
 use crate::driver::TestDriver;
@@ -16,8 +17,13 @@ fn count(state: &State<'_>, row: usize) -> i64 {
     state.get(row).map_or(0, |b| i64::from_be_bytes(b.try_into().unwrap()))
 }
 impl Processor for Counter {
-    fn process(&mut self, batch: &RecordBatch, state: &mut State<'_>) -> Result<Option<RecordBatch>> {
-        let times = batch.column_by_name("_timestamp").unwrap().as_primitive::<TimestampMillisecondType>();
+    fn process(
+        &mut self,
+        batch: &RecordBatch,
+        state: &mut State<'_>,
+    ) -> Result<Option<RecordBatch>> {
+        let times =
+            batch.column_by_name("_timestamp").unwrap().as_primitive::<TimestampMillisecondType>();
         let values = batch.column_by_name("v").unwrap().as_string::<i32>();
         for row in 0..batch.num_rows() {
             let n = count(state, row);
@@ -33,15 +39,23 @@ impl Processor for Counter {
             }
         }
         // Half of what comes goes on, so there are no rows to take keys and times from.
-        let keep: arrow_array::BooleanArray = (0..batch.num_rows()).map(|i| Some(values.value(i) == "pass")).collect();
+        let keep: arrow_array::BooleanArray =
+            (0..batch.num_rows()).map(|i| Some(values.value(i) == "pass")).collect();
         let out = arrow_select::filter::filter_record_batch(batch, &keep).unwrap();
         let n: Int64Array = (0..out.num_rows()).map(|_| Some(-1)).collect();
         let mut columns = out.columns().to_vec();
         columns[1] = Arc::new(n);
         Ok(Some(named(&["k", "n", "_timestamp"], columns)))
     }
-    fn timers(&mut self, due: &RecordBatch, clock: Clock, state: &mut State<'_>) -> Result<Option<RecordBatch>> {
-        let n: Int64Array = (0..due.num_rows()).map(|i| Some(count(state, i) + if clock == Clock::Wall { 100 } else { 0 })).collect();
+    fn timers(
+        &mut self,
+        due: &RecordBatch,
+        clock: Clock,
+        state: &mut State<'_>,
+    ) -> Result<Option<RecordBatch>> {
+        let n: Int64Array = (0..due.num_rows())
+            .map(|i| Some(count(state, i) + if clock == Clock::Wall { 100 } else { 0 }))
+            .collect();
         Ok(Some(named(&["n"], vec![Arc::new(n)])))
     }
 }
@@ -66,10 +80,26 @@ fn plan() -> (Plan, Functions) {
         }),
         vec![],
     );
-    let c = p.push(NodeOp::Process { function: "counter".to_owned(), fields: vec![Field::new("n", Type::Int)] }, vec![s]);
+    let c = p.push(
+        NodeOp::Process {
+            function: "counter".to_owned(),
+            fields: vec![Field::new("n", Type::Int)],
+        },
+        vec![s],
+    );
     let format = Format::Text;
     let columns = Some(vec!["n".to_owned()]);
-    p.push(NodeOp::Sink(Sink { topic: "out".to_owned(), format, key_format: None, columns, key: None, partitions: None }), vec![c]);
+    p.push(
+        NodeOp::Sink(Sink {
+            topic: "out".to_owned(),
+            format,
+            key_format: None,
+            columns,
+            key: None,
+            partitions: None,
+        }),
+        vec![c],
+    );
     let mut f = Functions::default();
     f.process.insert("counter".to_owned(), Arc::new(|| Box::new(Counter)));
     (p, f)
@@ -92,10 +122,21 @@ fn state_and_timers_also_over_a_restart() {
                 d.restart(&p, f.clone()).unwrap();
             }
         };
-        let pipe = |d: &mut TestDriver, k: &str, v: &str, t: i64| d.pipe("in", Some(k.as_bytes()), Some(v.as_bytes()), t).unwrap();
+        let pipe = |d: &mut TestDriver, k: &str, v: &str, t: i64| {
+            d.pipe("in", Some(k.as_bytes()), Some(v.as_bytes()), t).unwrap()
+        };
         pipe(&mut d, "a", "x", 5);
         step(0, &mut d);
-        d.pipe_batch("in", 0, &[(Some(b"a"), Some(b"x"), 6), (Some(b"b"), Some(b"pass"), 7), (Some(b"a"), Some(b"x"), 8)]).unwrap();
+        d.pipe_batch(
+            "in",
+            0,
+            &[
+                (Some(b"a"), Some(b"x"), 6),
+                (Some(b"b"), Some(b"pass"), 7),
+                (Some(b"a"), Some(b"x"), 8),
+            ],
+        )
+        .unwrap();
         assert_eq!(out(&mut d), [row("b", "-1", 7)], "restart {restart}");
         step(1, &mut d);
         // a's timer of 15 and b's of 17 are due, in this order.
@@ -111,7 +152,11 @@ fn state_and_timers_also_over_a_restart() {
         assert_eq!(out(&mut d), []);
         step(4, &mut d);
         d.advance_wall(1).unwrap();
-        assert_eq!(out(&mut d), [row("a", "103", 1000), row("b", "101", 1000)], "restart {restart}");
+        assert_eq!(
+            out(&mut d),
+            [row("a", "103", 1000), row("b", "101", 1000)],
+            "restart {restart}"
+        );
         d.advance_wall(5000).unwrap();
         assert_eq!(out(&mut d), []);
     }

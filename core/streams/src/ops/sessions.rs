@@ -1,11 +1,14 @@
 //! group_by over sessions: rows of a group that are at most a gap apart.
 //!
-//! Owns: the sessions that are open, which of them readers know and under which bounds, late rows. A session's start and end are the times
-//! of its first and last row, both in it. Invariants, as Kafka Streams has them: open sessions of a group are more than a gap apart; one is
-//! closed when stream time is more than gap and grace beyond its end, and then nothing changes it; a row is late when it meets no open
-//! session and its own would be closed. A session that grows or is swallowed by another gets another key: its old key is deleted first.
-//! What comes out with emit every and emit final does not depend on how rows were cut into chunks. A closed session stays for readers
-//! for a day (`Past`). A row looks at the open sessions near it alone, however many its group has.
+//! Owns: the sessions that are open, which of them readers know and under which bounds, late rows.
+//! A session's start and end are the times of its first and last row, both in it. Invariants, as
+//! Kafka Streams has them: open sessions of a group are more than a gap apart; one is closed when
+//! stream time is more than gap and grace beyond its end, and then nothing changes it; a row is
+//! late when it meets no open session and its own would be closed. A session that grows or is
+//! swallowed by another gets another key: its old key is deleted first. What comes out with emit
+//! every and emit final does not depend on how rows were cut into chunks. A closed session stays
+//! for readers for a day (`Past`). A row looks at the open sessions near it alone, however many its
+//! group has.
 
 use super::cells::{self, Cells, Given, Value};
 use super::grouping::{Columns, put_aside, with_keys};
@@ -91,14 +94,22 @@ pub struct Sessions {
     gone: Vec<Vec<u8>>,
     /// Slots of swallowed sessions that events still name.
     swallowed: Vec<u32>,
-    /// Closed by rows of the chunk that is worked on: nothing meets them, and their results are still to be given.
+    /// Closed by rows of the chunk that is worked on: nothing meets them, and their results are
+    /// still to be given.
     shut: Vec<u32>,
     past: Closed,
 }
 
 impl Sessions {
-    pub fn new(node: &CheckedNode, spec: &Aggregate, input: &Arc<Schema>, readers: Readers) -> Result<Sessions> {
-        let Some(Window::Session { gap_ms }) = spec.window else { unreachable!("it is made for sessions") };
+    pub fn new(
+        node: &CheckedNode,
+        spec: &Aggregate,
+        input: &Arc<Schema>,
+        readers: Readers,
+    ) -> Result<Sessions> {
+        let Some(Window::Session { gap_ms }) = spec.window else {
+            unreachable!("it is made for sessions")
+        };
         Ok(Sessions {
             schema: node.schema.clone(),
             by: input.key_fields().iter().map(|f| f.ty.clone()).collect(),
@@ -153,10 +164,12 @@ impl Sessions {
         self.ends.push(Reverse((end, self.id, slot)));
         slot
     }
-    /// Where an open session lies in its group's list, by its start. While state comes back there may be another one with that start: what
-    /// a program that was killed made of it, before its removal is read.
+    /// Where an open session lies in its group's list, by its start. While state comes back there
+    /// may be another one with that start: what a program that was killed made of it, before its
+    /// removal is read.
     fn place(&self, group: u32, start: i64, is: impl Fn(u32) -> bool) -> Option<usize> {
-        let (list, of) = (&self.lists[group as usize].open, |slot: u32| &self.sessions[slot as usize]);
+        let (list, of) =
+            (&self.lists[group as usize].open, |slot: u32| &self.sessions[slot as usize]);
         let first = list.partition_point(|o| of(*o).start < start);
         (first..list.len()).take_while(|at| of(list[*at]).start == start).find(|at| is(list[*at]))
     }
@@ -179,7 +192,9 @@ impl Sessions {
     }
     /// Sessions that stream time has closed leave the lists, so that rows need not look at them.
     fn shut(&mut self) {
-        while let Some(Reverse((end, id, slot))) = self.ends.peek().copied().filter(|Reverse((end, _, _))| self.closed(*end)) {
+        while let Some(Reverse((end, id, slot))) =
+            self.ends.peek().copied().filter(|Reverse((end, _, _))| self.closed(*end))
+        {
             self.ends.pop();
             let s = self.sessions[slot as usize];
             if !s.live || s.id != id {
@@ -227,7 +242,11 @@ impl Sessions {
         if !self.before {
             return Ok(());
         }
-        let mut fresh: Vec<u32> = slots.iter().copied().filter(|s| self.sessions[*s as usize].known.is_some() && !self.cells.remembers(*s)).collect();
+        let mut fresh: Vec<u32> = slots
+            .iter()
+            .copied()
+            .filter(|s| self.sessions[*s as usize].known.is_some() && !self.cells.remembers(*s))
+            .collect();
         fresh.sort_unstable();
         fresh.dedup();
         self.cells.remember(&self.schema, &fresh)
@@ -275,7 +294,14 @@ impl Sessions {
         for e in events {
             match e {
                 Event::Gone { group, bounds: (start, end), old } => {
-                    given.push(Given { key: self.groups.key(group), start, end, op: Op::Delete, time: end, value: Value::Old(old) });
+                    given.push(Given {
+                        key: self.groups.key(group),
+                        start,
+                        end,
+                        op: Op::Delete,
+                        time: end,
+                        value: Value::Old(old),
+                    });
                 }
                 Event::Changed(slot) => {
                     let s = self.sessions[slot as usize];
@@ -284,14 +310,35 @@ impl Sessions {
                     }
                     let key = self.groups.key(s.group);
                     let old = self.cells.take_old(slot);
-                    let now = |op| Given { key, start: s.start, end: s.end, op, time: s.end, value: Value::Slot(slot) };
+                    let now = |op| Given {
+                        key,
+                        start: s.start,
+                        end: s.end,
+                        op,
+                        time: s.end,
+                        value: Value::Slot(slot),
+                    };
                     match s.known {
                         Some((start, end)) if (start, end) != (s.start, s.end) => {
-                            given.push(Given { key, start, end, op: Op::Delete, time: end, value: Value::Old(old) });
+                            given.push(Given {
+                                key,
+                                start,
+                                end,
+                                op: Op::Delete,
+                                time: end,
+                                value: Value::Old(old),
+                            });
                             given.push(now(Op::Insert));
                         }
                         Some((start, end)) if old.is_some() => {
-                            given.push(Given { key, start, end, op: Op::Before, time: end, value: Value::Old(old) });
+                            given.push(Given {
+                                key,
+                                start,
+                                end,
+                                op: Op::Before,
+                                time: end,
+                                value: Value::Old(old),
+                            });
                             given.push(now(Op::After));
                         }
                         _ => given.push(now(Op::Insert)),
@@ -333,7 +380,14 @@ impl Sessions {
             let one = |slot: &u32| {
                 let s = &self.sessions[*slot as usize];
                 let key = self.groups.key(s.group);
-                Given { key, start: s.start, end: s.end, op: Op::Insert, time: s.end, value: Value::Slot(*slot) }
+                Given {
+                    key,
+                    start: s.start,
+                    end: s.end,
+                    op: Op::Insert,
+                    time: s.end,
+                    value: Value::Slot(*slot),
+                }
             };
             let given: Vec<Given<'_>> = closed.iter().map(one).collect();
             cx.emit(cells::results(&self.schema, &self.cells, &given)?);
@@ -365,10 +419,16 @@ impl Operator for Sessions {
             met.clear();
             let group = self.groups.find(key);
             if let Some(g) = group {
-                let (open, of) = (&self.lists[g as usize].open, |slot: &u32| &self.sessions[*slot as usize]);
+                let (open, of) =
+                    (&self.lists[g as usize].open, |slot: &u32| &self.sessions[*slot as usize]);
                 // They are more than a gap apart, so that those near a row lie next to each other.
                 let behind = open.partition_point(|s| of(s).start <= time.saturating_add(self.gap));
-                met.extend(open.range(..behind).rev().inspect(|_| look()).take_while(|s| of(s).end >= time.saturating_sub(self.gap)));
+                met.extend(
+                    open.range(..behind)
+                        .rev()
+                        .inspect(|_| look())
+                        .take_while(|s| of(s).end >= time.saturating_sub(self.gap)),
+                );
                 met.reverse();
             }
             if met.is_empty() && self.closed(time) {
@@ -433,10 +493,19 @@ impl Operator for Sessions {
         let groups = cells::asked_for(&self.groups, keys, &self.schema);
         let mut given = Vec::new();
         let open = |g: u32| self.lists[g as usize].open.iter().copied();
-        for slot in groups.iter().flat_map(|g| self.past.of(*g).map(|(_, slot)| slot).chain(open(*g))) {
+        for slot in
+            groups.iter().flat_map(|g| self.past.of(*g).map(|(_, slot)| slot).chain(open(*g)))
+        {
             let s = &self.sessions[slot as usize];
             let key = self.groups.key(s.group);
-            given.push(Given { key, start: s.start, end: s.end, op: Op::Insert, time: s.end, value: Value::Slot(slot) });
+            given.push(Given {
+                key,
+                start: s.start,
+                end: s.end,
+                op: Op::Insert,
+                time: s.end,
+                value: Value::Slot(slot),
+            });
         }
         keys.cut(&cells::results(&self.schema, &self.cells, &given)?).map(Some)
     }
@@ -529,8 +598,14 @@ impl Store for Sessions {
         self.stream_time = NEVER;
     }
     fn bytes(&self) -> usize {
-        let lists: usize = self.lists.iter().map(|l| l.open.capacity() * 4 + size_of::<List>()).sum();
-        self.cells.bytes() + self.groups.bytes() + lists + self.sessions.capacity() * size_of::<Session>() + self.ends.len() * 24 + self.past.bytes()
+        let lists: usize =
+            self.lists.iter().map(|l| l.open.capacity() * 4 + size_of::<List>()).sum();
+        self.cells.bytes()
+            + self.groups.bytes()
+            + lists
+            + self.sessions.capacity() * size_of::<Session>()
+            + self.ends.len() * 24
+            + self.past.bytes()
     }
     fn time(&self) -> Option<i64> {
         (self.stream_time != NEVER).then_some(self.stream_time)
@@ -543,7 +618,8 @@ impl Store for Sessions {
     }
     fn set_since(&mut self, since: Option<i64>) {
         // An earlier release kept no closed session, and did not write its last changes.
-        self.past.kept.since = since.unwrap_or(self.stream_time.saturating_sub(self.gap).saturating_sub(self.grace));
+        self.past.kept.since =
+            since.unwrap_or(self.stream_time.saturating_sub(self.gap).saturating_sub(self.grace));
     }
 }
 
@@ -554,8 +630,9 @@ mod tests {
     use crate::plan::{Agg, NodeOp, Plan, Source, SourceKind};
     use crate::types::Field;
 
-    /// A program that was killed leaves what its session had become behind the one that is committed. The next one writes the committed
-    /// one again and removes the other: whoever reads all of it has one session.
+    /// A program that was killed leaves what its session had become behind the one that is
+    /// committed. The next one writes the committed one again and removes the other: whoever reads
+    /// all of it has one session.
     #[test]
     fn a_session_that_a_killed_program_grew_is_gone() {
         let mut p = Plan::default();
@@ -573,9 +650,18 @@ mod tests {
             strict: true,
         };
         let from = p.push(NodeOp::Source(source), vec![]);
-        let count = ("n".to_owned(), Agg { function: "count".to_owned(), arg: None, param: None, reduce: None });
+        let count = (
+            "n".to_owned(),
+            Agg { function: "count".to_owned(), arg: None, param: None, reduce: None },
+        );
         let window = Some(Window::Session { gap_ms: 10 });
-        let spec = Aggregate { by: vec!["k".to_owned()], window, grace_ms: 0, columns: vec![count], emit: Emit::Changes };
+        let spec = Aggregate {
+            by: vec!["k".to_owned()],
+            window,
+            grace_ms: 0,
+            columns: vec![count],
+            emit: Emit::Changes,
+        };
         let at = p.push(NodeOp::Aggregate(spec.clone()), vec![from]);
         let plan = p.check().expect("a plan");
         let (node, input) = (&plan.nodes[at], &plan.nodes[from].schema);

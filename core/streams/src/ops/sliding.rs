@@ -1,13 +1,17 @@
-//! group_by over sliding windows: one for each different set of a group's rows that lie in a span of the window's size (KIP-450).
+//! group_by over sliding windows: one for each different set of a group's rows that lie in a span
+//! of the window's size (KIP-450).
 //!
-//! A row of time t makes the window that ends with it, [t - size, t], and, when there are rows after it, the one right behind it,
-//! [t + 1, t + 1 + size]; both ends are included. As in Kafka Streams no window starts before the epoch: a row that is earlier than the
-//! size makes [0, size] instead.
+//! A row of time t makes the window that ends with it, [t - size, t], and, when there are rows
+//! after it, the one right behind it, [t + 1, t + 1 + size]; both ends are included. As in Kafka
+//! Streams no window starts before the epoch: a row that is earlier than the size makes [0, size]
+//! instead.
 //!
-//! Owns: each group's rows (the aggregates' arguments) as long as a window can be made that has them, the open windows, late rows.
-//! Invariants: an open window has every row of its span that was not late, whatever the order in which they came; a window is closed when
-//! stream time is more than the grace beyond its end; a row is late when all windows that it could be in are closed. The rows alone are
-//! kept in the changelog, as the open windows follow from them. A closed window stays for readers for a day (`Past`), in memory alone.
+//! Owns: each group's rows (the aggregates' arguments) as long as a window can be made that has
+//! them, the open windows, late rows. Invariants: an open window has every row of its span that was
+//! not late, whatever the order in which they came; a window is closed when stream time is more
+//! than the grace beyond its end; a row is late when all windows that it could be in are closed.
+//! The rows alone are kept in the changelog, as the open windows follow from them. A closed window
+//! stays for readers for a day (`Past`), in memory alone.
 
 use super::cells::{self, Cells, Given, Value};
 use super::grouping::{Columns, put_aside, with_keys};
@@ -71,8 +75,15 @@ pub struct Sliding {
 }
 
 impl Sliding {
-    pub fn new(node: &CheckedNode, spec: &Aggregate, input: &Arc<Schema>, readers: Readers) -> Result<Sliding> {
-        let Some(Window::Sliding { size_ms }) = spec.window else { unreachable!("it is made for sliding windows") };
+    pub fn new(
+        node: &CheckedNode,
+        spec: &Aggregate,
+        input: &Arc<Schema>,
+        readers: Readers,
+    ) -> Result<Sliding> {
+        let Some(Window::Sliding { size_ms }) = spec.window else {
+            unreachable!("it is made for sliding windows")
+        };
         let columns = Columns::new(&spec.columns, input, false)?;
         let types: Vec<Option<Type>> = columns.arg_types();
         Ok(Sliding {
@@ -143,14 +154,23 @@ impl Sliding {
     fn make(&mut self, group: u32, start: i64) -> Result<u32> {
         let slot = self.cells.make();
         // In the order of arrival, as if it had been there all along.
-        let mut rows: Vec<(u64, i64, &[u8])> =
-            self.of[group as usize].rows.range((start, 0)..=(self.end(start), u64::MAX)).map(|((t, n), a)| (*n, *t, &a[..])).collect();
+        let mut rows: Vec<(u64, i64, &[u8])> = self.of[group as usize]
+            .rows
+            .range((start, 0)..=(self.end(start), u64::MAX))
+            .map(|((t, n), a)| (*n, *t, &a[..]))
+            .collect();
         rows.sort_unstable_by_key(|r| r.0);
         let args = self.decode(rows.iter().map(|r| r.2))?;
         let times: Vec<i64> = rows.iter().map(|r| r.1).collect();
         let all: Vec<u32> = (0..rows.len() as u32).collect();
         let seq = rows.last().map_or(0, |r| r.0);
-        let pane = Pane { group, start, time: times.iter().copied().max().unwrap_or(start), seq, known: false };
+        let pane = Pane {
+            group,
+            start,
+            time: times.iter().copied().max().unwrap_or(start),
+            seq,
+            known: false,
+        };
         self.cells.update(&vec![slot; all.len()], &args, &all, &times)?;
         if slot as usize == self.panes.len() {
             self.panes.push(pane);
@@ -161,7 +181,8 @@ impl Sliding {
         self.starts.insert((start, slot));
         Ok(slot)
     }
-    /// The windows that a row makes, as far as they are missing: its own two, and the one behind the row before it.
+    /// The windows that a row makes, as far as they are missing: its own two, and the one behind
+    /// the row before it.
     fn missing(&self, group: u32, time: i64) -> Vec<i64> {
         let g = &self.of[group as usize];
         let mut starts = vec![self.left(time)];
@@ -182,14 +203,29 @@ impl Sliding {
         if !self.before {
             return Ok(());
         }
-        let fresh: Vec<u32> = slots.iter().copied().filter(|s| self.panes[*s as usize].known && !self.cells.remembers(*s)).collect();
+        let fresh: Vec<u32> = slots
+            .iter()
+            .copied()
+            .filter(|s| self.panes[*s as usize].known && !self.cells.remembers(*s))
+            .collect();
         self.cells.remember(&self.schema, &fresh)
     }
-    fn row(&mut self, i: usize, key: &[u8], time: i64, stored: &[u8], args: &[Option<ArrayRef>]) -> Result<()> {
+    fn row(
+        &mut self,
+        i: usize,
+        key: &[u8],
+        time: i64,
+        stored: &[u8],
+        args: &[Option<ArrayRef>],
+    ) -> Result<()> {
         let group = self.group(key);
         let from = self.left(time);
         let windows = &self.of[group as usize].windows;
-        let mut slots: Vec<u32> = windows.range(from..=time).filter(|(s, _)| !self.closed(**s)).map(|(_, slot)| *slot).collect();
+        let mut slots: Vec<u32> = windows
+            .range(from..=time)
+            .filter(|(s, _)| !self.closed(**s))
+            .map(|(_, slot)| *slot)
+            .collect();
         self.remember(&slots)?;
         self.cells.update(&slots, args, &vec![i as u32; slots.len()], &vec![time; slots.len()])?;
         self.seq += 1;
@@ -234,10 +270,13 @@ impl Sliding {
         Ok(())
     }
 
-    /// Drops closed windows, with their results where those are final, and rows that no window can want.
+    /// Drops closed windows, with their results where those are final, and rows that no window can
+    /// want.
     fn close(&mut self, cx: &mut Cx<'_>) -> Result<()> {
         let mut closed: Vec<u32> = Vec::new();
-        while let Some((start, slot)) = self.starts.first().copied().filter(|(s, _)| self.closed(*s)) {
+        while let Some((start, slot)) =
+            self.starts.first().copied().filter(|(s, _)| self.closed(*s))
+        {
             self.starts.remove(&(start, slot));
             closed.push(slot);
         }
@@ -251,7 +290,14 @@ impl Sliding {
                 let one = |slot: &u32| {
                     let p = &self.panes[*slot as usize];
                     let key = self.groups.key(p.group);
-                    Given { key, start: p.start, end: self.end(p.start), op: Op::Insert, time: p.time, value: Value::Slot(*slot) }
+                    Given {
+                        key,
+                        start: p.start,
+                        end: self.end(p.start),
+                        op: Op::Insert,
+                        time: p.time,
+                        value: Value::Slot(*slot),
+                    }
                 };
                 let given: Vec<Given<'_>> = closed.iter().map(one).collect();
                 cx.emit(cells::results(&self.schema, &self.cells, &given)?);
@@ -274,7 +320,9 @@ impl Sliding {
             self.cells.give_back(slot);
             self.leave(group);
         }
-        while let Some((time, seq, group)) = self.times.first().copied().filter(|(t, _, _)| self.useless(*t)) {
+        while let Some((time, seq, group)) =
+            self.times.first().copied().filter(|(t, _, _)| self.useless(*t))
+        {
             self.times.remove(&(time, seq, group));
             self.dirty.remove(&seq);
             self.of[group as usize].rows.remove(&(time, seq));
@@ -282,7 +330,8 @@ impl Sliding {
         }
         Ok(())
     }
-    /// A group goes with the last that is kept of it. A window is closed before its last row is of no use.
+    /// A group goes with the last that is kept of it. A window is closed before its last row is of
+    /// no use.
     fn leave(&mut self, group: u32) {
         if self.of[group as usize].rows.is_empty() && self.past.of(group).next().is_none() {
             self.groups.remove(group);
@@ -342,14 +391,22 @@ impl Operator for Sliding {
             for (start, slot) in self.past.of(g).chain(open) {
                 let time = self.panes[slot as usize].time;
                 let key = self.groups.key(g);
-                given.push(Given { key, start, end: self.end(start), op: Op::Insert, time, value: Value::Slot(slot) });
+                given.push(Given {
+                    key,
+                    start,
+                    end: self.end(start),
+                    op: Op::Insert,
+                    time,
+                    value: Value::Slot(slot),
+                });
             }
         }
         keys.cut(&cells::results(&self.schema, &self.cells, &given)?).map(Some)
     }
 }
 
-/// Changelog: key = time and arrival (8 bytes each, big-endian), group; value = the aggregates' arguments.
+/// Changelog: key = time and arrival (8 bytes each, big-endian), group; value = the aggregates'
+/// arguments.
 fn name(time: i64, seq: u64, group: &[u8]) -> Vec<u8> {
     [&time.to_be_bytes()[..], &seq.to_be_bytes(), group].concat()
 }
@@ -372,10 +429,13 @@ impl Store for Sliding {
         if self.of[group as usize].rows.contains_key(&(time, seq)) {
             return Ok(());
         }
-        // Rows come back in the order of their arrival; where one does not, the windows that it is in are made again.
+        // Rows come back in the order of their arrival; where one does not, the windows that it is
+        // in are made again.
         let from = self.left(time);
-        let windows: Vec<(i64, u32)> = self.of[group as usize].windows.range(from..=time).map(|(s, w)| (*s, *w)).collect();
-        let (behind, before): (Vec<_>, Vec<_>) = windows.into_iter().partition(|(_, w)| self.panes[*w as usize].seq < seq);
+        let windows: Vec<(i64, u32)> =
+            self.of[group as usize].windows.range(from..=time).map(|(s, w)| (*s, *w)).collect();
+        let (behind, before): (Vec<_>, Vec<_>) =
+            windows.into_iter().partition(|(_, w)| self.panes[*w as usize].seq < seq);
         let args = self.decode([value].into_iter())?;
         let slots: Vec<u32> = behind.iter().map(|w| w.1).collect();
         self.cells.update(&slots, &args, &vec![0; slots.len()], &vec![time; slots.len()])?;
@@ -402,7 +462,11 @@ impl Store for Sliding {
     }
     fn scan(&self, each: &mut dyn FnMut(&[u8], &[u8])) {
         let groups = self.groups.iter().map(|g| (self.groups.key(g), &self.of[g as usize].rows));
-        let mut all: Vec<_> = groups.flat_map(|(key, rows)| rows.iter().map(move |((time, seq), row)| (*seq, *time, key, row))).collect();
+        let mut all: Vec<_> = groups
+            .flat_map(|(key, rows)| {
+                rows.iter().map(move |((time, seq), row)| (*seq, *time, key, row))
+            })
+            .collect();
         all.sort_unstable_by_key(|r| r.0);
         for (seq, time, key, row) in all {
             each(&name(time, seq, key), row);
@@ -420,8 +484,12 @@ impl Store for Sliding {
         (self.seq, self.stream_time) = (0, NEVER);
     }
     fn bytes(&self) -> usize {
-        let rows: usize = self.of.iter().flat_map(|g| g.rows.values()).map(|r| r.capacity() + 120).sum();
-        self.cells.bytes() + self.groups.bytes() + rows + self.panes.capacity() * (size_of::<Pane>() + 60)
+        let rows: usize =
+            self.of.iter().flat_map(|g| g.rows.values()).map(|r| r.capacity() + 120).sum();
+        self.cells.bytes()
+            + self.groups.bytes()
+            + rows
+            + self.panes.capacity() * (size_of::<Pane>() + 60)
     }
     fn time(&self) -> Option<i64> {
         (self.stream_time != NEVER).then_some(self.stream_time)

@@ -10,8 +10,13 @@ use arrow_array::{Array, BooleanArray};
 use std::sync::Arc;
 use wellhead_base::{Error, Result};
 
-/// The operator of a node that keeps nothing, or None where the node is not such a one. `inputs` are the schemas of its inputs.
-pub fn build(node: &CheckedNode, input: &Arc<Schema>, functions: &Functions) -> Result<Option<Box<dyn Operator>>> {
+/// The operator of a node that keeps nothing, or None where the node is not such a one. `inputs`
+/// are the schemas of its inputs.
+pub fn build(
+    node: &CheckedNode,
+    input: &Arc<Schema>,
+    functions: &Functions,
+) -> Result<Option<Box<dyn Operator>>> {
     let NodeKind::Plan(op) = &node.kind else { return Ok(None) };
     let schema = node.schema.clone();
     Ok(Some(match op {
@@ -20,7 +25,12 @@ pub fn build(node: &CheckedNode, input: &Arc<Schema>, functions: &Functions) -> 
             let mut from = Vec::new();
             for (i, f) in schema.fields().iter().enumerate() {
                 // A later column of one name replaced an earlier one when the schema was made.
-                match columns.iter().rev().find(|(n, _)| *n == f.name).filter(|_| i >= schema.key_len()) {
+                match columns
+                    .iter()
+                    .rev()
+                    .find(|(n, _)| *n == f.name)
+                    .filter(|_| i >= schema.key_len())
+                {
                     Some((_, e)) => from.push(From::Expr(Bound::new(e, input)?)),
                     None => from.push(From::Column(input.find(&f.name)?)),
                 }
@@ -28,7 +38,10 @@ pub fn build(node: &CheckedNode, input: &Arc<Schema>, functions: &Functions) -> 
             Box::new(Project { schema, from, rekeys: false })
         }
         NodeOp::SelectKey { columns } => {
-            let mut from = columns.iter().map(|(_, e)| Ok(From::Expr(Bound::new(e, input)?))).collect::<Result<Vec<_>>>()?;
+            let mut from = columns
+                .iter()
+                .map(|(_, e)| Ok(From::Expr(Bound::new(e, input)?)))
+                .collect::<Result<Vec<_>>>()?;
             for f in schema.value_fields() {
                 from.push(From::Column(input.find(&f.name)?));
             }
@@ -36,12 +49,22 @@ pub fn build(node: &CheckedNode, input: &Arc<Schema>, functions: &Functions) -> 
         }
         NodeOp::Explode { column } => Box::new(Explode { at: input.find(column)?, schema }),
         NodeOp::Map { function, .. } => {
-            let f = functions.map.get(function).cloned().ok_or_else(|| unknown(function, functions.map.keys()))?;
+            let f = functions
+                .map
+                .get(function)
+                .cloned()
+                .ok_or_else(|| unknown(function, functions.map.keys()))?;
             Box::new(Map { name: function.clone(), f, schema })
         }
-        NodeOp::Foreach { function } if functions.chunks.contains_key(function) => Box::new(Tap { f: functions.chunks[function].clone() }),
+        NodeOp::Foreach { function } if functions.chunks.contains_key(function) => {
+            Box::new(Tap { f: functions.chunks[function].clone() })
+        }
         NodeOp::Foreach { function } => {
-            let f = functions.foreach.get(function).cloned().ok_or_else(|| unknown(function, functions.foreach.keys()))?;
+            let f = functions
+                .foreach
+                .get(function)
+                .cloned()
+                .ok_or_else(|| unknown(function, functions.foreach.keys()))?;
             Box::new(Foreach { name: function.clone(), f })
         }
         NodeOp::Merge | NodeOp::DeadLetters | NodeOp::Late | NodeOp::ToTable => Box::new(Pass),
@@ -52,7 +75,8 @@ pub fn build(node: &CheckedNode, input: &Arc<Schema>, functions: &Functions) -> 
 
 pub(super) fn unknown<'a>(name: &str, known: impl Iterator<Item = &'a String>) -> Error {
     let known: Vec<&str> = known.map(String::as_str).collect();
-    let near = nearest(name, &known).map(|n| format!("; did you mean \"{n}\"?")).unwrap_or_default();
+    let near =
+        nearest(name, &known).map(|n| format!("; did you mean \"{n}\"?")).unwrap_or_default();
     Error::invalid_arg(format!("no function \"{name}\" was given to the program{near}"))
 }
 
@@ -74,13 +98,18 @@ impl Operator for Filter {
             cx.emit(chunk.filter(&keep)?);
             return Ok(());
         };
-        // A pair of which one half passes becomes what it is for the reader: a new key, or one that goes.
+        // A pair of which one half passes becomes what it is for the reader: a new key, or one that
+        // goes.
         let passes = |i: usize| keep.is_valid(i) && keep.value(i);
         let mut out: Vec<Op> = ops.to_vec();
         for i in 0..chunk.len() {
             match ops[i] {
-                Op::Before if i + 1 < chunk.len() && passes(i) && !passes(i + 1) => out[i] = Op::Delete,
-                Op::After if i > 0 && ops[i - 1] == Op::Before && passes(i) && !passes(i - 1) => out[i] = Op::Insert,
+                Op::Before if i + 1 < chunk.len() && passes(i) && !passes(i + 1) => {
+                    out[i] = Op::Delete
+                }
+                Op::After if i > 0 && ops[i - 1] == Op::Before && passes(i) && !passes(i - 1) => {
+                    out[i] = Op::Insert
+                }
                 _ => {}
             }
         }
@@ -128,7 +157,13 @@ impl Operator for Project {
 fn split_pairs(chunk: &Chunk, ops: &Arc<[Op]>) -> Result<Arc<[Op]>> {
     let mut rows = crate::state::Rows::default();
     let types: Vec<Type> = chunk.schema.key_fields().iter().map(|f| f.ty.clone()).collect();
-    crate::state::rows::encode(&types, chunk.key_columns(), chunk.len(), crate::state::Layout::Ordered, &mut rows);
+    crate::state::rows::encode(
+        &types,
+        chunk.key_columns(),
+        chunk.len(),
+        crate::state::Layout::Ordered,
+        &mut rows,
+    );
     let mut out = ops.to_vec();
     for i in 0..ops.len().saturating_sub(1) {
         if ops[i] == Op::Before && ops[i + 1] == Op::After && rows.get(i) != rows.get(i + 1) {
@@ -157,7 +192,9 @@ impl Operator for Explode {
                 }
             }
         }
-        let item = arrow_select::take::take(list.values(), &arrow_array::UInt32Array::from(items), None).map_err(kernel)?;
+        let item =
+            arrow_select::take::take(list.values(), &arrow_array::UInt32Array::from(items), None)
+                .map_err(kernel)?;
         let wide = chunk.take(&rows)?;
         let mut columns = wide.columns.clone();
         columns[self.at] = item;
@@ -219,10 +256,14 @@ impl Operator for ToStream {
             if gone.true_count() > 0 {
                 // A deletion says nothing but its key.
                 for i in c.schema.key_len()..c.columns.len() {
-                    c.columns[i] = arrow_select::nullif::nullif(&c.columns[i], &gone).map_err(kernel)?;
+                    c.columns[i] =
+                        arrow_select::nullif::nullif(&c.columns[i], &gone).map_err(kernel)?;
                 }
             }
-            let plain: Arc<[Op]> = ops.iter().map(|o| if *o == Op::Delete { Op::Delete } else { Op::Insert }).collect();
+            let plain: Arc<[Op]> = ops
+                .iter()
+                .map(|o| if *o == Op::Delete { Op::Delete } else { Op::Insert })
+                .collect();
             c = c.with_ops(Some(plain));
         }
         cx.emit(c);

@@ -29,11 +29,17 @@ impl TableCodec {
         rows::encode(&self.value, columns, len, Layout::Plain, &mut out);
         out
     }
-    pub fn decode_keys<'a>(&self, keys: impl IntoIterator<Item = Option<&'a [u8]>>) -> Result<Vec<ArrayRef>> {
+    pub fn decode_keys<'a>(
+        &self,
+        keys: impl IntoIterator<Item = Option<&'a [u8]>>,
+    ) -> Result<Vec<ArrayRef>> {
         rows::decode(&self.key, keys, Layout::Ordered)
     }
     /// None gives a row of nulls.
-    pub fn decode_values<'a>(&self, values: impl IntoIterator<Item = Option<&'a [u8]>>) -> Result<Vec<ArrayRef>> {
+    pub fn decode_values<'a>(
+        &self,
+        values: impl IntoIterator<Item = Option<&'a [u8]>>,
+    ) -> Result<Vec<ArrayRef>> {
         rows::decode(&self.value, values, Layout::Plain)
     }
 }
@@ -53,18 +59,30 @@ impl Materialize {
         Materialize { node, codec: TableCodec::new(schema) }
     }
 
-    /// Takes a chunk's rows into the table; gives the changes with what was before, and counts the rows that it passes over.
-    pub fn take_in(&self, table: &mut TableStore, chunk: &Chunk, skipped: &mut u64) -> Result<Chunk> {
+    /// Takes a chunk's rows into the table; gives the changes with what was before, and counts the
+    /// rows that it passes over.
+    pub fn take_in(
+        &self,
+        table: &mut TableStore,
+        chunk: &Chunk,
+        skipped: &mut u64,
+    ) -> Result<Chunk> {
         let mut passed = Passed::default();
         let changes = self.take(table, chunk, &mut passed)?;
         *skipped += passed.count as u64;
         Ok(changes)
     }
-    pub(crate) fn take(&self, table: &mut TableStore, chunk: &Chunk, skipped: &mut Passed) -> Result<Chunk> {
+    pub(crate) fn take(
+        &self,
+        table: &mut TableStore,
+        chunk: &Chunk,
+        skipped: &mut Passed,
+    ) -> Result<Chunk> {
         let keys = self.codec.keys(chunk.key_columns(), chunk.len());
         let values = self.codec.values(chunk.value_columns(), chunk.len());
         let mut olds = Rows::default();
-        // Per output row: the chunk's row, whether its value is an old one (and which), and the kind.
+        // Per output row: the chunk's row, whether its value is an old one (and which), and the
+        // kind.
         let mut out_rows: Vec<u32> = Vec::with_capacity(chunk.len() * 2);
         let mut picks: Vec<(usize, usize)> = Vec::with_capacity(chunk.len() * 2);
         let mut ops: Vec<Op> = Vec::with_capacity(chunk.len() * 2);
@@ -109,7 +127,9 @@ impl Materialize {
         for (new, old) in chunk.value_columns().iter().zip(&old_columns) {
             columns.push(rows::interleave(&[new, old], &picks)?);
         }
-        Ok(Chunk::new(chunk.schema.clone(), columns, key_part.times.clone()).with_ops(Some(ops.into())).with_headers(key_part.headers))
+        Ok(Chunk::new(chunk.schema.clone(), columns, key_part.times.clone())
+            .with_ops(Some(ops.into()))
+            .with_headers(key_part.headers))
     }
 }
 impl Operator for Materialize {

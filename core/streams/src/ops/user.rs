@@ -1,7 +1,8 @@
-//! The border to the functions of a program's user: batches out, batches back, and nothing that unwinds.
+//! The border to the functions of a program's user: batches out, batches back, and nothing that
+//! unwinds.
 //!
-//! Owns: the check of what a function gave, that a panic is an error like any other, and that each error names its function. Does not
-//! own: when a function is called.
+//! Owns: the check of what a function gave, that a panic is an error like any other, and that each
+//! error names its function. Does not own: when a function is called.
 
 use super::adopt;
 use crate::chunk::Chunk;
@@ -16,13 +17,18 @@ use std::sync::Arc;
 use wellhead_base::{Code, Error, Result};
 
 fn text(panic: &(dyn Any + Send)) -> &str {
-    let said = panic.downcast_ref::<&str>().copied().or_else(|| panic.downcast_ref::<String>().map(String::as_str));
+    let said = panic
+        .downcast_ref::<&str>()
+        .copied()
+        .or_else(|| panic.downcast_ref::<String>().map(String::as_str));
     said.unwrap_or("without a message")
 }
 
 /// Makes an error of a panic in the program itself.
 pub(crate) fn unwound<T>(work: impl FnOnce() -> Result<T>) -> Result<T> {
-    catch_unwind(AssertUnwindSafe(work)).unwrap_or_else(|p| Err(Error::new(Code::FAIL, format!("the program panicked: {}", text(&*p)))))
+    catch_unwind(AssertUnwindSafe(work)).unwrap_or_else(|p| {
+        Err(Error::new(Code::FAIL, format!("the program panicked: {}", text(&*p))))
+    })
 }
 
 /// Calls a function of the user.
@@ -41,15 +47,26 @@ pub(super) fn called<T>(function: &str, call: impl FnOnce() -> Result<T>) -> Res
 fn column(batch: &RecordBatch, name: &str, ty: &Type, function: &str) -> Result<ArrayRef> {
     let Some(c) = batch.column_by_name(name) else {
         let names: Vec<String> = batch.schema().fields().iter().map(|f| f.name().clone()).collect();
-        return Err(Error::invalid_arg(format!("the function \"{function}\" gave no column \"{name}\" (it gave {})", names.join(", "))));
+        return Err(Error::invalid_arg(format!(
+            "the function \"{function}\" gave no column \"{name}\" (it gave {})",
+            names.join(", ")
+        )));
     };
-    adopt::column(c, ty).map_err(|wrong| Error::invalid_arg(format!("the function \"{function}\" gave \"{name}\" {wrong}")))
+    adopt::column(c, ty).map_err(|wrong| {
+        Error::invalid_arg(format!("the function \"{function}\" gave \"{name}\" {wrong}"))
+    })
 }
 
 /// The event times that a function gave.
 fn times(given: &ArrayRef, function: &str) -> Result<ScalarBuffer<i64>> {
-    let wrong = |what: String| Error::invalid_arg(format!("the function \"{function}\" gave _timestamp {what}"));
-    let ty = if Type::of_arrow(given.data_type()) == Some(Type::Int) { Type::Int } else { Type::Timestamp };
+    let wrong = |what: String| {
+        Error::invalid_arg(format!("the function \"{function}\" gave _timestamp {what}"))
+    };
+    let ty = if Type::of_arrow(given.data_type()) == Some(Type::Int) {
+        Type::Int
+    } else {
+        Type::Timestamp
+    };
     let times = adopt::column(given, &ty).map_err(wrong)?;
     if let Some(row) = (0..times.len()).find(|i| times.is_null(*i)) {
         return Err(wrong(format!("without a value in row {row}")));
@@ -59,23 +76,37 @@ fn times(given: &ArrayRef, function: &str) -> Result<ScalarBuffer<i64>> {
         _ => times.as_primitive::<TimestampMillisecondType>().values(),
     };
     match times.iter().position(|t| *t < 0) {
-        Some(row) => Err(wrong(format!("with {} ms in row {row}, which is before 1970", times[row]))),
+        Some(row) => {
+            Err(wrong(format!("with {} ms in row {row}, which is before 1970", times[row])))
+        }
         None => Ok(times.clone()),
     }
 }
 
-/// What a user's function made of a chunk: value columns of `schema`, and where the number of rows is another, the key's columns and times.
-pub(super) fn batch(function: &str, schema: &Arc<Schema>, chunk: &Chunk, batch: &RecordBatch) -> Result<Chunk> {
+/// What a user's function made of a chunk: value columns of `schema`, and where the number of rows
+/// is another, the key's columns and times.
+pub(super) fn batch(
+    function: &str,
+    schema: &Arc<Schema>,
+    chunk: &Chunk,
+    batch: &RecordBatch,
+) -> Result<Chunk> {
     let key = schema.key_len();
     let same = batch.num_rows() == chunk.len();
     if !same && batch.num_columns() > 0 {
-        // Said before a column is missed: whoever gave value columns alone did not know that their number matters.
+        // Said before a column is missed: whoever gave value columns alone did not know that their
+        // number matters.
         let needed = schema.key_fields().iter().map(|f| f.name.as_str()).chain(["_timestamp"]);
         let missing: Vec<&str> = needed.filter(|n| batch.column_by_name(n).is_none()).collect();
         if !missing.is_empty() {
-            let which = if let [one] = missing[..] { format!("a column {one}") } else { format!("the columns {}", missing.join(", ")) };
+            let which = if let [one] = missing[..] {
+                format!("a column {one}")
+            } else {
+                format!("the columns {}", missing.join(", "))
+            };
             return Err(Error::invalid_arg(format!(
-                "the function \"{function}\" made {} rows of {} without {which}: rows that are not those it got need a key and times",
+                "the function \"{function}\" made {} rows of {} without {which}: rows that are not \
+                 those it got need a key and times",
                 batch.num_rows(),
                 chunk.len()
             )));
@@ -129,13 +160,21 @@ mod tests {
 
     #[test]
     fn an_error_and_a_panic_name_their_function() {
-        let fails = |f: fn(&RecordBatch) -> Result<(), AnyError>| piped(Functions::default().with_foreach("f", f)).unwrap_err();
+        let fails = |f: fn(&RecordBatch) -> Result<(), AnyError>| {
+            piped(Functions::default().with_foreach("f", f)).unwrap_err()
+        };
         let e = fails(|_| Err("row 7 is odd".into()));
         assert_eq!((e.code, e.message()), (Code::FAIL, "the function \"f\" failed: row 7 is odd"));
         let e = fails(|_| Err(Error::new(Code::BAD_MSG, "row 7 is odd").into()));
-        assert_eq!((e.code, e.message()), (Code::BAD_MSG, "the function \"f\" failed: row 7 is odd"));
+        assert_eq!(
+            (e.code, e.message()),
+            (Code::BAD_MSG, "the function \"f\" failed: row 7 is odd")
+        );
         let e = fails(|rows| panic!("{} rows are odd", rows.num_rows()));
-        assert_eq!((e.code, e.message()), (Code::FAIL, "the function \"f\" panicked: 3 rows are odd"));
+        assert_eq!(
+            (e.code, e.message()),
+            (Code::FAIL, "the function \"f\" panicked: 3 rows are odd")
+        );
     }
 
     #[test]

@@ -1,5 +1,5 @@
-//! Session and sliding windows: the cases of Kafka Streams' own tests, every result as it comes, then what restarts and late rows do, and
-//! plain models over random rows.
+//! Session and sliding windows: the cases of Kafka Streams' own tests, every result as it comes,
+//! then what restarts and late rows do, and plain models over random rows.
 
 use super::Functions;
 use crate::driver::{Record, TestDriver};
@@ -30,11 +30,32 @@ fn plan(window: Window, grace_ms: i64, emit: Emit, function: &str) -> (Plan, Nod
         }),
         vec![],
     );
-    let column = ("x".to_owned(), Agg { function: function.to_owned(), arg: Some(Expr::Col("v".to_owned())), param: None, reduce: None });
-    let a = Aggregate { by: vec!["k".to_owned()], window: Some(window), grace_ms, columns: vec![column], emit };
+    let column = (
+        "x".to_owned(),
+        Agg {
+            function: function.to_owned(),
+            arg: Some(Expr::Col("v".to_owned())),
+            param: None,
+            reduce: None,
+        },
+    );
+    let a = Aggregate {
+        by: vec!["k".to_owned()],
+        window: Some(window),
+        grace_ms,
+        columns: vec![column],
+        emit,
+    };
     let a = p.push(NodeOp::Aggregate(a), vec![s]);
     let sink = |topic: &str| {
-        NodeOp::Sink(Sink { topic: topic.to_owned(), format: Format::Json, key_format: None, columns: None, key: None, partitions: None })
+        NodeOp::Sink(Sink {
+            topic: topic.to_owned(),
+            format: Format::Json,
+            key_format: None,
+            columns: None,
+            key: None,
+            partitions: None,
+        })
     };
     p.push(sink("out"), vec![a]);
     let late = p.push(NodeOp::Late, vec![a]);
@@ -57,7 +78,13 @@ fn rows_that_are_late_for_some_windows() {
         pipe(&mut d, "a", "x", time);
     }
     let told = d.told().to_string();
-    assert!(told.contains("1 row of in came too late for some of its windows: partition 0, offset 2: it is 3 ms older"), "{told}");
+    assert!(
+        told.contains(
+            "1 row of in came too late for some of its windows: partition 0, offset 2: it is 3 ms \
+             older"
+        ),
+        "{told}"
+    );
 }
 
 /// A grace may keep every session of a key open: a row looks at those near it alone.
@@ -77,7 +104,12 @@ fn a_row_looks_at_the_sessions_near_it() {
 fn a_row_looks_at_its_own_task() {
     let looks = |partitions: i32| {
         let (p, _) = plan(Window::Tumbling { size_ms: 10 }, 0, Emit::Changes, "count");
-        let mut d = TestDriver::with_partitions(&p, Functions::default(), &BTreeMap::from([("in".to_owned(), partitions)])).unwrap();
+        let mut d = TestDriver::with_partitions(
+            &p,
+            Functions::default(),
+            &BTreeMap::from([("in".to_owned(), partitions)]),
+        )
+        .unwrap();
         looks::during(|| (0..500).for_each(|i| pipe(&mut d, &format!("key{i}"), "x", i)))
     };
     let (few, many) = (looks(3), looks(300));
@@ -94,11 +126,21 @@ fn show(r: &Record) -> String {
     let value = r.value.as_ref().map(|v| {
         let v: serde_json::Value = serde_json::from_slice(v).unwrap();
         match &v["x"] {
-            serde_json::Value::Array(list) => list.iter().map(|i| i.as_str().unwrap_or("null").to_owned()).collect::<Vec<_>>().join("+"),
+            serde_json::Value::Array(list) => list
+                .iter()
+                .map(|i| i.as_str().unwrap_or("null").to_owned())
+                .collect::<Vec<_>>()
+                .join("+"),
             other => other.to_string(),
         }
     });
-    format!("{}[{},{}] {}", key["k"].as_str().unwrap(), part("window_start"), part("window_end"), value.unwrap_or_else(|| "-".to_owned()))
+    format!(
+        "{}[{},{}] {}",
+        key["k"].as_str().unwrap(),
+        part("window_start"),
+        part("window_end"),
+        value.unwrap_or_else(|| "-".to_owned())
+    )
 }
 /// Milliseconds of a time as JSON writes it, in the first minute of 1970.
 fn millis(text: &str) -> i64 {
@@ -122,7 +164,11 @@ fn play(p: &Plan, steps: &[(&str, &str, i64, &[&str])]) {
                 d.restart(p, Functions::default()).unwrap();
             }
             pipe(&mut d, key, value, *time);
-            assert_eq!(out(&mut d), *expected, "step {n}: {key} {value} at {time}, restart before step {restart}");
+            assert_eq!(
+                out(&mut d),
+                *expected,
+                "step {n}: {key} {value} at {time}, restart before step {restart}"
+            );
         }
     }
 }
@@ -177,12 +223,20 @@ fn sessions_close_and_rows_come_late() {
     assert_eq!(out(&mut d), ["A[30,30] 2"]);
 }
 
-/// A chunk in which sessions of several groups grow and unite gives, with emit every, what its rows give one by one; and with emit
-/// changes each session once.
+/// A chunk in which sessions of several groups grow and unite gives, with emit every, what its rows
+/// give one by one; and with emit changes each session once.
 #[test]
 fn a_chunk_of_sessions() {
-    let rows = [("A", "1", 10), ("B", "1", 11), ("A", "2", 30), ("A", "3", 20), ("B", "2", 12), ("A", "4", 21)];
-    let batch: Vec<_> = rows.iter().map(|(k, v, t)| (Some(k.as_bytes()), Some(v.as_bytes()), *t)).collect();
+    let rows = [
+        ("A", "1", 10),
+        ("B", "1", 11),
+        ("A", "2", 30),
+        ("A", "3", 20),
+        ("B", "2", 12),
+        ("A", "4", 21),
+    ];
+    let batch: Vec<_> =
+        rows.iter().map(|(k, v, t)| (Some(k.as_bytes()), Some(v.as_bytes()), *t)).collect();
     let p = plan(Window::Session { gap_ms: 10 }, 100, Emit::Every, "collect").0;
     let (mut one, mut all) = (driver(&p), driver(&p));
     for (k, v, t) in rows {
@@ -190,12 +244,14 @@ fn a_chunk_of_sessions() {
     }
     all.pipe_batch("in", 0, &batch).unwrap();
     assert_eq!(out(&mut one), out(&mut all));
-    let mut changes = driver(&plan(Window::Session { gap_ms: 10 }, 100, Emit::Changes, "collect").0);
+    let mut changes =
+        driver(&plan(Window::Session { gap_ms: 10 }, 100, Emit::Changes, "collect").0);
     changes.pipe_batch("in", 0, &batch).unwrap();
     assert_eq!(out(&mut changes), ["A[10,30] 1+2+3+4", "B[11,12] 1+2"]);
 }
 
-/// KStreamSlidingWindowAggregateTest, with size 10: in order, out of order, and rows that are earlier than the size.
+/// KStreamSlidingWindowAggregateTest, with size 10: in order, out of order, and rows that are
+/// earlier than the size.
 #[test]
 fn sliding_windows_as_kafka_has_them() {
     let p = |emit| plan(Window::Sliding { size_ms: 10 }, 50, emit, "collect").0;
@@ -205,9 +261,19 @@ fn sliding_windows_as_kafka_has_them() {
         // Its left window has the row of 20, which has a right window now.
         ("A", "3", 22, &["A[12,22] 2+3", "A[21,31] 3"]),
         // Between: into three, its own left one, and its right one with what is behind it.
-        ("A", "4", 15, &["A[5,15] 1+4", "A[10,20] 1+2+4", "A[11,21] 2+4", "A[12,22] 2+3+4", "A[16,26] 2+3"]),
+        (
+            "A",
+            "4",
+            15,
+            &["A[5,15] 1+4", "A[10,20] 1+2+4", "A[11,21] 2+4", "A[12,22] 2+3+4", "A[16,26] 2+3"],
+        ),
         // The same time again makes nothing new.
-        ("A", "5", 15, &["A[5,15] 1+4+5", "A[10,20] 1+2+4+5", "A[11,21] 2+4+5", "A[12,22] 2+3+4+5"]),
+        (
+            "A",
+            "5",
+            15,
+            &["A[5,15] 1+4+5", "A[10,20] 1+2+4+5", "A[11,21] 2+4+5", "A[12,22] 2+3+4+5"],
+        ),
         ("B", "1", 15, &["B[5,15] 1"]),
     ];
     play(&p(Emit::Every), steps);
@@ -265,8 +331,10 @@ fn feed(p: &Plan, rows: &[Row], cuts: &[u8]) -> TestDriver {
     while at < rows.len() {
         let n = *cut.next().unwrap();
         let to = (at + 1 + usize::from(n % 7)).min(rows.len());
-        let names: Vec<(String, String, i64)> = (at..to).map(|i| (rows[i].0.to_string(), i.to_string(), rows[i].1)).collect();
-        let batch: Vec<_> = names.iter().map(|(k, v, t)| (Some(k.as_bytes()), Some(v.as_bytes()), *t)).collect();
+        let names: Vec<(String, String, i64)> =
+            (at..to).map(|i| (rows[i].0.to_string(), i.to_string(), rows[i].1)).collect();
+        let batch: Vec<_> =
+            names.iter().map(|(k, v, t)| (Some(k.as_bytes()), Some(v.as_bytes()), *t)).collect();
         d.pipe_batch("in", 0, &batch).unwrap();
         if n.is_multiple_of(5) {
             d.restart(p, Functions::default()).unwrap();
@@ -278,16 +346,21 @@ fn feed(p: &Plan, rows: &[Row], cuts: &[u8]) -> TestDriver {
 
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
-    /// With a grace that nothing exceeds, sessions are what sorting and cutting at gaps gives, and sliding windows what their
-    /// definition gives.
+    /// With a grace that nothing exceeds, sessions are what sorting and cutting at gaps gives, and
+    /// sliding windows what their definition gives.
     #[test]
-    fn windows_are_as_defined(rows in proptest::collection::vec((0..3u8, 0..200i64), 1..60), cuts in proptest::collection::vec(any::<u8>(), 8)) {
+    fn windows_are_as_defined(
+        rows in proptest::collection::vec((0..3u8, 0..200i64), 1..60),
+        cuts in proptest::collection::vec(any::<u8>(), 8),
+    ) {
         let mut sessions = BTreeMap::new();
         let mut sliding = BTreeMap::new();
         for key in 0..3u8 {
             let mut times: Vec<i64> = rows.iter().filter(|r| r.0 == key).map(|r| r.1).collect();
             times.sort_unstable();
-            let count = |from: i64, to: i64| times.iter().filter(|t| (from..=to).contains(*t)).count().to_string();
+            let count = |from: i64, to: i64| {
+                times.iter().filter(|t| (from..=to).contains(*t)).count().to_string()
+            };
             for (i, t) in times.iter().enumerate() {
                 if i == 0 || t - times[i - 1] > 7 {
                     let mut end = i;
@@ -303,7 +376,9 @@ proptest! {
                 }
             }
         }
-        for (window, expected) in [(Window::Session { gap_ms: 7 }, &sessions), (Window::Sliding { size_ms: 9 }, &sliding)] {
+        for (window, expected) in
+            [(Window::Session { gap_ms: 7 }, &sessions), (Window::Sliding { size_ms: 9 }, &sliding)]
+        {
             for emit in [Emit::Every, Emit::Changes, Emit::Final] {
                 let (p, _) = plan(window, 1000, emit, "count");
                 let mut d = feed(&p, &rows, &cuts);
@@ -315,8 +390,15 @@ proptest! {
 
     /// Late rows and closed windows are the same however rows are cut; final results come once.
     #[test]
-    fn cuts_and_restarts_change_nothing(rows in proptest::collection::vec((0..3u8, 0..60i64), 1..80), cuts in proptest::collection::vec(any::<u8>(), 8)) {
-        for window in [Window::Session { gap_ms: 4 }, Window::Sliding { size_ms: 6 }, Window::Hopping { size_ms: 6, advance_ms: 2 }] {
+    fn cuts_and_restarts_change_nothing(
+        rows in proptest::collection::vec((0..3u8, 0..60i64), 1..80),
+        cuts in proptest::collection::vec(any::<u8>(), 8),
+    ) {
+        for window in [
+            Window::Session { gap_ms: 4 },
+            Window::Sliding { size_ms: 6 },
+            Window::Hopping { size_ms: 6, advance_ms: 2 },
+        ] {
             let (p, _) = plan(window, 5, Emit::Final, "collect");
             let (mut one, mut cut) = (feed(&p, &rows, &[7]), feed(&p, &rows, &cuts));
             for d in [&mut one, &mut cut] {
@@ -328,7 +410,8 @@ proptest! {
     }
 }
 
-/// "How many in the last full minute?" is asked when that minute is over. Its window was gone by then.
+/// "How many in the last full minute?" is asked when that minute is over. Its window was gone by
+/// then.
 #[test]
 fn a_whole_window_can_be_asked_for_and_changes_no_more() {
     let window = Window::Tumbling { size_ms: 60 };
@@ -336,8 +419,19 @@ fn a_whole_window_can_be_asked_for_and_changes_no_more() {
     let mut d = driver(&p);
     let starts = |d: &mut TestDriver| {
         let rows = d.table(table).unwrap();
-        let starts = rows.column("window_start").unwrap().as_primitive::<TimestampMillisecondType>().values().to_vec();
-        let values = rows.column("x").unwrap().as_list::<i32>().iter().map(|l| l.unwrap().len()).collect::<Vec<_>>();
+        let starts = rows
+            .column("window_start")
+            .unwrap()
+            .as_primitive::<TimestampMillisecondType>()
+            .values()
+            .to_vec();
+        let values = rows
+            .column("x")
+            .unwrap()
+            .as_list::<i32>()
+            .iter()
+            .map(|l| l.unwrap().len())
+            .collect::<Vec<_>>();
         starts.into_iter().zip(values).collect::<Vec<_>>()
     };
     pipe(&mut d, "a", "1", 0);

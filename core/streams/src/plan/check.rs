@@ -1,5 +1,6 @@
-//! From a plan to what the engine runs: types and keys of every node, rows moved to the partition of their key where they must be, tables
-//! kept where they are looked up, subtopologies cut, stores named. Pure; every mistake in a plan is found here.
+//! From a plan to what the engine runs: types and keys of every node, rows moved to the partition
+//! of their key where they must be, tables kept where they are looked up, subtopologies cut, stores
+//! named. Pure; every mistake in a plan is found here.
 
 mod aggregate;
 mod cut;
@@ -31,15 +32,32 @@ impl Plan {
     }
     pub(super) fn checked(&self, strict: bool) -> Result<Checked> {
         let names = names::Names::of(self);
-        let mut c = Checker { plan: self, nodes: Vec::new(), of_plan: Vec::new(), materialized: HashMap::new(), names, strict };
+        let mut c = Checker {
+            plan: self,
+            nodes: Vec::new(),
+            of_plan: Vec::new(),
+            materialized: HashMap::new(),
+            names,
+            strict,
+        };
         for (id, node) in self.nodes.iter().enumerate() {
             let at = c.node(id, node).map_err(|e| {
-                Error::new(e.code, format!("{} (node {id}, {}): {}", node.name.as_deref().unwrap_or("-"), node.op.word(), e.message()))
+                Error::new(
+                    e.code,
+                    format!(
+                        "{} (node {id}, {}): {}",
+                        node.name.as_deref().unwrap_or("-"),
+                        node.op.word(),
+                        e.message()
+                    ),
+                )
             })?;
             c.of_plan.push(at);
         }
         if !self.nodes.iter().any(|n| matches!(n.op, NodeOp::Source(_))) {
-            return Err(Error::invalid_arg("the plan reads no topic: it needs a stream or a table"));
+            return Err(Error::invalid_arg(
+                "the plan reads no topic: it needs a stream or a table",
+            ));
         }
         Ok(c.finish())
     }
@@ -53,8 +71,13 @@ impl Checker<'_> {
 
     /// The checked node behind one of the plan's inputs.
     fn input(&self, node: &Node, index: usize) -> Result<usize> {
-        let id = *node.inputs.get(index).ok_or_else(|| Error::invalid_arg(format!("{} needs {} input(s)", node.op.word(), index + 1)))?;
-        self.of_plan.get(id).copied().ok_or_else(|| Error::invalid_arg(format!("its input {id} is not an earlier node")))
+        let id = *node.inputs.get(index).ok_or_else(|| {
+            Error::invalid_arg(format!("{} needs {} input(s)", node.op.word(), index + 1))
+        })?;
+        self.of_plan
+            .get(id)
+            .copied()
+            .ok_or_else(|| Error::invalid_arg(format!("its input {id} is not an earlier node")))
     }
 
     fn node(&mut self, id: NodeId, node: &Node) -> Result<usize> {
@@ -69,7 +92,13 @@ impl Checker<'_> {
             return Err(Error::invalid_arg("a global table can only be the right side of a join"));
         }
         // The node as far as it is like its input; each kind says what is not.
-        let same = CheckedNode { kind: NodeKind::Plan(node.op.clone()), inputs: edge, store: None, origin: id, ..from.clone() };
+        let same = CheckedNode {
+            kind: NodeKind::Plan(node.op.clone()),
+            inputs: edge,
+            store: None,
+            origin: id,
+            ..from.clone()
+        };
         let schema = from.schema.clone();
         Ok(match &node.op {
             NodeOp::Source(_) => unreachable!("sources are handled above"),
@@ -78,13 +107,19 @@ impl Checker<'_> {
             NodeOp::Filter { when } => {
                 let t = Bound::new(when, &schema)?.ty().clone();
                 if t != Type::Bool {
-                    return Err(Error::invalid_arg(format!("a filter needs a condition, and \"{when}\" is of type {t}")));
+                    return Err(Error::invalid_arg(format!(
+                        "a filter needs a condition, and \"{when}\" is of type {t}"
+                    )));
                 }
                 self.add(same)
             }
-            NodeOp::Select { columns, keep } => self.add(CheckedNode { schema: selected(&schema, columns, *keep)?, ..same }),
+            NodeOp::Select { columns, keep } => {
+                self.add(CheckedNode { schema: selected(&schema, columns, *keep)?, ..same })
+            }
             NodeOp::SelectKey { columns } => self.select_key(id, input, columns)?,
-            NodeOp::Explode { column } => self.add(CheckedNode { schema: exploded(&from, column)?, ..same }),
+            NodeOp::Explode { column } => {
+                self.add(CheckedNode { schema: exploded(&from, column)?, ..same })
+            }
             NodeOp::Map { fields, .. } => {
                 Self::only_streams(&from)?;
                 let all = [schema.key_fields(), fields].concat();
@@ -106,9 +141,13 @@ impl Checker<'_> {
                 self.join(id, input, right, j)?
             }
             NodeOp::Repartition { partitions: Some(n) } if *n < 1 => {
-                return Err(Error::invalid_arg(format!("rows are moved to 1 partition or more, not to {n}")));
+                return Err(Error::invalid_arg(format!(
+                    "rows are moved to 1 partition or more, not to {n}"
+                )));
             }
-            NodeOp::Repartition { partitions } => self.moved(id, input, schema.key_len(), *partitions, None)?,
+            NodeOp::Repartition { partitions } => {
+                self.moved(id, input, schema.key_len(), *partitions, None)?
+            }
             NodeOp::Sink(s) => {
                 writable(s, &schema)?;
                 self.add(same)
@@ -118,14 +157,24 @@ impl Checker<'_> {
 
     fn dead_letters(&mut self, input: usize, same: CheckedNode) -> Result<usize> {
         let from = &self.nodes[input];
-        if !matches!(from.kind, NodeKind::Plan(NodeOp::Source(_))) && !matches!(from.kind, NodeKind::Materialize) {
+        if !matches!(from.kind, NodeKind::Plan(NodeOp::Source(_)))
+            && !matches!(from.kind, NodeKind::Materialize)
+        {
             return Err(Error::invalid_arg("only a source has dead letters"));
         }
         // Behind a table's source stands what keeps it; the letters come from the source itself.
-        let source = if matches!(from.kind, NodeKind::Materialize) { from.inputs[0].node } else { input };
+        let source =
+            if matches!(from.kind, NodeKind::Materialize) { from.inputs[0].node } else { input };
         let fields = dead_letter_fields();
         let inputs = vec![Edge { node: source, port: 1 }];
-        Ok(self.add(CheckedNode { inputs, schema: Schema::new(fields, 1)?, shape: Kind::Stream, located: None, window: None, ..same }))
+        Ok(self.add(CheckedNode {
+            inputs,
+            schema: Schema::new(fields, 1)?,
+            shape: Kind::Stream,
+            located: None,
+            window: None,
+            ..same
+        }))
     }
 
     fn late(&mut self, input: usize, same: CheckedNode) -> Result<usize> {
@@ -137,11 +186,26 @@ impl Checker<'_> {
                 (of.schema.clone(), of.located)
             }
             // Late rows of both sides, so they have the join's columns, without a partner.
-            NodeKind::Plan(NodeOp::Join(_)) if shape(0) == Kind::Stream && shape(1) == Kind::Stream => (from.schema.clone(), from.located),
-            _ => return Err(Error::invalid_arg("only a windowed aggregate and a join of two streams have late rows")),
+            NodeKind::Plan(NodeOp::Join(_))
+                if shape(0) == Kind::Stream && shape(1) == Kind::Stream =>
+            {
+                (from.schema.clone(), from.located)
+            }
+            _ => {
+                return Err(Error::invalid_arg(
+                    "only a windowed aggregate and a join of two streams have late rows",
+                ));
+            }
         };
         let inputs = vec![Edge { node: input, port: 1 }];
-        Ok(self.add(CheckedNode { inputs, schema, located, shape: Kind::Stream, window: None, ..same }))
+        Ok(self.add(CheckedNode {
+            inputs,
+            schema,
+            located,
+            shape: Kind::Stream,
+            window: None,
+            ..same
+        }))
     }
 
     fn process(&mut self, input: usize, fields: &[Field], same: CheckedNode) -> Result<usize> {
@@ -152,7 +216,13 @@ impl Checker<'_> {
         let store = Some(self.store(same.origin, "process", None));
         let inputs = vec![Edge { node: input, port: 0 }];
         let located = self.nodes[input].located;
-        Ok(self.add(CheckedNode { inputs, schema: Schema::new(all, schema.key_len())?, store, located, ..same }))
+        Ok(self.add(CheckedNode {
+            inputs,
+            schema: Schema::new(all, schema.key_len())?,
+            store,
+            located,
+            ..same
+        }))
     }
 
     fn merge(&mut self, node: &Node, same: CheckedNode) -> Result<usize> {
@@ -180,16 +250,26 @@ impl Checker<'_> {
         let (id, key) = (same.origin, same.schema.key_len());
         Self::only_streams(&same)?;
         if key == 0 {
-            return Err(Error::invalid_arg("a table needs a key: give the source one, or use select_key"));
+            return Err(Error::invalid_arg(
+                "a table needs a key: give the source one, or use select_key",
+            ));
         }
         let moved = self.located(id, input, key)?;
-        let table =
-            self.add(CheckedNode { inputs: vec![Edge { node: moved, port: 0 }], shape: Kind::Table, located: self.nodes[moved].located, ..same });
+        let table = self.add(CheckedNode {
+            inputs: vec![Edge { node: moved, port: 0 }],
+            shape: Kind::Table,
+            located: self.nodes[moved].located,
+            ..same
+        });
         Ok(self.materialize(id, table))
     }
 
     fn only_streams(n: &CheckedNode) -> Result<()> {
-        if n.shape == Kind::Stream { Ok(()) } else { Err(Error::invalid_arg("it works on a stream: use to_stream")) }
+        if n.shape == Kind::Stream {
+            Ok(())
+        } else {
+            Err(Error::invalid_arg("it works on a stream: use to_stream"))
+        }
     }
 
     fn source(&mut self, id: NodeId, s: &super::Source) -> Result<usize> {
@@ -202,20 +282,37 @@ impl Checker<'_> {
         if let Some(t) = &s.time {
             let ty = &schema.fields()[schema.find(t)?].ty;
             if !matches!(ty, Type::Timestamp | Type::Int) {
-                return Err(Error::invalid_arg(format!("the event time \"{t}\" is of type {ty}; timestamp, or int in milliseconds, is needed")));
+                return Err(Error::invalid_arg(format!(
+                    "the event time \"{t}\" is of type {ty}; timestamp, or int in milliseconds, is \
+                     needed"
+                )));
             }
         }
-        if self.strict && s.kind == SourceKind::Global && (s.from_latest || s.idle_after_ms.is_some()) {
-            return Err(Error::invalid_arg("a global table is read whole and has no event time: from_latest and idle_after are for others"));
+        if self.strict
+            && s.kind == SourceKind::Global
+            && (s.from_latest || s.idle_after_ms.is_some())
+        {
+            return Err(Error::invalid_arg(
+                "a global table is read whole and has no event time: from_latest and idle_after \
+                 are for others",
+            ));
         }
         if s.kind != SourceKind::Stream && s.key.is_empty() {
             return Err(Error::invalid_arg(format!(
-                "a table needs the columns of its key: without one the topic {} is a single row, which a SELECT without EMIT reads",
+                "a table needs the columns of its key: without one the topic {} is a single row, \
+                 which a SELECT without EMIT reads",
                 s.topic
             )));
         }
-        if self.nodes.iter().any(|n| matches!(&n.kind, NodeKind::Plan(NodeOp::Source(o)) if o.topic == s.topic)) {
-            return Err(Error::invalid_arg(format!("the topic {} is read twice: read it once and use it twice", s.topic)));
+        if self
+            .nodes
+            .iter()
+            .any(|n| matches!(&n.kind, NodeKind::Plan(NodeOp::Source(o)) if o.topic == s.topic))
+        {
+            return Err(Error::invalid_arg(format!(
+                "the topic {} is read twice: read it once and use it twice",
+                s.topic
+            )));
         }
         let shape = match s.kind {
             SourceKind::Stream => Kind::Stream,
@@ -239,7 +336,11 @@ impl Checker<'_> {
             return Ok(at);
         }
         let kept = self.materialize(id, at);
-        self.nodes[kept].store = Some(StoreSpec { name: self.names.store(id, "source"), source: Some(s.topic.clone()), retention_ms: None });
+        self.nodes[kept].store = Some(StoreSpec {
+            name: self.names.store(id, "source"),
+            source: Some(s.topic.clone()),
+            retention_ms: None,
+        });
         Ok(kept)
     }
 
@@ -256,43 +357,90 @@ impl Checker<'_> {
             return *at;
         }
         let store = Some(self.store(id, "table", None));
-        let n = CheckedNode { kind: NodeKind::Materialize, inputs: vec![Edge { node: table, port: 0 }], store, ..self.nodes[table].clone() };
+        let n = CheckedNode {
+            kind: NodeKind::Materialize,
+            inputs: vec![Edge { node: table, port: 0 }],
+            store,
+            ..self.nodes[table].clone()
+        };
         let at = self.add(n);
         self.materialized.insert(table, at);
         at
     }
 
-    fn select_key(&mut self, id: NodeId, input: usize, columns: &[(String, Expr)]) -> Result<usize> {
+    fn select_key(
+        &mut self,
+        id: NodeId,
+        input: usize,
+        columns: &[(String, Expr)],
+    ) -> Result<usize> {
         let from = self.nodes[input].clone();
         let mut fields = Vec::new();
         for (name, e) in columns {
             fields.push(Field::new(name, Bound::new(e, &from.schema)?.ty().clone()));
         }
         let key = fields.len();
-        fields.extend(from.schema.value_fields().iter().filter(|f| !columns.iter().any(|(n, _)| *n == f.name)).cloned());
+        fields.extend(
+            from.schema
+                .value_fields()
+                .iter()
+                .filter(|f| !columns.iter().any(|(n, _)| *n == f.name))
+                .cloned(),
+        );
         // The same key under the same names moves nothing.
         let same = from.schema.key_len() == key
-            && columns.iter().zip(from.schema.key_fields()).all(|((n, e), f)| *n == f.name && *e == Expr::Col(f.name.clone()));
+            && columns
+                .iter()
+                .zip(from.schema.key_fields())
+                .all(|((n, e), f)| *n == f.name && *e == Expr::Col(f.name.clone()));
         let located = if same { from.located } else { None };
         let kind = NodeKind::Plan(NodeOp::SelectKey { columns: columns.to_vec() });
         let inputs = vec![Edge { node: input, port: 0 }];
-        Ok(self.add(CheckedNode { kind, inputs, schema: Schema::new(fields, key)?, located, window: None, store: None, origin: id, ..from }))
+        Ok(self.add(CheckedNode {
+            kind,
+            inputs,
+            schema: Schema::new(fields, key)?,
+            located,
+            window: None,
+            store: None,
+            origin: id,
+            ..from
+        }))
     }
 
     /// The node, or one behind it whose rows are at the partition of their first `by` key columns.
     fn located(&mut self, id: NodeId, input: usize, by: usize) -> Result<usize> {
-        if self.nodes[input].located == Some(by) { Ok(input) } else { self.moved(id, input, by, None, None) }
+        if self.nodes[input].located == Some(by) {
+            Ok(input)
+        } else {
+            self.moved(id, input, by, None, None)
+        }
     }
 
-    fn moved(&mut self, id: NodeId, input: usize, by: usize, partitions: Option<i32>, key_format: Option<Format>) -> Result<usize> {
+    fn moved(
+        &mut self,
+        id: NodeId,
+        input: usize,
+        by: usize,
+        partitions: Option<i32>,
+        key_format: Option<Format>,
+    ) -> Result<usize> {
         let from = self.nodes[input].clone();
-        let key_format = key_format.unwrap_or_else(|| default_key_format(&from.schema.key_fields()[..by]));
+        let key_format =
+            key_format.unwrap_or_else(|| default_key_format(&from.schema.key_fields()[..by]));
         if by > 0 {
             key_format.encoder(&from.schema.key_fields()[..by])?;
         }
         let topic = self.names.store(id, "move");
         let kind = NodeKind::Move { by, topic, key_format, partitions };
-        Ok(self.add(CheckedNode { kind, inputs: vec![Edge { node: input, port: 0 }], located: Some(by), store: None, origin: id, ..from }))
+        Ok(self.add(CheckedNode {
+            kind,
+            inputs: vec![Edge { node: input, port: 0 }],
+            located: Some(by),
+            store: None,
+            origin: id,
+            ..from
+        }))
     }
 }
 
@@ -314,7 +462,11 @@ fn well_formed(node: &Node) -> Result<()> {
 }
 
 fn topic_name(topic: &str) -> Result<()> {
-    if wellhead_base::ids::topic_name_valid(topic) { Ok(()) } else { Err(Error::invalid_arg(format!("\"{topic}\" is not a topic's name"))) }
+    if wellhead_base::ids::topic_name_valid(topic) {
+        Ok(())
+    } else {
+        Err(Error::invalid_arg(format!("\"{topic}\" is not a topic's name")))
+    }
 }
 
 /// The columns behind a select. `keep`: the value columns that there were stay.
@@ -327,7 +479,9 @@ fn selected(schema: &Schema, columns: &[(String, Expr)], keep: bool) -> Result<A
     for (name, e) in columns {
         let ty = Bound::new(e, schema)?.ty().clone();
         if fields[..key].iter().any(|f| f.name == *name) {
-            return Err(Error::invalid_arg(format!("\"{name}\" is a column of the key: select_key changes keys")));
+            return Err(Error::invalid_arg(format!(
+                "\"{name}\" is a column of the key: select_key changes keys"
+            )));
         }
         match fields[key..].iter_mut().find(|f| f.name == *name) {
             Some(f) if keep => f.ty = ty,
@@ -342,7 +496,10 @@ fn exploded(from: &CheckedNode, column: &str) -> Result<Arc<Schema>> {
     let schema = &from.schema;
     let at = schema.find(column)?;
     let Type::List(of) = &schema.fields()[at].ty else {
-        return Err(Error::invalid_arg(format!("\"{column}\" is no list but {}", schema.fields()[at].ty)));
+        return Err(Error::invalid_arg(format!(
+            "\"{column}\" is no list but {}",
+            schema.fields()[at].ty
+        )));
     };
     if from.shape != Kind::Stream || at < schema.key_len() {
         return Err(Error::invalid_arg("only a value column of a stream can be exploded"));
@@ -356,13 +513,15 @@ fn exploded(from: &CheckedNode, column: &str) -> Result<Arc<Schema>> {
 fn writable(s: &super::Sink, schema: &Schema) -> Result<()> {
     topic_name(&s.topic)?;
     let (key, value) = sink_columns(s, schema)?;
-    let picked = |list: &[usize]| list.iter().map(|i| schema.fields()[*i].clone()).collect::<Vec<_>>();
+    let picked =
+        |list: &[usize]| list.iter().map(|i| schema.fields()[*i].clone()).collect::<Vec<_>>();
     sink_key_format(s, &picked(&key)).encoder(&picked(&key))?;
     s.format.encoder(&picked(&value))?;
     Ok(())
 }
 
-/// A dead letter: the record's key bytes as its key; then the reason, the value's bytes, and where it came from.
+/// A dead letter: the record's key bytes as its key; then the reason, the value's bytes, and where
+/// it came from.
 pub fn dead_letter_fields() -> Vec<Field> {
     vec![
         Field::new("key", Type::Bytes),
@@ -393,8 +552,13 @@ pub fn sink_columns(s: &super::Sink, schema: &Schema) -> Result<(Vec<usize>, Vec
     };
     let value = match &s.columns {
         Some(names) => find(names)?,
-        // A format of one column gets the one value column there is; the others get all that have a public name.
-        None if matches!(s.format, Format::Raw | Format::Text | Format::Int64 | Format::Int32 | Format::Double) => {
+        // A format of one column gets the one value column there is; the others get all that have a
+        // public name.
+        None if matches!(
+            s.format,
+            Format::Raw | Format::Text | Format::Int64 | Format::Int32 | Format::Double
+        ) =>
+        {
             (schema.key_len()..schema.len()).collect()
         }
         None => (0..schema.len()).filter(|i| !schema.fields()[*i].name.starts_with('_')).collect(),

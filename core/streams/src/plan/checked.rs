@@ -17,7 +17,8 @@ pub enum Kind {
     Global,
 }
 
-/// The output of a node that an input reads: 0 is the rows, 1 what was put aside (dead letters, late rows).
+/// The output of a node that an input reads: 0 is the rows, 1 what was put aside (dead letters,
+/// late rows).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Edge {
     pub node: usize,
@@ -28,17 +29,19 @@ pub struct Edge {
 #[derive(Clone, Debug, PartialEq)]
 pub enum NodeKind {
     Plan(NodeOp),
-    /// Keeps the latest row per key, so that it can be looked up, and says for each change what was before.
+    /// Keeps the latest row per key, so that it can be looked up, and says for each change what was
+    /// before.
     Materialize,
-    /// Rows go to the partition of their key's first `by` columns, by a topic or within the process. The node's output begins the next
-    /// subtopology.
+    /// Rows go to the partition of their key's first `by` columns, by a topic or within the
+    /// process. The node's output begins the next subtopology.
     Move {
         by: usize,
         topic: String,
         key_format: Format,
         partitions: Option<i32>,
     },
-    /// Foreign-key join, on the left table's side: tells the right side which foreign key each left key wants. Port 0 goes to `ForeignRight`.
+    /// Foreign-key join, on the left table's side: tells the right side which foreign key each left
+    /// key wants. Port 0 goes to `ForeignRight`.
     ForeignLeft {
         on: Vec<Expr>,
     },
@@ -46,7 +49,8 @@ pub enum NodeKind {
     ForeignRight {
         how: How,
     },
-    /// Back on the left side: drops answers that were overtaken, gives the join's changes. `left` is the node of `ForeignLeft`.
+    /// Back on the left side: drops answers that were overtaken, gives the join's changes. `left`
+    /// is the node of `ForeignLeft`.
     ForeignResolve {
         left: usize,
         how: How,
@@ -111,11 +115,14 @@ impl Checked {
         for (i, s) in self.subtopologies.iter().enumerate() {
             let mut seen: Option<(&str, i32)> = None;
             for topic in &s.sources {
-                let n = *counts.get(topic).ok_or_else(|| Error::invalid_arg(format!("the topic {topic} is not there")))?;
+                let n = *counts
+                    .get(topic)
+                    .ok_or_else(|| Error::invalid_arg(format!("the topic {topic} is not there")))?;
                 if s.copartitioned.contains(topic) {
                     if let Some((other, m)) = seen.filter(|(_, m)| *m != n) {
                         return Err(Error::invalid_arg(format!(
-                            "{other} has {m} partitions and {topic} has {n}: topics that are joined need the same number (repartition one of them)"
+                            "{other} has {m} partitions and {topic} has {n}: topics that are \
+                             joined need the same number (repartition one of them)"
                         )));
                     }
                     seen = Some((topic, n));
@@ -123,7 +130,8 @@ impl Checked {
                 out[i] = out[i].max(n);
             }
         }
-        // What only moves feed takes the most of what feeds it; a chain of moves needs a pass for each link.
+        // What only moves feed takes the most of what feeds it; a chain of moves needs a pass for
+        // each link.
         for _ in 0..self.subtopologies.len() {
             for n in &self.nodes {
                 if let NodeKind::Move { partitions, .. } = &n.kind

@@ -13,7 +13,8 @@ pub struct Diff {
     pub added: Vec<String>,
     /// Only in the old plan: nobody reads them any more.
     pub orphaned: Vec<String>,
-    /// In both, but their columns differ: the state cannot be read and begins empty under a new name is needed.
+    /// In both, but their columns differ: the state cannot be read and begins empty under a new
+    /// name is needed.
     pub changed: Vec<String>,
 }
 
@@ -25,14 +26,25 @@ impl Checked {
             let _ = writeln!(out, "Sub-topology {i}");
             for n in &s.nodes {
                 let node = &self.nodes[*n];
-                let inputs: Vec<String> =
-                    node.inputs.iter().map(|e| if e.port == 0 { e.node.to_string() } else { format!("{} (aside)", e.node) }).collect();
-                let from = if inputs.is_empty() { String::new() } else { format!(" <- {}", inputs.join(", ")) };
-                let store = node.store.as_ref().map(|s| format!("  store {}", s.name)).unwrap_or_default();
+                let inputs: Vec<String> = node
+                    .inputs
+                    .iter()
+                    .map(|e| {
+                        if e.port == 0 { e.node.to_string() } else { format!("{} (aside)", e.node) }
+                    })
+                    .collect();
+                let from = if inputs.is_empty() {
+                    String::new()
+                } else {
+                    format!(" <- {}", inputs.join(", "))
+                };
+                let store =
+                    node.store.as_ref().map(|s| format!("  store {}", s.name)).unwrap_or_default();
                 let _ = writeln!(out, "  {n:>3} {}{from}  {}{store}", self.words(*n), node.schema);
             }
         }
-        let globals: Vec<usize> = (0..self.nodes.len()).filter(|n| self.nodes[*n].shape == Kind::Global).collect();
+        let globals: Vec<usize> =
+            (0..self.nodes.len()).filter(|n| self.nodes[*n].shape == Kind::Global).collect();
         if !globals.is_empty() {
             let _ = writeln!(out, "Global");
             for n in globals {
@@ -48,8 +60,14 @@ impl Checked {
                 NodeOp::Source(s) => format!("{} {}", op.word(), s.topic),
                 NodeOp::Sink(s) => format!("sink {}", s.topic),
                 NodeOp::Filter { when } => format!("filter {when}"),
-                NodeOp::Aggregate(a) => format!("aggregate by {} {}", a.by.join(", "), a.window.map(|w| format!("{w:?}")).unwrap_or_default()),
-                NodeOp::Map { function, .. } | NodeOp::Process { function, .. } | NodeOp::Foreach { function } => format!("{} {function}", op.word()),
+                NodeOp::Aggregate(a) => format!(
+                    "aggregate by {} {}",
+                    a.by.join(", "),
+                    a.window.map(|w| format!("{w:?}")).unwrap_or_default()
+                ),
+                NodeOp::Map { function, .. }
+                | NodeOp::Process { function, .. }
+                | NodeOp::Foreach { function } => format!("{} {function}", op.word()),
                 op => op.word().to_owned(),
             },
             NodeKind::Materialize => "keep".to_owned(),

@@ -1,6 +1,8 @@
-//! The plan: what every front builds and the engine runs. Data only; `check` gives it its types, keys, stores and tasks.
+//! The plan: what every front builds and the engine runs. Data only; `check` gives it its types,
+//! keys, stores and tasks.
 //!
-//! As JSON it is `{"nodes":[{"op":{"source":{...}},"inputs":[]}, ...]}`: a node's inputs are the numbers of earlier nodes.
+//! As JSON it is `{"nodes":[{"op":{"source":{...}},"inputs":[]}, ...]}`: a node's inputs are the
+//! numbers of earlier nodes.
 
 mod check;
 mod checked;
@@ -9,7 +11,9 @@ mod names;
 
 pub use crate::agg::Agg;
 pub(crate) use check::{dead_letter_fields, sink_columns, sink_key_format};
-pub use checked::{Checked, CheckedNode, Edge, Kind, NodeKind, StoreSpec, Subtopology, WINDOW_END, WINDOW_START};
+pub use checked::{
+    Checked, CheckedNode, Edge, Kind, NodeKind, StoreSpec, Subtopology, WINDOW_END, WINDOW_START,
+};
 pub use describe::Diff;
 
 use crate::expr::Expr;
@@ -33,7 +37,8 @@ pub struct Node {
     pub op: NodeOp,
     #[serde(default)]
     pub inputs: Vec<NodeId>,
-    /// The name of what the node keeps (store, changelog, repartition topic). Without one it is a hash of what the node does.
+    /// The name of what the node keeps (store, changelog, repartition topic). Without one it is a
+    /// hash of what the node does.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
 }
@@ -43,14 +48,16 @@ pub struct Node {
 pub enum NodeOp {
     /// Records of a topic.
     Source(Source),
-    /// Records of the input source that could not be read, as (reason string, value bytes) with the key as bytes.
+    /// Records of the input source that could not be read, as (reason string, value bytes) with the
+    /// key as bytes.
     DeadLetters,
     /// Rows of the input aggregate or join that came after their window was closed, as they came.
     Late,
     Filter {
         when: Expr,
     },
-    /// New value columns, in order. `keep`: beside the old ones, of which those with the same name are replaced.
+    /// New value columns, in order. `keep`: beside the old ones, of which those with the same name
+    /// are replaced.
     Select {
         columns: Vec<(String, Expr)>,
         #[serde(default)]
@@ -60,12 +67,14 @@ pub enum NodeOp {
     SelectKey {
         columns: Vec<(String, Expr)>,
     },
-    /// One row for each item of a list column, which becomes the item; rows with an empty list or none are dropped.
+    /// One row for each item of a list column, which becomes the item; rows with an empty list or
+    /// none are dropped.
     Explode {
         column: String,
     },
-    /// A function over whole batches: it gets the key and value columns and `_timestamp`, and gives value columns of `fields`. Where it gives
-    /// another number of rows, it must give the key columns and `_timestamp` too.
+    /// A function over whole batches: it gets the key and value columns and `_timestamp`, and gives
+    /// value columns of `fields`. Where it gives another number of rows, it must give the key
+    /// columns and `_timestamp` too.
     Map {
         function: String,
         fields: Vec<Field>,
@@ -87,7 +96,8 @@ pub enum NodeOp {
     /// The table's changes as a stream: a row for each new value, and a deletion where a key goes.
     ToStream,
     Join(Join),
-    /// To the partition of its key. The checker puts it where rows must move; a plan may ask for it too.
+    /// To the partition of its key. The checker puts it where rows must move; a plan may ask for it
+    /// too.
     Repartition {
         #[serde(default)]
         partitions: Option<i32>,
@@ -120,10 +130,12 @@ pub struct Source {
     pub fields: Vec<Field>,
     #[serde(default = "json")]
     pub format: Format,
-    /// The column that is the event time (timestamp, or int in milliseconds); None: the record's own timestamp.
+    /// The column that is the event time (timestamp, or int in milliseconds); None: the record's
+    /// own timestamp.
     #[serde(default)]
     pub time: Option<String>,
-    /// When no record comes for so long (milliseconds of the wall clock), event time goes on by itself.
+    /// When no record comes for so long (milliseconds of the wall clock), event time goes on by
+    /// itself.
     #[serde(default)]
     pub idle_after_ms: Option<i64>,
     /// Where to begin without a committed offset: earliest (the default) or latest.
@@ -160,8 +172,9 @@ fn json() -> Format {
     Format::Json
 }
 
-/// Durations are milliseconds. Windows begin at multiples of their advance since the Unix epoch, include their start and exclude their
-/// end; sessions and sliding windows include both ends, as Kafka Streams has it.
+/// Durations are milliseconds. Windows begin at multiples of their advance since the Unix epoch,
+/// include their start and exclude their end; sessions and sliding windows include both ends, as
+/// Kafka Streams has it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Window {
@@ -204,12 +217,14 @@ pub enum How {
     Outer,
 }
 
-/// A join of the first input with the second. What it is follows from what they are: two streams (within a window), a stream and a table, a
-/// stream and a global table, two tables, or two tables by a foreign key.
+/// A join of the first input with the second. What it is follows from what they are: two streams
+/// (within a window), a stream and a table, a stream and a global table, two tables, or two tables
+/// by a foreign key.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Join {
     pub how: How,
-    /// The left columns that are looked up: for a global table and for a foreign key. None: the key.
+    /// The left columns that are looked up: for a global table and for a foreign key. None: the
+    /// key.
     #[serde(default)]
     pub on: Option<Vec<Expr>>,
     /// Of two streams: the right row may be so much earlier than the left one ...
@@ -218,7 +233,8 @@ pub struct Join {
     /// ... or so much later.
     #[serde(default)]
     pub after_ms: i64,
-    /// Of two streams: how late a row may be. Of a stream and a table: how long stream rows wait for the table, None for not at all.
+    /// Of two streams: how late a row may be. Of a stream and a table: how long stream rows wait
+    /// for the table, None for not at all.
     #[serde(default)]
     pub grace_ms: Option<i64>,
     /// Put before the right side's columns whose names the left side has too.
@@ -237,15 +253,17 @@ impl Plan {
         }
         Ok(plan)
     }
-    /// A plan that a program ran, perhaps of an earlier release: options that were passed over then are no mistake now. For
-    /// `Checked::diff`, not to be run.
+    /// A plan that a program ran, perhaps of an earlier release: options that were passed over then
+    /// are no mistake now. For `Checked::diff`, not to be run.
     pub fn check_earlier(text: &str) -> Result<Checked> {
         Self::read(text)?.checked(false)
     }
     fn read(text: &str) -> Result<Plan> {
-        serde_json::from_str(text).map_err(|e| Error::invalid_arg(format!("the plan cannot be read: {e}")))
+        serde_json::from_str(text)
+            .map_err(|e| Error::invalid_arg(format!("the plan cannot be read: {e}")))
     }
-    /// Two streams are joined within a time. Left out it would be 0 ms, in which next to nothing meets; 0 itself is a wish like others.
+    /// Two streams are joined within a time. Left out it would be 0 ms, in which next to nothing
+    /// meets; 0 itself is a wish like others.
     fn windows_said(&self, text: &str) -> Result<()> {
         let json: serde_json::Value = serde_json::from_str(text).unwrap_or_default();
         let unsaid = |id: usize| {
@@ -253,12 +271,16 @@ impl Plan {
             join.is_object() && join.get("before_ms").is_none() && join.get("after_ms").is_none()
         };
         let unsaid: Vec<NodeId> = (0..self.nodes.len()).filter(|id| unsaid(*id)).collect();
-        // Which inputs are streams is known of a plan that is right otherwise; any other mistake is told by who checks it.
-        let Some(checked) = (!unsaid.is_empty()).then(|| self.check().ok()).flatten() else { return Ok(()) };
+        // Which inputs are streams is known of a plan that is right otherwise; any other mistake is
+        // told by who checks it.
+        let Some(checked) = (!unsaid.is_empty()).then(|| self.check().ok()).flatten() else {
+            return Ok(());
+        };
         let stream = |n: &NodeId| checked.nodes[checked.of_plan[*n]].shape == Kind::Stream;
         match unsaid.iter().find(|id| self.nodes[**id].inputs.iter().all(stream)) {
             Some(id) => Err(Error::invalid_arg(format!(
-                "{} (node {id}, join): two streams are joined by time: say how far apart their rows may be (within, or before and after)",
+                "{} (node {id}, join): two streams are joined by time: say how far apart their \
+                 rows may be (within, or before and after)",
                 self.nodes[*id].name.as_deref().unwrap_or("-")
             ))),
             None => Ok(()),
@@ -282,8 +304,12 @@ impl NodeOp {
             NodeOp::Join(j) => [j.before_ms, j.after_ms].into_iter().chain(j.grace_ms).collect(),
             NodeOp::Aggregate(a) => match a.window {
                 None => vec![a.grace_ms],
-                Some(Window::Tumbling { size_ms } | Window::Sliding { size_ms }) => vec![a.grace_ms, size_ms],
-                Some(Window::Hopping { size_ms, advance_ms }) => vec![a.grace_ms, size_ms, advance_ms],
+                Some(Window::Tumbling { size_ms } | Window::Sliding { size_ms }) => {
+                    vec![a.grace_ms, size_ms]
+                }
+                Some(Window::Hopping { size_ms, advance_ms }) => {
+                    vec![a.grace_ms, size_ms, advance_ms]
+                }
                 Some(Window::Session { gap_ms }) => vec![a.grace_ms, gap_ms],
             },
             _ => Vec::new(),

@@ -1,5 +1,6 @@
-//! Names of stores and internal topics, by content: a hash of what the operator does, its key and its source topics. Stateless operators
-//! before it do not count, so adding a filter keeps every name; a name that the user gave wins.
+//! Names of stores and internal topics, by content: a hash of what the operator does, its key and
+//! its source topics. Stateless operators before it do not count, so adding a filter keeps every
+//! name; a name that the user gave wins.
 
 use super::{NodeId, NodeOp, Plan};
 use std::collections::{HashMap, HashSet};
@@ -17,7 +18,9 @@ impl Names {
     pub fn of(plan: &Plan) -> Names {
         let mut content: Vec<String> = Vec::new();
         for node in &plan.nodes {
-            let of = |i: usize| node.inputs.get(i).and_then(|n| content.get(*n)).cloned().unwrap_or_default();
+            let of = |i: usize| {
+                node.inputs.get(i).and_then(|n| content.get(*n)).cloned().unwrap_or_default()
+            };
             let all = || (0..node.inputs.len()).map(of).collect::<Vec<_>>().join(",");
             let text = match &node.op {
                 NodeOp::Source(s) => s.topic.clone(),
@@ -30,19 +33,36 @@ impl Names {
                 | NodeOp::ToStream
                 | NodeOp::Sink(_) => of(0),
                 NodeOp::SelectKey { columns } => {
-                    let list: Vec<String> = columns.iter().map(|(n, e)| format!("{n}={}", first(&e.to_string()))).collect();
+                    let list: Vec<String> = columns
+                        .iter()
+                        .map(|(n, e)| format!("{n}={}", first(&e.to_string())))
+                        .collect();
                     format!("key({};{})", list.join(","), of(0))
                 }
                 NodeOp::Merge => format!("merge({})", all()),
-                NodeOp::ToTable | NodeOp::Repartition { .. } => format!("{}({})", node.op.word(), of(0)),
+                NodeOp::ToTable | NodeOp::Repartition { .. } => {
+                    format!("{}({})", node.op.word(), of(0))
+                }
                 NodeOp::Process { function, .. } => format!("process({function};{})", of(0)),
                 NodeOp::Aggregate(a) => {
-                    let columns: Vec<String> =
-                        a.columns.iter().map(|(n, g)| format!("{n}={}", first(&serde_json::to_string(g).unwrap_or_default()))).collect();
-                    format!("aggregate({};{:?};{};{})", a.by.join(","), a.window, columns.join(","), of(0))
+                    let columns: Vec<String> = a
+                        .columns
+                        .iter()
+                        .map(|(n, g)| {
+                            format!("{n}={}", first(&serde_json::to_string(g).unwrap_or_default()))
+                        })
+                        .collect();
+                    format!(
+                        "aggregate({};{:?};{};{})",
+                        a.by.join(","),
+                        a.window,
+                        columns.join(","),
+                        of(0)
+                    )
                 }
                 NodeOp::Join(j) => {
-                    let on: Vec<String> = j.on.iter().flatten().map(|e| first(&e.to_string())).collect();
+                    let on: Vec<String> =
+                        j.on.iter().flatten().map(|e| first(&e.to_string())).collect();
                     format!("join({};{};{};{})", on.join(","), j.before_ms, j.after_ms, all())
                 }
             };
@@ -58,7 +78,10 @@ impl Names {
         let base = match &self.given[id] {
             Some(name) if what == self.words[id] || what == "table" => name.clone(),
             Some(name) => format!("{name}-{what}"),
-            None => format!("{what}-{:010x}", hash(&format!("{what} {}", self.content[id])) & 0xff_ffff_ffff),
+            None => format!(
+                "{what}-{:010x}",
+                hash(&format!("{what} {}", self.content[id])) & 0xff_ffff_ffff
+            ),
         };
         let n = self.again.entry(base.clone()).or_insert(0);
         loop {
@@ -71,12 +94,14 @@ impl Names {
     }
 }
 
-/// The text that an expression had in the first release, where Python's `trim` had the name that SQL's has.
+/// The text that an expression had in the first release, where Python's `trim` had the name that
+/// SQL's has.
 fn first(text: &str) -> String {
     text.replace("strip(", "trim(").replace("\"name\":\"strip\"", "\"name\":\"trim\"")
 }
 
 /// FNV-1a of 64 bits: names outlive versions, so the hash is one that never changes.
 fn hash(text: &str) -> u64 {
-    text.bytes().fold(0xcbf2_9ce4_8422_2325, |h, b| (h ^ u64::from(b)).wrapping_mul(0x0100_0000_01b3))
+    text.bytes()
+        .fold(0xcbf2_9ce4_8422_2325, |h, b| (h ^ u64::from(b)).wrapping_mul(0x0100_0000_01b3))
 }

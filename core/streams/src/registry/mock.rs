@@ -18,7 +18,9 @@ fn decide(state: &Mutex<State>, method: &str, target: &str, body: &[u8]) -> (u16
     let mut state = state.lock().expect("no panic");
     let decision = state.decide(Request { method, target, body }, "test");
     for r in decision.records {
-        state.replay(r.key.as_bytes(), r.value.as_deref().map(str::as_bytes), 0).expect("a record of its own");
+        state
+            .replay(r.key.as_bytes(), r.value.as_deref().map(str::as_bytes), 0)
+            .expect("a record of its own");
     }
     (decision.answer.status, decision.answer.body)
 }
@@ -49,7 +51,12 @@ fn serve(stream: TcpStream, state: &Mutex<State>) -> std::io::Result<()> {
 impl Mock {
     pub fn new() -> Mock {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
-        let mock = Mock { at: listener.local_addr().expect("an address"), state: Arc::default(), over: Arc::default(), asked: Arc::default() };
+        let mock = Mock {
+            at: listener.local_addr().expect("an address"),
+            state: Arc::default(),
+            over: Arc::default(),
+            asked: Arc::default(),
+        };
         let (state, over, asked) = (mock.state.clone(), mock.over.clone(), mock.asked.clone());
         std::thread::spawn(move || {
             for stream in listener.incoming().flatten() {
@@ -71,7 +78,12 @@ impl Mock {
     }
     /// What a client would do; the id.
     pub fn register(&self, subject: &str, schema: &Value) -> u32 {
-        let (status, said) = decide(&self.state, "POST", &format!("/subjects/{subject}/versions"), schema.to_string().as_bytes());
+        let (status, said) = decide(
+            &self.state,
+            "POST",
+            &format!("/subjects/{subject}/versions"),
+            schema.to_string().as_bytes(),
+        );
         assert_eq!(status, 200, "{said}");
         let said: Value = serde_json::from_str(&said).expect("JSON");
         said["id"].as_u64().expect("an id") as u32

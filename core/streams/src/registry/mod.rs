@@ -1,10 +1,11 @@
 //! A schema registry with Confluent's REST interface, as those ask it who read and write records.
 //!
-//! Owns: what it said of ids, for the whole process, as an id means one schema for ever; references,
-//! which are written out; patience with one that is away. Does not own: what schemas mean (`format`).
+//! Owns: what it said of ids, for the whole process, as an id means one schema for ever;
+//! references, which are written out; patience with one that is away. Does not own: what schemas
+//! mean (`format`).
 //!
-//! It is asked when a plan names it, and by a running program when a record comes with an id that it has
-//! not seen. That call waits for the answer.
+//! It is asked when a plan names it, and by a running program when a record comes with an id that
+//! it has not seen. That call waits for the answer.
 
 #[cfg(test)]
 pub(crate) mod mock;
@@ -63,7 +64,8 @@ impl std::fmt::Display for SchemaKind {
 pub struct RegisteredSchema {
     pub id: u32,
     pub kind: SchemaKind,
-    /// The text, with what it refers to. Of Protobuf a FileDescriptorSet in base64, whose last file is the schema.
+    /// The text, with what it refers to. Of Protobuf a FileDescriptorSet in base64, whose last file
+    /// is the schema.
     pub schema: String,
 }
 
@@ -88,7 +90,8 @@ fn context(subject: &str) -> &str {
 }
 
 impl Registry {
-    /// The registry at an address, or at several with commas that hold the same. Nobody is asked yet.
+    /// The registry at an address, or at several with commas that hold the same. Nobody is asked
+    /// yet.
     pub fn at(url: &str) -> Result<Arc<Registry>> {
         let url = url.trim();
         if let Some(known) = ALL.lock().get(url) {
@@ -98,8 +101,17 @@ impl Registry {
             Ok(place) if place.has_query() => Err("it has a question mark"),
             parsed => parsed,
         };
-        let wrong = |one: &str, why| Error::invalid_arg(format!("\"{}\" is no address of a schema registry: {why}", http::shown(one)));
-        let addresses = url.split(',').map(str::trim).map(|one| place(one).map_err(|why| wrong(one, why))).collect::<Result<_>>()?;
+        let wrong = |one: &str, why| {
+            Error::invalid_arg(format!(
+                "\"{}\" is no address of a schema registry: {why}",
+                http::shown(one)
+            ))
+        };
+        let addresses = url
+            .split(',')
+            .map(str::trim)
+            .map(|one| place(one).map_err(|why| wrong(one, why)))
+            .collect::<Result<_>>()?;
         let shown = url.split(',').map(http::shown).collect::<Vec<_>>().join(",");
         let new = Arc::new(Registry { addresses, shown, known: Mutex::default() });
         Ok(ALL.lock().entry(url.to_owned()).or_insert(new).clone())
@@ -111,8 +123,10 @@ impl Registry {
 
     /// What is said, or why it is refused. Who does not answer, or is overburdened, is asked again.
     fn ask(&self, method: &str, path: &str, body: &str) -> Result<Result<Value, Refused>> {
-        let headers =
-            [("Accept", "application/vnd.schemaregistry.v1+json, application/json"), ("Content-Type", "application/vnd.schemaregistry.v1+json")];
+        let headers = [
+            ("Accept", "application/vnd.schemaregistry.v1+json, application/json"),
+            ("Content-Type", "application/vnd.schemaregistry.v1+json"),
+        ];
         let question = Question { method, path, headers: &headers, body };
         let mut why = String::new();
         for attempt in 0..ATTEMPTS {
@@ -121,12 +135,21 @@ impl Registry {
             }
             for address in &self.addresses {
                 match address.ask(&question, None) {
-                    Ok(said) if said.status == 429 || said.status >= 500 => why = format!("{} {}", said.status, text(&said.body)),
+                    Ok(said) if said.status == 429 || said.status >= 500 => {
+                        why = format!("{} {}", said.status, text(&said.body))
+                    }
                     Ok(said) if said.status / 100 == 2 => {
                         let value = serde_json::from_slice(&said.body);
-                        return value.map(Ok).map_err(|_| self.failed(Code::BAD_MSG, "it does not speak as a schema registry does"));
+                        return value.map(Ok).map_err(|_| {
+                            self.failed(
+                                Code::BAD_MSG,
+                                "it does not speak as a schema registry does",
+                            )
+                        });
                     }
-                    Ok(said) => return Ok(Err(Refused { status: said.status, why: text(&said.body) })),
+                    Ok(said) => {
+                        return Ok(Err(Refused { status: said.status, why: text(&said.body) }));
+                    }
                     Err(e) => why = e,
                 }
             }
@@ -141,7 +164,9 @@ impl Registry {
         match self.ask("GET", path, "")? {
             Ok(value) => Ok(Some(value)),
             Err(Refused { status: 404, .. }) => Ok(None),
-            Err(Refused { status, why }) => Err(self.failed(Code::INVALID_ARG, &format!("{status} {why}"))),
+            Err(Refused { status, why }) => {
+                Err(self.failed(Code::INVALID_ARG, &format!("{status} {why}")))
+            }
         }
     }
 
@@ -151,7 +176,11 @@ impl Registry {
         if let Some(known) = self.known.lock().get(&(context.to_owned(), id)) {
             return Ok(Some(known.clone()));
         }
-        let query = if context.is_empty() { String::new() } else { format!("?subject={}", encoded(subject)) };
+        let query = if context.is_empty() {
+            String::new()
+        } else {
+            format!("?subject={}", encoded(subject))
+        };
         let Some(found) = self.get(&format!("/schemas/ids/{id}{query}"))? else { return Ok(None) };
         self.read(context, id, &found).map(Some)
     }
@@ -167,13 +196,16 @@ impl Registry {
     fn versions(&self, subject: &str, query: &str) -> Result<Vec<Arc<RegisteredSchema>>> {
         let path = format!("/subjects/{}/versions", encoded(subject));
         let versions = self.get(&format!("{path}{query}"))?.unwrap_or_default();
-        let versions: Vec<i64> = versions.as_array().into_iter().flatten().filter_map(Value::as_i64).collect();
+        let versions: Vec<i64> =
+            versions.as_array().into_iter().flatten().filter_map(Value::as_i64).collect();
         let mut out = Vec::new();
         for version in &versions[versions.len().saturating_sub(VERSIONS_MAX)..] {
             // One that was deleted meanwhile is none.
             let Some(found) = self.get(&format!("{path}/{version}{query}"))? else { continue };
             let id = found["id"].as_u64().and_then(|id| u32::try_from(id).ok());
-            let id = id.ok_or_else(|| self.failed(Code::BAD_MSG, &format!("version {version} of {subject} has no id")))?;
+            let id = id.ok_or_else(|| {
+                self.failed(Code::BAD_MSG, &format!("version {version} of {subject} has no id"))
+            })?;
             out.push(self.read(context(subject), id, &found)?);
         }
         Ok(out)
@@ -184,19 +216,33 @@ impl Registry {
         if kind != SchemaKind::Avro {
             body["schemaType"] = kind.name().into();
         }
-        let said = self.ask("POST", &format!("/subjects/{}/versions", encoded(subject)), &body.to_string())?;
-        let refused = |r: Refused| self.failed(Code::INVALID_ARG, &format!("{subject} does not take the schema of these columns: {}", r.why));
+        let said = self.ask(
+            "POST",
+            &format!("/subjects/{}/versions", encoded(subject)),
+            &body.to_string(),
+        )?;
+        let refused = |r: Refused| {
+            self.failed(
+                Code::INVALID_ARG,
+                &format!("{subject} does not take the schema of these columns: {}", r.why),
+            )
+        };
         let id = said.map_err(refused)?["id"].as_u64().and_then(|id| u32::try_from(id).ok());
         id.ok_or_else(|| self.failed(Code::BAD_MSG, "it gave no id"))
     }
 
     fn read(&self, context: &str, id: u32, found: &Value) -> Result<Arc<RegisteredSchema>> {
-        let wrong = |why: String| self.failed(Code::BAD_MSG, &format!("schema {id} cannot be read: {why}"));
+        let wrong =
+            |why: String| self.failed(Code::BAD_MSG, &format!("schema {id} cannot be read: {why}"));
         let kind = match found["schemaType"].as_str() {
             None | Some("AVRO") => SchemaKind::Avro,
             Some("JSON") => SchemaKind::Json,
             Some("PROTOBUF") => SchemaKind::Protobuf,
-            Some(other) => return Err(wrong(format!("it is of the type {other}; Avro, JSON Schema and Protobuf are read"))),
+            Some(other) => {
+                return Err(wrong(format!(
+                    "it is of the type {other}; Avro, JSON Schema and Protobuf are read"
+                )));
+            }
         };
         let text = found["schema"].as_str().ok_or_else(|| wrong("it has no text".to_owned()))?;
         let mut references = Vec::new();
@@ -207,7 +253,8 @@ impl Registry {
                 avro_text::written_out(text, &others)?
             }
             SchemaKind::Avro | SchemaKind::Json => text.to_owned(),
-            SchemaKind::Protobuf => BASE64_STANDARD.encode(wellhead_registry::descriptor_set(text, &references).map_err(wrong)?),
+            SchemaKind::Protobuf => BASE64_STANDARD
+                .encode(wellhead_registry::descriptor_set(text, &references).map_err(wrong)?),
         };
         let schema = Arc::new(RegisteredSchema { id, kind, schema });
         let mut known = self.known.lock();
@@ -218,18 +265,40 @@ impl Registry {
         Ok(schema)
     }
     /// What a schema refers to, and what those refer to.
-    fn references(&self, context: &str, found: &Value, out: &mut Vec<(String, String)>) -> Result<()> {
+    fn references(
+        &self,
+        context: &str,
+        found: &Value,
+        out: &mut Vec<(String, String)>,
+    ) -> Result<()> {
         for r in found["references"].as_array().into_iter().flatten() {
-            let (name, subject) = (r["name"].as_str().unwrap_or_default(), r["subject"].as_str().unwrap_or_default());
+            let (name, subject) =
+                (r["name"].as_str().unwrap_or_default(), r["subject"].as_str().unwrap_or_default());
             if out.iter().any(|(n, _)| n == name) {
                 continue;
             }
             if out.len() >= REFERENCES_MAX {
-                return Err(self.failed(Code::BAD_MSG, &format!("a schema refers to more than {REFERENCES_MAX} others")));
+                return Err(self.failed(
+                    Code::BAD_MSG,
+                    &format!("a schema refers to more than {REFERENCES_MAX} others"),
+                ));
             }
-            let subject = if subject.starts_with(":.") { subject.to_owned() } else { format!("{context}{subject}") };
-            let path = format!("/subjects/{}/versions/{}?deleted=true", encoded(&subject), r["version"]);
-            let missing = || self.failed(Code::BAD_MSG, &format!("it has no version {} of {subject}, which a schema refers to", r["version"]));
+            let subject = if subject.starts_with(":.") {
+                subject.to_owned()
+            } else {
+                format!("{context}{subject}")
+            };
+            let path =
+                format!("/subjects/{}/versions/{}?deleted=true", encoded(&subject), r["version"]);
+            let missing = || {
+                self.failed(
+                    Code::BAD_MSG,
+                    &format!(
+                        "it has no version {} of {subject}, which a schema refers to",
+                        r["version"]
+                    ),
+                )
+            };
             let other = self.get(&path)?.ok_or_else(missing)?;
             // Its place is taken before it is filled: schemas could refer to each other.
             let at = out.len();
@@ -262,18 +331,28 @@ mod tests {
     #[test]
     fn schemas_with_what_they_refer_to() {
         let mock = mock::Mock::new();
-        let item = r#"{"type":"record","name":"Item","namespace":"shop","fields":[{"name":"sku","type":"string"}]}"#;
-        let order = r#"{"type":"record","name":"Order","fields":[{"name":"item","type":"shop.Item"},{"name":"gift","type":["null","shop.Item"]}]}"#;
+        let item = r#"{"type":"record","name":"Item","namespace":"shop","fields":[
+            {"name":"sku","type":"string"}]}"#;
+        let order = r#"{"type":"record","name":"Order","fields":[{"name":"item","type":"shop.Item"},
+            {"name":"gift","type":["null","shop.Item"]}]}"#;
         mock.register("item", &json!({ "schema": item }));
         let references = json!([{ "name": "shop.Item", "subject": "item", "version": 1 }]);
-        let id = mock.register("orders-value", &json!({ "schema": order, "references": references }));
+        let id =
+            mock.register("orders-value", &json!({ "schema": order, "references": references }));
         let registry = Registry::at(&mock.url()).expect("an address");
         let all = registry.of_subject("orders-value").expect("an answer").expect("a subject");
         assert_eq!((all.len(), all[0].id, all[0].kind), (1, id, SchemaKind::Avro));
-        let format = crate::Format::Avro { schema: all[0].schema.clone(), framed: false, schema_id: None };
+        let format =
+            crate::Format::Avro { schema: all[0].schema.clone(), framed: false, schema_id: None };
         let fields = format.fields("value").expect("a schema").expect("columns");
-        assert_eq!(fields.iter().map(|f| f.name.as_str()).collect::<Vec<_>>(), ["item.sku", "gift.sku"]);
-        assert_eq!(registry.by_id("orders-value", id).expect("an answer").expect("a schema"), all[0]);
+        assert_eq!(
+            fields.iter().map(|f| f.name.as_str()).collect::<Vec<_>>(),
+            ["item.sku", "gift.sku"]
+        );
+        assert_eq!(
+            registry.by_id("orders-value", id).expect("an answer").expect("a schema"),
+            all[0]
+        );
         assert!(registry.by_id("orders-value", 77).expect("an answer").is_none());
         assert!(registry.of_subject("nothing").expect("an answer").is_none());
     }

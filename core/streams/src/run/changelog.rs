@@ -1,7 +1,9 @@
-//! What the program writes: outputs, moved rows and changelogs, and what is known of them when they are acknowledged.
+//! What the program writes: outputs, moved rows and changelogs, and what is known of them when they
+//! are acknowledged.
 //!
-//! Owns: the producer. Invariant: `settle` returns only when everything that was sent is acknowledged; one failed record fails the
-//! program, since a commit behind it would claim what is not true.
+//! Owns: the producer. Invariant: `settle` returns only when everything that was sent is
+//! acknowledged; one failed record fails the program, since a commit behind it would claim what is
+//! not true.
 
 use super::ending::{COMMIT, Ending};
 use super::port::{Producer, TIMEOUT};
@@ -17,7 +19,8 @@ pub struct Writer {
     producer: Box<dyn Producer>,
     clock: Arc<dyn Clock>,
     ending: Ending,
-    /// Of changelogs: the next offset after what was written, and ranges that somebody else wrote in between.
+    /// Of changelogs: the next offset after what was written, and ranges that somebody else wrote
+    /// in between.
     ends: BTreeMap<(Arc<str>, i32), End>,
 }
 
@@ -34,7 +37,8 @@ impl Writer {
     pub fn new(producer: Box<dyn Producer>, clock: Arc<dyn Clock>, ending: Ending) -> Writer {
         Writer { producer, clock, ending, ends: BTreeMap::new() }
     }
-    /// Whether the cluster has taken nothing for longer than anybody waits, since `heard_ms`. Once the program is to end that is soon.
+    /// Whether the cluster has taken nothing for longer than anybody waits, since `heard_ms`. Once
+    /// the program is to end that is soon.
     fn given_up(&self, heard_ms: i64, patience: Duration) -> bool {
         let patience = if self.ending.asked() { COMMIT.min(patience) } else { patience };
         self.clock.mono_ms() - heard_ms > i64::try_from(patience.as_millis()).unwrap_or(i64::MAX)
@@ -51,12 +55,24 @@ impl Writer {
                     if self.take_reports(Duration::from_millis(100))? > 0 {
                         heard_ms = None;
                     }
-                    // The producer itself gives up on a record in its time (message.timeout.ms), and reports it.
+                    // The producer itself gives up on a record in its time (message.timeout.ms),
+                    // and reports it.
                     if self.given_up(*heard_ms.get_or_insert(now), Duration::MAX) {
-                        return Err(Error::new(Code::TIMED_OUT, format!("writing to {}: the cluster takes no more records", record.topic)));
+                        return Err(Error::new(
+                            Code::TIMED_OUT,
+                            format!(
+                                "writing to {}: the cluster takes no more records",
+                                record.topic
+                            ),
+                        ));
                     }
                 }
-                Err(e) => return Err(Error::new(e.code, format!("writing to {}: {}", record.topic, e.message()))),
+                Err(e) => {
+                    return Err(Error::new(
+                        e.code,
+                        format!("writing to {}: {}", record.topic, e.message()),
+                    ));
+                }
             }
         }
     }
@@ -73,7 +89,8 @@ impl Writer {
                 key: batch.key(i),
                 value: batch.value(i),
                 headers: &headers,
-                // 0 means now to the producer; a row of the very first millisecond is written a millisecond later.
+                // 0 means now to the producer; a row of the very first millisecond is written a
+                // millisecond later.
                 timestamp_ms: batch.times[i].max(1),
                 token: 0,
             };
@@ -82,8 +99,22 @@ impl Writer {
         Ok(())
     }
     /// One change of a store.
-    pub fn change(&mut self, topic: &str, partition: i32, key: &[u8], value: Option<&[u8]>) -> Result<()> {
-        self.send(&ProducerRecord { topic, partition, key: Some(key), value, headers: &[], timestamp_ms: 0, token: TRACKED })
+    pub fn change(
+        &mut self,
+        topic: &str,
+        partition: i32,
+        key: &[u8],
+        value: Option<&[u8]>,
+    ) -> Result<()> {
+        self.send(&ProducerRecord {
+            topic,
+            partition,
+            key: Some(key),
+            value,
+            headers: &[],
+            timestamp_ms: 0,
+            token: TRACKED,
+        })
     }
     /// Where a changelog's content ends for this process, when it takes it over.
     pub fn begin(&mut self, topic: &Arc<str>, partition: i32, next: i64) {
@@ -114,7 +145,10 @@ impl Writer {
     }
     fn report(&mut self, r: &DeliveryReport) -> Result<()> {
         if let Some(e) = &r.error {
-            return Err(Error::new(e.code, format!("writing to {} [{}] failed: {}", r.topic, r.partition, e.message())));
+            return Err(Error::new(
+                e.code,
+                format!("writing to {} [{}] failed: {}", r.topic, r.partition, e.message()),
+            ));
         }
         if r.tokens.first() == Some(&TRACKED) && r.base_offset >= 0 {
             let end = self.ends.entry((r.topic.clone(), r.partition)).or_default();
@@ -127,7 +161,11 @@ impl Writer {
     }
     /// Reports that are there, without waiting.
     pub fn poll(&mut self) -> Result<()> {
-        if self.producer.reports_waiting() > 0 { self.take_reports(Duration::ZERO).map(drop) } else { Ok(()) }
+        if self.producer.reports_waiting() > 0 {
+            self.take_reports(Duration::ZERO).map(drop)
+        } else {
+            Ok(())
+        }
     }
     /// Waits until everything is acknowledged, for as long as it goes on.
     pub fn settle(&mut self) -> Result<()> {
@@ -151,7 +189,8 @@ impl Writer {
                 return Err(Error::new(
                     Code::TIMED_OUT,
                     format!(
-                        "not committed: {left} records are not acknowledged, and none was for {s} s. What came after the last commit is done again"
+                        "not committed: {left} records are not acknowledged, and none was for {s} \
+                         s. What came after the last commit is done again"
                     ),
                 ));
             }

@@ -1,8 +1,9 @@
 //! The properties of a program's clients: what was given, but for what a program decides by itself.
 //!
-//! Owns: which properties these are. With any of them set otherwise, offsets would be committed whose state is not, or state would
-//! be kept that its offsets do not know. One configuration often serves all clients of a service, so that they are no mistakes:
-//! ours count, and `Clients::ignored` says so. Everything else is checked before anything starts.
+//! Owns: which properties these are. With any of them set otherwise, offsets would be committed
+//! whose state is not, or state would be kept that its offsets do not know. One configuration often
+//! serves all clients of a service, so that they are no mistakes: ours count, and
+//! `Clients::ignored` says so. Everything else is checked before anything starts.
 
 use super::departed;
 use wellhead_base::props::{client::TABLE, find, nearest};
@@ -14,7 +15,8 @@ type Pairs = Vec<(String, String)>;
 const CONSUMER: &[(&str, &str)] = &[
     ("enable.auto.commit", "false"),
     ("auto.offset.reset", "earliest"),
-    // Where the last records are none of ours (marks of transactions, compaction), only this tells of the end.
+    // Where the last records are none of ours (marks of transactions, compaction), only this tells
+    // of the end.
     ("enable.partition.eof", "true"),
     ("isolation.level", "read_committed"),
     // Topics are made with the partitions that the program needs, or not at all.
@@ -27,10 +29,14 @@ const MEMBER: (&str, &str) = ("partition.assignment.strategy", "copartitioned");
 /// a notebook's cell is, took as long to begin.
 const MEMBER_DEFAULTS: &[(&str, &str)] = &[("heartbeat.interval.ms", "500")];
 /// Changelogs have every change once and in order, and each report tells where they end.
-const PRODUCER: &[(&str, &str)] = &[("acks", "all"), ("enable.idempotence", "true"), ("delivery.report.only.error", "false")];
+const PRODUCER: &[(&str, &str)] =
+    &[("acks", "all"), ("enable.idempotence", "true"), ("delivery.report.only.error", "false")];
 /// What a program's producer has unless it is told otherwise.
-const PRODUCER_DEFAULTS: &[(&str, &str)] =
-    &[("linger.ms", "1"), ("queue.buffering.max.messages", "2000000"), ("queue.buffering.max.kbytes", "262144")];
+const PRODUCER_DEFAULTS: &[(&str, &str)] = &[
+    ("linger.ms", "1"),
+    ("queue.buffering.max.messages", "2000000"),
+    ("queue.buffering.max.kbytes", "262144"),
+];
 
 /// A program's own properties, by Kafka Streams' names where it has them.
 pub const OWN: &[&str] = &[
@@ -51,7 +57,9 @@ pub fn known(name: &str) -> Result<()> {
         return Ok(());
     }
     let names = TABLE.iter().flat_map(|p| std::iter::once(p.name).chain(p.aliases.iter().copied()));
-    let near = nearest(OWN.iter().copied().chain(names), name).map(|n| format!(" (did you mean \"{n}\"?)")).unwrap_or_default();
+    let near = nearest(OWN.iter().copied().chain(names), name)
+        .map(|n| format!(" (did you mean \"{n}\"?)"))
+        .unwrap_or_default();
     Err(Error::invalid_arg(format!("No such configuration property: \"{name}\"{near}")))
 }
 
@@ -73,7 +81,9 @@ impl Clients {
     /// Whether clients could be made of them. Connects to nobody.
     pub fn check(&self, application: &str) -> Result<()> {
         if self.get("bootstrap.servers").is_none_or(|v| v.trim().is_empty()) {
-            return Err(Error::invalid_arg("bootstrap.servers is missing: a program needs the cluster that it reads from"));
+            return Err(Error::invalid_arg(
+                "bootstrap.servers is missing: a program needs the cluster that it reads from",
+            ));
         }
         wellhead_client::check_properties(self.member(application))?;
         wellhead_client::check_properties(self.producer("consistent_random"))
@@ -87,8 +97,12 @@ impl Clients {
         self.given.iter().rev().find(|(k, _)| k == name).map(|(_, v)| v.as_str())
     }
     fn but_for(&self, ours: &[(&str, &str)]) -> Pairs {
-        let others = self.given.iter().filter(|(k, _)| k != "group.id" && ours.iter().all(|(o, _)| o != k));
-        others.cloned().chain(ours.iter().map(|(k, v)| ((*k).to_owned(), (*v).to_owned()))).collect()
+        let others =
+            self.given.iter().filter(|(k, _)| k != "group.id" && ours.iter().all(|(o, _)| o != k));
+        others
+            .cloned()
+            .chain(ours.iter().map(|(k, v)| ((*k).to_owned(), (*v).to_owned())))
+            .collect()
     }
     /// Of a consumer without a group.
     pub fn reader(&self) -> Pairs {
@@ -103,17 +117,25 @@ impl Clients {
         out.extend(id.map(|id| ("client.id".to_owned(), id)));
         out
     }
-    /// `partitioner` is for the sinks' rows, unless the program was given another one: where a moved row goes is decided before.
+    /// `partitioner` is for the sinks' rows, unless the program was given another one: where a
+    /// moved row goes is decided before.
     pub fn producer(&self, partitioner: &str) -> Pairs {
         let partitioner = ("partitioner", partitioner);
-        let defaults = PRODUCER_DEFAULTS.iter().chain([&partitioner]).map(|(k, v)| ((*k).to_owned(), (*v).to_owned()));
-        defaults.chain(self.but_for(PRODUCER).into_iter().filter(|(k, v)| !excluded(k, v))).collect()
+        let defaults = PRODUCER_DEFAULTS
+            .iter()
+            .chain([&partitioner])
+            .map(|(k, v)| ((*k).to_owned(), (*v).to_owned()));
+        defaults
+            .chain(self.but_for(PRODUCER).into_iter().filter(|(k, v)| !excluded(k, v)))
+            .collect()
     }
-    /// The group that was given beside the application's own. An earlier release had the offsets in it.
+    /// The group that was given beside the application's own. An earlier release had the offsets in
+    /// it.
     pub fn other_group(&self, application: &str) -> Option<&str> {
         self.get("group.id").filter(|g| !g.is_empty() && *g != application)
     }
-    /// Whether streams without a committed offset begin behind their last record (`auto.offset.reset`).
+    /// Whether streams without a committed offset begin behind their last record
+    /// (`auto.offset.reset`).
     pub fn begins_latest(&self) -> bool {
         self.get("auto.offset.reset") == Some("latest")
     }
@@ -121,17 +143,25 @@ impl Clients {
     pub fn ignored(&self, application: &str) -> Vec<String> {
         let mut out = Vec::new();
         for (k, ours) in CONSUMER.iter().chain([&MEMBER]).chain(PRODUCER) {
-            let same = |v: &str| find(TABLE, k).and_then(|p| p.check(ours).ok()).is_some_and(|o| o == v);
+            let same =
+                |v: &str| find(TABLE, k).and_then(|p| p.check(ours).ok()).is_some_and(|o| o == v);
             let latest = *k == "auto.offset.reset" && self.begins_latest();
             if let Some(v) = self.get(k).filter(|v| !latest && !same(v)) {
-                out.push(format!("{k}={v} has no effect on a program of streams, which needs {ours}"));
+                out.push(format!(
+                    "{k}={v} has no effect on a program of streams, which needs {ours}"
+                ));
             }
         }
         if let Some(v) = self.other_group(application) {
-            out.push(format!("group.id={v} has no effect on a program of streams: its group is its application.id"));
+            out.push(format!(
+                "group.id={v} has no effect on a program of streams: its group is its \
+                 application.id"
+            ));
         }
         let not = self.given.iter().filter(|(k, v)| excluded(k, v));
-        out.extend(not.map(|(k, v)| format!("{k}={v} has no effect on a program of streams, whose producer is idempotent")));
+        out.extend(not.map(|(k, v)| {
+            format!("{k}={v} has no effect on a program of streams, whose producer is idempotent")
+        }));
         out
     }
 }
@@ -142,7 +172,9 @@ fn owned(pairs: &[(&str, &str)]) -> Pairs {
 
 /// Whether an idempotent producer refuses the value.
 fn excluded(name: &str, value: &str) -> bool {
-    name == "retries" && value == "0" || name == "max.in.flight.requests.per.connection" && value.parse::<u32>().is_ok_and(|n| n > 5)
+    name == "retries" && value == "0"
+        || name == "max.in.flight.requests.per.connection"
+            && value.parse::<u32>().is_ok_and(|n| n > 5)
 }
 
 #[cfg(test)]
@@ -158,8 +190,8 @@ mod tests {
         pairs.iter().rev().find(|(k, _)| k == name).map(|(_, v)| v.as_str())
     }
 
-    /// Each of these was overridden by a configuration that a program shares with other clients: with enable.auto.commit a crash
-    /// lost 60 of 60 counted records.
+    /// Each of these was overridden by a configuration that a program shares with other clients:
+    /// with enable.auto.commit a crash lost 60 of 60 counted records.
     #[test]
     fn what_a_program_decides_cannot_be_overridden_and_is_said_aloud() {
         let given = [
@@ -188,19 +220,36 @@ mod tests {
         c.check("counts").expect("clients can be made of them");
         let said = c.ignored("counts");
         assert_eq!(said.len(), given.len(), "{said:#?}");
-        assert!(said[0].starts_with("enable.auto.commit=true has no effect on a program of streams"), "{}", said[0]);
+        assert!(
+            said[0].starts_with("enable.auto.commit=true has no effect on a program of streams"),
+            "{}",
+            said[0]
+        );
     }
 
     #[test]
     fn what_says_the_same_is_no_remark_and_the_rest_is_the_clients() {
-        let c = clients(&[("bootstrap.servers", "a:1"), ("acks", "-1"), ("enable.auto.commit", "0"), ("linger.ms", "9"), ("partitioner", "murmur2")]);
+        let c = clients(&[
+            ("bootstrap.servers", "a:1"),
+            ("acks", "-1"),
+            ("enable.auto.commit", "0"),
+            ("linger.ms", "9"),
+            ("partitioner", "murmur2"),
+        ]);
         assert_eq!(c.ignored("counts"), Vec::<String>::new());
         let producer = c.producer("consistent_random");
-        assert_eq!((last(&producer, "linger.ms"), last(&producer, "partitioner")), (Some("9"), Some("murmur2")));
+        assert_eq!(
+            (last(&producer, "linger.ms"), last(&producer, "partitioner")),
+            (Some("9"), Some("murmur2"))
+        );
         assert!(!c.begins_latest());
         let c = clients(&[("auto.offset.reset", "largest")]);
         assert!(c.begins_latest() && c.ignored("counts").is_empty());
-        assert_eq!(last(&c.member("counts"), "auto.offset.reset"), Some("earliest"), "records that are gone are no reason to skip others");
+        assert_eq!(
+            last(&c.member("counts"), "auto.offset.reset"),
+            Some("earliest"),
+            "records that are gone are no reason to skip others"
+        );
         assert_eq!(clients(&[("auto.offset.reset", "error")]).ignored("counts").len(), 1);
     }
 
@@ -208,10 +257,15 @@ mod tests {
     #[test]
     fn a_member_hears_soon_that_its_group_changes() {
         let c = clients(&[("bootstrap.servers", "a:1")]);
-        let soon = last(&c.member("counts"), "heartbeat.interval.ms").and_then(|v| v.parse::<u32>().ok());
+        let soon =
+            last(&c.member("counts"), "heartbeat.interval.ms").and_then(|v| v.parse::<u32>().ok());
         assert!(soon.is_some_and(|ms| ms < 1000), "{soon:?}");
         let c = clients(&[("bootstrap.servers", "a:1"), ("heartbeat.interval.ms", "2000")]);
-        assert_eq!(last(&c.member("counts"), "heartbeat.interval.ms"), Some("2000"), "what was given counts");
+        assert_eq!(
+            last(&c.member("counts"), "heartbeat.interval.ms"),
+            Some("2000"),
+            "what was given counts"
+        );
         c.check("counts").expect("clients can be made of them");
     }
 
@@ -221,7 +275,9 @@ mod tests {
         assert!(e.message().contains("did you mean \"commit.interval.ms\"?"), "{e}");
         let e = clients(&[("acks", "all")]).check("counts").unwrap_err();
         assert!(e.message().contains("bootstrap.servers is missing"), "{e}");
-        let e = clients(&[("bootstrap.servers", "a:1"), ("transactional.id", "t")]).check("counts").unwrap_err();
+        let e = clients(&[("bootstrap.servers", "a:1"), ("transactional.id", "t")])
+            .check("counts")
+            .unwrap_err();
         assert!(e.message().contains("transactional.id"), "{e}");
     }
 }

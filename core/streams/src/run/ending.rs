@@ -1,7 +1,8 @@
 //! How a program hears that it is to end, whatever it waits for.
 //!
-//! Owns: the bell that `App` rings, and the waits that hear it. Does not own: what is still done then (`worker`). A call to a
-//! cluster that is away blocks for a minute; it is made on a thread of its own, which is left to itself when its time is over.
+//! Owns: the bell that `App` rings, and the waits that hear it. Does not own: what is still done
+//! then (`worker`). A call to a cluster that is away blocks for a minute; it is made on a thread of
+//! its own, which is left to itself when its time is over.
 
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, TryRecvError, bounded, select};
 use parking_lot::Mutex;
@@ -9,7 +10,8 @@ use std::convert::Infallible;
 use std::time::Duration;
 use wellhead_base::{Code, Error, Result};
 
-/// How long a question to the cluster may take that is under way when the bell rings: one that is there answers sooner.
+/// How long a question to the cluster may take that is under way when the bell rings: one that is
+/// there answers sooner.
 pub const ANSWER: Duration = Duration::from_secs(1);
 /// The same of the last commit, from the last sign that it goes on.
 pub const COMMIT: Duration = Duration::from_secs(5);
@@ -36,8 +38,9 @@ impl Ending {
     pub fn asked(&self) -> bool {
         self.0.try_recv() == Err(TryRecvError::Disconnected)
     }
-    /// What comes within `timeout`; Disconnected once the bell rang and nothing is there. A channel alone would not tell of an answer
-    /// that nobody gives any more: a question that lies in a queue when its reader goes keeps the way of its answer open.
+    /// What comes within `timeout`; Disconnected once the bell rang and nothing is there. A channel
+    /// alone would not tell of an answer that nobody gives any more: a question that lies in a
+    /// queue when its reader goes keeps the way of its answer open.
     pub fn answer<T>(&self, from: &Receiver<T>, timeout: Duration) -> Result<T, RecvTimeoutError> {
         select! {
             recv(from) -> got => got.map_err(|_| RecvTimeoutError::Disconnected),
@@ -46,7 +49,11 @@ impl Ending {
         }
     }
     /// What a call gives. None: the bell rang, and the call had not come back `left` later.
-    pub fn hearing<T: Send + 'static>(&self, left: Duration, call: impl FnOnce() -> Result<T> + Send + 'static) -> Option<Result<T>> {
+    pub fn hearing<T: Send + 'static>(
+        &self,
+        left: Duration,
+        call: impl FnOnce() -> Result<T> + Send + 'static,
+    ) -> Option<Result<T>> {
         let (to, answer) = bounded(1);
         let work = move || {
             let _ = to.send(call());
@@ -54,7 +61,9 @@ impl Ending {
         if let Err(e) = std::thread::Builder::new().name("wellhead-call".to_owned()).spawn(work) {
             return Some(Err(Error::new(Code::CRIT_SYS_RESOURCE, format!("a thread: {e}"))));
         }
-        let panicked = || Err(Error::new(Code::FAIL, "a call to the cluster panicked; its message is in the log"));
+        let panicked = || {
+            Err(Error::new(Code::FAIL, "a call to the cluster panicked; its message is in the log"))
+        };
         select! {
             recv(answer) -> got => Some(got.unwrap_or_else(|_| panicked())),
             recv(self.0) -> _ => match answer.recv_timeout(left) {

@@ -15,7 +15,8 @@ fn start(silent: &TcpListener, more: &[(&str, &str)]) -> Result<App> {
     App::start(&b.plan()?, Functions::default(), config)
 }
 
-/// It has read nothing, so that it has nothing to commit; but the call that it was in lasts a minute, and did not hear of its end.
+/// It has read nothing, so that it has nothing to commit; but the call that it was in lasts a
+/// minute, and did not hear of its end.
 #[test]
 fn a_program_that_never_ran_ends_when_it_is_told() {
     let silent = TcpListener::bind("127.0.0.1:0").expect("a port");
@@ -27,7 +28,9 @@ fn a_program_that_never_ran_ends_when_it_is_told() {
     app.wait_ended(Duration::MAX).expect("it ended");
     assert_eq!(app.state(), State::Stopped);
     assert_eq!(app.wait_running(Duration::MAX).unwrap_err().code, Code::STATE);
-    for e in [app.commit(Duration::MAX).unwrap_err(), app.metrics(Duration::MAX).map(drop).unwrap_err()] {
+    for e in
+        [app.commit(Duration::MAX).unwrap_err(), app.metrics(Duration::MAX).map(drop).unwrap_err()]
+    {
         assert_eq!((e.code, e.message()), (Code::STATE, "the program is stopped"));
     }
 }
@@ -35,7 +38,10 @@ fn a_program_that_never_ran_ends_when_it_is_told() {
 #[test]
 fn a_wrong_property_is_told_at_the_start() {
     let silent = TcpListener::bind("127.0.0.1:0").expect("a port");
-    for (property, says) in [(("commit.interval", "5"), "commit.interval.ms"), (("fetch.min.bytes", "many"), "fetch.min.bytes")] {
+    for (property, says) in [
+        (("commit.interval", "5"), "commit.interval.ms"),
+        (("fetch.min.bytes", "many"), "fetch.min.bytes"),
+    ] {
         let e = start(&silent, &[property]).err().expect("it is wrong");
         assert!(e.code == Code::INVALID_ARG && e.message().contains(says), "{e}");
     }

@@ -1,4 +1,5 @@
-//! A topic that a query makes holds that query's rows: what an edited statement finds there is not its own.
+//! A topic that a query makes holds that query's rows: what an edited statement finds there is not
+//! its own.
 //!
 //! Owns: how a program and its topics know each other. Each commit says by its metadata into which
 //! topics (by their ids) the rows went, so a program that begins can tell whose rows are there, and
@@ -16,16 +17,26 @@ const MARK: &str = "into=";
 
 /// The metadata of a commit of inputs.
 pub fn mark(ids: &BTreeSet<String>) -> Option<String> {
-    (!ids.is_empty()).then(|| format!("{MARK}{}", ids.iter().map(String::as_str).collect::<Vec<_>>().join(",")))
+    (!ids.is_empty())
+        .then(|| format!("{MARK}{}", ids.iter().map(String::as_str).collect::<Vec<_>>().join(",")))
 }
 fn marked(committed: &[TopicPartitionOffset]) -> BTreeSet<String> {
-    let of = |o: &TopicPartitionOffset| o.metadata.as_deref()?.strip_prefix(MARK).map(str::to_owned);
-    committed.iter().filter_map(of).flat_map(|ids| ids.split(',').map(str::to_owned).collect::<Vec<_>>()).collect()
+    let of =
+        |o: &TopicPartitionOffset| o.metadata.as_deref()?.strip_prefix(MARK).map(str::to_owned);
+    committed
+        .iter()
+        .filter_map(of)
+        .flat_map(|ids| ids.split(',').map(str::to_owned).collect::<Vec<_>>())
+        .collect()
 }
 
 /// The topics that a plan writes.
 pub fn sinks(plan: &Checked) -> BTreeSet<&str> {
-    plan.plan.nodes.iter().filter_map(|n| if let NodeOp::Sink(s) = &n.op { Some(s.topic.as_str()) } else { None }).collect()
+    plan.plan
+        .nodes
+        .iter()
+        .filter_map(|n| if let NodeOp::Sink(s) = &n.op { Some(s.topic.as_str()) } else { None })
+        .collect()
 }
 
 /// How a program goes on that committed before.
@@ -34,7 +45,8 @@ enum Own {
     /// It is new.
     None,
     Same,
-    /// A topic of its is gone, or another one has the name: what it did for the former one counts no more.
+    /// A topic of its is gone, or another one has the name: what it did for the former one counts
+    /// no more.
     Outdated,
 }
 fn own(committed: &[TopicPartitionOffset], there: &[Topic], sinks: usize) -> Own {
@@ -42,7 +54,11 @@ fn own(committed: &[TopicPartitionOffset], there: &[Topic], sinks: usize) -> Own
     match committed {
         [] => Own::None,
         // An earlier release left no mark.
-        _ if there.len() == sinks && (into.is_empty() || there.iter().all(|t| into.contains(&t.id))) => Own::Same,
+        _ if there.len() == sinks
+            && (into.is_empty() || there.iter().all(|t| into.contains(&t.id))) =>
+        {
+            Own::Same
+        }
         _ => Own::Outdated,
     }
 }
@@ -65,11 +81,16 @@ pub fn make_room(cluster: &dyn Cluster, plan: &Checked, config: &Config) -> Resu
     }
     // Programs of one kind have names that differ behind the last dash.
     let kind = config.application.rsplit_once('-').map_or("", |(kind, _)| kind);
-    for group in cluster.groups()?.into_iter().filter(|g| g.starts_with(kind) && *g != config.application) {
+    for group in
+        cluster.groups()?.into_iter().filter(|g| g.starts_with(kind) && *g != config.application)
+    {
         let into = marked(&cluster.group_offsets(&group)?);
         let Some(topic) = there.iter().find(|t| into.contains(&t.id)) else { continue };
         if config.former == Former::Refused {
-            let text = format!("the topic {} holds the rows of an earlier statement, which this one would add to", topic.name);
+            let text = format!(
+                "the topic {} holds the rows of an earlier statement, which this one would add to",
+                topic.name
+            );
             return Err(Error::new(Code::TOPIC_ALREADY_EXISTS, text));
         }
         forget(cluster, &group)?;
@@ -83,7 +104,9 @@ pub fn make_room(cluster: &dyn Cluster, plan: &Checked, config: &Config) -> Resu
 
 /// A program's places and state go.
 fn forget(cluster: &dyn Cluster, application: &str) -> Result<()> {
-    cluster.delete_group(application).map_err(|e| Error::new(e.code, format!("{application} cannot be forgotten: {}", e.message())))?;
+    cluster.delete_group(application).map_err(|e| {
+        Error::new(e.code, format!("{application} cannot be forgotten: {}", e.message()))
+    })?;
     let internal = |t: &Topic| {
         let own = t.name.strip_prefix(application).is_some_and(|rest| rest.starts_with('-'));
         own && (t.name.ends_with("-changelog") || t.name.ends_with("-repartition"))
@@ -109,9 +132,17 @@ mod tests {
         let mark = mark(&BTreeSet::from(["a".to_owned(), "b".to_owned()]));
         assert_eq!(own(&[], &[topic("a")], 1), Own::None);
         assert_eq!(own(&committed(mark.as_deref()), &[topic("a")], 1), Own::Same);
-        assert_eq!(own(&committed(mark.as_deref()), &[topic("c")], 1), Own::Outdated, "somebody made it anew");
+        assert_eq!(
+            own(&committed(mark.as_deref()), &[topic("c")], 1),
+            Own::Outdated,
+            "somebody made it anew"
+        );
         assert_eq!(own(&committed(mark.as_deref()), &[], 1), Own::Outdated, "somebody deleted it");
-        assert_eq!(own(&committed(None), &[topic("a")], 1), Own::Same, "an earlier release committed");
+        assert_eq!(
+            own(&committed(None), &[topic("a")], 1),
+            Own::Same,
+            "an earlier release committed"
+        );
         assert_eq!(own(&committed(None), &[], 1), Own::Outdated);
     }
 }

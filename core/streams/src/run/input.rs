@@ -14,6 +14,13 @@ pub(super) fn input_of<R>(set: &RecordSet, n: usize, f: impl FnOnce(&Input<'_>) 
         times.push(r.timestamp);
         offsets.push(r.offset);
     }
-    let headers = if set.has_headers() { Headers::of(set.iter().take(n).map(|r| r.headers())) } else { None };
-    f(&Input { keys: &keys, values: &values, times: &times, offsets: &offsets, headers: headers.as_ref() })
+    let headers =
+        if set.has_headers() { Headers::of(set.iter().take(n).map(|r| r.headers())) } else { None };
+    f(&Input {
+        keys: &keys,
+        values: &values,
+        times: &times,
+        offsets: &offsets,
+        headers: headers.as_ref(),
+    })
 }

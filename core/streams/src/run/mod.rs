@@ -1,9 +1,11 @@
-//! A plan against a broker: one thread that polls, processes, writes and commits. The only part of the room that waits or looks at a clock.
+//! A plan against a broker: one thread that polls, processes, writes and commits. The only part of
+//! the room that waits or looks at a clock.
 //!
-//! The commit is the one barrier: outputs and changes of state are written and acknowledged, then the offsets of the inputs and of the
-//! changelogs are committed together, in one request of the group. A restart reads each changelog up to its committed offset and goes on
-//! at the committed input: state counts no record twice and none never; outputs since the last commit may be written again.
-//! docs/streams.md tells why.
+//! The commit is the one barrier: outputs and changes of state are written and acknowledged, then
+//! the offsets of the inputs and of the changelogs are committed together, in one request of the
+//! group. A restart reads each changelog up to its committed offset and goes on at the committed
+//! input: state counts no record twice and none never; outputs since the last commit may be written
+//! again. docs/streams.md tells why.
 
 mod changelog;
 mod clients;
@@ -42,19 +44,22 @@ use wellhead_base::lock::{Condvar, Mutex};
 use wellhead_base::{Code, Error, Result};
 use worker::Worker;
 
-/// How a program runs. `client` are librdkafka's property names for the connection (`bootstrap.servers`, security, ...).
+/// How a program runs. `client` are librdkafka's property names for the connection
+/// (`bootstrap.servers`, security, ...).
 #[derive(Clone, Debug)]
 pub struct Config {
     /// `application.id`: the group, and the start of every internal topic's name.
     pub application: String,
     pub client: Vec<(String, String)>,
-    /// Milliseconds between commits; what a crash repeats at most, and how long results of `emit changes` may be seen again.
+    /// Milliseconds between commits; what a crash repeats at most, and how long results of
+    /// `emit changes` may be seen again.
     pub commit_interval_ms: i64,
     /// Where snapshots of state lie; None: state comes back from its changelog alone.
     pub state_dir: Option<PathBuf>,
     /// Milliseconds between snapshots of a store. One is written when the program stops, too.
     pub snapshot_interval_ms: i64,
-    /// Milliseconds between deletions of moved rows that are committed, from the repartition topics; nothing else removes them.
+    /// Milliseconds between deletions of moved rows that are committed, from the repartition
+    /// topics; nothing else removes them.
     pub purge_interval_ms: i64,
     /// Replicas of internal topics; -1: the broker's default.
     pub replication: i32,
@@ -62,7 +67,8 @@ pub struct Config {
     pub create_sources: bool,
     /// The most records one poll takes; bounds the memory of what is under way.
     pub poll_records: usize,
-    /// Settings of the topics that the program makes (`topic.retention.ms`, ...). What an internal topic needs counts more.
+    /// Settings of the topics that the program makes (`topic.retention.ms`, ...). What an internal
+    /// topic needs counts more.
     pub topics: Vec<(String, String)>,
     /// Whether the rows in the program's sinks are to be its own.
     pub former: Former,
@@ -84,31 +90,46 @@ impl Config {
             former: Former::default(),
         }
     }
-    /// Reads properties: those of this struct by Kafka Streams' names (`application.id`, `commit.interval.ms`, `state.dir`,
-    /// `replication.factor`, `repartition.purge.interval.ms`) and ours (`snapshot.interval.ms`, `create.sources`); those of the topics that it makes
-    /// (`topic.` and the topic's own property); all others are the
-    /// client's. A name that neither has is an error, which names the nearest one.
-    pub fn from_pairs<K: AsRef<str>, V: AsRef<str>>(pairs: impl IntoIterator<Item = (K, V)>) -> Result<Config> {
+    /// Reads properties: those of this struct by Kafka Streams' names (`application.id`,
+    /// `commit.interval.ms`, `state.dir`, `replication.factor`, `repartition.purge.interval.ms`)
+    /// and ours (`snapshot.interval.ms`, `create.sources`); those of the topics that it makes
+    /// (`topic.` and the topic's own property); all others are the client's. A name that neither
+    /// has is an error, which names the nearest one.
+    pub fn from_pairs<K: AsRef<str>, V: AsRef<str>>(
+        pairs: impl IntoIterator<Item = (K, V)>,
+    ) -> Result<Config> {
         let mut c = Config::new("", "");
         c.client.clear();
         for (k, v) in pairs {
             let (k, v) = (k.as_ref(), v.as_ref());
-            let number =
-                || v.parse::<i64>().ok().filter(|n| *n >= 0).ok_or_else(|| Error::invalid_arg(format!("{k}={v}: a number of 0 or more is needed")));
+            let number = || {
+                v.parse::<i64>().ok().filter(|n| *n >= 0).ok_or_else(|| {
+                    Error::invalid_arg(format!("{k}={v}: a number of 0 or more is needed"))
+                })
+            };
             match k {
                 "application.id" => v.clone_into(&mut c.application),
                 "commit.interval.ms" => c.commit_interval_ms = number()?,
                 "snapshot.interval.ms" => c.snapshot_interval_ms = number()?,
                 "repartition.purge.interval.ms" => c.purge_interval_ms = number()?,
                 "state.dir" => c.state_dir = (!v.is_empty()).then(|| PathBuf::from(v)),
-                "replication.factor" => c.replication = v.parse().map_err(|_| Error::invalid_arg(format!("{k}={v}: a number is needed")))?,
-                "create.sources" => c.create_sources = v.parse().map_err(|_| Error::invalid_arg(format!("{k}={v}: true or false is needed")))?,
+                "replication.factor" => {
+                    c.replication = v
+                        .parse()
+                        .map_err(|_| Error::invalid_arg(format!("{k}={v}: a number is needed")))?
+                }
+                "create.sources" => {
+                    c.create_sources = v.parse().map_err(|_| {
+                        Error::invalid_arg(format!("{k}={v}: true or false is needed"))
+                    })?
+                }
                 "poll.records" => c.poll_records = number()?.max(1) as usize,
                 "processing.guarantee" if v == "at_least_once" => {}
                 "processing.guarantee" => {
                     return Err(Error::new(
                         Code::NOT_IMPLEMENTED,
-                        "processing.guarantee is at_least_once: exactly-once needs transactions, which the broker does not have yet",
+                        "processing.guarantee is at_least_once: exactly-once needs transactions, \
+                         which the broker does not have yet",
                     ));
                 }
                 _ if k.starts_with("topic.") => c.topics.push(topics::setting(k, v)?),
@@ -119,13 +140,17 @@ impl Config {
             }
         }
         if !wellhead_base::ids::topic_name_valid(&c.application) {
-            return Err(Error::invalid_arg(format!("application.id \"{}\": 1 to 249 of a-z A-Z 0-9 . _ - are needed", c.application)));
+            return Err(Error::invalid_arg(format!(
+                "application.id \"{}\": 1 to 249 of a-z A-Z 0-9 . _ - are needed",
+                c.application
+            )));
         }
         Ok(c)
     }
 }
 
-/// What becomes of rows that an earlier program of the same kind (one whose name begins alike) put into topics that this one writes.
+/// What becomes of rows that an earlier program of the same kind (one whose name begins alike) put
+/// into topics that this one writes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Former {
     /// They stay, and this one's come behind them.
@@ -159,7 +184,8 @@ pub struct Metrics {
     pub commits: u64,
     /// About how much memory state takes, bytes.
     pub state_bytes: usize,
-    /// How long the last restore took, milliseconds, and how many entries came back (from snapshots; from changelogs).
+    /// How long the last restore took, milliseconds, and how many entries came back (from
+    /// snapshots; from changelogs).
     pub restore_ms: i64,
     /// Tasks that went on with the state they had at the last rebalance.
     pub kept_tasks: usize,
@@ -185,10 +211,21 @@ pub(crate) struct Status {
 }
 impl Status {
     fn new(ending: Ending) -> Arc<Status> {
-        Arc::new(Status { state: Mutex::new(State::Starting), changed: Condvar::new(), ending, told: Mutex::new(Told::default()) })
+        Arc::new(Status {
+            state: Mutex::new(State::Starting),
+            changed: Condvar::new(),
+            ending,
+            told: Mutex::new(Told::default()),
+        })
     }
-    /// Waits until `done` says something of the state, which is then the answer. The error of a state is no end of the wait.
-    fn wait<T>(&self, timeout: Duration, late: impl FnOnce(&State) -> String, done: impl Fn(&State) -> Option<Result<T>>) -> Result<T> {
+    /// Waits until `done` says something of the state, which is then the answer. The error of a
+    /// state is no end of the wait.
+    fn wait<T>(
+        &self,
+        timeout: Duration,
+        late: impl FnOnce(&State) -> String,
+        done: impl Fn(&State) -> Option<Result<T>>,
+    ) -> Result<T> {
         // A time that no clock reaches is for ever.
         let deadline = Instant::now().checked_add(timeout);
         let mut s = self.state.lock();
@@ -217,8 +254,8 @@ impl Status {
 
 /// A running program. Dropping it stops it without waiting; `stop` commits first.
 ///
-/// A function of the program cannot call it: the program would wait for the function, and the function for the program. Each such
-/// call is refused at once (STATE), but for `state`.
+/// A function of the program cannot call it: the program would wait for the function, and the
+/// function for the program. Each such call is refused at once (STATE), but for `state`.
 pub struct App {
     plan: Arc<Checked>,
     asks: Sender<Ask>,
@@ -231,7 +268,8 @@ pub struct App {
 }
 
 impl App {
-    /// Checks the plan and the properties, and starts the program's thread. Does not wait for the broker: `wait_running` does.
+    /// Checks the plan and the properties, and starts the program's thread. Does not wait for the
+    /// broker: `wait_running` does.
     pub fn start(plan: &Plan, functions: Functions, config: Config) -> Result<App> {
         let clients = Clients::new(&config.client)?;
         clients.check(&config.application)?;
@@ -254,7 +292,16 @@ impl App {
                 let _leaves = leaves;
                 let run = || {
                     let cluster = port::Network::new(clients, port::TIMEOUT, ending)?;
-                    Worker::new(Box::new(cluster), Arc::new(SystemClock::default()), checked, functions, config, inbox, of_worker).run()
+                    Worker::new(
+                        Box::new(cluster),
+                        Arc::new(SystemClock::default()),
+                        checked,
+                        functions,
+                        config,
+                        inbox,
+                        of_worker,
+                    )
+                    .run()
                 };
                 // A panic must not leave the program looking alive.
                 of_thread.set(match ops::unwound(run) {
@@ -263,7 +310,15 @@ impl App {
                 });
             })
             .map_err(|e| Error::new(Code::CRIT_SYS_RESOURCE, format!("a thread: {e}")))?;
-        Ok(App { plan, asks, bell, over, status, worker: thread.thread().id(), thread: Mutex::new(Some(thread)) })
+        Ok(App {
+            plan,
+            asks,
+            bell,
+            over,
+            status,
+            worker: thread.thread().id(),
+            thread: Mutex::new(Some(thread)),
+        })
     }
     pub fn plan(&self) -> &Checked {
         &self.plan
@@ -271,17 +326,20 @@ impl App {
     pub fn state(&self) -> State {
         self.status.state.lock().clone()
     }
-    /// An error on the program's own thread, so in one of its functions. For callers that go on to another thread.
+    /// An error on the program's own thread, so in one of its functions. For callers that go on to
+    /// another thread.
     pub fn outside(&self) -> Result<()> {
         if std::thread::current().id() == self.worker {
             return Err(Error::new(
                 Code::STATE,
-                "a function of the program cannot call the program that is running it: join the table to the stream, or ask from another thread",
+                "a function of the program cannot call the program that is running it: join the \
+                 table to the stream, or ask from another thread",
             ));
         }
         Ok(())
     }
-    /// Waits until the program runs; an error when it failed or stopped, or when `timeout` is over (TIMED_OUT).
+    /// Waits until the program runs; an error when it failed or stopped, or when `timeout` is over
+    /// (TIMED_OUT).
     pub fn wait_running(&self, timeout: Duration) -> Result<()> {
         self.outside()?;
         self.status.wait(
@@ -319,44 +377,59 @@ impl App {
                 _ => Error::new(Code::STATE, "the program is stopped"),
             }
         };
-        let late = || Error::new(Code::TIMED_OUT, format!("the program did not answer in time: {:?}", self.state()));
-        self.asks.send_timeout(make(to), timeout).map_err(|e| if e.is_timeout() { late() } else { ended() })?;
-        self.over.answer(&from, timeout).map_err(|e| if e == RecvTimeoutError::Timeout { late() } else { ended() })
+        let late = || {
+            Error::new(
+                Code::TIMED_OUT,
+                format!("the program did not answer in time: {:?}", self.state()),
+            )
+        };
+        self.asks
+            .send_timeout(make(to), timeout)
+            .map_err(|e| if e.is_timeout() { late() } else { ended() })?;
+        self.over
+            .answer(&from, timeout)
+            .map_err(|e| if e == RecvTimeoutError::Timeout { late() } else { ended() })
     }
-    /// What a table of the plan holds in this process, as one chunk sorted by key. Blocks until the program is between two batches.
+    /// What a table of the plan holds in this process, as one chunk sorted by key. Blocks until the
+    /// program is between two batches.
     pub fn table(&self, node: usize, timeout: Duration) -> Result<Chunk> {
         self.find(node, Keys::all(), timeout)
     }
-    /// Some rows of a table, sorted by key: one key, a range, or a page after the last key of the page before. What is read is what the
-    /// program has processed so far, committed or not, of one moment between two batches; a page is of its own moment. The program does
-    /// nothing else while the rows are put together, so large tables are better read in pages than whole.
+    /// Some rows of a table, sorted by key: one key, a range, or a page after the last key of the
+    /// page before. What is read is what the program has processed so far, committed or not, of one
+    /// moment between two batches; a page is of its own moment. The program does nothing else while
+    /// the rows are put together, so large tables are better read in pages than whole.
     pub fn find(&self, node: usize, keys: Keys, timeout: Duration) -> Result<Chunk> {
         self.ask(|to| Ask::Find(node, keys, to), timeout)?
     }
     pub fn metrics(&self, timeout: Duration) -> Result<Metrics> {
         self.ask(Ask::Metrics, timeout)
     }
-    /// What is in no answer, and why: rows that could not be read, were late or were skipped in this process since the program began.
-    /// A program that has ended tells it too.
+    /// What is in no answer, and why: rows that could not be read, were late or were skipped in
+    /// this process since the program began. A program that has ended tells it too.
     pub fn told(&self, timeout: Duration) -> Result<Told> {
         match self.ask(Ask::Told, timeout) {
-            Err(_) if matches!(self.state(), State::Stopped | State::Failed(_)) => Ok(self.status.told.lock().clone()),
+            Err(_) if matches!(self.state(), State::Stopped | State::Failed(_)) => {
+                Ok(self.status.told.lock().clone())
+            }
             other => other,
         }
     }
-    /// Commits now, and waits for it. An error that tells of the group (REBALANCE_IN_PROGRESS, UNKNOWN_MEMBER_ID, ILLEGAL_GENERATION,
-    /// FENCED_INSTANCE_ID) does not end the program: what was not committed is done again from the commit before, here or elsewhere.
+    /// Commits now, and waits for it. An error that tells of the group (REBALANCE_IN_PROGRESS,
+    /// UNKNOWN_MEMBER_ID, ILLEGAL_GENERATION, FENCED_INSTANCE_ID) does not end the program: what
+    /// was not committed is done again from the commit before, here or elsewhere.
     pub fn commit(&self, timeout: Duration) -> Result<()> {
         self.ask(Ask::Commit, timeout)?
     }
-    /// Waits until everything that the program's topics hold now has been processed, written and committed. An answer of a table is then at
-    /// least as new as the moment of the call.
+    /// Waits until everything that the program's topics hold now has been processed, written and
+    /// committed. An answer of a table is then at least as new as the moment of the call.
     pub fn catch_up(&self, timeout: Duration) -> Result<()> {
         self.ask(Ask::CatchUp, timeout)?
     }
-    /// Commits, leaves the group and ends. The error by which the program failed, if it did; a last commit that the group refuses is none,
-    /// and whoever goes on does what came after the one before it again. One that never ran, as its cluster is away, ends at once; a last
-    /// commit that the cluster does not take is given up a few seconds later, and is an error.
+    /// Commits, leaves the group and ends. The error by which the program failed, if it did; a last
+    /// commit that the group refuses is none, and whoever goes on does what came after the one
+    /// before it again. One that never ran, as its cluster is away, ends at once; a last commit
+    /// that the cluster does not take is given up a few seconds later, and is an error.
     pub fn stop(&self, timeout: Duration) -> Result<()> {
         self.outside()?;
         self.bell.ring();

@@ -1,8 +1,8 @@
 //! What a program wants of a cluster: the doors through which its worker reads, writes and commits.
 //!
-//! Owns: which of our clients' calls a program makes, how long they may take, and that they hear its end. The worker knows nothing
-//! else of the world, so that the simulation (`sim`) can put a cluster in its place whose processes die, stall and lose their
-//! partitions at any call.
+//! Owns: which of our clients' calls a program makes, how long they may take, and that they hear
+//! its end. The worker knows nothing else of the world, so that the simulation (`sim`) can put a
+//! cluster in its place whose processes die, stall and lose their partitions at any call.
 
 use super::clients::Clients;
 use super::departed;
@@ -11,7 +11,9 @@ use std::time::Duration;
 use wellhead_base::{Code, Error, Result};
 use wellhead_client as client;
 use wellhead_client::admin::{NewTopic, OffsetSpec};
-use wellhead_client::{Admin, DeliveryReport, Event, ProducerRecord, TopicPartition, TopicPartitionOffset};
+use wellhead_client::{
+    Admin, DeliveryReport, Event, ProducerRecord, TopicPartition, TopicPartitionOffset,
+};
 
 /// How long anything may take that a program needs in order to go on.
 pub const TIMEOUT: Duration = Duration::from_secs(60);
@@ -30,7 +32,8 @@ pub struct Topic {
 }
 
 pub trait Cluster {
-    /// A member of the application's group: partitions are given and taken by events. It commits when it is told to.
+    /// A member of the application's group: partitions are given and taken by events. It commits
+    /// when it is told to.
     fn member(&self, application: &str) -> Result<Box<dyn Consumer>>;
     /// A consumer without a group.
     fn reader(&self) -> Result<Box<dyn Consumer>>;
@@ -46,7 +49,12 @@ pub trait Cluster {
     /// Also where there is none. An error while it has members.
     fn delete_group(&self, group: &str) -> Result<()>;
     /// In the order asked for. `committed`: the end is before the first transaction that is open.
-    fn offsets(&self, partitions: &[TopicPartition], which: OffsetSpec, committed: bool) -> Result<Vec<i64>>;
+    fn offsets(
+        &self,
+        partitions: &[TopicPartition],
+        which: OffsetSpec,
+        committed: bool,
+    ) -> Result<Vec<i64>>;
     /// Deletes the records before the given offsets; a partition's outcome is in its `error`.
     fn delete_records(&self, before: &[TopicPartitionOffset]) -> Result<Vec<TopicPartitionOffset>>;
 }
@@ -96,27 +104,48 @@ impl Network {
     pub fn own_reader(&self) -> Result<client::Consumer> {
         client::Consumer::new(self.clients.reader())
     }
-    /// Takes members out of the group that will not come back, so that nobody waits for them. Where that does not go, the group finds out
-    /// by itself.
+    /// Takes members out of the group that will not come back, so that nobody waits for them. Where
+    /// that does not go, the group finds out by itself.
     fn bury(&self, application: &str) -> Result<()> {
         let group = application.to_owned();
         let gone = self.ask(move |admin, timeout| {
-            let known = admin.describe_groups(&[&group], timeout)?.into_iter().filter_map(|(_, g)| g.ok()).flat_map(|g| g.members);
-            let gone: Vec<String> = known.filter(|m| departed::is_gone(&m.client_id)).map(|m| m.member_id).collect();
-            if gone.is_empty() { Ok(Vec::new()) } else { admin.remove_members(&group, &gone.iter().map(String::as_str).collect::<Vec<_>>(), timeout) }
+            let known = admin
+                .describe_groups(&[&group], timeout)?
+                .into_iter()
+                .filter_map(|(_, g)| g.ok())
+                .flat_map(|g| g.members);
+            let gone: Vec<String> =
+                known.filter(|m| departed::is_gone(&m.client_id)).map(|m| m.member_id).collect();
+            if gone.is_empty() {
+                Ok(Vec::new())
+            } else {
+                admin.remove_members(
+                    &group,
+                    &gone.iter().map(String::as_str).collect::<Vec<_>>(),
+                    timeout,
+                )
+            }
         });
         match gone {
             Err(e) if self.ending.asked() => Err(e),
             Err(e) => {
-                tracing::info!("{application}: whether members of the group are gone is not known: {}", e.message());
+                tracing::info!(
+                    "{application}: whether members of the group are gone is not known: {}",
+                    e.message()
+                );
                 Ok(())
             }
             Ok(_) => Ok(()),
         }
     }
-    fn ask<T: Send + 'static>(&self, question: impl FnOnce(&Admin, Duration) -> Result<T> + Send + 'static) -> Result<T> {
+    fn ask<T: Send + 'static>(
+        &self,
+        question: impl FnOnce(&Admin, Duration) -> Result<T> + Send + 'static,
+    ) -> Result<T> {
         let (admin, timeout) = (self.admin.clone(), self.timeout);
-        self.ending.hearing(ANSWER, move || question(&admin, timeout)).unwrap_or_else(|| Err(stopped()))
+        self.ending
+            .hearing(ANSWER, move || question(&admin, timeout))
+            .unwrap_or_else(|| Err(stopped()))
     }
 }
 
@@ -133,14 +162,28 @@ impl Cluster for Network {
         Ok(Box::new(Reader { consumer, earlier, ending: self.ending.clone() }))
     }
     fn reader(&self) -> Result<Box<dyn Consumer>> {
-        Ok(Box::new(Reader { consumer: self.own_reader()?, earlier: None, ending: self.ending.clone() }))
+        Ok(Box::new(Reader {
+            consumer: self.own_reader()?,
+            earlier: None,
+            ending: self.ending.clone(),
+        }))
     }
     fn producer(&self, partitioner: &str) -> Result<Box<dyn Producer>> {
         Ok(Box::new(client::Producer::new(self.clients.producer(partitioner))?))
     }
     fn topics(&self) -> Result<Vec<Topic>> {
-        let all = self.ask(|admin, timeout| admin.metadata(None, timeout))?.topics.into_iter().filter(|t| t.error.is_none());
-        Ok(all.map(|t| Topic { name: t.name.to_string(), id: format!("{:?}", t.id), partitions: t.partitions.len() as i32 }).collect())
+        let all = self
+            .ask(|admin, timeout| admin.metadata(None, timeout))?
+            .topics
+            .into_iter()
+            .filter(|t| t.error.is_none());
+        Ok(all
+            .map(|t| Topic {
+                name: t.name.to_string(),
+                id: format!("{:?}", t.id),
+                partitions: t.partitions.len() as i32,
+            })
+            .collect())
     }
     fn create(&self, topics: &[NewTopic]) -> Result<Vec<(String, Result<()>)>> {
         let topics = topics.to_vec();
@@ -158,7 +201,8 @@ impl Cluster for Network {
     }
     fn group_offsets(&self, group: &str) -> Result<Vec<TopicPartitionOffset>> {
         let group = group.to_owned();
-        let mut found = self.ask(move |admin, timeout| admin.list_group_offsets(&group, None, true, timeout))?;
+        let mut found =
+            self.ask(move |admin, timeout| admin.list_group_offsets(&group, None, true, timeout))?;
         found.retain(|o| o.offset >= 0);
         Ok(found)
     }
@@ -167,9 +211,17 @@ impl Cluster for Network {
         let gone = self.ask(move |admin, timeout| admin.delete_groups(&[&group], timeout))?;
         gone.into_iter().try_for_each(|(_, outcome)| but_for(Code::GROUP_ID_NOT_FOUND, outcome))
     }
-    fn offsets(&self, partitions: &[TopicPartition], which: OffsetSpec, committed: bool) -> Result<Vec<i64>> {
+    fn offsets(
+        &self,
+        partitions: &[TopicPartition],
+        which: OffsetSpec,
+        committed: bool,
+    ) -> Result<Vec<i64>> {
         let specs: Vec<_> = partitions.iter().map(|t| (t.clone(), which)).collect();
-        self.ask(move |admin, timeout| admin.list_offsets(&specs, committed, timeout))?.into_iter().map(|(_, r)| Ok(r?.offset)).collect()
+        self.ask(move |admin, timeout| admin.list_offsets(&specs, committed, timeout))?
+            .into_iter()
+            .map(|(_, r)| Ok(r?.offset))
+            .collect()
     }
     fn delete_records(&self, before: &[TopicPartitionOffset]) -> Result<Vec<TopicPartitionOffset>> {
         let before = before.to_vec();
@@ -189,7 +241,8 @@ struct Reader {
     ending: Ending,
 }
 
-/// Where an earlier release committed, when a configuration for several clients named a group: in that one. State goes on from there.
+/// Where an earlier release committed, when a configuration for several clients named a group: in
+/// that one. State goes on from there.
 #[derive(Clone)]
 struct Earlier {
     admin: Admin,
@@ -198,15 +251,24 @@ struct Earlier {
     topics: String,
 }
 impl Earlier {
-    /// What the group has for these partitions, if it was this program that committed it: others may share the group, but only the
-    /// program commits places in its changelogs.
-    fn committed(&self, partitions: &[TopicPartition]) -> Result<Option<Vec<TopicPartitionOffset>>> {
+    /// What the group has for these partitions, if it was this program that committed it: others
+    /// may share the group, but only the program commits places in its changelogs.
+    fn committed(
+        &self,
+        partitions: &[TopicPartition],
+    ) -> Result<Option<Vec<TopicPartitionOffset>>> {
         let found = self.admin.list_group_offsets(&self.group, Some(partitions), true, TIMEOUT)?;
-        let ours = |o: &TopicPartitionOffset| o.offset >= 0 && o.topic.starts_with(&self.topics) && o.topic.ends_with("-changelog");
+        let ours = |o: &TopicPartitionOffset| {
+            o.offset >= 0 && o.topic.starts_with(&self.topics) && o.topic.ends_with("-changelog")
+        };
         if !found.iter().any(ours) {
             return Ok(None);
         }
-        tracing::warn!("{}: goes on where it was in the group {}", self.topics.trim_end_matches('-'), self.group);
+        tracing::warn!(
+            "{}: goes on where it was in the group {}",
+            self.topics.trim_end_matches('-'),
+            self.group
+        );
         Ok(Some(found))
     }
 }
@@ -240,7 +302,8 @@ impl Consumer for Reader {
         self.consumer.cached_watermarks(partition)
     }
     fn committed(&self, partitions: &[TopicPartition]) -> Result<Vec<TopicPartitionOffset>> {
-        let (consumer, earlier, partitions) = (self.consumer.clone(), self.earlier.clone(), partitions.to_vec());
+        let (consumer, earlier, partitions) =
+            (self.consumer.clone(), self.earlier.clone(), partitions.to_vec());
         let ask = move || {
             let found = consumer.committed(&partitions, TIMEOUT)?;
             match earlier.filter(|_| found.iter().all(|o| o.offset < 0)) {
@@ -252,8 +315,18 @@ impl Consumer for Reader {
     }
     fn commit(&self, offsets: &[TopicPartitionOffset]) -> Result<Vec<TopicPartitionOffset>> {
         let (consumer, offsets) = (self.consumer.clone(), offsets.to_vec());
-        let late = || Error::new(Code::TIMED_OUT, format!("the cluster did not answer within {} s of the program's end", COMMIT.as_secs()));
-        self.ending.hearing(COMMIT, move || consumer.commit(Some(&offsets), TIMEOUT)).unwrap_or_else(|| Err(late()))
+        let late = || {
+            Error::new(
+                Code::TIMED_OUT,
+                format!(
+                    "the cluster did not answer within {} s of the program's end",
+                    COMMIT.as_secs()
+                ),
+            )
+        };
+        self.ending
+            .hearing(COMMIT, move || consumer.commit(Some(&offsets), TIMEOUT))
+            .unwrap_or_else(|| Err(late()))
     }
     fn close(&self) -> Result<()> {
         self.consumer.close(if self.ending.asked() { COMMIT / 2 } else { COMMIT })

@@ -1,8 +1,9 @@
-//! A query that somebody reads: it runs on its caller's thread, over topics that it reads from their beginnings, without a group and
-//! without a topic of its own. Nothing of it is left behind.
+//! A query that somebody reads: it runs on its caller's thread, over topics that it reads from
+//! their beginnings, without a group and without a topic of its own. Nothing of it is left behind.
 //!
-//! Owns: what is read up to where, and that rows come in the order of their times over partitions as in a program. Does not own: what
-//! becomes of the rows. State lies in memory and begins empty, so an answer costs reading the topics once.
+//! Owns: what is read up to where, and that rows come in the order of their times over partitions
+//! as in a program. Does not own: what becomes of the rows. State lies in memory and begins empty,
+//! so an answer costs reading the topics once.
 
 use super::clients::Clients;
 use super::ending::bell;
@@ -51,18 +52,32 @@ pub struct Query {
 }
 
 impl Query {
-    /// Begins to read for the rows of a node of the plan. `client` are properties of the connection. An error when a topic is not there.
-    pub fn open(plan: &Plan, node: NodeId, client: &[(String, String)], until: Until, timeout: Duration) -> Result<Query> {
+    /// Begins to read for the rows of a node of the plan. `client` are properties of the
+    /// connection. An error when a topic is not there.
+    pub fn open(
+        plan: &Plan,
+        node: NodeId,
+        client: &[(String, String)],
+        until: Until,
+        timeout: Duration,
+    ) -> Result<Query> {
         let mut plan = plan.clone();
         let (shape, schema) = {
             let checked = plan.check()?;
-            let at = *checked.of_plan.get(node).ok_or_else(|| Error::invalid_arg(format!("the plan has no node {node}")))?;
+            let at = *checked
+                .of_plan
+                .get(node)
+                .ok_or_else(|| Error::invalid_arg(format!("the plan has no node {node}")))?;
             (checked.nodes[at].shape, checked.nodes[at].schema.clone())
         };
         let from = match shape {
             Kind::Stream => node,
             Kind::Table => plan.push(NodeOp::ToStream, vec![node]),
-            Kind::Global => return Err(Error::invalid_arg("a global table is joined with and not read by itself")),
+            Kind::Global => {
+                return Err(Error::invalid_arg(
+                    "a global table is joined with and not read by itself",
+                ));
+            }
         };
         plan.push(NodeOp::Foreach { function: OUT.to_owned() }, vec![from]);
         let checked = Arc::new(plan.check()?);
@@ -81,7 +96,13 @@ impl Query {
                 Ok(())
             }),
         );
-        let mut engine = Engine::new(checked.clone(), functions, Options { past_max: 0, ..Options::new("query") }, &counts, Moves::Local)?;
+        let mut engine = Engine::new(
+            checked.clone(),
+            functions,
+            Options { past_max: 0, ..Options::new("query") },
+            &counts,
+            Moves::Local,
+        )?;
         for (subtopology, n) in engine.partitions().to_vec().into_iter().enumerate() {
             for partition in 0..n {
                 engine.open(TaskId { subtopology, partition })?;
@@ -101,7 +122,8 @@ impl Query {
         }
         let mut left = HashMap::new();
         for (tp, end) in all.iter().zip(cluster.offsets(&all, OffsetSpec::Latest, true)?) {
-            // From the beginning, so that the first partition to be read does not run ahead of the others; the event of its end takes it back.
+            // From the beginning, so that the first partition to be read does not run ahead of the
+            // others; the event of its end takes it back.
             if !globals.contains(tp) && !latest.contains(tp) {
                 engine.expect_more(&tp.topic, tp.partition, end > 0)?;
             }
@@ -110,7 +132,11 @@ impl Query {
             }
         }
         let consumer = cluster.own_reader()?;
-        consumer.assign(&all.iter().map(|t| t.at(if latest.contains(t) { OFFSET_END } else { OFFSET_BEGINNING })).collect::<Vec<_>>())?;
+        consumer.assign(
+            &all.iter()
+                .map(|t| t.at(if latest.contains(t) { OFFSET_END } else { OFFSET_BEGINNING }))
+                .collect::<Vec<_>>(),
+        )?;
         let mut waiting = Vec::new();
         if left.keys().any(|t| globals.contains(t)) {
             waiting = all.into_iter().filter(|t| !globals.contains(t)).collect();
@@ -131,8 +157,8 @@ impl Query {
         })
     }
 
-    /// The next rows, for which it waits so long at most; several chunks or none. `Until::Now`: None behind the last. Rows with
-    /// `Op::Delete` say that their key is gone.
+    /// The next rows, for which it waits so long at most; several chunks or none. `Until::Now`:
+    /// None behind the last. Rows with `Op::Delete` say that their key is gone.
     pub fn next(&mut self, wait: Duration) -> Result<Option<Vec<Chunk>>> {
         if self.ended {
             return Ok(None);
@@ -142,17 +168,24 @@ impl Query {
                 Event::Records(set) => {
                     let tp = TopicPartition::new(set.topic.clone(), set.partition);
                     let now = self.clock.wall_ms();
-                    input_of(&set, set.len(), |i| self.engine.feed(&set.topic, set.partition, i, now))?;
+                    input_of(&set, set.len(), |i| {
+                        self.engine.feed(&set.topic, set.partition, i, now)
+                    })?;
                     let next = set.last_offset() + 1;
                     if !self.globals.contains(&tp) {
-                        let end = self.left.get(&tp).copied().unwrap_or_else(|| self.consumer.cached_watermarks(&tp).1);
+                        let end = self
+                            .left
+                            .get(&tp)
+                            .copied()
+                            .unwrap_or_else(|| self.consumer.cached_watermarks(&tp).1);
                         self.engine.expect_more(&tp.topic, tp.partition, next < end)?;
                     }
                     if self.left.get(&tp).is_some_and(|end| next >= *end) {
                         self.left.remove(&tp);
                     }
                 }
-                // Markers and compaction leave offsets without a record, so that the end may be no record's.
+                // Markers and compaction leave offsets without a record, so that the end may be no
+                // record's.
                 Event::PartitionEof { topic, partition, .. } => {
                     let tp = TopicPartition::new(topic, partition);
                     if !self.globals.contains(&tp) {
@@ -169,13 +202,15 @@ impl Query {
             self.consumer.resume(&std::mem::take(&mut self.waiting))?;
         }
         self.ended = self.until == Until::Now && self.left.is_empty();
-        self.engine.turn(self.ended, (self.until == Until::Dropped).then(|| self.clock.wall_ms()))?;
+        self.engine
+            .turn(self.ended, (self.until == Until::Dropped).then(|| self.clock.wall_ms()))?;
         // What a plan would write stays here.
         self.engine.take_outputs();
         Ok(Some(std::mem::take(&mut *self.rows.lock())))
     }
 
-    /// What is in no answer so far, and why: rows that could not be read, were late or were skipped.
+    /// What is in no answer so far, and why: rows that could not be read, were late or were
+    /// skipped.
     pub fn told(&self) -> Told {
         self.engine.told()
     }
@@ -188,13 +223,18 @@ impl Query {
         self.table
     }
 
-    /// The whole answer of a query until now: a table's rows as they are at the end, sorted by key; a stream's in their order, `limit` of
-    /// them at most. None when `go_on`, which is asked now and then, says no.
+    /// The whole answer of a query until now: a table's rows as they are at the end, sorted by key;
+    /// a stream's in their order, `limit` of them at most. None when `go_on`, which is asked now
+    /// and then, says no.
     pub fn answer(mut self, limit: usize, go_on: impl FnMut() -> bool) -> Result<Option<Chunk>> {
         self.finish(limit, go_on)
     }
     /// The same for those who ask behind it what was left out (`told`).
-    pub fn finish(&mut self, limit: usize, mut go_on: impl FnMut() -> bool) -> Result<Option<Chunk>> {
+    pub fn finish(
+        &mut self,
+        limit: usize,
+        mut go_on: impl FnMut() -> bool,
+    ) -> Result<Option<Chunk>> {
         let mut kept = Kept::new(&self.schema);
         let mut parts: Vec<Chunk> = Vec::new();
         let mut n = 0;
@@ -214,7 +254,11 @@ impl Query {
                 break;
             }
         }
-        let all = if self.table { kept.finish()? } else { Chunk::concat(&parts)?.unwrap_or_else(|| Chunk::empty(&self.schema)) };
+        let all = if self.table {
+            kept.finish()?
+        } else {
+            Chunk::concat(&parts)?.unwrap_or_else(|| Chunk::empty(&self.schema))
+        };
         Ok(Some(if all.len() > limit { all.slice(0, limit) } else { all }))
     }
 }
@@ -264,7 +308,12 @@ impl Kept {
         }
         let pick: Vec<(usize, usize)> = self.latest.values().copied().collect();
         let columns = (0..self.schema.len())
-            .map(|i| rows::interleave(&self.chunks.iter().map(|c| &c.columns[i]).collect::<Vec<_>>(), &pick))
+            .map(|i| {
+                rows::interleave(
+                    &self.chunks.iter().map(|c| &c.columns[i]).collect::<Vec<_>>(),
+                    &pick,
+                )
+            })
             .collect::<Result<Vec<_>>>()?;
         let times: Vec<i64> = pick.iter().map(|(c, i)| self.chunks[*c].times[*i]).collect();
         Ok(Chunk::new(self.schema.clone(), columns, times))
@@ -284,19 +333,37 @@ mod tests {
 
     #[test]
     fn the_latest_row_of_a_key_is_kept_and_others_do_not_pile_up() {
-        let schema = Schema::new(vec![Field::new("k", Type::String), Field::new("v", Type::Int)], 1).unwrap();
+        let schema =
+            Schema::new(vec![Field::new("k", Type::String), Field::new("v", Type::Int)], 1)
+                .unwrap();
         let chunk = |keys: Vec<String>, values: Vec<i64>, ops: Vec<Op>| {
             let times: Vec<i64> = values.clone();
-            let columns: Vec<ArrayRef> = vec![Arc::new(StringArray::from(keys)), Arc::new(Int64Array::from(values))];
+            let columns: Vec<ArrayRef> =
+                vec![Arc::new(StringArray::from(keys)), Arc::new(Int64Array::from(values))];
             Chunk::new(schema.clone(), columns, times).with_ops(Some(ops.into()))
         };
         let mut kept = Kept::new(&schema);
-        kept.take(chunk(vec!["b".into(), "a".into(), "c".into()], vec![1, 2, 3], vec![Op::Insert; 3])).unwrap();
-        kept.take(chunk(vec!["b".into(), "b".into(), "c".into()], vec![1, 4, 3], vec![Op::Before, Op::After, Op::Delete])).unwrap();
+        kept.take(chunk(
+            vec!["b".into(), "a".into(), "c".into()],
+            vec![1, 2, 3],
+            vec![Op::Insert; 3],
+        ))
+        .unwrap();
+        kept.take(chunk(
+            vec!["b".into(), "b".into(), "c".into()],
+            vec![1, 4, 3],
+            vec![Op::Before, Op::After, Op::Delete],
+        ))
+        .unwrap();
         for round in 0..300 {
             let n = 1000;
             let keys = (0..n).map(|i| format!("k{:02}", i % 50)).collect();
-            kept.take(chunk(keys, (0..n).map(|i| round * n + i).collect(), vec![Op::Insert; n as usize])).unwrap();
+            kept.take(chunk(
+                keys,
+                (0..n).map(|i| round * n + i).collect(),
+                vec![Op::Insert; n as usize],
+            ))
+            .unwrap();
         }
         assert!(kept.rows <= 2 * 52 + 101_000, "{}", kept.rows);
         let whole = kept.finish().unwrap();

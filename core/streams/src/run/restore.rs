@@ -1,5 +1,6 @@
-//! State comes back: the newest snapshot that fits, then the changelog up to what was committed. What lies behind that was written by a
-//! program that ended before its commit; the keys it names are given back, to be written again with what they have now.
+//! State comes back: the newest snapshot that fits, then the changelog up to what was committed.
+//! What lies behind that was written by a program that ended before its commit; the keys it names
+//! are given back, to be written again with what they have now.
 
 use super::ending::{Ending, stopped};
 use super::input::input_of;
@@ -93,7 +94,8 @@ impl Restore<'_> {
             if w.kept {
                 from = committed;
             } else if let Some(dir) = self.state_dir
-                && let Some(offset) = self.load(engine, w, dir, start, committed, &mut done.from_snapshot)
+                && let Some(offset) =
+                    self.load(engine, w, dir, start, committed, &mut done.from_snapshot)
             {
                 from = offset;
             }
@@ -113,7 +115,15 @@ impl Restore<'_> {
     }
 
     /// Loads the store's snapshot where it fits; gives the changelog's offset to go on at.
-    fn load(&self, engine: &mut Engine, w: &Wanted, dir: &Path, start: i64, committed: i64, count: &mut u64) -> Option<i64> {
+    fn load(
+        &self,
+        engine: &mut Engine,
+        w: &Wanted,
+        dir: &Path,
+        start: i64,
+        committed: i64,
+        count: &mut u64,
+    ) -> Option<i64> {
         let path = snapshot::path(dir, self.application, &w.spec.name, w.task.partition);
         let s = match snapshot::read(&path) {
             Ok(s) => s?,
@@ -123,9 +133,14 @@ impl Restore<'_> {
             }
         };
         let id = self.topic_ids.get(&*w.topic);
-        let fits = s.header.topic == *w.topic && Some(&s.header.topic_id) == id && s.header.partition == w.task.partition;
+        let fits = s.header.topic == *w.topic
+            && Some(&s.header.topic_id) == id
+            && s.header.partition == w.task.partition;
         if !fits || s.header.offset > committed || s.header.offset < start {
-            tracing::info!("{}: a snapshot of another state; the changelog is read", path.display());
+            tracing::info!(
+                "{}: a snapshot of another state; the changelog is read",
+                path.display()
+            );
             return None;
         }
         match s.entries(|k, v| engine.restore(w.task, &w.spec.name, k, Some(v))) {
@@ -134,17 +149,29 @@ impl Restore<'_> {
                 Some(s.header.offset)
             }
             Err(e) => {
-                // Entries that were put in already are written over by the changelog, but one that is gone there would stay.
-                tracing::warn!("{}: {}; the state comes from its changelog", path.display(), e.message());
+                // Entries that were put in already are written over by the changelog, but one that
+                // is gone there would stay.
+                tracing::warn!(
+                    "{}: {}; the state comes from its changelog",
+                    path.display(),
+                    e.message()
+                );
                 engine.clear_store(w.task, &w.spec.name);
                 None
             }
         }
     }
 
-    fn read(&self, engine: &mut Engine, wanted: &[Wanted], mut reading: BTreeMap<TopicPartition, Reading>, done: &mut Restored) -> Result<()> {
+    fn read(
+        &self,
+        engine: &mut Engine,
+        wanted: &[Wanted],
+        mut reading: BTreeMap<TopicPartition, Reading>,
+        done: &mut Restored,
+    ) -> Result<()> {
         let consumer = self.cluster.reader()?;
-        let places: Vec<TopicPartitionOffset> = reading.iter().map(|(tp, r)| tp.at(r.next)).collect();
+        let places: Vec<TopicPartitionOffset> =
+            reading.iter().map(|(tp, r)| tp.at(r.next)).collect();
         consumer.assign(&places)?;
         let mut repair: BTreeSet<(TaskId, String, Vec<u8>)> = BTreeSet::new();
         let mut heard = self.clock.mono_ms();
@@ -157,7 +184,11 @@ impl Restore<'_> {
             if events.is_empty() && self.clock.mono_ms() - heard > SILENCE_MS {
                 return Err(Error::new(
                     Code::TIMED_OUT,
-                    format!("state does not come back: nothing was heard of {} changelog(s) for a minute", reading.len()),
+                    format!(
+                        "state does not come back: nothing was heard of {} changelog(s) for a \
+                         minute",
+                        reading.len()
+                    ),
                 ));
             }
             for e in events {
@@ -169,7 +200,9 @@ impl Restore<'_> {
                         let w = &wanted[r.wanted];
                         if w.spec.source.is_some() {
                             let below = set.iter().take_while(|x| x.offset < r.committed).count();
-                            input_of(&set, below, |input| engine.restore_source(&w.topic, w.task.partition, input))?;
+                            input_of(&set, below, |input| {
+                                engine.restore_source(&w.topic, w.task.partition, input)
+                            })?;
                             done.from_changelog += below as u64;
                         } else {
                             for x in set.iter().filter(|x| x.offset < r.end) {
@@ -188,7 +221,8 @@ impl Restore<'_> {
                             consumer.incremental_unassign(&[tp])?;
                         }
                     }
-                    // The end comes before `end` where compaction or aborted transactions took the last records away.
+                    // The end comes before `end` where compaction or aborted transactions took the
+                    // last records away.
                     Event::PartitionEof { topic, partition, .. } => {
                         reading.remove(&TopicPartition::new(topic, partition));
                     }

@@ -1,8 +1,9 @@
 //! A store's content in one file, so that a restart reads little of the changelog.
 //!
-//! Layout (big-endian): "WHSNAP01"; u32 length and JSON of the header; entries of u32 key length, u32 value length, key, value; u32
-//! 0xffffffff; u64 number of entries; u32 CRC-32C of all before. A file is written beside its name and renamed, so it is whole or not
-//! there; one that is damaged all the same is not used.
+//! Layout (big-endian): "WHSNAP01"; u32 length and JSON of the header; entries of u32 key length,
+//! u32 value length, key, value; u32 0xffffffff; u64 number of entries; u32 CRC-32C of all before.
+//! A file is written beside its name and renamed, so it is whole or not there; one that is damaged
+//! all the same is not used.
 
 use serde::{Deserialize, Serialize};
 use std::fs::{self, File};
@@ -13,11 +14,13 @@ use wellhead_base::{Code, Error, Result};
 const MAGIC: &[u8; 8] = b"WHSNAP01";
 const END: u32 = u32::MAX;
 
-/// What the content is of. A snapshot is used only where everything but the offset and the time is the same.
+/// What the content is of. A snapshot is used only where everything but the offset and the time is
+/// the same.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Header {
     pub topic: String,
-    /// The changelog topic's id, so that a topic that was made anew does not get another one's state.
+    /// The changelog topic's id, so that a topic that was made anew does not get another one's
+    /// state.
     pub topic_id: String,
     pub partition: i32,
     /// Everything below this offset of the changelog is in.
@@ -35,12 +38,20 @@ fn io(what: &Path, e: std::io::Error) -> Error {
 }
 
 /// Writes everything that `scan` gives.
-pub fn write(path: &Path, header: &Header, scan: impl FnOnce(&mut dyn FnMut(&[u8], &[u8]))) -> Result<()> {
+pub fn write(
+    path: &Path,
+    header: &Header,
+    scan: impl FnOnce(&mut dyn FnMut(&[u8], &[u8])),
+) -> Result<()> {
     let dir = path.parent().expect("a snapshot lies in the application's folder");
     fs::create_dir_all(dir).map_err(|e| io(dir, e))?;
     let beside = path.with_extension("writing");
     let file = File::create(&beside).map_err(|e| io(&beside, e))?;
-    let mut out = Checked { out: BufWriter::with_capacity(1 << 20, file), digest: wellhead_record::Crc32c::new(), failed: None };
+    let mut out = Checked {
+        out: BufWriter::with_capacity(1 << 20, file),
+        digest: wellhead_record::Crc32c::new(),
+        failed: None,
+    };
     let head = serde_json::to_vec(header).expect("a header is plain data");
     out.put(MAGIC);
     out.put(&(head.len() as u32).to_be_bytes());
@@ -100,7 +111,8 @@ pub fn read(path: &Path) -> Result<Option<Snapshot>> {
     };
     let damaged = |what: &str| Error::new(Code::BAD_MSG, format!("{}: {what}", path.display()));
     let body = bytes.len().checked_sub(4).ok_or_else(|| damaged("it is too short"))?;
-    if wellhead_record::crc32c(&bytes[..body]) != u32_at(&bytes, body).expect("four bytes are left") {
+    if wellhead_record::crc32c(&bytes[..body]) != u32_at(&bytes, body).expect("four bytes are left")
+    {
         return Err(damaged("its checksum does not fit"));
     }
     if !bytes.starts_with(MAGIC) {
@@ -108,14 +120,16 @@ pub fn read(path: &Path) -> Result<Option<Snapshot>> {
     }
     let len = u32_at(&bytes, 8).ok_or_else(|| damaged("it is too short"))? as usize;
     let head = bytes.get(12..12 + len).ok_or_else(|| damaged("its header is cut off"))?;
-    let header = serde_json::from_slice(head).map_err(|e| damaged(&format!("its header cannot be read: {e}")))?;
+    let header = serde_json::from_slice(head)
+        .map_err(|e| damaged(&format!("its header cannot be read: {e}")))?;
     Ok(Some(Snapshot { header, at: 12 + len, bytes }))
 }
 
 impl Snapshot {
     /// Every entry.
     pub fn entries(&self, mut each: impl FnMut(&[u8], &[u8]) -> Result<()>) -> Result<u64> {
-        let damaged = || Error::new(Code::BAD_MSG, "a snapshot with a good checksum has a bad entry");
+        let damaged =
+            || Error::new(Code::BAD_MSG, "a snapshot with a good checksum has a bad entry");
         let (mut at, mut n) = (self.at, 0u64);
         loop {
             let klen = u32_at(&self.bytes, at).ok_or_else(damaged)?;
@@ -139,7 +153,13 @@ mod tests {
     use super::*;
 
     fn header() -> Header {
-        Header { topic: "a-s-changelog".into(), topic_id: "x".into(), partition: 3, offset: 42, time: Some(7) }
+        Header {
+            topic: "a-s-changelog".into(),
+            topic_id: "x".into(),
+            partition: 3,
+            offset: 42,
+            time: Some(7),
+        }
     }
 
     #[test]
@@ -148,7 +168,8 @@ mod tests {
         let p = path(dir.path(), "a", "s", 3);
         assert!(read(&p).expect("no file is no error").is_none());
         let all = [(&b"k1"[..], &b"v1"[..]), (b"", b""), (b"k3", &[0xff; 300])];
-        write(&p, &header(), |each| all.iter().for_each(|(k, v)| each(k, v))).expect("it is written");
+        write(&p, &header(), |each| all.iter().for_each(|(k, v)| each(k, v)))
+            .expect("it is written");
         let s = read(&p).expect("it is whole").expect("it is there");
         assert_eq!(s.header, header());
         let mut got = Vec::new();

@@ -10,22 +10,25 @@ use wellhead_base::props::{find, nearest as nearest_of, topic};
 use wellhead_base::{Code, Error, Result};
 use wellhead_client::admin::NewTopic;
 
-/// A changelog's records are not compacted for a day: what a crash left half written must not push out what was whole before a restart
-/// has put it right.
+/// A changelog's records are not compacted for a day: what a crash left half written must not push
+/// out what was whole before a restart has put it right.
 const COMPACTION_LAG_MS: i64 = 86_400_000;
 
-/// A property `topic.NAME` as the setting that topics get. An unknown name or a wrong value is an error.
+/// A property `topic.NAME` as the setting that topics get. An unknown name or a wrong value is an
+/// error.
 pub fn setting(property: &str, value: &str) -> Result<(String, String)> {
     let name = property.strip_prefix("topic.").unwrap_or(property);
     let p = find(topic::TABLE, name).ok_or_else(|| {
-        let near = nearest_of(topic::TABLE.iter().map(|p| p.name), name).map(|n| format!(" (did you mean \"topic.{n}\"?)")).unwrap_or_default();
+        let near = nearest_of(topic::TABLE.iter().map(|p| p.name), name)
+            .map(|n| format!(" (did you mean \"topic.{n}\"?)"))
+            .unwrap_or_default();
         Error::invalid_arg(format!("No such configuration property: \"{property}\"{near}"))
     })?;
     Ok((p.name.to_owned(), p.check(value)?))
 }
 
-/// The settings of a topic that is made for rows of people: records have their event time, however old, and stay until somebody deletes
-/// them; of a table the latest record of each key stays.
+/// The settings of a topic that is made for rows of people: records have their event time, however
+/// old, and stay until somebody deletes them; of a table the latest record of each key stays.
 pub fn settings_of(table: bool) -> Vec<(String, String)> {
     let kept = if table { ("cleanup.policy", "compact") } else { ("retention.ms", "-1") };
     [EVENT_TIME, kept].map(|(k, v)| (k.to_owned(), v.to_owned())).to_vec()
@@ -43,7 +46,9 @@ fn with(mut settings: Vec<(String, String)>, first: &[(String, String)]) -> Vec<
 /// Whether what a sink writes is a table under its whole key: then no two rows that hold share one.
 fn writes_table(n: &CheckedNode, s: &Sink) -> bool {
     let key = n.schema.key_fields();
-    n.shape == Kind::Table && !key.is_empty() && s.key.as_ref().is_none_or(|names| key.iter().all(|f| names.contains(&f.name)))
+    n.shape == Kind::Table
+        && !key.is_empty()
+        && s.key.as_ref().is_none_or(|names| key.iter().all(|f| names.contains(&f.name)))
 }
 
 /// Every topic that there is, with its number of partitions.
@@ -51,26 +56,43 @@ fn existing(cluster: &dyn Cluster) -> Result<BTreeMap<String, i32>> {
     Ok(cluster.topics()?.into_iter().map(|t| (t.name, t.partitions)).collect())
 }
 
-/// The partitions of the source topics, which must be there (or are made where the configuration says so).
-pub fn sources(cluster: &dyn Cluster, plan: &Checked, config: &Config) -> Result<BTreeMap<String, i32>> {
+/// The partitions of the source topics, which must be there (or are made where the configuration
+/// says so).
+pub fn sources(
+    cluster: &dyn Cluster,
+    plan: &Checked,
+    config: &Config,
+) -> Result<BTreeMap<String, i32>> {
     let mut have = existing(cluster)?;
     let wanted: Vec<&str> = plan.sources().map(|(_, s)| s.topic.as_str()).collect();
     let missing: Vec<&str> = wanted.iter().copied().filter(|t| !have.contains_key(*t)).collect();
     if !missing.is_empty() {
         if !config.create_sources {
             let names: Vec<&str> = have.keys().map(String::as_str).collect();
-            let near = nearest(missing[0], &names).map(|n| format!("; did you mean {n}?")).unwrap_or_default();
+            let near = nearest(missing[0], &names)
+                .map(|n| format!("; did you mean {n}?"))
+                .unwrap_or_default();
             return Err(Error::new(
                 Code::UNKNOWN_TOPIC_OR_PART,
-                format!("the source topic {} is not there{near} (create.sources=true makes it)", missing.join(", ")),
+                format!(
+                    "the source topic {} is not there{near} (create.sources=true makes it)",
+                    missing.join(", ")
+                ),
             ));
         }
         let new: Vec<NewTopic> = missing
             .iter()
             .map(|t| {
-                let table = plan.sources().any(|(_, s)| s.topic == *t && s.kind != SourceKind::Stream);
+                let table =
+                    plan.sources().any(|(_, s)| s.topic == *t && s.kind != SourceKind::Stream);
                 let configs = with(settings_of(table), &config.topics);
-                NewTopic { name: (*t).to_owned(), partitions: -1, replication: config.replication, configs, ..NewTopic::default() }
+                NewTopic {
+                    name: (*t).to_owned(),
+                    partitions: -1,
+                    replication: config.replication,
+                    configs,
+                    ..NewTopic::default()
+                }
             })
             .collect();
         create(cluster, &new)?;
@@ -79,9 +101,12 @@ pub fn sources(cluster: &dyn Cluster, plan: &Checked, config: &Config) -> Result
     wanted
         .into_iter()
         .map(|t| {
-            have.get(t)
-                .map(|n| (t.to_owned(), *n))
-                .ok_or_else(|| Error::new(Code::UNKNOWN_TOPIC_OR_PART, format!("the topic {t} was made and is not there yet")))
+            have.get(t).map(|n| (t.to_owned(), *n)).ok_or_else(|| {
+                Error::new(
+                    Code::UNKNOWN_TOPIC_OR_PART,
+                    format!("the topic {t} was made and is not there yet"),
+                )
+            })
         })
         .collect()
 }
@@ -102,11 +127,26 @@ fn create(cluster: &dyn Cluster, topics: &[NewTopic]) -> Result<()> {
 }
 
 /// Changelogs, repartition topics and sinks, and whether each needs exactly so many partitions.
-fn needed(plan: &Checked, options: &Options, partitions: &[i32], config: &Config) -> Vec<(NewTopic, bool)> {
-    let text = |list: &[(&str, &str)]| list.iter().map(|(k, v)| ((*k).to_owned(), (*v).to_owned())).collect::<Vec<_>>();
-    let new = |name: String, partitions: i32, configs| NewTopic { name, partitions, replication: config.replication, configs, ..NewTopic::default() };
+fn needed(
+    plan: &Checked,
+    options: &Options,
+    partitions: &[i32],
+    config: &Config,
+) -> Vec<(NewTopic, bool)> {
+    let text = |list: &[(&str, &str)]| {
+        list.iter().map(|(k, v)| ((*k).to_owned(), (*v).to_owned())).collect::<Vec<_>>()
+    };
+    let new = |name: String, partitions: i32, configs| NewTopic {
+        name,
+        partitions,
+        replication: config.replication,
+        configs,
+        ..NewTopic::default()
+    };
     // What the program rests on counts more than what was asked for all topics.
-    let internal = |name, count, ours: Vec<(String, String)>| (new(name, count, with(config.topics.clone(), &ours)), true);
+    let internal = |name, count, ours: Vec<(String, String)>| {
+        (new(name, count, with(config.topics.clone(), &ours)), true)
+    };
     let mut out = Vec::new();
     for n in &plan.nodes {
         let count = partitions.get(n.subtopology).copied().unwrap_or(-1);
@@ -114,13 +154,19 @@ fn needed(plan: &Checked, options: &Options, partitions: &[i32], config: &Config
             let policy = if s.retention_ms.is_some() { "compact,delete" } else { "compact" };
             let mut configs = text(&[EVENT_TIME, ("cleanup.policy", policy)]);
             configs.push(("min.compaction.lag.ms".to_owned(), COMPACTION_LAG_MS.to_string()));
-            configs.extend(s.retention_ms.map(|ms| ("retention.ms".to_owned(), ms.saturating_add(COMPACTION_LAG_MS).to_string())));
+            configs.extend(s.retention_ms.map(|ms| {
+                ("retention.ms".to_owned(), ms.saturating_add(COMPACTION_LAG_MS).to_string())
+            }));
             out.push(internal(options.changelog_topic(&s.name), count, configs));
         }
         match &n.kind {
             // Rows leave it when they are committed, not by age.
             NodeKind::Move { topic, .. } => {
-                out.push(internal(options.move_topic(topic), count, text(&[EVENT_TIME, ("cleanup.policy", "delete"), ("retention.ms", "-1")])));
+                out.push(internal(
+                    options.move_topic(topic),
+                    count,
+                    text(&[EVENT_TIME, ("cleanup.policy", "delete"), ("retention.ms", "-1")]),
+                ));
             }
             NodeKind::Plan(NodeOp::Sink(s)) => {
                 let configs = with(settings_of(writes_table(n, s)), &config.topics);
@@ -132,8 +178,15 @@ fn needed(plan: &Checked, options: &Options, partitions: &[i32], config: &Config
     out
 }
 
-/// Makes changelogs, repartition topics and sinks that are not there. One that is there with another number of partitions is an error.
-pub fn internal(cluster: &dyn Cluster, plan: &Checked, options: &Options, partitions: &[i32], config: &Config) -> Result<()> {
+/// Makes changelogs, repartition topics and sinks that are not there. One that is there with
+/// another number of partitions is an error.
+pub fn internal(
+    cluster: &dyn Cluster,
+    plan: &Checked,
+    options: &Options,
+    partitions: &[i32],
+    config: &Config,
+) -> Result<()> {
     let have = existing(cluster)?;
     let mut new: Vec<NewTopic> = Vec::new();
     for (t, exact) in needed(plan, options, partitions, config) {
@@ -142,7 +195,9 @@ pub fn internal(cluster: &dyn Cluster, plan: &Checked, options: &Options, partit
                 return Err(Error::new(
                     Code::INVALID_PARTITIONS,
                     format!(
-                        "{} has {n} partitions and the program needs {}: the sources' partitions changed since it was made. Delete it (its state is lost) or use another application.id",
+                        "{} has {n} partitions and the program needs {}: the sources' partitions \
+                         changed since it was made. Delete it (its state is lost) or use another \
+                         application.id",
                         t.name, t.partitions
                     ),
                 ));
@@ -170,8 +225,8 @@ mod tests {
         all.into_iter().map(|(t, _)| (t.name, t.configs.into_iter().collect())).collect()
     }
 
-    /// Rows with old dates went within minutes, keys of tables that did not change within a week, and on a broker that dates records
-    /// itself moved rows came to windows of today.
+    /// Rows with old dates went within minutes, keys of tables that did not change within a week,
+    /// and on a broker that dates records itself moved rows came to windows of today.
     #[test]
     fn topics_keep_what_they_are_for() {
         let b = Builder::new();
@@ -181,30 +236,78 @@ mod tests {
         shops.to("table");
         shops.to(To::topic("by-number").key(&["n"]));
         shops.to_stream().to("changes");
-        s.group_by(&["k"]).window(tumbling(Duration::from_secs(1))).agg(&[count("n")]).to("windows");
+        s.group_by(&["k"])
+            .window(tumbling(Duration::from_secs(1)))
+            .agg(&[count("n")])
+            .to("windows");
         s.group_by(&[]).agg(&[count("n")]).to("all");
-        let made = made(&b, &Config::from_pairs([("application.id", "app"), ("topic.min.insync.replicas", "2")]).expect("they are known"));
-        assert!(made.values().all(|c| c["message.timestamp.type"] == "CreateTime" && c["min.insync.replicas"] == "2"), "{made:#?}");
-        for (topic, compacted) in [("rows", false), ("table", true), ("by-number", false), ("changes", false), ("windows", true), ("all", false)] {
+        let made = made(
+            &b,
+            &Config::from_pairs([("application.id", "app"), ("topic.min.insync.replicas", "2")])
+                .expect("they are known"),
+        );
+        assert!(
+            made.values()
+                .all(|c| c["message.timestamp.type"] == "CreateTime"
+                    && c["min.insync.replicas"] == "2"),
+            "{made:#?}"
+        );
+        for (topic, compacted) in [
+            ("rows", false),
+            ("table", true),
+            ("by-number", false),
+            ("changes", false),
+            ("windows", true),
+            ("all", false),
+        ] {
             let c = &made[topic];
-            assert_eq!(c.get("cleanup.policy").map(String::as_str), compacted.then_some("compact"), "{topic}");
-            assert_eq!(c.get("retention.ms").map(String::as_str), (!compacted).then_some("-1"), "{topic}");
+            assert_eq!(
+                c.get("cleanup.policy").map(String::as_str),
+                compacted.then_some("compact"),
+                "{topic}"
+            );
+            assert_eq!(
+                c.get("retention.ms").map(String::as_str),
+                (!compacted).then_some("-1"),
+                "{topic}"
+            );
         }
-        assert!(made.keys().any(|t| t.ends_with("-repartition")) && made.keys().any(|t| t.ends_with("-changelog")), "{made:#?}");
+        assert!(
+            made.keys().any(|t| t.ends_with("-repartition"))
+                && made.keys().any(|t| t.ends_with("-changelog")),
+            "{made:#?}"
+        );
     }
 
     #[test]
     fn settings_of_topics_are_checked_and_do_not_harm_the_program() {
         let b = Builder::new();
-        b.stream(Source::text("in").key("k", Type::String)).group_by(&["k"]).agg(&[count("n")]).to_stream().to("out");
-        let config = Config::from_pairs([("application.id", "app"), ("topic.retention.ms", "1000"), ("topic.cleanup.policy", "delete")])
-            .expect("they are known");
+        b.stream(Source::text("in").key("k", Type::String))
+            .group_by(&["k"])
+            .agg(&[count("n")])
+            .to_stream()
+            .to("out");
+        let config = Config::from_pairs([
+            ("application.id", "app"),
+            ("topic.retention.ms", "1000"),
+            ("topic.cleanup.policy", "delete"),
+        ])
+        .expect("they are known");
         let made = made(&b, &config);
         assert_eq!(made["out"]["retention.ms"], "1000");
         let changelog = made.iter().find(|(t, _)| t.ends_with("-changelog")).expect("one").1;
         assert_eq!(changelog["cleanup.policy"], "compact");
-        let wrong = |k, v| Config::from_pairs([("application.id", "app"), (k, v)]).expect_err("it is wrong").message().to_owned();
-        assert!(wrong("topic.retention", "1").contains("did you mean \"topic.retention."), "{}", wrong("topic.retention", "1"));
+        let wrong = |k, v| {
+            Config::from_pairs([("application.id", "app"), (k, v)])
+                .expect_err("it is wrong")
+                .message()
+                .to_owned()
+        };
+        assert!(
+            wrong("topic.retention", "1").contains("did you mean \"topic.retention."),
+            "{}",
+            wrong("topic.retention", "1")
+        );
         assert!(wrong("topic.retention.ms", "a week").contains("retention.ms"));
     }
 }

@@ -24,9 +24,11 @@ use wellhead_client::{Event, OFFSET_BEGINNING, TopicPartition, TopicPartitionOff
 
 /// How long the thread waits for records at most before it looks at its clock and its questions.
 const POLL: Duration = Duration::from_millis(20);
-/// Rows that wait for others, which are known to exist, wait no longer than this for a broker that sends none.
+/// Rows that wait for others, which are known to exist, wait no longer than this for a broker that
+/// sends none.
 const HOLD_MS: i64 = 5_000;
-/// A partition whose rows wait for those of others is not read further from this many on, until it is down to the other.
+/// A partition whose rows wait for those of others is not read further from this many on, until it
+/// is down to the other.
 const HELD_ROWS_MAX: usize = 100_000;
 const HELD_ROWS_MIN: usize = 20_000;
 
@@ -64,8 +66,9 @@ pub struct Running {
     /// Move topics have to be read to these ends before rows move in memory.
     draining: Option<BTreeMap<TopicPartition, i64>>,
     repair: Vec<(TaskId, String, Vec<u8>)>,
-    /// What this process committed when its partitions were taken: tasks that come back to it, with nobody's commit in between, go on
-    /// with the state they have. None: the last commit did not go through, or there was none.
+    /// What this process committed when its partitions were taken: tasks that come back to it, with
+    /// nobody's commit in between, go on with the state they have. None: the last commit did not go
+    /// through, or there was none.
     kept: Option<BTreeMap<TopicPartition, i64>>,
     committed_ms: i64,
     snapshot_ms: i64,
@@ -98,7 +101,10 @@ impl Running {
     /// Where each input goes on: at its first record that is not worked on.
     fn input_offsets(&self) -> Vec<TopicPartitionOffset> {
         let mine = self.positions.iter().filter(|(tp, _)| self.assigned.contains(tp));
-        mine.map(|(tp, next)| tp.at(self.engine.first_waiting(&tp.topic, tp.partition).unwrap_or(*next))).collect()
+        mine.map(|(tp, next)| {
+            tp.at(self.engine.first_waiting(&tp.topic, tp.partition).unwrap_or(*next))
+        })
+        .collect()
     }
     /// Others have all partitions.
     #[cfg(test)]
@@ -145,13 +151,15 @@ impl Worker {
         });
         self.tell(&mut r, true);
         *self.status.told.lock() = std::mem::take(&mut r.said);
-        // Whoever fails leaves its group too, by an error or a panic, so that others take over at once.
+        // Whoever fails leaves its group too, by an error or a panic, so that others take over at
+        // once.
         match end.and(r.close()) {
             Err(e) if self.ended_early(&e) => Ok(()),
             end => end,
         }
     }
-    /// Whether an error only says that the program was told to end before it ran, or while its state came back: nothing is lost.
+    /// Whether an error only says that the program was told to end before it ran, or while its
+    /// state came back: nothing is lost.
     pub fn ended_early(&self, e: &Error) -> bool {
         self.status.ending.asked() && e.code == Code::DESTROY
     }
@@ -159,11 +167,25 @@ impl Worker {
     /// Topics, clients and globals.
     pub fn begin(&mut self) -> Result<Running> {
         let counts = topics::sources(&*self.cluster, &self.plan, &self.config)?;
-        let engine = Engine::new(self.plan.clone(), self.functions.clone(), self.options.clone(), &counts, Moves::Topics)?;
+        let engine = Engine::new(
+            self.plan.clone(),
+            self.functions.clone(),
+            self.options.clone(),
+            &counts,
+            Moves::Topics,
+        )?;
         former::make_room(&*self.cluster, &self.plan, &self.config)?;
-        topics::internal(&*self.cluster, &self.plan, &self.options, engine.partitions(), &self.config)?;
-        let topic_ids: BTreeMap<String, String> = self.cluster.topics()?.into_iter().map(|t| (t.name, t.id)).collect();
-        let into = former::sinks(&self.plan).into_iter().filter(|_| self.config.former != Former::Joined);
+        topics::internal(
+            &*self.cluster,
+            &self.plan,
+            &self.options,
+            engine.partitions(),
+            &self.config,
+        )?;
+        let topic_ids: BTreeMap<String, String> =
+            self.cluster.topics()?.into_iter().map(|t| (t.name, t.id)).collect();
+        let into =
+            former::sinks(&self.plan).into_iter().filter(|_| self.config.former != Former::Joined);
         let mark = former::mark(&into.filter_map(|t| topic_ids.get(t).cloned()).collect());
         let mut all = BTreeSet::new();
         let mut move_topics = BTreeSet::new();
@@ -174,7 +196,9 @@ impl Worker {
                     move_topics.insert(topic.clone());
                     (topic, engine.partitions()[n.subtopology])
                 }
-                NodeKind::Plan(crate::plan::NodeOp::Source(s)) if n.shape != Kind::Global => (s.topic.clone(), counts[&s.topic]),
+                NodeKind::Plan(crate::plan::NodeOp::Source(s)) if n.shape != Kind::Global => {
+                    (s.topic.clone(), counts[&s.topic])
+                }
                 _ => continue,
             };
             all.extend((0..count).map(|p| TopicPartition::new(topic.as_str(), p)));
@@ -184,7 +208,11 @@ impl Worker {
             engine,
             consumer: self.cluster.member(&self.config.application)?,
             globals: None,
-            writer: Writer::new(self.cluster.producer(self.options.partitioner.name())?, self.clock.clone(), self.status.ending.clone()),
+            writer: Writer::new(
+                self.cluster.producer(self.options.partitioner.name())?,
+                self.clock.clone(),
+                self.status.ending.clone(),
+            ),
             topic_ids,
             assigned: BTreeSet::new(),
             all,
@@ -237,7 +265,9 @@ impl Worker {
                 match e {
                     Event::Records(set) => {
                         let now = self.clock.wall_ms();
-                        input_of(&set, set.len(), |i| r.engine.feed(&set.topic, set.partition, i, now))?;
+                        input_of(&set, set.len(), |i| {
+                            r.engine.feed(&set.topic, set.partition, i, now)
+                        })?;
                         let tp = TopicPartition::new(set.topic.clone(), set.partition);
                         if left.get(&tp).is_some_and(|end| set.last_offset() + 1 >= *end) {
                             left.remove(&tp);
@@ -247,7 +277,9 @@ impl Worker {
                         left.remove(&TopicPartition::new(topic, partition));
                     }
                     Event::Error(e) if ends(&e) => return Err(e),
-                    Event::Error(e) => tracing::warn!("while global tables are read: {}", e.message()),
+                    Event::Error(e) => {
+                        tracing::warn!("while global tables are read: {}", e.message())
+                    }
                     _ => {}
                 }
             }
@@ -261,11 +293,15 @@ impl Worker {
 
     /// Where the partitions end now, before the first open transaction.
     fn ends(&self, partitions: &[TopicPartition]) -> Result<BTreeMap<TopicPartition, i64>> {
-        Ok(partitions.iter().cloned().zip(self.cluster.offsets(partitions, OffsetSpec::Latest, true)?).collect())
+        Ok(partitions
+            .iter()
+            .cloned()
+            .zip(self.cluster.offsets(partitions, OffsetSpec::Latest, true)?)
+            .collect())
     }
 
-    /// One round: what came is processed and written, what is due is committed, what was asked is answered. True at the end, when
-    /// everything is committed.
+    /// One round: what came is processed and written, what is due is committed, what was asked is
+    /// answered. True at the end, when everything is committed.
     pub fn turn(&mut self, r: &mut Running) -> Result<bool> {
         let wait = if r.eager { Duration::ZERO } else { POLL };
         let events = r.consumer.poll(self.config.poll_records, wait)?;
@@ -277,7 +313,9 @@ impl Worker {
             let events = g.poll(self.config.poll_records, Duration::ZERO)?;
             for e in events {
                 if let Event::Records(set) = e {
-                    input_of(&set, set.len(), |i| r.engine.feed(&set.topic, set.partition, i, self.clock.wall_ms()))?;
+                    input_of(&set, set.len(), |i| {
+                        r.engine.feed(&set.topic, set.partition, i, self.clock.wall_ms())
+                    })?;
                 }
             }
         }
@@ -289,7 +327,10 @@ impl Worker {
             self.tell(r, false);
             self.commit(r)?;
         }
-        if self.config.state_dir.is_some() && now - r.snapshot_ms >= self.config.snapshot_interval_ms && r.dirty {
+        if self.config.state_dir.is_some()
+            && now - r.snapshot_ms >= self.config.snapshot_interval_ms
+            && r.dirty
+        {
             self.commit(r)?;
             self.snapshots(r)?;
         }
@@ -329,9 +370,13 @@ impl Worker {
             Event::Records(set) => {
                 let tp = TopicPartition::new(set.topic.clone(), set.partition);
                 // What was fetched before a rebalance may still be in the queue.
-                if r.assigned.contains(&tp) && r.positions.get(&tp).is_none_or(|next| set.first_offset() >= *next) {
+                if r.assigned.contains(&tp)
+                    && r.positions.get(&tp).is_none_or(|next| set.first_offset() >= *next)
+                {
                     let now = self.clock.wall_ms();
-                    input_of(&set, set.len(), |i| r.engine.feed(&set.topic, set.partition, i, now))?;
+                    input_of(&set, set.len(), |i| {
+                        r.engine.feed(&set.topic, set.partition, i, now)
+                    })?;
                     let next = set.last_offset() + 1;
                     let (_, end) = r.consumer.cached_watermarks(&tp);
                     r.engine.expect_more(&tp.topic, tp.partition, next < end)?;
@@ -367,11 +412,14 @@ impl Worker {
         r.writer.poll()
     }
 
-    /// The first row of each kind that is in no answer is in the log, too, and at the end how many there were; what a program asked for
-    /// is not.
+    /// The first row of each kind that is in no answer is in the log, too, and at the end how many
+    /// there were; what a program asked for is not.
     fn tell(&self, r: &mut Running, ends: bool) {
         let told = r.engine.told();
-        for e in told.lost().filter(|e| if ends { !r.said.entries().contains(e) } else { !r.said.has(e) }) {
+        for e in told
+            .lost()
+            .filter(|e| if ends { !r.said.entries().contains(e) } else { !r.said.has(e) })
+        {
             tracing::warn!("{}: {e}", self.config.application);
         }
         r.said = told;
@@ -382,11 +430,19 @@ impl Worker {
         if r.draining.is_some() || (r.held.is_empty() && r.engine.is_idle()) {
             return Ok(());
         }
-        let waiting: BTreeMap<TopicPartition, usize> = r.engine.waiting().map(|(t, p, rows)| (TopicPartition::new(t, p), rows)).collect();
-        let full =
-            |(tp, rows): (&TopicPartition, &usize)| (*rows >= HELD_ROWS_MAX && r.assigned.contains(tp) && !r.held.contains(tp)).then(|| tp.clone());
+        let waiting: BTreeMap<TopicPartition, usize> =
+            r.engine.waiting().map(|(t, p, rows)| (TopicPartition::new(t, p), rows)).collect();
+        let full = |(tp, rows): (&TopicPartition, &usize)| {
+            (*rows >= HELD_ROWS_MAX && r.assigned.contains(tp) && !r.held.contains(tp))
+                .then(|| tp.clone())
+        };
         let pause: Vec<TopicPartition> = waiting.iter().filter_map(full).collect();
-        let resume: Vec<TopicPartition> = r.held.iter().filter(|tp| waiting.get(tp).is_none_or(|rows| *rows <= HELD_ROWS_MIN)).cloned().collect();
+        let resume: Vec<TopicPartition> = r
+            .held
+            .iter()
+            .filter(|tp| waiting.get(tp).is_none_or(|rows| *rows <= HELD_ROWS_MIN))
+            .cloned()
+            .collect();
         if !pause.is_empty() {
             r.consumer.pause(&pause)?;
         }
@@ -404,22 +460,37 @@ impl Worker {
         if r.onlooks && !r.behind.is_empty() && !self.status.ending.asked() {
             return self.others_caught_up(r);
         }
-        if r.behind.is_empty() || r.assigned.is_empty() || r.draining.is_some() || self.status.ending.asked() {
+        if r.behind.is_empty()
+            || r.assigned.is_empty()
+            || r.draining.is_some()
+            || self.status.ending.asked()
+        {
             return Ok(());
         }
         let assigned: Vec<TopicPartition> = r.assigned.iter().cloned().collect();
         if r.behind.iter().any(|b| b.ends.is_none()) {
             let found = self.ends(&assigned)?;
-            r.behind.iter_mut().filter(|b| b.ends.is_none()).for_each(|b| b.ends = Some(found.clone()));
+            r.behind
+                .iter_mut()
+                .filter(|b| b.ends.is_none())
+                .for_each(|b| b.ends = Some(found.clone()));
         }
-        // Behind the last record may be markers, which the consumer passes over and nobody is told of.
-        let at: BTreeMap<TopicPartition, i64> = r.consumer.position(&assigned).into_iter().map(|o| (o.tp(), o.offset)).collect();
+        // Behind the last record may be markers, which the consumer passes over and nobody is told
+        // of.
+        let at: BTreeMap<TopicPartition, i64> =
+            r.consumer.position(&assigned).into_iter().map(|o| (o.tp(), o.offset)).collect();
         let reached = |tp: &TopicPartition, end: i64| {
             let next = r.positions.get(tp).copied().max(at.get(tp).copied()).unwrap_or(0);
-            end <= 0 || next >= end || !r.assigned.contains(tp) || r.consumer.cached_watermarks(tp).0 >= end
+            end <= 0
+                || next >= end
+                || !r.assigned.contains(tp)
+                || r.consumer.cached_watermarks(tp).0 >= end
         };
-        let done = |b: &Behind| b.ends.as_ref().is_some_and(|e| e.iter().all(|(tp, end)| reached(tp, *end)));
-        let (ready, rest): (Vec<_>, Vec<_>) = std::mem::take(&mut r.behind).into_iter().partition(done);
+        let done = |b: &Behind| {
+            b.ends.as_ref().is_some_and(|e| e.iter().all(|(tp, end)| reached(tp, *end)))
+        };
+        let (ready, rest): (Vec<_>, Vec<_>) =
+            std::mem::take(&mut r.behind).into_iter().partition(done);
         r.behind = rest;
         if ready.is_empty() {
             return Ok(());
@@ -429,7 +500,8 @@ impl Worker {
             return Ok(());
         }
         let outcome = match self.commit(r) {
-            // A refused commit is no answer yet: what is assigned next tells what is left to wait for.
+            // A refused commit is no answer yet: what is assigned next tells what is left to wait
+            // for.
             Ok(Some(_)) => {
                 r.behind.extend(ready);
                 return Ok(());

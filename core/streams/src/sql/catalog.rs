@@ -1,8 +1,9 @@
 //! What streams and tables there are by name, and what statements do to them and to a plan.
 //!
-//! Owns: names, and which node of the plan or which topic each stands for. Does not own the plan: it may be one that a builder of any
-//! language has made, whose streams and tables are then here by the names that the user gave. A topic becomes a node of the plan when a
-//! query first reads it; where the plan reads it already in the same way, that node is used.
+//! Owns: names, and which node of the plan or which topic each stands for. Does not own the plan:
+//! it may be one that a builder of any language has made, whose streams and tables are then here by
+//! the names that the user gave. A topic becomes a node of the plan when a query first reads it;
+//! where the plan reads it already in the same way, that node is used.
 
 use super::lower::{self, Relation};
 use super::names;
@@ -17,7 +18,8 @@ use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use wellhead_base::{Error, Result};
 
-/// A stream or table as data, for fronts that keep the catalog between calls: a node of the plan, or a topic, or both.
+/// A stream or table as data, for fronts that keep the catalog between calls: a node of the plan,
+/// or a topic, or both.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Entry {
     pub name: String,
@@ -58,19 +60,26 @@ struct Object {
 }
 impl Object {
     fn topic(&self) -> Option<&str> {
-        self.entry.sink.as_ref().map(|s| s.topic.as_str()).or(self.entry.source.as_ref().map(|s| s.topic.as_str()))
+        self.entry.sink.as_ref().map(|s| s.topic.as_str()).or(self
+            .entry
+            .source
+            .as_ref()
+            .map(|s| s.topic.as_str()))
     }
 }
 
 #[derive(Clone, Default)]
 pub struct Catalog {
-    /// In the order in which they were made. Shared with copies of the catalog, which cost little so.
+    /// In the order in which they were made. Shared with copies of the catalog, which cost little
+    /// so.
     objects: Vec<Arc<Object>>,
     /// Where each lies among them.
     places: HashMap<String, usize>,
-    /// Those that the statement at hand was the first to read: where it is wrong they are not read yet.
+    /// Those that the statement at hand was the first to read: where it is wrong they are not read
+    /// yet.
     read: Vec<usize>,
-    /// The schema registry that formats without a schema of their own are looked up in, unless a statement names another.
+    /// The schema registry that formats without a schema of their own are looked up in, unless a
+    /// statement names another.
     pub registry: Option<String>,
 }
 
@@ -80,7 +89,8 @@ impl Catalog {
     }
     /// A catalog over a plan from its entries. An error where an entry stands for nothing.
     pub fn load(plan: &Plan, entries: Vec<Entry>) -> Result<Catalog> {
-        let checked = if entries.iter().any(|e| e.node.is_some()) { Some(plan.check()?) } else { None };
+        let checked =
+            if entries.iter().any(|e| e.node.is_some()) { Some(plan.check()?) } else { None };
         let mut c = Catalog::new();
         for e in entries {
             c.taken(&e.name, false)?;
@@ -95,7 +105,13 @@ impl Catalog {
     pub fn name(&mut self, plan: &Plan, name: &str, node: NodeId) -> Result<()> {
         self.taken(name, false)?;
         let checked = plan.check()?;
-        let entry = Entry { name: name.to_owned(), node: Some(node), source: None, sink: None, grace_ms: 0 };
+        let entry = Entry {
+            name: name.to_owned(),
+            node: Some(node),
+            source: None,
+            sink: None,
+            grace_ms: 0,
+        };
         self.add(object(plan, Some(&checked), entry)?);
         Ok(())
     }
@@ -142,7 +158,8 @@ impl Catalog {
         let r = self.relation(plan, name)?;
         Ok((r.node, self.objects[self.object(name)?].kind))
     }
-    /// From now on what queries have made is read from the topics that they fill, as by another program.
+    /// From now on what queries have made is read from the topics that they fill, as by another
+    /// program.
     pub fn detach(&mut self) {
         for o in self.objects.iter_mut().filter(|o| o.entry.node.is_some()) {
             let o = Arc::make_mut(o);
@@ -152,11 +169,18 @@ impl Catalog {
                 && let Some(sink) = &e.sink
             {
                 let key = o.schema.key_fields().to_vec();
-                let named = |f: &&Field| sink.columns.as_ref().map_or(!f.name.starts_with('_'), |c| c.contains(&f.name));
-                let fields: Vec<Field> = o.schema.value_fields().iter().filter(named).cloned().collect();
+                let named = |f: &&Field| {
+                    sink.columns.as_ref().map_or(!f.name.starts_with('_'), |c| c.contains(&f.name))
+                };
+                let fields: Vec<Field> =
+                    o.schema.value_fields().iter().filter(named).cloned().collect();
                 e.source = Some(Source {
                     topic: sink.topic.clone(),
-                    kind: if o.kind == Kind::Stream { SourceKind::Stream } else { SourceKind::Table },
+                    kind: if o.kind == Kind::Stream {
+                        SourceKind::Stream
+                    } else {
+                        SourceKind::Table
+                    },
                     key_format: plan::sink_key_format(sink, &key),
                     key,
                     fields,
@@ -170,7 +194,8 @@ impl Catalog {
         }
     }
 
-    /// Does what a statement says to the plan; where it is wrong plan and catalog stay as they were.
+    /// Does what a statement says to the plan; where it is wrong plan and catalog stay as they
+    /// were.
     pub fn execute(&mut self, plan: &mut Plan, s: &Statement) -> Result<Answer> {
         let (nodes, objects) = (plan.nodes.len(), self.objects.len());
         self.read.clear();
@@ -195,7 +220,13 @@ impl Catalog {
             if checked.is_none() {
                 checked = Some(plan.check()?);
             }
-            let entry = Entry { name: s.topic.clone(), node: Some(node), source: None, sink: None, grace_ms: 0 };
+            let entry = Entry {
+                name: s.topic.clone(),
+                node: Some(node),
+                source: None,
+                sink: None,
+                grace_ms: 0,
+            };
             self.add(object(plan, checked.as_ref(), entry)?);
         }
         Ok(())
@@ -216,7 +247,10 @@ impl Catalog {
                     return Ok(Answer::Done(format!("{name} is there already")));
                 }
                 let object = self.create_as(plan, *kind, name, with, query)?;
-                let made = Answer::Made { name: name.clone(), node: object.entry.node.expect("a query has a node") };
+                let made = Answer::Made {
+                    name: name.clone(),
+                    node: object.entry.node.expect("a query has a node"),
+                };
                 self.add(object);
                 Ok(made)
             }
@@ -255,10 +289,15 @@ impl Catalog {
         no_limit(query)?;
         let o = self.objects[self.object(into)?].clone();
         let Some(sink) = o.entry.sink.clone() else {
-            return Err(Error::invalid_arg(format!("{into} is no topic but made by the program: rows cannot be inserted into it")));
+            return Err(Error::invalid_arg(format!(
+                "{into} is no topic but made by the program: rows cannot be inserted into it"
+            )));
         };
         if o.kind != Kind::Stream {
-            return Err(Error::invalid_arg(format!("{into} is {}; rows are inserted into streams", article(o.kind))));
+            return Err(Error::invalid_arg(format!(
+                "{into} is {}; rows are inserted into streams",
+                article(o.kind)
+            )));
         }
         let mut r = self.query(plan, query)?;
         if r.table {
@@ -267,12 +306,18 @@ impl Catalog {
         for f in o.schema.fields() {
             let ty = &r.schema.fields()[r.schema.find(&f.name)?].ty;
             if *ty != f.ty {
-                return Err(Error::invalid_arg(format!("the column {} of {into} is {}, and the query gives {ty}", f.name, f.ty)));
+                return Err(Error::invalid_arg(format!(
+                    "the column {} of {into} is {}, and the query gives {ty}",
+                    f.name, f.ty
+                )));
             }
         }
         let names = |fields: &[Field]| fields.iter().map(|f| f.name.clone()).collect::<Vec<_>>();
         let key = (o.schema.key_len() > 0).then(|| names(o.schema.key_fields()));
-        plan.push(NodeOp::Sink(Sink { columns: Some(names(o.schema.value_fields())), key, ..sink }), vec![r.node]);
+        plan.push(
+            NodeOp::Sink(Sink { columns: Some(names(o.schema.value_fields())), key, ..sink }),
+            vec![r.node],
+        );
         plan.check()?;
         Ok(Answer::Done(format!("rows go into {into}")))
     }
@@ -285,14 +330,21 @@ impl Catalog {
         };
         let of = |o: &&Arc<Object>| (o.kind == Kind::Stream) == streams;
         let one = |o: &Arc<Object>| {
-            let on = o.topic().map_or_else(|| "made by the program".to_owned(), |t| format!("on topic {t}"));
+            let on = o
+                .topic()
+                .map_or_else(|| "made by the program".to_owned(), |t| format!("on topic {t}"));
             (o.entry.name.clone(), format!("{} {on}", o.kind))
         };
         Ok(Answer::Rows(self.objects.iter().filter(of).map(one).collect()))
     }
     fn describe(&self, name: &str) -> Result<Answer> {
         let o = &self.objects[self.object(name)?];
-        let one = |(i, f): (usize, &Field)| (f.name.clone(), if i < o.schema.key_len() { format!("{} KEY", f.ty) } else { f.ty.to_string() });
+        let one = |(i, f): (usize, &Field)| {
+            (
+                f.name.clone(),
+                if i < o.schema.key_len() { format!("{} KEY", f.ty) } else { f.ty.to_string() },
+            )
+        };
         Ok(Answer::Rows(o.schema.fields().iter().enumerate().map(one).collect()))
     }
     fn drop_object(&mut self, kind: Kind, name: &str) -> Result<Answer> {
@@ -312,10 +364,17 @@ impl Catalog {
 
     fn taken(&self, name: &str, may_be: bool) -> Result<bool> {
         let there = self.contains(name);
-        if there && !may_be { Err(Error::invalid_arg(format!("there is a stream or table {name} already"))) } else { Ok(there) }
+        if there && !may_be {
+            Err(Error::invalid_arg(format!("there is a stream or table {name} already")))
+        } else {
+            Ok(there)
+        }
     }
     fn place(&self, name: &str) -> Option<usize> {
-        self.places.get(name).copied().or_else(|| names::find(name, self.objects.iter().map(|o| o.entry.name.as_str())))
+        self.places
+            .get(name)
+            .copied()
+            .or_else(|| names::find(name, self.objects.iter().map(|o| o.entry.name.as_str())))
     }
     fn object(&self, name: &str) -> Result<usize> {
         self.place(name).ok_or_else(|| {
@@ -330,11 +389,20 @@ impl Catalog {
     }
     fn no_part(&self, at: usize) -> Result<()> {
         let e = &self.objects[at].entry;
-        if e.node.is_none() { Ok(()) } else { Err(Error::invalid_arg(format!("{} is part of the program: queries read or fill it", e.name))) }
+        if e.node.is_none() {
+            Ok(())
+        } else {
+            Err(Error::invalid_arg(format!(
+                "{} is part of the program: queries read or fill it",
+                e.name
+            )))
+        }
     }
     /// CREATE OR REPLACE: what was called so is forgotten, unless the new statement is wrong.
     fn replace(&mut self, plan: &mut Plan, s: &Statement) -> Result<Answer> {
-        let (Statement::Create { name, .. } | Statement::CreateAs { name, .. }) = s else { return self.statement(plan, s) };
+        let (Statement::Create { name, .. } | Statement::CreateAs { name, .. }) = s else {
+            return self.statement(plan, s);
+        };
         let Some(at) = self.places.get(name).copied() else { return self.statement(plan, s) };
         self.no_part(at)?;
         let before = self.remove(at);
@@ -348,7 +416,14 @@ impl Catalog {
         made
     }
 
-    fn create_as(&mut self, plan: &mut Plan, kind: Kind, name: &str, with: &Options, q: &Query) -> Result<Object> {
+    fn create_as(
+        &mut self,
+        plan: &mut Plan,
+        kind: Kind,
+        name: &str,
+        with: &Options,
+        q: &Query,
+    ) -> Result<Object> {
         no_limit(q)?;
         let registry = self.registry.clone();
         let mut o = Reader::new(with, registry.as_deref());
@@ -366,21 +441,35 @@ impl Catalog {
         match (kind, r.table) {
             (Kind::Stream, true) => r.node = plan.push(NodeOp::ToStream, vec![r.node]),
             (Kind::Table, false) => {
-                return Err(Error::invalid_arg(format!("{name} would be a stream: CREATE STREAM it, or GROUP BY what its rows are to be unique by")));
+                return Err(Error::invalid_arg(format!(
+                    "{name} would be a stream: CREATE STREAM it, or GROUP BY what its rows are to \
+                     be unique by"
+                )));
             }
             _ => {}
         }
         let sink = Sink { topic, format, key_format, columns: None, key: None, partitions };
         plan.push(NodeOp::Sink(sink.clone()), vec![r.node]);
         plan.check()?;
-        let entry = Entry { name: name.to_owned(), node: Some(r.node), source: None, sink: Some(sink), grace_ms: grace_ms.unwrap_or(0) };
+        let entry = Entry {
+            name: name.to_owned(),
+            node: Some(r.node),
+            source: None,
+            sink: Some(sink),
+            grace_ms: grace_ms.unwrap_or(0),
+        };
         Ok(Object { entry, kind, schema: r.schema })
     }
 
     fn query(&mut self, plan: &mut Plan, q: &Query) -> Result<Relation> {
-        let mut sources = vec![self.relation(plan, &q.from.name).map_err(|e| q.places.name(&q.from.name).of(&e))?];
+        let mut sources = vec![
+            self.relation(plan, &q.from.name).map_err(|e| q.places.name(&q.from.name).of(&e))?,
+        ];
         for j in &q.joins {
-            sources.push(self.relation(plan, &j.with.name).map_err(|e| q.places.name(&j.with.name).of(&e))?);
+            sources.push(
+                self.relation(plan, &j.with.name)
+                    .map_err(|e| q.places.name(&j.with.name).of(&e))?,
+            );
         }
         lower::query(plan, q, sources)
     }
@@ -390,7 +479,8 @@ impl Catalog {
         if self.objects[at].entry.node.is_none() {
             let entry = &mut Arc::make_mut(&mut self.objects[at]).entry;
             let source = entry.source.clone().expect("what is made by a query has its node");
-            let same = plan.nodes.iter().position(|n| matches!(&n.op, NodeOp::Source(s) if *s == source));
+            let same =
+                plan.nodes.iter().position(|n| matches!(&n.op, NodeOp::Source(s) if *s == source));
             entry.node = Some(same.unwrap_or_else(|| plan.push(NodeOp::Source(source), vec![])));
             self.read.push(at);
         }
@@ -408,14 +498,17 @@ impl Catalog {
 }
 
 fn by_hand(what: &str) -> Error {
-    Error::invalid_arg(format!("{what} is for the prompt, `wellhead sql`: a program has no rows and no topics of its own"))
+    Error::invalid_arg(format!(
+        "{what} is for the prompt, `wellhead sql`: a program has no rows and no topics of its own"
+    ))
 }
 fn no_limit(q: &Query) -> Result<()> {
     match q.limit {
         None => Ok(()),
-        Some(_) => {
-            Err(Error::invalid_arg("there is no LIMIT here: a stream has no end, and its reader stops it (the prompt, `wellhead sql`, knows LIMIT)"))
-        }
+        Some(_) => Err(Error::invalid_arg(
+            "there is no LIMIT here: a stream has no end, and its reader stops it (the prompt, \
+             `wellhead sql`, knows LIMIT)",
+        )),
     }
 }
 
@@ -425,9 +518,12 @@ fn time_of(plan: &Plan, node: NodeId) -> Option<String> {
     let input = || n.inputs.first().and_then(|i| time_of(plan, *i));
     match &n.op {
         NodeOp::Source(s) => s.time.clone(),
-        NodeOp::Filter { .. } | NodeOp::Foreach { .. } | NodeOp::Repartition { .. } | NodeOp::ToStream | NodeOp::ToTable | NodeOp::Explode { .. } => {
-            input()
-        }
+        NodeOp::Filter { .. }
+        | NodeOp::Foreach { .. }
+        | NodeOp::Repartition { .. }
+        | NodeOp::ToStream
+        | NodeOp::ToTable
+        | NodeOp::Explode { .. } => input(),
         NodeOp::Select { columns, keep } => {
             let time = input()?;
             match columns.iter().find(|(_, e)| *e == Expr::Col(time.clone())) {
@@ -463,7 +559,10 @@ fn article(kind: Kind) -> &'static str {
 fn object(plan: &Plan, checked: Option<&Checked>, mut entry: Entry) -> Result<Object> {
     let name = entry.name.clone();
     if let (Some(node), Some(checked)) = (entry.node, checked) {
-        let at = checked.of_plan.get(node).ok_or_else(|| Error::invalid_arg(format!("{name}: the plan has no node {node}")))?;
+        let at = checked
+            .of_plan
+            .get(node)
+            .ok_or_else(|| Error::invalid_arg(format!("{name}: the plan has no node {node}")))?;
         let n = &checked.nodes[*at];
         if let NodeOp::Source(s) = &plan.nodes[node].op {
             entry.sink.get_or_insert_with(|| sink_of(s));
@@ -476,7 +575,11 @@ fn object(plan: &Plan, checked: Option<&Checked>, mut entry: Entry) -> Result<Ob
         };
         return Ok(Object { entry, kind, schema: n.schema.clone() });
     }
-    let Some(s) = &entry.source else { return Err(Error::invalid_arg(format!("{name} is neither a node of the plan nor a topic"))) };
+    let Some(s) = &entry.source else {
+        return Err(Error::invalid_arg(format!(
+            "{name} is neither a node of the plan nor a topic"
+        )));
+    };
     let schema = Schema::new([s.key.clone(), s.fields.clone()].concat(), s.key.len())?;
     let kind = match s.kind {
         SourceKind::Stream => Kind::Stream,
@@ -486,10 +589,23 @@ fn object(plan: &Plan, checked: Option<&Checked>, mut entry: Entry) -> Result<Ob
     Ok(Object { entry, kind, schema })
 }
 fn sink_of(s: &Source) -> Sink {
-    Sink { topic: s.topic.clone(), format: s.format.clone(), key_format: Some(s.key_format.clone()), columns: None, key: None, partitions: None }
+    Sink {
+        topic: s.topic.clone(),
+        format: s.format.clone(),
+        key_format: Some(s.key_format.clone()),
+        columns: None,
+        key: None,
+        partitions: None,
+    }
 }
 
-fn source(kind: Kind, name: &str, columns: &[Column], with: &Options, registry: Option<&str>) -> Result<Object> {
+fn source(
+    kind: Kind,
+    name: &str,
+    columns: &[Column],
+    with: &Options,
+    registry: Option<&str>,
+) -> Result<Object> {
     let declared = |key: bool| columns.iter().any(|c| c.key == key);
     let mut o = Reader::new(with, registry);
     let topic = o.text("topic")?.unwrap_or_else(|| name.to_owned());
@@ -502,11 +618,21 @@ fn source(kind: Kind, name: &str, columns: &[Column], with: &Options, registry: 
     let from_latest = match o.text("from")?.as_deref() {
         None | Some("earliest") => false,
         Some("latest") => true,
-        Some(other) => return Err(Error::invalid_arg(format!("the option from is 'earliest' or 'latest', not '{other}'"))),
+        Some(other) => {
+            return Err(Error::invalid_arg(format!(
+                "the option from is 'earliest' or 'latest', not '{other}'"
+            )));
+        }
     };
     let strict = o.bool("strict")?.unwrap_or(false);
     o.finish()?;
-    let part = |key: bool| columns.iter().filter(|c| c.key == key).map(|c| Field::new(&c.name, c.ty.clone())).collect::<Vec<_>>();
+    let part = |key: bool| {
+        columns
+            .iter()
+            .filter(|c| c.key == key)
+            .map(|c| Field::new(&c.name, c.ty.clone()))
+            .collect::<Vec<_>>()
+    };
     let (mut key, mut fields) = (part(true), part(false));
     if let (true, Some(of @ Format::Registered(_))) = (key.is_empty(), &key_format) {
         key = of.fields("key")?.unwrap_or_default();
@@ -515,11 +641,15 @@ fn source(kind: Kind, name: &str, columns: &[Column], with: &Options, registry: 
         let known = format.fields("value")?.unwrap_or_default();
         fields = known.into_iter().filter(|f| !key.iter().any(|k| k.name == f.name)).collect();
         if fields.is_empty() && key.is_empty() {
-            return Err(Error::invalid_arg(format!("{name} needs its columns, in parentheses behind the name")));
+            return Err(Error::invalid_arg(format!(
+                "{name} needs its columns, in parentheses behind the name"
+            )));
         }
     }
     if kind != Kind::Stream && key.is_empty() {
-        return Err(Error::invalid_arg(format!("a table needs a key: write {name} (column type KEY, ...)")));
+        return Err(Error::invalid_arg(format!(
+            "a table needs a key: write {name} (column type KEY, ...)"
+        )));
     }
     let key_format = key_format.unwrap_or(if key.len() > 1 { Format::Json } else { Format::Text });
     let source_kind = match kind {
@@ -527,13 +657,32 @@ fn source(kind: Kind, name: &str, columns: &[Column], with: &Options, registry: 
         Kind::Table => SourceKind::Table,
         Kind::GlobalTable => SourceKind::Global,
     };
-    let source = Source { topic, kind: source_kind, key, key_format, fields, format, time, idle_after_ms, from_latest, strict };
+    let source = Source {
+        topic,
+        kind: source_kind,
+        key,
+        key_format,
+        fields,
+        format,
+        time,
+        idle_after_ms,
+        from_latest,
+        strict,
+    };
     // What is wrong with it is said now and not when it is first read.
     let mut alone = Plan::default();
     alone.push(NodeOp::Source(source.clone()), vec![]);
-    alone.check().map_err(|e| Error::invalid_arg(format!("{name}: {}", Place::default().of(&e).message())))?;
+    alone.check().map_err(|e| {
+        Error::invalid_arg(format!("{name}: {}", Place::default().of(&e).message()))
+    })?;
     let sink = Sink { partitions, ..sink_of(&source) };
-    let entry = Entry { name: name.to_owned(), node: None, source: Some(source), sink: Some(sink), grace_ms };
+    let entry = Entry {
+        name: name.to_owned(),
+        node: None,
+        source: Some(source),
+        sink: Some(sink),
+        grace_ms,
+    };
     object(&alone, None, entry)
 }
 
@@ -542,15 +691,20 @@ mod tests {
     use super::super::parse_one;
     use super::*;
 
-    /// A script may declare thousands of streams, and each statement works on a copy of what is there.
+    /// A script may declare thousands of streams, and each statement works on a copy of what is
+    /// there.
     #[test]
     fn a_copy_shares_what_no_statement_changed() {
         let mut catalog = Catalog::new();
         for i in 0..20 {
             let before = catalog.clone();
-            let create = parse_one(&format!("CREATE STREAM s{i} (a int) WITH (topic = 't')")).expect("a statement");
+            let create = parse_one(&format!("CREATE STREAM s{i} (a int) WITH (topic = 't')"))
+                .expect("a statement");
             catalog.execute(&mut Plan::default(), &create).expect("it holds");
-            assert!(catalog.objects.len() == i + 1 && before.objects.iter().zip(&catalog.objects).all(|(a, b)| Arc::ptr_eq(a, b)));
+            assert!(
+                catalog.objects.len() == i + 1
+                    && before.objects.iter().zip(&catalog.objects).all(|(a, b)| Arc::ptr_eq(a, b))
+            );
         }
     }
 }

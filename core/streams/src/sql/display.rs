@@ -83,7 +83,12 @@ impl Display for Statement {
             Statement::Describe(name) => write!(f, "DESCRIBE {}", Name(name)),
             Statement::Terminate(name) => write!(f, "TERMINATE {}", Name(name)),
             Statement::Drop { kind, name, if_exists, delete_topic } => {
-                write!(f, "DROP {kind} {}{}", if *if_exists { "IF EXISTS " } else { "" }, Name(name))?;
+                write!(
+                    f,
+                    "DROP {kind} {}{}",
+                    if *if_exists { "IF EXISTS " } else { "" },
+                    Name(name)
+                )?;
                 f.write_str(if *delete_topic { " DELETE TOPIC" } else { "" })
             }
         }

@@ -1,8 +1,9 @@
-//! Streaming SQL: statements as data. `parse` reads them from text. Owns what the statements mean as words, not what they do: turning
-//! them into a plan is another step, which knows what streams and tables there are.
+//! Streaming SQL: statements as data. `parse` reads them from text. Owns what the statements mean
+//! as words, not what they do: turning them into a plan is another step, which knows what streams
+//! and tables there are.
 //!
-//! A column with its stream's name before it, `b.price`, is the column `b.price` in an expression here; of two streams that are joined it
-//! has to be written so where both have it.
+//! A column with its stream's name before it, `b.price`, is the column `b.price` in an expression
+//! here; of two streams that are joined it has to be written so where both have it.
 
 mod ask;
 mod catalog;
@@ -50,14 +51,16 @@ pub enum Statement {
         with: Options,
         query: Query,
     },
-    /// `CREATE OR REPLACE ...`: what was there under that name before is gone, with the rows that its query made.
+    /// `CREATE OR REPLACE ...`: what was there under that name before is gone, with the rows that
+    /// its query made.
     Replace(Box<Statement>),
     /// `INSERT INTO name SELECT ...`: more rows for a stream that is there.
     Insert {
         into: String,
         query: Query,
     },
-    /// `INSERT INTO name (columns) VALUES (...), (...)`: rows written by hand. Without columns the values are in the order of all of them.
+    /// `INSERT INTO name (columns) VALUES (...), (...)`: rows written by hand. Without columns the
+    /// values are in the order of all of them.
     Values {
         into: String,
         columns: Option<Vec<String>>,
@@ -140,7 +143,8 @@ impl Place {
         Error::new(e.code, format!("{what} (line {}, column {})", self.line, self.column))
     }
 }
-/// A message of the plan's checker without the number of the node, which means nothing to who wrote the text.
+/// A message of the plan's checker without the number of the node, which means nothing to who wrote
+/// the text.
 fn bare(message: &str) -> &str {
     match message.split_once(" (node ") {
         Some((_, rest)) => rest.split_once("): ").map_or(message, |(_, what)| what),

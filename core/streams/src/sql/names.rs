@@ -1,7 +1,9 @@
-//! What a name means, of a stream, a table or a column: what is called exactly so, quoted or not; else the only one that is equal but for
-//! case. So names keep the case that topics and members of JSON have, and nobody has to type it.
+//! What a name means, of a stream, a table or a column: what is called exactly so, quoted or not;
+//! else the only one that is equal but for case. So names keep the case that topics and members of
+//! JSON have, and nobody has to type it.
 
-/// The place of what is called so. None: there is none, or there are several of which no one is meant.
+/// The place of what is called so. None: there is none, or there are several of which no one is
+/// meant.
 pub fn find<'a>(name: &str, among: impl Iterator<Item = &'a str> + Clone) -> Option<usize> {
     among.clone().position(|n| n == name).or_else(|| {
         let lower = name.to_lowercase();
@@ -26,8 +28,15 @@ mod tests {
     #[test]
     fn case_counts_only_where_it_must() {
         let names = ["id", "Id", "amount", "Größe"];
-        for (name, want) in [("id", Some(0)), ("Id", Some(1)), ("ID", None), ("Amount", Some(2)), ("GRÖSSE", None), ("größe", Some(3)), ("x", None)]
-        {
+        for (name, want) in [
+            ("id", Some(0)),
+            ("Id", Some(1)),
+            ("ID", None),
+            ("Amount", Some(2)),
+            ("GRÖSSE", None),
+            ("größe", Some(3)),
+            ("x", None),
+        ] {
             assert_eq!(find(name, names.iter().copied()), want, "{name}");
         }
     }
@@ -35,7 +44,10 @@ mod tests {
     #[test]
     fn a_long_list_is_cut() {
         let names: Vec<String> = (0..20).map(|i| i.to_string()).collect();
-        assert_eq!(listed(names.iter().map(String::as_str)), "0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11 and 8 more");
+        assert_eq!(
+            listed(names.iter().map(String::as_str)),
+            "0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11 and 8 more"
+        );
         assert_eq!(listed(["a", "b"].into_iter()), "a, b");
     }
 }

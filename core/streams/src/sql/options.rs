@@ -1,9 +1,12 @@
-//! `WITH (name = value, ...)`: options that are each read once, and what a source or a sink is by them.
+//! `WITH (name = value, ...)`: options that are each read once, and what a source or a sink is by
+//! them.
 //!
-//! Owns: the names of the options and of the formats. Formats with a schema take it from an option: `schema` is the text of an Avro schema
-//! and `schema_file` a file with it; `descriptors` is a serialised FileDescriptorSet in base64 and `descriptors_file` a file with its bytes
-//! (`protoc --include_imports --descriptor_set_out=file`), of which `message` names one. `writers` is another schema that Avro's records were
-//! written under, or several by their ids: `{"7": {...}}`. The key's are `key_schema` and so on. Without a schema of their own they have it
+//! Owns: the names of the options and of the formats. Formats with a schema take it from an option:
+//! `schema` is the text of an Avro schema and `schema_file` a file with it; `descriptors` is a
+//! serialised FileDescriptorSet in base64 and `descriptors_file` a file with its bytes
+//! (`protoc --include_imports --descriptor_set_out=file`), of which `message` names one. `writers`
+//! is another schema that Avro's records were written under, or several by their ids:
+//! `{"7": {...}}`. The key's are `key_schema` and so on. Without a schema of their own they have it
 //! from a registry, which the option `registry` names, or who runs the statements.
 
 use super::Options;
@@ -14,7 +17,20 @@ use crate::types::nearest;
 use serde_json::{Map, Value};
 use wellhead_base::{Code, Error, Result};
 
-const FORMATS: [&str; 12] = ["raw", "text", "json", "connect_json", "csv", "int64", "int32", "double", "avro", "protobuf", "json_schema", "registry"];
+const FORMATS: [&str; 12] = [
+    "raw",
+    "text",
+    "json",
+    "connect_json",
+    "csv",
+    "int64",
+    "int32",
+    "double",
+    "avro",
+    "protobuf",
+    "json_schema",
+    "registry",
+];
 
 /// What ksqlDB calls an option that is here, and its name here.
 const OTHERS: [(&str, &str); 2] = [("kafka_topic", "topic"), ("value_format", "format")];
@@ -121,7 +137,8 @@ impl<'a> Reader<'a> {
     pub fn key_format(&mut self, topic: &str) -> Result<Option<Format>> {
         self.format(&format!("{topic}-key"), &OF_KEY)
     }
-    /// A format, and the options that some formats need: they are read only with a format that has them, so that others are left over.
+    /// A format, and the options that some formats need: they are read only with a format that has
+    /// them, so that others are left over.
     fn format(&mut self, of_topic: &str, names: &Names) -> Result<Option<Format>> {
         let Names { format, schema_id, framed, delimiter, .. } = *names;
         let Some(text) = self.text(format)? else { return Ok(None) };
@@ -135,11 +152,16 @@ impl<'a> Reader<'a> {
             "connect_json" => Format::ConnectJson,
             "csv" | "delimited" => {
                 let given = self.text(delimiter)?;
-                let delimiter = match given.as_deref().map(|d| (d.chars().next(), d.chars().count())) {
-                    None => ',',
-                    Some((Some(c), 1)) => c,
-                    Some(_) => return Err(Error::invalid_arg(format!("the option {delimiter} is one character"))),
-                };
+                let delimiter =
+                    match given.as_deref().map(|d| (d.chars().next(), d.chars().count())) {
+                        None => ',',
+                        Some((Some(c), 1)) => c,
+                        Some(_) => {
+                            return Err(Error::invalid_arg(format!(
+                                "the option {delimiter} is one character"
+                            )));
+                        }
+                    };
                 Format::Csv { delimiter }
             }
             "int64" | "long" => Format::Int64,
@@ -147,11 +169,18 @@ impl<'a> Reader<'a> {
             "double" => Format::Double,
             "avro" => self.avro(of_topic, names)?,
             "protobuf" => self.protobuf(of_topic, names)?,
-            "json_schema" | "json_sr" => self.registered(of_topic, Some(SchemaKind::Json), names, "")?,
+            "json_schema" | "json_sr" => {
+                self.registered(of_topic, Some(SchemaKind::Json), names, "")?
+            }
             "registry" => self.registered(of_topic, None, names, "")?,
             other => {
-                let near = nearest(other, &FORMATS).map(|n| format!("; did you mean '{n}'?")).unwrap_or_default();
-                return Err(Error::invalid_arg(format!("'{text}' is no format of SQL's: {}{near}", FORMATS.join(", "))));
+                let near = nearest(other, &FORMATS)
+                    .map(|n| format!("; did you mean '{n}'?"))
+                    .unwrap_or_default();
+                return Err(Error::invalid_arg(format!(
+                    "'{text}' is no format of SQL's: {}{near}",
+                    FORMATS.join(", ")
+                )));
             }
         }))
     }
@@ -159,16 +188,24 @@ impl<'a> Reader<'a> {
         let Names { schema, schema_file, schema_id, framed, single_object, .. } = *names;
         let schema = match self.inline_or_file(schema, schema_file)? {
             Some(Given::Inline(text)) => text,
-            Some(Given::File(path, bytes)) => String::from_utf8(bytes).map_err(|_| Error::invalid_arg(format!("{path} is not UTF-8")))?,
+            Some(Given::File(path, bytes)) => String::from_utf8(bytes)
+                .map_err(|_| Error::invalid_arg(format!("{path} is not UTF-8")))?,
             None => {
                 let own = format!("{schema} = '...', {schema_file} = 'bid.avsc'");
                 return self.registered(of_topic, Some(SchemaKind::Avro), names, &own);
             }
         };
         let (is_framed, schema_id) = self.frame(framed, schema_id)?;
-        let (others, single) = (self.writers(names.writers, names.writers_file)?, self.bool(single_object)?.unwrap_or(false));
+        let (others, single) = (
+            self.writers(names.writers, names.writers_file)?,
+            self.bool(single_object)?.unwrap_or(false),
+        );
         let head = match (is_framed, single) {
-            (true, true) => return Err(Error::invalid_arg(format!("{framed} and {single_object} are two heads, and a record has one"))),
+            (true, true) => {
+                return Err(Error::invalid_arg(format!(
+                    "{framed} and {single_object} are two heads, and a record has one"
+                )));
+            }
             (true, _) => AvroHead::Confluent,
             (_, true) => AvroHead::SingleObject,
             _ => AvroHead::None,
@@ -182,15 +219,21 @@ impl<'a> Reader<'a> {
     fn protobuf(&mut self, of_topic: &str, names: &Names) -> Result<Format> {
         let Names { descriptors, descriptors_file, message, schema_id, framed, .. } = *names;
         let descriptors = match self.inline_or_file(descriptors, descriptors_file)? {
-            Some(Given::Inline(text)) => from_base64(&text).map_err(|e| Error::invalid_arg(format!("the option {descriptors}: {e}")))?,
+            Some(Given::Inline(text)) => from_base64(&text)
+                .map_err(|e| Error::invalid_arg(format!("the option {descriptors}: {e}")))?,
             Some(Given::File(_, bytes)) => bytes,
             None => {
-                let own = format!("what protoc writes in {descriptors_file} = 'bid.desc' or {descriptors} = '...' in base64");
+                let own = format!(
+                    "what protoc writes in {descriptors_file} = 'bid.desc' or {descriptors} = \
+                     '...' in base64"
+                );
                 return self.registered(of_topic, Some(SchemaKind::Protobuf), names, &own);
             }
         };
         let Some(message) = self.text(message)? else {
-            return Err(Error::invalid_arg(format!("the format protobuf needs the name of its message: {message} = 'shop.Bid'")));
+            return Err(Error::invalid_arg(format!(
+                "the format protobuf needs the name of its message: {message} = 'shop.Bid'"
+            )));
         };
         Ok(match self.frame(framed, schema_id)? {
             (true, schema_id) => Format::FramedProtobuf { descriptors, message, schema_id },
@@ -198,21 +241,37 @@ impl<'a> Reader<'a> {
         })
     }
     /// What a registry knows; `own` is how the schema can be given without one.
-    fn registered(&mut self, of_topic: &str, kind: Option<SchemaKind>, names: &Names, own: &str) -> Result<Format> {
+    fn registered(
+        &mut self,
+        of_topic: &str,
+        kind: Option<SchemaKind>,
+        names: &Names,
+        own: &str,
+    ) -> Result<Format> {
         let registry = self.text("registry")?.or_else(|| self.registry.map(str::to_owned));
         let Some(registry) = registry else {
             let either = if own.is_empty() { String::new() } else { format!("{own}, or ") };
-            return Err(Error::invalid_arg(format!("the format needs its schema: {either}registry = 'http://localhost:8081', which has it")));
+            return Err(Error::invalid_arg(format!(
+                "the format needs its schema: {either}registry = 'http://localhost:8081', which \
+                 has it"
+            )));
         };
         let subject = self.text(names.subject)?.unwrap_or_else(|| of_topic.to_owned());
-        let message = if kind == Some(SchemaKind::Protobuf) { self.text(names.message)? } else { None };
+        let message =
+            if kind == Some(SchemaKind::Protobuf) { self.text(names.message)? } else { None };
         Ok(Format::Registered(Registered { registry, subject, kind, message, schemas: Vec::new() }))
     }
     /// Whether records have the head of Confluent's serializers, and their schema's id in it.
-    fn frame(&mut self, framed: &'static str, schema_id: &'static str) -> Result<(bool, Option<u32>)> {
+    fn frame(
+        &mut self,
+        framed: &'static str,
+        schema_id: &'static str,
+    ) -> Result<(bool, Option<u32>)> {
         let id = match self.int(schema_id)? {
             None => None,
-            Some(id) => Some(u32::try_from(id).map_err(|_| Error::invalid_arg(format!("the option {schema_id} cannot be {id}")))?),
+            Some(id) => Some(u32::try_from(id).map_err(|_| {
+                Error::invalid_arg(format!("the option {schema_id} cannot be {id}"))
+            })?),
         };
         Ok((self.bool(framed)?.unwrap_or(id.is_some()), id))
     }
@@ -222,36 +281,62 @@ impl<'a> Reader<'a> {
             None => return Ok(Vec::new()),
             Some(Given::Inline(text)) => (format!("the option {inline}"), text),
             Some(Given::File(path, bytes)) => {
-                let text = String::from_utf8(bytes).map_err(|_| Error::invalid_arg(format!("{path} is not UTF-8")))?;
+                let text = String::from_utf8(bytes)
+                    .map_err(|_| Error::invalid_arg(format!("{path} is not UTF-8")))?;
                 (path, text)
             }
         };
-        let given: Value = serde_json::from_str(&text).map_err(|e| Error::invalid_arg(format!("{what} is not JSON: {e}")))?;
+        let given: Value = serde_json::from_str(&text)
+            .map_err(|e| Error::invalid_arg(format!("{what} is not JSON: {e}")))?;
         let by_id = |given: &Map<String, Value>| -> Option<Vec<WriterSchema>> {
-            given.iter().map(|(id, schema)| Some(WriterSchema { id: Some(id.parse().ok()?), schema: schema.to_string() })).collect()
+            given
+                .iter()
+                .map(|(id, schema)| {
+                    Some(WriterSchema { id: Some(id.parse().ok()?), schema: schema.to_string() })
+                })
+                .collect()
         };
         match given.as_object().and_then(by_id) {
-            Some(none) if none.is_empty() => Err(Error::invalid_arg(format!("{what} has no schema"))),
+            Some(none) if none.is_empty() => {
+                Err(Error::invalid_arg(format!("{what} has no schema")))
+            }
             Some(all) => Ok(all),
             None => Ok(vec![WriterSchema { id: None, schema: text }]),
         }
     }
-    fn inline_or_file(&mut self, inline: &'static str, file: &'static str) -> Result<Option<Given>> {
+    fn inline_or_file(
+        &mut self,
+        inline: &'static str,
+        file: &'static str,
+    ) -> Result<Option<Given>> {
         let text = self.text(inline)?;
         let Some(path) = self.text(file)? else { return Ok(text.map(Given::Inline)) };
         if text.is_some() {
-            return Err(Error::invalid_arg(format!("{inline} and {file} are both given: one is enough")));
+            return Err(Error::invalid_arg(format!(
+                "{inline} and {file} are both given: one is enough"
+            )));
         }
-        let bytes = std::fs::read(&path).map_err(|e| Error::new(Code::FS, format!("the option {file}: {path} cannot be read: {e}")))?;
+        let bytes = std::fs::read(&path).map_err(|e| {
+            Error::new(Code::FS, format!("the option {file}: {path} cannot be read: {e}"))
+        })?;
         Ok(Some(Given::File(path, bytes)))
     }
     pub fn finish(self) -> Result<()> {
         match self.with.iter().find(|(n, _)| !self.known.contains(&n.as_str())) {
             None => Ok(()),
             Some((n, _)) => {
-                let known: Vec<&str> = self.known.iter().copied().filter(|k| OTHERS.iter().all(|(there, _)| there != k)).collect();
-                let near = nearest(n, &known).map(|n| format!("; did you mean {n}?")).unwrap_or_default();
-                Err(Error::invalid_arg(format!("there is no option {n} here: {}{near}", known.join(", "))))
+                let known: Vec<&str> = self
+                    .known
+                    .iter()
+                    .copied()
+                    .filter(|k| OTHERS.iter().all(|(there, _)| there != k))
+                    .collect();
+                let near =
+                    nearest(n, &known).map(|n| format!("; did you mean {n}?")).unwrap_or_default();
+                Err(Error::invalid_arg(format!(
+                    "there is no option {n} here: {}{near}",
+                    known.join(", ")
+                )))
             }
         }
     }

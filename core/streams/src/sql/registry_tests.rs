@@ -6,7 +6,8 @@ use crate::ops::Functions;
 use crate::registry::mock::Mock;
 use serde_json::json;
 
-const ORDER: &str = r#"{"type":"record","name":"Order","fields":[{"name":"id","type":"int"},{"name":"price","type":"double"}]}"#;
+const ORDER: &str = r#"{"type":"record","name":"Order","fields":[{"name":"id","type":"int"},
+    {"name":"price","type":"double"}]}"#;
 
 #[test]
 fn a_topic_is_read_and_written_without_a_schema() {
@@ -15,7 +16,8 @@ fn a_topic_is_read_and_written_without_a_schema() {
     let mut s = Session::new();
     let text = format!(
         "CREATE STREAM orders WITH (format = 'avro', registry = '{}');
-         CREATE STREAM dear WITH (value_format = 'AVRO', registry = '{0}') AS SELECT id, price * 2 AS twice FROM orders;",
+         CREATE STREAM dear WITH (value_format = 'AVRO', registry = '{0}')
+         AS SELECT id, price * 2 AS twice FROM orders;",
         mock.url()
     );
     s.run(&text).expect("statements");
@@ -34,13 +36,20 @@ fn where_nobody_knows_a_schema() {
         ("format = 'avro'".to_owned(), "registry = 'http://localhost:8081'"),
         ("format = 'registry'".to_owned(), "registry ="),
         (format!("format = 'avro', registry = '{}'", mock.url()), "no subject orders-value"),
-        (format!("format = 'avro', registry = '{}', subject = 'other'", mock.url()), "no subject other"),
+        (
+            format!("format = 'avro', registry = '{}', subject = 'other'", mock.url()),
+            "no subject other",
+        ),
         ("format = 'avro', registry = 'ftp://x'".to_owned(), "no address"),
     ] {
-        let e = Session::new().run(&format!("CREATE STREAM orders WITH ({with})")).expect_err(&with);
+        let e =
+            Session::new().run(&format!("CREATE STREAM orders WITH ({with})")).expect_err(&with);
         assert!(e.message().contains(says), "{with}: {}", e.message());
     }
     // With its columns a topic may begin empty.
-    let text = format!("CREATE STREAM orders (id int) WITH (format = 'avro', registry = '{}')", mock.url());
+    let text = format!(
+        "CREATE STREAM orders (id int) WITH (format = 'avro', registry = '{}')",
+        mock.url()
+    );
     Session::new().run(&text).expect("a stream");
 }

@@ -17,8 +17,17 @@ impl Session {
         Session::default()
     }
     /// Goes on with a plan that is there, whose streams and tables have these names.
-    pub fn on(plan: Plan, names: impl IntoIterator<Item = (impl Into<String>, NodeId)>) -> Result<Session> {
-        let entry = |(name, node): (_, NodeId)| Entry { name: Into::into(name), node: Some(node), source: None, sink: None, grace_ms: 0 };
+    pub fn on(
+        plan: Plan,
+        names: impl IntoIterator<Item = (impl Into<String>, NodeId)>,
+    ) -> Result<Session> {
+        let entry = |(name, node): (_, NodeId)| Entry {
+            name: Into::into(name),
+            node: Some(node),
+            source: None,
+            sink: None,
+            grace_ms: 0,
+        };
         let catalog = Catalog::load(&plan, names.into_iter().map(entry).collect())?;
         Ok(Session { plan, catalog })
     }
@@ -29,7 +38,8 @@ impl Session {
     pub fn catalog(&self) -> &Catalog {
         &self.catalog
     }
-    /// Runs all statements of a text; the first mistake ends it, and leaves what was before the statement with it.
+    /// Runs all statements of a text; the first mistake ends it, and leaves what was before the
+    /// statement with it.
     pub fn run(&mut self, text: &str) -> Result<Vec<Answer>> {
         run(&mut self.catalog, &mut self.plan, text)
     }
@@ -43,7 +53,10 @@ impl Session {
 }
 
 pub(crate) fn run(catalog: &mut Catalog, plan: &mut Plan, text: &str) -> Result<Vec<Answer>> {
-    parse_placed(text)?.iter().map(|(s, at): &(Statement, Place)| catalog.execute(plan, s).map_err(|e| at.of(&e))).collect()
+    parse_placed(text)?
+        .iter()
+        .map(|(s, at): &(Statement, Place)| catalog.execute(plan, s).map_err(|e| at.of(&e)))
+        .collect()
 }
 
 #[derive(Deserialize)]
@@ -67,11 +80,14 @@ struct Told<'a> {
     kind: Option<&'static str>,
 }
 
-/// The same for fronts that keep plan and catalog as JSON: `catalog` is a list of entries, of which `{"name":"orders","node":3}` is the
-/// shortest, or an object with that list as `entries` and the address of a schema registry as `registry`. Gives `{"plan":...,"catalog":[...],"answers":[...]}`.
+/// The same for fronts that keep plan and catalog as JSON: `catalog` is a list of entries, of which
+/// `{"name":"orders","node":3}` is the shortest, or an object with that list as `entries` and the
+/// address of a schema registry as `registry`. Gives
+/// `{"plan":...,"catalog":[...],"answers":[...]}`.
 pub fn run_json(plan: &str, catalog: &str, text: &str) -> Result<String> {
     let mut plan = Plan::from_json(plan)?;
-    let wrong = |e: serde_json::Error| Error::invalid_arg(format!("the catalog cannot be read: {e}"));
+    let wrong =
+        |e: serde_json::Error| Error::invalid_arg(format!("the catalog cannot be read: {e}"));
     let (entries, registry): (Vec<Entry>, _) = match catalog.trim() {
         "" => (Vec::new(), None),
         object if object.starts_with('{') => {
@@ -97,5 +113,6 @@ pub fn run_json(plan: &str, catalog: &str, text: &str) -> Result<String> {
         _ => Told { answer, kind: None },
     });
     let ran = Ran { plan: &plan, catalog: c.entries().collect(), answers: answers.collect() };
-    serde_json::to_string(&ran).map_err(|e| Error::new(Code::FAIL, format!("an answer as JSON: {e}")))
+    serde_json::to_string(&ran)
+        .map_err(|e| Error::new(Code::FAIL, format!("an answer as JSON: {e}")))
 }

@@ -1,7 +1,7 @@
 //! `INSERT INTO ... VALUES`: constants as the bytes of records.
 //!
-//! Invariant: a row that is written comes back as it was given, to whoever reads the stream or table by its own definition. A row that
-//! would not is refused with the reason.
+//! Invariant: a row that is written comes back as it was given, to whoever reads the stream or
+//! table by its own definition. A row that would not is refused with the reason.
 
 use super::{Entry, names};
 use crate::chunk::{Chunk, kernel};
@@ -10,7 +10,10 @@ use crate::expr::{Bound, Expr, Scalar};
 use crate::format::Format;
 use crate::plan::{self, SourceKind};
 use crate::types::{Field, Schema, Type};
-use arrow_array::{Array, ArrayRef, cast::AsArray, new_null_array, types::Int64Type, types::TimestampMillisecondType};
+use arrow_array::{
+    Array, ArrayRef, cast::AsArray, new_null_array, types::Int64Type,
+    types::TimestampMillisecondType,
+};
 use std::sync::Arc;
 use wellhead_base::{Error, Result};
 
@@ -23,48 +26,79 @@ pub struct Written {
 }
 
 /// Rows for a stream or table; columns that are not named are null.
-pub fn rows_of(entry: &Entry, schema: &Arc<Schema>, columns: Option<&[String]>, rows: &[Vec<Expr>]) -> Result<Vec<Written>> {
-    let Some(sink) = &entry.sink else { return Err(Error::invalid_arg(format!("{} has no topic to write to", entry.name))) };
+pub fn rows_of(
+    entry: &Entry,
+    schema: &Arc<Schema>,
+    columns: Option<&[String]>,
+    rows: &[Vec<Expr>],
+) -> Result<Vec<Written>> {
+    let Some(sink) = &entry.sink else {
+        return Err(Error::invalid_arg(format!("{} has no topic to write to", entry.name)));
+    };
     let at: Vec<usize> = match columns {
         None => (0..schema.len()).collect(),
         Some(all) => all.iter().map(|n| column(schema, n)).collect::<Result<_>>()?,
     };
     if let Some((n, row)) = rows.iter().enumerate().find(|(_, r)| r.len() != at.len()) {
-        return Err(Error::invalid_arg(format!("{} has {} columns, and row {} has {} values", entry.name, at.len(), n + 1, row.len())));
+        return Err(Error::invalid_arg(format!(
+            "{} has {} columns, and row {} has {} values",
+            entry.name,
+            at.len(),
+            n + 1,
+            row.len()
+        )));
     }
     let cells = cells(schema, &at, rows)?;
     let (key, value) = plan::sink_columns(sink, schema)?;
     let key: Vec<usize> = if sink.key.is_none() { (0..schema.key_len()).collect() } else { key };
     // The key's columns are written again in the value only where a query's sink does so.
-    let value: Vec<usize> = if entry.source.is_some() { (schema.key_len()..schema.len()).collect() } else { value };
-    let fields = |list: &[usize]| list.iter().map(|i| schema.fields()[*i].clone()).collect::<Vec<Field>>();
+    let value: Vec<usize> =
+        if entry.source.is_some() { (schema.key_len()..schema.len()).collect() } else { value };
+    let fields =
+        |list: &[usize]| list.iter().map(|i| schema.fields()[*i].clone()).collect::<Vec<Field>>();
     let encode = |format: &Format, list: &[usize]| -> Result<Vec<Vec<u8>>> {
         let columns: Vec<ArrayRef> = list.iter().map(|i| cells[*i].clone()).collect();
         let (mut out, mut ends) = (Vec::new(), Vec::new());
         format.encoder(&fields(list))?.encode(&columns, &mut out, &mut ends)?;
         let mut from = 0;
-        Ok(ends.into_iter().map(|end| out[std::mem::replace(&mut from, end)..end].to_vec()).collect())
+        Ok(ends
+            .into_iter()
+            .map(|end| out[std::mem::replace(&mut from, end)..end].to_vec())
+            .collect())
     };
     let null = |list: &[usize], row: usize| list.iter().all(|i| cells[*i].is_null(row));
     let table = entry.source.as_ref().is_some_and(|s| s.kind != SourceKind::Stream);
     if let Some(row) = (0..rows.len()).find(|row| table && null(&key, *row)) {
         let names: Vec<&str> = schema.key_fields().iter().map(|f| f.name.as_str()).collect();
-        return Err(Error::invalid_arg(format!("row {} has no key: a row of the table {} needs {}", row + 1, entry.name, names.join(", "))));
+        return Err(Error::invalid_arg(format!(
+            "row {} has no key: a row of the table {} needs {}",
+            row + 1,
+            entry.name,
+            names.join(", ")
+        )));
     }
-    let keys = if key.is_empty() { Vec::new() } else { encode(&plan::sink_key_format(sink, &fields(&key)), &key)? };
+    let keys = if key.is_empty() {
+        Vec::new()
+    } else {
+        encode(&plan::sink_key_format(sink, &fields(&key)), &key)?
+    };
     let mut keys = keys.into_iter();
-    let time = entry.source.as_ref().and_then(|s| s.time.as_ref()).map(|t| schema.find(t)).transpose()?;
+    let time =
+        entry.source.as_ref().and_then(|s| s.time.as_ref()).map(|t| schema.find(t)).transpose()?;
     // Formats of one column have no payload for null.
     let no_payload = sink.format.encoder(&fields(&value))?.null_is_none();
-    let written = encode(&sink.format, &value)?.into_iter().enumerate().map(|(row, bytes)| Written {
-        key: keys.next().filter(|_| !null(&key, row)),
-        // A row of a table that has a key alone deletes it; one of a stream is a row.
-        value: if (table || no_payload) && null(&value, row) { None } else { Some(bytes) },
-        timestamp: time.map(|t| &cells[t]).filter(|c| c.is_valid(row)).map(|c| match c.data_type() {
-            arrow_schema::DataType::Int64 => c.as_primitive::<Int64Type>().value(row),
-            _ => c.as_primitive::<TimestampMillisecondType>().value(row),
-        }),
-    });
+    let written =
+        encode(&sink.format, &value)?.into_iter().enumerate().map(|(row, bytes)| Written {
+            key: keys.next().filter(|_| !null(&key, row)),
+            // A row of a table that has a key alone deletes it; one of a stream is a row.
+            value: if (table || no_payload) && null(&value, row) { None } else { Some(bytes) },
+            timestamp: time.map(|t| &cells[t]).filter(|c| c.is_valid(row)).map(|c| {
+                match c.data_type() {
+                    arrow_schema::DataType::Int64 => c.as_primitive::<Int64Type>().value(row),
+                    _ => c.as_primitive::<TimestampMillisecondType>().value(row),
+                }
+            }),
+        });
     let written: Vec<Written> = written.collect();
     read_again(entry, schema, &cells, &written)?;
     Ok(written)
@@ -88,7 +122,10 @@ fn cells(schema: &Arc<Schema>, at: &[usize], rows: &[Vec<Expr>]) -> Result<Vec<A
         if let (Type::Decimal { .. }, Expr::Lit(Scalar::Float(x))) = (&f.ty, e)
             && crate::Decimal::of_float(*x).is_none()
         {
-            return Err(Error::invalid_arg(format!("{x} has lost digits on its way to {}, which is {}: write it as a text, '...'", f.name, f.ty)));
+            return Err(Error::invalid_arg(format!(
+                "{x} has lost digits on its way to {}, which is {}: write it as a text, '...'",
+                f.name, f.ty
+            )));
         }
         let mut bound = Bound::new(e, &nothing)?;
         if *bound.ty() != f.ty {
@@ -96,31 +133,51 @@ fn cells(schema: &Arc<Schema>, at: &[usize], rows: &[Vec<Expr>]) -> Result<Vec<A
         }
         let value = bound.eval(&one)?;
         if value.is_null(0) {
-            return Err(Error::invalid_arg(format!("{e} is no value of the column {}, which is {}", f.name, f.ty)));
+            return Err(Error::invalid_arg(format!(
+                "{e} is no value of the column {}, which is {}",
+                f.name, f.ty
+            )));
         }
         Ok(value)
     };
     let column = |(i, f): (usize, &Field)| -> Result<ArrayRef> {
-        let Some(place) = at.iter().position(|a| *a == i) else { return Ok(new_null_array(&f.ty.arrow(), rows.len())) };
+        let Some(place) = at.iter().position(|a| *a == i) else {
+            return Ok(new_null_array(&f.ty.arrow(), rows.len()));
+        };
         let parts = rows.iter().map(|r| cell(f, &r[place])).collect::<Result<Vec<_>>>()?;
         if parts.is_empty() {
             return Ok(new_null_array(&f.ty.arrow(), 0));
         }
-        arrow_select::concat::concat(&parts.iter().map(|p| &**p).collect::<Vec<_>>()).map_err(kernel)
+        arrow_select::concat::concat(&parts.iter().map(|p| &**p).collect::<Vec<_>>())
+            .map_err(kernel)
     };
     schema.fields().iter().enumerate().map(column).collect()
 }
 
 /// Reads the records as the stream or table itself would, and refuses what comes back otherwise.
-fn read_again(entry: &Entry, schema: &Arc<Schema>, cells: &[ArrayRef], written: &[Written]) -> Result<()> {
+fn read_again(
+    entry: &Entry,
+    schema: &Arc<Schema>,
+    cells: &[ArrayRef],
+    written: &[Written],
+) -> Result<()> {
     let Some(source) = &entry.source else { return Ok(()) };
     let keys: Vec<Option<&[u8]>> = written.iter().map(|w| w.key.as_deref()).collect();
     let values: Vec<Option<&[u8]>> = written.iter().map(|w| w.value.as_deref()).collect();
     let times: Vec<i64> = written.iter().map(|w| w.timestamp.unwrap_or(0)).collect();
     let offsets: Vec<i64> = (1..).take(written.len()).collect();
     let mut reader = SourceReader::new(&plan::Source { strict: false, ..source.clone() }, schema)?;
-    let read = reader.read(&source.topic, 0, &Input { keys: &keys, values: &values, times: &times, offsets: &offsets, headers: None })?;
-    let refused = |row: i64, why: String| Err(Error::invalid_arg(format!("row {row} could not be read again from {}: {why}", entry.name)));
+    let read = reader.read(
+        &source.topic,
+        0,
+        &Input { keys: &keys, values: &values, times: &times, offsets: &offsets, headers: None },
+    )?;
+    let refused = |row: i64, why: String| {
+        Err(Error::invalid_arg(format!(
+            "row {row} could not be read again from {}: {why}",
+            entry.name
+        )))
+    };
     if !read.dead.is_empty() {
         let row = read.dead.column("offset")?.as_primitive::<Int64Type>().value(0);
         let why = read.dead.column("reason")?.as_string::<i32>().value(0).to_owned();
@@ -130,17 +187,24 @@ fn read_again(entry: &Entry, schema: &Arc<Schema>, cells: &[ArrayRef], written: 
         && let Some(row) = written.iter().position(|w| w.value.is_none())
     {
         let column = schema.value_fields().first().map_or("value", |f| f.name.as_str());
-        return refused(row as i64 + 1, format!("its format cannot hold NULL in the column {column}; format = 'json' can"));
+        return refused(
+            row as i64 + 1,
+            format!("its format cannot hold NULL in the column {column}; format = 'json' can"),
+        );
     }
     for ((f, given), back) in schema.fields().iter().zip(cells).zip(&read.rows.columns) {
         // JSON may be written in another way, and lists have items of their own.
         let exact = !matches!(f.ty, Type::Json | Type::List(_));
         for row in (0..written.len()).filter(|row| written[*row].value.is_some()) {
-            let same = given.is_null(row) == back.is_null(row) && (!exact || given.slice(row, 1) == back.slice(row, 1));
+            let same = given.is_null(row) == back.is_null(row)
+                && (!exact || given.slice(row, 1) == back.slice(row, 1));
             if !same {
                 let is = if given.is_null(row) { "NULL" } else { "this value" };
                 let way = if given.is_null(row) { "; format = 'json' can" } else { "" };
-                return refused(row as i64 + 1, format!("its format cannot hold {is} in the column {}{way}", f.name));
+                return refused(
+                    row as i64 + 1,
+                    format!("its format cannot hold {is} in the column {}{way}", f.name),
+                );
             }
         }
     }

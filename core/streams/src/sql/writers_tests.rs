@@ -5,11 +5,13 @@ use crate::driver::TestDriver;
 use crate::ops::Functions;
 
 const OLD: &str = r#"{"type":"record","name":"R","fields":[{"name":"a","type":"int"}]}"#;
-const NEW: &str = r#"{"type":"record","name":"R","fields":[{"name":"b","type":"string","default":"?"},{"name":"a","type":"long"}]}"#;
+const NEW: &str = r#"{"type":"record","name":"R","fields":[
+    {"name":"b","type":"string","default":"?"},{"name":"a","type":"long"}]}"#;
 
 fn read(with: &str, record: &[u8]) -> String {
     let mut s = Session::new();
-    s.run(&format!("CREATE STREAM r WITH (format = 'avro', schema = '{NEW}', {with})")).unwrap_or_else(|e| panic!("{with}: {}", e.message()));
+    s.run(&format!("CREATE STREAM r WITH (format = 'avro', schema = '{NEW}', {with})"))
+        .unwrap_or_else(|e| panic!("{with}: {}", e.message()));
     s.run("CREATE STREAM out WITH (format = 'json') AS SELECT a, b FROM r").expect("a query");
     let mut d = TestDriver::new(s.plan(), Functions::default()).expect("a driver");
     d.pipe("r", None, Some(record), 5).expect("it is processed");
@@ -26,8 +28,14 @@ fn records_are_read_under_the_schema_that_they_were_written_under() {
     assert_eq!(read(&format!("writers = '{OLD}'"), b"\x02"), old);
     let framed = b"\0\0\0\0\x07\x02";
     assert_eq!(read(&format!("schema_id = 8, writers = '{{\"7\": {OLD}}}'"), framed), old);
-    assert_eq!(read(&format!("framed = true, schema_id = 8, writers_file = '{}'", file.display()), framed), old);
-    assert_eq!(read(&format!("schema_id = 8, writers = '{{\"7\": {OLD}}}'"), b"\0\0\0\0\x08\x02x\x04"), r#"{"a":2,"b":"x"}"#);
+    assert_eq!(
+        read(&format!("framed = true, schema_id = 8, writers_file = '{}'", file.display()), framed),
+        old
+    );
+    assert_eq!(
+        read(&format!("schema_id = 8, writers = '{{\"7\": {OLD}}}'"), b"\0\0\0\0\x08\x02x\x04"),
+        r#"{"a":2,"b":"x"}"#
+    );
 }
 
 #[test]
@@ -38,7 +46,9 @@ fn mistakes_name_their_option() {
         ("framed = true, single_object = true".to_owned(), "a record has one"),
         (format!("writers = '{OLD}', writers_file = 'x'"), "both given"),
     ] {
-        let e = Session::new().run(&format!("CREATE STREAM r WITH (format = 'avro', schema = '{NEW}', {with})")).expect_err(&with);
+        let e = Session::new()
+            .run(&format!("CREATE STREAM r WITH (format = 'avro', schema = '{NEW}', {with})"))
+            .expect_err(&with);
         assert!(e.message().contains(part), "{with}: {}", e.message());
     }
 }

@@ -1,8 +1,9 @@
 //! What operators remember between chunks, and how it comes back after a stop.
 //!
-//! A store's content is a set of keys and values in bytes, whatever shape it has in memory: `drain` gives the changes of an epoch (they
-//! go to the changelog at the commit), `apply` puts one back, `scan` gives all (a snapshot). Invariant: a fresh store to which every
-//! drained change was applied in order is equal to the one that they came from, but for what expired in both.
+//! A store's content is a set of keys and values in bytes, whatever shape it has in memory: `drain`
+//! gives the changes of an epoch (they go to the changelog at the commit), `apply` puts one back,
+//! `scan` gives all (a snapshot). Invariant: a fresh store to which every drained change was
+//! applied in order is equal to the one that they came from, but for what expired in both.
 
 pub mod rows;
 pub mod table;
@@ -24,15 +25,18 @@ pub trait Store: Send {
     fn clear(&mut self);
     /// About how much memory it takes.
     fn bytes(&self) -> usize;
-    /// The store's stream time, milliseconds; None where it keeps none. It comes back with `set_time`, before any input.
+    /// The store's stream time, milliseconds; None where it keeps none. It comes back with
+    /// `set_time`, before any input.
     fn time(&self) -> Option<i64> {
         None
     }
     fn set_time(&mut self, _time: i64) {}
-    /// From where on the changelog has closed windows whole; what is earlier does not come back. None: it keeps none.
+    /// From where on the changelog has closed windows whole; what is earlier does not come back.
+    /// None: it keeps none.
     fn since(&self) -> Option<i64> {
         None
     }
-    /// Comes behind `set_time`, before any input. None: an earlier release wrote the changelog, which kept closed windows less long.
+    /// Comes behind `set_time`, before any input. None: an earlier release wrote the changelog,
+    /// which kept closed windows less long.
     fn set_since(&mut self, _since: Option<i64>) {}
 }

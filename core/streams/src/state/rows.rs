@@ -1,24 +1,29 @@
-//! Rows as bytes: what a store keeps, what a changelog and a repartition topic carry. docs/format.md draws the layout.
+//! Rows as bytes: what a store keeps, what a changelog and a repartition topic carry.
+//! docs/format.md draws the layout.
 //!
-//! Each column is a byte, 0 for null and 1 for a value, and then the value. `Ordered` rows compare as bytes the way their values
-//! compare (keys); `Plain` rows are a little shorter and quicker (values). Invariant: what one version wrote the next one reads.
+//! Each column is a byte, 0 for null and 1 for a value, and then the value. `Ordered` rows compare
+//! as bytes the way their values compare (keys); `Plain` rows are a little shorter and quicker
+//! (values). Invariant: what one version wrote the next one reads.
 
 use crate::chunk::kernel;
 use crate::types::Type;
 use arrow_array::builder::{
-    BinaryBuilder, BooleanBuilder, Decimal128Builder, Float64Builder, Int64Builder, ListBuilder, StringBuilder, make_builder,
+    BinaryBuilder, BooleanBuilder, Decimal128Builder, Float64Builder, Int64Builder, ListBuilder,
+    StringBuilder, make_builder,
 };
 use arrow_array::cast::AsArray;
 use arrow_array::types::{Decimal128Type, Float64Type, Int64Type, TimestampMillisecondType};
 use arrow_array::{
-    Array, ArrayRef, BinaryArray, BooleanArray, Decimal128Array, Float64Array, Int64Array, ListArray, StringArray, TimestampMillisecondArray,
+    Array, ArrayRef, BinaryArray, BooleanArray, Decimal128Array, Float64Array, Int64Array,
+    ListArray, StringArray, TimestampMillisecondArray,
 };
 use std::sync::Arc;
 use wellhead_base::{Code, Error, Result};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Layout {
-    /// Bytes compare as the values do: nulls first, numbers by value, text by its bytes. So there is one zero and one NaN, the greatest.
+    /// Bytes compare as the values do: nulls first, numbers by value, text by its bytes. So there
+    /// is one zero and one NaN, the greatest.
     Ordered,
     /// Text behind its length.
     Plain,
@@ -94,19 +99,23 @@ fn float_from(bits: u64) -> f64 {
 fn one_of_equals(x: f64) -> f64 {
     if x.is_nan() { f64::NAN } else { x + 0.0 }
 }
-/// Columns of a key as records carry them, so that equal keys are equal bytes in any format and lie in one partition.
+/// Columns of a key as records carry them, so that equal keys are equal bytes in any format and lie
+/// in one partition.
 pub(crate) fn key_columns(columns: &[ArrayRef]) -> Vec<ArrayRef> {
     let odd = |x: &f64| x.to_bits() != one_of_equals(*x).to_bits();
     let one = |c: &ArrayRef| -> ArrayRef {
         match c.as_primitive_opt::<Float64Type>() {
-            Some(f) if f.values().iter().any(odd) => Arc::new(f.unary::<_, Float64Type>(one_of_equals)),
+            Some(f) if f.values().iter().any(odd) => {
+                Arc::new(f.unary::<_, Float64Type>(one_of_equals))
+            }
             _ => c.clone(),
         }
     };
     columns.iter().map(one).collect()
 }
 
-/// Ordered text: a zero byte inside is written 0x00 0xff, and 0x00 0x00 ends it, so that a prefix comes first.
+/// Ordered text: a zero byte inside is written 0x00 0xff, and 0x00 0x00 ends it, so that a prefix
+/// comes first.
 fn put_ordered(out: &mut Vec<u8>, text: &[u8]) {
     if text.contains(&0) {
         for b in text {
@@ -164,9 +173,13 @@ impl Col<'_> {
             Col::Bool(a) => out.push(u8::from(a.value(row))),
             Col::Int(a) => out.extend_from_slice(&(a.value(row) as u64 ^ SIGN).to_be_bytes()),
             Col::Time(a) => out.extend_from_slice(&(a.value(row) as u64 ^ SIGN).to_be_bytes()),
-            Col::Float(a) if layout == Layout::Ordered => out.extend_from_slice(&float_ordered(one_of_equals(a.value(row))).to_be_bytes()),
+            Col::Float(a) if layout == Layout::Ordered => {
+                out.extend_from_slice(&float_ordered(one_of_equals(a.value(row))).to_be_bytes())
+            }
             Col::Float(a) => out.extend_from_slice(&float_ordered(a.value(row)).to_be_bytes()),
-            Col::Decimal(a) => out.extend_from_slice(&(a.value(row) as u128 ^ WIDE_SIGN).to_be_bytes()),
+            Col::Decimal(a) => {
+                out.extend_from_slice(&(a.value(row) as u128 ^ WIDE_SIGN).to_be_bytes())
+            }
             Col::Text(a) => text(out, a.value(row).as_bytes()),
             Col::Bytes(a) => text(out, a.value(row)),
             Col::List(a, of) => {
@@ -196,7 +209,10 @@ pub fn encode(types: &[Type], columns: &[ArrayRef], len: usize, layout: Layout, 
 
 /// A row's bytes that are not what `encode` writes for these columns.
 pub fn damaged() -> Error {
-    Error::new(Code::BAD_MSG, "a stored row cannot be read: it was damaged, or written for other columns")
+    Error::new(
+        Code::BAD_MSG,
+        "a stored row cannot be read: it was damaged, or written for other columns",
+    )
 }
 
 pub(crate) fn take<'a>(from: &mut &'a [u8], n: usize) -> Result<&'a [u8]> {
@@ -253,10 +269,14 @@ impl Build {
             Type::Int => Build::Int(Int64Builder::with_capacity(len)),
             Type::Timestamp => Build::Time(Int64Builder::with_capacity(len)),
             Type::Float => Build::Float(Float64Builder::with_capacity(len)),
-            Type::Decimal { .. } => Build::Decimal(Decimal128Builder::with_capacity(len).with_data_type(t.arrow())),
+            Type::Decimal { .. } => {
+                Build::Decimal(Decimal128Builder::with_capacity(len).with_data_type(t.arrow()))
+            }
             Type::String | Type::Json => Build::Text(StringBuilder::with_capacity(len, len * 8)),
             Type::Bytes => Build::Bytes(BinaryBuilder::with_capacity(len, len * 8)),
-            Type::List(of) => Build::List(ListBuilder::new(make_builder(&of.arrow(), len)), (**of).clone()),
+            Type::List(of) => {
+                Build::List(ListBuilder::new(make_builder(&of.arrow(), len)), (**of).clone())
+            }
         }
     }
     fn null(&mut self) {
@@ -284,10 +304,14 @@ impl Build {
             Build::Int(b) | Build::Time(b) => b.append_value((take_u64(from)? ^ SIGN) as i64),
             Build::Float(b) => b.append_value(float_from(take_u64(from)?)),
             Build::Decimal(b) => {
-                let units = u128::from_be_bytes(take(from, 16)?.try_into().expect("sixteen bytes were taken"));
+                let units = u128::from_be_bytes(
+                    take(from, 16)?.try_into().expect("sixteen bytes were taken"),
+                );
                 b.append_value((units ^ WIDE_SIGN) as i128);
             }
-            Build::Text(b) => b.append_value(std::str::from_utf8(text(from, layout, scratch)?).map_err(|_| damaged())?),
+            Build::Text(b) => b.append_value(
+                std::str::from_utf8(text(from, layout, scratch)?).map_err(|_| damaged())?,
+            ),
             Build::Bytes(b) => b.append_value(text(from, layout, scratch)?),
             Build::List(b, of) => {
                 let n = take_len(from)?;
@@ -318,7 +342,10 @@ impl Build {
 }
 
 /// Lists are rare and short: their items go over one by one.
-fn append_items(list: &mut ListBuilder<Box<dyn arrow_array::builder::ArrayBuilder>>, items: &ArrayRef) {
+fn append_items(
+    list: &mut ListBuilder<Box<dyn arrow_array::builder::ArrayBuilder>>,
+    items: &ArrayRef,
+) {
     let values = list.values().as_any_mut();
     for i in 0..items.len() {
         let null = items.is_null(i);
@@ -334,14 +361,22 @@ fn append_items(list: &mut ListBuilder<Box<dyn arrow_array::builder::ArrayBuilde
             b.append_option((!null).then(|| items.as_boolean().value(i)));
         } else if let Some(b) = values.downcast_mut::<BinaryBuilder>() {
             b.append_option((!null).then(|| items.as_binary::<i32>().value(i)));
-        } else if let Some(b) = values.downcast_mut::<arrow_array::builder::TimestampMillisecondBuilder>() {
-            b.append_option((!null).then(|| items.as_primitive::<TimestampMillisecondType>().value(i)));
+        } else if let Some(b) =
+            values.downcast_mut::<arrow_array::builder::TimestampMillisecondBuilder>()
+        {
+            b.append_option(
+                (!null).then(|| items.as_primitive::<TimestampMillisecondType>().value(i)),
+            );
         }
     }
     list.append(true);
 }
 
-fn text<'a, 'b: 'a>(from: &mut &'b [u8], layout: Layout, scratch: &'a mut Vec<u8>) -> Result<&'a [u8]> {
+fn text<'a, 'b: 'a>(
+    from: &mut &'b [u8],
+    layout: Layout,
+    scratch: &'a mut Vec<u8>,
+) -> Result<&'a [u8]> {
     if layout == Layout::Ordered {
         take_ordered(from, scratch)?;
         return Ok(scratch);
@@ -351,7 +386,11 @@ fn text<'a, 'b: 'a>(from: &mut &'b [u8], layout: Layout, scratch: &'a mut Vec<u8
 }
 
 /// Reads rows into columns. `None` gives a row of nulls.
-pub fn decode<'a>(types: &[Type], rows: impl IntoIterator<Item = Option<&'a [u8]>>, layout: Layout) -> Result<Vec<ArrayRef>> {
+pub fn decode<'a>(
+    types: &[Type],
+    rows: impl IntoIterator<Item = Option<&'a [u8]>>,
+    layout: Layout,
+) -> Result<Vec<ArrayRef>> {
     let rows = rows.into_iter();
     let mut builds: Vec<Build> = types.iter().map(|t| Build::new(t, rows.size_hint().0)).collect();
     let mut scratch = Vec::new();
@@ -371,7 +410,8 @@ pub fn decode<'a>(types: &[Type], rows: impl IntoIterator<Item = Option<&'a [u8]
     Ok(builds.into_iter().map(Build::finish).collect())
 }
 
-/// One array of the rows at `pick` = (which array, which row): what operators that put rows of several sources in turn need.
+/// One array of the rows at `pick` = (which array, which row): what operators that put rows of
+/// several sources in turn need.
 pub fn interleave(arrays: &[&ArrayRef], pick: &[(usize, usize)]) -> Result<ArrayRef> {
     let parts: Vec<&dyn Array> = arrays.iter().map(|a| &***a).collect();
     arrow_select::interleave::interleave(&parts, pick).map_err(kernel)

@@ -1,13 +1,15 @@
 //! A table: encoded key to encoded row. The store behind table sources, joins and queries.
 //!
-//! Owns: which row a key has, the time it got it, and which keys changed since the last commit. Does not own: columns (operators encode
-//! and decode) and the changelog (the engine drains it). Keys lie in one arena of slots; a removed key's slot is used again.
+//! Owns: which row a key has, the time it got it, and which keys changed since the last commit.
+//! Does not own: columns (operators encode and decode) and the changelog (the engine drains it).
+//! Keys lie in one arena of slots; a removed key's slot is used again.
 
 use foldhash::fast::FixedState;
 use hashbrown::HashTable;
 use std::hash::BuildHasher;
 
-/// Hashes of encoded keys. Fixed, so that runs repeat; keys come from users' data, and a slow table is all that crafted ones get.
+/// Hashes of encoded keys. Fixed, so that runs repeat; keys come from users' data, and a slow table
+/// is all that crafted ones get.
 #[derive(Clone)]
 pub struct KeyHash(FixedState);
 impl Default for KeyHash {
@@ -21,7 +23,8 @@ impl KeyHash {
     }
 }
 
-/// Encoded keys to slot numbers, which are small and used again: per slot, others keep what belongs to the key.
+/// Encoded keys to slot numbers, which are small and used again: per slot, others keep what belongs
+/// to the key.
 #[derive(Default)]
 pub struct Keys {
     hash: KeyHash,
@@ -115,7 +118,9 @@ impl Keys {
     }
     /// About how many bytes it holds.
     pub fn bytes(&self) -> usize {
-        self.arena.capacity() + self.slots.capacity() * size_of::<Slot>() + self.index.capacity() * 5
+        self.arena.capacity()
+            + self.slots.capacity() * size_of::<Slot>()
+            + self.index.capacity() * 5
     }
 }
 
@@ -206,7 +211,9 @@ impl TableStore {
     }
     /// Every key with its entry, in no order.
     pub fn iter(&self) -> impl Iterator<Item = (&[u8], Entry<'_>)> {
-        self.keys.iter().map(|s| (self.keys.key(s), Entry { row: &self.rows[s as usize], time: self.times[s as usize] }))
+        self.keys.iter().map(|s| {
+            (self.keys.key(s), Entry { row: &self.rows[s as usize], time: self.times[s as usize] })
+        })
     }
     pub fn bytes(&self) -> usize {
         self.keys.bytes()
@@ -223,7 +230,8 @@ impl super::Store for TableStore {
         }
         let mut value = Vec::new();
         for s in self.dirty.take() {
-            // A slot whose key went is among `gone`; one that was used again is dirty for its new key.
+            // A slot whose key went is among `gone`; one that was used again is dirty for its new
+            // key.
             if self.keys.live(s) {
                 value.clear();
                 value.extend_from_slice(&self.times[s as usize].to_be_bytes());

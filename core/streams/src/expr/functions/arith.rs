@@ -1,5 +1,6 @@
-//! Arithmetic. What has no result (an int that overflows, a division by zero, the root of a negative number) is null: one row must not
-//! fail its chunk. `/` of ints gives a float; `div` and `%` of ints give ints. Decimals have rules of their own: `exact`.
+//! Arithmetic. What has no result (an int that overflows, a division by zero, the root of a
+//! negative number) is null: one row must not fail its chunk. `/` of ints gives a float; `div` and
+//! `%` of ints give ints. Decimals have rules of their own: `exact`.
 
 use super::{Args, Function, Outcome, exact, row};
 use crate::expr::eval::{Kernel, Numbers, Value, int_column, strict};
@@ -11,36 +12,73 @@ use std::sync::Arc;
 use wellhead_base::Result;
 
 pub(super) const TABLE: &[Function] = &[
-    row("+", &["add"], (2, 2), "a + b; a timestamp plus milliseconds is a timestamp; null where an int overflows", |a| {
-        sum(a, i64::overflowing_add, |a, b| a + b)
-    }),
-    row("-", &["sub", "subtract"], (2, 2), "a - b; between two timestamps the milliseconds; null where an int overflows", |a| {
-        sum(a, i64::overflowing_sub, |a, b| a - b)
-    }),
+    row(
+        "+",
+        &["add"],
+        (2, 2),
+        "a + b; a timestamp plus milliseconds is a timestamp; null where an int overflows",
+        |a| sum(a, i64::overflowing_add, |a, b| a + b),
+    ),
+    row(
+        "-",
+        &["sub", "subtract"],
+        (2, 2),
+        "a - b; between two timestamps the milliseconds; null where an int overflows",
+        |a| sum(a, i64::overflowing_sub, |a, b| a - b),
+    ),
     row("*", &["mul", "multiply"], (2, 2), "a * b; null where an int overflows", |a| {
         both(a, |a, b| bad_if(a.overflowing_mul(b)), |a, b| (a * b, true))
     }),
-    row("/", &["divide"], (2, 2), "a / b as a float, of a decimal as a decimal; null where b is zero", |a| {
-        if let Some(exact) = exact::binary(a)? {
-            return Ok(exact);
-        }
-        for i in 0..2 {
-            a.want_number(i)?;
-            a.want(i, &Type::Float)?;
-        }
-        Ok(Outcome::Kernel(Type::Float, floats2(|a, b| (a / b, b != 0.0))))
+    row(
+        "/",
+        &["divide"],
+        (2, 2),
+        "a / b as a float, of a decimal as a decimal; null where b is zero",
+        |a| {
+            if let Some(exact) = exact::binary(a)? {
+                return Ok(exact);
+            }
+            for i in 0..2 {
+                a.want_number(i)?;
+                a.want(i, &Type::Float)?;
+            }
+            Ok(Outcome::Kernel(Type::Float, floats2(|a, b| (a / b, b != 0.0))))
+        },
+    ),
+    row(
+        "div",
+        &["//"],
+        (2, 2),
+        "div(a, b): the int of a / b, cut toward zero; null where b is zero",
+        |a| {
+            for i in 0..2 {
+                a.want(i, &Type::Int)?;
+            }
+            Ok(Outcome::Kernel(
+                Type::Int,
+                ints2(Type::Int, |a, b| a.checked_div(b).map_or((0, false), |x| (x, true))),
+            ))
+        },
+    ),
+    row(
+        "%",
+        &["mod", "rem"],
+        (2, 2),
+        "a % b: what remains, with the sign of a; null where b is zero",
+        |a| {
+            both(
+                a,
+                |a, b| if b == 0 { (0, false) } else { (a.wrapping_rem(b), true) },
+                |a, b| (a % b, b != 0.0),
+            )
+        },
+    ),
+    row("neg", &["negate"], (1, 1), "-a", |a| {
+        each(a, |a| bad_if(a.overflowing_neg()), |a| (-a, true))
     }),
-    row("div", &["//"], (2, 2), "div(a, b): the int of a / b, cut toward zero; null where b is zero", |a| {
-        for i in 0..2 {
-            a.want(i, &Type::Int)?;
-        }
-        Ok(Outcome::Kernel(Type::Int, ints2(Type::Int, |a, b| a.checked_div(b).map_or((0, false), |x| (x, true)))))
+    row("abs", &[], (1, 1), "abs(a): without its sign", |a| {
+        each(a, |a| bad_if(a.overflowing_abs()), |a| (a.abs(), true))
     }),
-    row("%", &["mod", "rem"], (2, 2), "a % b: what remains, with the sign of a; null where b is zero", |a| {
-        both(a, |a, b| if b == 0 { (0, false) } else { (a.wrapping_rem(b), true) }, |a, b| (a % b, b != 0.0))
-    }),
-    row("neg", &["negate"], (1, 1), "-a", |a| each(a, |a| bad_if(a.overflowing_neg()), |a| (-a, true))),
-    row("abs", &[], (1, 1), "abs(a): without its sign", |a| each(a, |a| bad_if(a.overflowing_abs()), |a| (a.abs(), true))),
     row("sign", &["signum"], (1, 1), "sign(a): -1, 0 or 1", |a| {
         if let Some(exact) = exact::unary(a)? {
             return Ok(exact);
@@ -48,17 +86,33 @@ pub(super) const TABLE: &[Function] = &[
         Ok(match a.want_number(0)? {
             Type::Int => Outcome::Kernel(Type::Int, ints1(|a| (a.signum(), true))),
             // NaN has no sign.
-            _ => Outcome::Kernel(Type::Int, float_to_int(|x| (i64::from(x > 0.0) - i64::from(x < 0.0), !x.is_nan()))),
+            _ => Outcome::Kernel(
+                Type::Int,
+                float_to_int(|x| (i64::from(x > 0.0) - i64::from(x < 0.0), !x.is_nan())),
+            ),
         })
     }),
-    row("floor", &[], (1, 1), "floor(a): the largest whole number not above it", |a| each(a, |a| (a, true), |a| (a.floor(), true))),
-    row("ceil", &["ceiling"], (1, 1), "ceil(a): the smallest whole number not below it", |a| each(a, |a| (a, true), |a| (a.ceil(), true))),
-    row("trunc", &[], (1, 2), "trunc(a), trunc(a, digits): without what is behind the point, or behind so many digits", |a| {
-        digits(a, |a, unit| a / unit * unit, f64::trunc)
+    row("floor", &[], (1, 1), "floor(a): the largest whole number not above it", |a| {
+        each(a, |a| (a, true), |a| (a.floor(), true))
     }),
-    row("round", &[], (1, 2), "round(a), round(a, digits): halves go away from zero; negative digits are before the point", |a| {
-        digits(a, |a, unit| (a.abs() + unit / 2) / unit * unit * a.signum(), f64::round)
+    row("ceil", &["ceiling"], (1, 1), "ceil(a): the smallest whole number not below it", |a| {
+        each(a, |a| (a, true), |a| (a.ceil(), true))
     }),
+    row(
+        "trunc",
+        &[],
+        (1, 2),
+        "trunc(a), trunc(a, digits): without what is behind the point, or behind so many digits",
+        |a| digits(a, |a, unit| a / unit * unit, f64::trunc),
+    ),
+    row(
+        "round",
+        &[],
+        (1, 2),
+        "round(a), round(a, digits): halves go away from zero; negative digits are before the \
+         point",
+        |a| digits(a, |a, unit| (a.abs() + unit / 2) / unit * unit * a.signum(), f64::round),
+    ),
 ];
 
 fn bad_if((value, overflowed): (i64, bool)) -> (i64, bool) {
@@ -66,12 +120,19 @@ fn bad_if((value, overflowed): (i64, bool)) -> (i64, bool) {
 }
 
 /// Addition and subtraction, which know times too.
-fn sum(args: &mut Args<'_>, int: fn(i64, i64) -> (i64, bool), float: fn(f64, f64) -> f64) -> Result<Outcome> {
+fn sum(
+    args: &mut Args<'_>,
+    int: fn(i64, i64) -> (i64, bool),
+    float: fn(f64, f64) -> f64,
+) -> Result<Outcome> {
     let minus = args.function == "-";
     let is = |args: &Args<'_>, i: usize| args.ty(i) == Some(&Type::Timestamp);
     if is(args, 0) || is(args, 1) {
-        // '2024-01-01' beside a minus is a time when the other is: there is nothing else it could be.
-        let text = |args: &Args<'_>, i: usize| args.ty(i) == Some(&Type::String) && args.constant_text(i).is_some();
+        // '2024-01-01' beside a minus is a time when the other is: there is nothing else it could
+        // be.
+        let text = |args: &Args<'_>, i: usize| {
+            args.ty(i) == Some(&Type::String) && args.constant_text(i).is_some()
+        };
         for i in 0..2 {
             if minus && is(args, 1 - i) && text(args, i) {
                 args.want(i, &Type::Timestamp)?;
@@ -87,14 +148,21 @@ fn sum(args: &mut Args<'_>, int: fn(i64, i64) -> (i64, bool), float: fn(f64, f64
                 args.want(0, &Type::Int)?;
                 Type::Timestamp
             }
-            _ => return Err(args.error(format!("it does not go with {} and {}", args.describe(0), args.describe(1)))),
+            _ => {
+                return Err(args.error(format!(
+                    "it does not go with {} and {}",
+                    args.describe(0),
+                    args.describe(1)
+                )));
+            }
         };
         return Ok(Outcome::Kernel(result.clone(), ints2(result, move |a, b| bad_if(int(a, b)))));
     }
     both(args, move |a, b| bad_if(int(a, b)), move |a, b| (float(a, b), true))
 }
 
-/// A function of two ints that gives an int, and of two floats that gives a float; false beside the result makes it null.
+/// A function of two ints that gives an int, and of two floats that gives a float; false beside the
+/// result makes it null.
 fn both(
     args: &mut Args<'_>,
     int: impl Fn(i64, i64) -> (i64, bool) + Send + Sync + 'static,
@@ -124,15 +192,22 @@ fn each(
         _ => Outcome::Kernel(Type::Float, floats1(float)),
     })
 }
-pub(super) fn float(args: &mut Args<'_>, f: impl Fn(f64) -> (f64, bool) + Send + Sync + 'static) -> Result<Outcome> {
+pub(super) fn float(
+    args: &mut Args<'_>,
+    f: impl Fn(f64) -> (f64, bool) + Send + Sync + 'static,
+) -> Result<Outcome> {
     args.want_number(0)?;
     args.want(0, &Type::Float)?;
     Ok(Outcome::Kernel(Type::Float, floats1(f)))
 }
 
-/// round and trunc: to the point, or to a number of digits behind it (before it, where that is negative). `int` cuts to a unit of ten,
-/// a hundred and so on, `float` to the point.
-fn digits(args: &mut Args<'_>, int: fn(i128, i128) -> i128, float: fn(f64) -> f64) -> Result<Outcome> {
+/// round and trunc: to the point, or to a number of digits behind it (before it, where that is
+/// negative). `int` cuts to a unit of ten, a hundred and so on, `float` to the point.
+fn digits(
+    args: &mut Args<'_>,
+    int: fn(i128, i128) -> i128,
+    float: fn(f64) -> f64,
+) -> Result<Outcome> {
     if args.len() == 1 {
         return each(args, |a| (a, true), move |a| (float(a), true));
     }
@@ -145,7 +220,11 @@ fn digits(args: &mut Args<'_>, int: fn(i128, i128) -> i128, float: fn(f64) -> f6
             if digits >= 0 {
                 return (a, true);
             }
-            let Some(unit) = u32::try_from(-digits.max(-40)).ok().and_then(|d| 10i128.checked_pow(d)) else { return (0, true) };
+            let Some(unit) =
+                u32::try_from(-digits.max(-40)).ok().and_then(|d| 10i128.checked_pow(d))
+            else {
+                return (0, true);
+            };
             i64::try_from(int(a.into(), unit)).map_or((0, false), |r| (r, true))
         };
         return Ok(Outcome::Kernel(Type::Int, ints2(Type::Int, one)));
@@ -171,8 +250,8 @@ fn digits(args: &mut Args<'_>, int: fn(i128, i128) -> i128, float: fn(f64) -> f6
     ))
 }
 
-/// Applies a function by row. The second part of its result says whether there is one; the check for that costs a second pass only in
-/// chunks where a row had none.
+/// Applies a function by row. The second part of its result says whether there is one; the check
+/// for that costs a second pass only in chunks where a row had none.
 fn pairs<N: ArrowNativeType, O>(
     a: Numbers<'_, N>,
     b: Numbers<'_, N>,
@@ -197,11 +276,21 @@ fn pairs<N: ArrowNativeType, O>(
             (0..rows).map(|i| run(x, b.get(i))).collect()
         }
     };
-    let nulls =
-        if good { nulls } else { NullBuffer::union(nulls.as_ref(), Some(&BooleanBuffer::collect_bool(rows, |i| f(a.get(i), b.get(i)).1).into())) };
+    let nulls = if good {
+        nulls
+    } else {
+        NullBuffer::union(
+            nulls.as_ref(),
+            Some(&BooleanBuffer::collect_bool(rows, |i| f(a.get(i), b.get(i)).1).into()),
+        )
+    };
     (out, nulls)
 }
-fn singles<N: ArrowNativeType, O>(a: Numbers<'_, N>, nulls: Option<NullBuffer>, f: impl Fn(N) -> (O, bool)) -> (Vec<O>, Option<NullBuffer>) {
+fn singles<N: ArrowNativeType, O>(
+    a: Numbers<'_, N>,
+    nulls: Option<NullBuffer>,
+    f: impl Fn(N) -> (O, bool),
+) -> (Vec<O>, Option<NullBuffer>) {
     let mut good = true;
     let out: Vec<O> = a
         .values
@@ -212,8 +301,14 @@ fn singles<N: ArrowNativeType, O>(a: Numbers<'_, N>, nulls: Option<NullBuffer>, 
             v
         })
         .collect();
-    let nulls =
-        if good { nulls } else { NullBuffer::union(nulls.as_ref(), Some(&BooleanBuffer::collect_bool(a.values.len(), |i| f(a.values[i]).1).into())) };
+    let nulls = if good {
+        nulls
+    } else {
+        NullBuffer::union(
+            nulls.as_ref(),
+            Some(&BooleanBuffer::collect_bool(a.values.len(), |i| f(a.values[i]).1).into()),
+        )
+    };
     (out, nulls)
 }
 fn float_column((values, nulls): (Vec<f64>, Option<NullBuffer>)) -> ArrayRef {
@@ -221,13 +316,20 @@ fn float_column((values, nulls): (Vec<f64>, Option<NullBuffer>)) -> ArrayRef {
 }
 fn ints2(ty: Type, f: impl Fn(i64, i64) -> (i64, bool) + Send + Sync + 'static) -> Kernel {
     strict(ty.clone(), move |args: &[Value], rows, nulls| {
-        let (values, nulls) = pairs(Numbers::ints(&args[0]), Numbers::ints(&args[1]), rows, nulls, &f);
+        let (values, nulls) =
+            pairs(Numbers::ints(&args[0]), Numbers::ints(&args[1]), rows, nulls, &f);
         Ok(int_column(values, nulls, &ty))
     })
 }
 pub(super) fn floats2(f: impl Fn(f64, f64) -> (f64, bool) + Send + Sync + 'static) -> Kernel {
     strict(Type::Float, move |args, rows, nulls| {
-        Ok(float_column(pairs(Numbers::of::<Float64Type>(&args[0]), Numbers::of::<Float64Type>(&args[1]), rows, nulls, &f)))
+        Ok(float_column(pairs(
+            Numbers::of::<Float64Type>(&args[0]),
+            Numbers::of::<Float64Type>(&args[1]),
+            rows,
+            nulls,
+            &f,
+        )))
     })
 }
 fn ints1(f: impl Fn(i64) -> (i64, bool) + Send + Sync + 'static) -> Kernel {
@@ -237,7 +339,9 @@ fn ints1(f: impl Fn(i64) -> (i64, bool) + Send + Sync + 'static) -> Kernel {
     })
 }
 fn floats1(f: impl Fn(f64) -> (f64, bool) + Send + Sync + 'static) -> Kernel {
-    strict(Type::Float, move |args, _, nulls| Ok(float_column(singles(Numbers::of::<Float64Type>(&args[0]), nulls, &f))))
+    strict(Type::Float, move |args, _, nulls| {
+        Ok(float_column(singles(Numbers::of::<Float64Type>(&args[0]), nulls, &f)))
+    })
 }
 fn float_to_int(f: impl Fn(f64) -> (i64, bool) + Send + Sync + 'static) -> Kernel {
     strict(Type::Int, move |args, _, nulls| {

@@ -1,10 +1,13 @@
 //! Hashes and encodings.
 //!
-//! `hash(a, b, ...)` is the same in every version and on every machine: XXH64 chained. The seed of the first argument is 0, the seed of
-//! each next one is the hash so far, and the result is the last hash as a signed int. An argument's bytes are: a text's UTF-8 (JSON as it
-//! is written); bytes as they are; an int or a timestamp, eight bytes, little-endian; a float, the eight bytes of its bits, little-endian,
-//! with -0.0 as 0.0 and each NaN as 0x7ff8000000000000; a decimal, its text; a bool, the byte 1 or 0. A null is no bytes under a seed XORed with
-//! 0x9e3779b97f4a7c15, so that it differs from an empty text. So `hash('abc')` is the XXH64 that other tools print for those bytes.
+//! `hash(a, b, ...)` is the same in every version and on every machine: XXH64 chained. The seed of
+//! the first argument is 0, the seed of each next one is the hash so far, and the result is the
+//! last hash as a signed int. An argument's bytes are: a text's UTF-8 (JSON as it is written);
+//! bytes as they are; an int or a timestamp, eight bytes, little-endian; a float, the eight bytes
+//! of its bits, little-endian, with -0.0 as 0.0 and each NaN as 0x7ff8000000000000; a decimal, its
+//! text; a bool, the byte 1 or 0. A null is no bytes under a seed XORed with 0x9e3779b97f4a7c15, so
+//! that it differs from an empty text. So `hash('abc')` is the XXH64 that other tools print for
+//! those bytes.
 
 use super::{Args, Function, MANY, Outcome, row};
 use crate::decimal;
@@ -21,76 +24,132 @@ use std::sync::Arc;
 use wellhead_base::Result;
 
 pub(super) const TABLE: &[Function] = &[
-    row("hash", &["xxh64"], (1, MANY), "hash(a, b, ...): 64 bits that are the same everywhere (XXH64), never null", |a| {
-        for i in 0..a.len() {
-            match a.ty(i) {
-                None => a.want(i, &Type::String)?,
-                Some(Type::List(_)) => return Err(a.error(format!("{} is a list; hash what is in it", a.describe(i)))),
-                Some(_) => {}
-            }
-        }
-        let types: Vec<Type> = a.list.iter().map(|x| x.ty.clone().unwrap_or(Type::String)).collect();
-        Ok(Outcome::Kernel(
-            Type::Int,
-            Arc::new(move |args, rows| {
-                let mut hashes = vec![0u64; rows];
-                for (v, ty) in args.iter().zip(&types) {
-                    hash_column(v, ty, &mut hashes);
+    row(
+        "hash",
+        &["xxh64"],
+        (1, MANY),
+        "hash(a, b, ...): 64 bits that are the same everywhere (XXH64), never null",
+        |a| {
+            for i in 0..a.len() {
+                match a.ty(i) {
+                    None => a.want(i, &Type::String)?,
+                    Some(Type::List(_)) => {
+                        return Err(
+                            a.error(format!("{} is a list; hash what is in it", a.describe(i)))
+                        );
+                    }
+                    Some(_) => {}
                 }
-                Ok(int_column(hashes.into_iter().map(|h| h as i64).collect(), None, &Type::Int))
-            }),
-        ))
-    }),
+            }
+            let types: Vec<Type> =
+                a.list.iter().map(|x| x.ty.clone().unwrap_or(Type::String)).collect();
+            Ok(Outcome::Kernel(
+                Type::Int,
+                Arc::new(move |args, rows| {
+                    let mut hashes = vec![0u64; rows];
+                    for (v, ty) in args.iter().zip(&types) {
+                        hash_column(v, ty, &mut hashes);
+                    }
+                    Ok(int_column(hashes.into_iter().map(|h| h as i64).collect(), None, &Type::Int))
+                }),
+            ))
+        },
+    ),
     row(
         "murmur2",
         &[],
         (1, 1),
-        "murmur2(text or bytes): the hash by which Kafka's clients choose the partition of a key, as they print it (signed, 32 bits)",
+        "murmur2(text or bytes): the hash by which Kafka's clients choose the partition of a key, \
+         as they print it (signed, 32 bits)",
         |a| {
             text_or_bytes(a, 0)?;
-            Ok(on_bytes_to_int(|b, _| Some(i64::from(wellhead_record::partitioner::murmur2(b) as i32))))
+            Ok(on_bytes_to_int(|b, _| {
+                Some(i64::from(wellhead_record::partitioner::murmur2(b) as i32))
+            }))
         },
     ),
-    row("kafka_partition", &[], (2, 2), "kafka_partition(key, n): where Kafka's clients put the key (text or bytes) among n partitions", |a| {
-        text_or_bytes(a, 0)?;
-        a.want(1, &Type::Int)?;
-        Ok(on_bytes_to_int(|b, n| {
-            let n = n.filter(|n| *n > 0)?;
-            Some(i64::from(wellhead_record::partitioner::murmur2(b) & 0x7fff_ffff) % n)
-        }))
-    }),
-    row("hex", &["to_hex"], (1, 1), "hex(text or bytes): its bytes as hexadecimal digits in lower case", |a| {
-        text_or_bytes(a, 0)?;
-        Ok(encode(digits))
-    }),
-    row("md5", &[], (1, 1), "md5(text or bytes): the hash of RFC 1321 as 32 hexadecimal digits", |a| {
-        text_or_bytes(a, 0)?;
-        Ok(encode(|b, out| digits(&super::md5::md5(b), out)))
-    }),
-    row("unhex", &["from_hex"], (1, 1), "unhex(text): the bytes that hexadecimal digits say; null where they are none", |a| {
-        a.want(0, &Type::String)?;
-        Ok(decode(|s, out| {
-            let digit = |d: u8| (d as char).to_digit(16);
-            s.len() % 2 == 0
-                && s.as_bytes().chunks_exact(2).all(|d| {
-                    let (Some(high), Some(low)) = (digit(d[0]), digit(d[1])) else { return false };
-                    out.push((high * 16 + low) as u8);
-                    true
-                })
-        }))
-    }),
-    row("base64", &["to_base64"], (1, 1), "base64(text or bytes): its bytes in base 64, padded", |a| {
-        text_or_bytes(a, 0)?;
-        Ok(encode(|b, out| STANDARD.encode_string(b, out)))
-    }),
-    row("unbase64", &["from_base64"], (1, 1), "unbase64(text): the bytes that base 64 says, padded or not; null where it is none", |a| {
-        a.want(0, &Type::String)?;
-        Ok(decode(|s, out| (if s.contains(['-', '_']) { URL_SAFE } else { EITHER }).decode_vec(s, out).is_ok()))
-    }),
+    row(
+        "kafka_partition",
+        &[],
+        (2, 2),
+        "kafka_partition(key, n): where Kafka's clients put the key (text or bytes) among n \
+         partitions",
+        |a| {
+            text_or_bytes(a, 0)?;
+            a.want(1, &Type::Int)?;
+            Ok(on_bytes_to_int(|b, n| {
+                let n = n.filter(|n| *n > 0)?;
+                Some(i64::from(wellhead_record::partitioner::murmur2(b) & 0x7fff_ffff) % n)
+            }))
+        },
+    ),
+    row(
+        "hex",
+        &["to_hex"],
+        (1, 1),
+        "hex(text or bytes): its bytes as hexadecimal digits in lower case",
+        |a| {
+            text_or_bytes(a, 0)?;
+            Ok(encode(digits))
+        },
+    ),
+    row(
+        "md5",
+        &[],
+        (1, 1),
+        "md5(text or bytes): the hash of RFC 1321 as 32 hexadecimal digits",
+        |a| {
+            text_or_bytes(a, 0)?;
+            Ok(encode(|b, out| digits(&super::md5::md5(b), out)))
+        },
+    ),
+    row(
+        "unhex",
+        &["from_hex"],
+        (1, 1),
+        "unhex(text): the bytes that hexadecimal digits say; null where they are none",
+        |a| {
+            a.want(0, &Type::String)?;
+            Ok(decode(|s, out| {
+                let digit = |d: u8| (d as char).to_digit(16);
+                s.len() % 2 == 0
+                    && s.as_bytes().chunks_exact(2).all(|d| {
+                        let (Some(high), Some(low)) = (digit(d[0]), digit(d[1])) else {
+                            return false;
+                        };
+                        out.push((high * 16 + low) as u8);
+                        true
+                    })
+            }))
+        },
+    ),
+    row(
+        "base64",
+        &["to_base64"],
+        (1, 1),
+        "base64(text or bytes): its bytes in base 64, padded",
+        |a| {
+            text_or_bytes(a, 0)?;
+            Ok(encode(|b, out| STANDARD.encode_string(b, out)))
+        },
+    ),
+    row(
+        "unbase64",
+        &["from_base64"],
+        (1, 1),
+        "unbase64(text): the bytes that base 64 says, padded or not; null where it is none",
+        |a| {
+            a.want(0, &Type::String)?;
+            Ok(decode(|s, out| {
+                (if s.contains(['-', '_']) { URL_SAFE } else { EITHER }).decode_vec(s, out).is_ok()
+            }))
+        },
+    ),
 ];
 
 /// With padding or without, as writers differ.
-const LENIENT: GeneralPurposeConfig = GeneralPurposeConfig::new().with_decode_padding_mode(DecodePaddingMode::Indifferent);
+const LENIENT: GeneralPurposeConfig =
+    GeneralPurposeConfig::new().with_decode_padding_mode(DecodePaddingMode::Indifferent);
 const EITHER: GeneralPurpose = GeneralPurpose::new(&alphabet::STANDARD, LENIENT);
 const URL_SAFE: GeneralPurpose = GeneralPurpose::new(&alphabet::URL_SAFE, LENIENT);
 
@@ -184,7 +243,8 @@ fn hash_column(v: &Value, ty: &Type, hashes: &mut [u64]) {
         Type::Float => {
             let n = a.as_primitive::<Float64Type>().values();
             run(hashes, &|i, seed| {
-                let bits = if n[i].is_nan() { 0x7ff8_0000_0000_0000 } else { (n[i] + 0.0).to_bits() };
+                let bits =
+                    if n[i].is_nan() { 0x7ff8_0000_0000_0000 } else { (n[i] + 0.0).to_bits() };
                 xxh64(&bits.to_le_bytes(), seed)
             });
         }

@@ -1,5 +1,5 @@
-//! Comparisons. Null beside anything is null, but for is_null, is_not_null and is_distinct. Floats compare as SQL has it: zero equals
-//! minus zero, NaN equals NaN and is the largest.
+//! Comparisons. Null beside anything is null, but for is_null, is_not_null and is_distinct. Floats
+//! compare as SQL has it: zero equals minus zero, NaN equals NaN and is the largest.
 
 use super::{Args, Function, MANY, Outcome, row};
 use crate::chunk::kernel as arrow_error;
@@ -20,10 +20,22 @@ pub(super) const TABLE: &[Function] = &[
     row("<=", &["le"], (2, 2), "a <= b", |a| binary(a, Op::Le)),
     row(">", &["gt"], (2, 2), "a > b", |a| binary(a, Op::Gt)),
     row(">=", &["ge"], (2, 2), "a >= b", |a| binary(a, Op::Ge)),
-    row("is_distinct", &["is_distinct_from"], (2, 2), "a IS DISTINCT FROM b: not equal, where null equals null and nothing else", distinct),
+    row(
+        "is_distinct",
+        &["is_distinct_from"],
+        (2, 2),
+        "a IS DISTINCT FROM b: not equal, where null equals null and nothing else",
+        distinct,
+    ),
     row("is_null", &["isnull"], (1, 1), "a IS NULL", |_| Ok(null_test(true))),
     row("is_not_null", &["notnull"], (1, 1), "a IS NOT NULL", |_| Ok(null_test(false))),
-    row("in", &["is_in"], (1, MANY), "a IN (b, ...): equal to one of them; null where none is and one of them is null", is_in),
+    row(
+        "in",
+        &["is_in"],
+        (1, MANY),
+        "a IN (b, ...): equal to one of them; null where none is and one of them is null",
+        is_in,
+    ),
     row("between", &[], (3, 3), "a BETWEEN low AND high: both ends belong to it", between),
 ];
 
@@ -100,7 +112,10 @@ fn distinct(args: &mut Args<'_>) -> Result<Outcome> {
     let ty = comparable(args, &[0, 1])?;
     if ty != Type::Float {
         let f = arrow_ord::cmp::distinct;
-        return Ok(Outcome::Kernel(Type::Bool, Arc::new(move |args, _| Ok(Arc::new(f(&args[0], &args[1]).map_err(arrow_error)?)))));
+        return Ok(Outcome::Kernel(
+            Type::Bool,
+            Arc::new(move |args, _| Ok(Arc::new(f(&args[0], &args[1]).map_err(arrow_error)?))),
+        ));
     }
     let differ = kernel(Op::Ne, &ty);
     Ok(Outcome::Kernel(
@@ -109,7 +124,9 @@ fn distinct(args: &mut Args<'_>) -> Result<Outcome> {
             let ne = differ(args, rows)?;
             let ne = ne.as_boolean();
             let null = |v: &Value, i: usize| v.array().is_null(if v.is_scalar() { 0 } else { i });
-            let one = |i: usize| if ne.is_null(i) { null(&args[0], i) != null(&args[1], i) } else { ne.value(i) };
+            let one = |i: usize| {
+                if ne.is_null(i) { null(&args[0], i) != null(&args[1], i) } else { ne.value(i) }
+            };
             Ok(Arc::new(BooleanArray::new(BooleanBuffer::collect_bool(rows, one), None)))
         }),
     ))
@@ -117,7 +134,10 @@ fn distinct(args: &mut Args<'_>) -> Result<Outcome> {
 
 fn null_test(wanted: bool) -> Outcome {
     let f = if wanted { arrow_arith::boolean::is_null } else { arrow_arith::boolean::is_not_null };
-    Outcome::Kernel(Type::Bool, Arc::new(move |args, _| Ok(Arc::new(f(args[0].array()).map_err(arrow_error)?))))
+    Outcome::Kernel(
+        Type::Bool,
+        Arc::new(move |args, _| Ok(Arc::new(f(args[0].array()).map_err(arrow_error)?))),
+    )
 }
 
 /// How many constants are compared one by one; more of them are looked up.
@@ -125,14 +145,23 @@ const FEW: usize = 4;
 
 fn is_in(args: &mut Args<'_>) -> Result<Outcome> {
     if args.len() == 1 {
-        return Ok(Outcome::Kernel(Type::Bool, Arc::new(|_, rows| Ok(Arc::new(BooleanArray::new(BooleanBuffer::new_unset(rows), None))))));
+        return Ok(Outcome::Kernel(
+            Type::Bool,
+            Arc::new(|_, rows| {
+                Ok(Arc::new(BooleanArray::new(BooleanBuffer::new_unset(rows), None)))
+            }),
+        ));
     }
     let all: Vec<usize> = (0..args.len()).collect();
     let ty = comparable(args, &all)?;
-    let constants: Option<Vec<ArrayRef>> = args.list[1..].iter().map(|a| a.constant().cloned()).collect();
-    if let Some(list) = constants.filter(|l| l.len() > FEW && matches!(ty, Type::Int | Type::Timestamp | Type::String)) {
+    let constants: Option<Vec<ArrayRef>> =
+        args.list[1..].iter().map(|a| a.constant().cloned()).collect();
+    if let Some(list) = constants
+        .filter(|l| l.len() > FEW && matches!(ty, Type::Int | Type::Timestamp | Type::String))
+    {
         let has_null = list.iter().any(|a| a.is_null(0));
-        let list: Vec<Value> = list.into_iter().filter(|a| a.is_valid(0)).map(Value::Scalar).collect();
+        let list: Vec<Value> =
+            list.into_iter().filter(|a| a.is_valid(0)).map(Value::Scalar).collect();
         args.list.truncate(1);
         return Ok(Outcome::Kernel(Type::Bool, lookup(&list, &ty, has_null)));
     }
@@ -145,7 +174,8 @@ fn is_in(args: &mut Args<'_>) -> Result<Outcome> {
                 let same = apply(&eq, vec![args[0].clone(), b.clone()], rows)?.into_array(rows)?;
                 found = Some(match found {
                     None => same.as_boolean().clone(),
-                    Some(f) => arrow_arith::boolean::or_kleene(&f, same.as_boolean()).map_err(arrow_error)?,
+                    Some(f) => arrow_arith::boolean::or_kleene(&f, same.as_boolean())
+                        .map_err(arrow_error)?,
                 });
             }
             Ok(Arc::new(found.expect("there is a value to compare with")))
@@ -157,17 +187,23 @@ fn lookup(list: &[Value], ty: &Type, has_null: bool) -> Kernel {
     let finish = move |bits: BooleanBuffer, args: &[Value]| -> Result<ArrayRef> {
         let found = nulls(args);
         // What is not found among values of which one is unknown is itself unknown.
-        let known = if has_null { arrow_buffer::NullBuffer::union(found.as_ref(), Some(&bits.clone().into())) } else { found };
+        let known = if has_null {
+            arrow_buffer::NullBuffer::union(found.as_ref(), Some(&bits.clone().into()))
+        } else {
+            found
+        };
         Ok(Arc::new(BooleanArray::new(bits, known)))
     };
     if *ty == Type::String {
-        let set: HashSet<String, foldhash::fast::RandomState> = list.iter().map(|v| Texts::of(v).at(0).to_owned()).collect();
+        let set: HashSet<String, foldhash::fast::RandomState> =
+            list.iter().map(|v| Texts::of(v).at(0).to_owned()).collect();
         return Arc::new(move |args, rows| {
             let a = Texts::of(&args[0]);
             finish(BooleanBuffer::collect_bool(rows, |i| set.contains(a.at(i))), args)
         });
     }
-    let set: HashSet<i64, foldhash::fast::RandomState> = list.iter().map(|v| Numbers::ints(v).get(0)).collect();
+    let set: HashSet<i64, foldhash::fast::RandomState> =
+        list.iter().map(|v| Numbers::ints(v).get(0)).collect();
     Arc::new(move |args, rows| {
         let a = Numbers::ints(&args[0]);
         finish(BooleanBuffer::collect_bool(rows, |i| set.contains(&a.get(i))), args)
@@ -181,8 +217,12 @@ fn between(args: &mut Args<'_>) -> Result<Outcome> {
         Type::Bool,
         Arc::new(move |args, rows| {
             let low = apply(&ge, vec![args[0].clone(), args[1].clone()], rows)?.into_array(rows)?;
-            let high = apply(&le, vec![args[0].clone(), args[2].clone()], rows)?.into_array(rows)?;
-            Ok(Arc::new(arrow_arith::boolean::and_kleene(low.as_boolean(), high.as_boolean()).map_err(arrow_error)?))
+            let high =
+                apply(&le, vec![args[0].clone(), args[2].clone()], rows)?.into_array(rows)?;
+            Ok(Arc::new(
+                arrow_arith::boolean::and_kleene(low.as_boolean(), high.as_boolean())
+                    .map_err(arrow_error)?,
+            ))
         }),
     ))
 }

@@ -13,16 +13,36 @@ use std::sync::Arc;
 use wellhead_base::Result;
 
 pub(super) const TABLE: &[Function] = &[
-    row("coalesce", &["ifnull", "nvl"], (1, MANY), "coalesce(a, b, ...): the first that is not null", coalesce),
+    row(
+        "coalesce",
+        &["ifnull", "nvl"],
+        (1, MANY),
+        "coalesce(a, b, ...): the first that is not null",
+        coalesce,
+    ),
     row("nullif", &[], (2, 2), "nullif(a, b): null where a = b, else a", nullif),
-    row("if", &["iif"], (3, 3), "if(condition, a, b): a where the condition is true, else b", |args| {
-        args.want(0, &Type::Bool)?;
-        let condition = args.list.remove(0);
-        args.source = &args.source[1..];
-        Ok(Outcome::Choice(vec![condition]))
+    row(
+        "if",
+        &["iif"],
+        (3, 3),
+        "if(condition, a, b): a where the condition is true, else b",
+        |args| {
+            args.want(0, &Type::Bool)?;
+            let condition = args.list.remove(0);
+            args.source = &args.source[1..];
+            Ok(Outcome::Choice(vec![condition]))
+        },
+    ),
+    row(
+        "greatest",
+        &[],
+        (1, MANY),
+        "greatest(a, b, ...): the largest; nulls are passed over",
+        |a| extreme(a, Op::Gt),
+    ),
+    row("least", &[], (1, MANY), "least(a, b, ...): the smallest; nulls are passed over", |a| {
+        extreme(a, Op::Lt)
     }),
-    row("greatest", &[], (1, MANY), "greatest(a, b, ...): the largest; nulls are passed over", |a| extreme(a, Op::Gt)),
-    row("least", &[], (1, MANY), "least(a, b, ...): the smallest; nulls are passed over", |a| extreme(a, Op::Lt)),
 ];
 
 fn coalesce(args: &mut Args<'_>) -> Result<Outcome> {
@@ -34,7 +54,12 @@ fn coalesce(args: &mut Args<'_>) -> Result<Outcome> {
         args.list.truncate(i + 1);
     }
     match args.len() {
-        0 => return Ok(Outcome::Done(Typed { node: Node::Const(arrow_array::new_null_array(&ty.arrow(), 1)), ty: Some(ty) })),
+        0 => {
+            return Ok(Outcome::Done(Typed {
+                node: Node::Const(arrow_array::new_null_array(&ty.arrow(), 1)),
+                ty: Some(ty),
+            }));
+        }
         1 => return Ok(Outcome::Done(args.list.swap_remove(0))),
         _ => {}
     }
@@ -46,8 +71,11 @@ fn coalesce(args: &mut Args<'_>) -> Result<Outcome> {
                 if !result.is_scalar() && result.array().null_count() == 0 {
                     break;
                 }
-                let mask = arrow_arith::boolean::is_not_null(&result.clone().into_array(rows)?).map_err(arrow_error)?;
-                result = Value::Array(arrow_select::zip::zip(&mask, &result, next).map_err(arrow_error)?);
+                let mask = arrow_arith::boolean::is_not_null(&result.clone().into_array(rows)?)
+                    .map_err(arrow_error)?;
+                result = Value::Array(
+                    arrow_select::zip::zip(&mask, &result, next).map_err(arrow_error)?,
+                );
             }
             result.into_array(rows)
         }),
@@ -71,8 +99,10 @@ fn nullif(args: &mut Args<'_>) -> Result<Outcome> {
     Ok(Outcome::Kernel(
         result,
         Arc::new(move |args, rows| {
-            let same = apply(&eq, vec![args[0].clone(), args[1].clone()], rows)?.into_array(rows)?;
-            arrow_select::nullif::nullif(&args[2].clone().into_array(rows)?, same.as_boolean()).map_err(arrow_error)
+            let same =
+                apply(&eq, vec![args[0].clone(), args[1].clone()], rows)?.into_array(rows)?;
+            arrow_select::nullif::nullif(&args[2].clone().into_array(rows)?, same.as_boolean())
+                .map_err(arrow_error)
         }),
     ))
 }

@@ -1,4 +1,5 @@
-//! Times, continued: their parts by name, how many days or months lie between two, and their text by a pattern.
+//! Times, continued: their parts by name, how many days or months lie between two, and their text
+//! by a pattern.
 
 use super::strings::write_text;
 use super::time::{of_time, part};
@@ -10,7 +11,13 @@ use std::fmt::Write;
 use wellhead_base::Result;
 
 pub(super) const TABLE: &[Function] = &[
-    row("year", &[], (1, 1), "year(time), and so are month, day, hour ...: as date_part('year', time)", |a| named(a, "year")),
+    row(
+        "year",
+        &[],
+        (1, 1),
+        "year(time), and so are month, day, hour ...: as date_part('year', time)",
+        |a| named(a, "year"),
+    ),
     row("quarter", &[], (1, 1), "quarter(time): 1 to 4", |a| named(a, "quarter")),
     row("month", &[], (1, 1), "month(time): 1 to 12", |a| named(a, "month")),
     row("week", &["weekofyear"], (1, 1), "week(time): of ISO 8601", |a| named(a, "week")),
@@ -20,37 +27,64 @@ pub(super) const TABLE: &[Function] = &[
     row("hour", &[], (1, 1), "hour(time)", |a| named(a, "hour")),
     row("minute", &[], (1, 1), "minute(time)", |a| named(a, "minute")),
     row("second", &[], (1, 1), "second(time): whole ones", |a| named(a, "second")),
-    row("date_diff", &["datediff"], (3, 3), "date_diff(unit, from, to): how often a new day, month ... begins between two times", |a| {
-        let unit = a.constant_word(0, "a unit of time", &UNITS)?;
-        a.want(1, &Type::Timestamp)?;
-        a.want(2, &Type::Timestamp)?;
-        a.list.remove(0);
-        let number = count(&unit);
-        Ok(Outcome::Kernel(
-            Type::Int,
-            strict(Type::Int, move |args, rows, nulls| {
-                let (from, to) = (Numbers::ints(&args[0]), Numbers::ints(&args[1]));
-                Ok(int_column((0..rows).map(|i| number(to.get(i)).saturating_sub(number(from.get(i)))).collect(), nulls, &Type::Int))
-            }),
-        ))
-    }),
-    row("strftime", &[], (2, 2), "strftime(time, '%Y-%m-%d %H:%M'): its text; %B is the month's name, %-d a day without a zero before it", |a| {
-        // DuckDB takes both orders.
-        if a.constant_text(0).is_some() && a.constant_text(1).is_none() {
-            a.list.swap(0, 1);
-        }
-        a.want(0, &Type::Timestamp)?;
-        a.want(1, &Type::String)?;
-        if let Some(pattern) = a.constant_text(1)
-            && !formatted(0, pattern, &mut String::new())
-        {
-            return Err(a.error(format!("'{pattern}' has a letter behind % that is not known: there are {LETTERS}")));
-        }
-        Ok(Outcome::Kernel(Type::String, write_text(|args, row, out| formatted(Numbers::ints(&args[0]).get(row), Texts::of(&args[1]).at(row), out))))
-    }),
+    row(
+        "date_diff",
+        &["datediff"],
+        (3, 3),
+        "date_diff(unit, from, to): how often a new day, month ... begins between two times",
+        |a| {
+            let unit = a.constant_word(0, "a unit of time", &UNITS)?;
+            a.want(1, &Type::Timestamp)?;
+            a.want(2, &Type::Timestamp)?;
+            a.list.remove(0);
+            let number = count(&unit);
+            Ok(Outcome::Kernel(
+                Type::Int,
+                strict(Type::Int, move |args, rows, nulls| {
+                    let (from, to) = (Numbers::ints(&args[0]), Numbers::ints(&args[1]));
+                    Ok(int_column(
+                        (0..rows)
+                            .map(|i| number(to.get(i)).saturating_sub(number(from.get(i))))
+                            .collect(),
+                        nulls,
+                        &Type::Int,
+                    ))
+                }),
+            ))
+        },
+    ),
+    row(
+        "strftime",
+        &[],
+        (2, 2),
+        "strftime(time, '%Y-%m-%d %H:%M'): its text; %B is the month's name, %-d a day without a \
+         zero before it",
+        |a| {
+            // DuckDB takes both orders.
+            if a.constant_text(0).is_some() && a.constant_text(1).is_none() {
+                a.list.swap(0, 1);
+            }
+            a.want(0, &Type::Timestamp)?;
+            a.want(1, &Type::String)?;
+            if let Some(pattern) = a.constant_text(1)
+                && !formatted(0, pattern, &mut String::new())
+            {
+                return Err(a.error(format!(
+                    "'{pattern}' has a letter behind % that is not known: there are {LETTERS}"
+                )));
+            }
+            Ok(Outcome::Kernel(
+                Type::String,
+                write_text(|args, row, out| {
+                    formatted(Numbers::ints(&args[0]).get(row), Texts::of(&args[1]).at(row), out)
+                }),
+            ))
+        },
+    ),
 ];
 
-const UNITS: [&str; 9] = ["millisecond", "second", "minute", "hour", "day", "week", "month", "quarter", "year"];
+const UNITS: [&str; 9] =
+    ["millisecond", "second", "minute", "hour", "day", "week", "month", "quarter", "year"];
 
 fn named(a: &mut Args<'_>, unit: &str) -> Result<Outcome> {
     a.want(0, &Type::Timestamp)?;
@@ -79,8 +113,22 @@ fn count(unit: &str) -> Box<dyn Fn(i64) -> i64 + Send + Sync> {
 }
 
 const LETTERS: &str = "%Y %y %m %d %H %I %M %S %p %f %g %j %a %A %b %B %u %w %V %G %%";
-const DAYS: [&str; 7] = ["Sunday", "Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday"];
-const MONTHS: [&str; 12] = ["January", "February", "March", "April", "May", "June", "July", "August", "September", "October", "November", "December"];
+const DAYS: [&str; 7] =
+    ["Sunday", "Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday"];
+const MONTHS: [&str; 12] = [
+    "January",
+    "February",
+    "March",
+    "April",
+    "May",
+    "June",
+    "July",
+    "August",
+    "September",
+    "October",
+    "November",
+    "December",
+];
 
 /// Appends a time by a pattern; false where the pattern has a letter that is not known.
 fn formatted(t: i64, pattern: &str, out: &mut String) -> bool {

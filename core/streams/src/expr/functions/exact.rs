@@ -1,6 +1,7 @@
-//! Arithmetic of decimals, exact where it can be. Owns the types of results, which are those of Arrow's kernels and so of DataFusion:
-//! a sum has a digit more, a product the places of both, a quotient four places more than what is divided, cut and not rounded. What
-//! needs more than 38 digits is null.
+//! Arithmetic of decimals, exact where it can be. Owns the types of results, which are those of
+//! Arrow's kernels and so of DataFusion: a sum has a digit more, a product the places of both, a
+//! quotient four places more than what is divided, cut and not rounded. What needs more than 38
+//! digits is null.
 
 use super::{Args, Outcome};
 use crate::decimal::{self, DIGITS_MAX, power};
@@ -9,8 +10,9 @@ use crate::types::Type;
 use arrow_array::types::Decimal128Type;
 use wellhead_base::Result;
 
-/// An operator over two numbers of which one is a decimal and the other a decimal, an int or a constant. None where it is not so: an int
-/// or a float is the result then, a float also of a decimal beside a column of floats.
+/// An operator over two numbers of which one is a decimal and the other a decimal, an int or a
+/// constant. None where it is not so: an int or a float is the result then, a float also of a
+/// decimal beside a column of floats.
 pub(super) fn binary(args: &mut Args<'_>) -> Result<Option<Outcome>> {
     let decimal = |args: &Args<'_>, i: usize| matches!(args.ty(i), Some(Type::Decimal { .. }));
     if !decimal(args, 0) && !decimal(args, 1) {
@@ -23,7 +25,11 @@ pub(super) fn binary(args: &mut Args<'_>) -> Result<Option<Outcome>> {
             _ => {}
         }
     }
-    let (Some(Type::Decimal { precision: p1, scale: s1 }), Some(Type::Decimal { precision: p2, scale: s2 })) = (args.ty(0), args.ty(1)) else {
+    let (
+        Some(Type::Decimal { precision: p1, scale: s1 }),
+        Some(Type::Decimal { precision: p2, scale: s2 }),
+    ) = (args.ty(0), args.ty(1))
+    else {
         return Ok(None);
     };
     let (p1, s1, p2, s2) = (*p1, *s1, *p2, *s2);
@@ -36,7 +42,8 @@ pub(super) fn binary(args: &mut Args<'_>) -> Result<Option<Outcome>> {
         "-" => pairs(whole + places + 1, places, move |a, b| at(a, up1)?.checked_sub(at(b, up2)?)),
         "*" if s1 + s2 > DIGITS_MAX => {
             return Err(args.error(format!(
-                "{} and {} give {} digits behind the point, and {DIGITS_MAX} are the most: cast one of them to fewer, or to float",
+                "{} and {} give {} digits behind the point, and {DIGITS_MAX} are the most: cast \
+                 one of them to fewer, or to float",
                 args.describe(0),
                 args.describe(1),
                 s1 + s2
@@ -48,7 +55,9 @@ pub(super) fn binary(args: &mut Args<'_>) -> Result<Option<Outcome>> {
             let up = scale - s1 + s2;
             pairs(p1.saturating_add(up).max(scale), scale, move |a, b| decimal::ratio(a, up, b))
         }
-        _ => pairs((p1 - s1).min(p2 - s2) + places, places, move |a, b| decimal::remainder(a, up1, b, up2)),
+        _ => pairs((p1 - s1).min(p2 - s2) + places, places, move |a, b| {
+            decimal::remainder(a, up1, b, up2)
+        }),
     }))
 }
 
@@ -66,26 +75,39 @@ pub(super) fn unary(args: &mut Args<'_>) -> Result<Option<Outcome>> {
         "sign" => Outcome::Kernel(
             Type::Int,
             strict(Type::Int, |args, _, nulls| {
-                let signs = Numbers::of::<Decimal128Type>(&args[0]).values.iter().map(|x| x.signum() as i64).collect();
+                let signs = Numbers::of::<Decimal128Type>(&args[0])
+                    .values
+                    .iter()
+                    .map(|x| x.signum() as i64)
+                    .collect();
                 Ok(int_column(signs, nulls, &Type::Int))
             }),
         ),
         "round" | "trunc" => {
             let to = if args.function == "round" { round } else { cut };
-            let constant = args.list.get(1).map(|d| d.constant().map(|d| Numbers::ints(&super::super::Value::Scalar(d.clone())).get(0)));
+            let constant = args.list.get(1).map(|d| {
+                d.constant().map(|d| Numbers::ints(&super::super::Value::Scalar(d.clone())).get(0))
+            });
             match constant {
                 // A number of digits that is the same for all rows is that of the result, too.
                 None | Some(Some(_)) => {
                     let digits = constant.flatten().unwrap_or(0);
                     let left = u8::try_from(digits.max(0)).map_or(scale, |d| d.min(scale));
                     let carry = u8::from(scale == 0 && digits < 0);
-                    singles(precision + carry, left, move |x| decimal::rescale(to(x, scale, digits)?, scale, left))
+                    singles(precision + carry, left, move |x| {
+                        decimal::rescale(to(x, scale, digits)?, scale, left)
+                    })
                 }
                 Some(None) => {
                     let ty = of(precision + 1, scale);
                     let kernel = strict(ty.clone(), move |args, rows, nulls| {
-                        let (x, digits) = (Numbers::of::<Decimal128Type>(&args[0]), Numbers::ints(&args[1]));
-                        Ok(decimal_column((0..rows).map(|i| to(x.get(i), scale, digits.get(i))).collect(), nulls, &ty))
+                        let (x, digits) =
+                            (Numbers::of::<Decimal128Type>(&args[0]), Numbers::ints(&args[1]));
+                        Ok(decimal_column(
+                            (0..rows).map(|i| to(x.get(i), scale, digits.get(i))).collect(),
+                            nulls,
+                            &ty,
+                        ))
                     });
                     Outcome::Kernel(of(precision + 1, scale), kernel)
                 }
@@ -114,15 +136,24 @@ fn cut(x: i128, scale: u8, digits: i64) -> Option<i128> {
 fn of(precision: u8, scale: u8) -> Type {
     Type::Decimal { precision: precision.clamp(scale.max(1), DIGITS_MAX), scale }
 }
-fn pairs(precision: u8, scale: u8, f: impl Fn(i128, i128) -> Option<i128> + Send + Sync + 'static) -> Outcome {
+fn pairs(
+    precision: u8,
+    scale: u8,
+    f: impl Fn(i128, i128) -> Option<i128> + Send + Sync + 'static,
+) -> Outcome {
     let ty = of(precision, scale);
     let kernel: Kernel = strict(ty.clone(), move |args, rows, nulls| {
-        let (a, b) = (Numbers::of::<Decimal128Type>(&args[0]), Numbers::of::<Decimal128Type>(&args[1]));
+        let (a, b) =
+            (Numbers::of::<Decimal128Type>(&args[0]), Numbers::of::<Decimal128Type>(&args[1]));
         Ok(decimal_column((0..rows).map(|i| f(a.get(i), b.get(i))).collect(), nulls, &ty))
     });
     Outcome::Kernel(of(precision, scale), kernel)
 }
-fn singles(precision: u8, scale: u8, f: impl Fn(i128) -> Option<i128> + Send + Sync + 'static) -> Outcome {
+fn singles(
+    precision: u8,
+    scale: u8,
+    f: impl Fn(i128) -> Option<i128> + Send + Sync + 'static,
+) -> Outcome {
     let ty = of(precision, scale);
     let kernel: Kernel = strict(ty.clone(), move |args, _, nulls| {
         let a = Numbers::of::<Decimal128Type>(&args[0]);

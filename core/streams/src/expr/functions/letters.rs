@@ -1,4 +1,5 @@
-//! Single letters, and what joins many texts: the small functions that PostgreSQL, DuckDB and DataFusion share.
+//! Single letters, and what joins many texts: the small functions that PostgreSQL, DuckDB and
+//! DataFusion share.
 
 use super::strings::{want_texts, write_text};
 use super::{Function, MANY, Outcome, row};
@@ -7,25 +8,49 @@ use crate::types::Type;
 use arrow_array::Array;
 
 pub(super) const TABLE: &[Function] = &[
-    row("concat_ws", &[], (2, MANY), "concat_ws(between, a, b, ...): joined with a text between them; nulls are passed over", |a| {
-        a.want(0, &Type::String)?;
-        for i in 1..a.len() {
-            a.force(i, &Type::String)?;
-        }
-        let kernel = move |args: &[crate::expr::Value], rows: usize| {
-            let parts: Vec<Texts<'_>> = args.iter().map(Texts::of).collect();
-            let one = |i: usize| {
-                let between = parts[0].get(i)?;
-                Some(parts[1..].iter().filter_map(|p| p.get(i)).collect::<Vec<_>>().join(between))
+    row(
+        "concat_ws",
+        &[],
+        (2, MANY),
+        "concat_ws(between, a, b, ...): joined with a text between them; nulls are passed over",
+        |a| {
+            a.want(0, &Type::String)?;
+            for i in 1..a.len() {
+                a.force(i, &Type::String)?;
+            }
+            let kernel = move |args: &[crate::expr::Value], rows: usize| {
+                let parts: Vec<Texts<'_>> = args.iter().map(Texts::of).collect();
+                let one = |i: usize| {
+                    let between = parts[0].get(i)?;
+                    Some(
+                        parts[1..]
+                            .iter()
+                            .filter_map(|p| p.get(i))
+                            .collect::<Vec<_>>()
+                            .join(between),
+                    )
+                };
+                Ok(std::sync::Arc::new((0..rows).map(one).collect::<arrow_array::StringArray>())
+                    as arrow_array::ArrayRef)
             };
-            Ok(std::sync::Arc::new((0..rows).map(one).collect::<arrow_array::StringArray>()) as arrow_array::ArrayRef)
-        };
-        Ok(Outcome::Kernel(Type::String, std::sync::Arc::new(kernel)))
-    }),
-    row("ascii", &[], (1, 1), "ascii(text): the number of its first character; 0 of an empty text", |a| {
-        want_texts(a, 1)?;
-        Ok(count(|b| std::str::from_utf8(b).ok().and_then(|s| s.chars().next()).map_or(0, |c| i64::from(u32::from(c)))))
-    }),
+            Ok(Outcome::Kernel(Type::String, std::sync::Arc::new(kernel)))
+        },
+    ),
+    row(
+        "ascii",
+        &[],
+        (1, 1),
+        "ascii(text): the number of its first character; 0 of an empty text",
+        |a| {
+            want_texts(a, 1)?;
+            Ok(count(|b| {
+                std::str::from_utf8(b)
+                    .ok()
+                    .and_then(|s| s.chars().next())
+                    .map_or(0, |c| i64::from(u32::from(c)))
+            }))
+        },
+    ),
     row("chr", &[], (1, 1), "chr(n): the character of a number; null where there is none", |a| {
         a.want(0, &Type::Int)?;
         Ok(Outcome::Kernel(
@@ -36,41 +61,58 @@ pub(super) const TABLE: &[Function] = &[
             }),
         ))
     }),
-    row("translate", &[], (3, 3), "translate(text, letters, others): each letter by the one in its place; without one it goes", |a| {
-        want_texts(a, 3)?;
-        Ok(Outcome::Kernel(
-            Type::String,
-            write_text(|args, row, out| {
-                let (from, to) = (Texts::of(&args[1]).at(row), Texts::of(&args[2]).at(row));
-                for c in Texts::of(&args[0]).at(row).chars() {
-                    match from.chars().position(|f| f == c) {
-                        None => out.push(c),
-                        Some(i) => out.extend(to.chars().nth(i)),
+    row(
+        "translate",
+        &[],
+        (3, 3),
+        "translate(text, letters, others): each letter by the one in its place; without one it \
+         goes",
+        |a| {
+            want_texts(a, 3)?;
+            Ok(Outcome::Kernel(
+                Type::String,
+                write_text(|args, row, out| {
+                    let (from, to) = (Texts::of(&args[1]).at(row), Texts::of(&args[2]).at(row));
+                    for c in Texts::of(&args[0]).at(row).chars() {
+                        match from.chars().position(|f| f == c) {
+                            None => out.push(c),
+                            Some(i) => out.extend(to.chars().nth(i)),
+                        }
                     }
-                }
-                true
-            }),
-        ))
-    }),
-    row("splice", &[], (3, 4), "splice(text, other, start, count), OVERLAY(text PLACING other FROM start FOR count): another part", |a| {
-        want_texts(a, 2)?;
-        (2..a.len()).try_for_each(|i| a.want(i, &Type::Int))?;
-        Ok(Outcome::Kernel(
-            Type::String,
-            write_text(|args, row, out| {
-                let (s, other) = (Texts::of(&args[0]).at(row), Texts::of(&args[1]).at(row));
-                let start = Numbers::ints(&args[2]).get(row);
-                // As long as what takes its place, where nothing is said.
-                let count = args.get(3).map_or_else(|| other.chars().count() as i64, |n| Numbers::ints(n).get(row));
-                let before = start.saturating_sub(1).max(0) as usize;
-                let behind = start.saturating_sub(1).saturating_add(count).max(0) as usize;
-                out.extend(s.chars().take(before));
-                out.push_str(other);
-                out.extend(s.chars().skip(behind));
-                true
-            }),
-        ))
-    }),
+                    true
+                }),
+            ))
+        },
+    ),
+    row(
+        "splice",
+        &[],
+        (3, 4),
+        "splice(text, other, start, count), OVERLAY(text PLACING other FROM start FOR count): \
+         another part",
+        |a| {
+            want_texts(a, 2)?;
+            (2..a.len()).try_for_each(|i| a.want(i, &Type::Int))?;
+            Ok(Outcome::Kernel(
+                Type::String,
+                write_text(|args, row, out| {
+                    let (s, other) = (Texts::of(&args[0]).at(row), Texts::of(&args[1]).at(row));
+                    let start = Numbers::ints(&args[2]).get(row);
+                    // As long as what takes its place, where nothing is said.
+                    let count = args.get(3).map_or_else(
+                        || other.chars().count() as i64,
+                        |n| Numbers::ints(n).get(row),
+                    );
+                    let before = start.saturating_sub(1).max(0) as usize;
+                    let behind = start.saturating_sub(1).saturating_add(count).max(0) as usize;
+                    out.extend(s.chars().take(before));
+                    out.push_str(other);
+                    out.extend(s.chars().skip(behind));
+                    true
+                }),
+            ))
+        },
+    ),
     row("initcap", &[], (1, 1), "initcap(text): each word with a capital letter", |a| {
         want_texts(a, 1)?;
         Ok(Outcome::Kernel(
@@ -108,7 +150,11 @@ fn count(f: fn(&[u8]) -> i64) -> Outcome {
         Type::Int,
         strict(Type::Int, move |args, rows, _| {
             let b = Blobs::of(&args[0]);
-            Ok(int_column((0..rows).map(|i| b.get(i).map_or(0, f)).collect(), args[0].array().nulls().cloned(), &Type::Int))
+            Ok(int_column(
+                (0..rows).map(|i| b.get(i).map_or(0, f)).collect(),
+                args[0].array().nulls().cloned(),
+                &Type::Int,
+            ))
         }),
     )
 }

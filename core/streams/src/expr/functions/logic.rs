@@ -1,4 +1,5 @@
-//! and, or, not with three values: null is unknown, so `null AND false` is false and `null OR true` is true.
+//! and, or, not with three values: null is unknown, so `null AND false` is false and `null OR true`
+//! is true.
 
 use super::{Args, Function, MANY, Outcome, row};
 use crate::chunk::kernel as arrow_error;
@@ -11,11 +12,28 @@ use std::sync::Arc;
 use wellhead_base::Result;
 
 pub(super) const TABLE: &[Function] = &[
-    row("and", &[], (1, MANY), "a AND b ...: true where all are; false where one is false, whatever the others", |a| fold(a, false)),
-    row("or", &[], (1, MANY), "a OR b ...: true where one is, whatever the others; false where all are false", |a| fold(a, true)),
+    row(
+        "and",
+        &[],
+        (1, MANY),
+        "a AND b ...: true where all are; false where one is false, whatever the others",
+        |a| fold(a, false),
+    ),
+    row(
+        "or",
+        &[],
+        (1, MANY),
+        "a OR b ...: true where one is, whatever the others; false where all are false",
+        |a| fold(a, true),
+    ),
     row("not", &[], (1, 1), "NOT a", |a| {
         a.want(0, &Type::Bool)?;
-        Ok(Outcome::Kernel(Type::Bool, Arc::new(|args, _| Ok(Arc::new(not(args[0].array().as_boolean()).map_err(arrow_error)?)))))
+        Ok(Outcome::Kernel(
+            Type::Bool,
+            Arc::new(|args, _| {
+                Ok(Arc::new(not(args[0].array().as_boolean()).map_err(arrow_error)?))
+            }),
+        ))
     }),
 ];
 
@@ -36,7 +54,8 @@ fn fold(args: &mut Args<'_>, decides: bool) -> Result<Outcome> {
     if args.len() == 1 {
         return Ok(Outcome::Done(args.list.swap_remove(0)));
     }
-    let f: fn(&BooleanArray, &BooleanArray) -> Result<BooleanArray, ArrowError> = if decides { or_kleene } else { and_kleene };
+    let f: fn(&BooleanArray, &BooleanArray) -> Result<BooleanArray, ArrowError> =
+        if decides { or_kleene } else { and_kleene };
     Ok(Outcome::Kernel(
         Type::Bool,
         Arc::new(move |args, rows| {

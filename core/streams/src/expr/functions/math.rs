@@ -1,5 +1,5 @@
-//! Roots, logarithms, angles and whole numbers' divisors, by the names that PostgreSQL, DuckDB and DataFusion share. What has no result is
-//! null.
+//! Roots, logarithms, angles and whole numbers' divisors, by the names that PostgreSQL, DuckDB and
+//! DataFusion share. What has no result is null.
 
 use super::arith::{float, floats2};
 use super::{Args, Function, Outcome, row};
@@ -8,43 +8,90 @@ use crate::types::Type;
 use wellhead_base::Result;
 
 pub(super) const TABLE: &[Function] = &[
-    row("sqrt", &[], (1, 1), "sqrt(a); null for a negative number", |a| float(a, |x| (x.sqrt(), x >= 0.0 || x.is_nan()))),
+    row("sqrt", &[], (1, 1), "sqrt(a); null for a negative number", |a| {
+        float(a, |x| (x.sqrt(), x >= 0.0 || x.is_nan()))
+    }),
     row("cbrt", &[], (1, 1), "cbrt(a): the cube root", |a| float(a, |x| (x.cbrt(), true))),
     row("exp", &[], (1, 1), "exp(a): e to the power of a", |a| float(a, |x| (x.exp(), true))),
-    row("ln", &[], (1, 1), "ln(a): the natural logarithm; null where a is not above zero", |a| float(a, |x| (x.ln(), positive(x)))),
-    row("log", &[], (1, 2), "log(a): to the base 10; log(base, a); null where one is not above zero", |a| {
-        if a.len() == 1 {
-            return float(a, |x| (x.log10(), positive(x)));
-        }
-        both(a, |base, x| (x.log2() / base.log2(), positive(x) && positive(base) && base.log2() != 0.0))
+    row("ln", &[], (1, 1), "ln(a): the natural logarithm; null where a is not above zero", |a| {
+        float(a, |x| (x.ln(), positive(x)))
     }),
-    row("log10", &[], (1, 1), "log10(a); null where a is not above zero", |a| float(a, |x| (x.log10(), positive(x)))),
-    row("log2", &[], (1, 1), "log2(a); null where a is not above zero", |a| float(a, |x| (x.log2(), positive(x)))),
-    row("pow", &["power"], (2, 2), "pow(a, b): a to the power of b, a float", |a| both(a, |a, b| (a.powf(b), true))),
-    row("pi", &[], (0, 0), "pi()", |_| Ok(Outcome::Done(crate::expr::typed::constant(&crate::expr::Scalar::Float(std::f64::consts::PI))))),
-    row("degrees", &[], (1, 1), "degrees(a): of an angle in radians", |a| float(a, |x| (x.to_degrees(), true))),
-    row("radians", &[], (1, 1), "radians(a): of an angle in degrees", |a| float(a, |x| (x.to_radians(), true))),
+    row(
+        "log",
+        &[],
+        (1, 2),
+        "log(a): to the base 10; log(base, a); null where one is not above zero",
+        |a| {
+            if a.len() == 1 {
+                return float(a, |x| (x.log10(), positive(x)));
+            }
+            both(a, |base, x| {
+                (x.log2() / base.log2(), positive(x) && positive(base) && base.log2() != 0.0)
+            })
+        },
+    ),
+    row("log10", &[], (1, 1), "log10(a); null where a is not above zero", |a| {
+        float(a, |x| (x.log10(), positive(x)))
+    }),
+    row("log2", &[], (1, 1), "log2(a); null where a is not above zero", |a| {
+        float(a, |x| (x.log2(), positive(x)))
+    }),
+    row("pow", &["power"], (2, 2), "pow(a, b): a to the power of b, a float", |a| {
+        both(a, |a, b| (a.powf(b), true))
+    }),
+    row("pi", &[], (0, 0), "pi()", |_| {
+        Ok(Outcome::Done(crate::expr::typed::constant(&crate::expr::Scalar::Float(
+            std::f64::consts::PI,
+        ))))
+    }),
+    row("degrees", &[], (1, 1), "degrees(a): of an angle in radians", |a| {
+        float(a, |x| (x.to_degrees(), true))
+    }),
+    row("radians", &[], (1, 1), "radians(a): of an angle in degrees", |a| {
+        float(a, |x| (x.to_radians(), true))
+    }),
     row("sin", &[], (1, 1), "sin(a), in radians", |a| float(a, |x| finite(x, x.sin()))),
     row("cos", &[], (1, 1), "cos(a), in radians", |a| float(a, |x| finite(x, x.cos()))),
     row("tan", &[], (1, 1), "tan(a), in radians", |a| float(a, |x| finite(x, x.tan()))),
-    row("cot", &[], (1, 1), "cot(a), in radians; null for zero", |a| float(a, |x| (x.tan().recip(), x != 0.0 && !x.is_infinite()))),
-    row("asin", &[], (1, 1), "asin(a), in radians; null where a is no sine", |a| float(a, |x| (x.asin(), x.is_nan() || x.abs() <= 1.0))),
-    row("acos", &[], (1, 1), "acos(a), in radians; null where a is no cosine", |a| float(a, |x| (x.acos(), x.is_nan() || x.abs() <= 1.0))),
+    row("cot", &[], (1, 1), "cot(a), in radians; null for zero", |a| {
+        float(a, |x| (x.tan().recip(), x != 0.0 && !x.is_infinite()))
+    }),
+    row("asin", &[], (1, 1), "asin(a), in radians; null where a is no sine", |a| {
+        float(a, |x| (x.asin(), x.is_nan() || x.abs() <= 1.0))
+    }),
+    row("acos", &[], (1, 1), "acos(a), in radians; null where a is no cosine", |a| {
+        float(a, |x| (x.acos(), x.is_nan() || x.abs() <= 1.0))
+    }),
     row("atan", &[], (1, 1), "atan(a), in radians", |a| float(a, |x| (x.atan(), true))),
-    row("atan2", &[], (2, 2), "atan2(y, x): the angle of a point, in radians", |a| both(a, |y, x| (y.atan2(x), true))),
+    row("atan2", &[], (2, 2), "atan2(y, x): the angle of a point, in radians", |a| {
+        both(a, |y, x| (y.atan2(x), true))
+    }),
     row("sinh", &[], (1, 1), "sinh(a)", |a| float(a, |x| (x.sinh(), true))),
     row("cosh", &[], (1, 1), "cosh(a)", |a| float(a, |x| (x.cosh(), true))),
     row("tanh", &[], (1, 1), "tanh(a)", |a| float(a, |x| (x.tanh(), true))),
-    row("gcd", &[], (2, 2), "gcd(a, b): the greatest int that divides both", |a| whole(a, |a, b| i64::try_from(gcd(a, b)).ok())),
-    row("lcm", &[], (2, 2), "lcm(a, b): the least int that both divide; null where it overflows", |a| {
-        whole(a, |a, b| {
-            let by = gcd(a, b);
-            a.unsigned_abs().checked_div(by).map_or(Some(0), |x| x.checked_mul(b.unsigned_abs()).and_then(|x| x.try_into().ok()))
-        })
+    row("gcd", &[], (2, 2), "gcd(a, b): the greatest int that divides both", |a| {
+        whole(a, |a, b| i64::try_from(gcd(a, b)).ok())
     }),
+    row(
+        "lcm",
+        &[],
+        (2, 2),
+        "lcm(a, b): the least int that both divide; null where it overflows",
+        |a| {
+            whole(a, |a, b| {
+                let by = gcd(a, b);
+                a.unsigned_abs().checked_div(by).map_or(Some(0), |x| {
+                    x.checked_mul(b.unsigned_abs()).and_then(|x| x.try_into().ok())
+                })
+            })
+        },
+    ),
     row("factorial", &[], (1, 1), "factorial(a); null for a negative number and above 20", |a| {
         a.want(0, &Type::Int)?;
-        Ok(Outcome::Kernel(Type::Int, ints(|a, _| if (0..=20).contains(&a) { Some((1..=a).product()) } else { None })))
+        Ok(Outcome::Kernel(
+            Type::Int,
+            ints(|a, _| if (0..=20).contains(&a) { Some((1..=a).product()) } else { None }),
+        ))
     }),
 ];
 
@@ -64,7 +111,10 @@ fn gcd(a: i64, b: i64) -> u64 {
     a
 }
 
-fn both(args: &mut Args<'_>, f: impl Fn(f64, f64) -> (f64, bool) + Send + Sync + 'static) -> Result<Outcome> {
+fn both(
+    args: &mut Args<'_>,
+    f: impl Fn(f64, f64) -> (f64, bool) + Send + Sync + 'static,
+) -> Result<Outcome> {
     for i in 0..2 {
         args.want_number(i)?;
         args.want(i, &Type::Float)?;
@@ -80,9 +130,14 @@ fn whole(args: &mut Args<'_>, f: fn(i64, i64) -> Option<i64>) -> Result<Outcome>
 fn ints(f: fn(i64, i64) -> Option<i64>) -> Kernel {
     strict(Type::Int, move |args, rows, nulls| {
         let (a, b) = (Numbers::ints(&args[0]), args.get(1).map(Numbers::ints));
-        let values: Vec<Option<i64>> = (0..rows).map(|i| f(a.get(i), b.map_or(0, |b| b.get(i)))).collect();
+        let values: Vec<Option<i64>> =
+            (0..rows).map(|i| f(a.get(i), b.map_or(0, |b| b.get(i)))).collect();
         let good = arrow_buffer::BooleanBuffer::collect_bool(rows, |i| values[i].is_some());
         let nulls = arrow_buffer::NullBuffer::union(nulls.as_ref(), Some(&good.into()));
-        Ok(int_column(values.into_iter().map(Option::unwrap_or_default).collect(), nulls, &Type::Int))
+        Ok(int_column(
+            values.into_iter().map(Option::unwrap_or_default).collect(),
+            nulls,
+            &Type::Int,
+        ))
     })
 }

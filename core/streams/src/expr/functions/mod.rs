@@ -1,5 +1,6 @@
-//! The table of functions and operators. A row says how a function is called and how it is bound: binding makes the arguments the types
-//! it wants and gives the type and the kernel of the result. What each does is in the file of its kind.
+//! The table of functions and operators. A row says how a function is called and how it is bound:
+//! binding makes the arguments the types it wants and gives the type and the kernel of the result.
+//! What each does is in the file of its kind.
 
 mod arith;
 mod bytes;
@@ -66,21 +67,29 @@ pub fn all() -> impl Iterator<Item = &'static Function> {
 }
 /// The function of that name or alias, in any case.
 pub fn lookup(name: &str) -> Option<&'static Function> {
-    all().find(|f| f.name.eq_ignore_ascii_case(name) || f.aliases.iter().any(|a| a.eq_ignore_ascii_case(name)))
+    all().find(|f| {
+        f.name.eq_ignore_ascii_case(name) || f.aliases.iter().any(|a| a.eq_ignore_ascii_case(name))
+    })
 }
 /// The same, or an error that names what may have been meant.
 pub fn find(name: &str) -> Result<&'static Function> {
     lookup(name).ok_or_else(|| {
-        let known: Vec<&str> = all().flat_map(|f| std::iter::once(f.name).chain(f.aliases.iter().copied())).collect();
-        let near = nearest(name, &known).map(|n| format!("; did you mean {n}?")).unwrap_or_default();
+        let known: Vec<&str> =
+            all().flat_map(|f| std::iter::once(f.name).chain(f.aliases.iter().copied())).collect();
+        let near =
+            nearest(name, &known).map(|n| format!("; did you mean {n}?")).unwrap_or_default();
         Error::invalid_arg(format!("there is no function {name}{near}"))
     })
 }
-/// What a program does instead, where a function gives something else each time it is called, as `now()` does.
+/// What a program does instead, where a function gives something else each time it is called, as
+/// `now()` does.
 pub fn of_questions(name: &str) -> Option<&'static str> {
     Some(match name.to_ascii_lowercase().as_str() {
-        "now" | "current_timestamp" | "localtimestamp" | "current_date" | "today" | "current_time" | "localtime" => "its time is _timestamp",
-        "random" | "rand" | "uuid" | "gen_random_uuid" => "hash() of its columns spreads rows evenly",
+        "now" | "current_timestamp" | "localtimestamp" | "current_date" | "today"
+        | "current_time" | "localtime" => "its time is _timestamp",
+        "random" | "rand" | "uuid" | "gen_random_uuid" => {
+            "hash() of its columns spreads rows evenly"
+        }
         _ => return None,
     })
 }

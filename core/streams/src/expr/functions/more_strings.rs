@@ -1,4 +1,5 @@
-//! Texts, continued: cutting, padding, searching by pattern. Places count characters and begin at 1; negative ones count from the end.
+//! Texts, continued: cutting, padding, searching by pattern. Places count characters and begin at
+//! 1; negative ones count from the end.
 
 use super::strings::{want_texts, write_text, write_text_with};
 use super::{Args, Function, Outcome, row};
@@ -12,7 +13,13 @@ use std::sync::Arc;
 use wellhead_base::Result;
 
 pub(super) const TABLE: &[Function] = &[
-    row("trim", &["btrim"], (1, 2), "trim(text), trim(text, letters): without the blanks, or those letters, at both ends", |a| trim(a, true, true)),
+    row(
+        "trim",
+        &["btrim"],
+        (1, 2),
+        "trim(text), trim(text, letters): without the blanks, or those letters, at both ends",
+        |a| trim(a, true, true),
+    ),
     row("strip", &[], (1, 1), "strip(text): without white space of any kind at both ends", |a| {
         want_texts(a, 1)?;
         Ok(text(|args, row, out| {
@@ -20,9 +27,23 @@ pub(super) const TABLE: &[Function] = &[
             true
         }))
     }),
-    row("ltrim", &[], (1, 2), "ltrim(text), ltrim(text, letters): the same at the left end", |a| trim(a, true, false)),
-    row("rtrim", &[], (1, 2), "rtrim(text), rtrim(text, letters): the same at the right end", |a| trim(a, false, true)),
-    row("substr", &["substring"], (2, 3), "substr(text, start), substr(text, start, count)", substr),
+    row("ltrim", &[], (1, 2), "ltrim(text), ltrim(text, letters): the same at the left end", |a| {
+        trim(a, true, false)
+    }),
+    row(
+        "rtrim",
+        &[],
+        (1, 2),
+        "rtrim(text), rtrim(text, letters): the same at the right end",
+        |a| trim(a, false, true),
+    ),
+    row(
+        "substr",
+        &["substring"],
+        (2, 3),
+        "substr(text, start), substr(text, start, count)",
+        substr,
+    ),
     row("left", &[], (2, 2), "left(text, n): the first n characters; all but the last -n", |a| {
         want_texts(a, 1)?;
         a.want(1, &Type::Int)?;
@@ -43,20 +64,30 @@ pub(super) const TABLE: &[Function] = &[
             true
         }))
     }),
-    row("replace", &[], (3, 3), "replace(text, part, by): each part by another; an empty part is found nowhere", |a| {
-        want_texts(a, 3)?;
-        Ok(text(|args, row, out| {
-            let (s, part, by) = (Texts::of(&args[0]).at(row), Texts::of(&args[1]).at(row), Texts::of(&args[2]).at(row));
-            let mut rest = s;
-            while let Some(i) = if part.is_empty() { None } else { rest.find(part) } {
-                out.push_str(&rest[..i]);
-                out.push_str(by);
-                rest = &rest[i + part.len()..];
-            }
-            out.push_str(rest);
-            true
-        }))
-    }),
+    row(
+        "replace",
+        &[],
+        (3, 3),
+        "replace(text, part, by): each part by another; an empty part is found nowhere",
+        |a| {
+            want_texts(a, 3)?;
+            Ok(text(|args, row, out| {
+                let (s, part, by) = (
+                    Texts::of(&args[0]).at(row),
+                    Texts::of(&args[1]).at(row),
+                    Texts::of(&args[2]).at(row),
+                );
+                let mut rest = s;
+                while let Some(i) = if part.is_empty() { None } else { rest.find(part) } {
+                    out.push_str(&rest[..i]);
+                    out.push_str(by);
+                    rest = &rest[i + part.len()..];
+                }
+                out.push_str(rest);
+                true
+            }))
+        },
+    ),
     row("reverse", &[], (1, 1), "reverse(text): its characters from the last to the first", |a| {
         want_texts(a, 1)?;
         Ok(text(|args, row, out| {
@@ -64,49 +95,81 @@ pub(super) const TABLE: &[Function] = &[
             true
         }))
     }),
-    row("repeat", &[], (2, 2), "repeat(text, n): n times; null where that is more than 1 MB", |a| {
-        want_texts(a, 1)?;
-        a.want(1, &Type::Int)?;
-        Ok(text(|args, row, out| {
-            let (s, n) = (Texts::of(&args[0]).at(row), Numbers::ints(&args[1]).get(row).max(0));
-            if n.checked_mul(s.len() as i64).is_none_or(|bytes| bytes > BYTES_MAX) {
-                return false;
-            }
-            // Of an empty text there is nothing to repeat, however often.
-            (0..if s.is_empty() { 0 } else { n }).for_each(|_| out.push_str(s));
-            true
-        }))
+    row(
+        "repeat",
+        &[],
+        (2, 2),
+        "repeat(text, n): n times; null where that is more than 1 MB",
+        |a| {
+            want_texts(a, 1)?;
+            a.want(1, &Type::Int)?;
+            Ok(text(|args, row, out| {
+                let (s, n) = (Texts::of(&args[0]).at(row), Numbers::ints(&args[1]).get(row).max(0));
+                if n.checked_mul(s.len() as i64).is_none_or(|bytes| bytes > BYTES_MAX) {
+                    return false;
+                }
+                // Of an empty text there is nothing to repeat, however often.
+                (0..if s.is_empty() { 0 } else { n }).for_each(|_| out.push_str(s));
+                true
+            }))
+        },
+    ),
+    row(
+        "strpos",
+        &["instr", "position"],
+        (2, 2),
+        "strpos(text, part): where the part is first; 0 where it is not",
+        |a| {
+            want_texts(a, 2)?;
+            Ok(Outcome::Kernel(
+                Type::Int,
+                strict(Type::Int, |args, rows, nulls| {
+                    let (s, part) = (Texts::of(&args[0]), Texts::of(&args[1]));
+                    let one =
+                        |i| s.at(i).find(part.at(i)).map_or(0, |at| count(&s.at(i)[..at]) + 1);
+                    Ok(int_column((0..rows).map(one).collect(), nulls, &Type::Int))
+                }),
+            ))
+        },
+    ),
+    row(
+        "lpad",
+        &[],
+        (2, 3),
+        "lpad(text, n), lpad(text, n, fill): n characters, filled or cut at the left; null where n \
+         is above a million",
+        |a| pad(a, true),
+    ),
+    row("rpad", &[], (2, 3), "rpad(text, n), rpad(text, n, fill): the same at the right", |a| {
+        pad(a, false)
     }),
-    row("strpos", &["instr", "position"], (2, 2), "strpos(text, part): where the part is first; 0 where it is not", |a| {
-        want_texts(a, 2)?;
-        Ok(Outcome::Kernel(
-            Type::Int,
-            strict(Type::Int, |args, rows, nulls| {
-                let (s, part) = (Texts::of(&args[0]), Texts::of(&args[1]));
-                let one = |i| s.at(i).find(part.at(i)).map_or(0, |at| count(&s.at(i)[..at]) + 1);
-                Ok(int_column((0..rows).map(one).collect(), nulls, &Type::Int))
-            }),
-        ))
-    }),
-    row("lpad", &[], (2, 3), "lpad(text, n), lpad(text, n, fill): n characters, filled or cut at the left; null where n is above a million", |a| {
-        pad(a, true)
-    }),
-    row("rpad", &[], (2, 3), "rpad(text, n), rpad(text, n, fill): the same at the right", |a| pad(a, false)),
-    row("split_part", &[], (3, 3), "split_part(text, separator, n): the n-th part; empty where there are fewer", |a| {
-        want_texts(a, 2)?;
-        a.want(2, &Type::Int)?;
-        Ok(text(|args, row, out| {
-            let (s, sep, n) = (Texts::of(&args[0]).at(row), Texts::of(&args[1]).at(row), Numbers::ints(&args[2]).get(row));
-            let part = match (sep.is_empty(), usize::try_from(n)) {
-                (_, Ok(0)) => None,
-                (true, _) => (n == 1 || n == -1).then_some(s),
-                (false, Ok(n)) => s.split(sep).nth(n - 1),
-                (false, Err(_)) => n.checked_neg().and_then(|n| s.rsplit(sep).nth(n as usize - 1)),
-            };
-            out.push_str(part.unwrap_or_default());
-            true
-        }))
-    }),
+    row(
+        "split_part",
+        &[],
+        (3, 3),
+        "split_part(text, separator, n): the n-th part; empty where there are fewer",
+        |a| {
+            want_texts(a, 2)?;
+            a.want(2, &Type::Int)?;
+            Ok(text(|args, row, out| {
+                let (s, sep, n) = (
+                    Texts::of(&args[0]).at(row),
+                    Texts::of(&args[1]).at(row),
+                    Numbers::ints(&args[2]).get(row),
+                );
+                let part = match (sep.is_empty(), usize::try_from(n)) {
+                    (_, Ok(0)) => None,
+                    (true, _) => (n == 1 || n == -1).then_some(s),
+                    (false, Ok(n)) => s.split(sep).nth(n - 1),
+                    (false, Err(_)) => {
+                        n.checked_neg().and_then(|n| s.rsplit(sep).nth(n as usize - 1))
+                    }
+                };
+                out.push_str(part.unwrap_or_default());
+                true
+            }))
+        },
+    ),
     row(
         "split",
         &["string_split", "str_split", "string_to_array"],
@@ -142,8 +205,12 @@ pub(super) const TABLE: &[Function] = &[
                     if bad.is_empty() {
                         return Ok(Arc::new(found));
                     }
-                    let good = BooleanBuffer::collect_bool(rows, |i| bad.binary_search(&i).is_err());
-                    let nulls = arrow_buffer::NullBuffer::union(arrow_array::Array::nulls(&found), Some(&good.into()));
+                    let good =
+                        BooleanBuffer::collect_bool(rows, |i| bad.binary_search(&i).is_err());
+                    let nulls = arrow_buffer::NullBuffer::union(
+                        arrow_array::Array::nulls(&found),
+                        Some(&good.into()),
+                    );
                     Ok(Arc::new(BooleanArray::new(found.values().clone(), nulls)))
                 }),
             ))
@@ -153,7 +220,8 @@ pub(super) const TABLE: &[Function] = &[
         "regexp_extract",
         &[],
         (2, 3),
-        "regexp_extract(text, pattern), regexp_extract(text, pattern, group): what matched; empty where nothing did",
+        "regexp_extract(text, pattern), regexp_extract(text, pattern, group): what matched; empty \
+         where nothing did",
         |a| {
             let fixed = pattern(a, "")?;
             if a.len() == 3 {
@@ -163,9 +231,15 @@ pub(super) const TABLE: &[Function] = &[
                 Type::String,
                 write_text_with(move |cache: &mut Cache, args, row, out| {
                     let group = args.get(2).map_or(0, |g| Numbers::ints(g).get(row));
-                    let Some(r) = cache.get(fixed.as_ref(), "", Texts::of(&args[1]).at(row)) else { return false };
+                    let Some(r) = cache.get(fixed.as_ref(), "", Texts::of(&args[1]).at(row)) else {
+                        return false;
+                    };
                     let s = Texts::of(&args[0]).at(row);
-                    let found = if group == 0 { r.find(s) } else { usize::try_from(group).ok().and_then(|g| r.captures(s)?.get(g)) };
+                    let found = if group == 0 {
+                        r.find(s)
+                    } else {
+                        usize::try_from(group).ok().and_then(|g| r.captures(s)?.get(g))
+                    };
                     out.push_str(found.map_or("", |m| m.as_str()));
                     true
                 }),
@@ -176,7 +250,8 @@ pub(super) const TABLE: &[Function] = &[
         "regexp_replace",
         &[],
         (3, 4),
-        "regexp_replace(text, pattern, by), and with 'g' all of them, with 'i' whatever the case: \\1 in by is the first group",
+        "regexp_replace(text, pattern, by), and with 'g' all of them, with 'i' whatever the case: \
+         \\1 in by is the first group",
         |a| {
             let (flags, all) = flags(a, 3, "gisx")?;
             let fixed = pattern(a, &flags)?;
@@ -184,9 +259,16 @@ pub(super) const TABLE: &[Function] = &[
             Ok(Outcome::Kernel(
                 Type::String,
                 write_text_with(move |cache: &mut Cache, args, row, out| {
-                    let Some(r) = cache.get(fixed.as_ref(), &flags, Texts::of(&args[1]).at(row)) else { return false };
+                    let Some(r) = cache.get(fixed.as_ref(), &flags, Texts::of(&args[1]).at(row))
+                    else {
+                        return false;
+                    };
                     let by = groups(Texts::of(&args[2]).at(row));
-                    out.push_str(&r.replacen(Texts::of(&args[0]).at(row), usize::from(!all), by.as_str()));
+                    out.push_str(&r.replacen(
+                        Texts::of(&args[0]).at(row),
+                        usize::from(!all),
+                        by.as_str(),
+                    ));
                     out.len() as i64 <= BYTES_MAX
                 }),
             ))
@@ -194,7 +276,8 @@ pub(super) const TABLE: &[Function] = &[
     ),
 ];
 
-/// A text that a function makes is no longer than that: a number in a record must not take the memory of the process.
+/// A text that a function makes is no longer than that: a number in a record must not take the
+/// memory of the process.
 const BYTES_MAX: i64 = 1 << 20;
 
 fn text(f: impl Fn(&[Value], usize, &mut String) -> bool + Send + Sync + 'static) -> Outcome {
@@ -211,7 +294,11 @@ fn cut(s: &str, from: i64, to: i64) -> &str {
     }
     let byte = |n: i64| {
         let n = usize::try_from(n).unwrap_or(usize::MAX);
-        if s.is_ascii() { n.min(s.len()) } else { s.char_indices().nth(n).map_or(s.len(), |(i, _)| i) }
+        if s.is_ascii() {
+            n.min(s.len())
+        } else {
+            s.char_indices().nth(n).map_or(s.len(), |(i, _)| i)
+        }
     };
     &s[byte(from)..byte(to)]
 }
@@ -261,7 +348,8 @@ fn pad(args: &mut Args<'_>, left: bool) -> Result<Outcome> {
             return false;
         }
         let missing = n - count(s);
-        let filling = fill.chars().cycle().take(if fill.is_empty() { 0 } else { missing.max(0) as usize });
+        let filling =
+            fill.chars().cycle().take(if fill.is_empty() { 0 } else { missing.max(0) as usize });
         if left {
             out.extend(filling);
             out.push_str(cut(s, 0, n));
@@ -285,7 +373,9 @@ fn split(args: &mut Args<'_>) -> Result<Outcome> {
             for i in 0..rows {
                 let good = nulls.as_ref().is_none_or(|n| n.is_valid(i));
                 if good && sep.at(i).is_empty() {
-                    s.at(i).chars().for_each(|c| out.values().append_value(c.encode_utf8(&mut buffer)));
+                    s.at(i)
+                        .chars()
+                        .for_each(|c| out.values().append_value(c.encode_utf8(&mut buffer)));
                 } else if good {
                     s.at(i).split(sep.at(i)).for_each(|p| out.values().append_value(p));
                 }
@@ -300,18 +390,25 @@ fn split(args: &mut Args<'_>) -> Result<Outcome> {
 fn pattern(args: &mut Args<'_>, flags: &str) -> Result<Option<Regex>> {
     want_texts(args, 2)?;
     let Some(p) = args.constant_text(1) else { return Ok(None) };
-    let compiled =
-        compile(flags, p).map_err(|e| args.error(format!("'{p}' is no regular expression: {}", e.to_string().lines().last().unwrap_or_default())))?;
+    let compiled = compile(flags, p).map_err(|e| {
+        args.error(format!(
+            "'{p}' is no regular expression: {}",
+            e.to_string().lines().last().unwrap_or_default()
+        ))
+    })?;
     Ok(Some(compiled))
 }
-/// The options of a regular expression, which are a constant of these letters: as the pattern begins with them, and whether 'g' is there.
+/// The options of a regular expression, which are a constant of these letters: as the pattern
+/// begins with them, and whether 'g' is there.
 fn flags(args: &Args<'_>, i: usize, known: &str) -> Result<(String, bool)> {
     if args.len() <= i {
         return Ok((String::new(), false));
     }
     let letters = args.constant_text(i).filter(|t| t.chars().all(|c| known.contains(c)));
     let Some(letters) = letters else {
-        return Err(args.error(format!("{} must be a constant of the letters {known}", args.describe(i))));
+        return Err(
+            args.error(format!("{} must be a constant of the letters {known}", args.describe(i)))
+        );
     };
     let inline: String = letters.chars().filter(|c| *c != 'g').collect();
     Ok((if inline.is_empty() { inline } else { format!("(?{inline})") }, letters.contains('g')))
@@ -319,7 +416,8 @@ fn flags(args: &Args<'_>, i: usize, known: &str) -> Result<(String, bool)> {
 fn compile(flags: &str, p: &str) -> Result<Regex, regex::Error> {
     regex::RegexBuilder::new(&format!("{flags}{p}")).size_limit(1 << 20).build()
 }
-/// Compiles a pattern of a column once per run of the same pattern; one that cannot be read matches nothing and gives null.
+/// Compiles a pattern of a column once per run of the same pattern; one that cannot be read matches
+/// nothing and gives null.
 #[derive(Default)]
 struct Cache {
     last: Option<(String, Option<Regex>)>,

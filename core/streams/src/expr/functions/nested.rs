@@ -1,4 +1,5 @@
-//! What looks into JSON and lists. Paths are `$.a.b[0]`; places begin at 0 there, and negative ones count from the end.
+//! What looks into JSON and lists. Paths are `$.a.b[0]`; places begin at 0 there, and negative ones
+//! count from the end.
 
 use super::compare::{self, Op};
 use super::{Args, Function, Outcome, row};
@@ -14,7 +15,13 @@ use std::sync::Arc;
 use wellhead_base::Result;
 
 pub(super) const TABLE: &[Function] = &[
-    row("json_get", &["json_extract"], (2, 2), "json_get(json, path): the JSON that is there", |a| at_path(a, false)),
+    row(
+        "json_get",
+        &["json_extract"],
+        (2, 2),
+        "json_get(json, path): the JSON that is there",
+        |a| at_path(a, false),
+    ),
     row(
         "json_value",
         &["json_extract_string", "json_scalar"],
@@ -34,19 +41,37 @@ pub(super) const TABLE: &[Function] = &[
             }),
         ))
     }),
-    row("json_length", &["json_array_length"], (1, 1), "json_length(json): how many items an array has; null for what is none", |a| {
-        text_or_json(a)?;
-        Ok(Outcome::Kernel(
-            Type::Int,
-            strict(Type::Int, |args, rows, _| {
-                let s = Texts::of(&args[0]);
-                let one = |i: usize| json::length(s.get(i)?);
-                Ok(Arc::new((0..rows).map(one).collect::<arrow_array::Int64Array>()))
-            }),
-        ))
-    }),
-    row("list_get", &["list_element", "element_at"], (2, 2), "list_get(list, n), list[n]: the item at n, the first is 0; of JSON too", list_get),
-    row("list_contains", &["list_has", "array_contains"], (2, 2), "list_contains(list, value): whether an item equals it", list_contains),
+    row(
+        "json_length",
+        &["json_array_length"],
+        (1, 1),
+        "json_length(json): how many items an array has; null for what is none",
+        |a| {
+            text_or_json(a)?;
+            Ok(Outcome::Kernel(
+                Type::Int,
+                strict(Type::Int, |args, rows, _| {
+                    let s = Texts::of(&args[0]);
+                    let one = |i: usize| json::length(s.get(i)?);
+                    Ok(Arc::new((0..rows).map(one).collect::<arrow_array::Int64Array>()))
+                }),
+            ))
+        },
+    ),
+    row(
+        "list_get",
+        &["list_element", "element_at"],
+        (2, 2),
+        "list_get(list, n), list[n]: the item at n, the first is 0; of JSON too",
+        list_get,
+    ),
+    row(
+        "list_contains",
+        &["list_has", "array_contains"],
+        (2, 2),
+        "list_contains(list, value): whether an item equals it",
+        list_contains,
+    ),
 ];
 
 fn text_or_json(args: &mut Args<'_>) -> Result<()> {
@@ -80,7 +105,11 @@ fn at_path(args: &mut Args<'_>, scalar: bool) -> Result<Outcome> {
         }),
     ))
 }
-fn json_column<'a>(rows: usize, scalar: bool, mut find: impl FnMut(usize) -> Option<&'a str>) -> arrow_array::StringArray {
+fn json_column<'a>(
+    rows: usize,
+    scalar: bool,
+    mut find: impl FnMut(usize) -> Option<&'a str>,
+) -> arrow_array::StringArray {
     let mut out = StringBuilder::with_capacity(rows, rows * 8);
     for i in 0..rows {
         match find(i) {
@@ -99,11 +128,15 @@ fn list_get(args: &mut Args<'_>) -> Result<Outcome> {
             Type::Json,
             strict(Type::Json, |args, rows, _| {
                 let (s, n) = (Texts::of(&args[0]), Numbers::ints(&args[1]));
-                Ok(Arc::new(json_column(rows, false, |i| json::find(s.get(i)?, &[Step::Index(n.get(i))]))))
+                Ok(Arc::new(json_column(rows, false, |i| {
+                    json::find(s.get(i)?, &[Step::Index(n.get(i))])
+                })))
             }),
         ));
     }
-    let Some(Type::List(of)) = args.ty(0).cloned() else { return Err(args.error(format!("{} is no list", args.describe(0)))) };
+    let Some(Type::List(of)) = args.ty(0).cloned() else {
+        return Err(args.error(format!("{} is no list", args.describe(0))));
+    };
     Ok(Outcome::Kernel(
         (*of).clone(),
         strict(*of, |args, rows, nulls| {
@@ -113,7 +146,10 @@ fn list_get(args: &mut Args<'_>) -> Result<Outcome> {
                 if nulls.as_ref().is_some_and(|x| x.is_null(i)) {
                     return None;
                 }
-                let (from, to) = (i64::from(list.value_offsets()[i * step]), i64::from(list.value_offsets()[i * step + 1]));
+                let (from, to) = (
+                    i64::from(list.value_offsets()[i * step]),
+                    i64::from(list.value_offsets()[i * step + 1]),
+                );
                 let n = n.get(i);
                 let at = if n < 0 { to.checked_add(n)? } else { from.checked_add(n)? };
                 (from..to).contains(&at).then_some(at as u32)
@@ -128,7 +164,9 @@ fn lists(v: &Value) -> (&ListArray, usize) {
 }
 
 fn list_contains(args: &mut Args<'_>) -> Result<Outcome> {
-    let Some(Type::List(of)) = args.ty(0).cloned() else { return Err(args.error(format!("{} is no list", args.describe(0)))) };
+    let Some(Type::List(of)) = args.ty(0).cloned() else {
+        return Err(args.error(format!("{} is no list", args.describe(0))));
+    };
     if matches!(*of, Type::List(_)) {
         return Err(args.error("lists of lists cannot be compared"));
     }
@@ -155,9 +193,14 @@ fn list_contains(args: &mut Args<'_>) -> Result<Outcome> {
                     }
                 }
                 let take = |a: &arrow_array::ArrayRef, rows: &[u32]| {
-                    arrow_select::take::take(a, &UInt32Array::from(rows.to_vec()), None).map(Value::Array).map_err(arrow_error)
+                    arrow_select::take::take(a, &UInt32Array::from(rows.to_vec()), None)
+                        .map(Value::Array)
+                        .map_err(arrow_error)
                 };
-                eq(&[take(list.values(), &pairs.0)?, take(args[1].array(), &pairs.1)?], pairs.0.len())?
+                eq(
+                    &[take(list.values(), &pairs.0)?, take(args[1].array(), &pairs.1)?],
+                    pairs.0.len(),
+                )?
             };
             let same = same.as_boolean();
             let hit = |i: usize| same.is_valid(i) && same.value(i);

@@ -1,4 +1,5 @@
-//! Times: milliseconds since the epoch in UTC. A length of time is an int of milliseconds, which `INTERVAL '10' SECOND` is too.
+//! Times: milliseconds since the epoch in UTC. A length of time is an int of milliseconds, which
+//! `INTERVAL '10' SECOND` is too.
 
 use super::{Args, Function, Outcome, row};
 use crate::calendar::days_in;
@@ -11,114 +12,177 @@ use arrow_buffer::{BooleanBuffer, NullBuffer};
 use wellhead_base::Result;
 
 pub(super) const TABLE: &[Function] = &[
-    row("date_trunc", &["trunc_time"], (2, 2), "date_trunc(unit, time): the begin of its second ... year; a week begins on Monday", |a| {
-        let unit = a.constant_word(0, "a unit of time", &TRUNC)?;
-        let f = truncation(&unit);
-        on_time(a, Type::Timestamp, f)
-    }),
+    row(
+        "date_trunc",
+        &["trunc_time"],
+        (2, 2),
+        "date_trunc(unit, time): the begin of its second ... year; a week begins on Monday",
+        |a| {
+            let unit = a.constant_word(0, "a unit of time", &TRUNC)?;
+            let f = truncation(&unit);
+            on_time(a, Type::Timestamp, f)
+        },
+    ),
     row(
         "date_part",
         &["datepart"],
         (2, 2),
-        "date_part(unit, time), EXTRACT(unit FROM time): year, month, day, hour, dow (0 is Sunday) ... as an int",
+        "date_part(unit, time), EXTRACT(unit FROM time): year, month, day, hour, dow (0 is Sunday) \
+         ... as an int",
         |a| {
             let unit = a.constant_word(0, "a part of a time", &PARTS)?;
             let f = part(&unit);
             on_time(a, Type::Int, f)
         },
     ),
-    row("time_bucket", &["date_bin"], (2, 2), "time_bucket(length, time): the begin of the stretch of that length, counted from the epoch", |a| {
-        match a.constant_text(0) {
-            Some(text) => {
-                let ms = crate::expr::parse_duration(text).map_err(|e| a.error(e.message()))?;
-                a.list[0] = super::super::typed::constant(&crate::expr::Scalar::Int(ms));
+    row(
+        "time_bucket",
+        &["date_bin"],
+        (2, 2),
+        "time_bucket(length, time): the begin of the stretch of that length, counted from the \
+         epoch",
+        |a| {
+            match a.constant_text(0) {
+                Some(text) => {
+                    let ms = crate::expr::parse_duration(text).map_err(|e| a.error(e.message()))?;
+                    a.list[0] = super::super::typed::constant(&crate::expr::Scalar::Int(ms));
+                }
+                None => a.want(0, &Type::Int)?,
             }
-            None => a.want(0, &Type::Int)?,
-        }
-        a.want(1, &Type::Timestamp)?;
-        Ok(Outcome::Kernel(
-            Type::Timestamp,
-            strict(Type::Timestamp, |args: &[Value], rows, nulls| {
-                let (length, time) = (Numbers::ints(&args[0]), Numbers::ints(&args[1]));
-                let floor = |i: usize| {
-                    let (n, t) = (length.get(i), time.get(i));
-                    if n <= 0 { None } else { t.div_euclid(n).checked_mul(n) }
-                };
-                Ok(times((0..rows).map(floor).collect(), nulls))
-            }),
-        ))
-    }),
-    row("to_timestamp", &["timestamp"], (1, 1), "to_timestamp(text or milliseconds): null where the text is not ISO 8601", |a| {
-        a.force(0, &Type::Timestamp)?;
-        Ok(Outcome::Done(a.list.swap_remove(0)))
-    }),
+            a.want(1, &Type::Timestamp)?;
+            Ok(Outcome::Kernel(
+                Type::Timestamp,
+                strict(Type::Timestamp, |args: &[Value], rows, nulls| {
+                    let (length, time) = (Numbers::ints(&args[0]), Numbers::ints(&args[1]));
+                    let floor = |i: usize| {
+                        let (n, t) = (length.get(i), time.get(i));
+                        if n <= 0 { None } else { t.div_euclid(n).checked_mul(n) }
+                    };
+                    Ok(times((0..rows).map(floor).collect(), nulls))
+                }),
+            ))
+        },
+    ),
+    row(
+        "to_timestamp",
+        &["timestamp"],
+        (1, 1),
+        "to_timestamp(text or milliseconds): null where the text is not ISO 8601",
+        |a| {
+            a.force(0, &Type::Timestamp)?;
+            Ok(Outcome::Done(a.list.swap_remove(0)))
+        },
+    ),
     row("to_timestamp_millis", &[], (1, 1), "to_timestamp_millis(text or milliseconds)", |a| {
         a.force(0, &Type::Timestamp)?;
         Ok(Outcome::Done(a.list.swap_remove(0)))
     }),
-    row("to_timestamp_seconds", &["from_unixtime"], (1, 1), "to_timestamp_seconds(text or seconds): a number may have a fraction", |a| {
-        if matches!(a.ty(0), None | Some(Type::String | Type::Timestamp)) {
-            a.force(0, &Type::Timestamp)?;
-            return Ok(Outcome::Done(a.list.swap_remove(0)));
-        }
-        a.want_number(0)?;
-        a.want(0, &Type::Float)?;
-        let ms = |x: f64| (x * 1000.0).round();
-        let read = move |x: f64| if ms(x).abs() < 9e18 { Some(ms(x) as i64) } else { None };
-        Ok(Outcome::Kernel(
-            Type::Timestamp,
-            strict(Type::Timestamp, move |args, rows, nulls| {
-                let x = Numbers::of::<Float64Type>(&args[0]);
-                Ok(times((0..rows).map(|i| read(x.get(i))).collect(), nulls))
-            }),
-        ))
-    }),
-    row("make_timestamp", &[], (6, 6), "make_timestamp(year, month, day, hour, minute, seconds): null where there is no such time", |a| {
-        (0..5).try_for_each(|i| a.want(i, &Type::Int))?;
-        a.want_number(5)?;
-        a.want(5, &Type::Float)?;
-        Ok(Outcome::Kernel(
-            Type::Timestamp,
-            strict(Type::Timestamp, |args, rows, nulls| {
-                let at = |i: usize, row: usize| Numbers::ints(&args[i]).get(row);
-                let one = |r: usize| {
-                    let ms = (Numbers::of::<Float64Type>(&args[5]).get(r) * 1000.0).round();
-                    let (h, m) = (at(3, r), at(4, r));
-                    let there = (0..24).contains(&h) && (0..60).contains(&m) && (0.0..60_000.0).contains(&ms);
-                    if there { Some(midnight(at(0, r), at(1, r), at(2, r))? + (h * 60 + m) * 60_000 + ms as i64) } else { None }
-                };
-                Ok(times((0..rows).map(one).collect(), nulls))
-            }),
-        ))
-    }),
-    row("make_date", &[], (3, 3), "make_date(year, month, day): its midnight; null where there is no such day", |a| {
-        (0..3).try_for_each(|i| a.want(i, &Type::Int))?;
-        Ok(Outcome::Kernel(
-            Type::Timestamp,
-            strict(Type::Timestamp, |args, rows, nulls| {
-                let at = |i: usize, row: usize| Numbers::ints(&args[i]).get(row);
-                Ok(times((0..rows).map(|r| midnight(at(0, r), at(1, r), at(2, r))).collect(), nulls))
-            }),
-        ))
-    }),
-    row("add_months", &[], (2, 2), "add_months(time, n), time + INTERVAL '1 month': the same day n months on, or that month's last", |a| {
-        a.want(0, &Type::Timestamp)?;
-        a.want(1, &Type::Int)?;
-        Ok(Outcome::Kernel(
-            Type::Timestamp,
-            strict(Type::Timestamp, |args, rows, nulls| {
-                let (t, n) = (Numbers::ints(&args[0]), Numbers::ints(&args[1]));
-                let one = |i: usize| {
-                    let t = t.get(i);
-                    let (year, month, day) = date_of(t.div_euclid(DAY_MS));
-                    let months = (year * 12 + month - 1).checked_add(n.get(i)).filter(|m| (-3_000_000..3_000_000).contains(m))?;
-                    let (year, month) = (months.div_euclid(12), months.rem_euclid(12) + 1);
-                    Some(days_of(year, month, day.min(days_in(year, month))) * DAY_MS + t.rem_euclid(DAY_MS))
-                };
-                Ok(times((0..rows).map(one).collect(), nulls))
-            }),
-        ))
-    }),
+    row(
+        "to_timestamp_seconds",
+        &["from_unixtime"],
+        (1, 1),
+        "to_timestamp_seconds(text or seconds): a number may have a fraction",
+        |a| {
+            if matches!(a.ty(0), None | Some(Type::String | Type::Timestamp)) {
+                a.force(0, &Type::Timestamp)?;
+                return Ok(Outcome::Done(a.list.swap_remove(0)));
+            }
+            a.want_number(0)?;
+            a.want(0, &Type::Float)?;
+            let ms = |x: f64| (x * 1000.0).round();
+            let read = move |x: f64| if ms(x).abs() < 9e18 { Some(ms(x) as i64) } else { None };
+            Ok(Outcome::Kernel(
+                Type::Timestamp,
+                strict(Type::Timestamp, move |args, rows, nulls| {
+                    let x = Numbers::of::<Float64Type>(&args[0]);
+                    Ok(times((0..rows).map(|i| read(x.get(i))).collect(), nulls))
+                }),
+            ))
+        },
+    ),
+    row(
+        "make_timestamp",
+        &[],
+        (6, 6),
+        "make_timestamp(year, month, day, hour, minute, seconds): null where there is no such time",
+        |a| {
+            (0..5).try_for_each(|i| a.want(i, &Type::Int))?;
+            a.want_number(5)?;
+            a.want(5, &Type::Float)?;
+            Ok(Outcome::Kernel(
+                Type::Timestamp,
+                strict(Type::Timestamp, |args, rows, nulls| {
+                    let at = |i: usize, row: usize| Numbers::ints(&args[i]).get(row);
+                    let one = |r: usize| {
+                        let ms = (Numbers::of::<Float64Type>(&args[5]).get(r) * 1000.0).round();
+                        let (h, m) = (at(3, r), at(4, r));
+                        let there = (0..24).contains(&h)
+                            && (0..60).contains(&m)
+                            && (0.0..60_000.0).contains(&ms);
+                        if there {
+                            Some(
+                                midnight(at(0, r), at(1, r), at(2, r))?
+                                    + (h * 60 + m) * 60_000
+                                    + ms as i64,
+                            )
+                        } else {
+                            None
+                        }
+                    };
+                    Ok(times((0..rows).map(one).collect(), nulls))
+                }),
+            ))
+        },
+    ),
+    row(
+        "make_date",
+        &[],
+        (3, 3),
+        "make_date(year, month, day): its midnight; null where there is no such day",
+        |a| {
+            (0..3).try_for_each(|i| a.want(i, &Type::Int))?;
+            Ok(Outcome::Kernel(
+                Type::Timestamp,
+                strict(Type::Timestamp, |args, rows, nulls| {
+                    let at = |i: usize, row: usize| Numbers::ints(&args[i]).get(row);
+                    Ok(times(
+                        (0..rows).map(|r| midnight(at(0, r), at(1, r), at(2, r))).collect(),
+                        nulls,
+                    ))
+                }),
+            ))
+        },
+    ),
+    row(
+        "add_months",
+        &[],
+        (2, 2),
+        "add_months(time, n), time + INTERVAL '1 month': the same day n months on, or that month's \
+         last",
+        |a| {
+            a.want(0, &Type::Timestamp)?;
+            a.want(1, &Type::Int)?;
+            Ok(Outcome::Kernel(
+                Type::Timestamp,
+                strict(Type::Timestamp, |args, rows, nulls| {
+                    let (t, n) = (Numbers::ints(&args[0]), Numbers::ints(&args[1]));
+                    let one = |i: usize| {
+                        let t = t.get(i);
+                        let (year, month, day) = date_of(t.div_euclid(DAY_MS));
+                        let months = (year * 12 + month - 1)
+                            .checked_add(n.get(i))
+                            .filter(|m| (-3_000_000..3_000_000).contains(m))?;
+                        let (year, month) = (months.div_euclid(12), months.rem_euclid(12) + 1);
+                        Some(
+                            days_of(year, month, day.min(days_in(year, month))) * DAY_MS
+                                + t.rem_euclid(DAY_MS),
+                        )
+                    };
+                    Ok(times((0..rows).map(one).collect(), nulls))
+                }),
+            ))
+        },
+    ),
     row("epoch_ms", &["unix_millis"], (1, 1), "epoch_ms(time): milliseconds since 1970", |a| {
         a.want(0, &Type::Timestamp)?;
         a.force(0, &Type::Int)?;
@@ -127,7 +191,9 @@ pub(super) const TABLE: &[Function] = &[
 ];
 
 fn midnight(year: i64, month: i64, day: i64) -> Option<i64> {
-    let there = (-250_000..250_000).contains(&year) && (1..=12).contains(&month) && (1..=days_in(year, month)).contains(&day);
+    let there = (-250_000..250_000).contains(&year)
+        && (1..=12).contains(&month)
+        && (1..=days_in(year, month)).contains(&day);
     there.then(|| days_of(year, month, day) * DAY_MS)
 }
 fn times(values: Vec<Option<i64>>, nulls: Option<NullBuffer>) -> ArrayRef {
@@ -137,7 +203,11 @@ fn times(values: Vec<Option<i64>>, nulls: Option<NullBuffer>) -> ArrayRef {
 }
 
 /// A function of the second argument, a time; the first is a constant that made the function.
-fn on_time(args: &mut Args<'_>, result: Type, f: Box<dyn Fn(i64) -> i64 + Send + Sync>) -> Result<Outcome> {
+fn on_time(
+    args: &mut Args<'_>,
+    result: Type,
+    f: Box<dyn Fn(i64) -> i64 + Send + Sync>,
+) -> Result<Outcome> {
     args.want(1, &Type::Timestamp)?;
     args.list.remove(0);
     Ok(of_time(result, f))
@@ -147,11 +217,28 @@ pub(super) fn of_time(result: Type, f: Box<dyn Fn(i64) -> i64 + Send + Sync>) ->
     let ty = result.clone();
     Outcome::Kernel(
         result,
-        strict(ty.clone(), move |args, _, nulls| Ok(int_column(Numbers::ints(&args[0]).values.iter().map(|t| f(*t)).collect(), nulls, &ty))),
+        strict(ty.clone(), move |args, _, nulls| {
+            Ok(int_column(
+                Numbers::ints(&args[0]).values.iter().map(|t| f(*t)).collect(),
+                nulls,
+                &ty,
+            ))
+        }),
     )
 }
 
-const TRUNC: [&str; 10] = ["microsecond", "millisecond", "second", "minute", "hour", "day", "week", "month", "quarter", "year"];
+const TRUNC: [&str; 10] = [
+    "microsecond",
+    "millisecond",
+    "second",
+    "minute",
+    "hour",
+    "day",
+    "week",
+    "month",
+    "quarter",
+    "year",
+];
 const PARTS: [&str; 17] = [
     "year",
     "isoyear",

@@ -29,7 +29,11 @@ fn comparison() {
         ("raw = 'abc'", "bool", "true | false | null | false"),
         ("ts > '2024-01-01'", "bool", "false | true | null | false"),
         ("ts = 0", "bool", "true | false | null | false"),
-        ("ts BETWEEN '1970-01-01' AND '2024-02-29T12:34:56.789Z'", "bool", "true | true | null | false"),
+        (
+            "ts BETWEEN '1970-01-01' AND '2024-02-29T12:34:56.789Z'",
+            "bool",
+            "true | true | null | false",
+        ),
         ("a = NULL", "bool", "null | null | null | null"),
         ("a IS NULL", "bool", "false | false | true | false"),
         ("a IS NOT NULL", "bool", "true | true | false | true"),
@@ -115,7 +119,11 @@ fn texts() {
         ("length(raw)", "int", "3 | 2 | null | 0"),
         ("length(l)", "int", "3 | null | 0 | 1"),
         ("s || '-' || a", "string", r#""Hello-1" | "żółw x--7" | null | "-9223372036854775807""#),
-        ("concat(s, '-', NULL, a)", "string", r#""Hello-1" | "żółw x--7" | "-" | "-9223372036854775807""#),
+        (
+            "concat(s, '-', NULL, a)",
+            "string",
+            r#""Hello-1" | "żółw x--7" | "-" | "-9223372036854775807""#,
+        ),
         ("contains(s, t)", "bool", "true | false | null | false"),
         ("contains(s, 'l')", "bool", "true | false | null | false"),
         ("starts_with(s, 'ż')", "bool", "false | true | null | false"),
@@ -150,7 +158,11 @@ fn texts() {
         ("rpad(s, 3)", "string", r#""Hel" | "żół" | null | "   ""#),
         ("lpad(s, a)", "string", r#""H" | "" | null | null"#),
         ("split(s, 'l')", "list<string>", r#"["He","","o"] | ["żółw x"] | null | [""]"#),
-        ("split(t, '')", "list<string>", r#"["e","l","l"] | ["1","2",".","5"] | null | [" ","t","r","u","e"," "]"#),
+        (
+            "split(t, '')",
+            "list<string>",
+            r#"["e","l","l"] | ["1","2",".","5"] | null | [" ","t","r","u","e"," "]"#,
+        ),
         ("split_part(t, '.', 1)", "string", r#""ell" | "12" | null | " true ""#),
         ("split_part(t, '.', -1)", "string", r#""ell" | "5" | null | " true ""#),
         ("split_part(t, '.', 3)", "string", r#""" | "" | null | """#),
@@ -180,7 +192,11 @@ fn choices() {
         ("if(p, a, b)", "int", "1 | 0 | null | 9223372036854775807"),
         ("if(a > 0, 'yes', NULL)", "string", r#""yes" | null | null | "yes""#),
         ("CASE WHEN p THEN 1 WHEN a < 0 THEN 2.5 END", "float", "1.0 | 2.5 | null | 1.0"),
-        ("CASE a WHEN 1 THEN 'one' WHEN -7 THEN s ELSE '?' END", "string", r#""one" | "żółw x" | "?" | "?""#),
+        (
+            "CASE a WHEN 1 THEN 'one' WHEN -7 THEN s ELSE '?' END",
+            "string",
+            r#""one" | "żółw x" | "?" | "?""#,
+        ),
         ("CASE _topic WHEN 'bids' THEN a ELSE b END", "int", "1 | -7 | null | 9223372036854775807"),
         ("CASE WHEN 1 = 1 THEN 3 ELSE 4 END", "int", "3 | 3 | 3 | 3"),
     ]);
@@ -189,14 +205,46 @@ fn choices() {
 #[test]
 fn times() {
     table(&[
-        ("date_trunc('second', ts)", "timestamp", r#""1970-01-01T00:00:00.000Z" | "2024-02-29T12:34:56.000Z" | null | "1969-12-31T23:59:59.000Z""#),
-        ("date_trunc('minutes', ts)", "timestamp", r#""1970-01-01T00:00:00.000Z" | "2024-02-29T12:34:00.000Z" | null | "1969-12-31T23:59:00.000Z""#),
-        ("date_trunc('hour', ts)", "timestamp", r#""1970-01-01T00:00:00.000Z" | "2024-02-29T12:00:00.000Z" | null | "1969-12-31T23:00:00.000Z""#),
-        ("date_trunc('day', ts)", "timestamp", r#""1970-01-01T00:00:00.000Z" | "2024-02-29T00:00:00.000Z" | null | "1969-12-31T00:00:00.000Z""#),
-        ("date_trunc('week', ts)", "timestamp", r#""1969-12-29T00:00:00.000Z" | "2024-02-26T00:00:00.000Z" | null | "1969-12-29T00:00:00.000Z""#),
-        ("date_trunc('month', ts)", "timestamp", r#""1970-01-01T00:00:00.000Z" | "2024-02-01T00:00:00.000Z" | null | "1969-12-01T00:00:00.000Z""#),
-        ("date_trunc('quarter', ts)", "timestamp", r#""1970-01-01T00:00:00.000Z" | "2024-01-01T00:00:00.000Z" | null | "1969-10-01T00:00:00.000Z""#),
-        ("date_trunc('year', ts)", "timestamp", r#""1970-01-01T00:00:00.000Z" | "2024-01-01T00:00:00.000Z" | null | "1969-01-01T00:00:00.000Z""#),
+        (
+            "date_trunc('second', ts)",
+            "timestamp",
+            r#""1970-01-01T00:00:00.000Z" | "2024-02-29T12:34:56.000Z" | null | "1969-12-31T23:59:59.000Z""#,
+        ),
+        (
+            "date_trunc('minutes', ts)",
+            "timestamp",
+            r#""1970-01-01T00:00:00.000Z" | "2024-02-29T12:34:00.000Z" | null | "1969-12-31T23:59:00.000Z""#,
+        ),
+        (
+            "date_trunc('hour', ts)",
+            "timestamp",
+            r#""1970-01-01T00:00:00.000Z" | "2024-02-29T12:00:00.000Z" | null | "1969-12-31T23:00:00.000Z""#,
+        ),
+        (
+            "date_trunc('day', ts)",
+            "timestamp",
+            r#""1970-01-01T00:00:00.000Z" | "2024-02-29T00:00:00.000Z" | null | "1969-12-31T00:00:00.000Z""#,
+        ),
+        (
+            "date_trunc('week', ts)",
+            "timestamp",
+            r#""1969-12-29T00:00:00.000Z" | "2024-02-26T00:00:00.000Z" | null | "1969-12-29T00:00:00.000Z""#,
+        ),
+        (
+            "date_trunc('month', ts)",
+            "timestamp",
+            r#""1970-01-01T00:00:00.000Z" | "2024-02-01T00:00:00.000Z" | null | "1969-12-01T00:00:00.000Z""#,
+        ),
+        (
+            "date_trunc('quarter', ts)",
+            "timestamp",
+            r#""1970-01-01T00:00:00.000Z" | "2024-01-01T00:00:00.000Z" | null | "1969-10-01T00:00:00.000Z""#,
+        ),
+        (
+            "date_trunc('year', ts)",
+            "timestamp",
+            r#""1970-01-01T00:00:00.000Z" | "2024-01-01T00:00:00.000Z" | null | "1969-01-01T00:00:00.000Z""#,
+        ),
         ("EXTRACT(YEAR FROM ts)", "int", "1970 | 2024 | null | 1969"),
         ("date_part('quarter', ts)", "int", "1 | 1 | null | 4"),
         ("EXTRACT(MONTH FROM ts)", "int", "1 | 2 | null | 12"),
@@ -210,8 +258,16 @@ fn times() {
         ("EXTRACT(SECOND FROM ts)", "int", "0 | 56 | null | 59"),
         ("date_part('millisecond', ts)", "int", "0 | 56789 | null | 59999"),
         ("date_part('epoch', ts)", "int", "0 | 1709210096 | null | -1"),
-        ("ts + INTERVAL '1' HOUR", "timestamp", r#""1970-01-01T01:00:00.000Z" | "2024-02-29T13:34:56.789Z" | null | "1970-01-01T00:59:59.999Z""#),
-        ("ts - INTERVAL '2 days'", "timestamp", r#""1969-12-30T00:00:00.000Z" | "2024-02-27T12:34:56.789Z" | null | "1969-12-29T23:59:59.999Z""#),
+        (
+            "ts + INTERVAL '1' HOUR",
+            "timestamp",
+            r#""1970-01-01T01:00:00.000Z" | "2024-02-29T13:34:56.789Z" | null | "1970-01-01T00:59:59.999Z""#,
+        ),
+        (
+            "ts - INTERVAL '2 days'",
+            "timestamp",
+            r#""1969-12-30T00:00:00.000Z" | "2024-02-27T12:34:56.789Z" | null | "1969-12-29T23:59:59.999Z""#,
+        ),
         ("ts - '1970-01-01'", "int", "0 | 1709210096789 | null | -1"),
         ("ts - _timestamp", "int", "-1000 | 1709210094789 | null | -4001"),
         (
@@ -219,9 +275,21 @@ fn times() {
             "timestamp",
             r#""1970-01-01T00:00:00.000Z" | "2024-02-29T12:30:00.000Z" | null | "1969-12-31T23:50:00.000Z""#,
         ),
-        ("time_bucket(b, ts)", "timestamp", r#""1970-01-01T00:00:00.000Z" | null | null | "1969-12-31T23:59:59.997Z""#),
-        ("to_timestamp(b)", "timestamp", r#""1970-01-01T00:00:00.002Z" | "1970-01-01T00:00:00.000Z" | null | "1970-01-01T00:00:00.003Z""#),
-        ("to_timestamp('2024-02-29 12:34:56+02:00') = TIMESTAMP '2024-02-29 10:34:56'", "bool", "true | true | true | true"),
+        (
+            "time_bucket(b, ts)",
+            "timestamp",
+            r#""1970-01-01T00:00:00.000Z" | null | null | "1969-12-31T23:59:59.997Z""#,
+        ),
+        (
+            "to_timestamp(b)",
+            "timestamp",
+            r#""1970-01-01T00:00:00.002Z" | "1970-01-01T00:00:00.000Z" | null | "1970-01-01T00:00:00.003Z""#,
+        ),
+        (
+            "to_timestamp('2024-02-29 12:34:56+02:00') = TIMESTAMP '2024-02-29 10:34:56'",
+            "bool",
+            "true | true | true | true",
+        ),
         ("to_timestamp(s)", "timestamp", "null | null | null | null"),
         ("epoch_ms(ts)", "int", "0 | 1709210096789 | null | -1"),
     ]);
@@ -238,7 +306,11 @@ fn json_and_lists() {
         ("j[0]", "json", "null | 1 | null | null"),
         ("json_value(j, '$.s')", "string", r#""hi" | null | null | null"#),
         ("json_value(j, '$.n')", "string", "null | null | null | null"),
-        ("json_value(j, '$.a')", "string", r#""{\"b\":[10,20.5,\"x\\u00e9\"]}" | null | null | null"#),
+        (
+            "json_value(j, '$.a')",
+            "string",
+            r#""{\"b\":[10,20.5,\"x\\u00e9\"]}" | null | null | null"#,
+        ),
         (
             "json_value(j, '$')",
             "string",
@@ -260,10 +332,22 @@ fn json_and_lists() {
         ("list_contains(split(s, ''), t)", "bool", "false | false | null | false"),
         ("list_contains(split(s, ''), left(s, 1))", "bool", "true | true | null | false"),
         ("CAST(l AS json)", "json", r#"["u",null,"w"] | null | [] | ["w"]"#),
-        ("CAST('[1, \"x\", null, 2.5]' AS int[])", "list<int>", "[1,null,null,3] | [1,null,null,3] | [1,null,null,3] | [1,null,null,3]"),
-        ("CAST(CAST('[{\"a\":1}]' AS json) AS string[])", "list<string>", r#"["{\"a\":1}"] | ["{\"a\":1}"] | ["{\"a\":1}"] | ["{\"a\":1}"]"#),
+        (
+            "CAST('[1, \"x\", null, 2.5]' AS int[])",
+            "list<int>",
+            "[1,null,null,3] | [1,null,null,3] | [1,null,null,3] | [1,null,null,3]",
+        ),
+        (
+            "CAST(CAST('[{\"a\":1}]' AS json) AS string[])",
+            "list<string>",
+            r#"["{\"a\":1}"] | ["{\"a\":1}"] | ["{\"a\":1}"] | ["{\"a\":1}"]"#,
+        ),
         ("CAST('[1],2' AS int[])", "list<int>", "null | null | null | null"),
-        ("CAST(split('1,x,3', ',') AS int[])", "list<int>", "[1,null,3] | [1,null,3] | [1,null,3] | [1,null,3]"),
+        (
+            "CAST(split('1,x,3', ',') AS int[])",
+            "list<int>",
+            "[1,null,3] | [1,null,3] | [1,null,3] | [1,null,3]",
+        ),
     ]);
 }
 
@@ -272,7 +356,11 @@ fn hashes_and_encodings() {
     table(&[
         // The vectors of XXH64's own tests, with seed 0.
         ("hash('') = -1205034819632174695", "bool", "true | true | true | true"),
-        ("hash('abc')", "int", "4952883123889572249 | 4952883123889572249 | 4952883123889572249 | 4952883123889572249"),
+        (
+            "hash('abc')",
+            "int",
+            "4952883123889572249 | 4952883123889572249 | 4952883123889572249 | 4952883123889572249",
+        ),
         ("hash(NULL) = hash('')", "bool", "false | false | false | false"),
         ("hash(x) = hash(y)", "bool", "false | true | true | true"),
         ("hash(a, b) = hash(b, a)", "bool", "false | false | true | false"),
@@ -280,14 +368,26 @@ fn hashes_and_encodings() {
         // As Kafka's Utils.murmur2 prints them (UtilsTest.testMurmur2).
         ("murmur2('21')", "int", "-973932308 | -973932308 | -973932308 | -973932308"),
         ("murmur2('foobar')", "int", "-790332482 | -790332482 | -790332482 | -790332482"),
-        ("murmur2(X'612d6c6974746c652d6269742d6c6f6e672d737472696e67')", "int", "-985981536 | -985981536 | -985981536 | -985981536"),
-        ("kafka_partition('foobar', 10) = (murmur2('foobar') + 2147483648) % 10", "bool", "true | true | true | true"),
+        (
+            "murmur2(X'612d6c6974746c652d6269742d6c6f6e672d737472696e67')",
+            "int",
+            "-985981536 | -985981536 | -985981536 | -985981536",
+        ),
+        (
+            "kafka_partition('foobar', 10) = (murmur2('foobar') + 2147483648) % 10",
+            "bool",
+            "true | true | true | true",
+        ),
         ("kafka_partition(s, b)", "int", "0 | null | null | 0"),
         ("hex(raw)", "string", r#""616263" | "ff00" | null | """#),
         ("unhex('FF00') = X'ff00'", "bool", "true | true | true | true"),
         ("unhex(s)", "bytes", r#"null | null | null | """#),
         ("base64(raw)", "string", r#""YWJj" | "/wA=" | null | """#),
-        ("unbase64('_wA') = X'ff00' AND unbase64('/wA=') = X'ff00'", "bool", "true | true | true | true"),
+        (
+            "unbase64('_wA') = X'ff00' AND unbase64('/wA=') = X'ff00'",
+            "bool",
+            "true | true | true | true",
+        ),
         ("unbase64(s)", "bytes", r#"null | null | null | """#),
     ]);
 }
@@ -305,16 +405,28 @@ fn casts() {
         ("1e19::int", "int", "null | null | null | null"),
         ("p::int", "int", "1 | 0 | null | 1"),
         ("b::bool", "bool", "true | false | null | true"),
-        ("ts::string", "string", r#""1970-01-01T00:00:00.000Z" | "2024-02-29T12:34:56.789Z" | null | "1969-12-31T23:59:59.999Z""#),
+        (
+            "ts::string",
+            "string",
+            r#""1970-01-01T00:00:00.000Z" | "2024-02-29T12:34:56.789Z" | null | "1969-12-31T23:59:59.999Z""#,
+        ),
         ("ts::int", "int", "0 | 1709210096789 | null | -1"),
-        ("a::timestamp::string", "string", r#""1970-01-01T00:00:00.001Z" | "1969-12-31T23:59:59.993Z" | null | null"#),
+        (
+            "a::timestamp::string",
+            "string",
+            r#""1970-01-01T00:00:00.001Z" | "1969-12-31T23:59:59.993Z" | null | null"#,
+        ),
         ("raw::string", "string", r#""abc" | null | null | """#),
         ("s::bytes::string = s", "bool", "true | true | null | true"),
         ("s::json", "json", "null | null | null | null"),
         ("a::json", "json", "1 | -7 | null | 9223372036854775807"),
         ("x::json", "json", "1.5 | -0.0 | null | null"),
         ("(s || '\"')::string::bytes::string", "string", r#""Hello\"" | "żółw x\"" | null | "\"""#),
-        ("ts::json", "json", r#""1970-01-01T00:00:00.000Z" | "2024-02-29T12:34:56.789Z" | null | "1969-12-31T23:59:59.999Z""#),
+        (
+            "ts::json",
+            "json",
+            r#""1970-01-01T00:00:00.000Z" | "2024-02-29T12:34:56.789Z" | null | "1969-12-31T23:59:59.999Z""#,
+        ),
         ("j::int", "int", "null | null | null | 17"),
         ("NULL::timestamp", "timestamp", "null | null | null | null"),
     ]);
@@ -323,7 +435,11 @@ fn casts() {
 #[test]
 fn places_of_records() {
     table(&[
-        ("_topic || '/' || _partition || '/' || _offset", "string", r#""bids/3/10" | "bids/3/11" | "bids/3/12" | "bids/3/13""#),
+        (
+            "_topic || '/' || _partition || '/' || _offset",
+            "string",
+            r#""bids/3/10" | "bids/3/11" | "bids/3/12" | "bids/3/13""#,
+        ),
         ("_timestamp::int", "int", "1000 | 2000 | 3000 | 4000"),
         ("\"Odd name\" + 1", "int", "6 | 7 | null | 8"),
     ]);
@@ -332,7 +448,10 @@ fn places_of_records() {
     let c = Chunk::new(schema, vec![Arc::new(StringArray::from(vec!["x"]))], vec![7]);
     assert_eq!(run(&Expr::parse("_topic").unwrap(), &c).unwrap().0, "null");
     assert_eq!(run(&Expr::parse("_partition IS NULL").unwrap(), &c).unwrap().0, "true");
-    assert_eq!(run(&Expr::parse("_offset").unwrap(), &c).unwrap(), (r#""x""#.to_owned(), Type::String));
+    assert_eq!(
+        run(&Expr::parse("_offset").unwrap(), &c).unwrap(),
+        (r#""x""#.to_owned(), Type::String)
+    );
 }
 
 #[test]
@@ -361,13 +480,19 @@ fn wrong_types_are_named() {
     for (text, parts) in wrong {
         fails(Expr::parse(text).unwrap_or_else(|e| panic!("{text}: {}", e.message())), parts);
     }
-    assert!(Bound::condition(&col("a"), &chunk().schema).unwrap_err().message().contains("is int, not bool"));
+    assert!(
+        Bound::condition(&col("a"), &chunk().schema)
+            .unwrap_err()
+            .message()
+            .contains("is int, not bool")
+    );
     assert!(Bound::condition(&Expr::Lit(Scalar::Null), &chunk().schema).is_ok());
     let b = Bound::new(&col("a"), &chunk().schema).unwrap();
     assert!(b.filter(&chunk()).unwrap_err().message().contains("no condition"));
 }
 
-/// Whatever a row of the table promises, calling it with any types must give a result or an error, and never a panic.
+/// Whatever a row of the table promises, calling it with any types must give a result or an error,
+/// and never a panic.
 #[test]
 fn nothing_panics() {
     let c = chunk();
@@ -387,7 +512,8 @@ fn nothing_panics() {
     for f in all() {
         let counts = f.args.0..=f.args.1.min(f.args.0.max(3));
         for n in counts {
-            // Behind the third argument they come again: all of them in every place would be millions.
+            // Behind the third argument they come again: all of them in every place would be
+            // millions.
             let varied = n.min(3);
             let mut place = vec![0; varied];
             loop {

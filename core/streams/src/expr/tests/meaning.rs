@@ -1,11 +1,15 @@
-//! What expressions mean, by vectors/meaning.tsv: the same file is asked of the engine that answers questions which end, and of DuckDB.
+//! What expressions mean, by vectors/meaning.tsv: the same file is asked of the engine that answers
+//! questions which end, and of DuckDB.
 
 use super::*;
 use crate::format::Format;
 
-/// The file's table of four rows, and its lines: an expression, its type, what it gives for each row as JSON.
+/// The file's table of four rows, and its lines: an expression, its type, what it gives for each
+/// row as JSON.
 fn vectors() -> (Chunk, Vec<Vec<&'static str>>) {
-    let lines = include_str!("../../../vectors/meaning.tsv").lines().filter(|l| !l.is_empty() && !l.starts_with('#'));
+    let lines = include_str!("../../../vectors/meaning.tsv")
+        .lines()
+        .filter(|l| !l.is_empty() && !l.starts_with('#'));
     let mut lines = lines.map(|l| l.split('\t').collect::<Vec<_>>());
     let columns = lines.next().expect("the columns");
     let fields = columns[1..].iter().map(|c| {
@@ -23,10 +27,21 @@ fn vectors() -> (Chunk, Vec<Vec<&'static str>>) {
 fn values(ty: &Type, column: &ArrayRef) -> Vec<String> {
     let (mut out, mut ends) = (Vec::new(), Vec::new());
     let fields = [Field::new("x", ty.clone())];
-    Format::Json.encoder(&fields).unwrap().encode(std::slice::from_ref(column), &mut out, &mut ends).unwrap();
+    Format::Json
+        .encoder(&fields)
+        .unwrap()
+        .encode(std::slice::from_ref(column), &mut out, &mut ends)
+        .unwrap();
     let text = String::from_utf8(out).unwrap();
     let mut from = 0;
-    let one = |end: usize| text[std::mem::replace(&mut from, end)..end].strip_prefix("{\"x\":").unwrap().strip_suffix('}').unwrap().to_owned();
+    let one = |end: usize| {
+        text[std::mem::replace(&mut from, end)..end]
+            .strip_prefix("{\"x\":")
+            .unwrap()
+            .strip_suffix('}')
+            .unwrap()
+            .to_owned()
+    };
     ends.into_iter().map(one).collect()
 }
 
@@ -36,9 +51,14 @@ fn expressions_mean_what_the_table_says() {
     assert!(lines.len() > 150, "{} lines", lines.len());
     let mut wrong = Vec::new();
     for line in lines {
-        let got = Expr::parse(line[0]).and_then(|e| Bound::new(&e, &chunk.schema)).and_then(|b| Ok((b.ty().clone(), b.eval(&chunk)?)));
+        let got = Expr::parse(line[0])
+            .and_then(|e| Bound::new(&e, &chunk.schema))
+            .and_then(|b| Ok((b.ty().clone(), b.eval(&chunk)?)));
         let got = match got {
-            Ok((ty, column)) => std::iter::once(ty.to_string()).chain(values(&ty, &column)).collect::<Vec<_>>().join("\t"),
+            Ok((ty, column)) => std::iter::once(ty.to_string())
+                .chain(values(&ty, &column))
+                .collect::<Vec<_>>()
+                .join("\t"),
             Err(e) => e.message().to_owned(),
         };
         if got != line.get(1..6).unwrap_or_default().join("\t") {

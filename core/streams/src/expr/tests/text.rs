@@ -8,7 +8,10 @@ use proptest::prelude::*;
 fn read_and_written() {
     // What is read, and its one text.
     let rows = [
-        ("price*1.1>100 and lower(side)='buy'", "(((price * 1.1) > 100) AND (lower(side) = 'buy'))"),
+        (
+            "price*1.1>100 and lower(side)='buy'",
+            "(((price * 1.1) > 100) AND (lower(side) = 'buy'))",
+        ),
         ("a and b and c or d", "((a AND b AND c) OR d)"),
         ("a and (b and c)", "(a AND (b AND c))"),
         ("1 + 2 * -3", "(1 + (2 * -3))"),
@@ -48,7 +51,10 @@ fn read_and_written() {
         ("payload -> 'a' ->> 'b'", "json_value(payload, '$.a.b')"),
         ("l[0]", "list_get(l, 0)"),
         ("\"Weird \"\"one\"\"\" + \"select\"", "(\"Weird \"\"one\"\"\" + \"select\")"),
-        ("timestamp + key + value + date + time + status + name", "((((((timestamp + key) + value) + date) + time) + status) + name)"),
+        (
+            "timestamp + key + value + date + time + status + name",
+            "((((((timestamp + key) + value) + date) + time) + status) + name)",
+        ),
         ("a is distinct from b", "(a IS DISTINCT FROM b)"),
         ("a is true", "coalesce(a, false)"),
         ("1_000", "1000"),
@@ -57,7 +63,11 @@ fn read_and_written() {
         let e = Expr::parse(text).unwrap_or_else(|e| panic!("{text}: {}", e.message()));
         assert_eq!(e.to_string(), want, "{text}");
         // As text, for NaN is not equal to itself.
-        assert_eq!(format!("{:?}", Expr::parse(want).unwrap()), format!("{e:?}"), "{want} reads back");
+        assert_eq!(
+            format!("{:?}", Expr::parse(want).unwrap()),
+            format!("{e:?}"),
+            "{want} reads back"
+        );
     }
 }
 
@@ -67,7 +77,10 @@ fn wrong_texts_say_where() {
         ("", &["an expression", "at the end"]),
         ("a +", &["an expression", "at the end"]),
         ("a b", &["the expression ends before this", "column 3", "\"b\""]),
-        ("a > 1 AND\n  lowr(s) = 'x'", &["there is no function lowr; did you mean lower?", "line 2, column 3"]),
+        (
+            "a > 1 AND\n  lowr(s) = 'x'",
+            &["there is no function lowr; did you mean lower?", "line 2, column 3"],
+        ),
         ("(a", &["Expected: )", "at the end"]),
         ("'open", &["Unterminated"]),
         ("sum(a) OVER (ORDER BY b)", &["nothing else"]),
@@ -85,7 +98,8 @@ fn wrong_texts_say_where() {
     ];
     let mut wrong = Vec::new();
     for (text, parts) in rows {
-        let message = Expr::parse(text).map_or_else(|e| e.message().to_owned(), |e| format!("read as {e}"));
+        let message =
+            Expr::parse(text).map_or_else(|e| e.message().to_owned(), |e| format!("read as {e}"));
         if parts.iter().any(|p| !message.contains(p)) {
             wrong.push(format!("{text}: \"{message}\" does not say {parts:?}"));
         }
@@ -105,14 +119,25 @@ fn depth_is_bounded() {
     ] {
         let _ = Expr::parse(&text);
     }
-    assert!(Expr::parse(&format!("a{}", " + a".repeat(1900))).unwrap_err().message().contains("64 deep"));
-    assert!(Expr::parse(&format!("a{}", " + a".repeat(40_000))).unwrap_err().message().contains("at most 4000 words"));
+    assert!(
+        Expr::parse(&format!("a{}", " + a".repeat(1900)))
+            .unwrap_err()
+            .message()
+            .contains("64 deep")
+    );
+    assert!(
+        Expr::parse(&format!("a{}", " + a".repeat(40_000)))
+            .unwrap_err()
+            .message()
+            .contains("at most 4000 words")
+    );
     // A long list of conditions is wide and not deep.
     let many = Expr::parse(&format!("a = 0{}", " OR a = 1".repeat(900))).unwrap();
     check(many, "bool", "true | false | null | false");
 }
 
-/// As in a JSON column that is read whole: of members with one name the last counts, at every step of a path.
+/// As in a JSON column that is read whole: of members with one name the last counts, at every step
+/// of a path.
 #[test]
 fn of_members_with_one_name_the_last_counts() {
     for (text, path, want) in [
@@ -128,13 +153,19 @@ fn of_members_with_one_name_the_last_counts() {
     }
 }
 
-/// Every word of the parser is either quoted or reads as a column: a new version of it may not change that.
+/// Every word of the parser is either quoted or reads as a column: a new version of it may not
+/// change that.
 #[test]
 fn every_keyword_as_a_column() {
     let mut unreadable = BTreeSet::new();
     for word in sqlparser::keywords::ALL_KEYWORDS {
         for name in [word.to_ascii_lowercase(), (*word).to_owned()] {
-            for e in [col(&name), col(&name) + 1, call("lower", [col(&name), "x".into()]), case().when(col(&name), col(&name)).end()] {
+            for e in [
+                col(&name),
+                col(&name) + 1,
+                call("lower", [col(&name), "x".into()]),
+                case().when(col(&name), col(&name)).end(),
+            ] {
                 if Expr::parse(&e.to_string()).ok() != Some(e) {
                     unreadable.insert(word.to_ascii_lowercase());
                 }
@@ -181,7 +212,8 @@ fn expressions_as_json() {
     assert_eq!(serde_json::from_str::<Expr>(&text).unwrap(), e);
 }
 
-/// An eighth of all doubles comes back as another one where the reader of a plan's JSON does not look at every digit.
+/// An eighth of all doubles comes back as another one where the reader of a plan's JSON does not
+/// look at every digit.
 #[test]
 fn floats_of_a_plan_are_exact() {
     for text in ["68547644168.300644", "0.1", "1.7976931348623157e308", "5e-324"] {
@@ -195,12 +227,15 @@ fn any_expr() -> impl Strategy<Value = Expr> {
         ".{0,6}".prop_map(col),
         "[a-z]{1,6}".prop_map(col),
         any::<i64>().prop_map(Expr::from),
-        any::<f64>().prop_filter("NaN is not equal to itself", |x| !x.is_nan()).prop_map(Expr::from),
+        any::<f64>()
+            .prop_filter("NaN is not equal to itself", |x| !x.is_nan())
+            .prop_map(Expr::from),
         ".{0,8}".prop_map(Expr::from),
         any::<bool>().prop_map(Expr::from),
         proptest::collection::vec(any::<u8>(), 0..5).prop_map(Expr::from),
         any::<i64>().prop_map(|t| Expr::Lit(Scalar::Timestamp(t))),
-        (any::<i64>(), 0..=38u8).prop_map(|(u, s)| Expr::Lit(Scalar::Decimal(Decimal::new(u.into(), s).unwrap()))),
+        (any::<i64>(), 0..=38u8)
+            .prop_map(|(u, s)| Expr::Lit(Scalar::Decimal(Decimal::new(u.into(), s).unwrap()))),
         Just(Expr::Lit(Scalar::Null)),
     ];
     leaf.prop_recursive(4, 40, 4, |e| {
@@ -215,12 +250,17 @@ fn any_expr() -> impl Strategy<Value = Expr> {
             Just(Type::List(Box::new(Type::Int)))
         ];
         prop_oneof![
-            (0..all().count(), proptest::collection::vec(e.clone(), 1..4)).prop_map(|(i, mut args)| {
-                let f = all().nth(i).unwrap();
-                args.resize(args.len().clamp(f.args.0, f.args.1), 1.into());
-                call(f.name, args)
-            }),
-            (proptest::collection::vec((e.clone(), e.clone()), 1..3), proptest::option::of(e.clone()))
+            (0..all().count(), proptest::collection::vec(e.clone(), 1..4)).prop_map(
+                |(i, mut args)| {
+                    let f = all().nth(i).unwrap();
+                    args.resize(args.len().clamp(f.args.0, f.args.1), 1.into());
+                    call(f.name, args)
+                }
+            ),
+            (
+                proptest::collection::vec((e.clone(), e.clone()), 1..3),
+                proptest::option::of(e.clone())
+            )
                 .prop_map(|(when, o)| Expr::Case { when, otherwise: o.map(Box::new) }),
             (e, ty).prop_map(|(e, ty)| match (&e, &ty) {
                 // These two are the texts of constants.
@@ -238,7 +278,8 @@ proptest! {
     fn text_round_trip(e in any_expr()) {
         // `+x` and `- 1` of constants fold; nothing else may.
         let text = e.to_string();
-        let back = Expr::parse(&text).map_err(|x| TestCaseError::fail(format!("{text}: {}", x.message())))?;
+        let back = Expr::parse(&text)
+            .map_err(|x| TestCaseError::fail(format!("{text}: {}", x.message())))?;
         prop_assert_eq!(&back, &e, "{}", text);
         prop_assert_eq!(back.to_string(), text);
     }
@@ -247,7 +288,10 @@ proptest! {
         let _ = Expr::parse(&text);
     }
     #[test]
-    fn no_json_panics(text in "[{}\\[\\]\",:a-c0-9 \\\\é-]{0,40}", path in "[$.a-c\\[\\]0-9'\"-]{0,12}") {
+    fn no_json_panics(
+        text in "[{}\\[\\]\",:a-c0-9 \\\\é-]{0,40}",
+        path in "[$.a-c\\[\\]0-9'\"-]{0,12}",
+    ) {
         if let Ok(steps) = json::parse_path(&path) {
             let _ = json::find(&text, &steps).and_then(json::text);
             prop_assert_eq!(json::parse_path(&json::path_text(&steps)), Ok(steps));
@@ -256,7 +300,10 @@ proptest! {
     }
     /// The scanner finds what a real parser finds.
     #[test]
-    fn json_find_agrees(keys in proptest::collection::vec("[a-c\"\\\\é]{0,2}", 1..4), n in 0usize..4) {
+    fn json_find_agrees(
+        keys in proptest::collection::vec("[a-c\"\\\\é]{0,2}", 1..4),
+        n in 0usize..4,
+    ) {
         let mut value = serde_json::json!([1, "two", {"x": null}, [[]]]);
         for k in keys.iter().rev() {
             value = serde_json::json!({"zz": [1, {"a": "]}"}], k.as_str(): value, "~": "\""});
@@ -268,7 +315,8 @@ proptest! {
             want = &want[k.as_str()];
         }
         for text in [value.to_string(), serde_json::to_string_pretty(&value).unwrap()] {
-            let got = json::find(&text, &steps).map(|t| serde_json::from_str::<serde_json::Value>(t).unwrap());
+            let got = json::find(&text, &steps)
+                .map(|t| serde_json::from_str::<serde_json::Value>(t).unwrap());
             prop_assert_eq!(got, want.get(n).cloned());
         }
     }

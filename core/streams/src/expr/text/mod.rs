@@ -1,6 +1,6 @@
-//! Expressions from SQL text. `sqlparser` gives its tree, `read` makes ours of it and says no, with the place from `source`, to what has
-//! no meaning here. This file owns the dialect: quotes are for names, apostrophes for texts without backslashes, `a.b` and `a['b']` look
-//! into JSON.
+//! Expressions from SQL text. `sqlparser` gives its tree, `read` makes ours of it and says no, with
+//! the place from `source`, to what has no meaning here. This file owns the dialect: quotes are for
+//! names, apostrophes for texts without backslashes, `a.b` and `a['b']` look into JSON.
 
 mod read;
 mod source;
@@ -54,8 +54,9 @@ impl Dialect for Sql {
     }
 }
 
-/// The longest expression, in words. The parser's tree of `a + b + c` is as deep as it is long, and is dropped recursively. What stands
-/// between commas counts for itself, so that lists and the rows of an INSERT have any length.
+/// The longest expression, in words. The parser's tree of `a + b + c` is as deep as it is long, and
+/// is dropped recursively. What stands between commas counts for itself, so that lists and the rows
+/// of an INSERT have any length.
 pub(crate) const WORDS_MAX: usize = 4000;
 
 pub(crate) fn parser<'a>(text: &'a str, dialect: &'a Sql) -> Result<Parser<'a>> {
@@ -63,7 +64,13 @@ pub(crate) fn parser<'a>(text: &'a str, dialect: &'a Sql) -> Result<Parser<'a>> 
     let tokens = Tokenizer::new(dialect, text).tokenize_with_location();
     let tokens = tokens.map_err(|e| source.parser(e.into(), Location { line: 1, column: 1 }))?;
     if let Some(at) = too_deep(&tokens) {
-        return Err(source.error(at, format!("an expression has at most {WORDS_MAX} words: write x IN (...) instead of x = 1 OR x = 2 OR ...")));
+        return Err(source.error(
+            at,
+            format!(
+                "an expression has at most {WORDS_MAX} words: write x IN (...) instead of x = 1 OR \
+                 x = 2 OR ..."
+            ),
+        ));
     }
     Ok(Parser::new(dialect).with_recursion_limit(DEPTH_MAX).with_tokens_with_locations(tokens))
 }
@@ -134,7 +141,8 @@ impl std::str::FromStr for Expr {
     }
 }
 
-/// What names mean where the text stands: in a query `a.b` may be a column of a stream, and `sum` a function.
+/// What names mean where the text stands: in a query `a.b` may be a column of a stream, and `sum` a
+/// function.
 pub(crate) trait Names {
     /// How many of the parts of `a.b.c` name a column, and the column.
     fn column(&self, parts: &[&str], at: Location) -> Result<(usize, Expr)>;

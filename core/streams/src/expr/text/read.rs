@@ -50,10 +50,14 @@ impl<'a> Reader<'a> {
         }
         let sub = |e: &ast::Expr| self.at(e, depth + 1);
         Ok(match e {
-            ast::Expr::Identifier(i) => self.names.column(&[&i.value], i.span.start).map_err(|x| self.no(e, x.message()))?.1,
+            ast::Expr::Identifier(i) => {
+                self.names.column(&[&i.value], i.span.start).map_err(|x| self.no(e, x.message()))?.1
+            }
             ast::Expr::CompoundIdentifier(parts) => self.path(e, parts, &[], depth)?,
             ast::Expr::CompoundFieldAccess { root, access_chain } => match &**root {
-                ast::Expr::Identifier(i) => self.path(e, std::slice::from_ref(i), access_chain, depth)?,
+                ast::Expr::Identifier(i) => {
+                    self.path(e, std::slice::from_ref(i), access_chain, depth)?
+                }
                 ast::Expr::CompoundIdentifier(parts) => self.path(e, parts, access_chain, depth)?,
                 other => self.access(e, sub(other)?, access_chain, depth)?,
             },
@@ -61,7 +65,9 @@ impl<'a> Reader<'a> {
             ast::Expr::Value(v) => self.value(e, &v.value)?,
             ast::Expr::Interval(i) => self.interval(e, i)?,
             ast::Expr::UnaryOp { op, expr } => match (op, &**expr) {
-                (ast::UnaryOperator::Minus, ast::Expr::Value(v)) if matches!(v.value, ast::Value::Number(..)) => {
+                (ast::UnaryOperator::Minus, ast::Expr::Value(v))
+                    if matches!(v.value, ast::Value::Number(..)) =>
+                {
                     let ast::Value::Number(n, _) = &v.value else { unreachable!("it was matched") };
                     self.number(e, &format!("-{n}"))?
                 }
@@ -76,7 +82,9 @@ impl<'a> Reader<'a> {
         })
     }
 
-    /// The forms that an expression is seldom made of, first those that ask something of a value. They are apart since what is nested takes the room of `at` on the stack, again for each level.
+    /// The forms that an expression is seldom made of, first those that ask something of a value.
+    /// They are apart since what is nested takes the room of `at` on the stack, again for each
+    /// level.
     fn condition(&self, e: &ast::Expr, depth: usize) -> Result<Expr> {
         let sub = |e: &ast::Expr| self.at(e, depth + 1);
         let negate = |negated: bool, e: Expr| if negated { e.not() } else { e };
@@ -96,8 +104,12 @@ impl<'a> Reader<'a> {
                 }
                 negate(*negated, call("in", args))
             }
-            ast::Expr::Between { expr, negated, low, high } => negate(*negated, call("between", [sub(expr)?, sub(low)?, sub(high)?])),
-            ast::Expr::Like { negated, any: false, expr, pattern, escape_char: None } => negate(*negated, call("like", [sub(expr)?, sub(pattern)?])),
+            ast::Expr::Between { expr, negated, low, high } => {
+                negate(*negated, call("between", [sub(expr)?, sub(low)?, sub(high)?]))
+            }
+            ast::Expr::Like { negated, any: false, expr, pattern, escape_char: None } => {
+                negate(*negated, call("like", [sub(expr)?, sub(pattern)?]))
+            }
             ast::Expr::ILike { negated, any: false, expr, pattern, escape_char: None } => {
                 negate(*negated, call("ilike", [sub(expr)?, sub(pattern)?]))
             }
@@ -107,9 +119,10 @@ impl<'a> Reader<'a> {
                 let pattern = like_pattern(pattern, by).map_err(|x| self.no(e, x.message()))?;
                 negate(*negated, call(name, [sub(expr)?, pattern.into()]))
             }
-            ast::Expr::RLike { negated, expr, pattern, .. } => {
-                negate(*negated, self.row_function(e, "regexp_matches", vec![sub(expr)?, sub(pattern)?])?)
-            }
+            ast::Expr::RLike { negated, expr, pattern, .. } => negate(
+                *negated,
+                self.row_function(e, "regexp_matches", vec![sub(expr)?, sub(pattern)?])?,
+            ),
             _ => self.form(e, depth)?,
         })
     }
@@ -124,31 +137,42 @@ impl<'a> Reader<'a> {
                 let mut when = Vec::new();
                 for c in conditions {
                     let condition = sub(&c.condition)?;
-                    let condition = if let Some(x) = &operand { x.clone().eq(condition) } else { condition };
+                    let condition =
+                        if let Some(x) = &operand { x.clone().eq(condition) } else { condition };
                     when.push((condition, sub(&c.result)?));
                 }
-                Expr::Case { when, otherwise: else_result.as_deref().map(sub).transpose()?.map(Box::new) }
+                Expr::Case {
+                    when,
+                    otherwise: else_result.as_deref().map(sub).transpose()?.map(Box::new),
+                }
             }
             // A day is its midnight.
             ast::Expr::Cast { expr, data_type: ast::DataType::Date, format: None, .. } => {
                 call("date_trunc", ["day".into(), cast(sub(expr)?, Type::Timestamp)])
             }
-            ast::Expr::Cast { expr, data_type, format: None, .. } => cast(sub(expr)?, self.data_type(e, data_type)?),
+            ast::Expr::Cast { expr, data_type, format: None, .. } => {
+                cast(sub(expr)?, self.data_type(e, data_type)?)
+            }
             _ => self.worded_call(e, depth)?,
         })
     }
 
     fn typed_text(&self, e: &ast::Expr, t: &ast::TypedString) -> Result<Expr> {
         let ty = self.data_type(e, &t.data_type)?;
-        let Some(text) = string(&t.value.value) else { return Err(self.no(e, "a text is wanted here")) };
+        let Some(text) = string(&t.value.value) else {
+            return Err(self.no(e, "a text is wanted here"));
+        };
         if let Type::Decimal { .. } = ty {
-            let d = crate::Decimal::parse(text).ok_or_else(|| self.no(e, format!("'{text}' is not a decimal of at most 38 digits")))?;
+            let d = crate::Decimal::parse(text).ok_or_else(|| {
+                self.no(e, format!("'{text}' is not a decimal of at most 38 digits"))
+            })?;
             return Ok(d.into());
         }
         if ty != Type::Timestamp {
             return Err(self.no(e, format!("write CAST('{text}' AS {ty})")));
         }
-        let ms = civil::parse_millis(text).ok_or_else(|| self.no(e, format!("'{text}' is not a timestamp")))?;
+        let ms = civil::parse_millis(text)
+            .ok_or_else(|| self.no(e, format!("'{text}' is not a timestamp")))?;
         Ok(Expr::Lit(Scalar::Timestamp(ms)))
     }
 
@@ -162,16 +186,27 @@ impl<'a> Reader<'a> {
             }
             ast::Expr::Ceil { expr, .. } | ast::Expr::Floor { expr, .. } => {
                 let name = if matches!(e, ast::Expr::Ceil { .. }) { "ceil" } else { "floor" };
-                let (ast::Expr::Ceil { field, .. } | ast::Expr::Floor { field, .. }) = e else { unreachable!("it was matched") };
-                if !matches!(field, ast::CeilFloorKind::DateTimeField(ast::DateTimeField::NoDateTime)) {
-                    return Err(self.no(e, format!("{name} takes 1 argument; date_trunc cuts times")));
+                let (ast::Expr::Ceil { field, .. } | ast::Expr::Floor { field, .. }) = e else {
+                    unreachable!("it was matched")
+                };
+                if !matches!(
+                    field,
+                    ast::CeilFloorKind::DateTimeField(ast::DateTimeField::NoDateTime)
+                ) {
+                    return Err(
+                        self.no(e, format!("{name} takes 1 argument; date_trunc cuts times"))
+                    );
                 }
                 call(name, [sub(expr)?])
             }
-            ast::Expr::Position { expr, r#in } => self.row_function(e, "strpos", vec![sub(r#in)?, sub(expr)?])?,
+            ast::Expr::Position { expr, r#in } => {
+                self.row_function(e, "strpos", vec![sub(r#in)?, sub(expr)?])?
+            }
             ast::Expr::Substring { expr, substring_from, substring_for, .. } => {
                 let mut args = vec![sub(expr)?];
-                args.push(substring_from.as_deref().map(&sub).transpose()?.unwrap_or_else(|| 1.into()));
+                args.push(
+                    substring_from.as_deref().map(&sub).transpose()?.unwrap_or_else(|| 1.into()),
+                );
                 args.extend(substring_for.as_deref().map(sub).transpose()?);
                 self.row_function(e, "substr", args)?
             }
@@ -197,7 +232,14 @@ impl<'a> Reader<'a> {
         })
     }
 
-    fn binary(&self, e: &ast::Expr, left: &ast::Expr, op: &ast::BinaryOperator, right: &ast::Expr, depth: usize) -> Result<Expr> {
+    fn binary(
+        &self,
+        e: &ast::Expr,
+        left: &ast::Expr,
+        op: &ast::BinaryOperator,
+        right: &ast::Expr,
+        depth: usize,
+    ) -> Result<Expr> {
         use ast::BinaryOperator as B;
         let sub = |e: &ast::Expr| self.at(e, depth + 1);
         let name = match op {
@@ -216,17 +258,29 @@ impl<'a> Reader<'a> {
             B::And => "and",
             B::Or => "or",
             B::DuckIntegerDivide | B::MyIntegerDivide => "div",
-            B::PGRegexMatch => return self.row_function(e, "regexp_matches", vec![sub(left)?, sub(right)?]),
-            B::PGRegexNotMatch => return Ok(self.row_function(e, "regexp_matches", vec![sub(left)?, sub(right)?])?.not()),
+            B::PGRegexMatch => {
+                return self.row_function(e, "regexp_matches", vec![sub(left)?, sub(right)?]);
+            }
+            B::PGRegexNotMatch => {
+                return Ok(self
+                    .row_function(e, "regexp_matches", vec![sub(left)?, sub(right)?])?
+                    .not());
+            }
             B::Arrow | B::LongArrow => {
                 let steps = match sub(right)? {
                     Expr::Lit(Scalar::Int(i)) => vec![json::Step::Index(i)],
-                    Expr::Lit(Scalar::String(s)) if s.starts_with('$') => json::parse_path(&s).map_err(|x| self.no(right, x))?,
+                    Expr::Lit(Scalar::String(s)) if s.starts_with('$') => {
+                        json::parse_path(&s).map_err(|x| self.no(right, x))?
+                    }
                     Expr::Lit(Scalar::String(s)) => vec![json::Step::Key(s)],
                     _ => return Err(self.no(right, "after -> and ->> stands a text or a number")),
                 };
                 let found = into_json(sub(left)?, steps);
-                return Ok(if let (B::LongArrow, Expr::Call { args, .. }) = (op, &found) { call("json_value", args.clone()) } else { found });
+                return Ok(if let (B::LongArrow, Expr::Call { args, .. }) = (op, &found) {
+                    call("json_value", args.clone())
+                } else {
+                    found
+                });
             }
             _ => return Err(self.no(e, format!("the operator {op} is not known here"))),
         };
@@ -234,7 +288,10 @@ impl<'a> Reader<'a> {
         if let (B::Plus | B::Minus, ast::Expr::Interval(i)) = (op, right) {
             let (months, ms) = self.interval_parts(right, i, true)?;
             if months != 0 {
-                let time = call("add_months", [sub(left)?, if *op == B::Minus { -months } else { months }.into()]);
+                let time = call(
+                    "add_months",
+                    [sub(left)?, if *op == B::Minus { -months } else { months }.into()],
+                );
                 return Ok(if ms == 0 { time } else { call(name, [time, ms.into()]) });
             }
         }
@@ -256,7 +313,13 @@ impl<'a> Reader<'a> {
     }
 
     /// `a.b.c[0]`: a column and where to look in it.
-    fn path(&self, e: &ast::Expr, parts: &[ast::Ident], chain: &[ast::AccessExpr], depth: usize) -> Result<Expr> {
+    fn path(
+        &self,
+        e: &ast::Expr,
+        parts: &[ast::Ident],
+        chain: &[ast::AccessExpr],
+        depth: usize,
+    ) -> Result<Expr> {
         let mut names: Vec<&str> = parts.iter().map(|p| p.value.as_str()).collect();
         let mut chain = chain;
         while let [ast::AccessExpr::Dot(ast::Expr::Identifier(i)), rest @ ..] = chain {
@@ -264,24 +327,39 @@ impl<'a> Reader<'a> {
             chain = rest;
         }
         let at = parts.first().map_or(self.from, |i| i.span.start);
-        let (used, column) = self.names.column(&names, at).map_err(|x| self.source.error(at, x.message()))?;
-        let steps: Vec<json::Step> = names[used..].iter().map(|n| json::Step::Key((*n).to_owned())).collect();
+        let (used, column) =
+            self.names.column(&names, at).map_err(|x| self.source.error(at, x.message()))?;
+        let steps: Vec<json::Step> =
+            names[used..].iter().map(|n| json::Step::Key((*n).to_owned())).collect();
         let column = if steps.is_empty() { column } else { into_json(column, steps) };
         self.access(e, column, chain, depth)
     }
-    fn access(&self, e: &ast::Expr, mut base: Expr, chain: &[ast::AccessExpr], depth: usize) -> Result<Expr> {
+    fn access(
+        &self,
+        e: &ast::Expr,
+        mut base: Expr,
+        chain: &[ast::AccessExpr],
+        depth: usize,
+    ) -> Result<Expr> {
         for (i, a) in chain.iter().enumerate() {
             let step = match a {
                 ast::AccessExpr::Dot(ast::Expr::Identifier(i)) => json::Step::Key(i.value.clone()),
-                ast::AccessExpr::Subscript(ast::Subscript::Index { index }) => match self.at(index, depth + 1)? {
+                ast::AccessExpr::Subscript(ast::Subscript::Index { index }) => match self
+                    .at(index, depth + 1)?
+                {
                     Expr::Lit(Scalar::String(s)) => json::Step::Key(s),
                     // Beside other steps it is JSON; alone it may be a list as well.
-                    Expr::Lit(Scalar::Int(n)) if chain.len() > 1 || json_of(&base).is_some() => json::Step::Index(n),
+                    Expr::Lit(Scalar::Int(n)) if chain.len() > 1 || json_of(&base).is_some() => {
+                        json::Step::Index(n)
+                    }
                     other if i + 1 == chain.len() => return Ok(call("list_get", [base, other])),
                     _ => return Err(self.no(index, "a place inside JSON is a number or a text")),
                 },
                 ast::AccessExpr::Dot(e) => return Err(self.no(e, "after a dot stands a name")),
-                ast::AccessExpr::Subscript(s) => return Err(self.no(e, format!("[{s}] is not known here: one item is taken, as in [0]"))),
+                ast::AccessExpr::Subscript(s) => {
+                    return Err(self
+                        .no(e, format!("[{s}] is not known here: one item is taken, as in [0]")));
+                }
             };
             base = into_json(base, vec![step]);
         }
@@ -294,9 +372,18 @@ impl<'a> Reader<'a> {
             ast::Value::Boolean(b) => (*b).into(),
             ast::Value::Null => Expr::Lit(Scalar::Null),
             ast::Value::HexStringLiteral(h) => {
-                let digits = |i: usize| h.get(i..i + 2).and_then(|d| u8::from_str_radix(d, 16).ok());
-                let bytes = h.len().is_multiple_of(2).then(|| (0..h.len()).step_by(2).map(digits).collect::<Option<Vec<u8>>>()).flatten();
-                bytes.ok_or_else(|| self.no(e, format!("X'{h}' is not an even number of hexadecimal digits")))?.into()
+                let digits =
+                    |i: usize| h.get(i..i + 2).and_then(|d| u8::from_str_radix(d, 16).ok());
+                let bytes = h
+                    .len()
+                    .is_multiple_of(2)
+                    .then(|| (0..h.len()).step_by(2).map(digits).collect::<Option<Vec<u8>>>())
+                    .flatten();
+                bytes
+                    .ok_or_else(|| {
+                        self.no(e, format!("X'{h}' is not an even number of hexadecimal digits"))
+                    })?
+                    .into()
             }
             other => match string(other) {
                 Some(s) => s.into(),
@@ -318,14 +405,21 @@ impl<'a> Reader<'a> {
         Ok(self.interval_parts(e, i, false)?.1.into())
     }
     /// The months, where they may be, and the milliseconds.
-    fn interval_parts(&self, e: &ast::Expr, i: &ast::Interval, calendar: bool) -> Result<(i64, i64)> {
+    fn interval_parts(
+        &self,
+        e: &ast::Expr,
+        i: &ast::Interval,
+        calendar: bool,
+    ) -> Result<(i64, i64)> {
         if i.last_field.is_some() {
             return Err(self.no(e, "an interval has one unit here, as in INTERVAL '90' MINUTE"));
         }
         let text = match &*i.value {
             ast::Expr::Value(v) => match &v.value {
                 ast::Value::Number(n, _) => n.clone(),
-                other => string(other).ok_or_else(|| self.no(e, "after INTERVAL stands a text"))?.to_owned(),
+                other => string(other)
+                    .ok_or_else(|| self.no(e, "after INTERVAL stands a text"))?
+                    .to_owned(),
             },
             _ => return Err(self.no(e, "after INTERVAL stands a text")),
         };
@@ -337,17 +431,30 @@ impl<'a> Reader<'a> {
     }
 
     fn function(&self, e: &ast::Expr, f: &ast::Function, depth: usize) -> Result<Expr> {
-        let [ast::ObjectNamePart::Identifier(name)] = f.name.0.as_slice() else { return Err(self.no(e, format!("there is no function {}", f.name))) };
+        let [ast::ObjectNamePart::Identifier(name)] = f.name.0.as_slice() else {
+            return Err(self.no(e, format!("there is no function {}", f.name)));
+        };
         if let Some(found) = self.names.function(self, &name.value, f) {
             return found.map_err(|x| self.placed(e, x));
         }
         if let Some(instead) = functions::of_questions(&name.value) {
-            return Err(
-                self.no(e, format!("{} is there in questions that end: a row would become another one each time it is read; {instead}", f.name))
-            );
+            return Err(self.no(
+                e,
+                format!(
+                    "{} is there in questions that end: a row would become another one each time \
+                     it is read; {instead}",
+                    f.name
+                ),
+            ));
         }
-        if f.over.is_some() || f.filter.is_some() || !f.within_group.is_empty() || f.null_treatment.is_some() {
-            return Err(self.no(e, format!("{name} is called with its arguments and nothing else here")));
+        if f.over.is_some()
+            || f.filter.is_some()
+            || !f.within_group.is_empty()
+            || f.null_treatment.is_some()
+        {
+            return Err(
+                self.no(e, format!("{name} is called with its arguments and nothing else here"))
+            );
         }
         let args = self.args(e, f)?;
         let args = args.into_iter().map(|a| self.at(a, depth + 1)).collect::<Result<Vec<_>>>()?;
@@ -356,8 +463,16 @@ impl<'a> Reader<'a> {
     /// The arguments of a function, which are expressions.
     fn args<'e>(&self, e: &ast::Expr, f: &'e ast::Function) -> Result<Vec<&'e ast::Expr>> {
         let list = match &f.args {
-            ast::FunctionArguments::None => return Err(self.no(e, format!("{} is a function: call it as {}(...)", f.name, f.name))),
-            ast::FunctionArguments::List(l) if l.duplicate_treatment.is_none() && l.clauses.is_empty() => &l.args,
+            ast::FunctionArguments::None => {
+                return Err(
+                    self.no(e, format!("{} is a function: call it as {}(...)", f.name, f.name))
+                );
+            }
+            ast::FunctionArguments::List(l)
+                if l.duplicate_treatment.is_none() && l.clauses.is_empty() =>
+            {
+                &l.args
+            }
             _ => return Err(self.no(e, format!("{} takes expressions and nothing else", f.name))),
         };
         let one = |a: &'e ast::FunctionArg| match a {
@@ -375,33 +490,52 @@ impl<'a> Reader<'a> {
 /// What is said of a form that has no meaning here.
 fn why_not(e: &ast::Expr) -> &'static str {
     match e {
-        ast::Expr::Wildcard(_) | ast::Expr::QualifiedWildcard(..) => "* stands for columns only after SELECT and in count(*)",
-        ast::Expr::Subquery(_) | ast::Expr::Exists { .. } | ast::Expr::InSubquery { .. } | ast::Expr::InUnnest { .. } => {
+        ast::Expr::Wildcard(_) | ast::Expr::QualifiedWildcard(..) => {
+            "* stands for columns only after SELECT and in count(*)"
+        }
+        ast::Expr::Subquery(_)
+        | ast::Expr::Exists { .. }
+        | ast::Expr::InSubquery { .. }
+        | ast::Expr::InUnnest { .. } => {
             "a query inside an expression has no meaning over a stream; join with it instead"
         }
-        ast::Expr::AtTimeZone { .. } => "AT TIME ZONE is not known here: times are UTC, and INTERVAL moves them",
-        ast::Expr::SimilarTo { .. } => "SIMILAR TO is not known here: write regexp_matches(text, 'pattern')",
+        ast::Expr::AtTimeZone { .. } => {
+            "AT TIME ZONE is not known here: times are UTC, and INTERVAL moves them"
+        }
+        ast::Expr::SimilarTo { .. } => {
+            "SIMILAR TO is not known here: write regexp_matches(text, 'pattern')"
+        }
         ast::Expr::Array(_) => "a list cannot be written out here",
         _ => "this expression is not known here",
     }
 }
 
-/// The pattern of `LIKE pattern ESCAPE by`, with the escape that every pattern has here: a backslash.
+/// The pattern of `LIKE pattern ESCAPE by`, with the escape that every pattern has here: a
+/// backslash.
 pub(crate) fn like_pattern(pattern: &ast::Expr, by: &ast::Expr) -> Result<String> {
-    let constant = |e: &ast::Expr| if let ast::Expr::Value(v) = e { string(&v.value).map(str::to_owned) } else { None };
+    let constant = |e: &ast::Expr| {
+        if let ast::Expr::Value(v) = e { string(&v.value).map(str::to_owned) } else { None }
+    };
     let (Some(pattern), Some(by)) = (constant(pattern), constant(by)) else {
-        return Err(Error::invalid_arg("beside ESCAPE the pattern of LIKE is a constant text, and so is the escape"));
+        return Err(Error::invalid_arg(
+            "beside ESCAPE the pattern of LIKE is a constant text, and so is the escape",
+        ));
     };
     let mut letters = by.chars();
     let (escape, None) = (letters.next(), letters.next()) else {
-        return Err(Error::invalid_arg(format!("'{by}' is no escape of LIKE: that is one character, or none")));
+        return Err(Error::invalid_arg(format!(
+            "'{by}' is no escape of LIKE: that is one character, or none"
+        )));
     };
     let mut out = String::with_capacity(pattern.len() + 4);
     let mut rest = pattern.chars();
     while let Some(c) = rest.next() {
         if Some(c) == escape {
             let Some(next) = rest.next() else {
-                return Err(Error::invalid_arg(format!("the pattern '{pattern}' of LIKE ends with its escape, behind which a character is wanted")));
+                return Err(Error::invalid_arg(format!(
+                    "the pattern '{pattern}' of LIKE ends with its escape, behind which a \
+                     character is wanted"
+                )));
             };
             out.extend(['\\', next]);
         } else if c == '\\' {
@@ -415,7 +549,10 @@ pub(crate) fn like_pattern(pattern: &ast::Expr, by: &ast::Expr) -> Result<String
 
 /// The type that a text names.
 pub(crate) fn type_of(t: &ast::DataType) -> Result<Type> {
-    if let ast::DataType::Array(ast::ArrayElemTypeDef::AngleBracket(of) | ast::ArrayElemTypeDef::SquareBracket(of, None)) = t {
+    if let ast::DataType::Array(
+        ast::ArrayElemTypeDef::AngleBracket(of) | ast::ArrayElemTypeDef::SquareBracket(of, None),
+    ) = t
+    {
         return Ok(Type::List(Box::new(type_of(of)?)));
     }
     let text = t.to_string();
@@ -449,7 +586,8 @@ fn json_of(e: &Expr) -> Option<(&Expr, Vec<json::Step>)> {
     }
 }
 fn into_json(base: Expr, steps: Vec<json::Step>) -> Expr {
-    let (of, mut path) = json_of(&base).map_or_else(|| (base.clone(), Vec::new()), |(of, path)| (of.clone(), path));
+    let (of, mut path) =
+        json_of(&base).map_or_else(|| (base.clone(), Vec::new()), |(of, path)| (of.clone(), path));
     path.extend(steps);
     call("json_get", [of, json::path_text(&path).into()])
 }
@@ -457,13 +595,22 @@ fn into_json(base: Expr, steps: Vec<json::Step>) -> Expr {
 /// Constants that have no other text than a cast become constants again.
 fn cast(e: Expr, to: Type) -> Expr {
     match (&e, &to) {
-        (Expr::Lit(Scalar::String(s)), Type::Float) if ["NaN", "inf", "-inf"].contains(&s.as_str()) => {
+        (Expr::Lit(Scalar::String(s)), Type::Float)
+            if ["NaN", "inf", "-inf"].contains(&s.as_str()) =>
+        {
             Expr::Lit(Scalar::Float(s.parse().expect("these three are floats")))
         }
-        (Expr::Lit(Scalar::String(s)), Type::Decimal { precision, scale }) => match crate::Decimal::parse(s) {
-            Some(d) if (d.precision(), d.scale()) == (*precision, *scale) && d.to_string() == *s => Expr::Lit(Scalar::Decimal(d)),
-            _ => e.cast(to),
-        },
+        (Expr::Lit(Scalar::String(s)), Type::Decimal { precision, scale }) => {
+            match crate::Decimal::parse(s) {
+                Some(d)
+                    if (d.precision(), d.scale()) == (*precision, *scale)
+                        && d.to_string() == *s =>
+                {
+                    Expr::Lit(Scalar::Decimal(d))
+                }
+                _ => e.cast(to),
+            }
+        }
         (Expr::Lit(Scalar::Int(i)), Type::Timestamp) => Expr::Lit(Scalar::Timestamp(*i)),
         _ => e.cast(to),
     }

@@ -19,7 +19,11 @@ impl Source<'_> {
         }
         let line = self.0.lines().nth(at.line as usize - 1).unwrap_or_default();
         let from: String = line.chars().skip(at.column.saturating_sub(1) as usize).collect();
-        let near = if from.trim().is_empty() { "at the end".to_owned() } else { format!("at \"{}\"", excerpt(&from)) };
+        let near = if from.trim().is_empty() {
+            "at the end".to_owned()
+        } else {
+            format!("at \"{}\"", excerpt(&from))
+        };
         Error::invalid_arg(format!("{what} (line {}, column {}, {near})", at.line, at.column))
     }
     /// The parser's own error; it names the place itself, or it is where the parser stopped.
@@ -28,16 +32,21 @@ impl Source<'_> {
             ParserError::TokenizerError(m) | ParserError::ParserError(m) => match place(&m) {
                 Some((what, at)) => self.error(at, what),
                 // The parser knows no place for what is missing at the end.
-                None if m.ends_with("found: EOF") => Error::invalid_arg(format!("{m} (at the end)")),
+                None if m.ends_with("found: EOF") => {
+                    Error::invalid_arg(format!("{m} (at the end)"))
+                }
                 None => self.error(stopped, m),
             },
-            ParserError::RecursionLimitExceeded => self.error(stopped, format!("the expression is nested more than {DEPTH_MAX} deep")),
+            ParserError::RecursionLimitExceeded => {
+                self.error(stopped, format!("the expression is nested more than {DEPTH_MAX} deep"))
+            }
         }
     }
 
-    /// Where an expression begins. The parser keeps the places of names and constants, so the way leads down to the first of them and
-    /// back over the words before it. Its own answer is that of the first name as well, and walks the whole tree recursively, which may
-    /// be thousands deep. None: there is nothing in it that has a place.
+    /// Where an expression begins. The parser keeps the places of names and constants, so the way
+    /// leads down to the first of them and back over the words before it. Its own answer is that of
+    /// the first name as well, and walks the whole tree recursively, which may be thousands deep.
+    /// None: there is nothing in it that has a place.
     pub fn start(&self, e: &ast::Expr) -> Option<Location> {
         let mut before = Vec::new();
         let first = first(e, &mut before)?;
@@ -45,11 +54,18 @@ impl Source<'_> {
             return Some(first);
         }
         let tokens = Tokenizer::new(&Sql, self.0).tokenize_with_location().ok()?;
-        let tokens: Vec<_> = tokens.into_iter().filter(|t| !matches!(t.token, Token::Whitespace(_))).collect();
+        let tokens: Vec<_> =
+            tokens.into_iter().filter(|t| !matches!(t.token, Token::Whitespace(_))).collect();
         let mut at = tokens.partition_point(|t| t.span.start < first);
         for words in before.into_iter().rev() {
-            let is = |t: &Token| words.iter().any(|w| matches!(t, Token::Word(x) if x.value.eq_ignore_ascii_case(w)));
-            at = if words.is_empty() { at.checked_sub(1)? } else { tokens[..at].iter().rposition(|t| is(&t.token))? };
+            let is = |t: &Token| {
+                words.iter().any(|w| matches!(t, Token::Word(x) if x.value.eq_ignore_ascii_case(w)))
+            };
+            at = if words.is_empty() {
+                at.checked_sub(1)?
+            } else {
+                tokens[..at].iter().rposition(|t| is(&t.token))?
+            };
         }
         Some(tokens.get(at)?.span.start)
     }
@@ -67,12 +83,13 @@ fn place(message: &str) -> Option<(&str, Location)> {
     Some((what, Location { line: line.parse().ok()?, column: column.trim().parse().ok()? }))
 }
 
-/// One of these words stands before a part, at the beginning of what it is a part of. None: whatever the one token before it is.
+/// One of these words stands before a part, at the beginning of what it is a part of. None:
+/// whatever the one token before it is.
 type Before = &'static [&'static str];
 const TOKEN: Before = &[];
 
-/// The place of the first name or constant, and what stands before it, outermost first. Every kind of expression is here, so that a new
-/// version of the parser cannot bring one without a place.
+/// The place of the first name or constant, and what stands before it, outermost first. Every kind
+/// of expression is here, so that a new version of the parser cannot bring one without a place.
 fn first(mut e: &ast::Expr, before: &mut Vec<Before>) -> Option<Location> {
     loop {
         let (words, part): (Option<Before>, &ast::Expr) = match e {
@@ -81,7 +98,9 @@ fn first(mut e: &ast::Expr, before: &mut Vec<Before>) -> Option<Location> {
             E::Value(v) => return Some(v.span.start),
             E::Case { case_token, .. } => return Some(case_token.0.span.start),
             E::Wildcard(star) => return Some(star.0.span.start),
-            E::Function(ast::Function { name, .. }) | E::QualifiedWildcard(name, _) => return of_name(name),
+            E::Function(ast::Function { name, .. }) | E::QualifiedWildcard(name, _) => {
+                return of_name(name);
+            }
             E::TypedString(t) => {
                 before.push(type_words(&t.data_type));
                 return Some(t.value.span.start);
@@ -154,7 +173,9 @@ fn first(mut e: &ast::Expr, before: &mut Vec<Before>) -> Option<Location> {
             E::Floor { expr: part, .. } => (Some(&["FLOOR"]), part),
             E::Position { expr: part, .. } => (Some(&["POSITION"]), part),
             E::Substring { expr: part, .. } => (Some(&["SUBSTRING", "SUBSTR"]), part),
-            E::Trim { trim_what, expr, .. } => (Some(&["TRIM"]), trim_what.as_deref().unwrap_or(expr)),
+            E::Trim { trim_what, expr, .. } => {
+                (Some(&["TRIM"]), trim_what.as_deref().unwrap_or(expr))
+            }
             E::Overlay { expr: part, .. } => (Some(&["OVERLAY"]), part),
             E::Interval(i) => (Some(&["INTERVAL"]), &i.value),
             E::Prior(part) => (Some(&["PRIOR"]), part),

@@ -1,4 +1,5 @@
-//! Records that lie one behind the other, as in a block of an Avro container file: nothing but the schema says where one ends.
+//! Records that lie one behind the other, as in a block of an Avro container file: nothing but the
+//! schema says where one ends.
 
 use super::AvroOptions;
 use super::read::Reader;
@@ -32,13 +33,15 @@ impl Blocks {
         self.reader.shortened()
     }
 
-    /// Reads `count` records, which are a claim and pay for nothing: memory grows with what is read.
+    /// Reads `count` records, which are a claim and pay for nothing: memory grows with what is
+    /// read.
     pub fn decode(&mut self, mut block: &[u8], count: usize) -> Block {
         let mut rows = Rows::new(&self.fields, count.min(block.len()));
         let mut n = 0;
         let bad = loop {
             if n == count {
-                break (!block.is_empty()).then(|| format!("{} bytes follow the last record of a block", block.len()));
+                break (!block.is_empty())
+                    .then(|| format!("{} bytes follow the last record of a block", block.len()));
             }
             if block.is_empty() {
                 break Some("the block ends before it".to_owned());
@@ -61,7 +64,8 @@ mod tests {
     use crate::types::Type;
     use arrow_array::cast::AsArray;
 
-    const SCHEMA: &str = r#"{"type":"record","name":"r","fields":[{"name":"a","type":"long"},{"name":"s","type":"string"}]}"#;
+    const SCHEMA: &str = r#"{"type":"record","name":"r","fields":[{"name":"a","type":"long"},
+        {"name":"s","type":"string"}]}"#;
 
     #[test]
     fn records_one_behind_the_other() {
@@ -69,10 +73,18 @@ mod tests {
         let block = [2, 4, b'h', b'i', 4, 2, b'x'];
         let got = b.decode(&block, 2);
         assert_eq!((got.rows, got.bad), (2, None));
-        assert_eq!(got.columns[0].as_string::<i32>().iter().collect::<Vec<_>>(), [Some("hi"), Some("x")]);
-        for (bytes, count, rows) in [(&block[..6], 2, 1), (&block[..], 3, 2), (&block[..], 1, 1), (&[], usize::MAX, 0)] {
+        assert_eq!(
+            got.columns[0].as_string::<i32>().iter().collect::<Vec<_>>(),
+            [Some("hi"), Some("x")]
+        );
+        for (bytes, count, rows) in
+            [(&block[..6], 2, 1), (&block[..], 3, 2), (&block[..], 1, 1), (&[], usize::MAX, 0)]
+        {
             let got = b.decode(bytes, count);
-            assert_eq!((got.rows, got.columns[0].len(), got.bad.map(|(n, _)| n)), (rows, rows, Some(rows)));
+            assert_eq!(
+                (got.rows, got.columns[0].len(), got.bad.map(|(n, _)| n)),
+                (rows, rows, Some(rows))
+            );
         }
     }
 }

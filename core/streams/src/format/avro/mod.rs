@@ -1,7 +1,8 @@
 //! Avro's binary encoding of one record, straight to columns and back.
 //!
-//! **Columns.** A field of the schema is the column of its name; a record within the record is reached by a dotted name ("address.city").
-//! `null`-or-T is T. Avro's types are columns thus, and a column may be declared as one of the types in brackets too:
+//! **Columns.** A field of the schema is the column of its name; a record within the record is
+//! reached by a dotted name ("address.city"). `null`-or-T is T. Avro's types are columns thus, and
+//! a column may be declared as one of the types in brackets too:
 //!
 //! | Avro | column |
 //! |---|---|
@@ -14,19 +15,23 @@
 //! | array of T | list of T's column |
 //! | record, map, any other union, an array of those | json (bytes in it are base64) |
 //!
-//! What is no record (`"string"`, `"long"`: keys of Java's producers) is one column of any name, and a null there no payload.
+//! What is no record (`"string"`, `"long"`: keys of Java's producers) is one column of any name,
+//! and a null there no payload.
 //!
-//! **Schemas.** Records are read under the schema that they were written under. Where that is another than the one given, as topics have it
-//! whose schema went on, `writers` has those, and `resolve` makes one of the other by the specification: fields by name or alias, defaults,
-//! wider numbers, symbols. In `AvroHead::Confluent` (framed) a record names its schema by a registry's id; in `AvroHead::SingleObject`,
-//! Avro's own, by a fingerprint. Of a topic whose schemas a registry has, `avro_text::union` makes the schema that is read.
+//! **Schemas.** Records are read under the schema that they were written under. Where that is
+//! another than the one given, as topics have it whose schema went on, `writers` has those, and
+//! `resolve` makes one of the other by the specification: fields by name or alias, defaults, wider
+//! numbers, symbols. In `AvroHead::Confluent` (framed) a record names its schema by a registry's
+//! id; in `AvroHead::SingleObject`, Avro's own, by a fingerprint. Of a topic whose schemas a
+//! registry has, `avro_text::union` makes the schema that is read.
 //!
-//! **Limits.** A length is checked against what remains; an
-//! array or map may not claim more elements than the payload has bytes; recursion ends at `DEPTH_MAX`. Bytes after the record make the row
-//! bad: they say that another schema wrote it.
+//! **Limits.** A length is checked against what remains; an array or map may not claim more
+//! elements than the payload has bytes; recursion ends at `DEPTH_MAX`. Bytes after the record make
+//! the row bad: they say that another schema wrote it.
 //!
-//! **Framed.** Confluent's wire format: a zero byte, the schema's id in four bytes, the record. When `schema_id` is given, another id is a
-//! bad row; without it, any id is read and nothing can be written. Nothing but `"bytes"` stands there without its length.
+//! **Framed.** Confluent's wire format: a zero byte, the schema's id in four bytes, the record.
+//! When `schema_id` is given, another id is a bad row; without it, any id is read and nothing can
+//! be written. Nothing but `"bytes"` stands there without its length.
 
 mod binary;
 mod blocks;
@@ -81,7 +86,11 @@ pub struct AvroOptions {
 
 fn one_value(fields: &[Field]) -> Error {
     let names: Vec<&str> = fields.iter().map(|f| f.name.as_str()).collect();
-    Error::invalid_arg(format!("the Avro schema is no record but one value, for one column and not {}: {}", fields.len(), names.join(", ")))
+    Error::invalid_arg(format!(
+        "the Avro schema is no record but one value, for one column and not {}: {}",
+        fields.len(),
+        names.join(", ")
+    ))
 }
 
 /// Values within each other, beyond which a row is bad: schemas may be recursive.

@@ -47,7 +47,8 @@ impl Reader {
         if !alone && options.head == AvroHead::None {
             if sources.len() > 1 {
                 return Err(Error::invalid_arg(format!(
-                    "Avro without a frame does not say which of {} schemas wrote a record: give one, or framed or single_object",
+                    "Avro without a frame does not say which of {} schemas wrote a record: give \
+                     one, or framed or single_object",
                     sources.len()
                 )));
             }
@@ -56,16 +57,24 @@ impl Reader {
             schema.rest(options.head);
             sources.push(Source { id: options.schema_id, schema, plan: own });
         }
-        if let (AvroHead::Confluent, false, Some(w)) = (options.head, alone, sources.iter().position(|s| s.id.is_none())) {
-            return Err(Error::invalid_arg(format!("schema {w} of the writers has no id, and framed records name theirs by it")));
+        if let (AvroHead::Confluent, false, Some(w)) =
+            (options.head, alone, sources.iter().position(|s| s.id.is_none()))
+        {
+            return Err(Error::invalid_arg(format!(
+                "schema {w} of the writers has no id, and framed records name theirs by it"
+            )));
         }
         Ok(Reader { sources, fields: fields.to_vec(), head: options.head })
     }
     /// The timestamps among the columns of a record that lose digits.
     pub(super) fn shortened(&self) -> Vec<&str> {
-        let Some(Source { schema, plan: Plan::Record(plan), .. }) = self.sources.first() else { return Vec::new() };
+        let Some(Source { schema, plan: Plan::Record(plan), .. }) = self.sources.first() else {
+            return Vec::new();
+        };
         let one = |p: &Plan| match p {
-            Plan::Column(i, id) if self.fields[*i].ty == Type::Timestamp && schema.finer(*id) => Some(self.fields[*i].name.as_str()),
+            Plan::Column(i, id) if self.fields[*i].ty == Type::Timestamp && schema.finer(*id) => {
+                Some(self.fields[*i].name.as_str())
+            }
             _ => None,
         };
         plan.iter().filter_map(one).collect()
@@ -79,11 +88,15 @@ impl Reader {
         let mut c = Cursor::new(&source.schema, record);
         field(&mut c, &source.plan, source.schema.root, &mut rows.columns)?;
         if c.at < record.len() {
-            return Err(format!("{} bytes follow the record: another schema may have written it", record.len() - c.at));
+            return Err(format!(
+                "{} bytes follow the record: another schema may have written it",
+                record.len() - c.at
+            ));
         }
         Ok(())
     }
-    /// Reads the first of several records that lie one behind the other, without a head; where it ends.
+    /// Reads the first of several records that lie one behind the other, without a head; where it
+    /// ends.
     pub(super) fn first(&self, records: &[u8], rows: &mut Rows) -> Result<usize, String> {
         let source = &self.sources[0];
         let mut c = Cursor::new(&source.schema, records);
@@ -96,23 +109,44 @@ impl Reader {
             return Ok((&self.sources[0], record));
         }
         let found = self.sources.iter().find(|s| s.id == Some(id));
-        let known = || self.sources.iter().filter_map(|s| s.id).map(|i| i.to_string()).collect::<Vec<_>>().join(" or ");
-        found.map(|s| (s, record)).ok_or_else(|| format!("written under schema {id} where {} is read", known()))
+        let known = || {
+            self.sources
+                .iter()
+                .filter_map(|s| s.id)
+                .map(|i| i.to_string())
+                .collect::<Vec<_>>()
+                .join(" or ")
+        };
+        found
+            .map(|s| (s, record))
+            .ok_or_else(|| format!("written under schema {id} where {} is read", known()))
     }
     fn single<'a>(&self, payload: &'a [u8]) -> Result<(&Source, &'a [u8]), String> {
-        let Some((head, record)) = payload.split_first_chunk::<10>().filter(|(head, _)| head.starts_with(&single::MARK)) else {
-            return Err("it does not begin as an object of Avro's single-object encoding".to_owned());
+        let Some((head, record)) =
+            payload.split_first_chunk::<10>().filter(|(head, _)| head.starts_with(&single::MARK))
+        else {
+            return Err(
+                "it does not begin as an object of Avro's single-object encoding".to_owned()
+            );
         };
         let of = u64::from_le_bytes(*head.last_chunk().expect("8 of 10 bytes"));
         let found = self.sources.iter().find(|s| s.schema.fingerprint == of);
-        found.map(|s| (s, record)).ok_or_else(|| format!("written under a schema with the fingerprint {of:016x}, which was not given"))
+        found.map(|s| (s, record)).ok_or_else(|| {
+            format!("written under a schema with the fingerprint {of:016x}, which was not given")
+        })
     }
 }
 
 fn record(c: &mut Cursor, plan: &[Plan], id: Id, columns: &mut [Column]) -> Result<(), String> {
     let names = c.schema.record(id).unwrap_or_default();
     for (p, (name, id)) in plan.iter().zip(names) {
-        let what = || if name.is_empty() { "a field that is passed over".to_owned() } else { format!("field \"{name}\"") };
+        let what = || {
+            if name.is_empty() {
+                "a field that is passed over".to_owned()
+            } else {
+                format!("field \"{name}\"")
+            }
+        };
         field(c, p, *id, columns).map_err(|e| format!("{}: {e}", what()))?;
     }
     Ok(())
@@ -128,7 +162,9 @@ fn field(c: &mut Cursor, plan: &Plan, id: Id, columns: &mut [Column]) -> Result<
                     Node::Union(_) => id = c.branch(id)?.1,
                     Node::Null => return Ok(()),
                     Node::Never(why) => return Err(why.clone()),
-                    Node::Default(bytes, of) => return field(&mut Cursor::new(schema, bytes), plan, *of, columns),
+                    Node::Default(bytes, of) => {
+                        return field(&mut Cursor::new(schema, bytes), plan, *of, columns);
+                    }
                     _ => return record(c, within, id, columns),
                 }
             }
@@ -142,7 +178,8 @@ fn field(c: &mut Cursor, plan: &Plan, id: Id, columns: &mut [Column]) -> Result<
     }
 }
 
-/// The plan of a whole schema. `own`: it is the one whose columns the fields are, so their types are checked.
+/// The plan of a whole schema. `own`: it is the one whose columns the fields are, so their types
+/// are checked.
 fn root(schema: &Schema, fields: &[Field], own: bool) -> Result<Plan> {
     if schema.record(schema.root).is_some() {
         let mut found = vec![false; fields.len()];
@@ -160,7 +197,14 @@ fn root(schema: &Schema, fields: &[Field], own: bool) -> Result<Plan> {
     }
 }
 
-fn plan(schema: &Schema, record: Id, prefix: &str, fields: &[Field], found: &mut [bool], own: bool) -> Result<Vec<Plan>> {
+fn plan(
+    schema: &Schema,
+    record: Id,
+    prefix: &str,
+    fields: &[Field],
+    found: &mut [bool],
+    own: bool,
+) -> Result<Vec<Plan>> {
     let mut out = Vec::new();
     for (name, id) in schema.record(record).unwrap_or_default() {
         if name.is_empty() {
@@ -176,11 +220,12 @@ fn plan(schema: &Schema, record: Id, prefix: &str, fields: &[Field], found: &mut
             found[i] = true;
         }
         let inner = format!("{name}.");
-        let within = if schema.record(*id).is_some() && fields.iter().any(|f| f.name.starts_with(&inner)) {
-            Some(Plan::Record(plan(schema, *id, &inner, fields, found, own)?))
-        } else {
-            None
-        };
+        let within =
+            if schema.record(*id).is_some() && fields.iter().any(|f| f.name.starts_with(&inner)) {
+                Some(Plan::Record(plan(schema, *id, &inner, fields, found, own)?))
+            } else {
+                None
+            };
         out.push(match (whole.map(|i| Plan::Column(i, *id)), within) {
             (Some(w), Some(n)) => Plan::Both(Box::new(w), Box::new(n)),
             (Some(p), None) | (None, Some(p)) => p,
@@ -205,7 +250,8 @@ struct Cursor<'a> {
     schema: &'a Schema,
     bytes: &'a [u8],
     at: usize,
-    /// Elements of arrays and maps so far: those of no bytes would make a short payload a long loop.
+    /// Elements of arrays and maps so far: those of no bytes would make a short payload a long
+    /// loop.
     elements: u64,
 }
 
@@ -216,7 +262,11 @@ impl<'a> Cursor<'a> {
     fn take(&mut self, n: usize) -> Result<&'a [u8], String> {
         let rest = &self.bytes[self.at..];
         let Some(part) = rest.get(..n) else {
-            return Err(format!("ends too early: {n} bytes are due at byte {}, and {} are left", self.at, rest.len()));
+            return Err(format!(
+                "ends too early: {n} bytes are due at byte {}, and {} are left",
+                self.at,
+                rest.len()
+            ));
         };
         self.at += n;
         Ok(part)
@@ -241,7 +291,9 @@ impl<'a> Cursor<'a> {
     }
     fn int(&mut self) -> Result<i64, String> {
         let x = self.long()?;
-        i32::try_from(x).map(i64::from).map_err(|_| format!("{x} where the schema says an int of 32 bits"))
+        i32::try_from(x)
+            .map(i64::from)
+            .map_err(|_| format!("{x} where the schema says an int of 32 bits"))
     }
     fn prefixed(&mut self) -> Result<&'a [u8], String> {
         let n = self.long()?;
@@ -272,7 +324,10 @@ impl<'a> Cursor<'a> {
     }
     fn known(&mut self, symbols: &'a [Result<String, String>]) -> Result<&'a str, String> {
         let i = self.int()?;
-        let symbol = usize::try_from(i).ok().and_then(|i| symbols.get(i)).ok_or_else(|| format!("symbol {i} of {}", symbols.len()))?;
+        let symbol = usize::try_from(i)
+            .ok()
+            .and_then(|i| symbols.get(i))
+            .ok_or_else(|| format!("symbol {i} of {}", symbols.len()))?;
         symbol.as_deref().map_err(Clone::clone)
     }
     fn rest(&mut self) -> &'a [u8] {
@@ -282,12 +337,15 @@ impl<'a> Cursor<'a> {
     }
     /// The branch of a union that follows, by number and by node.
     fn branch(&mut self, id: Id) -> Result<(usize, Id), String> {
-        let Node::Union(branches) = self.schema.node(id) else { unreachable!("the caller saw a union") };
+        let Node::Union(branches) = self.schema.node(id) else {
+            unreachable!("the caller saw a union")
+        };
         let i = self.long()?;
         let branch = usize::try_from(i).ok().and_then(|i| Some((i, *branches.get(i)?)));
         branch.ok_or_else(|| format!("branch {i} of {}", branches.len()))
     }
-    /// How many elements the next block has; none ends the array. A negative count comes with the block's size in bytes.
+    /// How many elements the next block has; none ends the array. A negative count comes with the
+    /// block's size in bytes.
     fn block(&mut self) -> Result<u64, String> {
         let n = self.long()?;
         if n < 0 {
@@ -329,12 +387,19 @@ impl<'a> Cursor<'a> {
         let mut all = [sign; 16];
         all[16 - last.len()..].copy_from_slice(last);
         if lead.iter().any(|b| *b != sign) || (!lead.is_empty() && (all[0] ^ sign) & 0x80 != 0) {
-            return Err(format!("a decimal of {} bytes, which is more than 38 digits", bytes.len()));
+            return Err(format!(
+                "a decimal of {} bytes, which is more than 38 digits",
+                bytes.len()
+            ));
         }
         Ok(i128::from_be_bytes(all))
     }
     fn deeper(depth: u32) -> Result<u32, String> {
-        if depth < DEPTH_MAX { Ok(depth + 1) } else { Err(format!("more than {DEPTH_MAX} values within each other")) }
+        if depth < DEPTH_MAX {
+            Ok(depth + 1)
+        } else {
+            Err(format!("more than {DEPTH_MAX} values within each other"))
+        }
     }
 
     fn skip(&mut self, id: Id, depth: u32) -> Result<(), String> {
@@ -415,7 +480,9 @@ impl<'a> Cursor<'a> {
                 let x = if *node == Node::Int { self.int()? } else { self.long()? };
                 if *column.ty() == Type::Float { column.float(x as f64) } else { column.int(x) }
             }
-            Node::Date | Node::Time(_) if *column.ty() == Type::String => column.bytes_with(|to| self.digits(node, to))?,
+            Node::Date | Node::Time(_) if *column.ty() == Type::String => {
+                column.bytes_with(|to| self.digits(node, to))?
+            }
             Node::Date | Node::Time(_) => column.int(self.millis(node)?),
             Node::Float => column.float(f64::from(f32::from_le_bytes(self.array()?))),
             Node::Double => column.float(f64::from_le_bytes(self.array()?)),
@@ -456,7 +523,9 @@ impl<'a> Cursor<'a> {
                 }
                 column.list()?;
             }
-            Node::Map(_) | Node::Record(_) | Node::Union(_) => unreachable!("such a value is a json column"),
+            Node::Map(_) | Node::Record(_) | Node::Union(_) => {
+                unreachable!("such a value is a json column")
+            }
         }
         Ok(())
     }
@@ -464,7 +533,8 @@ impl<'a> Cursor<'a> {
     /// Appends a value as JSON.
     fn json(&mut self, id: Id, to: &mut Vec<u8>, depth: u32) -> Result<(), String> {
         fn put<T: serde::Serialize + ?Sized>(x: &T, to: &mut Vec<u8>) {
-            serde_json::to_writer(to, x).expect("a vector takes what is written, and these values have a form in JSON");
+            serde_json::to_writer(to, x)
+                .expect("a vector takes what is written, and these values have a form in JSON");
         }
         let depth = Self::deeper(depth)?;
         let schema = self.schema;
@@ -477,7 +547,9 @@ impl<'a> Cursor<'a> {
             Node::Date | Node::Time(_) => put(&self.millis(node)?, to),
             Node::Float => put(&f32::from_le_bytes(self.array()?), to),
             Node::Double => put(&f64::from_le_bytes(self.array()?), to),
-            Node::Decimal { scale, size, .. } => decimal::write_bytes(self.units(*size)?, *scale, to),
+            Node::Decimal { scale, size, .. } => {
+                decimal::write_bytes(self.units(*size)?, *scale, to)
+            }
             Node::Default(bytes, of) => Cursor::new(schema, bytes).json(*of, to, depth)?,
             Node::Never(why) => return Err(why.clone()),
             Node::Bytes | Node::Fixed(_) | Node::Rest => {

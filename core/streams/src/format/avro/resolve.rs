@@ -1,10 +1,12 @@
 //! A writer's schema read as another one: Avro's schema resolution.
 //!
-//! Owns: which field of the writer is which of the reader's, what numbers and texts may become, and defaults. What comes out is a schema
-//! over the writer's bytes that gives the reader's values, so that records are read in one pass as without it. As Java's reader does,
-//! records are compared by their fields and not by their names, but where a union has several.
+//! Owns: which field of the writer is which of the reader's, what numbers and texts may become, and
+//! defaults. What comes out is a schema over the writer's bytes that gives the reader's values, so
+//! that records are read in one pass as without it. As Java's reader does, records are compared by
+//! their fields and not by their names, but where a union has several.
 //!
-//! The table of nodes has the writer's (as they are, to be passed over), the reader's behind them (for defaults), and then those made here.
+//! The table of nodes has the writer's (as they are, to be passed over), the reader's behind them
+//! (for defaults), and then those made here.
 
 use super::DEPTH_MAX;
 use super::binary::{long, prefixed};
@@ -20,8 +22,18 @@ pub(super) fn resolve(writer: &Schema, reader: &Schema) -> Result<Schema> {
     nodes.extend(reader.nodes.iter().map(|n| shifted(n, shift)));
     let mut r = Resolver { writer, reader, shift, nodes, made: HashMap::new() };
     let root = r.node(writer.root, reader.root);
-    let root = root.map_err(|e| Error::invalid_arg(format!("what was written under one Avro schema cannot be read as the other: {e}")))?;
-    Ok(Schema { nodes: r.nodes, root, named: HashMap::new(), extras: HashMap::new(), fingerprint: writer.fingerprint })
+    let root = root.map_err(|e| {
+        Error::invalid_arg(format!(
+            "what was written under one Avro schema cannot be read as the other: {e}"
+        ))
+    })?;
+    Ok(Schema {
+        nodes: r.nodes,
+        root,
+        named: HashMap::new(),
+        extras: HashMap::new(),
+        fingerprint: writer.fingerprint,
+    })
 }
 
 fn shifted(node: &Node, by: usize) -> Node {
@@ -29,7 +41,9 @@ fn shifted(node: &Node, by: usize) -> Node {
         Node::Array(of) => Node::Array(of + by),
         Node::Map(of) => Node::Map(of + by),
         Node::Union(branches) => Node::Union(branches.iter().map(|b| b + by).collect()),
-        Node::Record(fields) => Node::Record(fields.iter().map(|(name, f)| (name.clone(), f + by)).collect()),
+        Node::Record(fields) => {
+            Node::Record(fields.iter().map(|(name, f)| (name.clone(), f + by)).collect())
+        }
         other => other.clone(),
     }
 }
@@ -53,14 +67,23 @@ enum Match {
 
 impl Resolver<'_> {
     fn node(&mut self, w: Id, r: Id) -> Result<Id, String> {
-        if let (false, Node::Union(branches)) = (matches!(self.writer.node(w), Node::Union(_)), self.reader.node(r)) {
+        if let (false, Node::Union(branches)) =
+            (matches!(self.writer.node(w), Node::Union(_)), self.reader.node(r))
+        {
             // The first branch of the very type, else the first that it may become.
             let of = |least: Match| branches.iter().copied().find(|b| self.matches(w, *b) >= least);
             let branch = of(Match::Same).or_else(|| of(Match::Becomes));
-            return self.node(w, branch.ok_or_else(|| format!("{} is no branch of the union", self.word(w)))?);
+            return self.node(
+                w,
+                branch.ok_or_else(|| format!("{} is no branch of the union", self.word(w)))?,
+            );
         }
         if let Some(id) = self.made.get(&(w, r)) {
-            return if let Node::Never(why) = &self.nodes[*id] { Err(why.clone()) } else { Ok(*id) };
+            return if let Node::Never(why) = &self.nodes[*id] {
+                Err(why.clone())
+            } else {
+                Ok(*id)
+            };
         }
         // It is known before it is made: a record may contain itself.
         let id = self.add(Node::Null);
@@ -74,7 +97,8 @@ impl Resolver<'_> {
         self.nodes.len() - 1
     }
     fn word(&self, w: Id) -> String {
-        let name = self.writer.named.get(&w).map(|n| format!(" \"{}\"", n.name)).unwrap_or_default();
+        let name =
+            self.writer.named.get(&w).map(|n| format!(" \"{}\"", n.name)).unwrap_or_default();
         let kind = match self.writer.node(w) {
             Node::Null => "null",
             Node::Bool => "boolean",
@@ -93,7 +117,8 @@ impl Resolver<'_> {
         };
         format!("{kind}{name}")
     }
-    /// Whether two types have one name, without their namespaces, or the reader's has the writer's as an alias.
+    /// Whether two types have one name, without their namespaces, or the reader's has the writer's
+    /// as an alias.
     fn same_name(&self, w: Id, r: Id) -> bool {
         let short = |name: &str| name.rsplit('.').next().unwrap_or_default().to_owned();
         match (self.writer.named.get(&w), self.reader.named.get(&r)) {
@@ -102,17 +127,41 @@ impl Resolver<'_> {
         }
     }
     fn matches(&self, w: Id, r: Id) -> Match {
-        use Node::{Array, Bool, Bytes, Date, Decimal, Double, Enum, Fixed, Float, Int, Long, Map, Null, Record, String, Time};
+        use Node::{
+            Array, Bool, Bytes, Date, Decimal, Double, Enum, Fixed, Float, Int, Long, Map, Null,
+            Record, String, Time,
+        };
         match (self.writer.node(w), self.reader.node(r)) {
-            (Null, Null) | (Bool, Bool) | (Float, Float) | (Double, Double) | (String, String) | (Bytes, Bytes) => Match::Same,
-            (Int | Date, Int | Date) | (Long | Time(_), Long | Time(_)) | (Array(_), Array(_)) | (Map(_), Map(_)) => Match::Same,
+            (Null, Null)
+            | (Bool, Bool)
+            | (Float, Float)
+            | (Double, Double)
+            | (String, String)
+            | (Bytes, Bytes) => Match::Same,
+            (Int | Date, Int | Date)
+            | (Long | Time(_), Long | Time(_))
+            | (Array(_), Array(_))
+            | (Map(_), Map(_)) => Match::Same,
             (Fixed(a), Fixed(b)) if a == b && self.same_name(w, r) => Match::Same,
             // A decimal's units are worth what its scale says, so another scale is another number.
-            (Decimal { scale: a, size: s, .. }, Decimal { scale: b, size: t, .. }) if a == b && s == t && self.same_name(w, r) => Match::Same,
-            (Decimal { size: None, .. }, Bytes) | (Bytes, Decimal { size: None, .. }) => Match::Same,
-            (Decimal { size: Some(a), .. }, Fixed(b)) | (Fixed(b), Decimal { size: Some(a), .. }) if a == b && self.same_name(w, r) => Match::Same,
+            (Decimal { scale: a, size: s, .. }, Decimal { scale: b, size: t, .. })
+                if a == b && s == t && self.same_name(w, r) =>
+            {
+                Match::Same
+            }
+            (Decimal { size: None, .. }, Bytes) | (Bytes, Decimal { size: None, .. }) => {
+                Match::Same
+            }
+            (Decimal { size: Some(a), .. }, Fixed(b))
+            | (Fixed(b), Decimal { size: Some(a), .. })
+                if a == b && self.same_name(w, r) =>
+            {
+                Match::Same
+            }
             (Enum(_), Enum(_)) | (Record(_), Record(_)) if self.same_name(w, r) => Match::Same,
-            (Int | Date, Long | Time(_) | Float | Double) | (Long | Time(_), Float | Double) | (Float, Double) => Match::Becomes,
+            (Int | Date, Long | Time(_) | Float | Double)
+            | (Long | Time(_), Float | Double)
+            | (Float, Double) => Match::Becomes,
             (String, Bytes) | (Bytes, String) => Match::Becomes,
             _ => Match::No,
         }
@@ -121,11 +170,16 @@ impl Resolver<'_> {
         let (writer, reader) = (self.writer, self.reader);
         Ok(match (writer.node(w), reader.node(r)) {
             (Node::Union(branches), _) => {
-                let made: Vec<Result<Id, String>> = branches.iter().map(|b| self.node(*b, r)).collect();
+                let made: Vec<Result<Id, String>> =
+                    branches.iter().map(|b| self.node(*b, r)).collect();
                 if let (false, Some(Err(why))) = (made.iter().any(Result::is_ok), made.first()) {
                     return Err(why.clone());
                 }
-                Node::Union(made.into_iter().map(|m| m.unwrap_or_else(|why| self.add(Node::Never(why)))).collect())
+                Node::Union(
+                    made.into_iter()
+                        .map(|m| m.unwrap_or_else(|why| self.add(Node::Never(why))))
+                        .collect(),
+                )
             }
             (Node::Record(theirs), Node::Record(ours)) => self.record(theirs, r, ours)?,
             (Node::Array(a), Node::Array(b)) => Node::Array(self.node(*a, *b)?),
@@ -139,22 +193,33 @@ impl Resolver<'_> {
                 };
                 Node::Symbols(theirs.iter().map(one).collect())
             }
-            // An integer is written alike whatever its width is, and so are texts and bytes: what it means is for the reader's schema to say.
+            // An integer is written alike whatever its width is, and so are texts and bytes: what
+            // it means is for the reader's schema to say.
             (Node::Int | Node::Date, Node::Float | Node::Double) => Node::Int,
             (Node::Long | Node::Time(_), Node::Float | Node::Double) => Node::Long,
             (Node::Float, Node::Double) => Node::Float,
             (_, node) if self.matches(w, r) > Match::No => node.clone(),
-            _ => return Err(format!("{} where the reader's schema has another type", self.word(w))),
+            _ => {
+                return Err(format!("{} where the reader's schema has another type", self.word(w)));
+            }
         })
     }
-    fn record(&mut self, theirs: &[(String, Id)], r: Id, ours: &[(String, Id)]) -> Result<Node, String> {
+    fn record(
+        &mut self,
+        theirs: &[(String, Id)],
+        r: Id,
+        ours: &[(String, Id)],
+    ) -> Result<Node, String> {
         let reader = self.reader;
         let extra = |i: usize| reader.extras.get(&(r, i));
         let mut found = vec![false; ours.len()];
         let mut fields = Vec::with_capacity(theirs.len());
         for (name, w) in theirs {
-            let by_alias = || (0..ours.len()).find(|i| extra(*i).is_some_and(|e| e.aliases.contains(name)));
-            let Some(i) = ours.iter().position(|(n, _)| n == name).or_else(by_alias).filter(|i| !found[*i]) else {
+            let by_alias =
+                || (0..ours.len()).find(|i| extra(*i).is_some_and(|e| e.aliases.contains(name)));
+            let Some(i) =
+                ours.iter().position(|(n, _)| n == name).or_else(by_alias).filter(|i| !found[*i])
+            else {
                 // A field without a name is passed over.
                 fields.push((String::new(), *w));
                 continue;
@@ -165,9 +230,12 @@ impl Resolver<'_> {
         }
         for (i, (name, of)) in ours.iter().enumerate().filter(|(i, _)| !found[*i]) {
             let default = extra(i).and_then(|e| e.default.as_ref());
-            let default = default.ok_or_else(|| format!("field \"{name}\" was not written, and it has no default"))?;
+            let default = default.ok_or_else(|| {
+                format!("field \"{name}\" was not written, and it has no default")
+            })?;
             let mut bytes = Vec::new();
-            value(reader, *of, default, &mut bytes, 0).map_err(|e| format!("the default of field \"{name}\": {e}"))?;
+            value(reader, *of, default, &mut bytes, 0)
+                .map_err(|e| format!("the default of field \"{name}\": {e}"))?;
             let node = self.add(Node::Default(bytes, of + self.shift));
             fields.push((name.clone(), node));
         }
@@ -175,7 +243,8 @@ impl Resolver<'_> {
     }
 }
 
-/// Appends a default as a writer would: it is JSON in which bytes are a text of the letters U+0000 to U+00FF.
+/// Appends a default as a writer would: it is JSON in which bytes are a text of the letters U+0000
+/// to U+00FF.
 fn value(schema: &Schema, id: Id, v: &Value, out: &mut Vec<u8>, depth: u32) -> Result<(), String> {
     if depth > DEPTH_MAX {
         return Err("it is too deep".to_owned());
@@ -185,22 +254,41 @@ fn value(schema: &Schema, id: Id, v: &Value, out: &mut Vec<u8>, depth: u32) -> R
     match (schema.node(id), v) {
         (Node::Null, Value::Null) => {}
         (Node::Bool, Value::Bool(b)) => out.push(u8::from(*b)),
-        (Node::Int | Node::Long | Node::Date | Node::Time(_), Value::Number(n)) => long(n.as_i64().ok_or_else(wrong)?, out),
-        (Node::Float, Value::Number(n)) => out.extend_from_slice(&(n.as_f64().ok_or_else(wrong)? as f32).to_le_bytes()),
-        (Node::Double, Value::Number(n)) => out.extend_from_slice(&n.as_f64().ok_or_else(wrong)?.to_le_bytes()),
+        (Node::Int | Node::Long | Node::Date | Node::Time(_), Value::Number(n)) => {
+            long(n.as_i64().ok_or_else(wrong)?, out)
+        }
+        (Node::Float, Value::Number(n)) => {
+            out.extend_from_slice(&(n.as_f64().ok_or_else(wrong)? as f32).to_le_bytes())
+        }
+        (Node::Double, Value::Number(n)) => {
+            out.extend_from_slice(&n.as_f64().ok_or_else(wrong)?.to_le_bytes())
+        }
         // JSON has no number for NaN and the infinities.
-        (Node::Float, Value::String(s)) => out.extend(s.parse::<f32>().map_err(|_| wrong())?.to_le_bytes()),
-        (Node::Double, Value::String(s)) => out.extend(s.parse::<f64>().map_err(|_| wrong())?.to_le_bytes()),
+        (Node::Float, Value::String(s)) => {
+            out.extend(s.parse::<f32>().map_err(|_| wrong())?.to_le_bytes())
+        }
+        (Node::Double, Value::String(s)) => {
+            out.extend(s.parse::<f64>().map_err(|_| wrong())?.to_le_bytes())
+        }
         (Node::String, Value::String(s)) => prefixed(s.as_bytes(), out),
         (Node::Bytes | Node::Fixed(_) | Node::Decimal { .. }, Value::String(s)) => {
-            let bytes = s.chars().map(|c| u8::try_from(u32::from(c)).map_err(|_| wrong())).collect::<Result<Vec<_>, _>>()?;
+            let bytes = s
+                .chars()
+                .map(|c| u8::try_from(u32::from(c)).map_err(|_| wrong()))
+                .collect::<Result<Vec<_>, _>>()?;
             match schema.node(id) {
-                Node::Fixed(n) | Node::Decimal { size: Some(n), .. } if *n != bytes.len() => return Err(wrong()),
-                Node::Fixed(_) | Node::Decimal { size: Some(_), .. } => out.extend_from_slice(&bytes),
+                Node::Fixed(n) | Node::Decimal { size: Some(n), .. } if *n != bytes.len() => {
+                    return Err(wrong());
+                }
+                Node::Fixed(_) | Node::Decimal { size: Some(_), .. } => {
+                    out.extend_from_slice(&bytes)
+                }
                 _ => prefixed(&bytes, out),
             }
         }
-        (Node::Enum(symbols), Value::String(s)) => long(symbols.iter().position(|x| x == s).ok_or_else(wrong)? as i64, out),
+        (Node::Enum(symbols), Value::String(s)) => {
+            long(symbols.iter().position(|x| x == s).ok_or_else(wrong)? as i64, out)
+        }
         (Node::Array(of), Value::Array(items)) => {
             if !items.is_empty() {
                 long(items.len() as i64, out);

@@ -29,13 +29,15 @@ pub(super) enum Node {
     Date,
     /// A long that counts so many to the millisecond.
     Time(i64),
-    /// Units of ten to the power of minus `scale`, as a big-endian number: in bytes, or in a fixed of that size.
+    /// Units of ten to the power of minus `scale`, as a big-endian number: in bytes, or in a fixed
+    /// of that size.
     Decimal {
         precision: u8,
         scale: u8,
         size: Option<usize>,
     },
-    /// Bytes to the payload's end: Confluent's serializers write a schema of nothing but bytes without their length.
+    /// Bytes to the payload's end: Confluent's serializers write a schema of nothing but bytes
+    /// without their length.
     Rest,
     // These are in a resolved schema only.
     /// The writer's symbols as the reader has them, or why it has none.
@@ -46,7 +48,8 @@ pub(super) enum Node {
     Never(String),
 }
 
-/// What a record, an enum or a fixed is called, and the symbol that stands for those an enum does not know.
+/// What a record, an enum or a fixed is called, and the symbol that stands for those an enum does
+/// not know.
 #[derive(Clone, Default)]
 pub(super) struct Named {
     pub name: String,
@@ -81,10 +84,22 @@ impl Schema {
         self.nodes.iter().any(|n| matches!(n, Node::Time(per_ms) if *per_ms > 1))
     }
     pub fn parse(text: &str) -> Result<Schema> {
-        let json: Value = serde_json::from_str(text).map_err(|e| Error::invalid_arg(format!("the Avro schema is not JSON: {e}")))?;
-        let mut p = Parser { nodes: Vec::new(), names: HashMap::new(), named: HashMap::new(), extras: HashMap::new() };
+        let json: Value = serde_json::from_str(text)
+            .map_err(|e| Error::invalid_arg(format!("the Avro schema is not JSON: {e}")))?;
+        let mut p = Parser {
+            nodes: Vec::new(),
+            names: HashMap::new(),
+            named: HashMap::new(),
+            extras: HashMap::new(),
+        };
         let root = p.node(&json, "")?;
-        Ok(Schema { nodes: p.nodes, root, named: p.named, extras: p.extras, fingerprint: single::fingerprint(&json) })
+        Ok(Schema {
+            nodes: p.nodes,
+            root,
+            named: p.named,
+            extras: p.extras,
+            fingerprint: single::fingerprint(&json),
+        })
     }
     /// What Confluent's serializers do with a schema of nothing but bytes.
     pub(super) fn rest(&mut self, head: AvroHead) {
@@ -99,7 +114,8 @@ impl Schema {
     pub(super) fn node(&self, id: Id) -> &Node {
         &self.nodes[id]
     }
-    /// What a union of null and one other type is besides null, with null's branch. Anything else is itself.
+    /// What a union of null and one other type is besides null, with null's branch. Anything else
+    /// is itself.
     pub(super) fn nullable(&self, id: Id) -> (Id, Option<usize>) {
         if let Node::Union(branches) = self.node(id) {
             let null = branches.iter().position(|b| *self.node(*b) == Node::Null);
@@ -127,7 +143,8 @@ impl Schema {
     /// The one branch of a union that has values; a node that is no union is itself.
     fn only(&self, id: Id) -> Option<Id> {
         let Node::Union(branches) = self.node(id) else { return Some(id) };
-        let mut some = branches.iter().filter(|b| !matches!(self.node(**b), Node::Null | Node::Never(_)));
+        let mut some =
+            branches.iter().filter(|b| !matches!(self.node(**b), Node::Null | Node::Never(_)));
         some.next().copied().filter(|_| some.next().is_none())
     }
     /// A union that is one type or null.
@@ -153,10 +170,17 @@ impl Schema {
             Node::Bytes | Node::Fixed(_) | Node::Rest => Type::Bytes,
             Node::String | Node::Enum(_) | Node::Symbols(_) => Type::String,
             Node::Date | Node::Time(_) => Type::Timestamp,
-            Node::Decimal { precision, scale, .. } => Type::Decimal { precision: *precision, scale: *scale },
+            Node::Decimal { precision, scale, .. } => {
+                Type::Decimal { precision: *precision, scale: *scale }
+            }
             Node::Array(of) if depth < 8 => Type::List(Box::new(self.column_at(*of, depth + 1))),
             Node::Default(_, of) => self.column_at(*of, depth),
-            Node::Array(_) | Node::Null | Node::Map(_) | Node::Union(_) | Node::Record(_) | Node::Never(_) => Type::Json,
+            Node::Array(_)
+            | Node::Null
+            | Node::Map(_)
+            | Node::Union(_)
+            | Node::Record(_)
+            | Node::Never(_) => Type::Json,
         }
     }
     /// Whether a column of that type can hold what the node says.
@@ -182,8 +206,8 @@ impl Schema {
     pub(super) fn finer(&self, id: Id) -> bool {
         matches!(self.node(self.nullable(id).0), Node::Time(per_ms) if *per_ms > 1)
     }
-    /// The columns, records within the record as dotted names. A record that contains itself is a json column there. What is no record is
-    /// one column, of that name.
+    /// The columns, records within the record as dotted names. A record that contains itself is a
+    /// json column there. What is no record is one column, of that name.
     pub fn fields(&self, name: &str) -> Result<Vec<Field>> {
         if self.record(self.root).is_none() {
             return Ok(vec![Field::new(name, self.column(self.root))]);
@@ -196,19 +220,34 @@ impl Schema {
     pub(super) fn no_field(&self, name: &str) -> Result<Error> {
         let known = self.fields("value")?;
         let names: Vec<&str> = known.iter().map(|f| f.name.as_str()).collect();
-        let near = nearest(name, &names).map(|n| format!("; did you mean \"{n}\"?")).unwrap_or_default();
-        Ok(Error::invalid_arg(format!("the Avro schema has no field \"{name}\" among {}{near}", names.join(", "))))
+        let near =
+            nearest(name, &names).map(|n| format!("; did you mean \"{n}\"?")).unwrap_or_default();
+        Ok(Error::invalid_arg(format!(
+            "the Avro schema has no field \"{name}\" among {}{near}",
+            names.join(", ")
+        )))
     }
     /// The error for a column whose type is not that of its field.
     pub(super) fn misfit(&self, id: Id, f: &Field) -> Error {
         let is = self.column(id);
-        Error::invalid_arg(format!("column \"{}\" is {} where the Avro schema's field is {is}", f.name, f.ty))
+        Error::invalid_arg(format!(
+            "column \"{}\" is {} where the Avro schema's field is {is}",
+            f.name, f.ty
+        ))
     }
-    fn flatten(&self, record: Id, prefix: &str, within: &mut Vec<Id>, out: &mut Vec<Field>) -> Result<()> {
+    fn flatten(
+        &self,
+        record: Id,
+        prefix: &str,
+        within: &mut Vec<Id>,
+        out: &mut Vec<Field>,
+    ) -> Result<()> {
         for (name, id) in self.record(record).unwrap_or_default() {
             let name = format!("{prefix}{name}");
             let inner = self.nullable(*id).0;
-            if self.record(inner).is_some_and(|fields| !fields.is_empty()) && !within.contains(&inner) {
+            if self.record(inner).is_some_and(|fields| !fields.is_empty())
+                && !within.contains(&inner)
+            {
                 within.push(inner);
                 self.flatten(inner, &format!("{name}."), within, out)?;
                 within.pop();
@@ -216,7 +255,9 @@ impl Schema {
                 out.push(Field::new(name, self.column(*id)));
             }
             if out.len() > COLUMNS_MAX {
-                return Err(Error::invalid_arg(format!("the Avro schema has more than {COLUMNS_MAX} columns; name those that are used")));
+                return Err(Error::invalid_arg(format!(
+                    "the Avro schema has more than {COLUMNS_MAX} columns; name those that are used"
+                )));
             }
         }
         Ok(())
@@ -243,7 +284,8 @@ impl Parser {
         match v {
             Value::String(name) => self.named(name, namespace),
             Value::Array(branches) => {
-                let branches = branches.iter().map(|b| self.node(b, namespace)).collect::<Result<Vec<_>>>()?;
+                let branches =
+                    branches.iter().map(|b| self.node(b, namespace)).collect::<Result<Vec<_>>>()?;
                 if branches.is_empty() {
                     return Err(wrong("a union of no types"));
                 }
@@ -289,9 +331,15 @@ impl Parser {
                 let id = self.named(kind, namespace)?;
                 let logical = match (&self.nodes[id], v["logicalType"].as_str()) {
                     (Node::Int, Some("date")) => Node::Date,
-                    (Node::Long, Some("timestamp-millis" | "local-timestamp-millis")) => Node::Time(1),
-                    (Node::Long, Some("timestamp-micros" | "local-timestamp-micros")) => Node::Time(1000),
-                    (Node::Long, Some("timestamp-nanos" | "local-timestamp-nanos")) => Node::Time(1_000_000),
+                    (Node::Long, Some("timestamp-millis" | "local-timestamp-millis")) => {
+                        Node::Time(1)
+                    }
+                    (Node::Long, Some("timestamp-micros" | "local-timestamp-micros")) => {
+                        Node::Time(1000)
+                    }
+                    (Node::Long, Some("timestamp-nanos" | "local-timestamp-nanos")) => {
+                        Node::Time(1_000_000)
+                    }
                     (Node::Bytes, Some("decimal")) => match decimal(v, None) {
                         Some(node) => node,
                         None => return Ok(id),
@@ -310,23 +358,39 @@ impl Parser {
             return Err(wrong(format!("\"{name}\" is there twice")));
         }
         let aliases = texts(&v["aliases"]).map(|a| full(a, &namespace)).collect();
-        self.named.insert(id, Named { name: name.clone(), aliases, default: v["default"].as_str().map(str::to_owned) });
-        let list = |of: &str| v[of].as_array().ok_or_else(|| wrong(format!("{kind} \"{name}\" without {of}")));
+        self.named.insert(
+            id,
+            Named {
+                name: name.clone(),
+                aliases,
+                default: v["default"].as_str().map(str::to_owned),
+            },
+        );
+        let list = |of: &str| {
+            v[of].as_array().ok_or_else(|| wrong(format!("{kind} \"{name}\" without {of}")))
+        };
         self.nodes[id] = match kind {
             "enum" => {
                 let symbols = list("symbols")?.iter().map(|s| s.as_str().map(str::to_owned));
-                Node::Enum(symbols.collect::<Option<_>>().ok_or_else(|| wrong(format!("a symbol of \"{name}\" is not a text")))?)
+                Node::Enum(
+                    symbols
+                        .collect::<Option<_>>()
+                        .ok_or_else(|| wrong(format!("a symbol of \"{name}\" is not a text")))?,
+                )
             }
             "fixed" => {
                 let size = v["size"].as_u64().and_then(|s| usize::try_from(s).ok());
                 let size = size.ok_or_else(|| wrong(format!("fixed \"{name}\" without a size")))?;
-                let logical = if v["logicalType"] == "decimal" { decimal(v, Some(size)) } else { None };
+                let logical =
+                    if v["logicalType"] == "decimal" { decimal(v, Some(size)) } else { None };
                 logical.unwrap_or(Node::Fixed(size))
             }
             _ => {
                 let mut fields: Vec<(String, Id)> = Vec::new();
                 for f in list("fields")? {
-                    let field = f["name"].as_str().ok_or_else(|| wrong(format!("a field of \"{name}\" without a name")))?;
+                    let field = f["name"]
+                        .as_str()
+                        .ok_or_else(|| wrong(format!("a field of \"{name}\" without a name")))?;
                     if fields.iter().any(|(n, _)| n == field) {
                         return Err(wrong(format!("\"{name}\" has two fields \"{field}\"")));
                     }
@@ -334,7 +398,10 @@ impl Parser {
                         return Err(wrong(format!("a field of \"{name}\" has an empty name")));
                     }
                     let of = self.node(&f["type"], &namespace)?;
-                    let extra = Extra { aliases: texts(&f["aliases"]).map(str::to_owned).collect(), default: f.get("default").cloned() };
+                    let extra = Extra {
+                        aliases: texts(&f["aliases"]).map(str::to_owned).collect(),
+                        default: f.get("default").cloned(),
+                    };
                     self.extras.insert((id, fields.len()), extra);
                     fields.push((field.to_owned(), of));
                 }
@@ -345,7 +412,8 @@ impl Parser {
     }
 }
 
-/// The decimal that a schema says. None where it says none that a column can hold: then it is bytes, as the specification has it.
+/// The decimal that a schema says. None where it says none that a column can hold: then it is
+/// bytes, as the specification has it.
 fn decimal(v: &Value, size: Option<usize>) -> Option<Node> {
     // 16 bytes hold all that a column does.
     if size.is_some_and(|n| n > 64) {
@@ -353,6 +421,8 @@ fn decimal(v: &Value, size: Option<usize>) -> Option<Node> {
     }
     let number = |name: &str| v[name].as_u64().and_then(|n| u8::try_from(n).ok());
     let scale = if v["scale"].is_null() { 0 } else { number("scale")? };
-    let Ok(Type::Decimal { precision, scale }) = Type::decimal(number("precision")?, scale) else { return None };
+    let Ok(Type::Decimal { precision, scale }) = Type::decimal(number("precision")?, scale) else {
+        return None;
+    };
     Some(Node::Decimal { precision, scale, size })
 }

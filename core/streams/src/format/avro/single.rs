@@ -1,4 +1,5 @@
-//! The fingerprint of a schema, by which Avro's single-object encoding names it: CRC-64-AVRO of its parsing canonical form.
+//! The fingerprint of a schema, by which Avro's single-object encoding names it: CRC-64-AVRO of its
+//! parsing canonical form.
 
 use crate::avro_text::full;
 use serde_json::Value;
@@ -26,13 +27,19 @@ fn canonical(v: &Value, namespace: &str, out: &mut String) {
     let text = |s: &str| Value::from(s).to_string();
     match v {
         Value::String(name) => {
-            let plain = matches!(name.as_str(), "null" | "boolean" | "int" | "long" | "float" | "double" | "bytes" | "string");
+            let plain = matches!(
+                name.as_str(),
+                "null" | "boolean" | "int" | "long" | "float" | "double" | "bytes" | "string"
+            );
             *out += &text(&if plain { name.clone() } else { full(name, namespace) });
         }
         Value::Array(branches) => list(branches, out, |b, out| canonical(b, namespace, out)),
         Value::Object(_) => {
             let kind = v["type"].as_str().unwrap_or_default();
-            let name = full(v["name"].as_str().unwrap_or_default(), v["namespace"].as_str().unwrap_or(namespace));
+            let name = full(
+                v["name"].as_str().unwrap_or_default(),
+                v["namespace"].as_str().unwrap_or(namespace),
+            );
             let within = name.rsplit_once('.').map_or("", |(n, _)| n);
             let items = |of: &str| v[of].as_array().map_or(&[][..], Vec::as_slice);
             match kind {
@@ -45,7 +52,14 @@ fn canonical(v: &Value, namespace: &str, out: &mut String) {
                     _ = write!(out, "{{\"name\":{},\"type\":\"enum\",\"symbols\":", text(&name));
                     list(items("symbols"), out, |s, out| *out += &s.to_string());
                 }
-                "fixed" => _ = write!(out, "{{\"name\":{},\"type\":\"fixed\",\"size\":{}", text(&name), v["size"]),
+                "fixed" => {
+                    _ = write!(
+                        out,
+                        "{{\"name\":{},\"type\":\"fixed\",\"size\":{}",
+                        text(&name),
+                        v["size"]
+                    )
+                }
                 "record" | "error" => {
                     _ = write!(out, "{{\"name\":{},\"type\":\"{kind}\",\"fields\":", text(&name));
                     list(items("fields"), out, |f, out| {

@@ -1,8 +1,9 @@
 //! Columns to Avro: a record for each row, in the schema's order.
 //!
-//! Every field of the schema needs a column or must allow null. A record within the record is written from the columns of its dotted
-//! names, or from a json column; one that may be null is null where all those columns are. A null where the schema has no null, a number
-//! beyond an int, an unknown symbol and the like are errors that name the column.
+//! Every field of the schema needs a column or must allow null. A record within the record is
+//! written from the columns of its dotted names, or from a json column; one that may be null is
+//! null where all those columns are. A null where the schema has no null, a number beyond an int,
+//! an unknown symbol and the like are errors that name the column.
 
 use super::binary::{long, prefixed};
 use super::schema::{Id, Node, Schema};
@@ -20,7 +21,8 @@ enum Plan {
     /// Null, as these bytes.
     Null(Vec<u8>),
     Column(usize, Id),
-    /// A record from the columns of its names. Where it may be null: the branches of null and of the record, and the columns in it.
+    /// A record from the columns of its names. Where it may be null: the branches of null and of
+    /// the record, and the columns in it.
     Record(Option<(usize, usize, Vec<usize>)>, Vec<Plan>),
 }
 
@@ -39,16 +41,28 @@ impl Writer {
         schema.rest(options.head);
         let head = match (options.head, options.schema_id) {
             (AvroHead::None, _) => Vec::new(),
-            (AvroHead::SingleObject, _) => [&single::MARK[..], &schema.fingerprint.to_le_bytes()].concat(),
+            (AvroHead::SingleObject, _) => {
+                [&single::MARK[..], &schema.fingerprint.to_le_bytes()].concat()
+            }
             (AvroHead::Confluent, Some(id)) => frame::head(id),
-            (AvroHead::Confluent, None) => return Err(Error::invalid_arg("framed Avro is written with the schema's id: give schema_id")),
+            (AvroHead::Confluent, None) => {
+                return Err(Error::invalid_arg(
+                    "framed Avro is written with the schema's id: give schema_id",
+                ));
+            }
         };
         if schema.record(schema.root).is_none() {
             let [f] = fields else { return Err(super::one_value(fields)) };
             if !takes(&schema, schema.root, &f.ty) {
                 return Err(schema.misfit(schema.root, f));
             }
-            return Ok(Writer { plan: vec![Plan::Column(0, schema.root)], schema, fields: fields.to_vec(), head, alone: true });
+            return Ok(Writer {
+                plan: vec![Plan::Column(0, schema.root)],
+                schema,
+                fields: fields.to_vec(),
+                head,
+                alone: true,
+            });
         }
         let mut used = vec![false; fields.len()];
         let mut plan = plan(&schema, schema.root, "", fields, &mut used)?;
@@ -61,15 +75,30 @@ impl Writer {
         }
         Ok(Writer { schema, plan, fields: fields.to_vec(), head, alone: false })
     }
-    fn record(&self, plan: &[Plan], columns: &[ArrayRef], row: usize, out: &mut Vec<u8>) -> Result<()> {
+    fn record(
+        &self,
+        plan: &[Plan],
+        columns: &[ArrayRef],
+        row: usize,
+        out: &mut Vec<u8>,
+    ) -> Result<()> {
         for p in plan {
             match p {
                 Plan::Null(bytes) => out.extend_from_slice(bytes),
-                Plan::Column(i, id) => self
-                    .value(*id, &self.fields[*i].ty, &columns[*i], row, out)
-                    .map_err(|e| Error::invalid_arg(format!("column \"{}\", row {row}: {e}", self.fields[*i].name)))?,
+                Plan::Column(i, id) => {
+                    self.value(*id, &self.fields[*i].ty, &columns[*i], row, out).map_err(|e| {
+                        Error::invalid_arg(format!(
+                            "column \"{}\", row {row}: {e}",
+                            self.fields[*i].name
+                        ))
+                    })?
+                }
                 Plan::Record(None, inner) => self.record(inner, columns, row, out)?,
-                Plan::Record(Some((null, _, within)), _) if within.iter().all(|i| columns[*i].is_null(row)) => long(*null as i64, out),
+                Plan::Record(Some((null, _, within)), _)
+                    if within.iter().all(|i| columns[*i].is_null(row)) =>
+                {
+                    long(*null as i64, out)
+                }
                 Plan::Record(Some((_, branch, _)), inner) => {
                     long(*branch as i64, out);
                     self.record(inner, columns, row, out)?;
@@ -79,7 +108,14 @@ impl Writer {
         Ok(())
     }
     /// Appends a column's value. `Schema::fits` has said that the node takes the type.
-    fn value(&self, id: Id, ty: &Type, column: &ArrayRef, row: usize, out: &mut Vec<u8>) -> Result<(), String> {
+    fn value(
+        &self,
+        id: Id,
+        ty: &Type,
+        column: &ArrayRef,
+        row: usize,
+        out: &mut Vec<u8>,
+    ) -> Result<(), String> {
         let schema = &self.schema;
         let (inner, null) = schema.nullable(id);
         if let Some(null) = null {
@@ -98,12 +134,15 @@ impl Writer {
         match (node, ty) {
             (Node::Null, _) if column.is_null(row) => {}
             (Node::Null, _) => return Err("a value where the schema allows null only".into()),
-            (Node::String, Type::Json) if column.is_valid(row) => prefixed(column.as_string::<i32>().value(row).as_bytes(), out),
+            (Node::String, Type::Json) if column.is_valid(row) => {
+                prefixed(column.as_string::<i32>().value(row).as_bytes(), out)
+            }
             (_, Type::Json) => {
                 let v = if column.is_null(row) {
                     Value::Null
                 } else {
-                    serde_json::from_str(column.as_string::<i32>().value(row)).map_err(|e| format!("not JSON: {e}"))?
+                    serde_json::from_str(column.as_string::<i32>().value(row))
+                        .map_err(|e| format!("not JSON: {e}"))?
                 };
                 self.json(inner, &v, out)?;
             }
@@ -115,36 +154,56 @@ impl Writer {
                 }
                 integer(node, x as i64, out)?;
             }
-            (Node::Int | Node::Long | Node::Date | Node::Time(_), _) => integer(node, integers(column)[row], out)?,
+            (Node::Int | Node::Long | Node::Date | Node::Time(_), _) => {
+                integer(node, integers(column)[row], out)?
+            }
             (Node::Float | Node::Double, Type::Int) => {
                 let x = integers(column)[row] as f64;
-                if *node == Node::Float { out.extend_from_slice(&(x as f32).to_le_bytes()) } else { out.extend_from_slice(&x.to_le_bytes()) }
+                if *node == Node::Float {
+                    out.extend_from_slice(&(x as f32).to_le_bytes())
+                } else {
+                    out.extend_from_slice(&x.to_le_bytes())
+                }
             }
-            (Node::Float, _) => out.extend_from_slice(&(column.as_primitive::<Float64Type>().value(row) as f32).to_le_bytes()),
-            (Node::Double, _) => out.extend_from_slice(&column.as_primitive::<Float64Type>().value(row).to_le_bytes()),
+            (Node::Float, _) => out.extend_from_slice(
+                &(column.as_primitive::<Float64Type>().value(row) as f32).to_le_bytes(),
+            ),
+            (Node::Double, _) => out
+                .extend_from_slice(&column.as_primitive::<Float64Type>().value(row).to_le_bytes()),
             (Node::Decimal { precision, scale, size }, Type::Decimal { scale: from, .. }) => {
                 let units = column.as_primitive::<Decimal128Type>().value(row);
                 let there = decimal::rescale(units, *from, *scale);
-                if *from > *scale && there.and_then(|u| decimal::rescale(u, *scale, *from)) != Some(units) {
+                if *from > *scale
+                    && there.and_then(|u| decimal::rescale(u, *scale, *from)) != Some(units)
+                {
                     return Err(format!("a number with more than {scale} digits behind the point"));
                 }
                 units_of(there, *precision, *size, out)?;
             }
             (Node::Decimal { precision, scale, size }, Type::Int) => {
-                units_of(decimal::rescale(integers(column)[row].into(), 0, *scale), *precision, *size, out)?;
+                units_of(
+                    decimal::rescale(integers(column)[row].into(), 0, *scale),
+                    *precision,
+                    *size,
+                    out,
+                )?;
             }
             (Node::Decimal { .. }, Type::Float) => {
                 let text = format!("{}", column.as_primitive::<Float64Type>().value(row));
                 self.json(inner, &Value::from(text), out)?;
             }
-            (Node::Decimal { .. }, Type::String) => self.json(inner, &Value::from(column.as_string::<i32>().value(row)), out)?,
+            (Node::Decimal { .. }, Type::String) => {
+                self.json(inner, &Value::from(column.as_string::<i32>().value(row)), out)?
+            }
             (Node::Array(of), Type::List(t)) => {
                 let list = column.as_list::<i32>();
-                let (from, to) = (list.value_offsets()[row] as usize, list.value_offsets()[row + 1] as usize);
+                let (from, to) =
+                    (list.value_offsets()[row] as usize, list.value_offsets()[row + 1] as usize);
                 if to > from {
                     long((to - from) as i64, out);
                     for i in from..to {
-                        self.value(*of, t, list.values(), i, out).map_err(|e| format!("an element: {e}"))?;
+                        self.value(*of, t, list.values(), i, out)
+                            .map_err(|e| format!("an element: {e}"))?;
                     }
                 }
                 out.push(0);
@@ -155,22 +214,32 @@ impl Writer {
         }
         Ok(())
     }
-    /// Appends a JSON value, by what the schema wants there. A union takes the first branch that the value fits.
+    /// Appends a JSON value, by what the schema wants there. A union takes the first branch that
+    /// the value fits.
     fn json(&self, id: Id, v: &Value, out: &mut Vec<u8>) -> Result<(), String> {
         let node = self.schema.node(id);
         match (node, v) {
             (Node::Null, Value::Null) => {}
             (Node::Bool, Value::Bool(b)) => out.push(u8::from(*b)),
-            (Node::Int | Node::Long | Node::Date | Node::Time(_), Value::Number(n)) if n.is_i64() => {
+            (Node::Int | Node::Long | Node::Date | Node::Time(_), Value::Number(n))
+                if n.is_i64() =>
+            {
                 integer(node, n.as_i64().unwrap_or_default(), out)?;
             }
-            (Node::Float, Value::Number(n)) => out.extend_from_slice(&(n.as_f64().unwrap_or_default() as f32).to_le_bytes()),
-            (Node::Double, Value::Number(n)) => out.extend_from_slice(&n.as_f64().unwrap_or_default().to_le_bytes()),
+            (Node::Float, Value::Number(n)) => {
+                out.extend_from_slice(&(n.as_f64().unwrap_or_default() as f32).to_le_bytes())
+            }
+            (Node::Double, Value::Number(n)) => {
+                out.extend_from_slice(&n.as_f64().unwrap_or_default().to_le_bytes())
+            }
             (Node::Decimal { precision, scale, size }, Value::String(_) | Value::Number(_)) => {
                 let text = v.as_str().map_or_else(|| v.to_string(), str::to_owned);
-                // What was read as a number went by way of a double, which is sure of 15 digits and no more.
+                // What was read as a number went by way of a double, which is sure of 15 digits and
+                // no more.
                 if v.is_f64() && text.bytes().filter(u8::is_ascii_digit).count() > 15 {
-                    return Err(format!("{text} has too many digits for a number in JSON: write it as a text"));
+                    return Err(format!(
+                        "{text} has too many digits for a number in JSON: write it as a text"
+                    ));
                 }
                 match decimal::read(text.trim().as_bytes(), *scale) {
                     Ok((units, true)) => units_of(Some(units), *precision, *size, out)?,
@@ -206,7 +275,8 @@ impl Writer {
                     return Err(format!("the schema's record has no field \"{other}\""));
                 }
                 for (name, f) in fields {
-                    self.json(*f, members.get(name).unwrap_or(&Value::Null), out).map_err(|e| format!("\"{name}\": {e}"))?;
+                    self.json(*f, members.get(name).unwrap_or(&Value::Null), out)
+                        .map_err(|e| format!("\"{name}\": {e}"))?;
                 }
             }
             (Node::Union(branches), _) => {
@@ -227,7 +297,12 @@ impl Writer {
 }
 
 /// A decimal's units: in as few bytes as hold them, or in as many as the schema has.
-fn units_of(units: Option<i128>, precision: u8, size: Option<usize>, out: &mut Vec<u8>) -> Result<(), String> {
+fn units_of(
+    units: Option<i128>,
+    precision: u8,
+    size: Option<usize>,
+    out: &mut Vec<u8>,
+) -> Result<(), String> {
     let Some(units) = units.filter(|u| decimal::fits(*u, precision)) else {
         return Err(format!("a number of more digits than the {precision} that the schema allows"));
     };
@@ -241,16 +316,22 @@ fn units_of(units: Option<i128>, precision: u8, size: Option<usize>, out: &mut V
             out.extend(std::iter::repeat_n(sign, n.saturating_sub(16)));
             out.extend_from_slice(&all[16usize.saturating_sub(n)..]);
         }
-        Some(n) => return Err(format!("a number that does not fit the {n} bytes that the schema has")),
+        Some(n) => {
+            return Err(format!("a number that does not fit the {n} bytes that the schema has"));
+        }
     }
     Ok(())
 }
 fn integer(node: &Node, x: i64, out: &mut Vec<u8>) -> Result<(), String> {
-    let int = |x: i64| i32::try_from(x).map(i64::from).map_err(|_| format!("{x} does not fit the int of 32 bits"));
+    let int = |x: i64| {
+        i32::try_from(x).map(i64::from).map_err(|_| format!("{x} does not fit the int of 32 bits"))
+    };
     let x = match node {
         Node::Int => int(x)?,
         Node::Date => int(x.div_euclid(86_400_000))?,
-        Node::Time(per_ms) => x.checked_mul(*per_ms).ok_or_else(|| format!("{x} ms is beyond the schema's timestamps"))?,
+        Node::Time(per_ms) => x
+            .checked_mul(*per_ms)
+            .ok_or_else(|| format!("{x} ms is beyond the schema's timestamps"))?,
         _ => x,
     };
     long(x, out);
@@ -264,11 +345,20 @@ fn bytes(node: &Node, x: &[u8], out: &mut Vec<u8>) -> Result<(), String> {
         }
         Node::Bytes | Node::Decimal { size: None, .. } => prefixed(x, out),
         Node::Rest => out.extend_from_slice(x),
-        Node::Fixed(n) | Node::Decimal { size: Some(n), .. } if *n == x.len() => out.extend_from_slice(x),
-        Node::Fixed(n) | Node::Decimal { size: Some(n), .. } => return Err(format!("{} bytes where the schema has {n}", x.len())),
+        Node::Fixed(n) | Node::Decimal { size: Some(n), .. } if *n == x.len() => {
+            out.extend_from_slice(x)
+        }
+        Node::Fixed(n) | Node::Decimal { size: Some(n), .. } => {
+            return Err(format!("{} bytes where the schema has {n}", x.len()));
+        }
         Node::Enum(symbols) => {
             let i = symbols.iter().position(|s| s.as_bytes() == x);
-            long(i.ok_or_else(|| format!("{:?} is none of {}", String::from_utf8_lossy(x), symbols.join(", ")))? as i64, out);
+            long(
+                i.ok_or_else(|| {
+                    format!("{:?} is none of {}", String::from_utf8_lossy(x), symbols.join(", "))
+                })? as i64,
+                out,
+            );
         }
         _ => unreachable!("bytes for {node:?}; the encoder was not made"),
     }
@@ -287,12 +377,19 @@ fn takes(schema: &Schema, id: Id, ty: &Type) -> bool {
     }
 }
 
-fn plan(schema: &Schema, record: Id, prefix: &str, fields: &[Field], used: &mut [bool]) -> Result<Vec<Plan>> {
+fn plan(
+    schema: &Schema,
+    record: Id,
+    prefix: &str,
+    fields: &[Field],
+    used: &mut [bool],
+) -> Result<Vec<Plan>> {
     let mut out = Vec::new();
     for (name, id) in schema.record(record).unwrap_or_default() {
         let name = format!("{prefix}{name}");
         let inner = format!("{name}.");
-        let within: Vec<usize> = (0..fields.len()).filter(|i| fields[*i].name.starts_with(&inner)).collect();
+        let within: Vec<usize> =
+            (0..fields.len()).filter(|i| fields[*i].name.starts_with(&inner)).collect();
         let (_, null) = schema.nullable(*id);
         out.push(if let Some(i) = fields.iter().position(|f| f.name == name) {
             if !takes(schema, *id, &fields[i].ty) {
@@ -306,14 +403,21 @@ fn plan(schema: &Schema, record: Id, prefix: &str, fields: &[Field], used: &mut 
         } else if let Some(null) = schema.null(*id) {
             Plan::Null(null)
         } else {
-            return Err(Error::invalid_arg(format!("the Avro schema's field \"{name}\" has no column, and it cannot be null")));
+            return Err(Error::invalid_arg(format!(
+                "the Avro schema's field \"{name}\" has no column, and it cannot be null"
+            )));
         });
     }
     Ok(out)
 }
 
 impl Encoder for Writer {
-    fn encode(&mut self, columns: &[ArrayRef], out: &mut Vec<u8>, ends: &mut Vec<usize>) -> Result<()> {
+    fn encode(
+        &mut self,
+        columns: &[ArrayRef],
+        out: &mut Vec<u8>,
+        ends: &mut Vec<usize>,
+    ) -> Result<()> {
         for row in 0..columns_of(&self.fields, columns)? {
             if !self.alone || columns[0].is_valid(row) {
                 out.extend_from_slice(&self.head);

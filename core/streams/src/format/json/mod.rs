@@ -1,11 +1,14 @@
 //! JSON objects to columns and back.
 //!
-//! **Reading.** A field is the member of its name. A name with dots reaches into nested objects: "a.b" is the member "b" of the object
-//! "a", unless there is a member that is literally named "a.b", which goes first wherever it stands. A missing member and `null` are
-//! null. Of members of one name the last counts, as with most parsers. Members that no field names are skipped, but their syntax is
-//! validated like that of all others (`scan` says how). A byte-order mark before the object is passed over.
+//! **Reading.** A field is the member of its name. A name with dots reaches into nested objects:
+//! "a.b" is the member "b" of the object "a", unless there is a member that is literally named
+//! "a.b", which goes first wherever it stands. A missing member and `null` are null. Of members of
+//! one name the last counts, as with most parsers. Members that no field names are skipped, but
+//! their syntax is validated like that of all others (`scan` says how). A byte-order mark before
+//! the object is passed over.
 //!
-//! What a field's type takes, where anything else makes the row bad, with a reason that names the member:
+//! What a field's type takes, where anything else makes the row bad, with a reason that names the
+//! member:
 //!
 //! | type | JSON |
 //! |---|---|
@@ -19,9 +22,10 @@
 //! | json | any value, as its text stands |
 //! | list | an array of what the element's type takes, or of nulls |
 //!
-//! **How.** Two steps for each chunk. The first finds where the used values lie in each record: `shape` verifies that a record repeats the
-//! shape of one before, else `scan` goes through it member by member. The second turns the values of one column at a time into that
-//! column. Both steps are held to serde_json by property tests.
+//! **How.** Two steps for each chunk. The first finds where the used values lie in each record:
+//! `shape` verifies that a record repeats the shape of one before, else `scan` goes through it
+//! member by member. The second turns the values of one column at a time into that column. Both
+//! steps are held to serde_json by property tests.
 
 mod read;
 mod scan;
@@ -38,8 +42,8 @@ use scan::{Fault, Scan};
 use shape::{Leaf, Shapes};
 pub(crate) use write::{Writer, write_text, write_value};
 
-/// Where a value lies in its record, and whether it is a text with escapes. A value never begins at 0, where the record's brace is, so
-/// that says there is none.
+/// Where a value lies in its record, and whether it is a text with escapes. A value never begins at
+/// 0, where the record's brace is, so that says there is none.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Span {
     /// The top bit says that there are escapes.
@@ -86,13 +90,15 @@ pub(crate) struct Reader {
 /// What the scan of one record writes down, kept from record to record.
 #[derive(Default)]
 struct Work {
-    /// The depth at which each field was found: the shallowest goes first. Kept only if names have dots.
+    /// The depth at which each field was found: the shallowest goes first. Kept only if names have
+    /// dots.
     depth: Vec<u32>,
     /// The names of the objects that the scan is in, with a dot after each.
     prefix: Vec<u8>,
     /// The values passed, in order; for learning the shape.
     leaves: Vec<Leaf>,
-    /// The leaves do not tell the record's shape: a field is an object that another field reaches into.
+    /// The leaves do not tell the record's shape: a field is an object that another field reaches
+    /// into.
     overlap: bool,
     name: Vec<u8>,
 }
@@ -102,7 +108,13 @@ impl Reader {
         let names: Vec<Box<[u8]>> = fields.iter().map(|f| f.name.as_bytes().into()).collect();
         let dotted = names.iter().any(|n| n.contains(&b'.'));
         let work = Work { depth: vec![0; names.len()], ..Work::default() };
-        Reader { fields: fields.to_vec(), names: Names { names, dotted }, shapes: Shapes::default(), spans: Vec::new(), work }
+        Reader {
+            fields: fields.to_vec(),
+            names: Names { names, dotted },
+            shapes: Shapes::default(),
+            spans: Vec::new(),
+            work,
+        }
     }
     /// Without prediction, so that the two ways can be held to each other.
     #[cfg(test)]
@@ -170,8 +182,15 @@ fn record(bytes: &[u8], names: &Names, work: &mut Work, out: &mut [Span]) -> Res
     scan.end()
 }
 
-/// Through the object that begins here, whose names are looked up behind `work.prefix`. Calls itself only along the dots of the names.
-fn object(scan: &mut Scan, names: &Names, work: &mut Work, out: &mut [Span], depth: u32) -> Result<(), Fault> {
+/// Through the object that begins here, whose names are looked up behind `work.prefix`. Calls
+/// itself only along the dots of the names.
+fn object(
+    scan: &mut Scan,
+    names: &Names,
+    work: &mut Work,
+    out: &mut [Span],
+    depth: u32,
+) -> Result<(), Fault> {
     if depth >= scan::DEPTH_MAX {
         return scan.fault("more than 128 arrays and objects within each other");
     }
@@ -181,7 +200,8 @@ fn object(scan: &mut Scan, names: &Names, work: &mut Work, out: &mut [Span], dep
         scan.at += 1;
         return Ok(());
     }
-    // Members mostly come in the order of the fields, so the search for the next begins after the last one found.
+    // Members mostly come in the order of the fields, so the search for the next begins after the
+    // last one found.
     let mut hint = 0;
     loop {
         let (raw, escaped) = scan.name()?;
@@ -210,7 +230,13 @@ fn object(scan: &mut Scan, names: &Names, work: &mut Work, out: &mut [Span], dep
                 out[i] = Span::new(start, scan.at, escapes);
                 hint = i + 1;
             }
-            work.leaves.push(Leaf { start, end: scan.at, field: found, reached: false, depth: depth + 1 });
+            work.leaves.push(Leaf {
+                start,
+                end: scan.at,
+                field: found,
+                reached: false,
+                depth: depth + 1,
+            });
         }
         scan.space();
         match scan.peek() {
@@ -225,15 +251,27 @@ fn object(scan: &mut Scan, names: &Names, work: &mut Work, out: &mut [Span], dep
     }
 }
 
-/// A member's value, where names with dots may reach into it. `work.prefix` is the member's whole name.
-fn deep(scan: &mut Scan, names: &Names, work: &mut Work, out: &mut [Span], depth: u32, found: Option<usize>) -> Result<(), Fault> {
+/// A member's value, where names with dots may reach into it. `work.prefix` is the member's whole
+/// name.
+fn deep(
+    scan: &mut Scan,
+    names: &Names,
+    work: &mut Work,
+    out: &mut [Span],
+    depth: u32,
+    found: Option<usize>,
+) -> Result<(), Fault> {
     let start = scan.at;
     let mut reached = false;
     if names.dotted {
         for (i, n) in names.names.iter().enumerate() {
-            if n.len() > work.prefix.len() && n[work.prefix.len()] == b'.' && n.starts_with(&work.prefix) {
+            if n.len() > work.prefix.len()
+                && n[work.prefix.len()] == b'.'
+                && n.starts_with(&work.prefix)
+            {
                 reached = true;
-                // This member takes the place of one of the same name before it, with what was found in there.
+                // This member takes the place of one of the same name before it, with what was
+                // found in there.
                 if work.depth[i] > depth {
                     out[i] = Span::NONE;
                 }

@@ -6,7 +6,8 @@ use crate::calendar;
 use crate::format::base64_text;
 use crate::format::column::Column;
 
-/// The column of one field. A value that its type does not take is null here, and its row is added to `bad`.
+/// The column of one field. A value that its type does not take is null here, and its row is added
+/// to `bad`.
 pub(super) fn column(
     field: &Field,
     payloads: &[Option<&[u8]>],
@@ -16,10 +17,14 @@ pub(super) fn column(
     bad: &mut Vec<(usize, String)>,
 ) -> Column {
     let cells = Cells { field, payloads, spans, index, width };
-    // The common values have short ways, told apart outside of the loop; what they do not take goes the general way.
+    // The common values have short ways, told apart outside of the loop; what they do not take goes
+    // the general way.
     match field.ty {
-        Type::Int | Type::Timestamp => cells.column(bad, |bytes, from, to, _, c| short_int(bytes, from, to).map(|x| c.int(x))),
-        Type::Float => cells.column(bad, |bytes, from, to, _, c| short_float(bytes, from, to).map(|x| c.float(x))),
+        Type::Int | Type::Timestamp => {
+            cells.column(bad, |bytes, from, to, _, c| short_int(bytes, from, to).map(|x| c.int(x)))
+        }
+        Type::Float => cells
+            .column(bad, |bytes, from, to, _, c| short_float(bytes, from, to).map(|x| c.float(x))),
         Type::String => cells.column(bad, |bytes, from, to, escaped, c| {
             let plain = bytes.get(from) == Some(&b'"') && !escaped;
             if plain { c.short(bytes, from + 1, to - 1) } else { None }
@@ -37,7 +42,11 @@ struct Cells<'a> {
 }
 impl Cells<'_> {
     #[inline]
-    fn column(&self, bad: &mut Vec<(usize, String)>, short: impl Fn(&[u8], usize, usize, bool, &mut Column) -> Option<()>) -> Column {
+    fn column(
+        &self,
+        bad: &mut Vec<(usize, String)>,
+        short: impl Fn(&[u8], usize, usize, bool, &mut Column) -> Option<()>,
+    ) -> Column {
         let mut column = Column::new(&self.field.ty, self.payloads.len());
         let spans = self.spans.iter().skip(self.index).step_by(self.width);
         for (row, (payload, span)) in self.payloads.iter().zip(spans).enumerate() {
@@ -88,17 +97,19 @@ fn short_int(bytes: &[u8], from: usize, to: usize) -> Option<i64> {
     if n.wrapping_sub(9) < 8 {
         let b = load(bytes, from + 8);
         return ((no_digit(a) | (no_digit(b) & low(n - 8))) == 0).then(|| {
-            const TENS: [u64; 9] = [1, 10, 100, 1000, 10_000, 100_000, 1_000_000, 10_000_000, 100_000_000];
+            const TENS: [u64; 9] =
+                [1, 10, 100, 1000, 10_000, 100_000, 1_000_000, 10_000_000, 100_000_000];
             (eight(a) * TENS[n - 8] + first(b, n - 8)) as i64
         });
     }
     None
 }
 
-const POWERS: [f64; 16] = [1e0, 1e1, 1e2, 1e3, 1e4, 1e5, 1e6, 1e7, 1e8, 1e9, 1e10, 1e11, 1e12, 1e13, 1e14, 1e15];
+const POWERS: [f64; 16] =
+    [1e0, 1e1, 1e2, 1e3, 1e4, 1e5, 1e6, 1e7, 1e8, 1e9, 1e10, 1e11, 1e12, 1e13, 1e14, 1e15];
 
-/// A value of up to 8 bytes, digits with or without a point among them. Its digits are exact in a double, and so is the power of ten: one
-/// division rounds once, to the nearest.
+/// A value of up to 8 bytes, digits with or without a point among them. Its digits are exact in a
+/// double, and so is the power of ten: one division rounds once, to the nearest.
 #[inline]
 fn short_float(bytes: &[u8], from: usize, to: usize) -> Option<f64> {
     let n = to.wrapping_sub(from);
@@ -131,16 +142,25 @@ fn value(text: &[u8], escaped: bool, column: &mut Column) -> Result<(), String> 
     match column.ty() {
         Type::Json => column.bytes(text)?,
         Type::String if first == b'"' => string(text, escaped, column)?,
-        Type::Int if number => column.int(int(text).ok_or_else(|| not(text, "an integer of 64 bits"))?),
-        Type::Timestamp if number => column.int(int(text).ok_or_else(|| not(text, "a whole number of milliseconds"))?),
+        Type::Int if number => {
+            column.int(int(text).ok_or_else(|| not(text, "an integer of 64 bits"))?)
+        }
+        Type::Timestamp if number => {
+            column.int(int(text).ok_or_else(|| not(text, "a whole number of milliseconds"))?)
+        }
         Type::Timestamp if first == b'"' => {
-            let ms = plain(text, escaped).and_then(|t| calendar::parse(&t).ok_or_else(|| not(text, "a time in ISO 8601")))?;
+            let ms = plain(text, escaped)
+                .and_then(|t| calendar::parse(&t).ok_or_else(|| not(text, "a time in ISO 8601")))?;
             column.int(ms);
         }
-        Type::Float if number => column.float(float(text).ok_or_else(|| not(text, "within a double's range"))?),
+        Type::Float if number => {
+            column.float(float(text).ok_or_else(|| not(text, "within a double's range"))?)
+        }
         Type::Decimal { .. } if number => column.decimal_text(text)?,
         // Programs that care for their digits write them as text.
-        Type::Decimal { .. } if first == b'"' => column.decimal_text(plain(text, escaped)?.as_bytes())?,
+        Type::Decimal { .. } if first == b'"' => {
+            column.decimal_text(plain(text, escaped)?.as_bytes())?
+        }
         Type::Bool if matches!(first, b't' | b'f') => column.bool(first == b't'),
         Type::Bytes if first == b'"' => base64_text(plain(text, escaped)?.as_bytes(), column)?,
         Type::List(_) if first == b'[' => list(text, column)?,
@@ -198,7 +218,8 @@ fn list(text: &[u8], column: &mut Column) -> Result<(), String> {
         let start = scan.at;
         // The record's scan passed here before, with the depth of the whole.
         let escaped = scan.value(0).map_err(|f| f.to_string())?;
-        value(&text[start..scan.at], escaped, column.elements()).map_err(|e| format!("an element: {e}"))?;
+        value(&text[start..scan.at], escaped, column.elements())
+            .map_err(|e| format!("an element: {e}"))?;
         scan.space();
         if scan.peek() == b',' {
             scan.at += 1;
@@ -209,7 +230,8 @@ fn list(text: &[u8], column: &mut Column) -> Result<(), String> {
     Ok(())
 }
 
-/// Appends a text's content. The escapes are well-formed; only a half of a surrogate pair is refused.
+/// Appends a text's content. The escapes are well-formed; only a half of a surrogate pair is
+/// refused.
 pub(super) fn unescape(inner: &[u8], to: &mut Vec<u8>) -> Result<(), &'static str> {
     let mut rest = inner;
     while let Some(at) = rest.iter().position(|b| *b == b'\\') {
@@ -279,13 +301,19 @@ fn whole(negative: bool, text: &[u8]) -> Option<i64> {
     let Some(first) = counting.next() else { return Some(0) };
     let last = counting.last().unwrap_or(first);
     // An exponent too large to be read is as good as infinite: the digits are not all zeros.
-    let exponent: i64 = std::str::from_utf8(exponent).ok()?.parse().unwrap_or(if exponent[0] == b'-' { i64::MIN / 2 } else { i64::MAX / 2 });
+    let exponent: i64 = std::str::from_utf8(exponent)
+        .ok()?
+        .parse()
+        .unwrap_or(if exponent[0] == b'-' { i64::MIN / 2 } else { i64::MAX / 2 });
     // The value is digits[first..=last] with the last one worth 10^scale.
     let scale = exponent + point as i64 - (last as i64 + 1);
     if scale < 0 || last - first > 19 {
         return None;
     }
-    let x = digits().skip(first).take(last - first + 1).fold(0i128, |x, d| x * 10 + i128::from(d - b'0'));
+    let x = digits()
+        .skip(first)
+        .take(last - first + 1)
+        .fold(0i128, |x, d| x * 10 + i128::from(d - b'0'));
     let x = x.checked_mul(10i128.checked_pow(u32::try_from(scale).ok()?)?)?;
     i64::try_from(if negative { -x } else { x }).ok()
 }
@@ -293,7 +321,8 @@ fn whole(negative: bool, text: &[u8]) -> Option<i64> {
 /// The nearest double; None beyond the largest.
 fn float(text: &[u8]) -> Option<f64> {
     let (negative, digits) = text.strip_prefix(b"-").map_or((false, text), |d| (true, d));
-    // Up to 15 digits are exact in a double and so is a power of ten up to 22: one division rounds once.
+    // Up to 15 digits are exact in a double and so is a power of ten up to 22: one division rounds
+    // once.
     if digits.len() <= 16 {
         let mut x: u64 = 0;
         let mut point = digits.len();

@@ -1,8 +1,10 @@
-//! The grammar of JSON (RFC 8259): where values end. Owns every syntactic verdict; makes nothing of the values.
+//! The grammar of JSON (RFC 8259): where values end. Owns every syntactic verdict; makes nothing of
+//! the values.
 //!
-//! What is skipped is validated as strictly as what is used: every text's escapes and control characters, every number's form, brackets
-//! and commas, and that the record is UTF-8. Only a lone half of a surrogate pair (`"\ud800"`) passes where it is skipped, and is refused
-//! where the text is used. Nesting is held in the bits of one integer, so depth costs no stack.
+//! What is skipped is validated as strictly as what is used: every text's escapes and control
+//! characters, every number's form, brackets and commas, and that the record is UTF-8. Only a lone
+//! half of a surrogate pair (`"\ud800"`) passes where it is skipped, and is refused where the text
+//! is used. Nesting is held in the bits of one integer, so depth costs no stack.
 
 /// Arrays and objects within each other, the record's own included.
 pub(crate) const DEPTH_MAX: u32 = 128;
@@ -39,7 +41,8 @@ pub(crate) fn load(bytes: &[u8], at: usize) -> u64 {
 }
 #[inline]
 fn tail(bytes: &[u8], at: usize) -> u64 {
-    // The last eight bytes, moved down: cheaper than one by one, and nearly every record has that many.
+    // The last eight bytes, moved down: cheaper than one by one, and nearly every record has that
+    // many.
     if at >= bytes.len() {
         return 0;
     }
@@ -49,13 +52,15 @@ fn tail(bytes: &[u8], at: usize) -> u64 {
     bytes[at..].iter().rev().fold(0, |w, b| w << 8 | u64::from(*b))
 }
 
-/// The top bit of each byte that equals `c`. Exact up to the lowest bit set: a borrow runs upward only.
+/// The top bit of each byte that equals `c`. Exact up to the lowest bit set: a borrow runs upward
+/// only.
 #[inline]
 fn equal(w: u64, c: u8) -> u64 {
     let x = w ^ (ONES * c as u64);
     x.wrapping_sub(ONES) & !x & TOPS
 }
-/// The top bit of each byte at which a text stops being plain: a quote, a backslash or a control character. Exact up to the lowest.
+/// The top bit of each byte at which a text stops being plain: a quote, a backslash or a control
+/// character. Exact up to the lowest.
 #[inline]
 fn special(w: u64) -> u64 {
     (w.wrapping_sub(ONES * 0x20) & !w & TOPS) | equal(w, b'"') | equal(w, b'\\')
@@ -63,7 +68,8 @@ fn special(w: u64) -> u64 {
 /// The top bit of each byte that is no digit. Exact everywhere.
 #[inline]
 pub(crate) fn no_digit(w: u64) -> u64 {
-    // A digit's high half is 3 and stays 3 when 6 is added; the sums are of halves without the top bit, so that none carries.
+    // A digit's high half is 3 and stays 3 when 6 is added; the sums are of halves without the top
+    // bit, so that none carries.
     let low = w & !TOPS;
     let over = (low + ONES * (0x80 - 0x3a)) & TOPS;
     let under = !(low + ONES * (0x80 - 0x30)) & TOPS;
@@ -75,7 +81,10 @@ impl<'a> Scan<'a> {
         Scan { bytes, at: 0, high: false }
     }
     pub fn fault<T>(&self, what: &'static str) -> Result<T, Fault> {
-        Err(Fault { at: self.at.min(self.bytes.len()), what: if self.at >= self.bytes.len() { "ends too early" } else { what } })
+        Err(Fault {
+            at: self.at.min(self.bytes.len()),
+            what: if self.at >= self.bytes.len() { "ends too early" } else { what },
+        })
     }
     #[inline]
     pub fn peek(&self) -> u8 {
@@ -199,7 +208,8 @@ impl<'a> Scan<'a> {
         }
         Ok(false)
     }
-    /// Past a member's name, the colon and the space around them. The name's bytes between the quotes, and whether it has escapes.
+    /// Past a member's name, the colon and the space around them. The name's bytes between the
+    /// quotes, and whether it has escapes.
     pub fn name(&mut self) -> Result<(&'a [u8], bool), Fault> {
         if self.peek() != b'"' {
             return self.fault("a member's name was expected");
@@ -216,16 +226,20 @@ impl<'a> Scan<'a> {
         self.space();
         Ok((name, escaped))
     }
-    /// As `value`, without a call for what most values are: plain texts of up to 14 bytes, and integers of up to 15 digits.
-    #[expect(clippy::inline_always, reason = "a call for each value costs a fifth of the reading, and the compiler makes one")]
+    /// As `value`, without a call for what most values are: plain texts of up to 14 bytes, and
+    /// integers of up to 15 digits.
+    #[expect(
+        clippy::inline_always,
+        reason = "a call for each value costs a fifth of the reading, and the compiler makes one"
+    )]
     #[inline(always)]
     pub fn short(&mut self, depth: u32) -> Result<bool, Fault> {
         let w = load(self.bytes, self.at);
         let byte = |w: u64, bit: u32| (w >> (bit & !7)) as u8;
         match w as u8 {
             b'"' => {
-                // Zero comes in at the top, and stops the search there as a control character. What is not ASCII stops it too: the long
-                // way remembers it.
+                // Zero comes in at the top, and stops the search there as a control character. What
+                // is not ASCII stops it too: the long way remembers it.
                 let text = w >> 8;
                 let stop = (special(text) | text & TOPS).trailing_zeros();
                 if byte(text, stop) == b'"' {
@@ -260,7 +274,8 @@ impl<'a> Scan<'a> {
         }
         self.value(depth)
     }
-    /// Past a value that begins here, at `depth` arrays and objects. True if it is a text with escapes.
+    /// Past a value that begins here, at `depth` arrays and objects. True if it is a text with
+    /// escapes.
     #[inline]
     pub fn value(&mut self, depth: u32) -> Result<bool, Fault> {
         if !matches!(self.peek(), b'{' | b'[') {

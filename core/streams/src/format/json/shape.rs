@@ -1,8 +1,10 @@
 //! Prediction of a record's shape: records of a topic mostly differ in their values only.
 //!
-//! A shape is what a scanned record had between its values, byte for byte, and which of the values are used. A record that has the same
-//! bytes there, with a well-formed value in each place, is well-formed itself and has its members in the same places: nothing is trusted
-//! that was not compared. Any difference sends the record to the scan, so a shape changes the speed and never the outcome.
+//! A shape is what a scanned record had between its values, byte for byte, and which of the values
+//! are used. A record that has the same bytes there, with a well-formed value in each place, is
+//! well-formed itself and has its members in the same places: nothing is trusted that was not
+//! compared. Any difference sends the record to the scan, so a shape changes the speed and never
+//! the outcome.
 
 use super::scan::{Scan, load};
 use super::{Span, Work};
@@ -31,7 +33,8 @@ const PATIENCE_MAX: u32 = 64;
 const SKIPPED: u32 = u32::MAX;
 
 struct Shape {
-    /// The bytes before each value and after the last, eight to a word, with a mask of those that count.
+    /// The bytes before each value and after the last, eight to a word, with a mask of those that
+    /// count.
     words: Vec<(u64, u64)>,
     steps: Vec<Step>,
     /// Words and length of what follows the last value.
@@ -63,7 +66,8 @@ impl Shapes {
     pub fn disable(&mut self) {
         self.off = true;
     }
-    /// Finds the values of a record that repeats a shape. False, with anything in `out`, if it repeats none.
+    /// Finds the values of a record that repeats a shape. False, with anything in `out`, if it
+    /// repeats none.
     #[inline]
     pub fn predict(&mut self, bytes: &[u8], out: &mut [Span]) -> bool {
         for i in 0..self.shapes.len() {
@@ -80,7 +84,11 @@ impl Shapes {
     }
     /// Remembers the shape of a record that the scan found good.
     pub fn learn(&mut self, bytes: &[u8], work: &Work, out: &[Span]) {
-        if self.off || work.overlap || work.leaves.len() > LEAVES_MAX || bytes.len() >= super::ESCAPED as usize {
+        if self.off
+            || work.overlap
+            || work.leaves.len() > LEAVES_MAX
+            || bytes.len() >= super::ESCAPED as usize
+        {
             return;
         }
         if self.wait > 0 {
@@ -99,13 +107,25 @@ impl Shapes {
 
 impl Shape {
     fn of(bytes: &[u8], work: &Work, out: &[Span]) -> Option<Shape> {
-        let mut shape = Shape { words: Vec::new(), steps: Vec::with_capacity(work.leaves.len()), tail: (0, 0), used: false };
+        let mut shape = Shape {
+            words: Vec::new(),
+            steps: Vec::with_capacity(work.leaves.len()),
+            tail: (0, 0),
+            used: false,
+        };
         let mut at = 0;
         for leaf in &work.leaves {
             let words = shape.literal(&bytes[at..leaf.start]);
             // A member that another of its name took the place of is skipped.
-            let field = leaf.field.filter(|f| out[*f].start() == leaf.start).map_or(SKIPPED, |f| f as u32);
-            shape.steps.push(Step { words, len: (leaf.start - at) as u32, field, scalar: leaf.reached, depth: leaf.depth });
+            let field =
+                leaf.field.filter(|f| out[*f].start() == leaf.start).map_or(SKIPPED, |f| f as u32);
+            shape.steps.push(Step {
+                words,
+                len: (leaf.start - at) as u32,
+                field,
+                scalar: leaf.reached,
+                depth: leaf.depth,
+            });
             at = leaf.end;
         }
         let rest = &bytes[at..];
@@ -148,7 +168,9 @@ impl Shape {
                 *slot = Span::new(start, scan.at, escaped);
             }
         }
-        if !literal(scan.at, self.tail.0, self.tail.1) || scan.at + self.tail.1 as usize != bytes.len() {
+        if !literal(scan.at, self.tail.0, self.tail.1)
+            || scan.at + self.tail.1 as usize != bytes.len()
+        {
             return false;
         }
         bytes.len() < super::ESCAPED as usize && scan.utf8().is_ok()

@@ -1,4 +1,5 @@
-//! The reader against a table, against serde_json, and with prediction against without; the writer against the reader and serde_json.
+//! The reader against a table, against serde_json, and with prediction against without; the writer
+//! against the reader and serde_json.
 
 use super::*;
 use crate::format::Format;
@@ -52,7 +53,11 @@ fn each_type_takes() {
         ("x float", r#"{"x":1e-400}"#, "0.0"),
         ("x string", r#"{"x":""}"#, r#""""#),
         ("x string", r#"{"x":"a\"b\\c\/\b\f\n\r\t"}"#, r#""a\"b\\c/\b\f\n\r\t""#),
-        ("x string", r#"{"x":"\u00e9\uD83D\ude00é😀 and some more text to be longer than a word"}"#, r#""éé""#),
+        (
+            "x string",
+            r#"{"x":"\u00e9\uD83D\ude00é😀 and some more text to be longer than a word"}"#,
+            r#""éé""#,
+        ),
         ("x bytes", r#"{"x":"AP8="}"#, "\"AP8=\""),
         ("x bytes", r#"{"x":"AP8"}"#, "\"AP8=\""),
         ("x bytes", r#"{"x":"\u0041P8="}"#, "\"AP8=\""),
@@ -64,7 +69,11 @@ fn each_type_takes() {
         ("x json", r#"{"x":null}"#, "null"),
         ("x list<int>", r#"{"x":[1, null ,3.0]}"#, "[1,null,3]"),
         ("x list<int>", r#"{"x":[ ]}"#, "[]"),
-        ("x list<list<string>>", r#"{"x":[["a"],null,[],["b","\n"]]}"#, r#"[["a"],null,[],["b","\n"]]"#),
+        (
+            "x list<list<string>>",
+            r#"{"x":[["a"],null,[],["b","\n"]]}"#,
+            r#"[["a"],null,[],["b","\n"]]"#,
+        ),
         // Names with dots.
         ("a.b int", r#"{"a":{"b":1}}"#, "1"),
         ("a.b int", r#"{"a":{"b":1},"a.b":2}"#, "2"),
@@ -81,8 +90,12 @@ fn each_type_takes() {
         let got = one(&field(f), text.as_bytes());
         match want {
             "error" => assert!(got.is_err(), "{f} of {text}: {got:?}"),
-            r#""éé""# => assert_eq!(got, Ok("é😀é😀 and some more text to be longer than a word".into())),
-            _ => assert_eq!(got.as_ref().map(Value::to_string).as_deref(), Ok(want), "{f} of {text}"),
+            r#""éé""# => {
+                assert_eq!(got, Ok("é😀é😀 and some more text to be longer than a word".into()))
+            }
+            _ => {
+                assert_eq!(got.as_ref().map(Value::to_string).as_deref(), Ok(want), "{f} of {text}")
+            }
         }
     }
 }
@@ -92,8 +105,16 @@ fn bad_rows_say_why() {
     for (f, text, why) in [
         ("x int", r#"{"x":"42"}"#, "member \"x\": a text where an int was declared"),
         ("x int", r#"{"x":4.5}"#, "member \"x\": 4.5 is not an integer of 64 bits"),
-        ("x int", r#"{"x":9223372036854775808}"#, "member \"x\": 9223372036854775808 is not an integer of 64 bits"),
-        ("x int", r#"{"x":1e999999999999999999999}"#, "member \"x\": 1e999999999999999999999 is not an integer of 64 bits"),
+        (
+            "x int",
+            r#"{"x":9223372036854775808}"#,
+            "member \"x\": 9223372036854775808 is not an integer of 64 bits",
+        ),
+        (
+            "x int",
+            r#"{"x":1e999999999999999999999}"#,
+            "member \"x\": 1e999999999999999999999 is not an integer of 64 bits",
+        ),
         ("x int", r#"{"x":[1]}"#, "member \"x\": an array where an int was declared"),
         ("x float", r#"{"x":1e999}"#, "member \"x\": 1e999 is not within a double's range"),
         ("x float", r#"{"x":true}"#, "member \"x\": a boolean where a float was declared"),
@@ -104,8 +125,16 @@ fn bad_rows_say_why() {
         ("x string", r#"{"x":"\udc00"}"#, "member \"x\": half a surrogate pair in a text"),
         ("x bytes", r#"{"x":"?"}"#, "member \"x\": not base64: Invalid symbol 63, offset 0."),
         ("x timestamp", r#"{"x":1.5}"#, "member \"x\": 1.5 is not a whole number of milliseconds"),
-        ("x timestamp", r#"{"x":"yesterday"}"#, "member \"x\": \"yesterday\" is not a time in ISO 8601"),
-        ("x list<int>", r#"{"x":[1,"2"]}"#, "member \"x\": an element: a text where an int was declared"),
+        (
+            "x timestamp",
+            r#"{"x":"yesterday"}"#,
+            "member \"x\": \"yesterday\" is not a time in ISO 8601",
+        ),
+        (
+            "x list<int>",
+            r#"{"x":[1,"2"]}"#,
+            "member \"x\": an element: a text where an int was declared",
+        ),
         ("a.b int", r#"{"a":{"b":""}}"#, "member \"a.b\": a text where an int was declared"),
         ("x int", "", "not a JSON object: ends too early at byte 0"),
         ("x int", "[1]", "not a JSON object: a { was expected at byte 0"),
@@ -116,38 +145,83 @@ fn bad_rows_say_why() {
         ("x int", r#"{"x" 1}"#, "not a JSON object: a colon was expected at byte 5"),
         ("x int", r#"{"x":01}"#, "not a JSON object: a number that begins with a zero at byte 5"),
         ("x int", r#"{"x":-}"#, "not a JSON object: a number without digits at byte 6"),
-        ("x int", r#"{"x":1.}"#, "not a JSON object: a number without digits after its point at byte 7"),
-        ("x int", r#"{"x":1e+}"#, "not a JSON object: a number without digits in its exponent at byte 8"),
+        (
+            "x int",
+            r#"{"x":1.}"#,
+            "not a JSON object: a number without digits after its point at byte 7",
+        ),
+        (
+            "x int",
+            r#"{"x":1e+}"#,
+            "not a JSON object: a number without digits in its exponent at byte 8",
+        ),
         ("x int", r#"{"y":NaN,"x":1}"#, "not a JSON object: a value was expected at byte 5"),
-        ("x int", r#"{"y":"\x","x":1}"#, "not a JSON object: an escape that JSON has not at byte 6"),
-        ("x int", r#"{"y":"\u00g0","x":1}"#, "not a JSON object: an escape \\u without four hexadecimal digits at byte 6"),
-        ("x int", "{\"y\":\"a\nb\",\"x\":1}", "not a JSON object: a control character within a text at byte 7"),
+        (
+            "x int",
+            r#"{"y":"\x","x":1}"#,
+            "not a JSON object: an escape that JSON has not at byte 6",
+        ),
+        (
+            "x int",
+            r#"{"y":"\u00g0","x":1}"#,
+            "not a JSON object: an escape \\u without four hexadecimal digits at byte 6",
+        ),
+        (
+            "x int",
+            "{\"y\":\"a\nb\",\"x\":1}",
+            "not a JSON object: a control character within a text at byte 7",
+        ),
         ("x int", r#"{"y":[1,2},"x":1}"#, "not a JSON object: a comma or ] was expected at byte 9"),
-        ("x int", r#"{"y":{"z":1],"x":1}"#, "not a JSON object: a comma or } was expected at byte 11"),
+        (
+            "x int",
+            r#"{"y":{"z":1],"x":1}"#,
+            "not a JSON object: a comma or } was expected at byte 11",
+        ),
     ] {
         assert_eq!(one(&field(f), text.as_bytes()), Err(why.to_owned()), "{f} of {text}");
     }
-    assert_eq!(one(&field("x int"), b"{\"y\":\"\xff\"}"), Err("not a JSON object: not UTF-8 at byte 6".into()));
-    assert_eq!(one(&field("x string"), b"{\"x\":\"\xc3\"}"), Err("not a JSON object: not UTF-8 at byte 6".into()));
+    assert_eq!(
+        one(&field("x int"), b"{\"y\":\"\xff\"}"),
+        Err("not a JSON object: not UTF-8 at byte 6".into())
+    );
+    assert_eq!(
+        one(&field("x string"), b"{\"x\":\"\xc3\"}"),
+        Err("not a JSON object: not UTF-8 at byte 6".into())
+    );
 }
 
-/// A record nested as deep as a stack would not bear is a verdict, not a crash; the limit is the same whether the member is used, skipped
-/// or predicted.
+/// A record nested as deep as a stack would not bear is a verdict, not a crash; the limit is the
+/// same whether the member is used, skipped or predicted.
 #[test]
 fn depth() {
     let nest = |n: usize| format!("{{\"x\":{}1{},\"y\":1}}", "[".repeat(n), "]".repeat(n));
     let objects = |n: usize| format!("{}1{}", "{\"a\":".repeat(n), "}".repeat(n));
     for f in ["x json", "y int", "a.a.a int"] {
         let mut r = Reader::new(&[field(f)]);
-        let texts = [nest(3), nest(127), nest(128), nest(1_000_000), nest(127), objects(128), objects(129), objects(500_000), "[".repeat(1_000_000)];
+        let texts = [
+            nest(3),
+            nest(127),
+            nest(128),
+            nest(1_000_000),
+            nest(127),
+            objects(128),
+            objects(129),
+            objects(500_000),
+            "[".repeat(1_000_000),
+        ];
         let payloads: Vec<Option<&[u8]>> = texts.iter().map(|t| Some(t.as_bytes())).collect();
         let bad: Vec<usize> = r.decode(&payloads).bad.into_iter().map(|b| b.0).collect();
         // Three names reach into objects: then what they find there is an object, no integer.
-        assert_eq!(bad, if f.starts_with("a.") { vec![2, 3, 5, 6, 7, 8] } else { vec![2, 3, 6, 7, 8] }, "{f}");
+        assert_eq!(
+            bad,
+            if f.starts_with("a.") { vec![2, 3, 5, 6, 7, 8] } else { vec![2, 3, 6, 7, 8] },
+            "{f}"
+        );
     }
 }
 
-/// A bad value makes every column of its row null, also those that were read before it; other rows stay.
+/// A bad value makes every column of its row null, also those that were read before it; other rows
+/// stay.
 #[test]
 fn a_bad_row_is_null_everywhere() {
     let fs = fields(&["a int", "b string", "c list<int>", "d float"]);
@@ -166,7 +240,8 @@ fn a_bad_row_is_null_everywhere() {
     assert_eq!(cell(&fs[2].ty, &d.columns[2], 4).to_string(), "[5]");
 }
 
-/// A prediction must not outlive its evidence: each pair has a second record that looks like the first for as long as possible.
+/// A prediction must not outlive its evidence: each pair has a second record that looks like the
+/// first for as long as possible.
 #[test]
 fn near_misses_of_a_shape() {
     let fs = fields(&["a int", "b string", "n.x int"]);
@@ -186,7 +261,12 @@ fn near_misses_of_a_shape() {
         ("{}", "{} "),
         ("{}", "{"),
     ] {
-        let rows: [Option<&[u8]>; 4] = [Some(first.as_bytes()), Some(second.as_bytes()), Some(first.as_bytes()), Some(second.as_bytes())];
+        let rows: [Option<&[u8]>; 4] = [
+            Some(first.as_bytes()),
+            Some(second.as_bytes()),
+            Some(first.as_bytes()),
+            Some(second.as_bytes()),
+        ];
         let (p, u) = (Reader::new(&fs).decode(&rows), Reader::unpredicted(&fs).decode(&rows));
         assert_eq!(p.columns, u.columns, "{first} then {second}");
         assert_eq!(p.bad, u.bad, "{first} then {second}");
@@ -195,19 +275,37 @@ fn near_misses_of_a_shape() {
 
 #[test]
 fn numbers_as_std_reads_them() {
-    for x in
-        ["0", "-0", "1", "999999999999999", "9999999999999999", "0.1", "-1234567.8901234", "123456789.123456", "1.7976931348623157e308", "5e-324"]
-    {
+    for x in [
+        "0",
+        "-0",
+        "1",
+        "999999999999999",
+        "9999999999999999",
+        "0.1",
+        "-1234567.8901234",
+        "123456789.123456",
+        "1.7976931348623157e308",
+        "5e-324",
+    ] {
         assert_eq!(read::float_of(x).map(f64::to_bits), x.parse().ok().map(f64::to_bits), "{x}");
     }
-    for x in ["0", "-1", "999999999999999999", "-9999999999999999999", "9223372036854775808", "-9223372036854775808", "1234567890123456789"] {
+    for x in [
+        "0",
+        "-1",
+        "999999999999999999",
+        "-9999999999999999999",
+        "9223372036854775808",
+        "-9223372036854775808",
+        "1234567890123456789",
+    ] {
         assert_eq!(read::int_of(x), x.parse().ok(), "{x}");
     }
 }
 
 // ---- against serde_json
 
-const NAMES: &[&str] = &["a", "b", "c.d", "c", "d", "é", "\\u0061", "long member name beyond a word", ""];
+const NAMES: &[&str] =
+    &["a", "b", "c.d", "c", "d", "é", "\\u0061", "long member name beyond a word", ""];
 
 fn json_text(depth: u32) -> BoxedStrategy<String> {
     let leaf = prop_oneof![
@@ -226,18 +324,21 @@ fn json_text(depth: u32) -> BoxedStrategy<String> {
         return leaf.boxed();
     }
     let inner = json_text(depth - 1);
-    let array = (proptest::collection::vec(inner, 0..4), space()).prop_map(|(v, s)| format!("[{s}{}{s}]", v.join(&format!("{s},{s}"))));
+    let array = (proptest::collection::vec(inner, 0..4), space())
+        .prop_map(|(v, s)| format!("[{s}{}{s}]", v.join(&format!("{s},{s}"))));
     prop_oneof![4 => leaf, 1 => array, 1 => object(depth - 1)].boxed()
 }
 fn space() -> impl Strategy<Value = &'static str> {
     prop_oneof![4 => Just(""), 1 => Just(" "), 1 => Just("\n\t")]
 }
 fn object(depth: u32) -> BoxedStrategy<String> {
-    let member = (proptest::sample::select(NAMES), json_text(depth), space()).prop_map(|(n, v, s)| format!("{s}\"{n}\"{s}:{s}{v}{s}"));
+    let member = (proptest::sample::select(NAMES), json_text(depth), space())
+        .prop_map(|(n, v, s)| format!("{s}\"{n}\"{s}:{s}{v}{s}"));
     proptest::collection::vec(member, 0..6).prop_map(|m| format!("{{{}}}", m.join(","))).boxed()
 }
 
-/// What is done to a record before it is read: mostly nothing, else damage at a place given as a fraction.
+/// What is done to a record before it is read: mostly nothing, else damage at a place given as a
+/// fraction.
 #[derive(Clone, Debug)]
 enum Damage {
     None,
@@ -247,7 +348,12 @@ enum Damage {
     Remove(prop::sample::Index),
 }
 fn damage() -> impl Strategy<Value = Damage> {
-    let byte = || prop_oneof![proptest::sample::select(b"{}[]\",:\\ 019.-eEtfnu\x00\x1f\x7f\x80\xff".as_slice()), any::<u8>()];
+    let byte = || {
+        prop_oneof![
+            proptest::sample::select(b"{}[]\",:\\ 019.-eEtfnu\x00\x1f\x7f\x80\xff".as_slice()),
+            any::<u8>()
+        ]
+    };
     prop_oneof![
         4 => Just(Damage::None),
         1 => any::<prop::sample::Index>().prop_map(Damage::Cut),
@@ -273,8 +379,9 @@ fn damaged(text: &str, d: &Damage) -> Vec<u8> {
     b
 }
 
-/// The value of a field by serde_json and the documented rules, where those decide: Err is a bad row, None is undecided (a number that
-/// serde_json holds as a double and that may have been another).
+/// The value of a field by serde_json and the documented rules, where those decide: Err is a bad
+/// row, None is undecided (a number that serde_json holds as a double and that may have been
+/// another).
 fn expected(ty: &Type, v: Option<&Value>) -> Option<Result<Value, ()>> {
     let v = match v {
         None | Some(Value::Null) => return Some(Ok(Value::Null)),
@@ -302,7 +409,10 @@ fn expected(ty: &Type, v: Option<&Value>) -> Option<Result<Value, ()>> {
         (Type::Timestamp, Value::String(s)) => crate::calendar::parse(s).map(Value::from).ok_or(()),
         (Type::Bytes, Value::String(s)) => {
             use base64::Engine;
-            crate::format::BASE64.decode(s).map(|b| crate::format::BASE64.encode(b).into()).map_err(|_| ())
+            crate::format::BASE64
+                .decode(s)
+                .map(|b| crate::format::BASE64.encode(b).into())
+                .map_err(|_| ())
         }
         (Type::List(of), Value::Array(items)) => {
             let mut all = Vec::new();
@@ -318,15 +428,20 @@ fn expected(ty: &Type, v: Option<&Value>) -> Option<Result<Value, ()>> {
     })
 }
 
-/// serde_json reads some doubles to the neighbour of the nearest one unless a feature that others would pay for is on.
+/// serde_json reads some doubles to the neighbour of the nearest one unless a feature that others
+/// would pay for is on.
 fn same(a: &Value, b: &Value) -> bool {
     match (a, b) {
         (Value::Number(x), Value::Number(y)) if x.is_f64() || y.is_f64() => {
             let (x, y) = (x.as_f64().expect("a double"), y.as_f64().expect("a double"));
             (x - y).abs() <= 4.0 * f64::EPSILON * x.abs()
         }
-        (Value::Array(x), Value::Array(y)) => x.len() == y.len() && x.iter().zip(y).all(|(x, y)| same(x, y)),
-        (Value::Object(x), Value::Object(y)) => x.len() == y.len() && x.iter().all(|(k, v)| y.get(k).is_some_and(|w| same(v, w))),
+        (Value::Array(x), Value::Array(y)) => {
+            x.len() == y.len() && x.iter().zip(y).all(|(x, y)| same(x, y))
+        }
+        (Value::Object(x), Value::Object(y)) => {
+            x.len() == y.len() && x.iter().all(|(k, v)| y.get(k).is_some_and(|w| same(v, w)))
+        }
         _ => a == b,
     }
 }
@@ -341,10 +456,21 @@ proptest! {
     fn like_serde_json(
         texts in proptest::collection::vec(object(2), 1..4),
         picks in proptest::collection::vec((any::<prop::sample::Index>(), damage()), 1..12),
-        types in proptest::collection::vec(proptest::sample::select(&["bool", "int", "float", "string", "bytes", "timestamp", "json", "list<int>", "list<json>"][..]), 4),
+        types in proptest::collection::vec(
+            proptest::sample::select(&[
+                "bool", "int", "float", "string", "bytes", "timestamp", "json", "list<int>",
+                "list<json>",
+            ][..]),
+            4,
+        ),
     ) {
-        let fs: Vec<Field> = ["a", "c.d", "é", "long member name beyond a word"].iter().zip(&types).map(|(n, t)| Field::new(*n, Type::parse(t).expect("a type"))).collect();
-        let records: Vec<Vec<u8>> = picks.iter().map(|(i, d)| damaged(&texts[i.index(texts.len())], d)).collect();
+        let fs: Vec<Field> = ["a", "c.d", "é", "long member name beyond a word"]
+            .iter()
+            .zip(&types)
+            .map(|(n, t)| Field::new(*n, Type::parse(t).expect("a type")))
+            .collect();
+        let records: Vec<Vec<u8>> =
+            picks.iter().map(|(i, d)| damaged(&texts[i.index(texts.len())], d)).collect();
         let payloads: Vec<Option<&[u8]>> = records.iter().map(|r| Some(r.as_slice())).collect();
         let got = Reader::new(&fs).decode(&payloads);
         let plain = Reader::unpredicted(&fs).decode(&payloads);
@@ -356,15 +482,25 @@ proptest! {
                 && serde_json::from_slice::<serde::de::IgnoredAny>(bytes).is_ok()
                 && bytes.trim_ascii_start().first() == Some(&b'{');
             if !syntax {
-                prop_assert!(why.is_some(), "{:?} should be refused", String::from_utf8_lossy(bytes));
+                prop_assert!(
+                    why.is_some(),
+                    "{:?} should be refused",
+                    String::from_utf8_lossy(bytes)
+                );
                 continue;
             }
-            // Half a surrogate pair and numbers beyond a double are refused by serde_json even where they are skipped.
+            // Half a surrogate pair and numbers beyond a double are refused by serde_json even
+            // where they are skipped.
             let Ok(value) = serde_json::from_slice::<Value>(bytes) else { continue };
-            let want: Option<Vec<_>> = fs.iter().map(|f| expected(&f.ty, lookup(&value, &f.name))).collect();
+            let want: Option<Vec<_>> =
+                fs.iter().map(|f| expected(&f.ty, lookup(&value, &f.name))).collect();
             let Some(want) = want else { continue };
             if want.iter().any(Result::is_err) {
-                prop_assert!(why.is_some_and(|w| w.starts_with("member")), "{} should not fit {types:?}: {why:?}", value);
+                prop_assert!(
+                    why.is_some_and(|w| w.starts_with("member")),
+                    "{} should not fit {types:?}: {why:?}",
+                    value
+                );
                 continue;
             }
             prop_assert!(why.is_none(), "{} {why:?}", value);
@@ -376,7 +512,9 @@ proptest! {
     }
 
     #[test]
-    fn any_bytes(records in proptest::collection::vec(proptest::collection::vec(any::<u8>(), 0..40), 0..8)) {
+    fn any_bytes(
+        records in proptest::collection::vec(proptest::collection::vec(any::<u8>(), 0..40), 0..8),
+    ) {
         let fs = fields(&["a int", "b list<string>", "a.c json"]);
         let payloads: Vec<Option<&[u8]>> = records.iter().map(|r| Some(r.as_slice())).collect();
         let d = Reader::new(&fs).decode(&payloads);
@@ -393,8 +531,16 @@ proptest! {
     }
 
     #[test]
-    fn doubles_are_the_nearest(x in any::<f64>(), digits in "-?(0|[1-9][0-9]{0,17})(\\.[0-9]{1,12})?([eE][+-]?[0-9]{1,2})?") {
-        prop_assert_eq!(read::float_of(&digits).map(f64::to_bits), digits.parse().ok().map(f64::to_bits), "{}", digits);
+    fn doubles_are_the_nearest(
+        x in any::<f64>(),
+        digits in "-?(0|[1-9][0-9]{0,17})(\\.[0-9]{1,12})?([eE][+-]?[0-9]{1,2})?",
+    ) {
+        prop_assert_eq!(
+            read::float_of(&digits).map(f64::to_bits),
+            digits.parse().ok().map(f64::to_bits),
+            "{}",
+            digits
+        );
         if x.is_finite() {
             let text = format!("{x:?}");
             prop_assert_eq!(read::float_of(&text).map(f64::to_bits), Some(x.to_bits()));
@@ -403,20 +549,70 @@ proptest! {
 
     #[test]
     fn what_is_written_is_read(
-        rows in proptest::collection::vec((any::<Option<i64>>(), any::<Option<f64>>(), any::<Option<String>>(), any::<Option<bool>>(),
-            any::<Option<Vec<u8>>>(), proptest::option::of(proptest::collection::vec(any::<Option<String>>(), 0..3))), 0..8),
+        rows in proptest::collection::vec(
+            (
+                any::<Option<i64>>(),
+                any::<Option<f64>>(),
+                any::<Option<String>>(),
+                any::<Option<bool>>(),
+                any::<Option<Vec<u8>>>(),
+                proptest::option::of(proptest::collection::vec(any::<Option<String>>(), 0..3)),
+            ),
+            0..8,
+        ),
     ) {
-        let fs = fields(&["i int", "f float", "s \"é string", "b bool", "y bytes", "l list<string>", "t timestamp", "j json"]);
+        let fs = fields(&[
+            "i int",
+            "f float",
+            "s \"é string",
+            "b bool",
+            "y bytes",
+            "l list<string>",
+            "t timestamp",
+            "j json",
+        ]);
         let mut cols: Vec<Column> = fs.iter().map(|f| Column::new(&f.ty, rows.len())).collect();
         for (i, f, s, b, y, l) in &rows {
-            match i { Some(i) => { cols[0].int(*i); cols[6].int(*i); } None => { cols[0].null(); cols[6].null(); } }
-            match f { Some(f) => cols[1].float(*f), None => cols[1].null() }
-            match s { Some(s) => { cols[2].bytes(s.as_bytes()).expect("short"); cols[7].bytes(serde_json::to_string(s)?.as_bytes()).expect("short"); } None => { cols[2].null(); cols[7].null(); } }
-            match b { Some(b) => cols[3].bool(*b), None => cols[3].null() }
-            match y { Some(y) => cols[4].bytes(y).expect("short"), None => cols[4].null() }
+            match i {
+                Some(i) => {
+                    cols[0].int(*i);
+                    cols[6].int(*i);
+                }
+                None => {
+                    cols[0].null();
+                    cols[6].null();
+                }
+            }
+            match f {
+                Some(f) => cols[1].float(*f),
+                None => cols[1].null(),
+            }
+            match s {
+                Some(s) => {
+                    cols[2].bytes(s.as_bytes()).expect("short");
+                    cols[7].bytes(serde_json::to_string(s)?.as_bytes()).expect("short");
+                }
+                None => {
+                    cols[2].null();
+                    cols[7].null();
+                }
+            }
+            match b {
+                Some(b) => cols[3].bool(*b),
+                None => cols[3].null(),
+            }
+            match y {
+                Some(y) => cols[4].bytes(y).expect("short"),
+                None => cols[4].null(),
+            }
             match l {
                 Some(l) => {
-                    for e in l { match e { Some(e) => cols[5].elements().bytes(e.as_bytes()).expect("short"), None => cols[5].elements().null() } }
+                    for e in l {
+                        match e {
+                            Some(e) => cols[5].elements().bytes(e.as_bytes()).expect("short"),
+                            None => cols[5].elements().null(),
+                        }
+                    }
                     cols[5].list().expect("short");
                 }
                 None => cols[5].null(),
@@ -427,7 +623,8 @@ proptest! {
         Format::Json.encoder(&fs)?.encode(&columns, &mut out, &mut ends)?;
         prop_assert_eq!(ends.len(), rows.len());
         let starts = std::iter::once(0).chain(ends.iter().copied());
-        let payloads: Vec<Option<&[u8]>> = starts.zip(&ends).map(|(a, b)| Some(&out[a..*b])).collect();
+        let payloads: Vec<Option<&[u8]>> =
+            starts.zip(&ends).map(|(a, b)| Some(&out[a..*b])).collect();
         let d = Reader::new(&fs).decode(&payloads);
         prop_assert_eq!(&d.bad, &vec![]);
         for (i, (f, c)) in fs.iter().zip(&d.columns).enumerate() {
@@ -438,7 +635,11 @@ proptest! {
             }
         }
         for p in payloads.iter().flatten() {
-            prop_assert!(serde_json::from_slice::<Value>(p).is_ok(), "{:?}", String::from_utf8_lossy(p));
+            prop_assert!(
+                serde_json::from_slice::<Value>(p).is_ok(),
+                "{:?}",
+                String::from_utf8_lossy(p)
+            );
         }
     }
 }

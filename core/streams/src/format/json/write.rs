@@ -1,9 +1,10 @@
 //! Columns to JSON objects: a member for each column, in their order.
 //!
-//! A null is written as `null`, so that every record has every member (and the reader's prediction holds). Timestamps are numbers of
-//! milliseconds, bytes are base64 with padding, floats the shortest digits that read back the same; NaN and the infinities, which JSON
-//! has not, are `null`. Decimals are numbers with all their digits. A json column is written as it stands, on one line. Dots in names are
-//! part of the name: objects are not nested.
+//! A null is written as `null`, so that every record has every member (and the reader's prediction
+//! holds). Timestamps are numbers of milliseconds, bytes are base64 with padding, floats the
+//! shortest digits that read back the same; NaN and the infinities, which JSON has not, are `null`.
+//! Decimals are numbers with all their digits. A json column is written as it stands, on one line.
+//! Dots in names are part of the name: objects are not nested.
 
 use super::{Field, Type};
 use crate::decimal;
@@ -37,10 +38,14 @@ pub(crate) fn write_value(ty: &Type, column: &ArrayRef, row: usize, out: &mut Ve
         return;
     }
     match ty {
-        Type::Bool => out.extend_from_slice(if column.as_boolean().value(row) { b"true" } else { b"false" }),
+        Type::Bool => {
+            out.extend_from_slice(if column.as_boolean().value(row) { b"true" } else { b"false" })
+        }
         Type::Int | Type::Timestamp => json(&integers(column)[row], out),
         Type::Float => json(&column.as_primitive::<Float64Type>().value(row), out),
-        Type::Decimal { scale, .. } => decimal::write_bytes(column.as_primitive::<Decimal128Type>().value(row), *scale, out),
+        Type::Decimal { scale, .. } => {
+            decimal::write_bytes(column.as_primitive::<Decimal128Type>().value(row), *scale, out)
+        }
         Type::String => json(column.as_string::<i32>().value(row), out),
         Type::Json => one_line(column.as_string::<i32>().value(row).as_bytes(), out),
         Type::Bytes => {
@@ -50,7 +55,8 @@ pub(crate) fn write_value(ty: &Type, column: &ArrayRef, row: usize, out: &mut Ve
         }
         Type::List(of) => {
             let list = column.as_list::<i32>();
-            let (from, to) = (list.value_offsets()[row] as usize, list.value_offsets()[row + 1] as usize);
+            let (from, to) =
+                (list.value_offsets()[row] as usize, list.value_offsets()[row + 1] as usize);
             out.push(b'[');
             for i in from..to {
                 if i > from {
@@ -63,8 +69,8 @@ pub(crate) fn write_value(ty: &Type, column: &ArrayRef, row: usize, out: &mut Ve
     }
 }
 
-/// Appends a value as it stands, but for the line breaks around its parts and the space behind them: a record is one line, whoever wrote
-/// the value over several.
+/// Appends a value as it stands, but for the line breaks around its parts and the space behind
+/// them: a record is one line, whoever wrote the value over several.
 fn one_line(value: &[u8], out: &mut Vec<u8>) {
     let breaks = |b: &u8| matches!(b, b'\n' | b'\r');
     if !value.iter().any(breaks) {
@@ -89,11 +95,17 @@ pub(crate) fn write_text(text: &str, out: &mut Vec<u8>) {
 
 /// serde_json's digits and escapes, straight into the payload.
 fn json<T: serde::Serialize + ?Sized>(x: &T, out: &mut Vec<u8>) {
-    serde_json::to_writer(out, x).expect("a vector takes what is written, and these values have a form in JSON");
+    serde_json::to_writer(out, x)
+        .expect("a vector takes what is written, and these values have a form in JSON");
 }
 
 impl Encoder for Writer {
-    fn encode(&mut self, columns: &[ArrayRef], out: &mut Vec<u8>, ends: &mut Vec<usize>) -> Result<()> {
+    fn encode(
+        &mut self,
+        columns: &[ArrayRef],
+        out: &mut Vec<u8>,
+        ends: &mut Vec<usize>,
+    ) -> Result<()> {
         let rows = columns_of(&self.fields, columns)?;
         for row in 0..rows {
             for ((f, head), column) in self.fields.iter().zip(&self.heads).zip(columns) {

@@ -127,7 +127,8 @@ struct Builder<'a> {
     enums: Vec<Vec<(i32, String)>>,
     names: HashMap<String, (bool, usize)>,
 }
-/// What a file, a message or a field says of how fields are written. What it does not say it has from what is around it.
+/// What a file, a message or a field says of how fields are written. What it does not say it has
+/// from what is around it.
 #[derive(Clone, Copy)]
 struct Features {
     /// An absent field is its zero.
@@ -138,7 +139,8 @@ struct Features {
     delimited: bool,
 }
 impl Features {
-    /// Of a file by its syntax. Editions begin with proto3's fields, but for the presence, which is tracked.
+    /// Of a file by its syntax. Editions begin with proto3's fields, but for the presence, which is
+    /// tracked.
     fn of_file(file: &Parts) -> Result<Features> {
         let proto3 = file.text(12)? == "proto3";
         let packed = proto3 || file.text(12)? == "editions";
@@ -179,18 +181,27 @@ impl Set {
         let messages = (0..b.messages.len()).map(|i| b.message(i)).collect::<Result<Vec<_>>>()?;
         Ok((Set { messages, enums: b.enums, root: 0 }, last))
     }
-    /// The message's name is the full one ("shop.v1.Order"), or its last part where only one message has it.
+    /// The message's name is the full one ("shop.v1.Order"), or its last part where only one
+    /// message has it.
     pub fn parse(descriptors: &[u8], message: &str) -> Result<Set> {
         let Set { messages, enums, .. } = Set::tables(descriptors)?.0;
         let wanted = message.trim_start_matches('.');
-        let short: Vec<usize> = (0..messages.len()).filter(|i| messages[*i].name.rsplit('.').next() == Some(wanted)).collect();
+        let short: Vec<usize> = (0..messages.len())
+            .filter(|i| messages[*i].name.rsplit('.').next() == Some(wanted))
+            .collect();
         let root = match (messages.iter().position(|m| m.name == wanted), &short[..]) {
             (Some(i), _) => i,
             (None, [one]) => *one,
             _ => {
-                let names: Vec<&str> = messages.iter().filter(|m| !m.map_entry).map(|m| m.name.as_str()).collect();
-                let near = nearest(wanted, &names).map(|n| format!("; did you mean \"{n}\"?")).unwrap_or_default();
-                return Err(Error::invalid_arg(format!("the descriptors have no message \"{wanted}\" among {}{near}", names.join(", "))));
+                let names: Vec<&str> =
+                    messages.iter().filter(|m| !m.map_entry).map(|m| m.name.as_str()).collect();
+                let near = nearest(wanted, &names)
+                    .map(|n| format!("; did you mean \"{n}\"?"))
+                    .unwrap_or_default();
+                return Err(Error::invalid_arg(format!(
+                    "the descriptors have no message \"{wanted}\" among {}{near}",
+                    names.join(", ")
+                )));
             }
         };
         Ok(Set { messages, enums, root })
@@ -198,14 +209,17 @@ impl Set {
     pub(super) fn is_timestamp(&self, kind: Kind) -> bool {
         kind.message().is_some_and(|m| self.messages[m].name == "google.protobuf.Timestamp")
     }
-    /// The value of google.protobuf.StringValue and its like, by which proto3 had null before it had `optional`, and of google.type.Decimal.
+    /// The value of google.protobuf.StringValue and its like, by which proto3 had null before it
+    /// had `optional`, and of google.type.Decimal.
     pub(super) fn wrapped(&self, kind: Kind) -> Option<&FieldDef> {
         let m = &self.messages[kind.message()?];
         if m.name == "google.type.Decimal" {
             return m.field(1).filter(|f| !f.repeated && f.kind == Kind::String);
         }
         let of = m.name.strip_prefix("google.protobuf.")?.strip_suffix("Value")?;
-        let known = ["Double", "Float", "Int64", "UInt64", "Int32", "UInt32", "Bool", "String", "Bytes"].contains(&of);
+        let known =
+            ["Double", "Float", "Int64", "UInt64", "Int32", "UInt32", "Bool", "String", "Bytes"]
+                .contains(&of);
         m.field(1).filter(|f| known && !f.repeated && f.kind.message().is_none())
     }
     pub(super) fn map(&self, f: &FieldDef) -> bool {
@@ -237,20 +251,31 @@ impl Set {
             ty => ty,
         };
         match f.kind {
-            Kind::Int { .. } | Kind::Zigzag { .. } | Kind::Fixed { .. } => matches!(of, Type::Int | Type::Float | Type::Timestamp),
-            Kind::String => matches!(of, Type::String | Type::Bytes | Type::Json | Type::Decimal { .. }),
+            Kind::Int { .. } | Kind::Zigzag { .. } | Kind::Fixed { .. } => {
+                matches!(of, Type::Int | Type::Float | Type::Timestamp)
+            }
+            Kind::String => {
+                matches!(of, Type::String | Type::Bytes | Type::Json | Type::Decimal { .. })
+            }
             Kind::Enum(_) => matches!(of, Type::String | Type::Int),
             Kind::Message(_) => self.wrapped(f.kind).is_some_and(|inner| self.fits(inner, of)),
             _ => false,
         }
     }
-    /// The columns, messages within the message as dotted names. A message that contains itself is a json column there.
+    /// The columns, messages within the message as dotted names. A message that contains itself is
+    /// a json column there.
     pub fn fields(&self) -> Result<Vec<Field>> {
         let mut out = Vec::new();
         self.flatten(self.root, "", &mut vec![self.root], &mut out)?;
         Ok(out)
     }
-    fn flatten(&self, message: usize, prefix: &str, around: &mut Vec<usize>, out: &mut Vec<Field>) -> Result<()> {
+    fn flatten(
+        &self,
+        message: usize,
+        prefix: &str,
+        around: &mut Vec<usize>,
+        out: &mut Vec<Field>,
+    ) -> Result<()> {
         for f in &self.messages[message].fields {
             let name = format!("{prefix}{}", f.name);
             match self.within(f) {
@@ -262,7 +287,10 @@ impl Set {
                 _ => out.push(Field::new(name, self.column(f))),
             }
             if out.len() > COLUMNS_MAX {
-                return Err(Error::invalid_arg(format!("the Protobuf message has more than {COLUMNS_MAX} columns; name those that are used")));
+                return Err(Error::invalid_arg(format!(
+                    "the Protobuf message has more than {COLUMNS_MAX} columns; name those that are \
+                     used"
+                )));
             }
         }
         Ok(())
@@ -271,15 +299,27 @@ impl Set {
     pub(super) fn no_field(&self, name: &str) -> Result<Error> {
         let known = self.fields()?;
         let names: Vec<&str> = known.iter().map(|f| f.name.as_str()).collect();
-        let near = nearest(name, &names).map(|n| format!("; did you mean \"{n}\"?")).unwrap_or_default();
+        let near =
+            nearest(name, &names).map(|n| format!("; did you mean \"{n}\"?")).unwrap_or_default();
         let message = &self.messages[self.root].name;
-        Ok(Error::invalid_arg(format!("{message} has no field \"{name}\" among {}{near}", names.join(", "))))
+        Ok(Error::invalid_arg(format!(
+            "{message} has no field \"{name}\" among {}{near}",
+            names.join(", ")
+        )))
     }
 }
 
 impl<'a> Builder<'a> {
-    /// The messages and enums that a file or a message declares, under the numbers that they have there.
-    fn scope(&mut self, parts: &Parts<'a>, within: &str, (messages, enums): (u32, u32), features: Features, place: &[u32]) -> Result<()> {
+    /// The messages and enums that a file or a message declares, under the numbers that they have
+    /// there.
+    fn scope(
+        &mut self,
+        parts: &Parts<'a>,
+        within: &str,
+        (messages, enums): (u32, u32),
+        features: Features,
+        place: &[u32],
+    ) -> Result<()> {
         if place.len() > NESTED_MAX {
             return Err(wrong("messages are declared too deep within each other"));
         }
@@ -305,7 +345,11 @@ impl<'a> Builder<'a> {
                 return Err(wrong(format!("\"{name}\" is there twice")));
             }
             let map_entry = options.number(7) == Some(1);
-            self.messages.push((Message { name, fields: Vec::new(), map_entry, place }, m, features));
+            self.messages.push((
+                Message { name, fields: Vec::new(), map_entry, place },
+                m,
+                features,
+            ));
         }
         Ok(())
     }
@@ -314,14 +358,17 @@ impl<'a> Builder<'a> {
         let (m, parts, features) = &self.messages[i];
         let mut fields = Vec::new();
         for f in parts.all(2) {
-            let f = self.field(&Parts::of(f)?, *features, m.map_entry).map_err(|e| wrong(format!("\"{}\": {}", m.name, e.message())))?;
+            let f = self
+                .field(&Parts::of(f)?, *features, m.map_entry)
+                .map_err(|e| wrong(format!("\"{}\": {}", m.name, e.message())))?;
             fields.push(f);
         }
         fields.sort_by_key(|f| f.number);
         if fields.windows(2).any(|w| w[0].number == w[1].number) {
             return Err(wrong(format!("\"{}\" has two fields of one number", m.name)));
         }
-        let names: std::collections::HashSet<&str> = fields.iter().map(|f| f.name.as_str()).collect();
+        let names: std::collections::HashSet<&str> =
+            fields.iter().map(|f| f.name.as_str()).collect();
         if names.len() < fields.len() {
             return Err(wrong(format!("\"{}\" has two fields of one name", m.name)));
         }
@@ -332,10 +379,19 @@ impl<'a> Builder<'a> {
         let name = f.text(1)?;
         let of = |message: bool| {
             let ty = f.text(6)?;
-            let found = self.names.get(ty.trim_start_matches('.')).filter(|(m, _)| *m == message).map(|(_, i)| *i);
-            found.ok_or_else(|| Error::invalid_arg(format!("field \"{name}\": there is no \"{ty}\" (protoc has --include_imports)")))
+            let found = self
+                .names
+                .get(ty.trim_start_matches('.'))
+                .filter(|(m, _)| *m == message)
+                .map(|(_, i)| *i);
+            found.ok_or_else(|| {
+                Error::invalid_arg(format!(
+                    "field \"{name}\": there is no \"{ty}\" (protoc has --include_imports)"
+                ))
+            })
         };
-        let number = f.number(3).and_then(|n| u32::try_from(n).ok()).filter(|n| (1..1 << 29).contains(n));
+        let number =
+            f.number(3).and_then(|n| u32::try_from(n).ok()).filter(|n| (1..1 << 29).contains(n));
         let kind = match f.number(5) {
             Some(1) => Kind::Double,
             Some(2) => Kind::Float,
@@ -350,7 +406,11 @@ impl<'a> Builder<'a> {
             Some(11) => {
                 let m = of(true)?;
                 // The entries of a map and what is in them are always written with their lengths.
-                if features.delimited && !of_map && !self.messages[m].0.map_entry { Kind::Group(m) } else { Kind::Message(m) }
+                if features.delimited && !of_map && !self.messages[m].0.map_entry {
+                    Kind::Group(m)
+                } else {
+                    Kind::Message(m)
+                }
             }
             Some(12) => Kind::Bytes,
             Some(13) => Kind::Int { signed: false, wide: false },
@@ -359,14 +419,18 @@ impl<'a> Builder<'a> {
             Some(16) => Kind::Fixed { signed: true, wide: true },
             Some(17) => Kind::Zigzag { wide: false },
             Some(18) => Kind::Zigzag { wide: true },
-            other => return Err(Error::invalid_arg(format!("field \"{name}\" is of type {other:?}"))),
+            other => {
+                return Err(Error::invalid_arg(format!("field \"{name}\" is of type {other:?}")));
+            }
         };
         let repeated = f.number(4) == Some(3);
-        let number = number.ok_or_else(|| Error::invalid_arg(format!("field \"{name}\" without a number")))?;
+        let number = number
+            .ok_or_else(|| Error::invalid_arg(format!("field \"{name}\" without a number")))?;
         let packed = Parts::of(f.all(8).last().unwrap_or_default())?.number(2);
         // proto3's `optional` is a oneof of its own.
         let oneof = f.number(9).and_then(|n| u32::try_from(n).ok());
-        let presence = !repeated && (!features.implicit || oneof.is_some() || kind.message().is_some());
+        let presence =
+            !repeated && (!features.implicit || oneof.is_some() || kind.message().is_some());
         let packable = kind.wire_type() != 2 && kind.message().is_none();
         Ok(FieldDef {
             name,

@@ -1,8 +1,9 @@
-//! Messages out of JSON, for columns that hold a message, a list of them or a map: what the reader makes of a message is written as that
-//! message again.
+//! Messages out of JSON, for columns that hold a message, a list of them or a map: what the reader
+//! makes of a message is written as that message again.
 //!
-//! Members are fields by their names; a null member, or none, is an absent field. Enums are names or numbers, bytes base64, timestamps
-//! milliseconds or ISO 8601, a map is an object. What fits no field is an error.
+//! Members are fields by their names; a null member, or none, is an absent field. Enums are names
+//! or numbers, bytes base64, timestamps milliseconds or ISO 8601, a map is an object. What fits no
+//! field is an error.
 
 use super::descriptor::{FieldDef, Kind, Set};
 use super::wire::{put_tag, put_varint};
@@ -14,19 +15,32 @@ use serde_json::Value;
 
 impl Set {
     /// Appends a field with its tags.
-    pub(super) fn field_from_json(&self, f: &FieldDef, v: &Value, out: &mut Vec<u8>) -> Result<(), String> {
+    pub(super) fn field_from_json(
+        &self,
+        f: &FieldDef,
+        v: &Value,
+        out: &mut Vec<u8>,
+    ) -> Result<(), String> {
         match v {
             Value::Null if f.required => Err("null, and the field is required".to_owned()),
             Value::Null => Ok(()),
             Value::Object(entries) if self.map(f) => {
                 let entry = &self.messages[f.kind.message().expect("a map's kind is its entry")];
-                let (Some(key), Some(value)) = (entry.field(1), entry.field(2)) else { return Err("a map without key and value".to_owned()) };
+                let (Some(key), Some(value)) = (entry.field(1), entry.field(2)) else {
+                    return Err("a map without key and value".to_owned());
+                };
                 for (name, v) in entries {
                     if v.is_null() {
-                        return Err(format!("a null in a map, at \"{name}\", which Protobuf has not"));
+                        return Err(format!(
+                            "a null in a map, at \"{name}\", which Protobuf has not"
+                        ));
                     }
                     // A name is a text also where the key is a number.
-                    let k = if key.kind == Kind::String { Value::from(name.as_str()) } else { serde_json::from_str(name).unwrap_or_default() };
+                    let k = if key.kind == Kind::String {
+                        Value::from(name.as_str())
+                    } else {
+                        serde_json::from_str(name).unwrap_or_default()
+                    };
                     put_tag(f.number, 2, out);
                     let start = out.len();
                     for (f, v) in [(key, &k), (value, v)] {
@@ -54,7 +68,9 @@ impl Set {
                 }
                 Ok(())
             }
-            _ if f.repeated => Err(format!("{v}, where there is {}", if self.map(f) { "a map" } else { "a list" })),
+            _ if f.repeated => {
+                Err(format!("{v}, where there is {}", if self.map(f) { "a map" } else { "a list" }))
+            }
             v => {
                 let start = out.len();
                 put_tag(f.number, f.kind.wire_type(), out);
@@ -69,11 +85,20 @@ impl Set {
     }
 
     /// Appends a value whose tag is there; of a group its end too.
-    pub(super) fn value_from_json(&self, f: &FieldDef, v: &Value, out: &mut Vec<u8>) -> Result<(), String> {
+    pub(super) fn value_from_json(
+        &self,
+        f: &FieldDef,
+        v: &Value,
+        out: &mut Vec<u8>,
+    ) -> Result<(), String> {
         let wrong = || format!("{v} does not fit the field");
         match (f.kind, v) {
-            (Kind::Double, Value::Number(n)) => out.extend_from_slice(&n.as_f64().ok_or_else(wrong)?.to_le_bytes()),
-            (Kind::Float, Value::Number(n)) => out.extend_from_slice(&(n.as_f64().ok_or_else(wrong)? as f32).to_le_bytes()),
+            (Kind::Double, Value::Number(n)) => {
+                out.extend_from_slice(&n.as_f64().ok_or_else(wrong)?.to_le_bytes())
+            }
+            (Kind::Float, Value::Number(n)) => {
+                out.extend_from_slice(&(n.as_f64().ok_or_else(wrong)? as f32).to_le_bytes())
+            }
             (Kind::Bool, Value::Bool(b)) => out.push(u8::from(*b)),
             (Kind::String, Value::String(s)) => {
                 put_varint(s.len() as u64, out);
@@ -85,7 +110,11 @@ impl Set {
                 out.extend_from_slice(&bytes);
             }
             (Kind::Enum(e), Value::String(name)) => {
-                let number = self.enums[e].iter().find(|(_, n)| n == name).map(|(n, _)| *n).or_else(|| name.parse().ok());
+                let number = self.enums[e]
+                    .iter()
+                    .find(|(_, n)| n == name)
+                    .map(|(n, _)| *n)
+                    .or_else(|| name.parse().ok());
                 put_varint(i64::from(number.ok_or_else(wrong)?) as u64, out);
             }
             (Kind::Message(_) | Kind::Group(_), _) if self.is_timestamp(f.kind) => {
@@ -97,24 +126,39 @@ impl Set {
             }
             (Kind::Message(m) | Kind::Group(m), Value::Object(members)) => {
                 let fields = &self.messages[m].fields;
-                if let Some(other) = members.keys().find(|k| !fields.iter().any(|f| f.name == **k)) {
+                if let Some(other) = members.keys().find(|k| !fields.iter().any(|f| f.name == **k))
+                {
                     return Err(format!("{} has no field \"{other}\"", self.messages[m].name));
                 }
                 Self::delimited(f, out, |out| {
                     for f in fields {
                         let v = members.get(&f.name).unwrap_or(&Value::Null);
-                        self.field_from_json(f, v, out).map_err(|e| format!("\"{}\": {e}", f.name))?;
+                        self.field_from_json(f, v, out)
+                            .map_err(|e| format!("\"{}\": {e}", f.name))?;
                     }
                     Ok(())
                 })?;
             }
-            (Kind::Double | Kind::Float | Kind::Bool | Kind::String | Kind::Bytes | Kind::Message(_) | Kind::Group(_), _) => return Err(wrong()),
+            (
+                Kind::Double
+                | Kind::Float
+                | Kind::Bool
+                | Kind::String
+                | Kind::Bytes
+                | Kind::Message(_)
+                | Kind::Group(_),
+                _,
+            ) => return Err(wrong()),
             (kind, v) => integer(kind, v.as_i64().ok_or_else(wrong)?, out).ok_or_else(wrong)?,
         }
         Ok(())
     }
     /// A message behind its length, or before the end of its group.
-    fn delimited(f: &FieldDef, out: &mut Vec<u8>, write: impl FnOnce(&mut Vec<u8>) -> Result<(), String>) -> Result<(), String> {
+    fn delimited(
+        f: &FieldDef,
+        out: &mut Vec<u8>,
+        write: impl FnOnce(&mut Vec<u8>) -> Result<(), String>,
+    ) -> Result<(), String> {
         let start = out.len();
         write(out)?;
         if let Kind::Group(_) = f.kind {

@@ -1,5 +1,6 @@
-//! Which message of its schema a framed record is: the message's place in the file, then in the message around it, and so on. How many
-//! numbers there are and then each of them, as zigzag varints; the first message of a file, which most are, is one zero byte.
+//! Which message of its schema a framed record is: the message's place in the file, then in the
+//! message around it, and so on. How many numbers there are and then each of them, as zigzag
+//! varints; the first message of a file, which most are, is one zero byte.
 
 use super::descriptor::Set;
 use super::wire::{Fields, put_varint, unzigzag, zigzag};
@@ -30,7 +31,10 @@ impl Set {
         }
         let root = &self.messages[self.root];
         if count < 0 || !is.iter().copied().eq(root.place.iter().map(|i| i64::from(*i))) {
-            return Err(format!("message {is:?} of its schema, where {} is {:?} of its file", root.name, root.place));
+            return Err(format!(
+                "message {is:?} of its schema, where {} is {:?} of its file",
+                root.name, root.place
+            ));
         }
         Ok(fields.rest())
     }

@@ -1,5 +1,5 @@
-//! Messages to columns. Fields come in any order and more than once, so a row's values are noted as they pass and become columns at the
-//! message's end; elements of lists are appended at once.
+//! Messages to columns. Fields come in any order and more than once, so a row's values are noted as
+//! they pass and become columns at the message's end; elements of lists are appended at once.
 
 use super::DEPTH_MAX;
 use super::descriptor::{FieldDef, Kind, Set};
@@ -62,22 +62,48 @@ impl Reader {
         if let Some(i) = targets.iter().position(Option::is_none) {
             return Err(set.no_field(&fields[i].name)?);
         }
-        Ok(Reader { plan, fields: fields.to_vec(), targets: targets.into_iter().flatten().collect(), nodes, set })
+        Ok(Reader {
+            plan,
+            fields: fields.to_vec(),
+            targets: targets.into_iter().flatten().collect(),
+            nodes,
+            set,
+        })
     }
-    fn message<'a>(&self, plan: &Plan, bytes: &'a [u8], row: &mut Row<'a>, rows: &mut Rows) -> Result<(), String> {
+    fn message<'a>(
+        &self,
+        plan: &Plan,
+        bytes: &'a [u8],
+        row: &mut Row<'a>,
+        rows: &mut Rows,
+    ) -> Result<(), String> {
         let mut fields = Fields::new(bytes);
         while let Some((number, value)) = fields.next()? {
             let Ok(i) = plan.actions.binary_search_by_key(&number, |a| a.number) else { continue };
             let action = &plan.actions[i];
-            self.field(action, value, row, rows).map_err(|e| format!("field \"{}\": {e}", action.field.name))?;
+            self.field(action, value, row, rows)
+                .map_err(|e| format!("field \"{}\": {e}", action.field.name))?;
         }
         Ok(())
     }
-    fn field<'a>(&self, action: &Action, value: Value<'a>, row: &mut Row<'a>, rows: &mut Rows) -> Result<(), String> {
+    fn field<'a>(
+        &self,
+        action: &Action,
+        value: Value<'a>,
+        row: &mut Row<'a>,
+        rows: &mut Rows,
+    ) -> Result<(), String> {
         let f = &action.field;
-        let packed = f.repeated && f.kind.wire_type() != 2 && f.kind.wire_type() != 3 && matches!(value, Value::Bytes(_));
+        let packed = f.repeated
+            && f.kind.wire_type() != 2
+            && f.kind.wire_type() != 3
+            && matches!(value, Value::Bytes(_));
         if value.wire_type() != f.kind.wire_type() && !packed {
-            return Err(format!("wire type {} where it has {}", value.wire_type(), f.kind.wire_type()));
+            return Err(format!(
+                "wire type {} where it has {}",
+                value.wire_type(),
+                f.kind.wire_type()
+            ));
         }
         for c in &action.ends.0 {
             row.noted[*c] = Noted::Nothing;
@@ -125,7 +151,8 @@ impl Reader {
     }
     /// The columns get what was noted.
     fn finish(&self, row: &mut Row, rows: &mut Rows) -> Result<(), String> {
-        for ((target, noted), column) in self.targets.iter().zip(&row.noted).zip(&mut rows.columns) {
+        for ((target, noted), column) in self.targets.iter().zip(&row.noted).zip(&mut rows.columns)
+        {
             let f = &target.field;
             let done = match noted {
                 _ if !row.present[target.node] => {
@@ -140,7 +167,9 @@ impl Reader {
                 }
                 Noted::Nothing => self.append(f.kind, zero(f.kind), column),
                 Noted::One(v) => self.append(f.kind, *v, column),
-                Noted::Parts(parts) if self.set.map(f) => column.bytes_with(|to| self.map(f, parts, to, 0)),
+                Noted::Parts(parts) if self.set.map(f) => {
+                    column.bytes_with(|to| self.map(f, parts, to, 0))
+                }
                 Noted::Parts(parts) => {
                     let whole: Vec<u8>;
                     let bytes = if let [one] = parts[..] {
@@ -157,7 +186,8 @@ impl Reader {
         }
         Ok(())
     }
-    /// Appends a value whose wire type is the kind's; `Set::fits` has said that the column takes it.
+    /// Appends a value whose wire type is the kind's; `Set::fits` has said that the column takes
+    /// it.
     fn append(&self, kind: Kind, value: Value, column: &mut Column) -> Result<(), String> {
         match (kind, value) {
             (Kind::Double, Value::Fixed64(x)) => column.float(f64::from_bits(x)),
@@ -173,7 +203,9 @@ impl Reader {
                     }
                 }
             }
-            (Kind::String, Value::Bytes(b)) if matches!(column.ty(), Type::Decimal { .. }) => column.decimal_text(b)?,
+            (Kind::String, Value::Bytes(b)) if matches!(column.ty(), Type::Decimal { .. }) => {
+                column.decimal_text(b)?
+            }
             (Kind::String | Kind::Bytes, Value::Bytes(b)) => {
                 if *column.ty() != Type::Bytes {
                     std::str::from_utf8(b).map_err(|e| not_utf8(&e))?;
@@ -183,7 +215,11 @@ impl Reader {
                 }
                 column.bytes(b)?;
             }
-            (Kind::Message(_) | Kind::Group(_), Value::Bytes(b) | Value::Group(b)) if self.set.is_timestamp(kind) => column.int(timestamp(b)?),
+            (Kind::Message(_) | Kind::Group(_), Value::Bytes(b) | Value::Group(b))
+                if self.set.is_timestamp(kind) =>
+            {
+                column.int(timestamp(b)?)
+            }
             (Kind::Message(_), Value::Bytes(b)) if *column.ty() != Type::Json => {
                 let inner = self.set.wrapped(kind).ok_or("a message where there is one value")?;
                 let (mut value, mut fields) = (zero(inner.kind), Fields::new(b));
@@ -194,7 +230,9 @@ impl Reader {
                 }
                 self.append(inner.kind, value, column)?;
             }
-            (Kind::Message(m) | Kind::Group(m), Value::Bytes(b) | Value::Group(b)) => column.bytes_with(|to| self.json(m, b, to, 0))?,
+            (Kind::Message(m) | Kind::Group(m), Value::Bytes(b) | Value::Group(b)) => {
+                column.bytes_with(|to| self.json(m, b, to, 0))?
+            }
             _ => {
                 let x = integer(kind, value)?;
                 if *column.ty() == Type::Float { column.float(x as f64) } else { column.int(x) }
@@ -206,7 +244,13 @@ impl Reader {
         self.set.enums[e].iter().find(|(n, _)| *n == number).map(|(_, name)| name.as_str())
     }
     /// A message as a JSON object.
-    fn json(&self, message: usize, bytes: &[u8], to: &mut Vec<u8>, depth: u32) -> Result<(), String> {
+    fn json(
+        &self,
+        message: usize,
+        bytes: &[u8],
+        to: &mut Vec<u8>,
+        depth: u32,
+    ) -> Result<(), String> {
         if depth >= DEPTH_MAX {
             return Err(format!("more than {DEPTH_MAX} messages within each other"));
         }
@@ -216,7 +260,9 @@ impl Reader {
         while let Some((number, value)) = fields.next()? {
             let Some(f) = m.field(number) else { continue };
             if let Some(oneof) = f.oneof {
-                for other in m.fields.iter().filter(|o| o.oneof == Some(oneof) && o.number != number) {
+                for other in
+                    m.fields.iter().filter(|o| o.oneof == Some(oneof) && o.number != number)
+                {
                     seen.remove(&other.number);
                 }
             }
@@ -239,13 +285,22 @@ impl Reader {
         to.push(b'}');
         Ok(())
     }
-    fn member(&self, f: &FieldDef, values: &[Value], to: &mut Vec<u8>, depth: u32) -> Result<(), String> {
+    fn member(
+        &self,
+        f: &FieldDef,
+        values: &[Value],
+        to: &mut Vec<u8>,
+        depth: u32,
+    ) -> Result<(), String> {
         let wire_type = f.kind.wire_type();
         let bytes = |v: &Value| match *v {
             Value::Bytes(b) | Value::Group(b) => b.to_vec(),
             _ => Vec::new(),
         };
-        if let Some(v) = values.iter().find(|v| v.wire_type() != wire_type && !(f.repeated && v.wire_type() == 2)) {
+        if let Some(v) = values
+            .iter()
+            .find(|v| v.wire_type() != wire_type && !(f.repeated && v.wire_type() == 2))
+        {
             return Err(format!("wire type {} where it has {wire_type}", v.wire_type()));
         }
         if self.set.map(f) {
@@ -260,7 +315,8 @@ impl Reader {
             }
             return self.value(f.kind, values.last().copied().unwrap_or(zero(f.kind)), to, depth);
         }
-        // A list by way of a column reads packed numbers too, but text is what is wanted here: one value after the other.
+        // A list by way of a column reads packed numbers too, but text is what is wanted here: one
+        // value after the other.
         to.push(b'[');
         let mut first = true;
         let mut each = |v: Value, to: &mut Vec<u8>| {
@@ -290,9 +346,17 @@ impl Reader {
         Ok(())
     }
     /// A map's entries as a JSON object; of one key the last counts.
-    fn map(&self, f: &FieldDef, parts: &[&[u8]], to: &mut Vec<u8>, depth: u32) -> Result<(), String> {
+    fn map(
+        &self,
+        f: &FieldDef,
+        parts: &[&[u8]],
+        to: &mut Vec<u8>,
+        depth: u32,
+    ) -> Result<(), String> {
         let entry = &self.set.messages[f.kind.message().expect("a map's kind is its entry")];
-        let (Some(key), Some(value)) = (entry.field(1), entry.field(2)) else { return Err("a map without key and value".to_owned()) };
+        let (Some(key), Some(value)) = (entry.field(1), entry.field(2)) else {
+            return Err("a map without key and value".to_owned());
+        };
         let mut entries: BTreeMap<Vec<u8>, Vec<Value>> = BTreeMap::new();
         for part in parts {
             let (mut k, mut v) = (zero(key.kind), Vec::new());
@@ -336,14 +400,22 @@ impl Reader {
                 Some(name) => put(name, to),
                 None => put(&(x as i32), to),
             },
-            (Kind::String, Value::Bytes(b)) => put(std::str::from_utf8(b).map_err(|e| not_utf8(&e))?, to),
+            (Kind::String, Value::Bytes(b)) => {
+                put(std::str::from_utf8(b).map_err(|e| not_utf8(&e))?, to)
+            }
             (Kind::Bytes, Value::Bytes(b)) => {
                 to.push(b'"');
                 write_base64(b, to);
                 to.push(b'"');
             }
-            (Kind::Message(_) | Kind::Group(_), Value::Bytes(b) | Value::Group(b)) if self.set.is_timestamp(kind) => put(&timestamp(b)?, to),
-            (Kind::Message(m) | Kind::Group(m), Value::Bytes(b) | Value::Group(b)) => self.json(m, b, to, depth + 1)?,
+            (Kind::Message(_) | Kind::Group(_), Value::Bytes(b) | Value::Group(b))
+                if self.set.is_timestamp(kind) =>
+            {
+                put(&timestamp(b)?, to)
+            }
+            (Kind::Message(m) | Kind::Group(m), Value::Bytes(b) | Value::Group(b)) => {
+                self.json(m, b, to, depth + 1)?
+            }
             _ => put(&integer(kind, value)?, to),
         }
         Ok(())
@@ -351,7 +423,8 @@ impl Reader {
 }
 
 fn put<T: serde::Serialize + ?Sized>(x: &T, to: &mut Vec<u8>) {
-    serde_json::to_writer(to, x).expect("a vector takes what is written, and these values have a form in JSON");
+    serde_json::to_writer(to, x)
+        .expect("a vector takes what is written, and these values have a form in JSON");
 }
 
 /// What a field holds that is not there and does not track that.
@@ -367,16 +440,28 @@ fn zero(kind: Kind) -> Value<'static> {
 fn integer(kind: Kind, value: Value) -> Result<i64, String> {
     let x = match (kind, value) {
         (Kind::Int { signed: true, wide: true }, Value::Varint(x)) => return Ok(x as i64),
-        (Kind::Int { signed: true, wide: false }, Value::Varint(x)) => return Ok(i64::from(x as i32)),
+        (Kind::Int { signed: true, wide: false }, Value::Varint(x)) => {
+            return Ok(i64::from(x as i32));
+        }
         (Kind::Int { signed: false, wide: true }, Value::Varint(x)) => x,
-        (Kind::Int { signed: false, wide: false }, Value::Varint(x)) => return Ok(i64::from(x as u32)),
+        (Kind::Int { signed: false, wide: false }, Value::Varint(x)) => {
+            return Ok(i64::from(x as u32));
+        }
         (Kind::Zigzag { wide: true }, Value::Varint(x)) => return Ok(unzigzag(x)),
-        (Kind::Zigzag { wide: false }, Value::Varint(x)) => return Ok(unzigzag(u64::from(x as u32))),
+        (Kind::Zigzag { wide: false }, Value::Varint(x)) => {
+            return Ok(unzigzag(u64::from(x as u32)));
+        }
         (Kind::Fixed { signed: true, .. }, Value::Fixed64(x)) => return Ok(x as i64),
         (Kind::Fixed { signed: true, .. }, Value::Fixed32(x)) => return Ok(i64::from(x as i32)),
         (Kind::Fixed { signed: false, .. }, Value::Fixed64(x)) => x,
         (Kind::Fixed { signed: false, .. }, Value::Fixed32(x)) => u64::from(x),
-        _ => return Err(format!("wire type {} where it has {}", value.wire_type(), kind.wire_type())),
+        _ => {
+            return Err(format!(
+                "wire type {} where it has {}",
+                value.wire_type(),
+                kind.wire_type()
+            ));
+        }
     };
     i64::try_from(x).map_err(|_| format!("{x} does not fit a signed integer of 64 bits"))
 }
@@ -395,7 +480,15 @@ fn timestamp(bytes: &[u8]) -> Result<i64, String> {
     ms.ok_or_else(|| format!("{seconds} seconds are beyond a timestamp"))
 }
 
-fn plan(set: &Set, message: usize, prefix: &str, node: usize, fields: &[Field], targets: &mut [Option<Target>], nodes: &mut usize) -> Result<Plan> {
+fn plan(
+    set: &Set,
+    message: usize,
+    prefix: &str,
+    node: usize,
+    fields: &[Field],
+    targets: &mut [Option<Target>],
+    nodes: &mut usize,
+) -> Result<Plan> {
     let mut actions = Vec::new();
     for f in &set.messages[message].fields {
         let name = format!("{prefix}{}", f.name);
@@ -403,7 +496,10 @@ fn plan(set: &Set, message: usize, prefix: &str, node: usize, fields: &[Field], 
         if let Some(i) = column {
             if !set.fits(f, &fields[i].ty) {
                 let is = set.column(f);
-                return Err(Error::invalid_arg(format!("column \"{name}\" is {} where the Protobuf field is {is}", fields[i].ty)));
+                return Err(Error::invalid_arg(format!(
+                    "column \"{name}\" is {} where the Protobuf field is {is}",
+                    fields[i].ty
+                )));
             }
             targets[i] = Some(Target { field: f.clone(), node });
         }
@@ -417,7 +513,13 @@ fn plan(set: &Set, message: usize, prefix: &str, node: usize, fields: &[Field], 
             _ => None,
         };
         if column.is_some() || within.is_some() || f.oneof.is_some() {
-            actions.push(Action { number: f.number, field: f.clone(), column, within, ends: Default::default() });
+            actions.push(Action {
+                number: f.number,
+                field: f.clone(),
+                column,
+                within,
+                ends: Default::default(),
+            });
         }
     }
     for i in 0..actions.len() {
@@ -444,7 +546,10 @@ fn all(action: &Action, into: &mut (Vec<usize>, Vec<usize>)) {
 impl Decoder for Reader {
     fn decode(&mut self, payloads: &[Option<&[u8]>]) -> Decoded {
         let mut rows = Rows::new(&self.fields, payloads.len());
-        let mut row = Row { noted: vec![Noted::Nothing; self.fields.len()], present: vec![false; self.nodes] };
+        let mut row = Row {
+            noted: vec![Noted::Nothing; self.fields.len()],
+            present: vec![false; self.nodes],
+        };
         for p in payloads {
             let Some(bytes) = p else {
                 rows.end(Ok(()));
@@ -453,7 +558,9 @@ impl Decoder for Reader {
             row.noted.fill(Noted::Nothing);
             row.present.fill(false);
             row.present[0] = true;
-            let outcome = self.message(&self.plan, bytes, &mut row, &mut rows).and_then(|()| self.finish(&mut row, &mut rows));
+            let outcome = self
+                .message(&self.plan, bytes, &mut row, &mut rows)
+                .and_then(|()| self.finish(&mut row, &mut rows));
             rows.end(outcome);
         }
         rows.finish()

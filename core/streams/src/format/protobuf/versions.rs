@@ -1,6 +1,8 @@
-//! Several versions of a message as one, and a message within another: what is read where a registry has the schemas.
+//! Several versions of a message as one, and a message within another: what is read where a
+//! registry has the schemas.
 //!
-//! Protobuf's records name their fields by numbers, so that one table of all that ever were reads every version.
+//! Protobuf's records name their fields by numbers, so that one table of all that ever were reads
+//! every version.
 
 use super::descriptor::{FieldDef, Kind, Message, Set};
 use super::wire::put_varint;
@@ -11,7 +13,8 @@ impl Set {
     pub fn name(&self) -> &str {
         &self.messages[self.root].name
     }
-    /// A message of the last file: the one of that name, else the one that no other has in it, else the first.
+    /// A message of the last file: the one of that name, else the one that no other has in it, else
+    /// the first.
     pub fn of_file(descriptors: &[u8], message: Option<&str>) -> Result<Set> {
         if let Some(message) = message {
             return Set::parse(descriptors, message);
@@ -25,7 +28,9 @@ impl Set {
         let mut outer = own().filter(|i| !within(*i));
         let only = outer.next().filter(|_| outer.next().is_none());
         let first = own().min_by_key(|i| set.messages[*i].place.clone());
-        let root = only.or(first).ok_or_else(|| Error::invalid_arg("the Protobuf schema has no message"))?;
+        let root = only
+            .or(first)
+            .ok_or_else(|| Error::invalid_arg("the Protobuf schema has no message"))?;
         set.root = root;
         Ok(set)
     }

@@ -48,7 +48,13 @@ impl<'a> Fields<'a> {
     pub fn take(&mut self, n: u64) -> Result<&'a [u8], String> {
         let rest = &self.bytes[self.at..];
         let part = usize::try_from(n).ok().and_then(|n| rest.get(..n));
-        let part = part.ok_or_else(|| format!("ends too early: {n} bytes are due at byte {}, and {} are left", self.at, rest.len()))?;
+        let part = part.ok_or_else(|| {
+            format!(
+                "ends too early: {n} bytes are due at byte {}, and {} are left",
+                self.at,
+                rest.len()
+            )
+        })?;
         self.at += part.len();
         Ok(part)
     }
@@ -85,7 +91,10 @@ impl<'a> Fields<'a> {
         let at = self.at;
         let tag = self.varint()?;
         let number = u32::try_from(tag >> 3).ok().filter(|n| (1..1 << 29).contains(n));
-        Ok((number.ok_or_else(|| format!("a field of number {} at byte {at}", tag >> 3))?, (tag & 7) as u8))
+        Ok((
+            number.ok_or_else(|| format!("a field of number {} at byte {at}", tag >> 3))?,
+            (tag & 7) as u8,
+        ))
     }
     fn value(&mut self, wire_type: u8) -> Result<Value<'a>, String> {
         Ok(match wire_type {
@@ -97,7 +106,12 @@ impl<'a> Fields<'a> {
             }
             5 => Value::Fixed32(u32::from_le_bytes(self.fixed()?)),
             4 => return Err(format!("a group ends that did not begin, before byte {}", self.at)),
-            t => return Err(format!("a wire type of {t}, which there is not, before byte {}", self.at)),
+            t => {
+                return Err(format!(
+                    "a wire type of {t}, which there is not, before byte {}",
+                    self.at
+                ));
+            }
         })
     }
     /// Past a group's end; where its end tag begins.
@@ -113,7 +127,10 @@ impl<'a> Fields<'a> {
                 (_, 3) => return Err(format!("more than {DEPTH_MAX} groups within each other")),
                 (n, 4) => {
                     if open.pop() != Some(n) {
-                        return Err(format!("a group ends that did not begin, before byte {}", self.at));
+                        return Err(format!(
+                            "a group ends that did not begin, before byte {}",
+                            self.at
+                        ));
                     }
                     if open.is_empty() {
                         return Ok(at);

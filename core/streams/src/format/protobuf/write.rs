@@ -28,16 +28,30 @@ impl Writer {
         }
         Ok(Writer { set, plan, fields: fields.to_vec() })
     }
-    fn message(&self, plan: &[Plan], columns: &[ArrayRef], row: usize, out: &mut Vec<u8>) -> Result<()> {
+    fn message(
+        &self,
+        plan: &[Plan],
+        columns: &[ArrayRef],
+        row: usize,
+        out: &mut Vec<u8>,
+    ) -> Result<()> {
         for p in plan {
             match p {
-                Plan::Column(i, f) => self
-                    .column(f, &self.fields[*i].ty, &columns[*i], row, out)
-                    .map_err(|e| Error::invalid_arg(format!("column \"{}\", row {row}: {e}", self.fields[*i].name)))?,
+                Plan::Column(i, f) => {
+                    self.column(f, &self.fields[*i].ty, &columns[*i], row, out).map_err(|e| {
+                        Error::invalid_arg(format!(
+                            "column \"{}\", row {row}: {e}",
+                            self.fields[*i].name
+                        ))
+                    })?
+                }
                 Plan::Message(f, within, inner) => {
                     if within.iter().all(|i| columns[*i].is_null(row)) {
                         if f.required {
-                            return Err(Error::invalid_arg(format!("row {row}: all columns of the required \"{}\" are null", f.name)));
+                            return Err(Error::invalid_arg(format!(
+                                "row {row}: all columns of the required \"{}\" are null",
+                                f.name
+                            )));
                         }
                         continue;
                     }
@@ -54,28 +68,45 @@ impl Writer {
         }
         Ok(())
     }
-    fn column(&self, f: &FieldDef, ty: &Type, column: &ArrayRef, row: usize, out: &mut Vec<u8>) -> Result<(), String> {
+    fn column(
+        &self,
+        f: &FieldDef,
+        ty: &Type,
+        column: &ArrayRef,
+        row: usize,
+        out: &mut Vec<u8>,
+    ) -> Result<(), String> {
         if column.is_null(row) {
-            return if f.required { Err("null, and the field is required".to_owned()) } else { Ok(()) };
+            return if f.required {
+                Err("null, and the field is required".to_owned())
+            } else {
+                Ok(())
+            };
         }
         // A message that has a column as a whole, or a map.
         if *ty == Type::Json && f.kind.message().is_some() {
             let text = column.as_string::<i32>().value(row);
-            return self.set.field_from_json(f, &serde_json::from_str(text).map_err(|e| format!("not JSON: {e}"))?, out);
+            return self.set.field_from_json(
+                f,
+                &serde_json::from_str(text).map_err(|e| format!("not JSON: {e}"))?,
+                out,
+            );
         }
         let Type::List(of) = ty else {
             let start = out.len();
             put_tag(f.number, f.kind.wire_type(), out);
             let value = out.len();
             self.value(f.kind, ty, column, row, out)?;
-            // Zero is what an absent field is; only its value's bytes tell (a length of none is a zero too).
+            // Zero is what an absent field is; only its value's bytes tell (a length of none is a
+            // zero too).
             if !f.presence && out[value..].iter().all(|b| *b == 0) {
                 out.truncate(start);
             }
             return Ok(());
         };
         let list = column.as_list::<i32>();
-        let (from, to) = (list.value_offsets()[row] as usize, list.value_offsets()[row + 1] as usize);
+        let (from, to) =
+            (list.value_offsets()[row] as usize, list.value_offsets()[row + 1] as usize);
         if from == to {
             return Ok(());
         }
@@ -87,7 +118,8 @@ impl Writer {
             for i in from..to {
                 put_tag(f.number, f.kind.wire_type(), out);
                 if **of == Type::Json && f.kind.message().is_some() {
-                    let v = serde_json::from_str(items.as_string::<i32>().value(i)).map_err(|e| format!("not JSON: {e}"))?;
+                    let v = serde_json::from_str(items.as_string::<i32>().value(i))
+                        .map_err(|e| format!("not JSON: {e}"))?;
                     self.set.value_from_json(f, &v, out)?;
                 } else {
                     self.value(f.kind, of, items, i, out)?;
@@ -103,12 +135,27 @@ impl Writer {
         prefix(start, out);
         Ok(())
     }
-    fn value(&self, kind: Kind, ty: &Type, column: &ArrayRef, row: usize, out: &mut Vec<u8>) -> Result<(), String> {
+    fn value(
+        &self,
+        kind: Kind,
+        ty: &Type,
+        column: &ArrayRef,
+        row: usize,
+        out: &mut Vec<u8>,
+    ) -> Result<(), String> {
         match kind {
             Kind::Bool => out.push(u8::from(column.as_boolean().value(row))),
             Kind::Double | Kind::Float => {
-                let x = if *ty == Type::Int { integers(column)[row] as f64 } else { column.as_primitive::<Float64Type>().value(row) };
-                if kind == Kind::Double { out.extend_from_slice(&x.to_le_bytes()) } else { out.extend_from_slice(&(x as f32).to_le_bytes()) }
+                let x = if *ty == Type::Int {
+                    integers(column)[row] as f64
+                } else {
+                    column.as_primitive::<Float64Type>().value(row)
+                };
+                if kind == Kind::Double {
+                    out.extend_from_slice(&x.to_le_bytes())
+                } else {
+                    out.extend_from_slice(&(x as f32).to_le_bytes())
+                }
             }
             Kind::String if matches!(ty, Type::Decimal { .. }) => {
                 let mut digits = Vec::new();
@@ -117,7 +164,11 @@ impl Writer {
                 out.extend_from_slice(&digits);
             }
             Kind::String | Kind::Bytes => {
-                let bytes = if *ty == Type::Bytes { column.as_binary::<i32>().value(row) } else { column.as_string::<i32>().value(row).as_bytes() };
+                let bytes = if *ty == Type::Bytes {
+                    column.as_binary::<i32>().value(row)
+                } else {
+                    column.as_string::<i32>().value(row).as_bytes()
+                };
                 if kind == Kind::String {
                     std::str::from_utf8(bytes).map_err(|e| crate::format::not_utf8(&e))?;
                 }
@@ -127,9 +178,18 @@ impl Writer {
             Kind::Enum(e) if *ty == Type::String => {
                 let name = column.as_string::<i32>().value(row);
                 let values = &self.set.enums[e];
-                let number = values.iter().find(|(_, n)| n == name).map(|(n, _)| *n).or_else(|| name.parse().ok());
-                let names = || values.iter().map(|(_, n)| n.as_str()).collect::<Vec<_>>().join(", ");
-                put_varint(i64::from(number.ok_or_else(|| format!("\"{name}\" is none of {}", names()))?) as u64, out);
+                let number = values
+                    .iter()
+                    .find(|(_, n)| n == name)
+                    .map(|(n, _)| *n)
+                    .or_else(|| name.parse().ok());
+                let names =
+                    || values.iter().map(|(_, n)| n.as_str()).collect::<Vec<_>>().join(", ");
+                put_varint(
+                    i64::from(number.ok_or_else(|| format!("\"{name}\" is none of {}", names()))?)
+                        as u64,
+                    out,
+                );
             }
             Kind::Message(_) if !self.set.is_timestamp(kind) => {
                 let inner = self.set.wrapped(kind).ok_or("one value where there is a message")?;
@@ -173,15 +233,25 @@ pub(super) fn timestamp(ms: i64, out: &mut Vec<u8>) {
 pub(super) fn integer(kind: Kind, x: i64, out: &mut Vec<u8>) -> Option<()> {
     match kind {
         Kind::Int { signed: true, wide: true } => put_varint(x as u64, out),
-        Kind::Int { signed: true, wide: false } | Kind::Enum(_) => put_varint(i64::from(i32::try_from(x).ok()?) as u64, out),
+        Kind::Int { signed: true, wide: false } | Kind::Enum(_) => {
+            put_varint(i64::from(i32::try_from(x).ok()?) as u64, out)
+        }
         Kind::Int { signed: false, wide: true } => put_varint(u64::try_from(x).ok()?, out),
-        Kind::Int { signed: false, wide: false } => put_varint(u64::from(u32::try_from(x).ok()?), out),
+        Kind::Int { signed: false, wide: false } => {
+            put_varint(u64::from(u32::try_from(x).ok()?), out)
+        }
         Kind::Zigzag { wide: true } => put_varint(zigzag(x), out),
         Kind::Zigzag { wide: false } => put_varint(zigzag(i64::from(i32::try_from(x).ok()?)), out),
         Kind::Fixed { signed: true, wide: true } => out.extend_from_slice(&x.to_le_bytes()),
-        Kind::Fixed { signed: false, wide: true } => out.extend_from_slice(&u64::try_from(x).ok()?.to_le_bytes()),
-        Kind::Fixed { signed: true, wide: false } => out.extend_from_slice(&i32::try_from(x).ok()?.to_le_bytes()),
-        Kind::Fixed { signed: false, wide: false } => out.extend_from_slice(&u32::try_from(x).ok()?.to_le_bytes()),
+        Kind::Fixed { signed: false, wide: true } => {
+            out.extend_from_slice(&u64::try_from(x).ok()?.to_le_bytes())
+        }
+        Kind::Fixed { signed: true, wide: false } => {
+            out.extend_from_slice(&i32::try_from(x).ok()?.to_le_bytes())
+        }
+        Kind::Fixed { signed: false, wide: false } => {
+            out.extend_from_slice(&u32::try_from(x).ok()?.to_le_bytes())
+        }
         _ => unreachable!("an integer for {kind:?}; the encoder was not made"),
     }
     Some(())
@@ -194,18 +264,28 @@ pub(super) fn prefix(start: usize, out: &mut Vec<u8>) {
     out.splice(start..start, length);
 }
 
-fn plan(set: &Set, message: usize, prefix: &str, fields: &[Field], used: &mut [bool]) -> Result<Vec<Plan>> {
+fn plan(
+    set: &Set,
+    message: usize,
+    prefix: &str,
+    fields: &[Field],
+    used: &mut [bool],
+) -> Result<Vec<Plan>> {
     let mut out = Vec::new();
     for f in &set.messages[message].fields {
         let name = format!("{prefix}{}", f.name);
         let inner = format!("{name}.");
-        let within: Vec<usize> = (0..fields.len()).filter(|i| fields[*i].name.starts_with(&inner)).collect();
+        let within: Vec<usize> =
+            (0..fields.len()).filter(|i| fields[*i].name.starts_with(&inner)).collect();
         if let Some(i) = fields.iter().position(|c| c.name == name) {
             let ty = &fields[i].ty;
-            let float = matches!(f.kind, Kind::Double | Kind::Float) && !f.repeated && *ty == Type::Int;
+            let float =
+                matches!(f.kind, Kind::Double | Kind::Float) && !f.repeated && *ty == Type::Int;
             if !set.fits(f, ty) && !float {
                 let is = set.column(f);
-                return Err(Error::invalid_arg(format!("column \"{name}\" is {ty} where the Protobuf field is {is}")));
+                return Err(Error::invalid_arg(format!(
+                    "column \"{name}\" is {ty} where the Protobuf field is {is}"
+                )));
             }
             used[i] = true;
             out.push(Plan::Column(i, f.clone()));
@@ -220,7 +300,12 @@ fn plan(set: &Set, message: usize, prefix: &str, fields: &[Field], used: &mut [b
 }
 
 impl Encoder for Writer {
-    fn encode(&mut self, columns: &[ArrayRef], out: &mut Vec<u8>, ends: &mut Vec<usize>) -> Result<()> {
+    fn encode(
+        &mut self,
+        columns: &[ArrayRef],
+        out: &mut Vec<u8>,
+        ends: &mut Vec<usize>,
+    ) -> Result<()> {
         for row in 0..columns_of(&self.fields, columns)? {
             self.message(&self.plan, columns, row, out)?;
             ends.push(out.len());

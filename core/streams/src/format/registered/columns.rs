@@ -1,4 +1,5 @@
-//! The columns of JSON Schemas: members by name, objects within as dotted names, what has no one type as JSON.
+//! The columns of JSON Schemas: members by name, objects within as dotted names, what has no one
+//! type as JSON.
 
 use super::common;
 use crate::registry::RegisteredSchema;
@@ -69,19 +70,30 @@ fn word(v: &Value) -> &str {
     }
 }
 
-fn members(root: &Value, v: &Value, prefix: &str, depth: usize, out: &mut Vec<Field>) -> Result<()> {
+fn members(
+    root: &Value,
+    v: &Value,
+    prefix: &str,
+    depth: usize,
+    out: &mut Vec<Field>,
+) -> Result<()> {
     let v = meant(root, v);
     let mut parts: Vec<&Value> = vec![v];
     parts.extend(v["allOf"].as_array().into_iter().flatten().map(|p| meant(root, p)));
     for (name, of) in parts.iter().filter_map(|p| p["properties"].as_object()).flatten() {
         let (name, of) = (format!("{prefix}{name}"), meant(root, of));
-        if depth < DEPTH_MAX && of["properties"].as_object().is_some_and(|p| !p.is_empty()) && matches!(word(of), "object" | "") {
+        if depth < DEPTH_MAX
+            && of["properties"].as_object().is_some_and(|p| !p.is_empty())
+            && matches!(word(of), "object" | "")
+        {
             members(root, of, &format!("{name}."), depth + 1, out)?;
         } else if !out.iter().any(|f| f.name == name) {
             out.push(Field::new(name, column(root, of)));
         }
         if out.len() > COLUMNS_MAX {
-            return Err(Error::invalid_arg(format!("the JSON schema has more than {COLUMNS_MAX} columns; name those that are used")));
+            return Err(Error::invalid_arg(format!(
+                "the JSON schema has more than {COLUMNS_MAX} columns; name those that are used"
+            )));
         }
     }
     Ok(())

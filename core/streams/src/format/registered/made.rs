@@ -1,4 +1,5 @@
-//! The schema of columns, which a sink registers. All of it may be null, so that columns may come and go as registries allow it by default.
+//! The schema of columns, which a sink registers. All of it may be null, so that columns may come
+//! and go as registries allow it by default.
 
 use super::columns::TIMESTAMP;
 use crate::registry::SchemaKind;
@@ -7,7 +8,12 @@ use serde_json::{Map, Value, json};
 use wellhead_base::{Error, Result};
 
 /// `alone`: the one column is the whole.
-pub(super) fn schema(kind: SchemaKind, name: &str, fields: &[Field], alone: bool) -> Result<String> {
+pub(super) fn schema(
+    kind: SchemaKind,
+    name: &str,
+    fields: &[Field],
+    alone: bool,
+) -> Result<String> {
     match kind {
         SchemaKind::Avro if alone => Ok(avro(&fields[0].ty).to_string()),
         SchemaKind::Avro => {
@@ -22,11 +28,17 @@ pub(super) fn schema(kind: SchemaKind, name: &str, fields: &[Field], alone: bool
         }
         SchemaKind::Json if alone => Ok(with_null(json(&fields[0].ty)).to_string()),
         SchemaKind::Json => {
-            let members: Map<String, Value> = fields.iter().map(|f| (f.name.clone(), with_null(json(&f.ty)))).collect();
-            Ok(json!({ "$schema": "http://json-schema.org/draft-07/schema#", "title": name, "type": "object", "properties": members }).to_string())
+            let members: Map<String, Value> =
+                fields.iter().map(|f| (f.name.clone(), with_null(json(&f.ty)))).collect();
+            let schema = json!({
+                "$schema": "http://json-schema.org/draft-07/schema#", "title": name,
+                "type": "object", "properties": members,
+            });
+            Ok(schema.to_string())
         }
         SchemaKind::Protobuf => Err(Error::invalid_arg(format!(
-            "a sink makes schemas of Avro and JSON; Protobuf is written under one that the registry has, and there is none for {name}"
+            "a sink makes schemas of Avro and JSON; Protobuf is written under one that the \
+             registry has, and there is none for {name}"
         ))),
     }
 }
@@ -41,15 +53,19 @@ fn avro_record(name: &str, fields: &[(&str, &Type)]) -> Result<Value> {
             continue;
         }
         done.push(first);
-        let letter = |(i, c): (usize, char)| c.is_ascii_alphabetic() || c == '_' || i > 0 && c.is_ascii_digit();
+        let letter = |(i, c): (usize, char)| {
+            c.is_ascii_alphabetic() || c == '_' || i > 0 && c.is_ascii_digit()
+        };
         if first.is_empty() || !first.chars().enumerate().all(letter) {
             return Err(Error::invalid_arg(format!(
-                "the column \"{field}\" cannot be a field of Avro, whose names are letters, digits and _: give it another name, or write json"
+                "the column \"{field}\" cannot be a field of Avro, whose names are letters, digits \
+                 and _: give it another name, or write json"
             )));
         }
         let of = if inner {
             let prefix = format!("{first}.");
-            let within: Vec<(&str, &Type)> = fields.iter().filter_map(|(f, t)| Some((f.strip_prefix(&prefix)?, *t))).collect();
+            let within: Vec<(&str, &Type)> =
+                fields.iter().filter_map(|(f, t)| Some((f.strip_prefix(&prefix)?, *t))).collect();
             avro_record(&format!("{name}_{first}"), &within)?
         } else {
             avro(ty)
@@ -64,7 +80,11 @@ fn avro(ty: &Type) -> Value {
         Type::Bool => json!("boolean"),
         Type::Int => json!("long"),
         Type::Float => json!("double"),
-        Type::Decimal { precision, scale } => json!({ "type": "bytes", "logicalType": "decimal", "precision": precision, "scale": scale }),
+        Type::Decimal { precision, scale } => {
+            json!({
+                "type": "bytes", "logicalType": "decimal", "precision": precision, "scale": scale,
+            })
+        }
         Type::String | Type::Json => json!("string"),
         Type::Bytes => json!("bytes"),
         Type::Timestamp => json!({ "type": "long", "logicalType": "timestamp-millis" }),

@@ -1,15 +1,18 @@
 //! Records behind the id of a schema that a registry has: nobody types the schema.
 //!
-//! **Reading.** The columns are those of all versions of the subject (the newest 100). A record is read under the schema that its id names,
-//! by the rules of its kind: Avro's resolution, Protobuf's numbers, JSON's members. What it does not have is its default, or null. An id
-//! that was registered since is looked up when a record comes with it; what it has that nobody knew before is no column of a plan that runs.
-//! While the registry does not answer nothing is left out: the reading waits, and after some seconds ends with an error.
+//! **Reading.** The columns are those of all versions of the subject (the newest 100). A record is
+//! read under the schema that its id names, by the rules of its kind: Avro's resolution, Protobuf's
+//! numbers, JSON's members. What it does not have is its default, or null. An id that was
+//! registered since is looked up when a record comes with it; what it has that nobody knew before
+//! is no column of a plan that runs. While the registry does not answer nothing is left out: the
+//! reading waits, and after some seconds ends with an error.
 //!
-//! **Writing.** A sink makes its schema of the columns and registers it with its first record (`made`). Where the subject's schemas are
-//! known already, as when rows are put into a topic that is read, the newest is written.
+//! **Writing.** A sink makes its schema of the columns and registers it with its first record
+//! (`made`). Where the subject's schemas are known already, as when rows are put into a topic that
+//! is read, the newest is written.
 //!
-//! **What cannot be read**: schemas that a header names, other messages of a Protobuf file than the one that is read, and records that
-//! clients encrypted; each is told with its reason.
+//! **What cannot be read**: schemas that a header names, other messages of a Protobuf file than the
+//! one that is read, and records that clients encrypted; each is told with its reason.
 
 mod columns;
 mod made;
@@ -44,7 +47,8 @@ pub struct Registered {
     /// Of Protobuf: which message. None: the one that no other has in it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
-    /// What the registry had when it was asked, the newest last. Without any it is asked at the first record.
+    /// What the registry had when it was asked, the newest last. Without any it is asked at the
+    /// first record.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub schemas: Vec<RegisteredSchema>,
 }
@@ -52,7 +56,13 @@ pub struct Registered {
 impl Registered {
     /// The values of a topic.
     pub fn value(registry: &str, topic: &str) -> Registered {
-        Registered { registry: registry.to_owned(), subject: format!("{topic}-value"), kind: None, message: None, schemas: Vec::new() }
+        Registered {
+            registry: registry.to_owned(),
+            subject: format!("{topic}-value"),
+            kind: None,
+            message: None,
+            schemas: Vec::new(),
+        }
     }
     /// Its keys.
     pub fn key(registry: &str, topic: &str) -> Registered {
@@ -70,7 +80,8 @@ impl Registered {
                 Ok(self)
             } else {
                 Err(Error::invalid_arg(format!(
-                    "the schema registry at {} has no subject {}: declare the columns, or name the subject that the producers use",
+                    "the schema registry at {} has no subject {}: declare the columns, or name the \
+                     subject that the producers use",
                     registry.shown(),
                     self.subject
                 )))
@@ -78,11 +89,19 @@ impl Registered {
         };
         self.take(&all);
         if self.schemas.is_empty() {
-            return Err(Error::invalid_arg(format!("{} has no schema of the kind {}", self.subject, self.kind())));
+            return Err(Error::invalid_arg(format!(
+                "{} has no schema of the kind {}",
+                self.subject,
+                self.kind()
+            )));
         }
         match registry.deleted_of(&self.subject) {
             Ok(deleted) => deleted.iter().rev().for_each(|s| self.add_deleted(s)),
-            Err(e) => tracing::warn!("deleted versions of {} give no columns: {}", self.subject, e.message()),
+            Err(e) => tracing::warn!(
+                "deleted versions of {} give no columns: {}",
+                self.subject,
+                e.message()
+            ),
         }
         if !declared && self.has_finer_times() {
             tracing::warn!(
@@ -108,7 +127,9 @@ impl Registered {
         }
     }
     fn has_finer_times(&self) -> bool {
-        let finer = |s: &RegisteredSchema| avro::Schema::parse(&s.schema).is_ok_and(|s| s.has_finer_times());
+        let finer = |s: &RegisteredSchema| {
+            avro::Schema::parse(&s.schema).is_ok_and(|s| s.has_finer_times())
+        };
         self.kind() == SchemaKind::Avro && self.schemas.iter().any(finer)
     }
     /// The schemas of a subject, of the kind that is read: the newest one's, unless it was said.
@@ -171,16 +192,19 @@ fn common(a: &Type, b: &Type) -> Type {
     }
 }
 
-/// For fronts that keep plans as JSON: what a source's format is by its registry, with its columns: `{"format":...,"fields":[...]}`. `name` is
-/// what one column is called that has no name. `ids` are those of some records: where the registry has no such subject they say the schemas.
+/// For fronts that keep plans as JSON: what a source's format is by its registry, with its columns:
+/// `{"format":...,"fields":[...]}`. `name` is what one column is called that has no name. `ids` are
+/// those of some records: where the registry has no such subject they say the schemas.
 pub fn read_json(format: &str, declared: bool, name: &str, ids: &[u32]) -> Result<String> {
-    let mut format: super::Format = serde_json::from_str(format).map_err(|e| Error::invalid_arg(format!("the format cannot be read: {e}")))?;
+    let mut format: super::Format = serde_json::from_str(format)
+        .map_err(|e| Error::invalid_arg(format!("the format cannot be read: {e}")))?;
     if let super::Format::Registered(r) = &mut format
         && !ids.is_empty()
     {
         let registry = Registry::at(&r.registry)?;
         if registry.of_subject(&r.subject)?.is_none() {
-            let all: Vec<_> = ids.iter().map(|id| registry.by_id(&r.subject, *id)).collect::<Result<_>>()?;
+            let all: Vec<_> =
+                ids.iter().map(|id| registry.by_id(&r.subject, *id)).collect::<Result<_>>()?;
             r.take(&all.into_iter().flatten().collect::<Vec<_>>());
         }
     }

@@ -37,7 +37,13 @@ enum Left {
 
 impl Reader {
     pub fn new(of: &Registered, fields: &[Field]) -> Result<Reader> {
-        let mut r = Reader { of: of.clone(), fields: fields.to_vec(), inner: None, ids: HashMap::new(), last: None };
+        let mut r = Reader {
+            of: of.clone(),
+            fields: fields.to_vec(),
+            inner: None,
+            ids: HashMap::new(),
+            last: None,
+        };
         if !of.schemas.is_empty() {
             r.inner = Some(r.build()?);
             r.know();
@@ -47,8 +53,18 @@ impl Reader {
     fn build(&self) -> Result<Box<dyn Decoder>> {
         Ok(match self.of.kind() {
             SchemaKind::Avro => {
-                let writers = self.of.schemas.iter().map(|s| WriterSchema { id: Some(s.id), schema: s.schema.clone() }).collect();
-                let options = AvroOptions { schema: self.of.union()?, head: AvroHead::Confluent, schema_id: None, writers };
+                let writers = self
+                    .of
+                    .schemas
+                    .iter()
+                    .map(|s| WriterSchema { id: Some(s.id), schema: s.schema.clone() })
+                    .collect();
+                let options = AvroOptions {
+                    schema: self.of.union()?,
+                    head: AvroHead::Confluent,
+                    schema_id: None,
+                    writers,
+                };
                 Box::new(avro::Reader::new(&options, &self.fields)?)
             }
             SchemaKind::Protobuf => Box::new(protobuf::Reader::new(self.of.set()?, &self.fields)?),
@@ -57,13 +73,15 @@ impl Reader {
     }
     /// All schemas that there are can be read.
     fn know(&mut self) {
-        let protobuf = if self.of.kind() == SchemaKind::Protobuf { self.of.set().ok() } else { None };
+        let protobuf =
+            if self.of.kind() == SchemaKind::Protobuf { self.of.set().ok() } else { None };
         for s in &self.of.schemas {
             let known = match &protobuf {
                 None => Ok(Known { set: None }),
                 Some(all) => {
                     let own = descriptors(s).and_then(|d| protobuf::Set::parse(&d, all.name()));
-                    own.map(|set| Known { set: Some(set) }).map_err(|e| format!("written under schema {}: {}", s.id, e.message()))
+                    own.map(|set| Known { set: Some(set) })
+                        .map_err(|e| format!("written under schema {}: {}", s.id, e.message()))
                 }
             };
             self.ids.insert(s.id, known);
@@ -82,10 +100,15 @@ impl Reader {
             None
         } else {
             match registry.by_id(&self.of.subject, id)? {
-                None => Some(format!("written under schema {id}, which the registry at {} has not", registry.shown())),
-                Some(s) if self.of.kind.is_some_and(|kind| kind != s.kind) => {
-                    Some(format!("written under schema {id}, which is {} where {} is read", s.kind, self.of.kind()))
-                }
+                None => Some(format!(
+                    "written under schema {id}, which the registry at {} has not",
+                    registry.shown()
+                )),
+                Some(s) if self.of.kind.is_some_and(|kind| kind != s.kind) => Some(format!(
+                    "written under schema {id}, which is {} where {} is read",
+                    s.kind,
+                    self.of.kind()
+                )),
                 Some(s) => {
                     self.of.kind = Some(s.kind);
                     // An id below all others is an old one, which was deleted.

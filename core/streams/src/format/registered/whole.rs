@@ -32,31 +32,51 @@ impl Whole {
     pub fn new(registry: &str) -> Result<Whole> {
         Ok(Whole { registry: Registry::at(registry)?, ids: HashMap::new() })
     }
-    /// None: it does not begin as a framed record does, so it is something else. An inner error is what is wrong with the record; the outer
-    /// one is the registry's.
-    pub fn json(&mut self, subject: &str, payload: &[u8]) -> Result<Option<Result<String, String>>> {
+    /// None: it does not begin as a framed record does, so it is something else. An inner error is
+    /// what is wrong with the record; the outer one is the registry's.
+    pub fn json(
+        &mut self,
+        subject: &str,
+        payload: &[u8],
+    ) -> Result<Option<Result<String, String>>> {
         let Ok((id, rest)) = frame::open(payload) else { return Ok(None) };
         if !self.ids.contains_key(&id) {
             let shown = match self.registry.by_id(subject, id)? {
-                None => Shown::Not(format!("the registry at {} has no schema {id}", self.registry.shown())),
+                None => Shown::Not(format!(
+                    "the registry at {} has no schema {id}",
+                    self.registry.shown()
+                )),
                 Some(s) => shown(&s).unwrap_or_else(|e| Shown::Not(e.message().to_owned())),
             };
             self.ids.insert(id, shown);
         }
         let text = |d: Decoded| match d.bad.into_iter().next() {
             Some((_, why)) => Err(why),
-            None => Ok(d.columns.first().filter(|c| c.is_valid(0)).map(|c| c.as_string::<i32>().value(0).to_owned())),
+            None => Ok(d
+                .columns
+                .first()
+                .filter(|c| c.is_valid(0))
+                .map(|c| c.as_string::<i32>().value(0).to_owned())),
         };
         let one = |d: Decoded| text(d).map(|json| json.unwrap_or_else(|| "null".to_owned()));
         Ok(Some(match self.ids.get_mut(&id).expect("it was just looked up") {
             Shown::Not(why) => Err(why.clone()),
-            Shown::AsItIs => String::from_utf8(rest.to_vec()).map_err(|_| "it is not UTF-8".to_owned()),
+            Shown::AsItIs => {
+                String::from_utf8(rest.to_vec()).map_err(|_| "it is not UTF-8".to_owned())
+            }
             Shown::Bytes => Ok(format!("\"{}\"", base64_of(rest))),
             Shown::By(decoder) => one(decoder.decode(&[Some(rest)])),
-            Shown::Text(decoder) => text(decoder.decode(&[Some(rest)])).map(|t| serde_json::Value::from(t).to_string()),
-            Shown::Messages(all) => match all.iter_mut().find_map(|(set, decoder)| Some((set.pass(rest).ok()?, decoder))) {
+            Shown::Text(decoder) => {
+                text(decoder.decode(&[Some(rest)])).map(|t| serde_json::Value::from(t).to_string())
+            }
+            Shown::Messages(all) => match all
+                .iter_mut()
+                .find_map(|(set, decoder)| Some((set.pass(rest).ok()?, decoder)))
+            {
                 None => Err("its message is none of its schema".to_owned()),
-                Some((message, decoder)) => one(decoder.decode(&[Some(&protobuf::wrapped(message))])),
+                Some((message, decoder)) => {
+                    one(decoder.decode(&[Some(&protobuf::wrapped(message))]))
+                }
             },
         }))
     }
@@ -66,10 +86,16 @@ fn shown(s: &RegisteredSchema) -> Result<Shown> {
     let field = [Field::new("value", Type::Json)];
     Ok(match s.kind {
         SchemaKind::Json => Shown::AsItIs,
-        SchemaKind::Avro if matches!(s.schema.trim(), "\"bytes\"" | "{\"type\":\"bytes\"}") => Shown::Bytes,
+        SchemaKind::Avro if matches!(s.schema.trim(), "\"bytes\"" | "{\"type\":\"bytes\"}") => {
+            Shown::Bytes
+        }
         SchemaKind::Avro => {
             // A record around it adds no byte, and makes one column of it.
-            let schema = format!("{{\"type\":\"record\",\"name\":\"_\",\"fields\":[{{\"name\":\"value\",\"type\":{}}}]}}", s.schema);
+            let schema = format!(
+                "{{\"type\":\"record\",\"name\":\"_\",\
+                 \"fields\":[{{\"name\":\"value\",\"type\":{}}}]}}",
+                s.schema
+            );
             let format = Format::Avro { schema, framed: false, schema_id: None };
             // As a column of JSON a string would have to hold JSON.
             let text = [Field::new("value", Type::String)];
@@ -81,10 +107,16 @@ fn shown(s: &RegisteredSchema) -> Result<Shown> {
         }
         SchemaKind::Protobuf => {
             let one = |set: protobuf::Set| {
-                let decoder: Box<dyn Decoder> = Box::new(protobuf::Reader::new(set.clone().around(), &field)?);
+                let decoder: Box<dyn Decoder> =
+                    Box::new(protobuf::Reader::new(set.clone().around(), &field)?);
                 Ok((set, decoder))
             };
-            Shown::Messages(protobuf::Set::each(&descriptors(s)?)?.into_iter().map(one).collect::<Result<_>>()?)
+            Shown::Messages(
+                protobuf::Set::each(&descriptors(s)?)?
+                    .into_iter()
+                    .map(one)
+                    .collect::<Result<_>>()?,
+            )
         }
     })
 }

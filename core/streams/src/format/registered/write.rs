@@ -29,10 +29,13 @@ impl Writer {
                 Some(made::schema(kind, name, fields, of.alone(fields))?)
             }
         };
-        let message = if kind == SchemaKind::Protobuf { of.set()?.name().to_owned() } else { String::new() };
+        let message =
+            if kind == SchemaKind::Protobuf { of.set()?.name().to_owned() } else { String::new() };
         let format = |schema: &str, id: Option<u32>| -> Result<Format> {
             Ok(match (kind, id) {
-                (SchemaKind::Avro, id) => Format::Avro { schema: schema.to_owned(), framed: id.is_some(), schema_id: id },
+                (SchemaKind::Avro, id) => {
+                    Format::Avro { schema: schema.to_owned(), framed: id.is_some(), schema_id: id }
+                }
                 (SchemaKind::Json, None) => Format::Json,
                 (SchemaKind::Json, schema_id) => Format::FramedJson { schema_id },
                 (SchemaKind::Protobuf, schema_id) => {
@@ -42,15 +45,25 @@ impl Writer {
             })
         };
         let (plain, framed) = match (&schema, known) {
-            (None, Some(s)) => (format(&s.schema, Some(s.id))?.encoder(fields)?, Some(format(&s.schema, Some(s.id))?.encoder(fields)?)),
-            (text, _) => (format(text.as_deref().unwrap_or_default(), None)?.encoder(fields)?, None),
+            (None, Some(s)) => (
+                format(&s.schema, Some(s.id))?.encoder(fields)?,
+                Some(format(&s.schema, Some(s.id))?.encoder(fields)?),
+            ),
+            (text, _) => {
+                (format(text.as_deref().unwrap_or_default(), None)?.encoder(fields)?, None)
+            }
         };
         Ok(Writer { of: of.clone(), fields: fields.to_vec(), plain, schema, framed })
     }
 }
 
 impl Encoder for Writer {
-    fn encode(&mut self, columns: &[ArrayRef], out: &mut Vec<u8>, ends: &mut Vec<usize>) -> Result<()> {
+    fn encode(
+        &mut self,
+        columns: &[ArrayRef],
+        out: &mut Vec<u8>,
+        ends: &mut Vec<usize>,
+    ) -> Result<()> {
         if let Some(schema) = &self.schema {
             let kind = self.of.kind();
             let id = Registry::at(&self.of.registry)?.register(&self.of.subject, kind, schema)?;

@@ -1,12 +1,15 @@
 //! Two tables by a foreign key: three operators, as the two sides lie in different partitions.
 //!
-//! `Wants` (left partition) keeps the left rows and asks for the right row that each wants. `Answers` (right partition) keeps who wants
-//! what, and answers each want and each change of a right row. `Resolve` (left partition again) drops answers to what a left row no
-//! longer is, and gives the join's changes.
+//! `Wants` (left partition) keeps the left rows and asks for the right row that each wants.
+//! `Answers` (right partition) keeps who wants what, and answers each want and each change of a
+//! right row. `Resolve` (left partition again) drops answers to what a left row no longer is, and
+//! gives the join's changes.
 //!
-//! The left rows lie with the task under the node of `Wants` and are shared with `Resolve`. A row's version is a hash of its foreign key
-//! and its bytes, so a restart or a row that returns cannot make an old answer look new and wrong: an equal version means an equal row.
-//! Every change of a left row is answered once, also that it went and that it wants nothing, so results come in the order of answers.
+//! The left rows lie with the task under the node of `Wants` and are shared with `Resolve`. A row's
+//! version is a hash of its foreign key and its bytes, so a restart or a row that returns cannot
+//! make an old answer look new and wrong: an equal version means an equal row. Every change of a
+//! left row is answered once, also that it went and that it wants nothing, so results come in the
+//! order of answers.
 
 use super::sides::Picked;
 use super::tables;
@@ -34,7 +37,8 @@ type Made<'a> = (Option<&'a [u8]>, Option<&'a [u8]>);
 #[derive(Default)]
 struct Kept<'a> {
     version: i64,
-    /// A row was there before this one, or this one went: a result may have to be taken back that nobody here remembers.
+    /// A row was there before this one, or this one went: a result may have to be taken back that
+    /// nobody here remembers.
     again: bool,
     /// The foreign key, where the row wants one.
     wants: Option<&'a [u8]>,
@@ -59,7 +63,8 @@ impl<'a> Kept<'a> {
         let n = rows::take_len(from)?;
         rows::take(from, n).map(Some)
     }
-    /// Version (8 bytes, big-endian), `again`, then each of foreign key, row, and result behind a byte that says whether it is there.
+    /// Version (8 bytes, big-endian), `again`, then each of foreign key, row, and result behind a
+    /// byte that says whether it is there.
     fn write(&self, out: &mut Vec<u8>) {
         out.clear();
         out.extend_from_slice(&self.version.to_be_bytes());
@@ -76,14 +81,24 @@ impl<'a> Kept<'a> {
         let version = rows::take_u64(&mut from)? as i64;
         let again = rows::take(&mut from, 1)?[0] != 0;
         let (wants, row) = (Self::take(&mut from)?, Self::take(&mut from)?);
-        let result = if rows::take(&mut from, 1)?[0] == 0 { None } else { Some((Self::take(&mut from)?, Self::take(&mut from)?)) };
-        if from.is_empty() { Ok(Kept { version, again, wants, row, result }) } else { Err(rows::damaged()) }
+        let result = if rows::take(&mut from, 1)?[0] == 0 {
+            None
+        } else {
+            Some((Self::take(&mut from)?, Self::take(&mut from)?))
+        };
+        if from.is_empty() {
+            Ok(Kept { version, again, wants, row, result })
+        } else {
+            Err(rows::damaged())
+        }
     }
 }
 
 /// FNV-1a: the version stands in changelogs, so it must be the same for ever.
 fn version(wants: Option<&[u8]>, row: &[u8]) -> i64 {
-    let part = |h: u64, bytes: &[u8]| bytes.iter().fold(h, |h, b| (h ^ u64::from(*b)).wrapping_mul(0x0100_0000_01b3));
+    let part = |h: u64, bytes: &[u8]| {
+        bytes.iter().fold(h, |h, b| (h ^ u64::from(*b)).wrapping_mul(0x0100_0000_01b3))
+    };
     let h = part(0xcbf2_9ce4_8422_2325, &[u8::from(wants.is_some())]);
     // The key's encoding says itself where it ends.
     part(part(h, wants.unwrap_or_default()), row) as i64
@@ -100,9 +115,20 @@ pub struct Wants {
     wants: TableCodec,
 }
 impl Wants {
-    pub fn new(at: usize, node: &CheckedNode, left: &CheckedNode, on: &[crate::expr::Expr]) -> Result<Wants> {
+    pub fn new(
+        at: usize,
+        node: &CheckedNode,
+        left: &CheckedNode,
+        on: &[crate::expr::Expr],
+    ) -> Result<Wants> {
         let on = on.iter().map(|e| Bound::new(e, &left.schema)).collect::<Result<_>>()?;
-        Ok(Wants { schema: node.schema.clone(), node: at, on, left: TableCodec::new(&left.schema), wants: TableCodec::new(&node.schema) })
+        Ok(Wants {
+            schema: node.schema.clone(),
+            node: at,
+            on,
+            left: TableCodec::new(&left.schema),
+            wants: TableCodec::new(&node.schema),
+        })
     }
 }
 
@@ -117,7 +143,14 @@ struct Asked {
 }
 impl Asked {
     /// Without a version no answer is wanted.
-    fn push(&mut self, key: Option<&[u8]>, left: &[u8], version: Option<i64>, wants: bool, time: i64) {
+    fn push(
+        &mut self,
+        key: Option<&[u8]>,
+        left: &[u8],
+        version: Option<i64>,
+        wants: bool,
+        time: i64,
+    ) {
         self.key.push(key);
         self.left.push(left.to_vec());
         self.version.append_option(version);
@@ -153,14 +186,17 @@ impl Operator for Wants {
             let wanted = old.as_ref().and_then(|o| o.wants);
             let row = (op != Op::Delete).then(|| values.get(i));
             let wants = row.and_then(|_| (!null_key(&on, i)).then(|| foreign.get(i)));
-            // The result that is out was made of an older row; from here on that one is kept beside it.
-            let result = old.as_ref().and_then(|o| o.result).map(|(left, right)| (left.or(was), right));
+            // The result that is out was made of an older row; from here on that one is kept beside
+            // it.
+            let result =
+                old.as_ref().and_then(|o| o.result).map(|(left, right)| (left.or(was), right));
             let version = row.map_or(GONE, |r| version(wants, r));
             Kept { version, again: was.is_some(), wants, row, result }.write(&mut entry);
             table.put(key, &entry, time);
             let (headers, first) = (chunk.headers_of(i), asked.times.len());
             match wants {
-                // Only the row that wants nothing any more needs an answer from where it used to want something.
+                // Only the row that wants nothing any more needs an answer from where it used to
+                // want something.
                 None => asked.push(wanted, key, Some(version), false, time),
                 Some(w) => {
                     if wanted.is_some_and(|old| old != w) {
@@ -202,7 +238,14 @@ struct Answered {
     headers: Sparse,
 }
 impl Answered {
-    fn push(&mut self, left: &[u8], version: i64, row: Option<&[u8]>, time: i64, headers: Option<&[u8]>) {
+    fn push(
+        &mut self,
+        left: &[u8],
+        version: i64,
+        row: Option<&[u8]>,
+        time: i64,
+        headers: Option<&[u8]>,
+    ) {
         self.headers.put(self.times.len(), headers);
         self.left.push(left);
         self.version.append_value(version);
@@ -244,7 +287,13 @@ impl Answers {
                 let row = entry.filter(|_| wants.value(i));
                 let time = row.map_or(chunk.times[i], |e| e.time.max(chunk.times[i]));
                 let headers = chunk.headers_of(i);
-                self.answered.push(left.value(i), version.value(i), row.map(|e| e.row), time, headers);
+                self.answered.push(
+                    left.value(i),
+                    version.value(i),
+                    row.map(|e| e.row),
+                    time,
+                    headers,
+                );
             }
         }
     }
@@ -255,8 +304,16 @@ impl Answers {
             let at = new.or(old).expect("a change has a row") as usize;
             let key = keys.get(at);
             let headers = chunk.headers_of(at);
-            for (name, (version, time)) in self.wanted.range(key.to_vec()..).take_while(|(n, _)| n.starts_with(key)) {
-                self.answered.push(&name[key.len()..], *version, new.map(|n| values.get(n as usize)), chunk.times[at].max(*time), headers);
+            for (name, (version, time)) in
+                self.wanted.range(key.to_vec()..).take_while(|(n, _)| n.starts_with(key))
+            {
+                self.answered.push(
+                    &name[key.len()..],
+                    *version,
+                    new.map(|n| values.get(n as usize)),
+                    chunk.times[at].max(*time),
+                    headers,
+                );
             }
         }
     }
@@ -284,7 +341,8 @@ impl Operator for Answers {
 impl Store for Answers {
     fn drain(&mut self, each: &mut crate::state::OnKey<'_>) {
         for name in std::mem::take(&mut self.dirty) {
-            let value = self.wanted.get(&name).map(|(v, t)| [v.to_be_bytes(), t.to_be_bytes()].concat());
+            let value =
+                self.wanted.get(&name).map(|(v, t)| [v.to_be_bytes(), t.to_be_bytes()].concat());
             each(&name, value.as_deref());
         }
     }
@@ -325,7 +383,15 @@ pub struct Resolve {
 }
 impl Resolve {
     /// `wants` is the node of `Wants`; `left` and `right` are the joined tables.
-    pub fn new(node: &CheckedNode, wants: usize, how: How, answers: &CheckedNode, left: &CheckedNode, right: &CheckedNode, before: bool) -> Resolve {
+    pub fn new(
+        node: &CheckedNode,
+        wants: usize,
+        how: How,
+        answers: &CheckedNode,
+        left: &CheckedNode,
+        right: &CheckedNode,
+        before: bool,
+    ) -> Resolve {
         Resolve {
             schema: node.schema.clone(),
             how,
@@ -345,11 +411,14 @@ impl Operator for Resolve {
         let versions = chunk.columns[key].as_primitive::<Int64Type>();
         let rights = chunk.columns[key + 1].as_binary::<i32>();
         let table = cx.tables.entry(self.node).or_default();
-        let (mut key_rows, mut left, mut right, mut ops) = (Vec::new(), Picked::default(), Picked::default(), Vec::new());
+        let (mut key_rows, mut left, mut right, mut ops) =
+            (Vec::new(), Picked::default(), Picked::default(), Vec::new());
         let mut entry = Vec::new();
         for i in 0..chunk.len() {
             // An answer to a row that is another by now, or that went.
-            let Some(bytes) = table.get(keys.get(i)).map(|e| (e.row.to_vec(), e.time)) else { continue };
+            let Some(bytes) = table.get(keys.get(i)).map(|e| (e.row.to_vec(), e.time)) else {
+                continue;
+            };
             let (bytes, time) = bytes;
             let kept = Kept::read(&bytes)?;
             if kept.version != versions.value(i) {
@@ -364,8 +433,9 @@ impl Operator for Resolve {
                 ops.push(op);
             };
             match (kept.result, now) {
-                // As Kafka Streams does, a key that had a row before is taken back without a look at whether it had a result. A reader
-                // that counts what is taken back is told of real results alone.
+                // As Kafka Streams does, a key that had a row before is taken back without a look
+                // at whether it had a result. A reader that counts what is taken back is told of
+                // real results alone.
                 (None, None) if kept.again && !self.before => give(Op::Delete, None, None),
                 (None, None) => {}
                 (None, Some(l)) => give(Op::Insert, Some(l), answer),
@@ -382,7 +452,8 @@ impl Operator for Resolve {
             if kept.row.is_none() {
                 table.remove(keys.get(i));
             } else {
-                Kept { result: now.map(|_| (None, answer)), again: false, ..kept }.write(&mut entry);
+                Kept { result: now.map(|_| (None, answer)), again: false, ..kept }
+                    .write(&mut entry);
                 table.put(keys.get(i), &entry, time);
             }
         }
@@ -390,16 +461,23 @@ impl Operator for Resolve {
         let mut columns = rows.key_columns().to_vec();
         columns.extend(self.left.decode_values(left.iter())?);
         columns.extend(self.right.decode_values(right.iter())?);
-        cx.emit(Chunk::new(self.schema.clone(), columns, rows.times.clone()).with_ops(Some(ops.into())).with_headers(rows.headers));
+        cx.emit(
+            Chunk::new(self.schema.clone(), columns, rows.times.clone())
+                .with_ops(Some(ops.into()))
+                .with_headers(rows.headers),
+        );
         Ok(())
     }
     fn find_in(&self, table: &TableStore, keys: &KeyRange) -> Result<Option<Chunk>> {
         let mut wanted = Smallest::new(keys);
         match keys.prefix(self.schema.key_len()) {
-            Some(key) => table.get(key).into_iter().for_each(|e| wanted.offer(key, (e.row, e.time))),
+            Some(key) => {
+                table.get(key).into_iter().for_each(|e| wanted.offer(key, (e.row, e.time)))
+            }
             None => table.iter().for_each(|(k, e)| wanted.offer(k, (e.row, e.time))),
         }
-        let (mut found, mut left, mut right, mut times) = (Vec::new(), Picked::default(), Picked::default(), Vec::new());
+        let (mut found, mut left, mut right, mut times) =
+            (Vec::new(), Picked::default(), Picked::default(), Vec::new());
         for (key, (row, time)) in wanted.sorted() {
             let kept = Kept::read(row)?;
             if let Some((l, r)) = kept.result {

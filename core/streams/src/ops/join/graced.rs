@@ -1,10 +1,13 @@
-//! A stream's rows wait for a table: each looks up the row that its key had at the row's own time, once stream time is a grace beyond it.
+//! A stream's rows wait for a table: each looks up the row that its key had at the row's own time,
+//! once stream time is a grace beyond it.
 //!
-//! Owns: the rows that wait, and what the table's keys had within the grace. Does not own: the table itself. As Kafka Streams has it for
-//! a versioned table, stream time is the stream's alone, and a row that comes later than the grace is joined at once; what it sees is
-//! the oldest state that is kept, that of a grace ago. Results come in the order of their times.
+//! Owns: the rows that wait, and what the table's keys had within the grace. Does not own: the
+//! table itself. As Kafka Streams has it for a versioned table, stream time is the stream's alone,
+//! and a row that comes later than the grace is joined at once; what it sees is the oldest state
+//! that is kept, that of a grace ago. Results come in the order of their times.
 //!
-//! Invariant: a key without versions here has its row in the table since a grace ago or longer (or has none since then).
+//! Invariant: a key without versions here has its row in the table since a grace ago or longer (or
+//! has none since then).
 
 use super::sides::Picked;
 use super::tables;
@@ -89,14 +92,29 @@ impl Graced {
         self.stream_time.saturating_sub(self.grace)
     }
     /// What a key had at a time.
-    fn as_of<'a>(&'a self, table: Option<&'a TableStore>, key: &[u8], time: i64) -> Option<&'a [u8]> {
+    fn as_of<'a>(
+        &'a self,
+        table: Option<&'a TableStore>,
+        key: &[u8],
+        time: i64,
+    ) -> Option<&'a [u8]> {
         match self.versions.get(key) {
-            Some(v) => v.iter().rev().find(|(from, _)| *from <= time).and_then(|(_, row)| row.as_deref()),
+            Some(v) => {
+                v.iter().rev().find(|(from, _)| *from <= time).and_then(|(_, row)| row.as_deref())
+            }
             None => table.and_then(|t| t.get(key)).map(|e| e.row),
         }
     }
     /// `at`: the time at which the table is looked at.
-    fn join(&self, key: &[u8], (row, headers): (&[u8], &[u8]), time: i64, at: i64, table: Option<&TableStore>, out: &mut Out) {
+    fn join(
+        &self,
+        key: &[u8],
+        (row, headers): (&[u8], &[u8]),
+        time: i64,
+        at: i64,
+        table: Option<&TableStore>,
+        out: &mut Out,
+    ) {
         let found = if key.is_empty() { None } else { self.as_of(table, key, at) };
         if self.how.gives(true, found.is_some()) {
             out.left.push(row);
@@ -106,7 +124,11 @@ impl Graced {
         }
     }
     fn due(&mut self, table: Option<&TableStore>, out: &mut Out) {
-        while let Some(e) = self.waiting.first_entry().filter(|e| e.key().0.saturating_add(self.grace) <= self.stream_time) {
+        while let Some(e) = self
+            .waiting
+            .first_entry()
+            .filter(|e| e.key().0.saturating_add(self.grace) <= self.stream_time)
+        {
             let at = *e.key();
             let w = e.remove();
             self.dirty_rows.insert((w.kind(), at));
@@ -114,7 +136,8 @@ impl Graced {
         }
     }
     fn give(&mut self, out: Out, cx: &mut Cx<'_>) -> Result<()> {
-        let mut columns: Vec<ArrayRef> = rows::decode(&self.left, out.left.iter().map(Some), Layout::Plain)?;
+        let mut columns: Vec<ArrayRef> =
+            rows::decode(&self.left, out.left.iter().map(Some), Layout::Plain)?;
         columns.extend(self.right.decode_values(out.right.iter())?);
         let headers = out.headers.finish(out.times.len());
         cx.emit(Chunk::new(self.schema.clone(), columns, out.times).with_headers(headers));
@@ -171,7 +194,8 @@ impl Operator for Graced {
         let table = cx.tables.get(&self.table);
         for i in 0..chunk.len() {
             let time = chunk.times[i];
-            // A row without a key finds nothing, and waits nevertheless, as results come in the order of time.
+            // A row without a key finds nothing, and waits nevertheless, as results come in the
+            // order of time.
             let null = null_key(chunk.key_columns(), i);
             if null && !self.how.gives(true, false) {
                 passed.over(i);
@@ -184,7 +208,11 @@ impl Operator for Graced {
                 self.join(key, (whole.get(i), headers), time, self.horizon(), table, &mut out);
             } else {
                 self.seq += 1;
-                let waiting = Waiting { key: key.to_vec(), row: whole.get(i).to_vec(), headers: headers.to_vec() };
+                let waiting = Waiting {
+                    key: key.to_vec(),
+                    row: whole.get(i).to_vec(),
+                    headers: headers.to_vec(),
+                };
                 self.dirty_rows.insert((waiting.kind(), (time, self.seq)));
                 self.waiting.insert((time, self.seq), waiting);
             }
@@ -208,9 +236,10 @@ impl Operator for Graced {
     }
 }
 
-/// Key 0, time, arrival (8 bytes each, big-endian): a row that waits, as the length of its key, the key, the row.
-/// Key 1, table key: its versions, each the time, 0 or 1, and then length and bytes of the row.
-/// Key 2, time, arrival: a row that waits with headers: their length, the headers, and what key 0 has.
+/// Key 0, time, arrival (8 bytes each, big-endian): a row that waits, as the length of its key, the
+/// key, the row. Key 1, table key: its versions, each the time, 0 or 1, and then length and bytes
+/// of the row. Key 2, time, arrival: a row that waits with headers: their length, the headers, and
+/// what key 0 has.
 fn waiting_key(kind: u8, at: (i64, u64)) -> Vec<u8> {
     [&[kind][..], &at.0.to_be_bytes(), &at.1.to_be_bytes()].concat()
 }
@@ -306,9 +335,15 @@ impl Store for Graced {
         self.seq = 0;
     }
     fn bytes(&self) -> usize {
-        let waiting: usize = self.waiting.values().map(|w| w.key.len() + w.row.len() + w.headers.len() + 104).sum();
+        let waiting: usize =
+            self.waiting.values().map(|w| w.key.len() + w.row.len() + w.headers.len() + 104).sum();
         let one = |v: &Version| v.1.as_ref().map_or(0, Vec::len) + 48;
-        waiting + self.versions.iter().map(|(k, v)| k.len() * 2 + 96 + v.iter().map(one).sum::<usize>()).sum::<usize>()
+        waiting
+            + self
+                .versions
+                .iter()
+                .map(|(k, v)| k.len() * 2 + 96 + v.iter().map(one).sum::<usize>())
+                .sum::<usize>()
     }
     fn time(&self) -> Option<i64> {
         (self.stream_time != NEVER).then_some(self.stream_time)

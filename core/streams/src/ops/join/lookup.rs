@@ -1,8 +1,9 @@
 //! A stream's rows each look up one row: of a table by their key, of a global table by expressions.
 //!
-//! Owns nothing: the table belongs to the task, or to the engine. Only stream rows give results, with their own times; the table's changes
-//! are seen by the rows that come after them. As in Kafka Streams a row without a value gives nothing, and one without a key gives
-//! something in a left join only.
+//! Owns nothing: the table belongs to the task, or to the engine. Only stream rows give results,
+//! with their own times; the table's changes are seen by the rows that come after them. As in Kafka
+//! Streams a row without a value gives nothing, and one without a key gives something in a left
+//! join only.
 
 use super::sides::Picked;
 use crate::chunk::Chunk;
@@ -24,10 +25,25 @@ pub struct Lookup {
 }
 
 impl Lookup {
-    pub fn new(node: &CheckedNode, left: &CheckedNode, right: &CheckedNode, j: &Join, global: bool) -> Result<Lookup> {
+    pub fn new(
+        node: &CheckedNode,
+        left: &CheckedNode,
+        right: &CheckedNode,
+        j: &Join,
+        global: bool,
+    ) -> Result<Lookup> {
         let on = j.on.as_ref().filter(|_| global);
-        let on = on.map(|on| on.iter().map(|e| Bound::new(e, &left.schema)).collect::<Result<Vec<_>>>()).transpose()?;
-        Ok(Lookup { schema: node.schema.clone(), how: j.how, on, right: TableCodec::new(&right.schema), table: node.inputs[1].node, global })
+        let on = on
+            .map(|on| on.iter().map(|e| Bound::new(e, &left.schema)).collect::<Result<Vec<_>>>())
+            .transpose()?;
+        Ok(Lookup {
+            schema: node.schema.clone(),
+            how: j.how,
+            on,
+            right: TableCodec::new(&right.schema),
+            table: node.inputs[1].node,
+            global,
+        })
     }
 }
 
@@ -42,7 +58,8 @@ impl Operator for Lookup {
             None => chunk.key_columns().to_vec(),
         };
         let keys = self.right.keys(&key, chunk.len());
-        let table = if self.global { cx.globals.get(&self.table) } else { cx.tables.get(&self.table) };
+        let table =
+            if self.global { cx.globals.get(&self.table) } else { cx.tables.get(&self.table) };
         let mut found = Picked::default();
         let mut kept: Vec<u32> = Vec::with_capacity(chunk.len());
         let mut passed = Passed::default();

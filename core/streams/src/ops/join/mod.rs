@@ -20,7 +20,9 @@ pub fn build(node: &CheckedNode, plan: &Checked, j: &Join) -> Result<Box<dyn Ope
     let (left, right) = (&plan.nodes[node.inputs[0].node], &plan.nodes[node.inputs[1].node]);
     Ok(match (left.shape, right.shape) {
         (_, Kind::Global) => Box::new(lookup::Lookup::new(node, left, right, j, true)?),
-        (Kind::Stream, Kind::Table) if j.grace_ms.is_none() => Box::new(lookup::Lookup::new(node, left, right, j, false)?),
+        (Kind::Stream, Kind::Table) if j.grace_ms.is_none() => {
+            Box::new(lookup::Lookup::new(node, left, right, j, false)?)
+        }
         (Kind::Stream, Kind::Table) => Box::new(graced::Graced::new(node, left, right, j)),
         (Kind::Table, _) => Box::new(tables::TableTable::new(node, left, right, j.how)),
         _ => Box::new(streams::StreamStream::new(node, left, right, j)),

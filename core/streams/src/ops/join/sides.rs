@@ -52,7 +52,8 @@ impl Picked {
     }
 }
 
-/// One side of what a join gives, row by row: rows of the chunk in hand (0, row) and rows out of the state (1, place in `stored`).
+/// One side of what a join gives, row by row: rows of the chunk in hand (0, row) and rows out of
+/// the state (1, place in `stored`).
 #[derive(Default)]
 pub(crate) struct Part {
     pub stored: Picked,
@@ -66,8 +67,13 @@ impl Part {
         let at = self.stored.push(bytes);
         self.picks.push((1, at));
     }
-    /// The columns: `chunk` has those of the chunk in hand, where rows of it were picked; `decode` reads what was stored.
-    pub fn columns(&self, chunk: &[ArrayRef], decode: impl FnOnce(&Picked) -> Result<Vec<ArrayRef>>) -> Result<Vec<ArrayRef>> {
+    /// The columns: `chunk` has those of the chunk in hand, where rows of it were picked; `decode`
+    /// reads what was stored.
+    pub fn columns(
+        &self,
+        chunk: &[ArrayRef],
+        decode: impl FnOnce(&Picked) -> Result<Vec<ArrayRef>>,
+    ) -> Result<Vec<ArrayRef>> {
         if self.stored.is_empty() {
             let at: Vec<Option<u32>> = self.picks.iter().map(|(_, i)| Some(*i as u32)).collect();
             return take_nullable(chunk, &at);

@@ -1,12 +1,15 @@
 //! Two streams by their keys, within a window of time: inner, left and outer.
 //!
-//! A left row of time t meets right rows of t - before to t + after, both included. Owns: the rows of both sides while they can still
-//! meet one, which of them wait to come out alone, late rows. Does not own: where late rows go.
+//! A left row of time t meets right rows of t - before to t + after, both included. Owns: the rows
+//! of both sides while they can still meet one, which of them wait to come out alone, late rows.
+//! Does not own: where late rows go.
 //!
-//! Invariants. A row meets those that came before it, in the order of their times and then of their arrival. A row comes out joined, or
-//! alone, never both: alone when stream time is past the end of its own window and grace, before the row that moved stream time there is
-//! joined (a row at the very end is still met, as in Kafka Streams). A row that could meet none whose window is open (older than the whole window and grace) is late and changes nothing.
-//! What comes out does not depend on how the rows were cut into chunks. Stream time is that of both sides together.
+//! Invariants. A row meets those that came before it, in the order of their times and then of their
+//! arrival. A row comes out joined, or alone, never both: alone when stream time is past the end of
+//! its own window and grace, before the row that moved stream time there is joined (a row at the
+//! very end is still met, as in Kafka Streams). A row that could meet none whose window is open
+//! (older than the whole window and grace) is late and changes nothing. What comes out does not
+//! depend on how the rows were cut into chunks. Stream time is that of both sides together.
 
 use super::sides::{self, Part};
 use crate::chunk::{Chunk, Op};
@@ -20,7 +23,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use wellhead_base::Result;
 
-/// A slice covers this part of the time that rows are kept: a quarter, so that a row looks into few slices and few expired rows stay.
+/// A slice covers this part of the time that rows are kept: a quarter, so that a row looks into few
+/// slices and few expired rows stay.
 const SLICES: i64 = 4;
 const NONE: u32 = u32::MAX;
 const NEVER: i64 = i64::MIN;
@@ -57,7 +61,14 @@ struct Slice {
     dirty: Vec<u32>,
 }
 impl Slice {
-    fn push(&mut self, key: &[u8], (row, headers): (&[u8], &[u8]), time: i64, seq: u64, met: bool) -> u32 {
+    fn push(
+        &mut self,
+        key: &[u8],
+        (row, headers): (&[u8], &[u8]),
+        time: i64,
+        seq: u64,
+        met: bool,
+    ) -> u32 {
         let (slot, _) = self.keys.insert(key);
         let n = self.entries.len() as u32;
         if slot as usize >= self.last.len() {
@@ -138,7 +149,12 @@ struct Out {
 }
 
 impl StreamStream {
-    pub fn new(node: &CheckedNode, left: &CheckedNode, right: &CheckedNode, j: &Join) -> StreamStream {
+    pub fn new(
+        node: &CheckedNode,
+        left: &CheckedNode,
+        right: &CheckedNode,
+        j: &Join,
+    ) -> StreamStream {
         let [l, r] = sides::codecs(left, right);
         let side = |codec| Side { codec, slices: BTreeMap::new() };
         let grace = j.grace_ms.unwrap_or(0);
@@ -167,21 +183,33 @@ impl StreamStream {
     }
     /// When a row of a side comes out alone.
     fn end(&self, side: usize, time: i64) -> i64 {
-        time.saturating_add(if side == 0 { self.after } else { self.before }).saturating_add(self.grace)
+        time.saturating_add(if side == 0 { self.after } else { self.before })
+            .saturating_add(self.grace)
     }
     /// The times of the other side's rows that a row meets.
     fn window(&self, side: usize, time: i64) -> (i64, i64) {
-        let (back, ahead) = if side == 0 { (self.before, self.after) } else { (self.after, self.before) };
+        let (back, ahead) =
+            if side == 0 { (self.before, self.after) } else { (self.after, self.before) };
         (time.saturating_sub(back), time.saturating_add(ahead))
     }
 
     /// A row meets what the other side has, then stays for those to come.
-    fn row(&mut self, port: usize, i: usize, time: i64, key: &[u8], value: (&[u8], &[u8]), out: &mut Out) {
+    fn row(
+        &mut self,
+        port: usize,
+        i: usize,
+        time: i64,
+        key: &[u8],
+        value: (&[u8], &[u8]),
+        out: &mut Out,
+    ) {
         let other = 1 - port;
         let (from, to) = self.window(port, time);
         let mut found = std::mem::take(&mut self.found);
         found.clear();
-        for (s, slice) in self.sides[other].slices.range(from.div_euclid(self.width)..=to.div_euclid(self.width)) {
+        for (s, slice) in
+            self.sides[other].slices.range(from.div_euclid(self.width)..=to.div_euclid(self.width))
+        {
             for n in slice.of(key) {
                 let e = &slice.entries[n as usize];
                 if !e.gone && (from..=to).contains(&e.time) && self.kept(e.time) {
@@ -212,7 +240,15 @@ impl StreamStream {
         slice.mark(place.2);
     }
     /// `value`: the row and its headers.
-    fn put(&mut self, side: usize, key: &[u8], value: (&[u8], &[u8]), time: i64, seq: u64, met: bool) -> Place {
+    fn put(
+        &mut self,
+        side: usize,
+        key: &[u8],
+        value: (&[u8], &[u8]),
+        time: i64,
+        seq: u64,
+        met: bool,
+    ) -> Place {
         let s = time.div_euclid(self.width);
         let value = (value.0, if met { &[] } else { value.1 });
         let n = self.sides[side].slices.entry(s).or_default().push(key, value, time, seq, met);
@@ -225,9 +261,13 @@ impl StreamStream {
 
     /// Rows whose window is over come out alone.
     fn close(&mut self, out: &mut Out) {
-        while let Some(first) = self.waiting.first_entry().filter(|e| e.key().0 < self.stream_time) {
+        while let Some(first) = self.waiting.first_entry().filter(|e| e.key().0 < self.stream_time)
+        {
             let (side, s, n) = first.remove();
-            let slice = self.sides[side].slices.get_mut(&s).expect("a slice is there while a row of it waits");
+            let slice = self.sides[side]
+                .slices
+                .get_mut(&s)
+                .expect("a slice is there while a row of it waits");
             let e = slice.entries[n as usize];
             out.key.stored(Some(slice.keys.key(e.slot)));
             out.sides[side].stored(Some(slice.row(&e)));
@@ -251,10 +291,17 @@ impl StreamStream {
         if out.times.is_empty() {
             return Ok(());
         }
-        let here = |port: usize| chunk.filter(|(p, _)| *p == port).map_or(&[][..], |(_, c)| c.value_columns());
-        let mut columns = out.key.columns(chunk.map_or(&[][..], |(_, c)| c.key_columns()), |p| self.sides[0].codec.decode_keys(p.iter()))?;
+        let here = |port: usize| {
+            chunk.filter(|(p, _)| *p == port).map_or(&[][..], |(_, c)| c.value_columns())
+        };
+        let mut columns =
+            out.key.columns(chunk.map_or(&[][..], |(_, c)| c.key_columns()), |p| {
+                self.sides[0].codec.decode_keys(p.iter())
+            })?;
         for (port, part) in out.sides.iter().enumerate() {
-            columns.extend(part.columns(here(port), |p| self.sides[port].codec.decode_values(p.iter()))?);
+            columns.extend(
+                part.columns(here(port), |p| self.sides[port].codec.decode_values(p.iter()))?,
+            );
         }
         let headers = out.headers.finish(out.times.len());
         cx.emit(Chunk::new(self.schema.clone(), columns, out.times).with_headers(headers));
@@ -263,9 +310,14 @@ impl StreamStream {
     /// Rows of one side as rows of the join without a partner.
     fn alone(&self, port: usize, rows: &Chunk) -> Result<Chunk> {
         let nulls = self.sides[1 - port].codec.decode_values((0..rows.len()).map(|_| None))?;
-        let (left, right) = if port == 0 { (rows.value_columns(), &nulls[..]) } else { (&nulls[..], rows.value_columns()) };
+        let (left, right) = if port == 0 {
+            (rows.value_columns(), &nulls[..])
+        } else {
+            (&nulls[..], rows.value_columns())
+        };
         let columns = [rows.key_columns(), left, right].concat();
-        Ok(Chunk::new(self.schema.clone(), columns, rows.times.clone()).with_headers(rows.headers.clone()))
+        Ok(Chunk::new(self.schema.clone(), columns, rows.times.clone())
+            .with_headers(rows.headers.clone()))
     }
 }
 
@@ -329,7 +381,8 @@ impl Operator for StreamStream {
 }
 
 impl Slice {
-    /// An entry's key in the changelog: the side, time and arrival (8 bytes each, big-endian), the row's key.
+    /// An entry's key in the changelog: the side, time and arrival (8 bytes each, big-endian), the
+    /// row's key.
     fn name(&self, side: usize, e: &Entry, key: &mut Vec<u8>) {
         key.clear();
         key.push(side as u8);
@@ -337,7 +390,8 @@ impl Slice {
         key.extend_from_slice(&e.seq.to_be_bytes());
         key.extend_from_slice(self.keys.key(e.slot));
     }
-    /// Its value: whether it met one, and the row; of a row that waits with headers 2, their length, the headers and the row.
+    /// Its value: whether it met one, and the row; of a row that waits with headers 2, their
+    /// length, the headers and the row.
     fn content(&self, e: &Entry, value: &mut Vec<u8>) {
         value.clear();
         if !e.met && e.headers > 0 {
@@ -386,13 +440,16 @@ impl Store for StreamStream {
         let end = self.end(side, time);
         // A row comes several times where it was changed.
         let slice = self.sides[side].slices.entry(s).or_default();
-        let old = slice.of(key).find(|n| slice.entries[*n as usize].seq == seq && slice.entries[*n as usize].time == time);
+        let old = slice.of(key).find(|n| {
+            slice.entries[*n as usize].seq == seq && slice.entries[*n as usize].time == time
+        });
         if let Some(n) = old {
             slice.entries[n as usize].gone = true;
             self.waiting.remove(&(end, seq));
         }
         if let Some(mut value) = value {
-            // A join that was inner kept rows as met; one that no longer is goes on with those that are new.
+            // A join that was inner kept rows as met; one that no longer is goes on with those that
+            // are new.
             let mut headers = &[][..];
             let waits = match rows::take(&mut value, 1)?[0] {
                 HEADERS => {
@@ -425,7 +482,12 @@ impl Store for StreamStream {
         self.seq = 0;
     }
     fn bytes(&self) -> usize {
-        let one = |s: &Slice| s.keys.bytes() + s.last.capacity() * 4 + s.entries.capacity() * size_of::<Entry>() + s.arena.capacity();
+        let one = |s: &Slice| {
+            s.keys.bytes()
+                + s.last.capacity() * 4
+                + s.entries.capacity() * size_of::<Entry>()
+                + s.arena.capacity()
+        };
         let waiting = self.waiting.len() * (size_of::<(i64, u64)>() + size_of::<Place>()) * 3 / 2;
         self.sides.iter().flat_map(|s| s.slices.values()).map(one).sum::<usize>() + waiting
     }

@@ -1,7 +1,8 @@
 //! Two tables by their keys: inner, left and outer.
 //!
-//! Owns nothing: both tables belong to the task. A change of one side meets what the other side has now, and the result changes with it;
-//! where there was no result and is none, nothing is given. A result's time is the later one of its two rows.
+//! Owns nothing: both tables belong to the task. A change of one side meets what the other side has
+//! now, and the result changes with it; where there was no result and is none, nothing is given. A
+//! result's time is the later one of its two rows.
 
 use super::sides::{self, Picked};
 use crate::chunk::{Chunk, Op};
@@ -20,7 +21,12 @@ pub struct TableTable {
 }
 
 impl TableTable {
-    pub fn new(node: &CheckedNode, left: &CheckedNode, right: &CheckedNode, how: How) -> TableTable {
+    pub fn new(
+        node: &CheckedNode,
+        left: &CheckedNode,
+        right: &CheckedNode,
+        how: How,
+    ) -> TableTable {
         let tables = [node.inputs[0].node, node.inputs[1].node];
         TableTable { schema: node.schema.clone(), how, codecs: sides::codecs(left, right), tables }
     }
@@ -51,8 +57,10 @@ impl Operator for TableTable {
         let keys = self.codecs[port].keys(chunk.key_columns(), chunk.len());
         let table = cx.tables.get(&self.tables[1 - port]);
         let mut others = Picked::default();
-        // Per result: a row of the chunk for the key, one for this side's value, the other side's row, and what kind of change it is.
-        let (mut key, mut this, mut other, mut ops, mut times) = (Vec::new(), Vec::new(), Vec::new(), Vec::new(), Vec::new());
+        // Per result: a row of the chunk for the key, one for this side's value, the other side's
+        // row, and what kind of change it is.
+        let (mut key, mut this, mut other, mut ops, mut times) =
+            (Vec::new(), Vec::new(), Vec::new(), Vec::new(), Vec::new());
         for (old, new) in changes(&chunk) {
             let at = new.or(old).expect("a change has a row") as usize;
             let entry = table.and_then(|t| t.get(keys.get(at)));
@@ -78,12 +86,20 @@ impl Operator for TableTable {
         }
         let mut columns: Vec<ArrayRef> = sides::take_nullable(chunk.key_columns(), &key)?;
         let here = sides::take_nullable(chunk.value_columns(), &this)?;
-        let there = sides::take_nullable(&self.codecs[1 - port].decode_values(others.iter())?, &other)?;
+        let there =
+            sides::take_nullable(&self.codecs[1 - port].decode_values(others.iter())?, &other)?;
         let (left, right) = if port == 0 { (here, there) } else { (there, here) };
         columns.extend(left);
         columns.extend(right);
-        let headers = chunk.headers.as_ref().and_then(|h| h.pick(key.iter().map(|at| at.map(|at| at as usize))));
-        cx.emit(Chunk::new(self.schema.clone(), columns, times).with_ops(Some(ops.into())).with_headers(headers));
+        let headers = chunk
+            .headers
+            .as_ref()
+            .and_then(|h| h.pick(key.iter().map(|at| at.map(|at| at as usize))));
+        cx.emit(
+            Chunk::new(self.schema.clone(), columns, times)
+                .with_ops(Some(ops.into()))
+                .with_headers(headers),
+        );
         Ok(())
     }
 }

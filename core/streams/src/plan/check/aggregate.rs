@@ -4,7 +4,10 @@ use super::Checker;
 use crate::agg;
 use crate::expr::Expr;
 use crate::limits::{WINDOW_MS_MAX, WINDOWS_PER_ROW_MAX};
-use crate::plan::{Aggregate, CheckedNode, Edge, Emit, Kind, NodeId, NodeKind, NodeOp, WINDOW_END, WINDOW_START, Window};
+use crate::plan::{
+    Aggregate, CheckedNode, Edge, Emit, Kind, NodeId, NodeKind, NodeOp, WINDOW_END, WINDOW_START,
+    Window,
+};
 use crate::types::{Field, Schema, Type};
 use wellhead_base::{Error, Result};
 
@@ -20,7 +23,8 @@ impl Checker<'_> {
             from.schema.find(name)?;
         }
         // The rows carry the groups as their key from here on.
-        let keyed = from.schema.key_len() == by.len() && from.schema.key_fields().iter().zip(&a.by).all(|(f, n)| f.name == *n);
+        let keyed = from.schema.key_len() == by.len()
+            && from.schema.key_fields().iter().zip(&a.by).all(|(f, n)| f.name == *n);
         let keyed = if keyed { input } else { self.select_key(id, input, &by)? };
         let at = self.located(id, keyed, by.len())?;
         let schema = self.nodes[at].schema.clone();
@@ -34,7 +38,8 @@ impl Checker<'_> {
             fields.push(Field::new(name, agg::result_type(g, &schema, table)?));
         }
         let retention = a.window.map(|w| match w {
-            // Rows are kept, and a new window may begin a size before the earliest row that is not late.
+            // Rows are kept, and a new window may begin a size before the earliest row that is not
+            // late.
             Window::Sliding { size_ms } => size_ms.saturating_mul(2).saturating_add(a.grace_ms),
             _ => span.saturating_add(a.grace_ms),
         });
@@ -56,24 +61,37 @@ impl Checker<'_> {
     /// `table`: its input is one.
     fn aggregate_options(&self, a: &Aggregate, table: bool) -> Result<()> {
         if a.columns.is_empty() {
-            return Err(Error::invalid_arg("an aggregate needs at least one column, as n = count()"));
+            return Err(Error::invalid_arg(
+                "an aggregate needs at least one column, as n = count()",
+            ));
         }
         if table && a.window.is_some() {
             return Err(Error::invalid_arg("a table has no windows: its rows are what holds now"));
         }
         if self.strict && a.window.is_none() && a.grace_ms > 0 {
-            return Err(Error::invalid_arg("grace needs a window: without one no row is ever late"));
+            return Err(Error::invalid_arg(
+                "grace needs a window: without one no row is ever late",
+            ));
         }
         for (name, g) in a.columns.iter().filter(|_| self.strict) {
-            let of = |function: &str| Err(Error::invalid_arg(format!("\"{name}\": {}() does not take what is {function}()'s", g.function)));
+            let of = |function: &str| {
+                Err(Error::invalid_arg(format!(
+                    "\"{name}\": {}() does not take what is {function}()'s",
+                    g.function
+                )))
+            };
             match g.function.as_str() {
                 f if f != "quantile" && g.param.is_some() => return of("quantile"),
-                f if !matches!(f, "reduce" | "string_agg") && g.reduce.is_some() => return of("reduce"),
+                f if !matches!(f, "reduce" | "string_agg") && g.reduce.is_some() => {
+                    return of("reduce");
+                }
                 _ => {}
             }
         }
         if a.emit == Emit::Final && a.window.is_none() {
-            return Err(Error::invalid_arg("emit final needs a window: without one no result is ever final"));
+            return Err(Error::invalid_arg(
+                "emit final needs a window: without one no result is ever final",
+            ));
         }
         Ok(())
     }
@@ -86,7 +104,10 @@ fn span(a: &Aggregate) -> Result<i64> {
         Some(Window::Tumbling { size_ms } | Window::Sliding { size_ms }) => size_ms,
         Some(Window::Hopping { size_ms, advance_ms }) => {
             if advance_ms < 1 || advance_ms > size_ms {
-                return Err(Error::invalid_arg(format!("a hopping window of {size_ms} ms advances by 1 to {size_ms} ms, not by {advance_ms}")));
+                return Err(Error::invalid_arg(format!(
+                    "a hopping window of {size_ms} ms advances by 1 to {size_ms} ms, not by \
+                     {advance_ms}"
+                )));
             }
             if size_ms / advance_ms > WINDOWS_PER_ROW_MAX {
                 return Err(Error::invalid_arg(format!(
@@ -100,8 +121,11 @@ fn span(a: &Aggregate) -> Result<i64> {
         Some(Window::Session { gap_ms }) => gap_ms,
     };
     let longest = WINDOW_MS_MAX;
-    if a.window.is_some() && !(1..=longest).contains(&span) || !(0..=longest).contains(&a.grace_ms) {
-        return Err(Error::invalid_arg(format!("a window is 1 to {longest} ms long and its grace 0 to {longest} ms")));
+    if a.window.is_some() && !(1..=longest).contains(&span) || !(0..=longest).contains(&a.grace_ms)
+    {
+        return Err(Error::invalid_arg(format!(
+            "a window is 1 to {longest} ms long and its grace 0 to {longest} ms"
+        )));
     }
     Ok(span)
 }

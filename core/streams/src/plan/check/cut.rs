@@ -32,8 +32,12 @@ impl Checker<'_> {
             }
         }
         for at in 0..self.nodes.len() {
-            let joins =
-                matches!(self.nodes[at].kind, NodeKind::Plan(NodeOp::Join(_)) | NodeKind::ForeignRight { .. } | NodeKind::ForeignResolve { .. });
+            let joins = matches!(
+                self.nodes[at].kind,
+                NodeKind::Plan(NodeOp::Join(_))
+                    | NodeKind::ForeignRight { .. }
+                    | NodeKind::ForeignResolve { .. }
+            );
             if joins {
                 let mut topics = BTreeSet::new();
                 for e in self.nodes[at].inputs.clone() {
@@ -52,13 +56,9 @@ impl Checker<'_> {
         for at in 0..self.nodes.len() {
             let mut near: Vec<usize> = Vec::new();
             if !matches!(self.nodes[at].kind, NodeKind::Move { .. }) {
-                near.extend(
-                    self.nodes[at]
-                        .inputs
-                        .iter()
-                        .map(|e| e.node)
-                        .filter(|n| self.nodes[*n].shape != Kind::Global || self.nodes[at].shape == Kind::Global),
-                );
+                near.extend(self.nodes[at].inputs.iter().map(|e| e.node).filter(|n| {
+                    self.nodes[*n].shape != Kind::Global || self.nodes[at].shape == Kind::Global
+                }));
             }
             if let NodeKind::ForeignResolve { left, .. } = &self.nodes[at].kind {
                 near.push(*left);

@@ -1,4 +1,5 @@
-//! Joins: what each is by what its sides are, what has to move or to be kept for it, and what comes out.
+//! Joins: what each is by what its sides are, what has to move or to be kept for it, and what comes
+//! out.
 
 use super::{CheckedNode, Checker, Edge, Kind, NodeKind, StoreSpec, default_key_format};
 use crate::expr::{Bound, Expr};
@@ -9,7 +10,13 @@ use std::sync::Arc;
 use wellhead_base::{Error, Result};
 
 impl Checker<'_> {
-    pub(super) fn join(&mut self, id: NodeId, left: usize, right: usize, j: &Join) -> Result<usize> {
+    pub(super) fn join(
+        &mut self,
+        id: NodeId,
+        left: usize,
+        right: usize,
+        j: &Join,
+    ) -> Result<usize> {
         let (l, r) = (self.nodes[left].clone(), self.nodes[right].clone());
         if j.before_ms < 0 || j.after_ms < 0 || j.grace_ms.is_some_and(|g| g < 0) {
             return Err(Error::invalid_arg("the windows of a join are not negative"));
@@ -19,7 +26,10 @@ impl Checker<'_> {
         }
         let schema = joined_schema(&l.schema, &r.schema, &j.prefix)?;
         let kind = NodeKind::Plan(NodeOp::Join(j.clone()));
-        let out = |inputs: [usize; 2], shape: Kind, located: Option<usize>, store: Option<StoreSpec>| CheckedNode {
+        let out = |inputs: [usize; 2],
+                   shape: Kind,
+                   located: Option<usize>,
+                   store: Option<StoreSpec>| CheckedNode {
             kind: kind.clone(),
             inputs: inputs.iter().map(|n| Edge { node: *n, port: 0 }).collect(),
             schema: schema.clone(),
@@ -34,10 +44,13 @@ impl Checker<'_> {
             (Kind::Stream, Kind::Stream) => {
                 same_keys(&l, &r)?;
                 if j.on.is_some() {
-                    return Err(Error::invalid_arg("two streams are joined by their keys: use select_key"));
+                    return Err(Error::invalid_arg(
+                        "two streams are joined by their keys: use select_key",
+                    ));
                 }
                 let (left, right) = self.together(id, left, right)?;
-                let span = j.before_ms.saturating_add(j.after_ms).saturating_add(j.grace_ms.unwrap_or(0));
+                let span =
+                    j.before_ms.saturating_add(j.after_ms).saturating_add(j.grace_ms.unwrap_or(0));
                 let store = Some(self.store(id, "join", Some(span)));
                 let located = self.nodes[left].located;
                 self.add(out([left, right], Kind::Stream, located, store))
@@ -55,17 +68,22 @@ impl Checker<'_> {
             (_, Kind::Global) => {
                 not_outer(j, "global table")?;
                 Self::only_streams(&l)?;
-                let on = j.on.clone().unwrap_or_else(|| l.schema.key_fields().iter().map(|f| Expr::Col(f.name.clone())).collect());
+                let on = j.on.clone().unwrap_or_else(|| {
+                    l.schema.key_fields().iter().map(|f| Expr::Col(f.name.clone())).collect()
+                });
                 Self::lookup_types(&on, &l, &r)?;
                 self.add(out([left, right], Kind::Stream, l.located, None))
             }
-            (Kind::Table, Kind::Table) if j.on.is_some() => self.foreign(id, left, right, j, schema.clone())?,
+            (Kind::Table, Kind::Table) if j.on.is_some() => {
+                self.foreign(id, left, right, j, schema.clone())?
+            }
             (Kind::Table, Kind::Table) => {
                 same_keys(&l, &r)?;
                 // Each row would meet itself, and one change would be two.
                 if left == right {
                     return Err(Error::invalid_arg(
-                        "a table is joined with itself by its own key: its columns are there already; use with or select",
+                        "a table is joined with itself by its own key: its columns are there \
+                         already; use with or select",
                     ));
                 }
                 let (left, right) = self.together(id, left, right)?;
@@ -74,9 +92,16 @@ impl Checker<'_> {
                 self.add(out([left, right], Kind::Table, located, None))
             }
             (Kind::Table, Kind::Stream) => {
-                return Err(Error::invalid_arg("a stream is joined with a table, not a table with a stream: put the stream first"));
+                return Err(Error::invalid_arg(
+                    "a stream is joined with a table, not a table with a stream: put the stream \
+                     first",
+                ));
             }
-            (Kind::Global, _) => return Err(Error::invalid_arg("a global table can only be the right side of a join")),
+            (Kind::Global, _) => {
+                return Err(Error::invalid_arg(
+                    "a global table can only be the right side of a join",
+                ));
+            }
         })
     }
 
@@ -85,16 +110,23 @@ impl Checker<'_> {
         let two_streams = (l.shape, r.shape) == (Kind::Stream, Kind::Stream);
         let with_table = (l.shape, r.shape) == (Kind::Stream, Kind::Table);
         if !two_streams && (j.before_ms, j.after_ms) != (0, 0) {
-            return Err(Error::invalid_arg("within, before and after are for two streams: a table has one row of a key, whatever its time"));
+            return Err(Error::invalid_arg(
+                "within, before and after are for two streams: a table has one row of a key, \
+                 whatever its time",
+            ));
         }
         if !two_streams && !with_table && j.grace_ms.is_some_and(|g| g > 0) {
-            return Err(Error::invalid_arg("grace is for two streams, and for a stream with a table that is not global: no other join waits"));
+            return Err(Error::invalid_arg(
+                "grace is for two streams, and for a stream with a table that is not global: no \
+                 other join waits",
+            ));
         }
         let key = || l.schema.key_fields().iter().map(|f| Expr::Col(f.name.clone()));
         if with_table && j.on.as_ref().is_some_and(|on| !on.iter().cloned().eq(key())) {
             return Err(Error::invalid_arg(
-                "a stream and a table are joined by their keys, not on other columns: give the stream that key first (select_key), or make \
-                 the table a global one, which is looked up by any column",
+                "a stream and a table are joined by their keys, not on other columns: give the \
+                 stream that key first (select_key), or make the table a global one, which is \
+                 looked up by any column",
             ));
         }
         Ok(())
@@ -103,12 +135,19 @@ impl Checker<'_> {
     fn lookup_types(on: &[Expr], l: &CheckedNode, r: &CheckedNode) -> Result<()> {
         let key = r.schema.key_fields();
         if on.len() != key.len() {
-            return Err(Error::invalid_arg(format!("the right side's key has {} column(s), and {} are looked up", key.len(), on.len())));
+            return Err(Error::invalid_arg(format!(
+                "the right side's key has {} column(s), and {} are looked up",
+                key.len(),
+                on.len()
+            )));
         }
         for (e, f) in on.iter().zip(key) {
             let t = Bound::new(e, &l.schema)?.ty().clone();
             if t != f.ty {
-                return Err(Error::invalid_arg(format!("\"{e}\" is of type {t}, and the key \"{}\" of type {}", f.name, f.ty)));
+                return Err(Error::invalid_arg(format!(
+                    "\"{e}\" is of type {t}, and the key \"{}\" of type {}",
+                    f.name, f.ty
+                )));
             }
         }
         Ok(())
@@ -117,23 +156,33 @@ impl Checker<'_> {
     /// Both sides where their keys' hash says, by the same bytes.
     fn together(&mut self, id: NodeId, left: usize, right: usize) -> Result<(usize, usize)> {
         let (l, r) = (&self.nodes[left], &self.nodes[right]);
-        if l.located.is_some() && l.located == r.located && self.key_format(left) == self.key_format(right) {
+        if l.located.is_some()
+            && l.located == r.located
+            && self.key_format(left) == self.key_format(right)
+        {
             return Ok((left, right));
         }
-        let by = if l.window.is_some() && r.window.is_some() { l.schema.key_len() - 2 } else { l.schema.key_len() };
+        let by = if l.window.is_some() && r.window.is_some() {
+            l.schema.key_len() - 2
+        } else {
+            l.schema.key_len()
+        };
         let (mut left, mut right) = (left, right);
         if self.nodes[left].located == Some(by) {
             let format = self.key_format(left);
             if self.nodes[right].shape != Kind::Stream {
                 return Err(Error::invalid_arg(
-                    "the right table is not partitioned by the key that it is joined by: write its source topic under that key",
+                    "the right table is not partitioned by the key that it is joined by: write its \
+                     source topic under that key",
                 ));
             }
             right = self.moved(id, right, by, None, Some(format))?;
         } else if self.nodes[right].located == Some(by) {
             let format = self.key_format(right);
             if self.nodes[left].shape != Kind::Stream {
-                return Err(Error::invalid_arg("the left table is not partitioned by the key that it is joined by"));
+                return Err(Error::invalid_arg(
+                    "the left table is not partitioned by the key that it is joined by",
+                ));
             }
             left = self.moved(id, left, by, None, Some(format))?;
         } else {
@@ -154,17 +203,29 @@ impl Checker<'_> {
         }
     }
 
-    fn foreign(&mut self, id: NodeId, left: usize, right: usize, j: &Join, schema: Arc<Schema>) -> Result<usize> {
+    fn foreign(
+        &mut self,
+        id: NodeId,
+        left: usize,
+        right: usize,
+        j: &Join,
+        schema: Arc<Schema>,
+    ) -> Result<usize> {
         not_outer(j, "foreign-key")?;
         let on = j.on.clone().unwrap_or_default();
         let (l, r) = (self.nodes[left].clone(), self.nodes[right].clone());
         Self::lookup_types(&on, &l, &r)?;
         let right = self.materialize(id, right);
         let store = Some(self.store(id, "foreign-left", None));
-        // A want: key = the foreign key; value = the left key, the version of its row, whether it still wants.
+        // A want: key = the foreign key; value = the left key, the version of its row, whether it
+        // still wants.
         let mut fields: Vec<Field> = r.schema.key_fields().to_vec();
         let key = fields.len();
-        fields.extend([Field::new("_left", Type::Bytes), Field::new("_version", Type::Int), Field::new("_wants", Type::Bool)]);
+        fields.extend([
+            Field::new("_left", Type::Bytes),
+            Field::new("_version", Type::Int),
+            Field::new("_wants", Type::Bool),
+        ]);
         let wants = self.add(CheckedNode {
             kind: NodeKind::ForeignLeft { on },
             inputs: vec![Edge { node: left, port: 0 }],
@@ -178,7 +239,8 @@ impl Checker<'_> {
         });
         let format = self.key_format(right);
         let there = self.moved(id, wants, key, None, Some(format))?;
-        // An answer: key = the left key; value = the version it answers, and the right row where there is one.
+        // An answer: key = the left key; value = the version it answers, and the right row where
+        // there is one.
         let mut fields = l.schema.key_fields().to_vec();
         let key = fields.len();
         fields.extend([Field::new("_version", Type::Int), Field::new("_row", Type::Bytes)]);
@@ -212,16 +274,26 @@ impl Checker<'_> {
 }
 
 fn not_outer(j: &Join, kind: &str) -> Result<()> {
-    if j.how == How::Outer { Err(Error::invalid_arg(format!("a {kind} join is inner or left, not outer"))) } else { Ok(()) }
+    if j.how == How::Outer {
+        Err(Error::invalid_arg(format!("a {kind} join is inner or left, not outer")))
+    } else {
+        Ok(())
+    }
 }
 
 fn same_keys(l: &CheckedNode, r: &CheckedNode) -> Result<()> {
-    let types = |n: &CheckedNode| n.schema.key_fields().iter().map(|f| f.ty.clone()).collect::<Vec<_>>();
+    let types =
+        |n: &CheckedNode| n.schema.key_fields().iter().map(|f| f.ty.clone()).collect::<Vec<_>>();
     if l.schema.key_len() == 0 || r.schema.key_len() == 0 {
-        return Err(Error::invalid_arg("both sides of a join need a key: give the source one, or use select_key"));
+        return Err(Error::invalid_arg(
+            "both sides of a join need a key: give the source one, or use select_key",
+        ));
     }
     if types(&l) != types(&r) {
-        return Err(Error::invalid_arg(format!("the keys of a join have the same types, and these are {} and {}", l.schema, r.schema)));
+        return Err(Error::invalid_arg(format!(
+            "the keys of a join have the same types, and these are {} and {}",
+            l.schema, r.schema
+        )));
     }
     Ok(())
 }
@@ -230,7 +302,11 @@ fn same_keys(l: &CheckedNode, r: &CheckedNode) -> Result<()> {
 fn joined_schema(l: &Schema, r: &Schema, prefix: &str) -> Result<Arc<Schema>> {
     let mut fields = l.fields().to_vec();
     for f in r.value_fields() {
-        let name = if fields.iter().any(|g| g.name == f.name) { format!("{prefix}{}", f.name) } else { f.name.clone() };
+        let name = if fields.iter().any(|g| g.name == f.name) {
+            format!("{prefix}{}", f.name)
+        } else {
+            f.name.clone()
+        };
         fields.push(Field::new(name, f.ty.clone()));
     }
     Schema::new(fields, l.key_len())

@@ -1,5 +1,5 @@
-//! A cluster in memory, on one thread. Every call of a process may be its last one, may come after the group has given up on it, and may
-//! take so long that other processes go on meanwhile.
+//! A cluster in memory, on one thread. Every call of a process may be its last one, may come after
+//! the group has given up on it, and may take so long that other processes go on meanwhile.
 
 use super::Id;
 use super::group::{Group, Next};
@@ -15,8 +15,8 @@ use wellhead_base::env::{Clock, ManualClock, Rng};
 use wellhead_base::{Code, Error, Result};
 use wellhead_client::admin::{NewTopic, OffsetSpec};
 use wellhead_client::{
-    DeliveryReport, Event, OFFSET_BEGINNING, OFFSET_END, OFFSET_INVALID, Persisted, ProducerRecord, RecordSet, TimestampType, TopicPartition,
-    TopicPartitionOffset,
+    DeliveryReport, Event, OFFSET_BEGINNING, OFFSET_END, OFFSET_INVALID, Persisted, ProducerRecord,
+    RecordSet, TimestampType, TopicPartition, TopicPartitionOffset,
 };
 use wellhead_record::partitioner::Partitioner;
 use wellhead_record::{BatchBuilder, BuilderOptions, NO_HEADERS};
@@ -86,7 +86,9 @@ impl World {
         self.trace.borrow().finish()
     }
     pub fn add_topic(&self, name: &str, partitions: i32) {
-        self.topics.borrow_mut().extend((0..partitions).map(|p| (TopicPartition::new(name, p), Log::default())));
+        self.topics
+            .borrow_mut()
+            .extend((0..partitions).map(|p| (TopicPartition::new(name, p), Log::default())));
     }
     /// Gives the record's offset.
     pub fn append(&self, tp: &TopicPartition, rec: Rec) -> i64 {
@@ -100,7 +102,11 @@ impl World {
         self.dead.borrow().contains(&id)
     }
     fn alive(&self, id: Id) -> Result<()> {
-        if self.is_dead(id) { Err(Error::new(Code::DESTROY, "this process was killed")) } else { Ok(()) }
+        if self.is_dead(id) {
+            Err(Error::new(Code::DESTROY, "this process was killed"))
+        } else {
+            Ok(())
+        }
     }
     /// What is still on its way arrives.
     pub fn deliver_late(&self) {
@@ -151,11 +157,20 @@ impl Cluster for Seen {
     fn producer(&self, partitioner: &str) -> Result<Box<dyn Producer>> {
         self.world.door(self.id)?;
         let partitioner = Partitioner::parse(partitioner).expect("its name is known");
-        Ok(Box::new(Writer { world: self.world.clone(), id: self.id, partitioner, pending: RefCell::default(), reports: RefCell::default() }))
+        Ok(Box::new(Writer {
+            world: self.world.clone(),
+            id: self.id,
+            partitioner,
+            pending: RefCell::default(),
+            reports: RefCell::default(),
+        }))
     }
     fn topics(&self) -> Result<Vec<Topic>> {
         self.world.door(self.id)?;
-        Ok(counts(&self.world).into_iter().map(|(name, partitions)| Topic { id: name.clone(), name, partitions }).collect())
+        Ok(counts(&self.world)
+            .into_iter()
+            .map(|(name, partitions)| Topic { id: name.clone(), name, partitions })
+            .collect())
     }
     fn create(&self, topics: &[NewTopic]) -> Result<Vec<(String, Result<()>)>> {
         self.world.door(self.id)?;
@@ -181,10 +196,16 @@ impl Cluster for Seen {
     fn delete_group(&self, _: &str) -> Result<()> {
         unreachable!("programs here share their topics")
     }
-    fn offsets(&self, partitions: &[TopicPartition], which: OffsetSpec, _: bool) -> Result<Vec<i64>> {
+    fn offsets(
+        &self,
+        partitions: &[TopicPartition],
+        which: OffsetSpec,
+        _: bool,
+    ) -> Result<Vec<i64>> {
         self.world.door(self.id)?;
         let topics = self.world.topics.borrow();
-        let place = |tp| if which == OffsetSpec::Earliest { topics[tp].first } else { topics[tp].end() };
+        let place =
+            |tp| if which == OffsetSpec::Earliest { topics[tp].first } else { topics[tp].end() };
         Ok(partitions.iter().map(place).collect())
     }
     fn delete_records(&self, before: &[TopicPartitionOffset]) -> Result<Vec<TopicPartitionOffset>> {
@@ -235,15 +256,29 @@ impl Reader {
     fn news(&self, at: &mut Reading) -> Option<Event> {
         if self.world.below(20) == 0 {
             // The sessions of the dead end.
-            self.world.dead.borrow().iter().for_each(|id| self.world.group.borrow_mut().remove(*id));
+            self.world
+                .dead
+                .borrow()
+                .iter()
+                .for_each(|id| self.world.group.borrow_mut().remove(*id));
         }
-        let counts = counts(&self.world).into_iter().filter(|(t, _)| at.topics.contains(t)).collect();
+        let counts =
+            counts(&self.world).into_iter().filter(|(t, _)| at.topics.contains(t)).collect();
         let silent = |id| self.world.is_dead(id) || self.world.faults.get().forgotten > 0;
-        let next = self.world.group.borrow_mut().hear(self.id, at.owns, &counts, silent, &mut self.world.rng.borrow_mut());
+        let next = self.world.group.borrow_mut().hear(
+            self.id,
+            at.owns,
+            &counts,
+            silent,
+            &mut self.world.rng.borrow_mut(),
+        );
         at.asked = matches!(next, Next::Leave(_) | Next::Take(_));
         match next {
             Next::GoOn | Next::Wait => None,
-            Next::Leave(lost) => Some(Event::Revoke { partitions: at.places.iter().map(|(tp, p)| tp.at(p.next)).collect(), lost }),
+            Next::Leave(lost) => Some(Event::Revoke {
+                partitions: at.places.iter().map(|(tp, p)| tp.at(p.next)).collect(),
+                lost,
+            }),
             Next::Take(has) => {
                 at.owns = true;
                 Some(Event::Assign(has.iter().map(|tp| tp.at(OFFSET_INVALID)).collect()))
@@ -259,7 +294,11 @@ impl Reader {
             if place.next >= log.end() {
                 if place.told != log.end() {
                     place.told = log.end();
-                    out.push(Event::PartitionEof { topic: tp.topic.clone(), partition: tp.partition, offset: log.end() });
+                    out.push(Event::PartitionEof {
+                        topic: tp.topic.clone(),
+                        partition: tp.partition,
+                        offset: log.end(),
+                    });
                 }
                 continue;
             }
@@ -267,12 +306,22 @@ impl Reader {
                 continue;
             }
             let n = 1 + self.world.below((log.end() - place.next).min(max as i64) as u64) as i64;
-            let mut batch = BatchBuilder::new(BuilderOptions { base_offset: place.next, ..BuilderOptions::default() });
+            let mut batch = BatchBuilder::new(BuilderOptions {
+                base_offset: place.next,
+                ..BuilderOptions::default()
+            });
             for r in &log.records[place.next as usize..(place.next + n) as usize] {
-                batch.append(r.time, r.key.as_deref(), r.value.as_deref(), NO_HEADERS).expect("a small record");
+                batch
+                    .append(r.time, r.key.as_deref(), r.value.as_deref(), NO_HEADERS)
+                    .expect("a small record");
             }
             let batch = Bytes::from(batch.finish().expect("a small batch"));
-            out.extend(RecordSet::from_batches(tp.topic.clone(), tp.partition, batch).expect("a whole batch").into_iter().map(Event::Records));
+            out.extend(
+                RecordSet::from_batches(tp.topic.clone(), tp.partition, batch)
+                    .expect("a whole batch")
+                    .into_iter()
+                    .map(Event::Records),
+            );
             place.next += n;
             place.high = log.end();
         }
@@ -282,7 +331,10 @@ impl Reader {
         self.world.door(self.id)?;
         let mut at = self.at.borrow_mut();
         for tp in partitions {
-            at.places.get_mut(tp).ok_or_else(|| Error::new(Code::STATE, format!("{tp} is not assigned")))?.paused = paused;
+            at.places
+                .get_mut(tp)
+                .ok_or_else(|| Error::new(Code::STATE, format!("{tp} is not assigned")))?
+                .paused = paused;
         }
         Ok(())
     }
@@ -326,7 +378,8 @@ impl Consumer for Reader {
         let mut at = self.at.borrow_mut();
         let group = !at.topics.is_empty();
         assert!(!at.asked, "process {} did not answer a rebalance", self.id);
-        let mut out: Vec<Event> = if group { self.news(&mut at).into_iter().collect() } else { Vec::new() };
+        let mut out: Vec<Event> =
+            if group { self.news(&mut at).into_iter().collect() } else { Vec::new() };
         if !at.asked {
             out.extend(self.records(&mut at, records_max));
         }
@@ -343,15 +396,25 @@ impl Consumer for Reader {
     }
     fn position(&self, partitions: &[TopicPartition]) -> Vec<TopicPartitionOffset> {
         let at = self.at.borrow();
-        partitions.iter().map(|tp| tp.at(at.places.get(tp).map_or(OFFSET_INVALID, |p| p.next))).collect()
+        partitions
+            .iter()
+            .map(|tp| tp.at(at.places.get(tp).map_or(OFFSET_INVALID, |p| p.next)))
+            .collect()
     }
     fn cached_watermarks(&self, partition: &TopicPartition) -> (i64, i64) {
-        self.at.borrow().places.get(partition).map_or((OFFSET_INVALID, OFFSET_INVALID), |p| (0, p.high))
+        self.at
+            .borrow()
+            .places
+            .get(partition)
+            .map_or((OFFSET_INVALID, OFFSET_INVALID), |p| (0, p.high))
     }
     fn committed(&self, partitions: &[TopicPartition]) -> Result<Vec<TopicPartitionOffset>> {
         self.world.door(self.id)?;
         let group = self.world.group.borrow();
-        Ok(partitions.iter().map(|tp| group.offsets.get(tp).cloned().unwrap_or_else(|| tp.at(OFFSET_INVALID))).collect())
+        Ok(partitions
+            .iter()
+            .map(|tp| group.offsets.get(tp).cloned().unwrap_or_else(|| tp.at(OFFSET_INVALID)))
+            .collect())
     }
     fn commit(&self, offsets: &[TopicPartitionOffset]) -> Result<Vec<TopicPartitionOffset>> {
         self.world.door(self.id)?;
@@ -407,7 +470,8 @@ impl Producer for Writer {
         if self.world.below(16) == 0 {
             self.world.door(self.id)?;
         }
-        let count = self.world.topics.borrow().keys().filter(|tp| *tp.topic == *r.topic).count() as u32;
+        let count =
+            self.world.topics.borrow().keys().filter(|tp| *tp.topic == *r.topic).count() as u32;
         let chosen = || self.partitioner.choose(r.key, count, &mut self.world.rng.borrow_mut());
         let partition = if r.partition >= 0 { r.partition } else { chosen().unwrap_or(0) };
         let rec = Rec {
@@ -415,7 +479,11 @@ impl Producer for Writer {
             value: r.value.map(<[u8]>::to_vec),
             time: if r.timestamp_ms == 0 { self.world.clock.wall_ms() } else { r.timestamp_ms },
         };
-        self.pending.borrow_mut().push_back((TopicPartition::new(r.topic, partition), rec, r.token));
+        self.pending.borrow_mut().push_back((
+            TopicPartition::new(r.topic, partition),
+            rec,
+            r.token,
+        ));
         if self.world.below(4) == 0 {
             self.one();
         }

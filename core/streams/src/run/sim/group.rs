@@ -1,7 +1,8 @@
 //! One consumer group under the eager protocol, as its members see it.
 //!
-//! Owns: who is a member, generations, and what is committed. A round begins when somebody joins or goes; everybody else gives up what
-//! they have and joins anew, and who does not in time is out. A commit of an earlier generation is refused.
+//! Owns: who is a member, generations, and what is committed. A round begins when somebody joins or
+//! goes; everybody else gives up what they have and joins anew, and who does not in time is out. A
+//! commit of an earlier generation is refused.
 
 use super::Id;
 use std::collections::{BTreeMap, BTreeSet};
@@ -42,9 +43,17 @@ impl Group {
             self.rebalancing = true;
         }
     }
-    /// A member's heartbeat. `owns`: it believes to have partitions. `topics`: what is to be shared, with the numbers of partitions.
-    /// `silent`: nothing may be heard of that member for too long.
-    pub fn hear(&mut self, id: Id, owns: bool, topics: &BTreeMap<String, i32>, silent: impl Fn(Id) -> bool, rng: &mut Rng) -> Next {
+    /// A member's heartbeat. `owns`: it believes to have partitions. `topics`: what is to be
+    /// shared, with the numbers of partitions. `silent`: nothing may be heard of that member for
+    /// too long.
+    pub fn hear(
+        &mut self,
+        id: Id,
+        owns: bool,
+        topics: &BTreeMap<String, i32>,
+        silent: impl Fn(Id) -> bool,
+        rng: &mut Rng,
+    ) -> Next {
         match self.members.get(&id) {
             None if owns => return Next::Leave(true),
             None => {
@@ -57,7 +66,8 @@ impl Group {
             Some(Some(has)) => return Next::Take(has.clone()),
             Some(None) => {}
         }
-        let missing: Vec<Id> = self.members.iter().filter(|(_, has)| has.is_some()).map(|(id, _)| *id).collect();
+        let missing: Vec<Id> =
+            self.members.iter().filter(|(_, has)| has.is_some()).map(|(id, _)| *id).collect();
         if !missing.is_empty() {
             // Who does not join in time is out. It may well be alive.
             let one = missing[rng.below(missing.len() as u64) as usize];
@@ -77,14 +87,19 @@ impl Group {
         let first = rng.below(ids.len() as u64) as usize;
         for (i, id) in ids.iter().enumerate() {
             let mine = |p: &i32| (*p as usize + first) % ids.len() == i;
-            let has = topics.iter().flat_map(|(t, n)| (0..*n).filter(mine).map(|p| TopicPartition::new(t.as_str(), p)));
+            let has = topics.iter().flat_map(|(t, n)| {
+                (0..*n).filter(mine).map(|p| TopicPartition::new(t.as_str(), p))
+            });
             self.members.insert(*id, Some(has.collect()));
         }
     }
     pub fn commit(&mut self, id: Id, offsets: &[TopicPartitionOffset]) -> Result<()> {
-        // Until a round is over the old generation may commit; a member of the new one is somebody who gave up what it had before.
+        // Until a round is over the old generation may commit; a member of the new one is somebody
+        // who gave up what it had before.
         match self.members.get(&id) {
-            Some(Some(_)) => offsets.iter().for_each(|o| drop(self.offsets.insert(o.tp(), o.clone()))),
+            Some(Some(_)) => {
+                offsets.iter().for_each(|o| drop(self.offsets.insert(o.tp(), o.clone())))
+            }
             Some(None) => return Err(Error::code(Code::REBALANCE_IN_PROGRESS)),
             None => return Err(Error::code(Code::UNKNOWN_MEMBER_ID)),
         }

@@ -1,5 +1,6 @@
-//! Programs of several processes on a cluster in memory, seed by seed: processes are killed, start, stop, stall between any two calls and
-//! are forgotten by their group while they go on writing. What the tables hold in the end is what the input says.
+//! Programs of several processes on a cluster in memory, seed by seed: processes are killed, start,
+//! stop, stall between any two calls and are forgotten by their group while they go on writing.
+//! What the tables hold in the end is what the input says.
 //!
 //! `WELLHEAD_SEEDS=n` runs so many seeds of each kind, `WELLHEAD_SEED=x` that one alone.
 
@@ -58,7 +59,8 @@ impl Program {
     fn start(&self) {
         let id = self.started.replace(self.started.get() + 1);
         if self.kind.processes == 1 {
-            // It comes back under its name (`group.instance.id`) and so in its place: a dead member beside it would make it one of two.
+            // It comes back under its name (`group.instance.id`) and so in its place: a dead member
+            // beside it would make it one of two.
             (0..id).for_each(|dead| self.world.group.borrow_mut().remove(dead));
         }
         let (asks, inbox) = bounded(1);
@@ -66,24 +68,46 @@ impl Program {
         let status = Status::new(ending);
         let cluster = Box::new(Seen { world: self.world.clone(), id });
         let clock = self.world.clock.clone();
-        let mut worker = Worker::new(cluster, clock, self.plan.clone(), Functions::default(), self.config.clone(), inbox, status);
+        let mut worker = Worker::new(
+            cluster,
+            clock,
+            self.plan.clone(),
+            Functions::default(),
+            self.config.clone(),
+            inbox,
+            status,
+        );
         match worker.begin() {
-            Ok(running) => drop(self.processes.borrow_mut().insert(id, Some(Process { asks, worker, running, bell }))),
+            Ok(running) => drop(
+                self.processes
+                    .borrow_mut()
+                    .insert(id, Some(Process { asks, worker, running, bell })),
+            ),
             Err(e) => assert!(self.world.is_dead(id), "process {id} did not start: {e}"),
         }
     }
     /// One turn of a process that is in none; whether there was one.
     fn turn(&self) -> bool {
-        let free: Vec<Id> = self.processes.borrow().iter().filter(|(_, p)| p.is_some()).map(|(id, _)| *id).collect();
+        let free: Vec<Id> = self
+            .processes
+            .borrow()
+            .iter()
+            .filter(|(_, p)| p.is_some())
+            .map(|(id, _)| *id)
+            .collect();
         if free.is_empty() {
             return false;
         }
         let id = free[self.world.below(free.len() as u64) as usize];
-        let mut p = self.processes.borrow_mut().get_mut(&id).and_then(Option::take).expect("it is free");
+        let mut p =
+            self.processes.borrow_mut().get_mut(&id).and_then(Option::take).expect("it is free");
         let stays = match p.worker.turn(&mut p.running) {
             Ok(ended) => !ended,
             Err(e) => {
-                assert!(self.world.is_dead(id) || p.worker.ended_early(&e), "process {id} failed: {e}");
+                assert!(
+                    self.world.is_dead(id) || p.worker.ended_early(&e),
+                    "process {id} failed: {e}"
+                );
                 false
             }
         };
@@ -110,8 +134,16 @@ impl Program {
             let k = self.world.below(12);
             let key = format!("k{k}");
             *self.want.borrow_mut().entry(key.clone()).or_insert(0) += 1;
-            let rec = Rec { key: Some(key.clone().into()), value: Some(key.into()), time: self.world.clock.wall_ms() };
-            let topic = if self.kind.rows == Rows::Merge { INPUTS[self.world.below(2) as usize] } else { INPUTS[0] };
+            let rec = Rec {
+                key: Some(key.clone().into()),
+                value: Some(key.into()),
+                time: self.world.clock.wall_ms(),
+            };
+            let topic = if self.kind.rows == Rows::Merge {
+                INPUTS[self.world.below(2) as usize]
+            } else {
+                INPUTS[0]
+            };
             self.world.append(&TopicPartition::new(topic, k as i32 % PARTITIONS), rec);
         }
     }
@@ -129,21 +161,31 @@ impl Program {
             self.world.clock.advance(5);
             let group = self.world.group.borrow();
             let topics = self.world.topics.borrow();
-            let inputs = topics.iter().filter(|(tp, _)| INPUTS.contains(&&*tp.topic) || tp.topic.ends_with("-repartition"));
-            let behind = |tp: &TopicPartition, end: i64| group.offsets.get(tp).map_or(0, |o| o.offset) < end;
-            let done = group.is_stable() && !inputs.into_iter().any(|(tp, log)| behind(tp, log.end()));
+            let inputs = topics.iter().filter(|(tp, _)| {
+                INPUTS.contains(&&*tp.topic) || tp.topic.ends_with("-repartition")
+            });
+            let behind =
+                |tp: &TopicPartition, end: i64| group.offsets.get(tp).map_or(0, |o| o.offset) < end;
+            let done =
+                group.is_stable() && !inputs.into_iter().any(|(tp, log)| behind(tp, log.end()));
             calm = if done { calm + 1 } else { 0 };
             if calm > 200 {
                 return;
             }
         }
-        let ends: Vec<_> = self.world.topics.borrow().iter().map(|(tp, log)| (tp.clone(), log.end())).collect();
-        panic!("the program does not come to rest: {:?}\ntopics end at {ends:?}", self.world.group.borrow());
+        let ends: Vec<_> =
+            self.world.topics.borrow().iter().map(|(tp, log)| (tp.clone(), log.end())).collect();
+        panic!(
+            "the program does not come to rest: {:?}\ntopics end at {ends:?}",
+            self.world.group.borrow()
+        );
     }
-    /// Who has no partition answers all the same, with what the others committed. Gives how many there were.
+    /// Who has no partition answers all the same, with what the others committed. Gives how many
+    /// there were.
     fn onlookers(&self, want: &BTreeMap<String, i64>) -> usize {
         let mut n = 0;
-        for p in self.processes.borrow_mut().values_mut().flatten().filter(|p| p.running.onlooks()) {
+        for p in self.processes.borrow_mut().values_mut().flatten().filter(|p| p.running.onlooks())
+        {
             let (to, answer) = bounded(1);
             p.asks.send(Ask::CatchUp(to)).expect("there is room");
             let caught_up = (0..1000).any(|_| {
@@ -151,8 +193,12 @@ impl Program {
                 self.world.clock.advance(5);
                 answer.try_recv().is_ok_and(|done| done.is_ok())
             });
-            assert!(caught_up, "the group has worked on everything, and a member without a partition waits");
-            let rows = p.worker.find(&mut p.running, self.table, &Keys::all()).expect("the table answers");
+            assert!(
+                caught_up,
+                "the group has worked on everything, and a member without a partition waits"
+            );
+            let rows =
+                p.worker.find(&mut p.running, self.table, &Keys::all()).expect("the table answers");
             assert_eq!(&counts_of(&rows), want, "of a member without a partition");
             n += 1;
         }
@@ -220,7 +266,10 @@ fn run(seed: u64, kind: Kind) -> Ran {
     }
     let (plan, table) = plan(kind.rows);
     let plan = Arc::new(plan.check().expect("a sound plan"));
-    assert_eq!(plan.nodes.iter().any(|n| matches!(n.kind, NodeKind::Move { .. })), kind.rows == Rows::Move);
+    assert_eq!(
+        plan.nodes.iter().any(|n| matches!(n.kind, NodeKind::Move { .. })),
+        kind.rows == Rows::Move
+    );
     let dir = tempfile::tempdir().expect("a directory");
     let config = Config {
         commit_interval_ms: world.below(200) as i64,
@@ -231,7 +280,16 @@ fn run(seed: u64, kind: Kind) -> Ran {
         ..Config::new("program", "")
     };
     let (processes, started, want) = Default::default();
-    let program = Rc::new(Program { world: world.clone(), plan, table, config, kind, processes, started, want });
+    let program = Rc::new(Program {
+        world: world.clone(),
+        plan,
+        table,
+        config,
+        kind,
+        processes,
+        started,
+        want,
+    });
     let other = Rc::downgrade(&program);
     *world.other.borrow_mut() = Some(Rc::new(move || {
         if let Some(p) = other.upgrade() {
@@ -252,7 +310,11 @@ fn run(seed: u64, kind: Kind) -> Ran {
     let mut check = |what: &str| {
         program.settle();
         let (got, want) = (program.counts(), program.want.borrow().clone());
-        let good = if kind.exact { got == want } else { want.iter().all(|(k, n)| got.get(k).is_some_and(|g| g >= n)) };
+        let good = if kind.exact {
+            got == want
+        } else {
+            want.iter().all(|(k, n)| got.get(k).is_some_and(|g| g >= n))
+        };
         assert!(good, "{what}\n got {got:?}\nwant {want:?}");
         if kind.exact {
             onlookers += program.onlookers(&want);
@@ -299,7 +361,10 @@ fn a_count_is_exact_whatever_becomes_of_its_processes() {
 #[test]
 fn who_has_no_partition_answers_with_what_the_others_committed() {
     let asked = seeds(Kind { rows: Rows::Stay, processes: 6, faults: ALL, exact: true });
-    assert!(asked > 0 || std::env::var("WELLHEAD_SEED").is_ok(), "more processes than partitions leave some without");
+    assert!(
+        asked > 0 || std::env::var("WELLHEAD_SEED").is_ok(),
+        "more processes than partitions leave some without"
+    );
 }
 
 #[test]
@@ -309,12 +374,22 @@ fn rows_that_wait_for_others_are_not_committed() {
 
 #[test]
 fn rows_that_move_within_one_process_count_once_whenever_it_dies() {
-    seeds(Kind { rows: Rows::Move, processes: 1, faults: Faults { dies: 40, ..NONE }, exact: true });
+    seeds(Kind {
+        rows: Rows::Move,
+        processes: 1,
+        faults: Faults { dies: 40, ..NONE },
+        exact: true,
+    });
 }
 
 #[test]
 fn rows_that_move_between_processes_count_once_while_none_dies() {
-    seeds(Kind { rows: Rows::Move, processes: 3, faults: Faults { stalls: 300, ..NONE }, exact: true });
+    seeds(Kind {
+        rows: Rows::Move,
+        processes: 3,
+        faults: Faults { stalls: 300, ..NONE },
+        exact: true,
+    });
 }
 
 #[test]

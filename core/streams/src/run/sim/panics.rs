@@ -1,5 +1,5 @@
-//! A function that panics ends its program as an error does: its group hears of it at once, and others go on. A member that only falls
-//! silent is waited for until its session is over.
+//! A function that panics ends its program as an error does: its group hears of it at once, and
+//! others go on. A member that only falls silent is waited for until its session is over.
 
 use super::cluster::{Rec, Seen, World};
 use super::{NONE, PARTITIONS};
@@ -17,14 +17,26 @@ use wellhead_client::TopicPartition;
 fn a_program_whose_function_panics_leaves_its_group() {
     let world = Rc::new(World::new(7, NONE));
     world.add_topic("in", PARTITIONS);
-    world.append(&TopicPartition::new("in", 0), Rec { key: None, value: Some(b"x".to_vec()), time: 1 });
+    world.append(
+        &TopicPartition::new("in", 0),
+        Rec { key: None, value: Some(b"x".to_vec()), time: 1 },
+    );
     let b = Builder::new();
     b.stream(Source::text("in")).foreach("look").to("out");
     let plan = Arc::new(b.plan().and_then(|p| p.check()).expect("a plan"));
-    let functions = Functions::default().with_foreach("look", |rows| panic!("{} row is odd", rows.num_rows()));
+    let functions =
+        Functions::default().with_foreach("look", |rows| panic!("{} row is odd", rows.num_rows()));
     let ((_asks, inbox), (_bell, ending)) = (bounded(0), bell());
     let cluster = Box::new(Seen { world: world.clone(), id: 0 });
-    let worker = Worker::new(cluster, world.clock.clone(), plan, functions, Config::new("program", ""), inbox, Status::new(ending));
+    let worker = Worker::new(
+        cluster,
+        world.clock.clone(),
+        plan,
+        functions,
+        Config::new("program", ""),
+        inbox,
+        Status::new(ending),
+    );
     let e = worker.run().expect_err("its function panics");
     assert_eq!(e.message(), "the function \"look\" panicked: 1 row is odd");
     assert_eq!(world.group.borrow().members(), 0);

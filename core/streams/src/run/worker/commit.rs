@@ -1,4 +1,5 @@
-//! The commit: outputs, changelogs and offsets say the same, for this process and for whoever goes on after it.
+//! The commit: outputs, changelogs and offsets say the same, for this process and for whoever goes
+//! on after it.
 
 use super::{Running, Worker};
 use crate::engine::TaskId;
@@ -14,8 +15,9 @@ use wellhead_client::{Event, TopicPartitionOffset};
 const FOREIGN_ROUNDS: usize = 3;
 
 impl Worker {
-    /// The barrier. After it the committed offsets, the changelogs and the outputs say the same. Gives the error by which the group refused
-    /// it, if it did: then others go on from the commit before.
+    /// The barrier. After it the committed offsets, the changelogs and the outputs say the same.
+    /// Gives the error by which the group refused it, if it did: then others go on from the commit
+    /// before.
     pub(super) fn commit(&mut self, r: &mut Running) -> Result<Option<Error>> {
         r.committed_ms = self.clock.mono_ms();
         if !std::mem::take(&mut r.dirty) && r.repair.is_empty() {
@@ -24,7 +26,8 @@ impl Worker {
         self.write_all(r)?;
         self.repair(r)?;
         r.writer.settle()?;
-        // Somebody who was thought dead wrote into a changelog of ours: its keys are written again, behind what it wrote.
+        // Somebody who was thought dead wrote into a changelog of ours: its keys are written again,
+        // behind what it wrote.
         for round in 1.. {
             let foreign = r.writer.take_foreign();
             if foreign.is_empty() {
@@ -32,9 +35,13 @@ impl Worker {
             }
             self.foreign_keys(r, &foreign)?;
             if round > FOREIGN_ROUNDS {
-                // Either of us is about to hear from the group that it is not its member. What was found is put right by the next commit.
+                // Either of us is about to hear from the group that it is not its member. What was
+                // found is put right by the next commit.
                 r.dirty = true;
-                return Ok(Some(Error::new(Code::REBALANCE_IN_PROGRESS, "not committed: another process still writes the same state")));
+                return Ok(Some(Error::new(
+                    Code::REBALANCE_IN_PROGRESS,
+                    "not committed: another process still writes the same state",
+                )));
             }
             self.repair(r)?;
             r.writer.settle()?;
@@ -54,14 +61,27 @@ impl Worker {
                 self.purge(r, &offsets);
                 Ok(None)
             }
-            // The group went on without this process. What it did since its last commit is done again by others; its state is dropped
-            // when the revocation comes, which it now does.
+            // The group went on without this process. What it did since its last commit is done
+            // again by others; its state is dropped when the revocation comes, which it now does.
             Some(e)
-                if matches!(e.code, Code::ILLEGAL_GENERATION | Code::UNKNOWN_MEMBER_ID | Code::REBALANCE_IN_PROGRESS | Code::FENCED_INSTANCE_ID) =>
+                if matches!(
+                    e.code,
+                    Code::ILLEGAL_GENERATION
+                        | Code::UNKNOWN_MEMBER_ID
+                        | Code::REBALANCE_IN_PROGRESS
+                        | Code::FENCED_INSTANCE_ID
+                ) =>
             {
-                tracing::warn!("{}: not committed, the group is rebalancing: {}", self.config.application, e.message());
+                tracing::warn!(
+                    "{}: not committed, the group is rebalancing: {}",
+                    self.config.application,
+                    e.message()
+                );
                 r.dirty = true;
-                Ok(Some(Error::new(e.code, format!("not committed, the group is rebalancing: {}", e.message()))))
+                Ok(Some(Error::new(
+                    e.code,
+                    format!("not committed, the group is rebalancing: {}", e.message()),
+                )))
             }
             Some(e) => Err(Error::new(e.code, format!("the commit failed: {}", e.message()))),
         }
@@ -69,7 +89,8 @@ impl Worker {
 
     /// Hands the outputs and the changes of state to the writer.
     fn write_all(&self, r: &mut Running) -> Result<()> {
-        // Moved rows have no place in a topic that could be committed: they are worked off, even before others that are expected.
+        // Moved rows have no place in a topic that could be committed: they are worked off, even
+        // before others that are expected.
         if r.engine.moves_wait() {
             r.engine.run(true)?;
             r.engine.round()?;
@@ -81,13 +102,16 @@ impl Worker {
         let (options, writer) = (&self.options, &mut r.writer);
         r.engine.drain(&mut |id, spec, key, value| {
             if failed.is_none() {
-                failed = writer.change(&options.changelog_topic(&spec.name), id.partition, key, value).err();
+                failed = writer
+                    .change(&options.changelog_topic(&spec.name), id.partition, key, value)
+                    .err();
             }
         });
         failed.map_or(Ok(()), Err)
     }
 
-    /// What is committed: where each input goes on, and where each changelog ends, with the time of its store.
+    /// What is committed: where each input goes on, and where each changelog ends, with the time of
+    /// its store.
     fn offsets(&self, r: &mut Running) -> Vec<TopicPartitionOffset> {
         let mut offsets = r.input_offsets();
         offsets.iter_mut().for_each(|o| o.metadata.clone_from(&r.mark));
@@ -96,8 +120,14 @@ impl Worker {
         for id in tasks {
             for s in r.engine.stores(id) {
                 if let Some(t) = r.engine.store_time(id, &s.name) {
-                    let since = r.engine.store_since(id, &s.name).map_or_else(String::new, |s| format!(" since={s}"));
-                    times.insert((self.options.changelog_topic(&s.name), id.partition), format!("time={t}{since}"));
+                    let since = r
+                        .engine
+                        .store_since(id, &s.name)
+                        .map_or_else(String::new, |s| format!(" since={s}"));
+                    times.insert(
+                        (self.options.changelog_topic(&s.name), id.partition),
+                        format!("time={t}{since}"),
+                    );
                 }
             }
         }
@@ -109,7 +139,8 @@ impl Worker {
         offsets
     }
 
-    /// Deletes moved rows that are committed: their topics keep everything else for ever. What fails is tried again with the next commit.
+    /// Deletes moved rows that are committed: their topics keep everything else for ever. What
+    /// fails is tried again with the next commit.
     fn purge(&self, r: &mut Running, committed: &[TopicPartitionOffset]) {
         let now = self.clock.mono_ms();
         if r.move_topics.is_empty() || now - r.purged_ms < self.config.purge_interval_ms {
@@ -117,8 +148,10 @@ impl Worker {
         }
         r.purged_ms = now;
         let of_moves = committed.iter().filter(|o| r.move_topics.contains(&*o.topic));
-        let before: Vec<TopicPartitionOffset> =
-            of_moves.filter(|o| r.purged.get(&o.tp()).copied().unwrap_or(0) < o.offset).map(|o| o.tp().at(o.offset)).collect();
+        let before: Vec<TopicPartitionOffset> = of_moves
+            .filter(|o| r.purged.get(&o.tp()).copied().unwrap_or(0) < o.offset)
+            .map(|o| o.tp().at(o.offset))
+            .collect();
         if before.is_empty() {
             return;
         }
@@ -127,7 +160,12 @@ impl Worker {
                 for (asked, done) in before.iter().zip(done) {
                     match done.error {
                         None => drop(r.purged.insert(asked.tp(), asked.offset)),
-                        Some(e) => tracing::warn!("moved rows of {} [{}] stay: {}", asked.topic, asked.partition, e.message()),
+                        Some(e) => tracing::warn!(
+                            "moved rows of {} [{}] stay: {}",
+                            asked.topic,
+                            asked.partition,
+                            e.message()
+                        ),
                     }
                 }
             }
@@ -161,7 +199,10 @@ impl Worker {
 
     fn foreign_keys(&self, r: &mut Running, foreign: &[(Arc<str>, i32, i64, i64)]) -> Result<()> {
         for (topic, partition, from, to) in foreign {
-            tracing::warn!("{topic} [{partition}]: offsets {from} to {to} are not ours; their keys are written again");
+            tracing::warn!(
+                "{topic} [{partition}]: offsets {from} to {to} are not ours; their keys are \
+                 written again"
+            );
             let Some((task, store)) = self.store_of(r, topic, *partition) else { continue };
             let c = self.cluster.reader()?;
             c.assign(&[TopicPartitionOffset::new(topic.clone(), *partition, *from)])?;
@@ -170,7 +211,10 @@ impl Worker {
             while next < *to {
                 let patience = if self.status.ending.asked() { COMMIT } else { TIMEOUT };
                 if self.clock.mono_ms() - begun > patience.as_millis() as i64 {
-                    return Err(Error::new(Code::TIMED_OUT, format!("{topic} [{partition}] could not be read at {next}")));
+                    return Err(Error::new(
+                        Code::TIMED_OUT,
+                        format!("{topic} [{partition}] could not be read at {next}"),
+                    ));
                 }
                 for e in c.poll(10_000, super::POLL)? {
                     match e {
@@ -193,7 +237,11 @@ impl Worker {
     }
     fn store_of(&self, r: &Running, topic: &str, partition: i32) -> Option<(TaskId, String)> {
         r.engine.tasks().filter(|t| t.partition == partition).find_map(|t| {
-            let s = r.engine.stores(t).into_iter().find(|s| self.options.changelog_topic(&s.name) == topic)?;
+            let s = r
+                .engine
+                .stores(t)
+                .into_iter()
+                .find(|s| self.options.changelog_topic(&s.name) == topic)?;
             Some((t, s.name))
         })
     }
@@ -203,14 +251,18 @@ impl Worker {
         r.snapshot_ms = self.clock.mono_ms();
         let Some(dir) = &self.config.state_dir else { return Ok(()) };
         if r.dirty {
-            return Ok(()); // The last commit did not go through: what is in memory is more than what is committed.
+            // The last commit did not go through: memory has more than what is committed.
+            return Ok(());
         }
-        let ends: BTreeMap<(String, i32), i64> = r.writer.ends().map(|(t, p, n)| ((t.to_string(), p), n)).collect();
+        let ends: BTreeMap<(String, i32), i64> =
+            r.writer.ends().map(|(t, p, n)| ((t.to_string(), p), n)).collect();
         let tasks: Vec<TaskId> = r.engine.tasks().collect();
         for id in tasks {
             for spec in r.engine.stores(id).into_iter().filter(|s| s.source.is_none()) {
                 let topic = self.options.changelog_topic(&spec.name);
-                let Some(offset) = ends.get(&(topic.clone(), id.partition)).copied() else { continue };
+                let Some(offset) = ends.get(&(topic.clone(), id.partition)).copied() else {
+                    continue;
+                };
                 let header = snapshot::Header {
                     topic_id: r.topic_ids.get(&topic).cloned().unwrap_or_default(),
                     topic,
@@ -220,7 +272,9 @@ impl Worker {
                 };
                 let path = snapshot::path(dir, &self.config.application, &spec.name, id.partition);
                 let mut failed = Ok(());
-                let written = snapshot::write(&path, &header, |each| failed = r.engine.scan(id, &spec.name, each));
+                let written = snapshot::write(&path, &header, |each| {
+                    failed = r.engine.scan(id, &spec.name, each)
+                });
                 // State is safe in its changelog; a snapshot only makes the way back shorter.
                 if let Err(e) = written.and(failed) {
                     tracing::warn!("no snapshot of {}: {}", spec.name, e.message());

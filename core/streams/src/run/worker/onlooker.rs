@@ -30,14 +30,16 @@ pub struct Onlooker {
 impl Worker {
     /// What a table holds: the tasks' of this process, or without a partition everybody's.
     pub fn find(&self, r: &mut Running, node: usize, keys: &Keys) -> Result<Chunk> {
-        let of_tasks = self.plan.of_plan.get(node).is_some_and(|at| self.plan.nodes[*at].shape == Kind::Table);
+        let of_tasks =
+            self.plan.of_plan.get(node).is_some_and(|at| self.plan.nodes[*at].shape == Kind::Table);
         if !r.onlooks || !of_tasks {
             return r.engine.find(node, keys);
         }
         let mut o = match r.onlooker.take() {
             Some(o) => o,
             None => {
-                let (plan, functions, options) = (self.plan.clone(), self.functions.clone(), self.options.clone());
+                let (plan, functions, options) =
+                    (self.plan.clone(), self.functions.clone(), self.options.clone());
                 let engine = Engine::new(plan, functions, options, &r.counts, Moves::Topics)?;
                 Onlooker { engine, read: BTreeMap::new(), looked_ms: i64::MIN }
             }
@@ -50,14 +52,24 @@ impl Worker {
         found
     }
 
-    /// Reads again what changed since the last look: a task's state is what its changelogs say at one commit.
+    /// Reads again what changed since the last look: a task's state is what its changelogs say at
+    /// one commit.
     fn look(&self, r: &Running, o: &mut Onlooker) -> Result<()> {
         let all = o.engine.partitions().iter().enumerate();
-        let tasks: Vec<TaskId> = all.flat_map(|(subtopology, n)| (0..*n).map(move |partition| TaskId { subtopology, partition })).collect();
+        let tasks: Vec<TaskId> = all
+            .flat_map(|(subtopology, n)| {
+                (0..*n).map(move |partition| TaskId { subtopology, partition })
+            })
+            .collect();
         let mut wanted = self.wanted(&o.engine, &tasks);
         let committed = Self::committed(r, &mut wanted, std::iter::empty())?;
         let is = |w: &Wanted| committed.get(&w.changelog()).map_or(-1, |c| c.offset);
-        let same = |id: &TaskId| wanted.iter().filter(|w| w.task == *id).all(|w| o.read.get(&w.changelog()) == Some(&is(w)));
+        let same = |id: &TaskId| {
+            wanted
+                .iter()
+                .filter(|w| w.task == *id)
+                .all(|w| o.read.get(&w.changelog()) == Some(&is(w)))
+        };
         let mut changed: Vec<TaskId> = tasks.iter().filter(|id| !same(id)).copied().collect();
         changed.sort_unstable();
         o.read = wanted.iter().map(|w| (w.changelog(), is(w))).collect();
@@ -85,7 +97,10 @@ impl Worker {
         let all: Vec<TopicPartition> = r.all.iter().cloned().collect();
         if r.behind.iter().any(|b| b.ends.is_none()) {
             let found = self.ends(&all)?;
-            r.behind.iter_mut().filter(|b| b.ends.is_none()).for_each(|b| b.ends = Some(found.clone()));
+            r.behind
+                .iter_mut()
+                .filter(|b| b.ends.is_none())
+                .for_each(|b| b.ends = Some(found.clone()));
         }
         let starts = self.cluster.offsets(&all, OffsetSpec::Earliest, true)?;
         let mut reached: BTreeMap<TopicPartition, i64> = all.iter().cloned().zip(starts).collect();
@@ -94,8 +109,13 @@ impl Worker {
         }
         let mut waits = Vec::new();
         for b in std::mem::take(&mut r.behind) {
-            let left = b.ends.iter().flatten().filter(|(tp, end)| reached.get(tp).is_some_and(|at| at < end));
-            let left: Vec<(TopicPartition, i64, i64)> = left.map(|(tp, end)| (tp.clone(), reached[tp], *end)).collect();
+            let left = b
+                .ends
+                .iter()
+                .flatten()
+                .filter(|(tp, end)| reached.get(tp).is_some_and(|at| at < end));
+            let left: Vec<(TopicPartition, i64, i64)> =
+                left.map(|(tp, end)| (tp.clone(), reached[tp], *end)).collect();
             if self.holds_records(&left)? {
                 waits.push(b);
             } else {
@@ -106,13 +126,14 @@ impl Worker {
         r.behind = waits;
         Ok(())
     }
-    /// Whether there is a record in one of these: partition, from, to. Behind the last one may be the marks of a transaction, which
-    /// nobody commits.
+    /// Whether there is a record in one of these: partition, from, to. Behind the last one may be
+    /// the marks of a transaction, which nobody commits.
     fn holds_records(&self, ranges: &[(TopicPartition, i64, i64)]) -> Result<bool> {
         if ranges.is_empty() {
             return Ok(false);
         }
-        let mut left: BTreeMap<TopicPartition, i64> = ranges.iter().map(|(tp, _, to)| (tp.clone(), *to)).collect();
+        let mut left: BTreeMap<TopicPartition, i64> =
+            ranges.iter().map(|(tp, _, to)| (tp.clone(), *to)).collect();
         let reader = self.cluster.reader()?;
         reader.assign(&ranges.iter().map(|(tp, from, _)| tp.at(*from)).collect::<Vec<_>>())?;
         let begun = self.clock.mono_ms();
@@ -130,7 +151,9 @@ impl Worker {
                         }
                         left.remove(&tp);
                     }
-                    Event::PartitionEof { topic, partition, .. } => drop(left.remove(&TopicPartition::new(topic, partition))),
+                    Event::PartitionEof { topic, partition, .. } => {
+                        drop(left.remove(&TopicPartition::new(topic, partition)))
+                    }
                     Event::Error(e) if ends(&e) => return Err(e),
                     _ => {}
                 }

@@ -1,4 +1,5 @@
-//! What a rebalance asks for: partitions go after a commit, and come with the state that belongs to what was committed.
+//! What a rebalance asks for: partitions go after a commit, and come with the state that belongs to
+//! what was committed.
 
 use super::{Running, Worker};
 use crate::engine::{Engine, Moves, TaskId};
@@ -20,7 +21,8 @@ impl Worker {
         }
         // What is committed is what is in memory, unless the commit did not go through.
         r.kept = (!lost && !r.dirty).then(|| {
-            let ends = r.writer.ends().map(|(t, p, next)| (TopicPartition::new(t.clone(), p), next));
+            let ends =
+                r.writer.ends().map(|(t, p, next)| (TopicPartition::new(t.clone(), p), next));
             r.input_offsets().into_iter().map(|o| (o.tp(), o.offset)).chain(ends).collect()
         });
         if r.kept.is_some() {
@@ -45,8 +47,10 @@ impl Worker {
         r.assigned = list.iter().map(TopicPartitionOffset::tp).collect();
         (r.onlooks, r.onlooker) = (r.assigned.is_empty(), None);
         let complete = r.assigned == r.all;
-        let mut tasks: BTreeSet<TaskId> = r.assigned.iter().filter_map(|t| r.engine.task_of(&t.topic, t.partition)).collect();
-        // Tasks of a subtopology that no topic of its own feeds yet belong to whoever has everything.
+        let mut tasks: BTreeSet<TaskId> =
+            r.assigned.iter().filter_map(|t| r.engine.task_of(&t.topic, t.partition)).collect();
+        // Tasks of a subtopology that no topic of its own feeds yet belong to whoever has
+        // everything.
         if complete {
             for (subtopology, n) in r.engine.partitions().iter().enumerate() {
                 tasks.extend((0..*n).map(|partition| TaskId { subtopology, partition }));
@@ -58,10 +62,17 @@ impl Worker {
         let kept = r.kept.take();
         // A task goes on where all that it reads and keeps was committed by this process last.
         let now = |tp: &TopicPartition| committed.get(tp).map(|o| o.offset).filter(|o| *o >= 0);
-        let same = |tp: &TopicPartition| kept.as_ref().is_some_and(|k| k.get(tp).copied() == now(tp));
-        let mut anew: BTreeSet<TaskId> = tasks.iter().filter(|id| kept.is_none() || !r.engine.has(**id)).copied().collect();
+        let same =
+            |tp: &TopicPartition| kept.as_ref().is_some_and(|k| k.get(tp).copied() == now(tp));
+        let mut anew: BTreeSet<TaskId> =
+            tasks.iter().filter(|id| kept.is_none() || !r.engine.has(**id)).copied().collect();
         anew.extend(wanted.iter().filter(|w| !same(&w.changelog())).map(|w| w.task));
-        anew.extend(r.assigned.iter().filter(|tp| !same(tp)).filter_map(|t| r.engine.task_of(&t.topic, t.partition)));
+        anew.extend(
+            r.assigned
+                .iter()
+                .filter(|tp| !same(tp))
+                .filter_map(|t| r.engine.task_of(&t.topic, t.partition)),
+        );
         for id in &anew {
             r.engine.close(*id);
             r.engine.open(*id)?;
@@ -79,11 +90,20 @@ impl Worker {
         r.metrics.restored_snapshot = restored.from_snapshot;
         r.metrics.restored_changelog = restored.from_changelog;
 
-        let latest: BTreeSet<&str> = self.plan.sources().filter(|(_, s)| s.from_latest).map(|(_, s)| s.topic.as_str()).collect();
+        let latest: BTreeSet<&str> = self
+            .plan
+            .sources()
+            .filter(|(_, s)| s.from_latest)
+            .map(|(_, s)| s.topic.as_str())
+            .collect();
         let mut places = Vec::new();
         for tp in &r.assigned {
             let at = committed.get(tp).map(|o| o.offset).filter(|o| *o >= 0);
-            places.push(tp.at(at.unwrap_or(if latest.contains(&*tp.topic) { OFFSET_END } else { OFFSET_BEGINNING })));
+            places.push(tp.at(at.unwrap_or(if latest.contains(&*tp.topic) {
+                OFFSET_END
+            } else {
+                OFFSET_BEGINNING
+            })));
             if let Some(at) = at {
                 r.positions.insert(tp.clone(), at);
             }
@@ -96,8 +116,10 @@ impl Worker {
         r.draining = None;
         if complete && !r.move_topics.is_empty() {
             // Rows that are still in the topics come before those that move in memory.
-            let moves: Vec<TopicPartition> = r.assigned.iter().filter(|t| r.move_topics.contains(&*t.topic)).cloned().collect();
-            let sources: Vec<TopicPartition> = r.assigned.iter().filter(|t| !r.move_topics.contains(&*t.topic)).cloned().collect();
+            let moves: Vec<TopicPartition> =
+                r.assigned.iter().filter(|t| r.move_topics.contains(&*t.topic)).cloned().collect();
+            let sources: Vec<TopicPartition> =
+                r.assigned.iter().filter(|t| !r.move_topics.contains(&*t.topic)).cloned().collect();
             let mut ends = self.ends(&moves)?;
             ends.retain(|tp, end| r.positions.get(tp).copied().unwrap_or(0) < *end);
             if ends.is_empty() {
@@ -114,7 +136,11 @@ impl Worker {
     }
 
     /// The stores of tasks.
-    pub(super) fn wanted<'a>(&self, engine: &Engine, tasks: impl IntoIterator<Item = &'a TaskId>) -> Vec<Wanted> {
+    pub(super) fn wanted<'a>(
+        &self,
+        engine: &Engine,
+        tasks: impl IntoIterator<Item = &'a TaskId>,
+    ) -> Vec<Wanted> {
         let mut wanted = Vec::new();
         for id in tasks {
             for spec in engine.stores(*id) {
@@ -122,28 +148,49 @@ impl Worker {
                     Some(s) => s.as_str().into(),
                     None => self.options.changelog_topic(&spec.name).into(),
                 };
-                wanted.push(Wanted { task: *id, spec, topic, committed: None, time: None, since: None, kept: false });
+                wanted.push(Wanted {
+                    task: *id,
+                    spec,
+                    topic,
+                    committed: None,
+                    time: None,
+                    since: None,
+                    kept: false,
+                });
             }
         }
         wanted
     }
-    /// What the group has committed of the stores' changelogs and of other partitions, in one request.
+    /// What the group has committed of the stores' changelogs and of other partitions, in one
+    /// request.
     pub(super) fn committed(
         r: &Running,
         wanted: &mut [Wanted],
         others: impl Iterator<Item = TopicPartition>,
     ) -> Result<BTreeMap<TopicPartition, TopicPartitionOffset>> {
-        let ask: BTreeSet<TopicPartition> = others.chain(wanted.iter().map(Wanted::changelog)).collect();
+        let ask: BTreeSet<TopicPartition> =
+            others.chain(wanted.iter().map(Wanted::changelog)).collect();
         let ask: Vec<TopicPartition> = ask.into_iter().collect();
-        let committed: BTreeMap<TopicPartition, TopicPartitionOffset> =
-            if ask.is_empty() { BTreeMap::new() } else { r.consumer.committed(&ask)?.into_iter().map(|o| (o.tp(), o)).collect() };
+        let committed: BTreeMap<TopicPartition, TopicPartitionOffset> = if ask.is_empty() {
+            BTreeMap::new()
+        } else {
+            r.consumer.committed(&ask)?.into_iter().map(|o| (o.tp(), o)).collect()
+        };
         if let Some(e) = committed.values().find_map(|o| o.error.clone()) {
-            return Err(Error::new(e.code, format!("what was committed cannot be read: {}", e.message())));
+            return Err(Error::new(
+                e.code,
+                format!("what was committed cannot be read: {}", e.message()),
+            ));
         }
         for w in wanted {
             if let Some(o) = committed.get(&w.changelog()).filter(|o| o.offset >= 0) {
                 w.committed = Some(o.offset);
-                let said = |word: &str| o.metadata.as_deref()?.split(' ').find_map(|part| part.strip_prefix(word)?.parse().ok());
+                let said = |word: &str| {
+                    o.metadata
+                        .as_deref()?
+                        .split(' ')
+                        .find_map(|part| part.strip_prefix(word)?.parse().ok())
+                };
                 (w.time, w.since) = (said("time="), said("since="));
             }
         }
@@ -161,7 +208,8 @@ impl Worker {
         }
     }
 
-    /// Partitions that have something to be read are waited for from the beginning, before their first records are here.
+    /// Partitions that have something to be read are waited for from the beginning, before their
+    /// first records are here.
     fn expect_backlogs(&self, r: &mut Running, places: &[TopicPartitionOffset]) -> Result<()> {
         if places.is_empty() {
             return Ok(());
@@ -171,7 +219,11 @@ impl Worker {
         let ends = self.cluster.offsets(&tps, OffsetSpec::Latest, true)?;
         for ((place, start), end) in places.iter().zip(starts).zip(ends) {
             let at = if place.offset >= 0 { place.offset.max(start) } else { start };
-            r.engine.expect_more(&place.topic, place.partition, place.offset != OFFSET_END && at < end)?;
+            r.engine.expect_more(
+                &place.topic,
+                place.partition,
+                place.offset != OFFSET_END && at < end,
+            )?;
         }
         r.fed_ms = self.clock.mono_ms();
         Ok(())
@@ -182,9 +234,11 @@ impl Worker {
         let Some(ends) = &mut r.draining else { return Ok(()) };
         ends.retain(|tp, end| r.positions.get(tp).copied().unwrap_or(0) < *end);
         if ends.is_empty() && r.engine.is_idle() {
-            // A chain of moves feeds the next topic while the first is drained: look again before it counts as empty.
+            // A chain of moves feeds the next topic while the first is drained: look again before
+            // it counts as empty.
             r.writer.settle()?;
-            let moves: Vec<TopicPartition> = r.assigned.iter().filter(|t| r.move_topics.contains(&*t.topic)).cloned().collect();
+            let moves: Vec<TopicPartition> =
+                r.assigned.iter().filter(|t| r.move_topics.contains(&*t.topic)).cloned().collect();
             let mut more = self.ends(&moves)?;
             more.retain(|tp, end| r.positions.get(tp).copied().unwrap_or(0) < *end);
             if !more.is_empty() {
@@ -193,7 +247,8 @@ impl Worker {
             }
             r.draining = None;
             r.engine.set_moves(Moves::Local);
-            let sources: Vec<TopicPartition> = r.assigned.iter().filter(|t| !r.move_topics.contains(&*t.topic)).cloned().collect();
+            let sources: Vec<TopicPartition> =
+                r.assigned.iter().filter(|t| !r.move_topics.contains(&*t.topic)).cloned().collect();
             r.consumer.resume(&sources)?;
         }
         Ok(())

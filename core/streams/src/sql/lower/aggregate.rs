@@ -9,7 +9,13 @@ use crate::sql::{Item, Place, Query};
 use crate::types::Schema;
 use wellhead_base::{Error, Result};
 
-pub(super) fn aggregate(plan: &mut Plan, q: &Query, from: &Relation, scope: &Scope<'_>, items: Vec<(String, Expr)>) -> Result<NodeId> {
+pub(super) fn aggregate(
+    plan: &mut Plan,
+    q: &Query,
+    from: &Relation,
+    scope: &Scope<'_>,
+    items: Vec<(String, Expr)>,
+) -> Result<NodeId> {
     by_event_time(q, from)?;
     let mut node = from.node;
     let groups = groups(q, &from.schema, scope, &items)?;
@@ -17,27 +23,42 @@ pub(super) fn aggregate(plan: &mut Plan, q: &Query, from: &Relation, scope: &Sco
     if !made.is_empty() {
         node = plan.push(NodeOp::Select { columns: made, keep: true }, vec![node]);
     }
-    let having = q.having.as_ref().map(|h| scope.all_known(h).and_then(|()| scope.resolve(h))).transpose()?;
+    let having = q
+        .having
+        .as_ref()
+        .map(|h| scope.all_known(h).and_then(|()| scope.resolve(h)))
+        .transpose()?;
     let columns = aggregates(&items, having.as_ref())?;
     // What comes behind sees groups, windows and results, and nothing else.
     let after = |e: &Expr| {
         rewrite(e, &mut |part| {
-            let result = columns.iter().find(|(_, x)| x == part).or_else(|| groups.iter().find(|(_, x)| x == part));
+            let result = columns
+                .iter()
+                .find(|(_, x)| x == part)
+                .or_else(|| groups.iter().find(|(_, x)| x == part));
             if let Some((name, _)) = result {
                 return Ok(Some(col(name)));
             }
             match part {
-                Expr::Col(c) if q.window.is_some() && (c == WINDOW_START || c == WINDOW_END) => Ok(None),
-                Expr::Col(c) => Err(Error::invalid_arg(format!("the column \"{c}\" is neither grouped by nor inside an aggregate"))),
+                Expr::Col(c) if q.window.is_some() && (c == WINDOW_START || c == WINDOW_END) => {
+                    Ok(None)
+                }
+                Expr::Col(c) => Err(Error::invalid_arg(format!(
+                    "the column \"{c}\" is neither grouped by nor inside an aggregate"
+                ))),
                 _ => Ok(None),
             }
         })
     };
     let having = having.as_ref().map(after).transpose().map_err(|e| q.places.having.of(&e))?;
     let item_at = |name: &str| place_of(q, &items, name);
-    let items: Vec<(String, Expr)> = items.iter().map(|(n, e)| Ok((n.clone(), after(e).map_err(|e| item_at(n).of(&e))?))).collect::<Result<_>>()?;
+    let items: Vec<(String, Expr)> = items
+        .iter()
+        .map(|(n, e)| Ok((n.clone(), after(e).map_err(|e| item_at(n).of(&e))?)))
+        .collect::<Result<_>>()?;
     let grace_ms = q.window.as_ref().map_or(0, |w| w.grace_ms.unwrap_or(from.grace_ms));
-    let aggs = columns.iter().map(|(n, e)| Ok((n.clone(), agg_of(e)?))).collect::<Result<Vec<_>>>()?;
+    let aggs =
+        columns.iter().map(|(n, e)| Ok((n.clone(), agg_of(e)?))).collect::<Result<Vec<_>>>()?;
     let op = Aggregate {
         by: groups.iter().map(|(n, _)| n.clone()).collect(),
         window: q.window.as_ref().map(|w| w.window),
@@ -45,11 +66,18 @@ pub(super) fn aggregate(plan: &mut Plan, q: &Query, from: &Relation, scope: &Sco
         columns: aggs,
         emit: q.emit.unwrap_or_default(),
     };
-    // Which column a mistake is in shows where each is alone; what is left is the window's or the groups'.
+    // Which column a mistake is in shows where each is alone; what is left is the window's or the
+    // groups'.
     for c in &op.columns {
         let (mut alone, node) = upstream(plan, node);
         alone.push(
-            NodeOp::Aggregate(Aggregate { columns: vec![c.clone()], window: None, grace_ms: 0, emit: plan::Emit::Changes, ..op.clone() }),
+            NodeOp::Aggregate(Aggregate {
+                columns: vec![c.clone()],
+                window: None,
+                grace_ms: 0,
+                emit: plan::Emit::Changes,
+                ..op.clone()
+            }),
             vec![node],
         );
         alone.check().map_err(|e| item_at(&c.0).of(&e))?;
@@ -61,9 +89,10 @@ pub(super) fn aggregate(plan: &mut Plan, q: &Query, from: &Relation, scope: &Sco
     }
     let (schema, _) = output(plan, node).map_err(|e| q.places.having.of(&e))?;
     let key = |n: &str| schema.key_fields().iter().any(|f| f.name == n);
-    let values: Vec<&(String, Expr)> = items.iter().filter(|(n, e)| !(key(n) && *e == col(n))).collect();
-    let same =
-        values.len() == schema.value_fields().len() && values.iter().zip(schema.value_fields()).all(|((n, e), f)| *n == f.name && *e == col(n));
+    let values: Vec<&(String, Expr)> =
+        items.iter().filter(|(n, e)| !(key(n) && *e == col(n))).collect();
+    let same = values.len() == schema.value_fields().len()
+        && values.iter().zip(schema.value_fields()).all(|((n, e), f)| *n == f.name && *e == col(n));
     select(plan, node, &schema, items.clone(), same)
 }
 
@@ -74,21 +103,35 @@ fn by_event_time(q: &Query, from: &Relation) -> Result<()> {
         && !from.time.as_ref().is_some_and(|t| t.eq_ignore_ascii_case(said))
     {
         return Err(q.places.window.of(&Error::invalid_arg(format!(
-            "a window goes by the event time of {}, which is {}: say timestamp = '{said}' where the stream is created",
+            "a window goes by the event time of {}, which is {}: say timestamp = '{said}' where \
+             the stream is created",
             q.from.name,
-            from.time.as_deref().map_or_else(|| "the record's own".to_owned(), |t| format!("\"{t}\""))
+            from.time
+                .as_deref()
+                .map_or_else(|| "the record's own".to_owned(), |t| format!("\"{t}\""))
         ))));
     }
     Ok(())
 }
 
 /// The groups, by the names that SELECT gives them.
-fn groups(q: &Query, schema: &Schema, scope: &Scope<'_>, items: &[(String, Expr)]) -> Result<Vec<(String, Expr)>> {
+fn groups(
+    q: &Query,
+    schema: &Schema,
+    scope: &Scope<'_>,
+    items: &[(String, Expr)],
+) -> Result<Vec<(String, Expr)>> {
     let mut groups: Vec<(String, Expr)> = Vec::new();
     for (i, g) in q.group_by.iter().enumerate() {
         let g = match g {
-            Expr::Col(name) if schema.index(name).is_none() && items.iter().any(|(n, _)| n == name) => {
-                items.iter().find(|(n, _)| n == name).map(|(_, e)| e.clone()).expect("it was just found")
+            Expr::Col(name)
+                if schema.index(name).is_none() && items.iter().any(|(n, _)| n == name) =>
+            {
+                items
+                    .iter()
+                    .find(|(n, _)| n == name)
+                    .map(|(_, e)| e.clone())
+                    .expect("it was just found")
             }
             other => {
                 scope.all_known(other)?;
@@ -96,7 +139,8 @@ fn groups(q: &Query, schema: &Schema, scope: &Scope<'_>, items: &[(String, Expr)
             }
         };
         let name = items.iter().find(|(_, e)| *e == g).map(|(n, _)| n.clone());
-        let name = name.unwrap_or_else(|| if let Expr::Col(c) = &g { c.clone() } else { format!("group{i}") });
+        let name = name
+            .unwrap_or_else(|| if let Expr::Col(c) = &g { c.clone() } else { format!("group{i}") });
         groups.push((name, g));
     }
     Ok(groups)
@@ -118,28 +162,38 @@ fn aggregates(items: &[(String, Expr)], having: Option<&Expr>) -> Result<Vec<(St
         });
     }
     if columns.is_empty() {
-        return Err(Error::invalid_arg("GROUP BY without an aggregate: select count(*) or another one"));
+        return Err(Error::invalid_arg(
+            "GROUP BY without an aggregate: select count(*) or another one",
+        ));
     }
     Ok(columns)
 }
 
 /// Where the column of SELECT stands that is called so.
 fn place_of(q: &Query, items: &[(String, Expr)], name: &str) -> Place {
-    let at = q.items.iter().position(|i| matches!(i, Item::Expr { name: Some(n), .. } if n == name));
-    at.or_else(|| q.items.iter().position(|i| matches!(i, Item::Expr { expr: Expr::Col(c), name: None } if c.rsplit('.').next() == Some(name))))
-        .or((q.items.len() == items.len()).then(|| items.iter().position(|(n, _)| n == name)).flatten())
+    let called = |i: &Item| matches!(i, Item::Expr { name: Some(n), .. } if n == name);
+    let column = |i: &Item| match i {
+        Item::Expr { expr: Expr::Col(c), name: None } => c.rsplit('.').next() == Some(name),
+        _ => false,
+    };
+    let one_for_one = q.items.len() == items.len();
+    let at = q.items.iter().position(called).or_else(|| q.items.iter().position(column));
+    at.or_else(|| items.iter().position(|(n, _)| n == name).filter(|_| one_for_one))
         .and_then(|i| q.places.items.get(i).copied())
         .unwrap_or_default()
 }
 
 fn agg_of(e: &Expr) -> Result<Agg> {
-    let Expr::Call { name, args } = e else { return Err(Error::invalid_arg(format!("{e} is no aggregate"))) };
+    let Expr::Call { name, args } = e else {
+        return Err(Error::invalid_arg(format!("{e} is no aggregate")));
+    };
     debug_assert!(agg::FUNCTIONS.contains(&name.as_str()));
     let param = match (name.as_str(), args.get(1)) {
         ("quantile", Some(Expr::Lit(Scalar::Float(p)))) => Some(*p),
         ("quantile", Some(Expr::Lit(Scalar::Int(p)))) => Some(*p as f64),
         _ => None,
     };
-    let reduce = if matches!(name.as_str(), "reduce" | "string_agg") { args.get(1).cloned() } else { None };
+    let reduce =
+        if matches!(name.as_str(), "reduce" | "string_agg") { args.get(1).cloned() } else { None };
     Ok(Agg { function: name.clone(), arg: args.first().cloned(), param, reduce })
 }

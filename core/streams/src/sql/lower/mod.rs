@@ -16,8 +16,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use wellhead_base::{Error, Result};
 
-/// The nodes that a node's rows come from, as a plan of their own, and where the node is in it: what is asked of one query costs the same
-/// however many there are.
+/// The nodes that a node's rows come from, as a plan of their own, and where the node is in it:
+/// what is asked of one query costs the same however many there are.
 fn upstream(plan: &Plan, node: NodeId) -> (Plan, NodeId) {
     let (mut wanted, mut open) = (BTreeSet::new(), vec![node]);
     while let Some(n) = open.pop() {
@@ -55,11 +55,15 @@ pub(super) fn query(plan: &mut Plan, q: &Query, sources: Vec<Relation>) -> Resul
     let mut sources = sources.into_iter();
     let mut at = sources.next().expect("a query reads something");
     if at.global {
-        return Err(Error::invalid_arg(format!("{} is a global table: it can only be joined with", q.from.name)));
+        return Err(Error::invalid_arg(format!(
+            "{} is a global table: it can only be joined with",
+            q.from.name
+        )));
     }
     let mut scope = Scope::of(q.from.shown(), &at.schema, &q.places);
     for (i, (j, right)) in q.joins.iter().zip(sources).enumerate() {
-        at = join(plan, j, at, right, &mut scope).map_err(|e| q.places.joins.get(i).copied().unwrap_or_default().of(&e))?;
+        at = join(plan, j, at, right, &mut scope)
+            .map_err(|e| q.places.joins.get(i).copied().unwrap_or_default().of(&e))?;
     }
     if let Some(when) = &q.filter {
         scope.all_known(when)?;
@@ -72,9 +76,17 @@ pub(super) fn query(plan: &mut Plan, q: &Query, sources: Vec<Relation>) -> Resul
         aggregate(plan, q, &at, &scope, items)?
     } else {
         if q.emit == Some(plan::Emit::Final) {
-            return Err(Error::invalid_arg("EMIT FINAL needs a window: without one no result is ever final"));
+            return Err(Error::invalid_arg(
+                "EMIT FINAL needs a window: without one no result is ever final",
+            ));
         }
-        select(plan, at.node, &at.schema, items, matches!(q.items.as_slice(), [Item::All(None)]) && q.joins.is_empty())?
+        select(
+            plan,
+            at.node,
+            &at.schema,
+            items,
+            matches!(q.items.as_slice(), [Item::All(None)]) && q.joins.is_empty(),
+        )?
     };
     let (schema, table) = output(plan, node)?;
     Ok(Relation { node, schema, table, global: false, time: None, grace_ms: at.grace_ms })
@@ -88,9 +100,14 @@ fn expand(q: &Query, scope: &Scope<'_>, schema: &Schema) -> Result<Vec<(String, 
         match item {
             Item::All(of) => {
                 if of.as_ref().is_some_and(|of| scope.streams.iter().all(|(n, _)| n != of)) {
-                    return Err(Error::invalid_arg(format!("{}.*: the query reads no such stream", of.as_deref().unwrap_or_default())));
+                    return Err(Error::invalid_arg(format!(
+                        "{}.*: the query reads no such stream",
+                        of.as_deref().unwrap_or_default()
+                    )));
                 }
-                for (_, columns) in scope.streams.iter().filter(|(n, _)| of.as_ref().is_none_or(|of| of == n)) {
+                for (_, columns) in
+                    scope.streams.iter().filter(|(n, _)| of.as_ref().is_none_or(|of| of == n))
+                {
                     for (_, to) in columns {
                         if !out.iter().any(|(n, _)| n == to) {
                             out.push((to.clone(), col(to)));
@@ -101,13 +118,16 @@ fn expand(q: &Query, scope: &Scope<'_>, schema: &Schema) -> Result<Vec<(String, 
             Item::Expr { expr, name } => {
                 scope.all_known(expr)?;
                 let resolved = scope.resolve(expr)?;
-                let aggregated = aggregate_in(&resolved).is_some() || resolved.columns().iter().any(|c| schema.index(c).is_none());
+                let aggregated = aggregate_in(&resolved).is_some()
+                    || resolved.columns().iter().any(|c| schema.index(c).is_none());
                 if !aggregated {
                     Bound::new(&resolved, schema).map_err(|e| at.of(&e))?;
                 }
                 let name = name.clone().unwrap_or_else(|| default_name(expr, &resolved, out.len()));
                 if out.iter().any(|(n, _)| *n == name) {
-                    return Err(at.of(&Error::invalid_arg(format!("two columns of the query are called {name}: rename one by AS"))));
+                    return Err(at.of(&Error::invalid_arg(format!(
+                        "two columns of the query are called {name}: rename one by AS"
+                    ))));
                 }
                 out.push((name, resolved));
             }
@@ -128,14 +148,23 @@ fn default_name(e: &Expr, resolved: &Expr, place: usize) -> String {
 }
 
 /// Value columns; those of the key are there without being asked for.
-fn select(plan: &mut Plan, node: NodeId, schema: &Schema, items: Vec<(String, Expr)>, all: bool) -> Result<NodeId> {
+fn select(
+    plan: &mut Plan,
+    node: NodeId,
+    schema: &Schema,
+    items: Vec<(String, Expr)>,
+    all: bool,
+) -> Result<NodeId> {
     if all {
         return Ok(node);
     }
     let key = |n: &str| schema.key_fields().iter().any(|f| f.name == n);
-    let columns: Vec<(String, Expr)> = items.into_iter().filter(|(n, e)| !(key(n) && *e == col(n))).collect();
+    let columns: Vec<(String, Expr)> =
+        items.into_iter().filter(|(n, e)| !(key(n) && *e == col(n))).collect();
     if let Some((n, _)) = columns.iter().find(|(n, _)| key(n)) {
-        return Err(Error::invalid_arg(format!("{n} is the name of a key column, and something else is called so here")));
+        return Err(Error::invalid_arg(format!(
+            "{n} is the name of a key column, and something else is called so here"
+        )));
     }
     if columns.is_empty() {
         return Err(Error::invalid_arg("the query has no column beside the key: select one more"));

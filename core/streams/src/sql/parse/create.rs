@@ -11,16 +11,36 @@ use wellhead_base::Result;
 /// What others have, and what it is here.
 const OTHERS: [(&str, &str); 8] = [
     ("VIEW", "CREATE STREAM or TABLE name AS SELECT ... is kept up to date, as a view is"),
-    ("MATERIALIZED", "CREATE TABLE name AS SELECT ... is kept up to date, as a materialized view is"),
+    (
+        "MATERIALIZED",
+        "CREATE TABLE name AS SELECT ... is kept up to date, as a materialized view is",
+    ),
     ("DATABASE", "a cluster is the one database that there is: --bootstrap names it"),
     ("SCHEMA", "names of topics may have dots in them, and there are no schemas beside them"),
     ("INDEX", "a table is found by its KEY, and there are no other indexes"),
     ("TEMP", "what is created here is gone with the session, and its topic stays: leave TEMP out"),
-    ("TEMPORARY", "what is created here is gone with the session, and its topic stays: leave TEMPORARY out"),
-    ("TOPIC", "CREATE STREAM name (column type, ...) WITH (partitions = 1) makes one, and `wellhead topic create`"),
+    (
+        "TEMPORARY",
+        "what is created here is gone with the session, and its topic stays: leave TEMPORARY out",
+    ),
+    (
+        "TOPIC",
+        "CREATE STREAM name (column type, ...) WITH (partitions = 1) makes one, and `wellhead \
+         topic create`",
+    ),
 ];
 /// Constraints of other databases: a topic takes any record.
-const CONSTRAINTS: [&str; 9] = ["NOT", "NULL", "DEFAULT", "UNIQUE", "REFERENCES", "CHECK", "GENERATED", "COLLATE", "CONSTRAINT"];
+const CONSTRAINTS: [&str; 9] = [
+    "NOT",
+    "NULL",
+    "DEFAULT",
+    "UNIQUE",
+    "REFERENCES",
+    "CHECK",
+    "GENERATED",
+    "COLLATE",
+    "CONSTRAINT",
+];
 
 impl Text<'_> {
     pub fn kind(&mut self, after: &str) -> Result<Kind> {
@@ -34,7 +54,11 @@ impl Text<'_> {
         if self.takes("TABLE") {
             return Ok(Kind::Table);
         }
-        let other = OTHERS.iter().find(|(w, _)| self.sees(w)).map(|(_, here)| format!("; {here}")).unwrap_or_default();
+        let other = OTHERS
+            .iter()
+            .find(|(w, _)| self.sees(w))
+            .map(|(_, here)| format!("; {here}"))
+            .unwrap_or_default();
         Err(self.unexpected(format!("after {after} stands STREAM or TABLE{other}")))
     }
 
@@ -57,21 +81,38 @@ impl Text<'_> {
         let with = self.options()?;
         if self.takes("AS") {
             if columns.is_some() {
-                return Err(self.unexpected("the columns of CREATE ... AS SELECT are those of the query: leave the list out"));
+                return Err(self.unexpected(
+                    "the columns of CREATE ... AS SELECT are those of the query: leave the list \
+                     out",
+                ));
             }
             if kind == Kind::GlobalTable {
-                return Err(self.unexpected("a global table is read from a topic, not made by a query"));
+                return Err(
+                    self.unexpected("a global table is read from a topic, not made by a query")
+                );
             }
-            return Ok(Statement::CreateAs { kind, name, if_not_exists, with, query: self.query()? });
+            return Ok(Statement::CreateAs {
+                kind,
+                name,
+                if_not_exists,
+                with,
+                query: self.query()?,
+            });
         }
         // Avro and Protobuf say by their schema what the columns are.
         let columns = match columns {
             Some(c) => c,
             None if with.iter().any(|(n, _)| n == "format") => Vec::new(),
-            None => return Err(self.unexpected(format!("the columns of {name} in parentheses, or AS SELECT, are wanted here"))),
+            None => {
+                return Err(self.unexpected(format!(
+                    "the columns of {name} in parentheses, or AS SELECT, are wanted here"
+                )));
+            }
         };
         if kind != Kind::Stream && !columns.iter().any(|c| c.key) {
-            return Err(self.unexpected(format!("a table needs a key: write KEY behind the type of a column of {name}")));
+            return Err(self.unexpected(format!(
+                "a table needs a key: write KEY behind the type of a column of {name}"
+            )));
         }
         Ok(Statement::Create { kind, name, if_not_exists, columns, with })
     }
@@ -85,7 +126,9 @@ impl Text<'_> {
             } else {
                 let name = self.word("a column")?;
                 if columns.iter().any(|c| c.name == name) {
-                    return Err(self.source.error(at, format!("there are two columns named \"{name}\"")));
+                    return Err(self
+                        .source
+                        .error(at, format!("there are two columns named \"{name}\"")));
                 }
                 let ty = self.data_type()?;
                 let primary = self.takes("PRIMARY");
@@ -96,7 +139,10 @@ impl Text<'_> {
                 columns.push(Column { name, ty, key });
             }
             if let Some(word) = CONSTRAINTS.iter().find(|w| self.sees(w)) {
-                return Err(self.unexpected(format!("{word} is nothing that a topic keeps to: a column has a name, a type and perhaps KEY")));
+                return Err(self.unexpected(format!(
+                    "{word} is nothing that a topic keeps to: a column has a name, a type and \
+                     perhaps KEY"
+                )));
             }
             if !self.takes_token(&Token::Comma) {
                 self.wants_token(&Token::RParen)?;
@@ -112,7 +158,11 @@ impl Text<'_> {
             let name = self.word("a column")?;
             match columns.iter_mut().find(|c| c.name == name) {
                 Some(c) => c.key = true,
-                None => return Err(self.source.error(at, format!("there is no column {name} before this"))),
+                None => {
+                    return Err(self
+                        .source
+                        .error(at, format!("there is no column {name} before this")));
+                }
             }
             if !self.takes_token(&Token::Comma) {
                 return self.wants_token(&Token::RParen);
@@ -148,7 +198,11 @@ impl Text<'_> {
             self.wants_token(&Token::Eq)?;
             let e = self.tree()?;
             let e = Reader::new(self.source, &Plain).expr(&e)?;
-            let Expr::Lit(value) = e else { return Err(self.source.error(at, format!("the option {name} is a constant, and {e} is none"))) };
+            let Expr::Lit(value) = e else {
+                return Err(self
+                    .source
+                    .error(at, format!("the option {name} is a constant, and {e} is none")));
+            };
             if found.iter().any(|(n, _)| *n == name) {
                 return Err(self.source.error(at, format!("the option {name} is there twice")));
             }

@@ -9,8 +9,8 @@ use wellhead_base::{Error, Result};
 
 /// Words that end a clause where an alias could stand.
 const CLAUSES: [&str; 21] = [
-    "FROM", "WHERE", "GROUP", "HAVING", "EMIT", "WITHIN", "GRACE", "ON", "JOIN", "LEFT", "RIGHT", "FULL", "INNER", "OUTER", "CROSS", "WINDOW",
-    "ORDER", "LIMIT", "UNION", "AS", "VALUES",
+    "FROM", "WHERE", "GROUP", "HAVING", "EMIT", "WITHIN", "GRACE", "ON", "JOIN", "LEFT", "RIGHT",
+    "FULL", "INNER", "OUTER", "CROSS", "WINDOW", "ORDER", "LIMIT", "UNION", "AS", "VALUES",
 ];
 
 pub fn clause(word: &str) -> bool {
@@ -68,26 +68,37 @@ impl<'a> Text<'a> {
     }
     /// All of these words, one behind the other, or none.
     pub fn takes_all(&mut self, words: &[&str]) -> bool {
-        let found = words.iter().enumerate().all(|(i, w)| is_word(&self.p.peek_nth_token_ref(i).token, w));
+        let found =
+            words.iter().enumerate().all(|(i, w)| is_word(&self.p.peek_nth_token_ref(i).token, w));
         if found {
             words.iter().for_each(|_| self.p.advance_token());
         }
         found
     }
     pub fn wants(&mut self, word: &str) -> Result<()> {
-        if self.takes(word) { Ok(()) } else { Err(self.unexpected(format!("{word} is wanted here"))) }
+        if self.takes(word) {
+            Ok(())
+        } else {
+            Err(self.unexpected(format!("{word} is wanted here")))
+        }
     }
     pub fn takes_token(&mut self, t: &Token) -> bool {
         self.p.consume_token(t)
     }
     pub fn wants_token(&mut self, t: &Token) -> Result<()> {
-        if self.takes_token(t) { Ok(()) } else { Err(self.unexpected(format!("{t} is wanted here"))) }
+        if self.takes_token(t) {
+            Ok(())
+        } else {
+            Err(self.unexpected(format!("{t} is wanted here")))
+        }
     }
 
     /// A name where a clause could begin as well: its words have to be in quotes there.
     pub fn name(&mut self, of: &str) -> Result<String> {
         match self.next() {
-            Token::Word(w) if w.quote_style.is_none() && clause(&w.value) => Err(self.unexpected(format!("the name of {of} is wanted here"))),
+            Token::Word(w) if w.quote_style.is_none() && clause(&w.value) => {
+                Err(self.unexpected(format!("the name of {of} is wanted here")))
+            }
             _ => self.word(of),
         }
     }
@@ -96,8 +107,9 @@ impl<'a> Text<'a> {
         let Token::Word(w) = self.next() else {
             let why = match self.next() {
                 Token::SingleQuotedString(file) if file.contains(['.', '/']) => format!(
-                    "a file is read by a SELECT without EMIT; here stands the name of {of}: `wellhead load {file}` makes a topic of it, and with \
-                     --dry-run shows its columns"
+                    "a file is read by a SELECT without EMIT; here stands the name of {of}: \
+                     `wellhead load {file}` makes a topic of it, and with --dry-run shows its \
+                     columns"
                 ),
                 _ => format!("the name of {of} is wanted here"),
             };
@@ -138,7 +150,8 @@ impl<'a> Text<'a> {
     pub fn duration(&mut self, of: &str) -> Result<i64> {
         let at = self.here();
         let _ = ["SIZE", "ADVANCE", "BY", "INTERVAL"].map(|w| self.takes(w));
-        let wrong = |t: &Self| t.source.error(at, format!("{of} takes a length of time, as '10 seconds'"));
+        let wrong =
+            |t: &Self| t.source.error(at, format!("{of} takes a length of time, as '10 seconds'"));
         let mut text = match self.next() {
             Token::SingleQuotedString(s) => s.clone(),
             Token::Number(n, _) => n.clone(),
@@ -151,7 +164,11 @@ impl<'a> Text<'a> {
             self.p.advance_token();
         }
         let ms = parse_duration(&text).map_err(|e| self.source.error(at, e.message()))?;
-        if ms < 0 { Err(self.source.error(at, format!("{of} takes a length of time that is not negative"))) } else { Ok(ms) }
+        if ms < 0 {
+            Err(self.source.error(at, format!("{of} takes a length of time that is not negative")))
+        } else {
+            Ok(ms)
+        }
     }
 }
 

@@ -1,5 +1,6 @@
-//! Statements from text: one after the other, and which each is. The words of a text are `cursor`'s, CREATE is `create`'s, SELECT
-//! `query`'s with what names mean by `scope`; everything that is an expression is `expr::text`'s.
+//! Statements from text: one after the other, and which each is. The words of a text are
+//! `cursor`'s, CREATE is `create`'s, SELECT `query`'s with what names mean by `scope`; everything
+//! that is an expression is `expr::text`'s.
 
 mod create;
 mod cursor;
@@ -59,33 +60,57 @@ pub fn parse_one(text: &str) -> Result<Statement> {
     }
 }
 
-/// Whether a text ends where a statement does: behind a semicolon that stands in no name, text or comment. A prompt waits for more else.
+/// Whether a text ends where a statement does: behind a semicolon that stands in no name, text or
+/// comment. A prompt waits for more else.
 pub fn ended(text: &str) -> bool {
     match Tokenizer::new(&Sql, text).tokenize() {
-        Ok(words) => words.iter().rfind(|t| !matches!(t, Token::Whitespace(_))) == Some(&Token::SemiColon),
+        Ok(words) => {
+            words.iter().rfind(|t| !matches!(t, Token::Whitespace(_))) == Some(&Token::SemiColon)
+        }
         // What is not closed goes on; what can never be read is told.
         Err(e) => !e.message.contains("Unterminated") && !e.message.contains("EOF"),
     }
 }
 
-const STATEMENTS: [&str; 8] = ["CREATE", "SELECT", "INSERT", "SHOW", "DESCRIBE", "DROP", "EXPLAIN", "TERMINATE"];
+const STATEMENTS: [&str; 8] =
+    ["CREATE", "SELECT", "INSERT", "SHOW", "DESCRIBE", "DROP", "EXPLAIN", "TERMINATE"];
 
 /// Statements that others have, and what does their work here.
 const OTHERS: [(&str, &str); 17] = [
     ("UPDATE", "records do not change: INSERT a row with the same key into the table"),
-    ("DELETE", "records do not change: a row that has nothing but its key deletes it, INSERT INTO name (key) VALUES (...)"),
+    (
+        "DELETE",
+        "records do not change: a row that has nothing but its key deletes it, INSERT INTO name \
+         (key) VALUES (...)",
+    ),
     ("MERGE", "INSERT into a table replaces the row that has the key"),
-    ("TRUNCATE", "CREATE OR REPLACE ... AS SELECT begins anew, and `wellhead topic delete` removes a topic"),
-    ("ALTER", "CREATE OR REPLACE says anew what a topic holds; `wellhead topic alter` changes the topic"),
+    (
+        "TRUNCATE",
+        "CREATE OR REPLACE ... AS SELECT begins anew, and `wellhead topic delete` removes a topic",
+    ),
+    (
+        "ALTER",
+        "CREATE OR REPLACE says anew what a topic holds; `wellhead topic alter` changes the topic",
+    ),
     ("BEGIN", "there are no transactions: a statement is done when the next one begins"),
     ("START", "there are no transactions: a statement is done when the next one begins"),
     ("COMMIT", "there are no transactions: a statement is done when the next one begins"),
     ("ROLLBACK", "there are no transactions: a statement is done when the next one begins"),
     ("USE", "there is one cluster, which --bootstrap names"),
     ("ATTACH", "there is one cluster, which --bootstrap names"),
-    ("SET", "properties are given to the command, as -X name=value, and to a stream or table by WITH"),
-    ("PRAGMA", "properties are given to the command, as -X name=value, and to a stream or table by WITH"),
-    ("PRINT", "SELECT * FROM name shows a topic's rows, and with EMIT CHANGES goes on; `wellhead consume` prints any topic"),
+    (
+        "SET",
+        "properties are given to the command, as -X name=value, and to a stream or table by WITH",
+    ),
+    (
+        "PRAGMA",
+        "properties are given to the command, as -X name=value, and to a stream or table by WITH",
+    ),
+    (
+        "PRINT",
+        "SELECT * FROM name shows a topic's rows, and with EMIT CHANGES goes on; `wellhead \
+         consume` prints any topic",
+    ),
     ("PIVOT", "a column of its own for each value is count(*) FILTER (WHERE column = 'value')"),
     ("SUMMARIZE", "SELECT min(column), max(column), count(column) FROM name says it of a column"),
     ("LOAD", "`wellhead load FILE` brings files into topics"),
@@ -124,10 +149,17 @@ impl Text<'_> {
             return Ok(Statement::Insert { into, query: self.query()? });
         }
         if self.takes("SHOW") || self.takes("LIST") {
-            let all = [("STREAMS", Show::Streams), ("TABLES", Show::Tables), ("TOPICS", Show::Topics), ("QUERIES", Show::Queries)];
+            let all = [
+                ("STREAMS", Show::Streams),
+                ("TABLES", Show::Tables),
+                ("TOPICS", Show::Topics),
+                ("QUERIES", Show::Queries),
+            ];
             return match all.into_iter().find(|(w, _)| self.takes(w)) {
                 Some((_, what)) => Ok(Statement::Show(what)),
-                None => Err(self.unexpected("after SHOW stands STREAMS, TABLES, TOPICS or QUERIES")),
+                None => {
+                    Err(self.unexpected("after SHOW stands STREAMS, TABLES, TOPICS or QUERIES"))
+                }
             };
         }
         if self.takes("DESCRIBE") || self.takes("DESC") {
@@ -158,8 +190,12 @@ impl Text<'_> {
             return Err(self.unexpected(format!("there is no {word} here: {here}")));
         }
         let word = self.next().to_string();
-        let near = nearest(&word, &STATEMENTS).map(|n| format!("; did you mean {n}?")).unwrap_or_default();
-        Err(self.unexpected(format!("a statement begins with CREATE, SELECT, INSERT, SHOW, DESCRIBE, EXPLAIN, TERMINATE or DROP{near}")))
+        let near =
+            nearest(&word, &STATEMENTS).map(|n| format!("; did you mean {n}?")).unwrap_or_default();
+        Err(self.unexpected(format!(
+            "a statement begins with CREATE, SELECT, INSERT, SHOW, DESCRIBE, EXPLAIN, TERMINATE or \
+             DROP{near}"
+        )))
     }
     /// One of these words, unless it is the name itself.
     fn takes_before_name(&mut self, words: &[&str]) {
@@ -181,7 +217,10 @@ impl Text<'_> {
             self.wants_token(&Token::RParen)?;
             columns = Some(names);
             if self.sees("SELECT") {
-                return Err(self.unexpected("the columns of INSERT INTO ... SELECT are those of the query: name them there by AS"));
+                return Err(self.unexpected(
+                    "the columns of INSERT INTO ... SELECT are those of the query: name them there \
+                     by AS",
+                ));
             }
         }
         self.wants("VALUES")?;
@@ -194,7 +233,12 @@ impl Text<'_> {
                 let tree = self.tree()?;
                 let e = Reader::new(self.source, &Plain).expr(&tree)?;
                 if let Some(c) = e.columns().first() {
-                    return Err(self.source.error(tree.at, format!("a value is a constant, and {c} is a column: texts stand in apostrophes")));
+                    return Err(self.source.error(
+                        tree.at,
+                        format!(
+                            "a value is a constant, and {c} is a column: texts stand in apostrophes"
+                        ),
+                    ));
                 }
                 row.push(e);
                 if !self.takes_token(&Token::Comma) {
@@ -203,7 +247,10 @@ impl Text<'_> {
             }
             self.wants_token(&Token::RParen)?;
             if let Some(n) = columns.as_ref().map(Vec::len).filter(|n| *n != row.len()) {
-                return Err(self.source.error(at, format!("{n} columns are named, and this row has {} values", row.len())));
+                return Err(self.source.error(
+                    at,
+                    format!("{n} columns are named, and this row has {} values", row.len()),
+                ));
             }
             rows.push(row);
             if !self.takes_token(&Token::Comma) {

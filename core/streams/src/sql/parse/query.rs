@@ -1,4 +1,5 @@
-//! A query that goes on: SELECT with its joins, groups and windows. Words that SQL has not (EMIT, WITHIN, GRACE, TUMBLE...) are read here.
+//! A query that goes on: SELECT with its joins, groups and windows. Words that SQL has not (EMIT,
+//! WITHIN, GRACE, TUMBLE...) are read here.
 
 use super::super::{From, Item, Join, Place, Places, Query, Windowed};
 use super::cursor::{Text, placed};
@@ -26,7 +27,8 @@ enum Raw {
     Expr(Tree, Option<String>),
 }
 
-/// A query as it is written. Names mean something only when the streams are known, which come later in the text.
+/// A query as it is written. Names mean something only when the streams are known, which come later
+/// in the text.
 struct Clauses {
     items: Vec<Raw>,
     from: From,
@@ -42,11 +44,26 @@ struct Clauses {
 
 impl Text<'_> {
     pub fn query(&mut self) -> Result<Query> {
-        let Clauses { items, from, joins, filter, group_by, window, having, emit, limit, mut places } = self.clauses()?;
-        let sources: Vec<&From> = std::iter::once(&from).chain(joins.iter().map(|j| &j.0.with)).collect();
+        let Clauses {
+            items,
+            from,
+            joins,
+            filter,
+            group_by,
+            window,
+            having,
+            emit,
+            limit,
+            mut places,
+        } = self.clauses()?;
+        let sources: Vec<&From> =
+            std::iter::once(&from).chain(joins.iter().map(|j| &j.0.with)).collect();
         for (i, s) in sources.iter().enumerate().skip(1) {
             if sources[..i].iter().any(|t| t.shown() == s.shown()) {
-                let e = Error::invalid_arg(format!("two streams of the query are called {}: give one an alias", s.shown()));
+                let e = Error::invalid_arg(format!(
+                    "two streams of the query are called {}: give one an alias",
+                    s.shown()
+                ));
                 return Err(places.joins[i - 1].of(&e));
             }
         }
@@ -62,24 +79,46 @@ impl Text<'_> {
         let one = |e: &Option<Tree>| e.as_ref().map(|e| reader.expr(e)).transpose();
         let filter = one(&filter)?;
         if let Some(e) = filter.as_ref().and_then(aggregate_in) {
-            let e = Error::invalid_arg(format!("{e} is an aggregate: conditions on those stand in HAVING, not in WHERE"));
+            let e = Error::invalid_arg(format!(
+                "{e} is an aggregate: conditions on those stand in HAVING, not in WHERE"
+            ));
             return Err(places.filter.of(&e));
         }
         let group_by = group_by.iter().map(|e| reader.expr(e)).collect::<Result<Vec<_>>>()?;
-        if let Some((at, e)) = places.groups.iter().zip(&group_by).find_map(|(at, e)| Some((at, aggregate_in(e)?))) {
-            return Err(at.of(&Error::invalid_arg(format!("{e} is an aggregate and cannot be grouped by"))));
+        if let Some((at, e)) =
+            places.groups.iter().zip(&group_by).find_map(|(at, e)| Some((at, aggregate_in(e)?)))
+        {
+            return Err(
+                at.of(&Error::invalid_arg(format!("{e} is an aggregate and cannot be grouped by")))
+            );
         }
         let having = one(&having)?;
-        let on = |(j, on): &(Join, Tree)| equal(&reader.expr(on)?, j.with.shown()).map_err(|e| placed(on.at).of(&e));
+        let on = |(j, on): &(Join, Tree)| {
+            equal(&reader.expr(on)?, j.with.shown()).map_err(|e| placed(on.at).of(&e))
+        };
         let on: Vec<Vec<(Expr, Expr)>> = joins.iter().map(on).collect::<Result<_>>()?;
-        let joins = joins.iter().map(|j| j.0.clone()).zip(on).map(|(j, on)| Join { on, ..j }).collect();
+        let joins =
+            joins.iter().map(|j| j.0.clone()).zip(on).map(|(j, on)| Join { on, ..j }).collect();
         places.names.extend(scope.seen.take());
-        Ok(Query { items, from: from.clone(), joins, filter, group_by, window, having, emit, limit, places })
+        Ok(Query {
+            items,
+            from: from.clone(),
+            joins,
+            filter,
+            group_by,
+            window,
+            having,
+            emit,
+            limit,
+            places,
+        })
     }
     fn clauses(&mut self) -> Result<Clauses> {
         self.wants("SELECT")?;
         if self.sees("DISTINCT") {
-            return Err(self.unexpected("SELECT DISTINCT never ends over a stream: GROUP BY the columns, with count(*)"));
+            return Err(self.unexpected(
+                "SELECT DISTINCT never ends over a stream: GROUP BY the columns, with count(*)",
+            ));
         }
         let mut places = Places::default();
         let items = self.items(&mut places)?;
@@ -105,7 +144,9 @@ impl Text<'_> {
         }
         for (word, why) in NEVER {
             if self.sees(word) {
-                return Err(self.unexpected(format!("there is no {word} in a query that goes on: {why}")));
+                return Err(
+                    self.unexpected(format!("there is no {word} in a query that goes on: {why}"))
+                );
             }
         }
         Ok(Clauses { items, from, joins, filter, group_by, window, having, emit, limit, places })
@@ -141,7 +182,10 @@ impl Text<'_> {
             self.wants("BY")?;
             loop {
                 let at = self.place();
-                if ["TUMBLE", "HOP", "SESSION", "SLIDE"].iter().any(|w| self.sees_then(w, &Token::LParen)) {
+                if ["TUMBLE", "HOP", "SESSION", "SLIDE"]
+                    .iter()
+                    .any(|w| self.sees_then(w, &Token::LParen))
+                {
                     if window.is_some() {
                         return Err(self.unexpected("a query has one window"));
                     }
@@ -171,7 +215,9 @@ impl Text<'_> {
     }
     fn from(&mut self) -> Result<From> {
         if *self.next() == Token::LParen {
-            return Err(self.unexpected("a query inside a query: CREATE STREAM ... AS SELECT it first, and name it here"));
+            return Err(self.unexpected(
+                "a query inside a query: CREATE STREAM ... AS SELECT it first, and name it here",
+            ));
         }
         let name = self.name("a stream or table")?;
         let alias = self.alias("the stream")?;
@@ -192,7 +238,10 @@ impl Text<'_> {
         } else if self.takes("FULL") {
             How::Outer
         } else if self.sees("RIGHT") || self.sees("CROSS") {
-            return Err(self.unexpected("a join is JOIN, LEFT JOIN or FULL OUTER JOIN: turn the sides of a right join round"));
+            return Err(self.unexpected(
+                "a join is JOIN, LEFT JOIN or FULL OUTER JOIN: turn the sides of a right join \
+                 round",
+            ));
         } else {
             return Ok(None);
         };
@@ -232,7 +281,9 @@ impl Text<'_> {
         self.wants_token(&Token::LParen)?;
         let next = self.second().clone();
         let time = match self.next() {
-            Token::Word(w) if next == Token::Comma && !w.value.eq_ignore_ascii_case("INTERVAL") => Some(w.value.clone()),
+            Token::Word(w) if next == Token::Comma && !w.value.eq_ignore_ascii_case("INTERVAL") => {
+                Some(w.value.clone())
+            }
             _ => None,
         };
         if time.is_some() {
@@ -246,11 +297,17 @@ impl Text<'_> {
             "SLIDE" | "SLIDING" => Window::Sliding { size_ms },
             "HOP" | "HOPPING" => {
                 if !self.takes_token(&Token::Comma) {
-                    return Err(self.unexpected("HOP('10s', '2s') has two lengths: of the window, and from one to the next"));
+                    return Err(self.unexpected(
+                        "HOP('10s', '2s') has two lengths: of the window, and from one to the next",
+                    ));
                 }
                 Window::Hopping { size_ms, advance_ms: self.duration(&word)? }
             }
-            _ => return Err(self.unexpected(format!("{word} is no window: TUMBLE, HOP, SESSION or SLIDE"))),
+            _ => {
+                return Err(
+                    self.unexpected(format!("{word} is no window: TUMBLE, HOP, SESSION or SLIDE"))
+                );
+            }
         };
         self.wants_token(&Token::RParen)?;
         let grace_ms = if self.takes("GRACE") {
@@ -265,7 +322,9 @@ impl Text<'_> {
         if !self.takes("EMIT") {
             return Ok(None);
         }
-        for (word, emit) in [("FINAL", Emit::Final), ("CHANGES", Emit::Changes), ("EVERY", Emit::Every)] {
+        for (word, emit) in
+            [("FINAL", Emit::Final), ("CHANGES", Emit::Changes), ("EVERY", Emit::Every)]
+        {
             if self.takes(word) {
                 return Ok(Some(emit));
             }
@@ -280,17 +339,30 @@ fn equal(on: &Expr, right: &str) -> Result<Vec<(Expr, Expr)>> {
         Expr::Call { name, args } if name == "and" => args.as_slice(),
         _ => std::slice::from_ref(on),
     };
-    let of_right = |e: &Expr| e.columns().iter().all(|c| c.strip_prefix(right).is_some_and(|r| r.starts_with('.')));
-    let of_left = |e: &Expr| !e.columns().iter().any(|c| c.strip_prefix(right).is_some_and(|r| r.starts_with('.')));
+    let of_right = |e: &Expr| {
+        e.columns().iter().all(|c| c.strip_prefix(right).is_some_and(|r| r.starts_with('.')))
+    };
+    let of_left = |e: &Expr| {
+        !e.columns().iter().any(|c| c.strip_prefix(right).is_some_and(|r| r.starts_with('.')))
+    };
     parts
         .iter()
         .map(|p| match p {
-            Expr::Call { name, args } if name == "=" && args.len() == 2 => match (of_left(&args[0]), of_right(&args[1])) {
-                (true, true) => Ok((args[0].clone(), args[1].clone())),
-                _ if of_left(&args[1]) && of_right(&args[0]) => Ok((args[1].clone(), args[0].clone())),
-                _ => Err(Error::invalid_arg(format!("{p}: one side has to be of {right}, written {right}.column, and the other not"))),
-            },
-            _ => Err(Error::invalid_arg(format!("a join is ON a.x = b.y, with AND between several; {p} is something else"))),
+            Expr::Call { name, args } if name == "=" && args.len() == 2 => {
+                match (of_left(&args[0]), of_right(&args[1])) {
+                    (true, true) => Ok((args[0].clone(), args[1].clone())),
+                    _ if of_left(&args[1]) && of_right(&args[0]) => {
+                        Ok((args[1].clone(), args[0].clone()))
+                    }
+                    _ => Err(Error::invalid_arg(format!(
+                        "{p}: one side has to be of {right}, written {right}.column, and the other \
+                         not"
+                    ))),
+                }
+            }
+            _ => Err(Error::invalid_arg(format!(
+                "a join is ON a.x = b.y, with AND between several; {p} is something else"
+            ))),
         })
         .collect()
 }

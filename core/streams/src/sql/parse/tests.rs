@@ -8,10 +8,17 @@ fn statements() {
     // What is written, and its one text; both read as the same statement.
     let rows = [
         (
-            "create stream bids (auction int key, price double, \"when\" timestamp, tags list<string>) with (topic='bids', format='json', key_format='text', timestamp='when', partitions=4, strict=true)",
-            "CREATE STREAM bids (auction int KEY, price float, \"when\" timestamp, tags list<string>) WITH (topic = 'bids', format = 'json', key_format = 'text', timestamp = 'when', partitions = 4, strict = true)",
+            "create stream bids (auction int key, price double, \"when\" timestamp, tags \
+             list<string>) with (topic='bids', format='json', key_format='text', timestamp='when', \
+             partitions=4, strict=true)",
+            "CREATE STREAM bids (auction int KEY, price float, \"when\" timestamp, tags \
+             list<string>) WITH (topic = 'bids', format = 'json', key_format = 'text', timestamp = \
+             'when', partitions = 4, strict = true)",
         ),
-        ("CREATE TABLE users (id VARCHAR(20) PRIMARY KEY, name TEXT, data json)", "CREATE TABLE users (id string KEY, name string, data json)"),
+        (
+            "CREATE TABLE users (id VARCHAR(20) PRIMARY KEY, name TEXT, data json)",
+            "CREATE TABLE users (id string KEY, name string, data json)",
+        ),
         (
             "CREATE GLOBAL TABLE IF NOT EXISTS airlines (code string key, name string)",
             "CREATE GLOBAL TABLE IF NOT EXISTS airlines (code string KEY, name string)",
@@ -26,29 +33,46 @@ fn statements() {
             "CREATE TABLE per_user AS SELECT bidder, count() AS n FROM bids GROUP BY bidder",
         ),
         (
-            "CREATE TABLE hot WITH (topic='hot-items', partitions=2) AS SELECT auction, sum(price) total, avg(price), count(distinct bidder) u FROM bids GROUP BY auction, TUMBLE(ts, '10 seconds') GRACE '1s' HAVING count(*) > 3 EMIT FINAL",
-            "CREATE TABLE hot WITH (topic = 'hot-items', partitions = 2) AS SELECT auction, sum(price) AS total, mean(price), count_distinct(bidder) AS u FROM bids GROUP BY auction, TUMBLE(ts, '10000 ms') GRACE '1000 ms' HAVING (count() > 3) EMIT FINAL",
+            "CREATE TABLE hot WITH (topic='hot-items', partitions=2) AS SELECT auction, sum(price) \
+             total, avg(price), count(distinct bidder) u FROM bids GROUP BY auction, TUMBLE(ts, \
+             '10 seconds') GRACE '1s' HAVING count(*) > 3 EMIT FINAL",
+            "CREATE TABLE hot WITH (topic = 'hot-items', partitions = 2) AS SELECT auction, \
+             sum(price) AS total, mean(price), count_distinct(bidder) AS u FROM bids GROUP BY \
+             auction, TUMBLE(ts, '10000 ms') GRACE '1000 ms' HAVING (count() > 3) EMIT FINAL",
         ),
         (
             "select k, count(*) from s group by hop('10s', interval '2' second), k emit changes",
             "SELECT k, count() FROM s GROUP BY k, HOP('10000 ms', '2000 ms') EMIT CHANGES",
         ),
-        ("select count(*) from s window session (30 seconds) group by k", "SELECT count() FROM s GROUP BY k, SESSION('30000 ms')"),
-        ("select count(*) from s group by slide(ts, '1 hour') emit every", "SELECT count() FROM s GROUP BY SLIDE(ts, '3600000 ms') EMIT EVERY"),
         (
-            "select o.id, p.amount from orders o left join payments p within '10 seconds' grace period '5s' on o.id = p.order_id and p.kind = o.kind",
-            "SELECT \"o.id\", \"p.amount\" FROM orders AS o LEFT JOIN payments AS p WITHIN '10000 ms' GRACE '5000 ms' ON \"o.id\" = \"p.order_id\" AND \"o.kind\" = \"p.kind\"",
+            "select count(*) from s window session (30 seconds) group by k",
+            "SELECT count() FROM s GROUP BY k, SESSION('30000 ms')",
+        ),
+        (
+            "select count(*) from s group by slide(ts, '1 hour') emit every",
+            "SELECT count() FROM s GROUP BY SLIDE(ts, '3600000 ms') EMIT EVERY",
+        ),
+        (
+            "select o.id, p.amount from orders o left join payments p within '10 seconds' grace \
+             period '5s' on o.id = p.order_id and p.kind = o.kind",
+            "SELECT \"o.id\", \"p.amount\" FROM orders AS o LEFT JOIN payments AS p WITHIN '10000 \
+             ms' GRACE '5000 ms' ON \"o.id\" = \"p.order_id\" AND \"o.kind\" = \"p.kind\"",
         ),
         (
             "select a.*, b.v.x.y from a full outer join b within ('1s', '2s') on a.k = b.k",
-            "SELECT a.*, json_get(\"b.v\", '$.x.y') FROM a FULL OUTER JOIN b WITHIN ('1000 ms', '2000 ms') ON \"a.k\" = \"b.k\"",
+            "SELECT a.*, json_get(\"b.v\", '$.x.y') FROM a FULL OUTER JOIN b WITHIN ('1000 ms', \
+             '2000 ms') ON \"a.k\" = \"b.k\"",
         ),
         ("select payload.user.id from s", "SELECT json_get(payload, '$.user.id') FROM s"),
         (
-            "select approx_quantile(delay, 0.99) p99, last_value(x), array_agg(y) from s group by k",
+            "select approx_quantile(delay, 0.99) p99, last_value(x), array_agg(y) from s group by \
+             k",
             "SELECT quantile(delay, 0.99) AS p99, last(x), collect(y) FROM s GROUP BY k",
         ),
-        ("insert into alerts select * from bids where price > 1000", "INSERT INTO alerts SELECT * FROM bids WHERE (price > 1000)"),
+        (
+            "insert into alerts select * from bids where price > 1000",
+            "INSERT INTO alerts SELECT * FROM bids WHERE (price > 1000)",
+        ),
         ("show streams", "SHOW STREAMS"),
         ("show tables;", "SHOW TABLES"),
         ("list topics", "SHOW TOPICS"),
@@ -56,13 +80,25 @@ fn statements() {
         ("explain select * from a", "EXPLAIN SELECT * FROM a"),
         ("terminate query q_1", "TERMINATE q_1"),
         ("drop stream s delete topic", "DROP STREAM s DELETE TOPIC"),
-        ("insert into s values (1, 'x', null), (2, 'y', 1.5)", "INSERT INTO s VALUES (1, 'x', NULL), (2, 'y', 1.5)"),
-        ("insert into s (a, b) values (-1, timestamp '2024-01-01')", "INSERT INTO s (a, b) VALUES (-1, TIMESTAMP '2024-01-01T00:00:00.000Z')"),
+        (
+            "insert into s values (1, 'x', null), (2, 'y', 1.5)",
+            "INSERT INTO s VALUES (1, 'x', NULL), (2, 'y', 1.5)",
+        ),
+        (
+            "insert into s (a, b) values (-1, timestamp '2024-01-01')",
+            "INSERT INTO s (a, b) VALUES (-1, TIMESTAMP '2024-01-01T00:00:00.000Z')",
+        ),
         ("select x from a emit changes limit 3", "SELECT x FROM a EMIT CHANGES LIMIT 3"),
         ("describe \"my stream\"", "DESCRIBE \"my stream\""),
         ("drop table if exists t", "DROP TABLE IF EXISTS t"),
-        ("create or replace stream s as select * from a", "CREATE OR REPLACE STREAM s AS SELECT * FROM a"),
-        ("create or replace table t (id int, n int, primary key (id))", "CREATE OR REPLACE TABLE t (id int KEY, n int)"),
+        (
+            "create or replace stream s as select * from a",
+            "CREATE OR REPLACE STREAM s AS SELECT * FROM a",
+        ),
+        (
+            "create or replace table t (id int, n int, primary key (id))",
+            "CREATE OR REPLACE TABLE t (id int KEY, n int)",
+        ),
         ("describe stream s", "DESCRIBE s"),
         ("describe stream", "DESCRIBE stream"),
         ("select x from a limit 3 emit changes", "SELECT x FROM a EMIT CHANGES LIMIT 3"),
@@ -77,7 +113,9 @@ fn statements() {
 
 #[test]
 fn a_statement_as_data() {
-    let s = parse_one("SELECT k, sum(v) FROM s x WHERE x.v > 1 GROUP BY k, TUMBLE('1m') EMIT FINAL").unwrap();
+    let s =
+        parse_one("SELECT k, sum(v) FROM s x WHERE x.v > 1 GROUP BY k, TUMBLE('1m') EMIT FINAL")
+            .unwrap();
     let want = Query {
         items: vec![
             Item::Expr { expr: Expr::Col("k".into()), name: None },
@@ -87,7 +125,11 @@ fn a_statement_as_data() {
         joins: vec![],
         filter: Some(crate::expr::col("x.v").gt(1)),
         group_by: vec![Expr::Col("k".into())],
-        window: Some(Windowed { window: Window::Tumbling { size_ms: 60_000 }, time: None, grace_ms: None }),
+        window: Some(Windowed {
+            window: Window::Tumbling { size_ms: 60_000 },
+            time: None,
+            grace_ms: None,
+        }),
         having: None,
         emit: Some(Emit::Final),
         limit: None,
@@ -99,10 +141,15 @@ fn a_statement_as_data() {
 #[test]
 fn several_statements() {
     let all = parse("; CREATE STREAM a (x int);; SELECT * FROM a; -- the end\n").unwrap();
-    assert_eq!(all.iter().map(ToString::to_string).collect::<Vec<_>>(), ["CREATE STREAM a (x int)", "SELECT * FROM a"]);
+    assert_eq!(
+        all.iter().map(ToString::to_string).collect::<Vec<_>>(),
+        ["CREATE STREAM a (x int)", "SELECT * FROM a"]
+    );
     assert_eq!(parse("  -- nothing").unwrap(), []);
     assert!(parse_one("").unwrap_err().message().contains("no statement"));
-    assert!(parse_one("SHOW TABLES; SHOW TABLES").unwrap_err().message().contains("the text has 2"));
+    assert!(
+        parse_one("SHOW TABLES; SHOW TABLES").unwrap_err().message().contains("the text has 2")
+    );
 }
 
 #[test]
@@ -111,7 +158,10 @@ fn wrong_statements_say_what_and_where() {
         ("SELCT * FROM a", &["did you mean SELECT?", "line 1, column 1"]),
         ("SELECT * FORM a", &["FROM is wanted", "column 10", "\"FORM a\""]),
         ("SELECT * FROM", &["the name of a stream or table is wanted", "at the end"]),
-        ("CREATE STREAM s AS SELECT * FROM 'a.csv'", &["a file is read by a SELECT without EMIT", "`wellhead load a.csv`", "column 34"]),
+        (
+            "CREATE STREAM s AS SELECT * FROM 'a.csv'",
+            &["a file is read by a SELECT without EMIT", "`wellhead load a.csv`", "column 34"],
+        ),
         ("PRINT a", &["there is no PRINT here: SELECT * FROM name"]),
         ("SELECT * FROM a b c", &["the statement ends before this", "\"c\""]),
         ("SELECT lowr(x) FROM a", &["did you mean lower?", "column 8"]),
@@ -119,7 +169,10 @@ fn wrong_statements_say_what_and_where() {
         ("SELECT * FROM a, b", &["not by a comma"]),
         ("SELECT DISTINCT x FROM a", &["GROUP BY"]),
         ("SELECT x FROM a ORDER BY x", &["no ORDER in a query that goes on"]),
-        ("SELECT x FROM a WHERE x > 1 LIMIT y", &["after LIMIT stands a whole number", "line 1, column 35"]),
+        (
+            "SELECT x FROM a WHERE x > 1 LIMIT y",
+            &["after LIMIT stands a whole number", "line 1, column 35"],
+        ),
         ("INSERT INTO s (a, b) VALUES (1)", &["2 columns are named", "1 values"]),
         ("INSERT INTO s VALUES (a)", &["a value is a constant"]),
         ("INSERT INTO s (a) SELECT a FROM t", &["name them there by AS"]),
@@ -153,13 +206,19 @@ fn wrong_statements_say_what_and_where() {
         ("INSERT bids SELECT 1", &["INTO is wanted"]),
         ("SELECT 'open FROM a", &["Unterminated"]),
         ("SHOW STREAMS;\nSELECT 'open", &["Unterminated", "line 2"]),
-        ("SELECT x FROM a;\nSELECT y FROM a ORDER BY y EMIT CHANGES", &["no ORDER", "line 2, column 17"]),
+        (
+            "SELECT x FROM a;\nSELECT y FROM a ORDER BY y EMIT CHANGES",
+            &["no ORDER", "line 2, column 17"],
+        ),
         ("SELECT x FROM a\nJOIN a ON a.x = a.y", &["alias", "line 2, column 6"]),
         ("SELECT x FROM a\nJOIN b ON a.x > b.x", &["a join is ON", "line 2, column 11"]),
         ("SELECT x FROM a\nWHERE count(*) > 1", &["HAVING", "line 2, column 7"]),
         ("SELECT x FROM a GROUP BY x,\n  sum(y)", &["cannot be grouped by", "line 2, column 3"]),
         ("INSERT INTO s VALUES (1,\n a)", &["a value is a constant", "line 2, column 2"]),
-        ("CREATE TABLE t (id int NOT NULL)", &["NOT is nothing that a topic keeps to", "column 24"]),
+        (
+            "CREATE TABLE t (id int NOT NULL)",
+            &["NOT is nothing that a topic keeps to", "column 24"],
+        ),
         ("CREATE TABLE t (id int, PRIMARY KEY (ident))", &["no column ident", "column 38"]),
         ("CREATE MATERIALIZED VIEW v AS SELECT x FROM a", &["CREATE TABLE name AS SELECT"]),
         ("UPDATE t SET x = 1", &["no UPDATE here", "INSERT a row with the same key"]),
@@ -168,7 +227,8 @@ fn wrong_statements_say_what_and_where() {
     ];
     let mut wrong = Vec::new();
     for (text, parts) in rows {
-        let message = parse(text).map_or_else(|e| e.message().to_owned(), |s| format!("read as {s:?}"));
+        let message =
+            parse(text).map_or_else(|e| e.message().to_owned(), |s| format!("read as {s:?}"));
         if parts.iter().any(|p| !message.contains(p)) {
             wrong.push(format!("{text}: \"{message}\" does not say {parts:?}"));
         }
@@ -176,7 +236,8 @@ fn wrong_statements_say_what_and_where() {
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
-/// Whatever an expression is that is not known here, it is told where it begins: on the second line, behind two spaces.
+/// Whatever an expression is that is not known here, it is told where it begins: on the second
+/// line, behind two spaces.
 #[test]
 fn every_expression_has_its_place() {
     let mut wrong = Vec::new();
@@ -223,7 +284,8 @@ fn every_expression_has_its_place() {
         "X'abc'",
     ] {
         let text = format!("SELECT y,\n  {e} AS x FROM orders EMIT CHANGES");
-        let message = parse(&text).map_or_else(|e| e.message().to_owned(), |s| format!("read as {s:?}"));
+        let message =
+            parse(&text).map_or_else(|e| e.message().to_owned(), |s| format!("read as {s:?}"));
         if !message.contains("(line 2, column 3,") {
             wrong.push(format!("{e}: {message}"));
         }
@@ -234,18 +296,27 @@ fn every_expression_has_its_place() {
 #[test]
 fn rows_and_lists_have_any_length_and_expressions_are_bounded() {
     let rows = "(1, 'x'),".repeat(20_000);
-    let Statement::Values { rows, .. } = parse_one(&format!("INSERT INTO t VALUES {}", rows.trim_end_matches(','))).unwrap() else {
+    let Statement::Values { rows, .. } =
+        parse_one(&format!("INSERT INTO t VALUES {}", rows.trim_end_matches(','))).unwrap()
+    else {
         panic!("VALUES")
     };
     assert_eq!(rows.len(), 20_000);
-    parse_one(&format!("SELECT x FROM a WHERE x IN ({}1) EMIT CHANGES", "2, ".repeat(20_000))).unwrap();
+    parse_one(&format!("SELECT x FROM a WHERE x IN ({}1) EMIT CHANGES", "2, ".repeat(20_000)))
+        .unwrap();
     // What is deep is refused at its place, however it is made deep.
     let chain = |n: usize| format!("a{}", " + a".repeat(n));
-    for e in
-        [chain(2000), format!("f({}) + f({})", chain(1000), chain(2000)), format!("({}{}", format!("{} + (", chain(600)).repeat(5), ")".repeat(6))]
-    {
-        let message = parse(&format!("SHOW TABLES;\nSELECT {e} FROM t")).unwrap_err().message().to_owned();
-        assert!(message.contains("at most 4000 words") && message.contains("(line 2, column"), "{message}");
+    for e in [
+        chain(2000),
+        format!("f({}) + f({})", chain(1000), chain(2000)),
+        format!("({}{}", format!("{} + (", chain(600)).repeat(5), ")".repeat(6)),
+    ] {
+        let message =
+            parse(&format!("SHOW TABLES;\nSELECT {e} FROM t")).unwrap_err().message().to_owned();
+        assert!(
+            message.contains("at most 4000 words") && message.contains("(line 2, column"),
+            "{message}"
+        );
     }
 }
 
@@ -273,7 +344,13 @@ fn a_prompt_waits_for_the_end() {
 
 proptest::proptest! {
     #[test]
-    fn no_text_panics(words in proptest::collection::vec("SELECT|FROM|CREATE|STREAM|TABLE|AS|WITH|GROUP|BY|JOIN|ON|WITHIN|EMIT|FINAL|TUMBLE|\\(|\\)|,|\\*|=|a|b|'1s'|1|\\.|;|é|\"", 0..12)) {
+    fn no_text_panics(
+        words in proptest::collection::vec(
+            "SELECT|FROM|CREATE|STREAM|TABLE|AS|WITH|GROUP|BY|JOIN|ON|WITHIN|EMIT|FINAL|TUMBLE|\
+             \\(|\\)|,|\\*|=|a|b|'1s'|1|\\.|;|é|\"",
+            0..12,
+        ),
+    ) {
         let _ = parse(&words.join(" "));
     }
 }
