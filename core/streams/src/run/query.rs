@@ -12,7 +12,7 @@ use super::{Config, Told, input::input_of, topics};
 use crate::chunk::{Chunk, Op};
 use crate::engine::{Engine, Moves, Options, TaskId};
 use crate::ops::Functions;
-use crate::plan::{Kind, NodeId, NodeOp, Plan};
+use crate::plan::{Checked, Kind, NodeId, NodeOp, Plan};
 use crate::state::rows::{self, Layout, Rows};
 use crate::types::{Schema, Type};
 use parking_lot::Mutex;
@@ -51,6 +51,57 @@ pub struct Query {
     ended: bool,
 }
 
+/// The plan in which a node's rows come out by `OUT`; what the node is, and its columns.
+fn with_output(plan: &Plan, node: NodeId) -> Result<(Arc<Checked>, Kind, Arc<Schema>)> {
+    let mut plan = plan.clone();
+    let (shape, schema) = {
+        let checked = plan.check()?;
+        let at = *checked
+            .of_plan
+            .get(node)
+            .ok_or_else(|| Error::invalid_arg(format!("the plan has no node {node}")))?;
+        (checked.nodes[at].shape, checked.nodes[at].schema.clone())
+    };
+    let from = match shape {
+        Kind::Stream => node,
+        Kind::Table => plan.push(NodeOp::ToStream, vec![node]),
+        Kind::Global => {
+            return Err(Error::invalid_arg("a global table is joined with and not read by itself"));
+        }
+    };
+    plan.push(NodeOp::Foreach { function: OUT.to_owned() }, vec![from]);
+    Ok((Arc::new(plan.check()?), shape, schema))
+}
+
+/// An engine that has all tasks, and whose rows come out into `out`.
+fn engine(
+    checked: &Arc<Checked>,
+    counts: &BTreeMap<String, i32>,
+    out: Arc<Mutex<Vec<Chunk>>>,
+) -> Result<Engine> {
+    let mut functions = Functions::default();
+    functions.chunks.insert(
+        OUT.to_owned(),
+        Arc::new(move |c: &Chunk| {
+            out.lock().push(c.clone());
+            Ok(())
+        }),
+    );
+    let mut engine = Engine::new(
+        checked.clone(),
+        functions,
+        Options { past_max: 0, ..Options::new("query") },
+        counts,
+        Moves::Local,
+    )?;
+    for (subtopology, n) in engine.partitions().to_vec().into_iter().enumerate() {
+        for partition in 0..n {
+            engine.open(TaskId { subtopology, partition })?;
+        }
+    }
+    Ok(engine)
+}
+
 impl Query {
     /// Begins to read for the rows of a node of the plan. `client` are properties of the
     /// connection. An error when a topic is not there.
@@ -61,53 +112,14 @@ impl Query {
         until: Until,
         timeout: Duration,
     ) -> Result<Query> {
-        let mut plan = plan.clone();
-        let (shape, schema) = {
-            let checked = plan.check()?;
-            let at = *checked
-                .of_plan
-                .get(node)
-                .ok_or_else(|| Error::invalid_arg(format!("the plan has no node {node}")))?;
-            (checked.nodes[at].shape, checked.nodes[at].schema.clone())
-        };
-        let from = match shape {
-            Kind::Stream => node,
-            Kind::Table => plan.push(NodeOp::ToStream, vec![node]),
-            Kind::Global => {
-                return Err(Error::invalid_arg(
-                    "a global table is joined with and not read by itself",
-                ));
-            }
-        };
-        plan.push(NodeOp::Foreach { function: OUT.to_owned() }, vec![from]);
-        let checked = Arc::new(plan.check()?);
+        let (checked, shape, schema) = with_output(plan, node)?;
         let mut config = Config::new("query", "");
         config.client = client.to_vec();
         let (_bell, ending) = bell();
         let cluster = Network::new(Clients::new(client)?, timeout, ending)?;
         let counts = topics::sources(&cluster, &checked, &config)?;
         let rows: Arc<Mutex<Vec<Chunk>>> = Arc::default();
-        let mut functions = Functions::default();
-        let out = rows.clone();
-        functions.chunks.insert(
-            OUT.to_owned(),
-            Arc::new(move |c: &Chunk| {
-                out.lock().push(c.clone());
-                Ok(())
-            }),
-        );
-        let mut engine = Engine::new(
-            checked.clone(),
-            functions,
-            Options { past_max: 0, ..Options::new("query") },
-            &counts,
-            Moves::Local,
-        )?;
-        for (subtopology, n) in engine.partitions().to_vec().into_iter().enumerate() {
-            for partition in 0..n {
-                engine.open(TaskId { subtopology, partition })?;
-            }
-        }
+        let mut engine = engine(&checked, &counts, rows.clone())?;
         let (mut all, mut globals, mut latest) = (Vec::new(), HashSet::new(), BTreeSet::new());
         for (at, s) in checked.sources() {
             for p in 0..counts[&s.topic] {

@@ -317,38 +317,34 @@ impl Parser {
         Ok(self.add(node))
     }
     fn complex(&mut self, kind: &str, v: &Value, namespace: &str) -> Result<Id> {
-        match kind {
-            "array" => {
-                let of = self.node(&v["items"], namespace)?;
-                return Ok(self.add(Node::Array(of)));
+        let node = match kind {
+            "array" => Node::Array(self.node(&v["items"], namespace)?),
+            "map" => Node::Map(self.node(&v["values"], namespace)?),
+            "record" | "error" | "enum" | "fixed" => return self.define(kind, v, namespace),
+            _ => return self.logical(kind, v, namespace),
+        };
+        Ok(self.add(node))
+    }
+    /// A type by its name, or the logical type that stands on it.
+    fn logical(&mut self, kind: &str, v: &Value, namespace: &str) -> Result<Id> {
+        let id = self.named(kind, namespace)?;
+        let logical = match (&self.nodes[id], v["logicalType"].as_str()) {
+            (Node::Int, Some("date")) => Node::Date,
+            (Node::Long, Some("timestamp-millis" | "local-timestamp-millis")) => Node::Time(1),
+            (Node::Long, Some("timestamp-micros" | "local-timestamp-micros")) => Node::Time(1000),
+            (Node::Long, Some("timestamp-nanos" | "local-timestamp-nanos")) => {
+                Node::Time(1_000_000)
             }
-            "map" => {
-                let of = self.node(&v["values"], namespace)?;
-                return Ok(self.add(Node::Map(of)));
-            }
-            "record" | "error" | "enum" | "fixed" => {}
-            _ => {
-                let id = self.named(kind, namespace)?;
-                let logical = match (&self.nodes[id], v["logicalType"].as_str()) {
-                    (Node::Int, Some("date")) => Node::Date,
-                    (Node::Long, Some("timestamp-millis" | "local-timestamp-millis")) => {
-                        Node::Time(1)
-                    }
-                    (Node::Long, Some("timestamp-micros" | "local-timestamp-micros")) => {
-                        Node::Time(1000)
-                    }
-                    (Node::Long, Some("timestamp-nanos" | "local-timestamp-nanos")) => {
-                        Node::Time(1_000_000)
-                    }
-                    (Node::Bytes, Some("decimal")) => match decimal(v, None) {
-                        Some(node) => node,
-                        None => return Ok(id),
-                    },
-                    _ => return Ok(id),
-                };
-                return Ok(self.add(logical));
-            }
-        }
+            (Node::Bytes, Some("decimal")) => match decimal(v, None) {
+                Some(node) => node,
+                None => return Ok(id),
+            },
+            _ => return Ok(id),
+        };
+        Ok(self.add(logical))
+    }
+    /// A type that gets a name here.
+    fn define(&mut self, kind: &str, v: &Value, namespace: &str) -> Result<Id> {
         let name = v["name"].as_str().ok_or_else(|| wrong(format!("a {kind} without a name")))?;
         let name = full(name, v["namespace"].as_str().unwrap_or(namespace));
         let namespace = name.rsplit_once('.').map_or("", |(n, _)| n).to_owned();

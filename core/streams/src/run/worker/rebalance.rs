@@ -46,16 +46,7 @@ impl Worker {
         let begun = self.clock.mono_ms();
         r.assigned = list.iter().map(TopicPartitionOffset::tp).collect();
         (r.onlooks, r.onlooker) = (r.assigned.is_empty(), None);
-        let complete = r.assigned == r.all;
-        let mut tasks: BTreeSet<TaskId> =
-            r.assigned.iter().filter_map(|t| r.engine.task_of(&t.topic, t.partition)).collect();
-        // Tasks of a subtopology that no topic of its own feeds yet belong to whoever has
-        // everything.
-        if complete {
-            for (subtopology, n) in r.engine.partitions().iter().enumerate() {
-                tasks.extend((0..*n).map(|partition| TaskId { subtopology, partition }));
-            }
-        }
+        let tasks = Self::assigned_tasks(r);
         r.close_tasks(|id| tasks.contains(&id));
         let mut wanted = self.wanted(&r.engine, &tasks);
         let committed = Self::committed(r, &mut wanted, r.assigned.iter().cloned())?;
@@ -89,7 +80,32 @@ impl Worker {
         r.metrics.kept_tasks = tasks_kept;
         r.metrics.restored_snapshot = restored.from_snapshot;
         r.metrics.restored_changelog = restored.from_changelog;
+        self.go_on(r, &committed)?;
+        self.choose_moves(r)?;
+        self.status.set(State::Running);
+        Ok(())
+    }
 
+    /// The tasks of the partitions that are assigned.
+    fn assigned_tasks(r: &Running) -> BTreeSet<TaskId> {
+        let mut tasks: BTreeSet<TaskId> =
+            r.assigned.iter().filter_map(|t| r.engine.task_of(&t.topic, t.partition)).collect();
+        // Tasks of a subtopology that no topic of its own feeds yet belong to whoever has
+        // everything.
+        if r.assigned == r.all {
+            for (subtopology, n) in r.engine.partitions().iter().enumerate() {
+                tasks.extend((0..*n).map(|partition| TaskId { subtopology, partition }));
+            }
+        }
+        tasks
+    }
+
+    /// Reads each assigned partition from what was committed, or from where its source begins.
+    fn go_on(
+        &self,
+        r: &mut Running,
+        committed: &BTreeMap<TopicPartition, TopicPartitionOffset>,
+    ) -> Result<()> {
         let latest: BTreeSet<&str> = self
             .plan
             .sources()
@@ -113,6 +129,12 @@ impl Worker {
         r.consumer.assign(&places)?;
         // A pause belongs to the partition and outlives its assignment.
         r.consumer.resume(&r.assigned.iter().cloned().collect::<Vec<_>>())?;
+        Ok(())
+    }
+
+    /// Who has all partitions moves rows in memory, once the topics of moves are read to the end.
+    fn choose_moves(&self, r: &mut Running) -> Result<()> {
+        let complete = r.assigned == r.all;
         r.draining = None;
         if complete && !r.move_topics.is_empty() {
             // Rows that are still in the topics come before those that move in memory.
@@ -131,7 +153,6 @@ impl Worker {
         } else if complete {
             r.engine.set_moves(Moves::Local);
         }
-        self.status.set(State::Running);
         Ok(())
     }
 

@@ -26,24 +26,10 @@ pub(super) fn join(
         j.on.iter()
             .map(|(l, r)| Ok((scope.resolve(l)?, right_scope.resolve(r)?)))
             .collect::<Result<Vec<_>>>()?;
-    if (left.table || right.table) && j.within.is_some() {
-        return Err(Error::invalid_arg(format!(
-            "WITHIN is for two streams, and one side of the join with {name} is a table"
-        )));
-    }
+    sides_fit(j, &left, &right)?;
     let Keyed { nodes: [left_node, right_node], lookup, right_key, looks_up } = if right.table {
         by_table_key(plan, name, &left, &right, &pairs)?
     } else {
-        if left.table {
-            return Err(Error::invalid_arg(format!(
-                "a table is not joined with the stream {name}: put the stream first"
-            )));
-        }
-        if j.within.is_none() {
-            return Err(Error::invalid_arg(format!(
-                "two streams are joined WITHIN a time: JOIN {name} WITHIN '10 seconds' ON ..."
-            )));
-        }
         by_pairs(plan, &left, &right, &pairs)
     };
     let on = looks_up.then(|| lookup.clone());
@@ -96,6 +82,27 @@ pub(super) fn join(
         time: None,
         grace_ms: left.grace_ms.max(right.grace_ms),
     })
+}
+
+/// A stream comes first, and WITHIN is said exactly where both are streams.
+fn sides_fit(j: &sql::Join, left: &Relation, right: &Relation) -> Result<()> {
+    let name = j.with.shown();
+    if (left.table || right.table) && j.within.is_some() {
+        return Err(Error::invalid_arg(format!(
+            "WITHIN is for two streams, and one side of the join with {name} is a table"
+        )));
+    }
+    if left.table && !right.table {
+        return Err(Error::invalid_arg(format!(
+            "a table is not joined with the stream {name}: put the stream first"
+        )));
+    }
+    if !right.table && j.within.is_none() {
+        return Err(Error::invalid_arg(format!(
+            "two streams are joined WITHIN a time: JOIN {name} WITHIN '10 seconds' ON ..."
+        )));
+    }
+    Ok(())
 }
 
 /// The two sides under the keys by which they meet.
