@@ -1,10 +1,14 @@
 //! Stream processing over any Kafka-protocol log: a plan of operators, run by tasks over columns.
 //!
-//! `types`, `chunk`, `decimal`: columns. `expr`: expressions. `format`: bytes of records to columns
-//! and back. `plan`: what is to be done, checked and named. `ops`, `agg`, `state`: how. `engine`:
-//! tasks, time and the commit barrier, pure. `driver`: the engine without a broker, for tests.
-//! Everything here takes time and input as arguments; `run` alone talks to a broker and looks at a
-//! clock, and `registry` to a schema registry.
+//! - `types`, `chunk`, `decimal`, `headers`: columns. `expr`: expressions over them.
+//! - `format`: bytes of records to columns and back.
+//! - `plan`: what is to be done, checked and named; `build` and `sql` make one.
+//! - `ops`, `agg`, `state`: how it is done. `told`: what became of rows that are in no answer.
+//! - `engine`: tasks, time and the commit barrier. `driver`: the engine without a broker, for
+//!   tests.
+//!
+//! All of these take time and input as arguments, and none names `run` or the client: `run` alone
+//! talks to a broker and looks at a clock, and `registry` to a schema registry.
 
 pub mod agg;
 mod avro_text;
