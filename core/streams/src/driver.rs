@@ -258,7 +258,7 @@ impl TestDriver {
         for id in &tasks {
             for s in self.engine.stores(*id) {
                 self.engine.scan(*id, &s.name, &mut |k, v| {
-                    changes.push((*id, s.name.clone(), k.to_vec(), v.to_vec()))
+                    changes.push((*id, s.name.clone(), k.to_vec(), v.to_vec()));
                 })?;
                 times.push((
                     *id,

@@ -128,7 +128,7 @@ fn joins_by_a_foreign_key() {
     // One partition of each: rows go where the partitioner says.
     let mut d = driver(&b, &[]);
     let mut give = |topic: &str, k: &str, v: Value| {
-        d.pipe(topic, Some(k.as_bytes()), Some(v.to_string().as_bytes()), 5).unwrap()
+        d.pipe(topic, Some(k.as_bytes()), Some(v.to_string().as_bytes()), 5).unwrap();
     };
     for (i, k) in ["a1", "a2", "a3", "b"].into_iter().enumerate() {
         give("left", k, json!({"n": i, "of": format!("x{}", i % 2)}));

@@ -488,7 +488,7 @@ fn mistakes_are_found_before_anything_runs() {
         (
             "needs a window",
             Box::new(|b| {
-                clicks(b).group_by(&["user"]).emit(Emit::Final).agg(&[count("n")]).to("out")
+                clicks(b).group_by(&["user"]).emit(Emit::Final).agg(&[count("n")]).to("out");
             }),
         ),
         ("did you mean", Box::new(|b| clicks(b).group_by(&["uzer"]).agg(&[count("n")]).to("out"))),
@@ -503,7 +503,7 @@ fn mistakes_are_found_before_anything_runs() {
                     .group_by(&["user"])
                     .window(hop(MS(10), MS(20)))
                     .agg(&[count("n")])
-                    .to("out")
+                    .to("out");
             }),
         ),
         ("not a topic's name", Box::new(|b| clicks(b).to("out/side"))),
@@ -513,7 +513,7 @@ fn mistakes_are_found_before_anything_runs() {
         (
             "two columns named",
             Box::new(|b| {
-                b.stream(Source::json("x", &[("a", Type::Int), ("a", Type::Int)])).to("out")
+                b.stream(Source::json("x", &[("a", Type::Int), ("a", Type::Int)])).to("out");
             }),
         ),
         (

@@ -72,7 +72,7 @@ impl Told {
         match self.entries.iter_mut().find(|e| e.fate == fate && e.source == source) {
             Some(e) => e.count += count,
             None => {
-                self.entries.push(Entry { fate, source: source.to_owned(), count, first: first() })
+                self.entries.push(Entry { fate, source: source.to_owned(), count, first: first() });
             }
         }
     }

@@ -37,7 +37,7 @@ fn send(p: &Producer, r: &ProducerRecord<'_>) -> Result<()> {
         match p.send(r) {
             Ok(()) => return Ok(()),
             Err(e) if e.code == wellhead_streams::Code::QUEUE_FULL => {
-                drop(p.poll_reports(10_000, Duration::from_millis(50)))
+                drop(p.poll_reports(10_000, Duration::from_millis(50)));
             }
             Err(e) => return Err(e),
         }

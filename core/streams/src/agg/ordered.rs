@@ -145,9 +145,9 @@ impl Function for ByTimeOfTable {
         for (i, s) in slots.iter().enumerate() {
             let s = &mut states[*s as usize];
             if by > 0 {
-                s.put((times[i], s.next), values.get(i))
+                s.put((times[i], s.next), values.get(i));
             } else {
-                s.take_back(values.get(i))
+                s.take_back(values.get(i));
             }
         }
         Ok(())

@@ -298,7 +298,7 @@ pub(crate) fn write_value(
             let _ = write!(out, "{x:?}");
         }
         Type::Decimal { scale, .. } => {
-            decimal::write(a.as_primitive::<Decimal128Type>().value(row), *scale, out)
+            decimal::write(a.as_primitive::<Decimal128Type>().value(row), *scale, out);
         }
         Type::String if quoted => json::quote(a.as_string::<i32>().value(row), out),
         Type::String | Type::Json => out.push_str(a.as_string::<i32>().value(row)),

@@ -76,7 +76,7 @@ fn parse_parts(text: &str, calendar: bool) -> Result<(i64, f64)> {
             None => {
                 total += number
                     * unit_millis(&after[..letters]).map_err(|e| wrong(e.message().to_owned()))?
-                        as f64
+                        as f64;
             }
         }
         rest = after[letters..].trim_start();

@@ -88,7 +88,7 @@ pub(crate) fn path_text(steps: &[Step]) -> String {
             Step::Key(k)
                 if !k.is_empty() && k.bytes().all(|c| c.is_ascii_alphanumeric() || c == b'_') =>
             {
-                out.extend([".", k])
+                out.extend([".", k]);
             }
             Step::Key(k) => out.extend(["[\"", &k.replace('"', "\"\""), "\"]"]),
         }

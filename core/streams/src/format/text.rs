@@ -99,21 +99,22 @@ pub(super) fn read(text: &str, column: &mut Column) -> Result<(), String> {
 pub(super) fn write(ty: &Type, column: &ArrayRef, row: usize, out: &mut Vec<u8>) {
     match ty {
         Type::String | Type::Json => {
-            out.extend_from_slice(column.as_string::<i32>().value(row).as_bytes())
+            out.extend_from_slice(column.as_string::<i32>().value(row).as_bytes());
         }
         Type::Bytes => super::write_base64(column.as_binary::<i32>().value(row), out),
         Type::Int => {
-            write!(out, "{}", super::integers(column)[row]).expect("a vector takes what is written")
+            write!(out, "{}", super::integers(column)[row])
+                .expect("a vector takes what is written");
         }
         // Debug keeps the ".0" of a whole number and turns to exponents where the digits would go
         // on; both read back to the same double.
         Type::Float => write!(out, "{:?}", column.as_primitive::<Float64Type>().value(row))
             .expect("a vector takes what is written"),
         Type::Decimal { scale, .. } => {
-            decimal::write_bytes(column.as_primitive::<Decimal128Type>().value(row), *scale, out)
+            decimal::write_bytes(column.as_primitive::<Decimal128Type>().value(row), *scale, out);
         }
         Type::Bool => {
-            out.extend_from_slice(if column.as_boolean().value(row) { b"true" } else { b"false" })
+            out.extend_from_slice(if column.as_boolean().value(row) { b"true" } else { b"false" });
         }
         Type::Timestamp => calendar::write(super::integers(column)[row], out),
         Type::List(_) => unreachable!("a list has no text; the encoder was not made"),

@@ -123,7 +123,7 @@ fn state_and_timers_also_over_a_restart() {
             }
         };
         let pipe = |d: &mut TestDriver, k: &str, v: &str, t: i64| {
-            d.pipe("in", Some(k.as_bytes()), Some(v.as_bytes()), t).unwrap()
+            d.pipe("in", Some(k.as_bytes()), Some(v.as_bytes()), t).unwrap();
         };
         pipe(&mut d, "a", "x", 5);
         step(0, &mut d);

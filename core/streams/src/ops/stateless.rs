@@ -105,10 +105,10 @@ impl Operator for Filter {
         for i in 0..chunk.len() {
             match ops[i] {
                 Op::Before if i + 1 < chunk.len() && passes(i) && !passes(i + 1) => {
-                    out[i] = Op::Delete
+                    out[i] = Op::Delete;
                 }
                 Op::After if i > 0 && ops[i - 1] == Op::Before && passes(i) && !passes(i - 1) => {
-                    out[i] = Op::Insert
+                    out[i] = Op::Insert;
                 }
                 _ => {}
             }

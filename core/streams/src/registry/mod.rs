@@ -136,7 +136,7 @@ impl Registry {
             for address in &self.addresses {
                 match address.ask(&question, None) {
                     Ok(said) if said.status == 429 || said.status >= 500 => {
-                        why = format!("{} {}", said.status, text(&said.body))
+                        why = format!("{} {}", said.status, text(&said.body));
                     }
                     Ok(said) if said.status / 100 == 2 => {
                         let value = serde_json::from_slice(&said.body);

@@ -116,12 +116,12 @@ impl Config {
                 "replication.factor" => {
                     c.replication = v
                         .parse()
-                        .map_err(|_| Error::invalid_arg(format!("{k}={v}: a number is needed")))?
+                        .map_err(|_| Error::invalid_arg(format!("{k}={v}: a number is needed")))?;
                 }
                 "create.sources" => {
                     c.create_sources = v.parse().map_err(|_| {
                         Error::invalid_arg(format!("{k}={v}: true or false is needed"))
-                    })?
+                    })?;
                 }
                 "poll.records" => c.poll_records = number()?.max(1) as usize,
                 "processing.guarantee" if v == "at_least_once" => {}

@@ -278,7 +278,7 @@ impl Worker {
                     }
                     Event::Error(e) if ends(&e) => return Err(e),
                     Event::Error(e) => {
-                        tracing::warn!("while global tables are read: {}", e.message())
+                        tracing::warn!("while global tables are read: {}", e.message());
                     }
                     _ => {}
                 }

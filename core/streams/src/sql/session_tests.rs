@@ -48,8 +48,8 @@ fn a_filter_and_new_columns() {
 #[test]
 fn groups_windows_and_having() {
     let s = session(
-        "CREATE TABLE sums AS SELECT left(user, 1) AS initial, sum(n) AS total, count(*) + 1 AS more, \
-         window_end AS till
+        "CREATE TABLE sums AS SELECT left(user, 1) AS initial, sum(n) AS total, \
+         count(*) + 1 AS more, window_end AS till
          FROM clicks GROUP BY initial, TUMBLE(ts, '10 seconds') HAVING count(*) > 1 EMIT FINAL",
     );
     let mut d = TestDriver::new(s.plan(), Functions::default()).unwrap();

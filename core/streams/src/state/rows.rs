@@ -174,11 +174,11 @@ impl Col<'_> {
             Col::Int(a) => out.extend_from_slice(&(a.value(row) as u64 ^ SIGN).to_be_bytes()),
             Col::Time(a) => out.extend_from_slice(&(a.value(row) as u64 ^ SIGN).to_be_bytes()),
             Col::Float(a) if layout == Layout::Ordered => {
-                out.extend_from_slice(&float_ordered(one_of_equals(a.value(row))).to_be_bytes())
+                out.extend_from_slice(&float_ordered(one_of_equals(a.value(row))).to_be_bytes());
             }
             Col::Float(a) => out.extend_from_slice(&float_ordered(a.value(row)).to_be_bytes()),
             Col::Decimal(a) => {
-                out.extend_from_slice(&(a.value(row) as u128 ^ WIDE_SIGN).to_be_bytes())
+                out.extend_from_slice(&(a.value(row) as u128 ^ WIDE_SIGN).to_be_bytes());
             }
             Col::Text(a) => text(out, a.value(row).as_bytes()),
             Col::Bytes(a) => text(out, a.value(row)),

@@ -481,7 +481,7 @@ impl<'a> Cursor<'a> {
                 if *column.ty() == Type::Float { column.float(x as f64) } else { column.int(x) }
             }
             Node::Date | Node::Time(_) if *column.ty() == Type::String => {
-                column.bytes_with(|to| self.digits(node, to))?
+                column.bytes_with(|to| self.digits(node, to))?;
             }
             Node::Date | Node::Time(_) => column.int(self.millis(node)?),
             Node::Float => column.float(f64::from(f32::from_le_bytes(self.array()?))),
@@ -548,7 +548,7 @@ impl<'a> Cursor<'a> {
             Node::Float => put(&f32::from_le_bytes(self.array()?), to),
             Node::Double => put(&f64::from_le_bytes(self.array()?), to),
             Node::Decimal { scale, size, .. } => {
-                decimal::write_bytes(self.units(*size)?, *scale, to)
+                decimal::write_bytes(self.units(*size)?, *scale, to);
             }
             Node::Default(bytes, of) => Cursor::new(schema, bytes).json(*of, to, depth)?,
             Node::Never(why) => return Err(why.clone()),

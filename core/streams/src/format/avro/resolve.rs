@@ -255,20 +255,20 @@ fn value(schema: &Schema, id: Id, v: &Value, out: &mut Vec<u8>, depth: u32) -> R
         (Node::Null, Value::Null) => {}
         (Node::Bool, Value::Bool(b)) => out.push(u8::from(*b)),
         (Node::Int | Node::Long | Node::Date | Node::Time(_), Value::Number(n)) => {
-            long(n.as_i64().ok_or_else(wrong)?, out)
+            long(n.as_i64().ok_or_else(wrong)?, out);
         }
         (Node::Float, Value::Number(n)) => {
-            out.extend_from_slice(&(n.as_f64().ok_or_else(wrong)? as f32).to_le_bytes())
+            out.extend_from_slice(&(n.as_f64().ok_or_else(wrong)? as f32).to_le_bytes());
         }
         (Node::Double, Value::Number(n)) => {
-            out.extend_from_slice(&n.as_f64().ok_or_else(wrong)?.to_le_bytes())
+            out.extend_from_slice(&n.as_f64().ok_or_else(wrong)?.to_le_bytes());
         }
         // JSON has no number for NaN and the infinities.
         (Node::Float, Value::String(s)) => {
-            out.extend(s.parse::<f32>().map_err(|_| wrong())?.to_le_bytes())
+            out.extend(s.parse::<f32>().map_err(|_| wrong())?.to_le_bytes());
         }
         (Node::Double, Value::String(s)) => {
-            out.extend(s.parse::<f64>().map_err(|_| wrong())?.to_le_bytes())
+            out.extend(s.parse::<f64>().map_err(|_| wrong())?.to_le_bytes());
         }
         (Node::String, Value::String(s)) => prefixed(s.as_bytes(), out),
         (Node::Bytes | Node::Fixed(_) | Node::Decimal { .. }, Value::String(s)) => {
@@ -281,13 +281,13 @@ fn value(schema: &Schema, id: Id, v: &Value, out: &mut Vec<u8>, depth: u32) -> R
                     return Err(wrong());
                 }
                 Node::Fixed(_) | Node::Decimal { size: Some(_), .. } => {
-                    out.extend_from_slice(&bytes)
+                    out.extend_from_slice(&bytes);
                 }
                 _ => prefixed(&bytes, out),
             }
         }
         (Node::Enum(symbols), Value::String(s)) => {
-            long(symbols.iter().position(|x| x == s).ok_or_else(wrong)? as i64, out)
+            long(symbols.iter().position(|x| x == s).ok_or_else(wrong)? as i64, out);
         }
         (Node::Array(of), Value::Array(items)) => {
             if !items.is_empty() {

@@ -58,7 +58,7 @@ fn canonical(v: &Value, namespace: &str, out: &mut String) {
                         "{{\"name\":{},\"type\":\"fixed\",\"size\":{}",
                         text(&name),
                         v["size"]
-                    )
+                    );
                 }
                 "record" | "error" => {
                     _ = write!(out, "{{\"name\":{},\"type\":\"{kind}\",\"fields\":", text(&name));

@@ -91,13 +91,13 @@ impl Writer {
                             "column \"{}\", row {row}: {e}",
                             self.fields[*i].name
                         ))
-                    })?
+                    })?;
                 }
                 Plan::Record(None, inner) => self.record(inner, columns, row, out)?,
                 Plan::Record(Some((null, _, within)), _)
                     if within.iter().all(|i| columns[*i].is_null(row)) =>
                 {
-                    long(*null as i64, out)
+                    long(*null as i64, out);
                 }
                 Plan::Record(Some((_, branch, _)), inner) => {
                     long(*branch as i64, out);
@@ -135,7 +135,7 @@ impl Writer {
             (Node::Null, _) if column.is_null(row) => {}
             (Node::Null, _) => return Err("a value where the schema allows null only".into()),
             (Node::String, Type::Json) if column.is_valid(row) => {
-                prefixed(column.as_string::<i32>().value(row).as_bytes(), out)
+                prefixed(column.as_string::<i32>().value(row).as_bytes(), out);
             }
             (_, Type::Json) => {
                 let v = if column.is_null(row) {
@@ -155,14 +155,14 @@ impl Writer {
                 integer(node, x as i64, out)?;
             }
             (Node::Int | Node::Long | Node::Date | Node::Time(_), _) => {
-                integer(node, integers(column)[row], out)?
+                integer(node, integers(column)[row], out)?;
             }
             (Node::Float | Node::Double, Type::Int) => {
                 let x = integers(column)[row] as f64;
                 if *node == Node::Float {
-                    out.extend_from_slice(&(x as f32).to_le_bytes())
+                    out.extend_from_slice(&(x as f32).to_le_bytes());
                 } else {
-                    out.extend_from_slice(&x.to_le_bytes())
+                    out.extend_from_slice(&x.to_le_bytes());
                 }
             }
             (Node::Float, _) => out.extend_from_slice(
@@ -193,7 +193,7 @@ impl Writer {
                 self.json(inner, &Value::from(text), out)?;
             }
             (Node::Decimal { .. }, Type::String) => {
-                self.json(inner, &Value::from(column.as_string::<i32>().value(row)), out)?
+                self.json(inner, &Value::from(column.as_string::<i32>().value(row)), out)?;
             }
             (Node::Array(of), Type::List(t)) => {
                 let list = column.as_list::<i32>();
@@ -227,10 +227,10 @@ impl Writer {
                 integer(node, n.as_i64().unwrap_or_default(), out)?;
             }
             (Node::Float, Value::Number(n)) => {
-                out.extend_from_slice(&(n.as_f64().unwrap_or_default() as f32).to_le_bytes())
+                out.extend_from_slice(&(n.as_f64().unwrap_or_default() as f32).to_le_bytes());
             }
             (Node::Double, Value::Number(n)) => {
-                out.extend_from_slice(&n.as_f64().unwrap_or_default().to_le_bytes())
+                out.extend_from_slice(&n.as_f64().unwrap_or_default().to_le_bytes());
             }
             (Node::Decimal { precision, scale, size }, Value::String(_) | Value::Number(_)) => {
                 let text = v.as_str().map_or_else(|| v.to_string(), str::to_owned);
@@ -346,7 +346,7 @@ fn bytes(node: &Node, x: &[u8], out: &mut Vec<u8>) -> Result<(), String> {
         Node::Bytes | Node::Decimal { size: None, .. } => prefixed(x, out),
         Node::Rest => out.extend_from_slice(x),
         Node::Fixed(n) | Node::Decimal { size: Some(n), .. } if *n == x.len() => {
-            out.extend_from_slice(x)
+            out.extend_from_slice(x);
         }
         Node::Fixed(n) | Node::Decimal { size: Some(n), .. } => {
             return Err(format!("{} bytes where the schema has {n}", x.len()));

@@ -143,10 +143,10 @@ fn value(text: &[u8], escaped: bool, column: &mut Column) -> Result<(), String> 
         Type::Json => column.bytes(text)?,
         Type::String if first == b'"' => string(text, escaped, column)?,
         Type::Int if number => {
-            column.int(int(text).ok_or_else(|| not(text, "an integer of 64 bits"))?)
+            column.int(int(text).ok_or_else(|| not(text, "an integer of 64 bits"))?);
         }
         Type::Timestamp if number => {
-            column.int(int(text).ok_or_else(|| not(text, "a whole number of milliseconds"))?)
+            column.int(int(text).ok_or_else(|| not(text, "a whole number of milliseconds"))?);
         }
         Type::Timestamp if first == b'"' => {
             let ms = plain(text, escaped)
@@ -154,12 +154,12 @@ fn value(text: &[u8], escaped: bool, column: &mut Column) -> Result<(), String> 
             column.int(ms);
         }
         Type::Float if number => {
-            column.float(float(text).ok_or_else(|| not(text, "within a double's range"))?)
+            column.float(float(text).ok_or_else(|| not(text, "within a double's range"))?);
         }
         Type::Decimal { .. } if number => column.decimal_text(text)?,
         // Programs that care for their digits write them as text.
         Type::Decimal { .. } if first == b'"' => {
-            column.decimal_text(plain(text, escaped)?.as_bytes())?
+            column.decimal_text(plain(text, escaped)?.as_bytes())?;
         }
         Type::Bool if matches!(first, b't' | b'f') => column.bool(first == b't'),
         Type::Bytes if first == b'"' => base64_text(plain(text, escaped)?.as_bytes(), column)?,

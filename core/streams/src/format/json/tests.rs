@@ -91,10 +91,14 @@ fn each_type_takes() {
         match want {
             "error" => assert!(got.is_err(), "{f} of {text}: {got:?}"),
             r#""éé""# => {
-                assert_eq!(got, Ok("é😀é😀 and some more text to be longer than a word".into()))
+                assert_eq!(got, Ok("é😀é😀 and some more text to be longer than a word".into()));
             }
             _ => {
-                assert_eq!(got.as_ref().map(Value::to_string).as_deref(), Ok(want), "{f} of {text}")
+                assert_eq!(
+                    got.as_ref().map(Value::to_string).as_deref(),
+                    Ok(want),
+                    "{f} of {text}"
+                );
             }
         }
     }

@@ -39,12 +39,12 @@ pub(crate) fn write_value(ty: &Type, column: &ArrayRef, row: usize, out: &mut Ve
     }
     match ty {
         Type::Bool => {
-            out.extend_from_slice(if column.as_boolean().value(row) { b"true" } else { b"false" })
+            out.extend_from_slice(if column.as_boolean().value(row) { b"true" } else { b"false" });
         }
         Type::Int | Type::Timestamp => json(&integers(column)[row], out),
         Type::Float => json(&column.as_primitive::<Float64Type>().value(row), out),
         Type::Decimal { scale, .. } => {
-            decimal::write_bytes(column.as_primitive::<Decimal128Type>().value(row), *scale, out)
+            decimal::write_bytes(column.as_primitive::<Decimal128Type>().value(row), *scale, out);
         }
         Type::String => json(column.as_string::<i32>().value(row), out),
         Type::Json => one_line(column.as_string::<i32>().value(row).as_bytes(), out),

@@ -94,10 +94,10 @@ impl Set {
         let wrong = || format!("{v} does not fit the field");
         match (f.kind, v) {
             (Kind::Double, Value::Number(n)) => {
-                out.extend_from_slice(&n.as_f64().ok_or_else(wrong)?.to_le_bytes())
+                out.extend_from_slice(&n.as_f64().ok_or_else(wrong)?.to_le_bytes());
             }
             (Kind::Float, Value::Number(n)) => {
-                out.extend_from_slice(&(n.as_f64().ok_or_else(wrong)? as f32).to_le_bytes())
+                out.extend_from_slice(&(n.as_f64().ok_or_else(wrong)? as f32).to_le_bytes());
             }
             (Kind::Bool, Value::Bool(b)) => out.push(u8::from(*b)),
             (Kind::String, Value::String(s)) => {

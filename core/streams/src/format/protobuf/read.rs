@@ -204,7 +204,7 @@ impl Reader {
                 }
             }
             (Kind::String, Value::Bytes(b)) if matches!(column.ty(), Type::Decimal { .. }) => {
-                column.decimal_text(b)?
+                column.decimal_text(b)?;
             }
             (Kind::String | Kind::Bytes, Value::Bytes(b)) => {
                 if *column.ty() != Type::Bytes {
@@ -218,7 +218,7 @@ impl Reader {
             (Kind::Message(_) | Kind::Group(_), Value::Bytes(b) | Value::Group(b))
                 if self.set.is_timestamp(kind) =>
             {
-                column.int(timestamp(b)?)
+                column.int(timestamp(b)?);
             }
             (Kind::Message(_), Value::Bytes(b)) if *column.ty() != Type::Json => {
                 let inner = self.set.wrapped(kind).ok_or("a message where there is one value")?;
@@ -231,7 +231,7 @@ impl Reader {
                 self.append(inner.kind, value, column)?;
             }
             (Kind::Message(m) | Kind::Group(m), Value::Bytes(b) | Value::Group(b)) => {
-                column.bytes_with(|to| self.json(m, b, to, 0))?
+                column.bytes_with(|to| self.json(m, b, to, 0))?;
             }
             _ => {
                 let x = integer(kind, value)?;
@@ -401,7 +401,7 @@ impl Reader {
                 None => put(&(x as i32), to),
             },
             (Kind::String, Value::Bytes(b)) => {
-                put(std::str::from_utf8(b).map_err(|e| not_utf8(&e))?, to)
+                put(std::str::from_utf8(b).map_err(|e| not_utf8(&e))?, to);
             }
             (Kind::Bytes, Value::Bytes(b)) => {
                 to.push(b'"');
@@ -411,10 +411,10 @@ impl Reader {
             (Kind::Message(_) | Kind::Group(_), Value::Bytes(b) | Value::Group(b))
                 if self.set.is_timestamp(kind) =>
             {
-                put(&timestamp(b)?, to)
+                put(&timestamp(b)?, to);
             }
             (Kind::Message(m) | Kind::Group(m), Value::Bytes(b) | Value::Group(b)) => {
-                self.json(m, b, to, depth + 1)?
+                self.json(m, b, to, depth + 1)?;
             }
             _ => put(&integer(kind, value)?, to),
         }

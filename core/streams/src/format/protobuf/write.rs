@@ -43,7 +43,7 @@ impl Writer {
                             "column \"{}\", row {row}: {e}",
                             self.fields[*i].name
                         ))
-                    })?
+                    })?;
                 }
                 Plan::Message(f, within, inner) => {
                     if within.iter().all(|i| columns[*i].is_null(row)) {
@@ -152,9 +152,9 @@ impl Writer {
                     column.as_primitive::<Float64Type>().value(row)
                 };
                 if kind == Kind::Double {
-                    out.extend_from_slice(&x.to_le_bytes())
+                    out.extend_from_slice(&x.to_le_bytes());
                 } else {
-                    out.extend_from_slice(&(x as f32).to_le_bytes())
+                    out.extend_from_slice(&(x as f32).to_le_bytes());
                 }
             }
             Kind::String if matches!(ty, Type::Decimal { .. }) => {
@@ -234,23 +234,23 @@ pub(super) fn integer(kind: Kind, x: i64, out: &mut Vec<u8>) -> Option<()> {
     match kind {
         Kind::Int { signed: true, wide: true } => put_varint(x as u64, out),
         Kind::Int { signed: true, wide: false } | Kind::Enum(_) => {
-            put_varint(i64::from(i32::try_from(x).ok()?) as u64, out)
+            put_varint(i64::from(i32::try_from(x).ok()?) as u64, out);
         }
         Kind::Int { signed: false, wide: true } => put_varint(u64::try_from(x).ok()?, out),
         Kind::Int { signed: false, wide: false } => {
-            put_varint(u64::from(u32::try_from(x).ok()?), out)
+            put_varint(u64::from(u32::try_from(x).ok()?), out);
         }
         Kind::Zigzag { wide: true } => put_varint(zigzag(x), out),
         Kind::Zigzag { wide: false } => put_varint(zigzag(i64::from(i32::try_from(x).ok()?)), out),
         Kind::Fixed { signed: true, wide: true } => out.extend_from_slice(&x.to_le_bytes()),
         Kind::Fixed { signed: false, wide: true } => {
-            out.extend_from_slice(&u64::try_from(x).ok()?.to_le_bytes())
+            out.extend_from_slice(&u64::try_from(x).ok()?.to_le_bytes());
         }
         Kind::Fixed { signed: true, wide: false } => {
-            out.extend_from_slice(&i32::try_from(x).ok()?.to_le_bytes())
+            out.extend_from_slice(&i32::try_from(x).ok()?.to_le_bytes());
         }
         Kind::Fixed { signed: false, wide: false } => {
-            out.extend_from_slice(&u32::try_from(x).ok()?.to_le_bytes())
+            out.extend_from_slice(&u32::try_from(x).ok()?.to_le_bytes());
         }
         _ => unreachable!("an integer for {kind:?}; the encoder was not made"),
     }

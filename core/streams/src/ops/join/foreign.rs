@@ -472,7 +472,7 @@ impl Operator for Resolve {
         let mut wanted = Smallest::new(keys);
         match keys.prefix(self.schema.key_len()) {
             Some(key) => {
-                table.get(key).into_iter().for_each(|e| wanted.offer(key, (e.row, e.time)))
+                table.get(key).into_iter().for_each(|e| wanted.offer(key, (e.row, e.time)));
             }
             None => table.iter().for_each(|(k, e)| wanted.offer(k, (e.row, e.time))),
         }

@@ -289,7 +289,7 @@ fn same_keys(l: &CheckedNode, r: &CheckedNode) -> Result<()> {
             "both sides of a join need a key: give the source one, or use select_key",
         ));
     }
-    if types(&l) != types(&r) {
+    if types(l) != types(r) {
         return Err(Error::invalid_arg(format!(
             "the keys of a join have the same types, and these are {} and {}",
             l.schema, r.schema

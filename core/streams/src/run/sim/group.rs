@@ -98,7 +98,7 @@ impl Group {
         // who gave up what it had before.
         match self.members.get(&id) {
             Some(Some(_)) => {
-                offsets.iter().for_each(|o| drop(self.offsets.insert(o.tp(), o.clone())))
+                offsets.iter().for_each(|o| drop(self.offsets.insert(o.tp(), o.clone())));
             }
             Some(None) => return Err(Error::code(Code::REBALANCE_IN_PROGRESS)),
             None => return Err(Error::code(Code::UNKNOWN_MEMBER_ID)),

@@ -273,7 +273,7 @@ impl Worker {
                 let path = snapshot::path(dir, &self.config.application, &spec.name, id.partition);
                 let mut failed = Ok(());
                 let written = snapshot::write(&path, &header, |each| {
-                    failed = r.engine.scan(id, &spec.name, each)
+                    failed = r.engine.scan(id, &spec.name, each);
                 });
                 // State is safe in its changelog; a snapshot only makes the way back shorter.
                 if let Err(e) = written.and(failed) {

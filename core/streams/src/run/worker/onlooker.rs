@@ -152,7 +152,7 @@ impl Worker {
                         left.remove(&tp);
                     }
                     Event::PartitionEof { topic, partition, .. } => {
-                        drop(left.remove(&TopicPartition::new(topic, partition)))
+                        left.remove(&TopicPartition::new(topic, partition));
                     }
                     Event::Error(e) if ends(&e) => return Err(e),
                     _ => {}

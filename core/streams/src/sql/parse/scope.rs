@@ -60,7 +60,7 @@ impl Scope<'_> {
         for a in &list.args {
             match a {
                 ast::FunctionArg::Unnamed(ast::FunctionArgExpr::Expr(e)) => {
-                    args.push(reader.part(e)?)
+                    args.push(reader.part(e)?);
                 }
                 ast::FunctionArg::Unnamed(ast::FunctionArgExpr::Wildcard)
                     if name == "count" && list.args.len() == 1 => {}
