@@ -1,7 +1,7 @@
 //! A plan as the engine runs it: nodes with their columns, stores and subtopologies. Data, which
 //! `check` makes.
 
-use super::{How, NodeId, NodeOp, Plan, Source, Window};
+use super::{How, NodeId, NodeOp, Plan, Window};
 use crate::expr::Expr;
 use crate::format::Format;
 use crate::types::Schema;
@@ -145,7 +145,7 @@ impl Checked {
         Ok(out)
     }
     /// All topics that the plan reads.
-    pub fn sources(&self) -> impl Iterator<Item = (usize, &Source)> {
+    pub fn sources(&self) -> impl Iterator<Item = (usize, &super::Source)> {
         self.nodes.iter().enumerate().filter_map(|(i, n)| match &n.kind {
             NodeKind::Plan(NodeOp::Source(s)) => Some((i, s)),
             _ => None,
