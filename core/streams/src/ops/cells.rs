@@ -1,15 +1,19 @@
-//! What aggregates over sessions and sliding windows share: accumulators by slot, and results as chunks.
+//! What aggregates over sessions and sliding windows share: accumulators by slot, and results as
+//! chunks.
 //!
-//! Owns: the slots and what is in them. Does not own: which group and window a slot stands for.
+//! Owns: the slots, what is in them, and what readers last saw of them. Does not own: which group
+//! and window a slot stands for.
 
-use super::aggregate::Columns;
-use super::{Cx, NO_KEY, Passed, table::null_key, with_values};
+use super::grouping::{Columns, Latest};
 use crate::agg::Accumulator;
 use crate::chunk::{Chunk, Op, kernel};
-use crate::headers::{Headers, Latest};
+use crate::headers::Headers;
+use crate::keys::KeyRange;
+use crate::state::Keys;
 use crate::state::rows::{self, Layout, Rows};
 use crate::types::{Schema, Type};
-use arrow_array::{Array, ArrayRef, BooleanArray, TimestampMillisecondArray, UInt32Array};
+use arrow_array::{ArrayRef, TimestampMillisecondArray, UInt32Array};
+use std::collections::HashMap;
 use std::sync::Arc;
 use wellhead_base::Result;
 
@@ -22,11 +26,22 @@ pub(crate) struct Cells {
     /// Those of the chunk in hand, and of the latest row of each slot.
     coming: Option<Headers>,
     headers: Latest,
+    /// What readers know of slots that changed since, encoded.
+    old: HashMap<u32, Vec<u8>>,
 }
 impl Cells {
     pub fn new(args: Columns) -> Result<Cells> {
         let columns = args.make()?;
-        Ok(Cells { args, columns, free: Vec::new(), len: 0, room: 0, coming: None, headers: Latest::default() })
+        Ok(Cells {
+            args,
+            columns,
+            free: Vec::new(),
+            len: 0,
+            room: 0,
+            coming: None,
+            headers: Latest::default(),
+            old: HashMap::new(),
+        })
     }
     /// The arguments of a chunk, whose rows come next.
     pub fn begin(&mut self, chunk: &Chunk) -> Result<Vec<Option<ArrayRef>>> {
@@ -52,18 +67,28 @@ impl Cells {
         self.free.push(slot);
     }
     /// Row `rows[i]` of the arguments goes into `slots[i]`.
-    pub fn update(&mut self, slots: &[u32], args: &[Option<ArrayRef>], rows: &[u32], times: &[i64]) -> Result<()> {
+    pub fn update(
+        &mut self,
+        slots: &[u32],
+        args: &[Option<ArrayRef>],
+        rows: &[u32],
+        times: &[i64],
+    ) -> Result<()> {
         if slots.is_empty() {
             return Ok(());
         }
         let index = UInt32Array::from_iter_values(rows.iter().copied());
         for (c, a) in self.columns.iter_mut().zip(args) {
-            let part = a.as_ref().map(|a| arrow_select::take::take(a, &index, None).map_err(kernel)).transpose()?;
+            let part = a
+                .as_ref()
+                .map(|a| arrow_select::take::take(a, &index, None).map_err(kernel))
+                .transpose()?;
             c.update(slots, part.as_ref(), times)?;
         }
         Ok(())
     }
-    /// Row `rows[i]` of the chunk in hand is the latest of `slots[i]`: its headers are those of the result.
+    /// Row `rows[i]` of the chunk in hand is the latest of `slots[i]`: its headers are those of the
+    /// result.
     pub fn latest(&mut self, slots: &[u32], rows: impl Iterator<Item = u32>) {
         self.headers.note(self.coming.as_ref(), slots, rows.map(|r| r as usize));
     }
@@ -84,17 +109,30 @@ impl Cells {
     pub fn clear(&mut self) -> Result<()> {
         self.columns = self.args.make()?;
         (self.free, self.len, self.room, self.headers) = (Vec::new(), 0, 0, Latest::default());
+        self.old.clear();
         Ok(())
     }
     pub fn bytes(&self) -> usize {
-        self.columns.iter().map(|c| c.bytes()).sum::<usize>() + self.free.capacity() * 4 + self.headers.bytes()
+        self.columns.iter().map(|c| c.bytes()).sum::<usize>()
+            + self.free.capacity() * 4
+            + self.headers.bytes()
     }
-    /// What readers now see of these slots, as bytes for `Value::Old`.
-    pub fn encode(&self, schema: &Schema, slots: &[u32]) -> Result<Rows> {
+    /// Notes what readers now see of these slots, which are about to change.
+    pub fn remember(&mut self, schema: &Schema, slots: &[u32]) -> Result<()> {
         let types: Vec<Type> = schema.value_fields().iter().map(|f| f.ty.clone()).collect();
         let mut out = Rows::default();
         rows::encode(&types, &self.output(slots)?, slots.len(), Layout::Plain, &mut out);
-        Ok(out)
+        for (i, slot) in slots.iter().enumerate() {
+            self.old.insert(*slot, out.get(i).to_vec());
+        }
+        Ok(())
+    }
+    pub fn remembers(&self, slot: u32) -> bool {
+        self.old.contains_key(&slot)
+    }
+    /// What was noted of a slot, for `Value::Old`; it is forgotten here.
+    pub fn take_old(&mut self, slot: u32) -> Option<Vec<u8>> {
+        self.old.remove(&slot)
     }
 }
 
@@ -118,10 +156,14 @@ pub(crate) struct Given<'a> {
 pub(crate) fn results(schema: &Arc<Schema>, cells: &Cells, given: &[Given<'_>]) -> Result<Chunk> {
     let types: Vec<Type> = schema.fields().iter().map(|f| f.ty.clone()).collect();
     let key = schema.key_len();
-    let mut columns = rows::decode(&types[..key - 2], given.iter().map(|g| Some(g.key)), Layout::Ordered)?;
-    columns.push(Arc::new(TimestampMillisecondArray::from_iter_values(given.iter().map(|g| g.start))));
-    columns.push(Arc::new(TimestampMillisecondArray::from_iter_values(given.iter().map(|g| g.end))));
-    let (mut slots, mut olds, mut picks) = (Vec::new(), Vec::new(), Vec::with_capacity(given.len()));
+    let mut columns =
+        rows::decode(&types[..key - 2], given.iter().map(|g| Some(g.key)), Layout::Ordered)?;
+    columns
+        .push(Arc::new(TimestampMillisecondArray::from_iter_values(given.iter().map(|g| g.start))));
+    columns
+        .push(Arc::new(TimestampMillisecondArray::from_iter_values(given.iter().map(|g| g.end))));
+    let (mut slots, mut olds, mut picks) =
+        (Vec::new(), Vec::new(), Vec::with_capacity(given.len()));
     for g in given {
         match &g.value {
             Value::Slot(s) => {
@@ -144,17 +186,21 @@ pub(crate) fn results(schema: &Arc<Schema>, cells: &Cells, given: &[Given<'_>]) 
         }
     }
     let times: Vec<i64> = given.iter().map(|g| g.time).collect();
-    let headers = cells.headers.pick(given.iter().map(|g| if let Value::Slot(s) = g.value { Some(s) } else { None }));
-    Ok(Chunk::new(schema.clone(), columns, times).with_ops(Some(given.iter().map(|g| g.op).collect())).with_headers(headers))
+    let headers = cells
+        .headers
+        .pick(given.iter().map(|g| if let Value::Slot(s) = g.value { Some(s) } else { None }));
+    Ok(Chunk::new(schema.clone(), columns, times)
+        .with_ops(Some(given.iter().map(|g| g.op).collect()))
+        .with_headers(headers))
 }
 
-/// The rows of a stream that can be grouped: with a value and a key. The others are counted.
-pub(crate) fn with_keys(chunk: Chunk, cx: &mut Cx<'_>) -> Result<Chunk> {
-    let chunk = with_values(chunk, cx)?;
-    if chunk.key_columns().iter().all(|c| c.null_count() == 0) {
-        return Ok(chunk);
-    }
-    let keep: BooleanArray = (0..chunk.len()).map(|i| Some(!null_key(chunk.key_columns(), i))).collect();
-    cx.skip(&chunk, Passed::not_in(&keep), NO_KEY);
-    chunk.filter(&keep)
+/// The groups in which wanted keys may lie, in the order of their keys.
+pub(crate) fn asked_for(groups: &Keys, wanted: &KeyRange, schema: &Schema) -> Vec<u32> {
+    // The key's last two columns are the window's.
+    let mut found: Vec<u32> = match wanted.prefix(schema.key_len() - 2) {
+        Some(g) => groups.find(g).into_iter().collect(),
+        None => groups.iter().collect(),
+    };
+    found.sort_unstable_by(|a, b| groups.key(*a).cmp(groups.key(*b)));
+    found
 }

@@ -1,15 +1,18 @@
 //! group_by over sessions: rows of a group that are at most a gap apart.
 //!
-//! Owns: the sessions that are open, which of them readers know and under which bounds, late rows. A session's start and end are the times
-//! of its first and last row, both in it. Invariants, as Kafka Streams has them: open sessions of a group are more than a gap apart; one is
-//! closed when stream time is more than gap and grace beyond its end, and then nothing changes it; a row is late when it meets no open
-//! session and its own would be closed. A session that grows or is swallowed by another gets another key: its old key is deleted first.
-//! What comes out with emit every and emit final does not depend on how rows were cut into chunks. A closed session stays for readers
-//! for a day (`Past`). A row looks at the open sessions near it alone, however many its group has.
+//! Owns: the sessions that are open, which of them readers know and under which bounds, late rows.
+//! A session's start and end are the times of its first and last row, both in it. Invariants, as
+//! Kafka Streams has them: open sessions of a group are more than a gap apart; one is closed when
+//! stream time is more than gap and grace beyond its end, and then nothing changes it; a row is
+//! late when it meets no open session and its own would be closed. A session that grows or is
+//! swallowed by another gets another key: its old key is deleted first. What comes out with emit
+//! every and emit final does not depend on how rows were cut into chunks. A closed session stays
+//! for readers for a day (`Past`). A row looks at the open sessions near it alone, however many its
+//! group has.
 
-use super::aggregate::Columns;
 use super::cells::{self, Cells, Given, Value};
-use super::past::Past;
+use super::grouping::{Columns, put_aside, with_keys};
+use super::past::Closed;
 use super::{Cx, Operator, Readers};
 use crate::chunk::{Chunk, Op};
 use crate::keys::KeyRange;
@@ -20,7 +23,7 @@ use crate::state::{Dirty, Keys, Store};
 use crate::types::{Schema, Type};
 use arrow_array::ArrayRef;
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet, BinaryHeap, HashMap, VecDeque};
+use std::collections::{BinaryHeap, VecDeque};
 use std::sync::Arc;
 use wellhead_base::Result;
 
@@ -86,24 +89,27 @@ pub struct Sessions {
     stream_time: i64,
     events: Vec<Event>,
     pending: Dirty,
-    /// What readers know of sessions that changed since.
-    old: HashMap<u32, Vec<u8>>,
     dirty: Dirty,
     /// Keys in the changelog that are no longer.
     gone: Vec<Vec<u8>>,
     /// Slots of swallowed sessions that events still name.
     swallowed: Vec<u32>,
-    /// Closed by rows of the chunk that is worked on: nothing meets them, and their results are still to be given.
+    /// Closed by rows of the chunk that is worked on: nothing meets them, and their results are
+    /// still to be given.
     shut: Vec<u32>,
-    /// Closed ones for those who ask: by group and bounds, and by their ends.
-    past: BTreeMap<(u32, i64, i64), u32>,
-    ages: BTreeSet<(i64, u32)>,
-    kept: Past,
+    past: Closed,
 }
 
 impl Sessions {
-    pub fn new(node: &CheckedNode, spec: &Aggregate, input: &Arc<Schema>, readers: Readers) -> Result<Sessions> {
-        let Some(Window::Session { gap_ms }) = spec.window else { unreachable!("it is made for sessions") };
+    pub fn new(
+        node: &CheckedNode,
+        spec: &Aggregate,
+        input: &Arc<Schema>,
+        readers: Readers,
+    ) -> Result<Sessions> {
+        let Some(Window::Session { gap_ms }) = spec.window else {
+            unreachable!("it is made for sessions")
+        };
         Ok(Sessions {
             schema: node.schema.clone(),
             by: input.key_fields().iter().map(|f| f.ty.clone()).collect(),
@@ -120,14 +126,11 @@ impl Sessions {
             stream_time: NEVER,
             events: Vec::new(),
             pending: Dirty::default(),
-            old: HashMap::new(),
             dirty: Dirty::default(),
             gone: Vec::new(),
             swallowed: Vec::new(),
             shut: Vec::new(),
-            past: BTreeMap::new(),
-            ages: BTreeSet::new(),
-            kept: Past::new(readers.past),
+            past: Closed::new(readers.past),
         })
     }
     fn closed(&self, end: i64) -> bool {
@@ -135,7 +138,7 @@ impl Sessions {
     }
     /// Whether nobody may ask for it any more.
     fn over(&self, end: i64) -> bool {
-        self.closed(end.saturating_add(self.kept.span(0)))
+        self.closed(end.saturating_add(self.past.kept.span(0)))
     }
     fn make(&mut self, key: &[u8], start: i64, end: i64) -> u32 {
         let (group, _) = self.groups.insert(key);
@@ -161,10 +164,12 @@ impl Sessions {
         self.ends.push(Reverse((end, self.id, slot)));
         slot
     }
-    /// Where an open session lies in its group's list, by its start. While state comes back there may be another one with that start: what
-    /// a program that was killed made of it, before its removal is read.
+    /// Where an open session lies in its group's list, by its start. While state comes back there
+    /// may be another one with that start: what a program that was killed made of it, before its
+    /// removal is read.
     fn place(&self, group: u32, start: i64, is: impl Fn(u32) -> bool) -> Option<usize> {
-        let (list, of) = (&self.lists[group as usize].open, |slot: u32| &self.sessions[slot as usize]);
+        let (list, of) =
+            (&self.lists[group as usize].open, |slot: u32| &self.sessions[slot as usize]);
         let first = list.partition_point(|o| of(*o).start < start);
         (first..list.len()).take_while(|at| of(list[*at]).start == start).find(|at| is(list[*at]))
     }
@@ -183,11 +188,13 @@ impl Sessions {
         if list.all == 0 {
             self.groups.remove(group);
         }
-        self.old.remove(&slot);
+        self.cells.take_old(slot);
     }
     /// Sessions that stream time has closed leave the lists, so that rows need not look at them.
     fn shut(&mut self) {
-        while let Some(Reverse((end, id, slot))) = self.ends.peek().copied().filter(|Reverse((end, _, _))| self.closed(*end)) {
+        while let Some(Reverse((end, id, slot))) =
+            self.ends.peek().copied().filter(|Reverse((end, _, _))| self.closed(*end))
+        {
             self.ends.pop();
             let s = self.sessions[slot as usize];
             if !s.live || s.id != id {
@@ -210,25 +217,21 @@ impl Sessions {
             return;
         }
         self.past.insert((s.group, s.start, s.end), slot);
-        self.ages.insert((s.end, slot));
-        self.kept.count += 1;
     }
     fn forget_past(&mut self, slot: u32) {
         let s = self.sessions[slot as usize];
-        self.past.remove(&(s.group, s.start, s.end));
-        self.ages.remove(&(s.end, slot));
-        self.kept.count -= 1;
+        self.past.remove((s.group, s.start, s.end), slot);
         self.forget(slot);
         self.cells.give_back(slot);
     }
     /// Drops closed sessions that are over, or too many.
     fn expire(&mut self) {
-        while let Some((end, slot)) = self.ages.first().copied() {
+        while let Some((end, slot)) = self.past.oldest() {
             if !self.over(end) {
-                if !self.kept.too_many() || self.dirty.marked(slot) {
+                if !self.past.kept.too_many() || self.dirty.marked(slot) {
                     return;
                 }
-                self.kept.since = self.kept.since.max(end);
+                self.past.kept.since = self.past.kept.since.max(end);
             }
             self.forget_past(slot);
         }
@@ -239,14 +242,14 @@ impl Sessions {
         if !self.before {
             return Ok(());
         }
-        let mut fresh: Vec<u32> = slots.iter().copied().filter(|s| self.sessions[*s as usize].known.is_some() && !self.old.contains_key(s)).collect();
+        let mut fresh: Vec<u32> = slots
+            .iter()
+            .copied()
+            .filter(|s| self.sessions[*s as usize].known.is_some() && !self.cells.remembers(*s))
+            .collect();
         fresh.sort_unstable();
         fresh.dedup();
-        let rows = self.cells.encode(&self.schema, &fresh)?;
-        for (i, s) in fresh.into_iter().enumerate() {
-            self.old.insert(s, rows.get(i).to_vec());
-        }
-        Ok(())
+        self.cells.remember(&self.schema, &fresh)
     }
     fn flush(&mut self, batch: &mut Batch, args: &[Option<ArrayRef>]) -> Result<()> {
         self.remember(&batch.slots)?;
@@ -260,7 +263,7 @@ impl Sessions {
         self.remember(slots)?;
         let first = &mut self.sessions[slots[0] as usize];
         if let Some(bounds) = first.known.take() {
-            let old = self.old.remove(&slots[0]);
+            let old = self.cells.take_old(slots[0]);
             self.events.push(Event::Gone { group: first.group, bounds, old });
         }
         for other in &slots[1..] {
@@ -268,7 +271,7 @@ impl Sessions {
             let o = self.sessions[*other as usize];
             let first = &mut self.sessions[slots[0] as usize];
             first.end = first.end.max(o.end);
-            let old = self.old.remove(other);
+            let old = self.cells.take_old(*other);
             if let Some(bounds) = o.known {
                 self.events.push(Event::Gone { group: o.group, bounds, old });
             }
@@ -291,7 +294,14 @@ impl Sessions {
         for e in events {
             match e {
                 Event::Gone { group, bounds: (start, end), old } => {
-                    given.push(Given { key: self.groups.key(group), start, end, op: Op::Delete, time: end, value: Value::Old(old) });
+                    given.push(Given {
+                        key: self.groups.key(group),
+                        start,
+                        end,
+                        op: Op::Delete,
+                        time: end,
+                        value: Value::Old(old),
+                    });
                 }
                 Event::Changed(slot) => {
                     let s = self.sessions[slot as usize];
@@ -299,15 +309,36 @@ impl Sessions {
                         continue;
                     }
                     let key = self.groups.key(s.group);
-                    let old = self.old.remove(&slot);
-                    let now = |op| Given { key, start: s.start, end: s.end, op, time: s.end, value: Value::Slot(slot) };
+                    let old = self.cells.take_old(slot);
+                    let now = |op| Given {
+                        key,
+                        start: s.start,
+                        end: s.end,
+                        op,
+                        time: s.end,
+                        value: Value::Slot(slot),
+                    };
                     match s.known {
                         Some((start, end)) if (start, end) != (s.start, s.end) => {
-                            given.push(Given { key, start, end, op: Op::Delete, time: end, value: Value::Old(old) });
+                            given.push(Given {
+                                key,
+                                start,
+                                end,
+                                op: Op::Delete,
+                                time: end,
+                                value: Value::Old(old),
+                            });
                             given.push(now(Op::Insert));
                         }
                         Some((start, end)) if old.is_some() => {
-                            given.push(Given { key, start, end, op: Op::Before, time: end, value: Value::Old(old) });
+                            given.push(Given {
+                                key,
+                                start,
+                                end,
+                                op: Op::Before,
+                                time: end,
+                                value: Value::Old(old),
+                            });
                             given.push(now(Op::After));
                         }
                         _ => given.push(now(Op::Insert)),
@@ -349,7 +380,14 @@ impl Sessions {
             let one = |slot: &u32| {
                 let s = &self.sessions[*slot as usize];
                 let key = self.groups.key(s.group);
-                Given { key, start: s.start, end: s.end, op: Op::Insert, time: s.end, value: Value::Slot(*slot) }
+                Given {
+                    key,
+                    start: s.start,
+                    end: s.end,
+                    op: Op::Insert,
+                    time: s.end,
+                    value: Value::Slot(*slot),
+                }
             };
             let given: Vec<Given<'_>> = closed.iter().map(one).collect();
             cx.emit(cells::results(&self.schema, &self.cells, &given)?);
@@ -364,7 +402,7 @@ impl Sessions {
 
 impl Operator for Sessions {
     fn process(&mut self, _port: usize, chunk: Chunk, cx: &mut Cx<'_>) -> Result<()> {
-        let chunk = cells::with_keys(chunk, cx)?;
+        let chunk = with_keys(chunk, cx)?;
         let mut keys = Rows::default();
         rows::encode(&self.by, chunk.key_columns(), chunk.len(), Layout::Ordered, &mut keys);
         let args = self.cells.begin(&chunk)?;
@@ -381,10 +419,16 @@ impl Operator for Sessions {
             met.clear();
             let group = self.groups.find(key);
             if let Some(g) = group {
-                let (open, of) = (&self.lists[g as usize].open, |slot: &u32| &self.sessions[*slot as usize]);
+                let (open, of) =
+                    (&self.lists[g as usize].open, |slot: &u32| &self.sessions[*slot as usize]);
                 // They are more than a gap apart, so that those near a row lie next to each other.
                 let behind = open.partition_point(|s| of(s).start <= time.saturating_add(self.gap));
-                met.extend(open.range(..behind).rev().inspect(|_| look()).take_while(|s| of(s).end >= time.saturating_sub(self.gap)));
+                met.extend(
+                    open.range(..behind)
+                        .rev()
+                        .inspect(|_| look())
+                        .take_while(|s| of(s).end >= time.saturating_sub(self.gap)),
+                );
                 met.reverse();
             }
             if met.is_empty() && self.closed(time) {
@@ -427,11 +471,7 @@ impl Operator for Sessions {
             }
             Emit::Changes => {}
         }
-        if !late.is_empty() {
-            let late = chunk.take(&late)?;
-            cx.late(&late, self.stream_time);
-            cx.aside(late);
-        }
+        put_aside(&chunk, &late, self.stream_time, cx)?;
         self.close(cx)
     }
 
@@ -450,18 +490,22 @@ impl Operator for Sessions {
     }
 
     fn find(&self, keys: &KeyRange) -> Result<Option<Chunk>> {
-        // The key's last two columns are the window's.
-        let mut groups: Vec<u32> = match keys.prefix(self.schema.key_len() - 2) {
-            Some(g) => self.groups.find(g).into_iter().collect(),
-            None => self.groups.iter().collect(),
-        };
-        groups.sort_unstable_by(|a, b| self.groups.key(*a).cmp(self.groups.key(*b)));
+        let groups = cells::asked_for(&self.groups, keys, &self.schema);
         let mut given = Vec::new();
-        let past = |g: u32| self.past.range((g, i64::MIN, i64::MIN)..=(g, i64::MAX, i64::MAX)).map(|(_, slot)| slot);
-        for slot in groups.iter().flat_map(|g| past(*g).chain(&self.lists[*g as usize].open)) {
-            let s = &self.sessions[*slot as usize];
+        let open = |g: u32| self.lists[g as usize].open.iter().copied();
+        for slot in
+            groups.iter().flat_map(|g| self.past.of(*g).map(|(_, slot)| slot).chain(open(*g)))
+        {
+            let s = &self.sessions[slot as usize];
             let key = self.groups.key(s.group);
-            given.push(Given { key, start: s.start, end: s.end, op: Op::Insert, time: s.end, value: Value::Slot(*slot) });
+            given.push(Given {
+                key,
+                start: s.start,
+                end: s.end,
+                op: Op::Insert,
+                time: s.end,
+                value: Value::Slot(slot),
+            });
         }
         keys.cut(&cells::results(&self.schema, &self.cells, &given)?).map(Some)
     }
@@ -501,7 +545,7 @@ impl Store for Sessions {
         let group = self.groups.find(key);
         let (open, past) = group.map_or((None, None), |g| {
             let at = self.place(g, start, |slot| self.sessions[slot as usize].end == end);
-            (at.map(|at| self.lists[g as usize].open[at]), self.past.get(&(g, start, end)).copied())
+            (at.map(|at| self.lists[g as usize].open[at]), self.past.get((g, start, end)))
         });
         let Some(value) = value else {
             if let Some(slot) = open {
@@ -513,7 +557,7 @@ impl Store for Sessions {
             return Ok(());
         };
         let closed = self.closed(end);
-        if closed && (self.over(end) || end < self.kept.since) {
+        if closed && (self.over(end) || end < self.past.kept.since) {
             return Ok(());
         }
         let slot = match open.or(past) {
@@ -546,24 +590,22 @@ impl Store for Sessions {
         (self.groups, self.lists, self.sessions) = (Keys::default(), Vec::new(), Vec::new());
         self.ends.clear();
         self.events.clear();
-        self.old.clear();
         self.gone.clear();
         self.swallowed.clear();
         self.shut.clear();
         self.past.clear();
-        self.ages.clear();
-        self.kept.clear();
         (self.pending, self.dirty) = (Dirty::default(), Dirty::default());
         self.stream_time = NEVER;
     }
     fn bytes(&self) -> usize {
-        let lists: usize = self.lists.iter().map(|l| l.open.capacity() * 4 + size_of::<List>()).sum();
+        let lists: usize =
+            self.lists.iter().map(|l| l.open.capacity() * 4 + size_of::<List>()).sum();
         self.cells.bytes()
             + self.groups.bytes()
             + lists
             + self.sessions.capacity() * size_of::<Session>()
             + self.ends.len() * 24
-            + self.past.len() * 60
+            + self.past.bytes()
     }
     fn time(&self) -> Option<i64> {
         (self.stream_time != NEVER).then_some(self.stream_time)
@@ -572,11 +614,12 @@ impl Store for Sessions {
         self.stream_time = self.stream_time.max(time);
     }
     fn since(&self) -> Option<i64> {
-        Some(self.kept.since)
+        Some(self.past.kept.since)
     }
     fn set_since(&mut self, since: Option<i64>) {
         // An earlier release kept no closed session, and did not write its last changes.
-        self.kept.since = since.unwrap_or(self.stream_time.saturating_sub(self.gap).saturating_sub(self.grace));
+        self.past.kept.since =
+            since.unwrap_or(self.stream_time.saturating_sub(self.gap).saturating_sub(self.grace));
     }
 }
 
@@ -587,8 +630,9 @@ mod tests {
     use crate::plan::{Agg, NodeOp, Plan, Source, SourceKind};
     use crate::types::Field;
 
-    /// A program that was killed leaves what its session had become behind the one that is committed. The next one writes the committed
-    /// one again and removes the other: whoever reads all of it has one session.
+    /// A program that was killed leaves what its session had become behind the one that is
+    /// committed. The next one writes the committed one again and removes the other: whoever reads
+    /// all of it has one session.
     #[test]
     fn a_session_that_a_killed_program_grew_is_gone() {
         let mut p = Plan::default();
@@ -606,9 +650,18 @@ mod tests {
             strict: true,
         };
         let from = p.push(NodeOp::Source(source), vec![]);
-        let count = ("n".to_owned(), Agg { function: "count".to_owned(), arg: None, param: None, reduce: None });
+        let count = (
+            "n".to_owned(),
+            Agg { function: "count".to_owned(), arg: None, param: None, reduce: None },
+        );
         let window = Some(Window::Session { gap_ms: 10 });
-        let spec = Aggregate { by: vec!["k".to_owned()], window, grace_ms: 0, columns: vec![count], emit: Emit::Changes };
+        let spec = Aggregate {
+            by: vec!["k".to_owned()],
+            window,
+            grace_ms: 0,
+            columns: vec![count],
+            emit: Emit::Changes,
+        };
         let at = p.push(NodeOp::Aggregate(spec.clone()), vec![from]);
         let plan = p.check().expect("a plan");
         let (node, input) = (&plan.nodes[at], &plan.nodes[from].schema);

@@ -1,9 +1,12 @@
-//! `WITH (name = value, ...)`: options that are each read once, and what a source or a sink is by them.
+//! `WITH (name = value, ...)`: options that are each read once, and what a source or a sink is by
+//! them.
 //!
-//! Owns: the names of the options and of the formats. Formats with a schema take it from an option: `schema` is the text of an Avro schema
-//! and `schema_file` a file with it; `descriptors` is a serialised FileDescriptorSet in base64 and `descriptors_file` a file with its bytes
-//! (`protoc --include_imports --descriptor_set_out=file`), of which `message` names one. `writers` is another schema that Avro's records were
-//! written under, or several by their ids: `{"7": {...}}`. The key's are `key_schema` and so on. Without a schema of their own they have it
+//! Owns: the names of the options and of the formats. Formats with a schema take it from an option:
+//! `schema` is the text of an Avro schema and `schema_file` a file with it; `descriptors` is a
+//! serialised FileDescriptorSet in base64 and `descriptors_file` a file with its bytes
+//! (`protoc --include_imports --descriptor_set_out=file`), of which `message` names one. `writers`
+//! is another schema that Avro's records were written under, or several by their ids:
+//! `{"7": {...}}`. The key's are `key_schema` and so on. Without a schema of their own they have it
 //! from a registry, which the option `registry` names, or who runs the statements.
 
 use super::Options;
@@ -14,10 +17,70 @@ use crate::types::nearest;
 use serde_json::{Map, Value};
 use wellhead_base::{Code, Error, Result};
 
-const FORMATS: [&str; 12] = ["raw", "text", "json", "connect_json", "csv", "int64", "int32", "double", "avro", "protobuf", "json_schema", "registry"];
+const FORMATS: [&str; 12] = [
+    "raw",
+    "text",
+    "json",
+    "connect_json",
+    "csv",
+    "int64",
+    "int32",
+    "double",
+    "avro",
+    "protobuf",
+    "json_schema",
+    "registry",
+];
 
 /// What ksqlDB calls an option that is here, and its name here.
 const OTHERS: [(&str, &str); 2] = [("kafka_topic", "topic"), ("value_format", "format")];
+
+/// What the options of a format are called.
+struct Names {
+    format: &'static str,
+    schema: &'static str,
+    schema_file: &'static str,
+    schema_id: &'static str,
+    framed: &'static str,
+    descriptors: &'static str,
+    descriptors_file: &'static str,
+    message: &'static str,
+    delimiter: &'static str,
+    writers: &'static str,
+    writers_file: &'static str,
+    single_object: &'static str,
+    subject: &'static str,
+}
+const OF_VALUE: Names = Names {
+    format: "format",
+    schema: "schema",
+    schema_file: "schema_file",
+    schema_id: "schema_id",
+    framed: "framed",
+    descriptors: "descriptors",
+    descriptors_file: "descriptors_file",
+    message: "message",
+    delimiter: "delimiter",
+    writers: "writers",
+    writers_file: "writers_file",
+    single_object: "single_object",
+    subject: "subject",
+};
+const OF_KEY: Names = Names {
+    format: "key_format",
+    schema: "key_schema",
+    schema_file: "key_schema_file",
+    schema_id: "key_schema_id",
+    framed: "key_framed",
+    descriptors: "key_descriptors",
+    descriptors_file: "key_descriptors_file",
+    message: "key_message",
+    delimiter: "key_delimiter",
+    writers: "key_writers",
+    writers_file: "key_writers_file",
+    single_object: "key_single_object",
+    subject: "key_subject",
+};
 
 /// Options, each read once; what is left over is a mistake.
 pub(super) struct Reader<'a> {
@@ -69,62 +132,15 @@ impl<'a> Reader<'a> {
     }
     /// The format of a topic's values.
     pub fn value_format(&mut self, topic: &str) -> Result<Option<Format>> {
-        self.format(
-            &format!("{topic}-value"),
-            [
-                "format",
-                "schema",
-                "schema_file",
-                "schema_id",
-                "framed",
-                "descriptors",
-                "descriptors_file",
-                "message",
-                "delimiter",
-                "writers",
-                "writers_file",
-                "single_object",
-                "subject",
-            ],
-        )
+        self.format(&format!("{topic}-value"), &OF_VALUE)
     }
     pub fn key_format(&mut self, topic: &str) -> Result<Option<Format>> {
-        self.format(
-            &format!("{topic}-key"),
-            [
-                "key_format",
-                "key_schema",
-                "key_schema_file",
-                "key_schema_id",
-                "key_framed",
-                "key_descriptors",
-                "key_descriptors_file",
-                "key_message",
-                "key_delimiter",
-                "key_writers",
-                "key_writers_file",
-                "key_single_object",
-                "key_subject",
-            ],
-        )
+        self.format(&format!("{topic}-key"), &OF_KEY)
     }
-    /// A format, and the options that some formats need: they are read only with a format that has them, so that others are left over.
-    fn format(&mut self, of_topic: &str, names: [&'static str; 13]) -> Result<Option<Format>> {
-        let [
-            format,
-            schema,
-            schema_file,
-            schema_id,
-            framed,
-            descriptors,
-            descriptors_file,
-            message,
-            delimiter,
-            writers,
-            writers_file,
-            single_object,
-            subject,
-        ] = names;
+    /// A format, and the options that some formats need: they are read only with a format that has
+    /// them, so that others are left over.
+    fn format(&mut self, of_topic: &str, names: &Names) -> Result<Option<Format>> {
+        let Names { format, schema_id, framed, delimiter, .. } = *names;
         let Some(text) = self.text(format)? else { return Ok(None) };
         Ok(Some(match text.to_ascii_lowercase().as_str() {
             "raw" | "bytes" => Format::Raw,
@@ -136,80 +152,126 @@ impl<'a> Reader<'a> {
             "connect_json" => Format::ConnectJson,
             "csv" | "delimited" => {
                 let given = self.text(delimiter)?;
-                let delimiter = match given.as_deref().map(|d| (d.chars().next(), d.chars().count())) {
-                    None => ',',
-                    Some((Some(c), 1)) => c,
-                    Some(_) => return Err(Error::invalid_arg(format!("the option {delimiter} is one character"))),
-                };
+                let delimiter =
+                    match given.as_deref().map(|d| (d.chars().next(), d.chars().count())) {
+                        None => ',',
+                        Some((Some(c), 1)) => c,
+                        Some(_) => {
+                            return Err(Error::invalid_arg(format!(
+                                "the option {delimiter} is one character"
+                            )));
+                        }
+                    };
                 Format::Csv { delimiter }
             }
             "int64" | "long" => Format::Int64,
             "int32" => Format::Int32,
             "double" => Format::Double,
-            "avro" => {
-                let schema = match self.inline_or_file(schema, schema_file)? {
-                    Some(Given::Inline(text)) => text,
-                    Some(Given::File(path, bytes)) => String::from_utf8(bytes).map_err(|_| Error::invalid_arg(format!("{path} is not UTF-8")))?,
-                    None => {
-                        let own = format!("{schema} = '...', {schema_file} = 'bid.avsc'");
-                        return self.registered(of_topic, Some(SchemaKind::Avro), subject, message, &own).map(Some);
-                    }
-                };
-                let (is_framed, schema_id) = self.frame(framed, schema_id)?;
-                let (others, single) = (self.writers(writers, writers_file)?, self.bool(single_object)?.unwrap_or(false));
-                let head = match (is_framed, single) {
-                    (true, true) => return Err(Error::invalid_arg(format!("{framed} and {single_object} are two heads, and a record has one"))),
-                    (true, _) => AvroHead::Confluent,
-                    (_, true) => AvroHead::SingleObject,
-                    _ => AvroHead::None,
-                };
-                if others.is_empty() && !single {
-                    Format::Avro { schema, framed: is_framed, schema_id }
-                } else {
-                    Format::AvroWith(AvroOptions { schema, head, schema_id, writers: others })
-                }
+            "avro" => self.avro(of_topic, names)?,
+            "protobuf" => self.protobuf(of_topic, names)?,
+            "json_schema" | "json_sr" => {
+                self.registered(of_topic, Some(SchemaKind::Json), names, "")?
             }
-            "protobuf" => {
-                let descriptors = match self.inline_or_file(descriptors, descriptors_file)? {
-                    Some(Given::Inline(text)) => from_base64(&text).map_err(|e| Error::invalid_arg(format!("the option {descriptors}: {e}")))?,
-                    Some(Given::File(_, bytes)) => bytes,
-                    None => {
-                        let own = format!("what protoc writes in {descriptors_file} = 'bid.desc' or {descriptors} = '...' in base64");
-                        return self.registered(of_topic, Some(SchemaKind::Protobuf), subject, message, &own).map(Some);
-                    }
-                };
-                let Some(message) = self.text(message)? else {
-                    return Err(Error::invalid_arg(format!("the format protobuf needs the name of its message: {message} = 'shop.Bid'")));
-                };
-                match self.frame(framed, schema_id)? {
-                    (true, schema_id) => Format::FramedProtobuf { descriptors, message, schema_id },
-                    _ => Format::Protobuf { descriptors, message },
-                }
-            }
-            "json_schema" | "json_sr" => self.registered(of_topic, Some(SchemaKind::Json), subject, message, "")?,
-            "registry" => self.registered(of_topic, None, subject, message, "")?,
+            "registry" => self.registered(of_topic, None, names, "")?,
             other => {
-                let near = nearest(other, &FORMATS).map(|n| format!("; did you mean '{n}'?")).unwrap_or_default();
-                return Err(Error::invalid_arg(format!("'{text}' is no format of SQL's: {}{near}", FORMATS.join(", "))));
+                let near = nearest(other, &FORMATS)
+                    .map(|n| format!("; did you mean '{n}'?"))
+                    .unwrap_or_default();
+                return Err(Error::invalid_arg(format!(
+                    "'{text}' is no format of SQL's: {}{near}",
+                    FORMATS.join(", ")
+                )));
             }
         }))
     }
+    fn avro(&mut self, of_topic: &str, names: &Names) -> Result<Format> {
+        let Names { schema, schema_file, schema_id, framed, single_object, .. } = *names;
+        let schema = match self.inline_or_file(schema, schema_file)? {
+            Some(Given::Inline(text)) => text,
+            Some(Given::File(path, bytes)) => String::from_utf8(bytes)
+                .map_err(|_| Error::invalid_arg(format!("{path} is not UTF-8")))?,
+            None => {
+                let own = format!("{schema} = '...', {schema_file} = 'bid.avsc'");
+                return self.registered(of_topic, Some(SchemaKind::Avro), names, &own);
+            }
+        };
+        let (is_framed, schema_id) = self.frame(framed, schema_id)?;
+        let (others, single) = (
+            self.writers(names.writers, names.writers_file)?,
+            self.bool(single_object)?.unwrap_or(false),
+        );
+        let head = match (is_framed, single) {
+            (true, true) => {
+                return Err(Error::invalid_arg(format!(
+                    "{framed} and {single_object} are two heads, and a record has one"
+                )));
+            }
+            (true, _) => AvroHead::Confluent,
+            (_, true) => AvroHead::SingleObject,
+            _ => AvroHead::None,
+        };
+        Ok(if others.is_empty() && !single {
+            Format::Avro { schema, framed: is_framed, schema_id }
+        } else {
+            Format::AvroWith(AvroOptions { schema, head, schema_id, writers: others })
+        })
+    }
+    fn protobuf(&mut self, of_topic: &str, names: &Names) -> Result<Format> {
+        let Names { descriptors, descriptors_file, message, schema_id, framed, .. } = *names;
+        let descriptors = match self.inline_or_file(descriptors, descriptors_file)? {
+            Some(Given::Inline(text)) => from_base64(&text)
+                .map_err(|e| Error::invalid_arg(format!("the option {descriptors}: {e}")))?,
+            Some(Given::File(_, bytes)) => bytes,
+            None => {
+                let own = format!(
+                    "what protoc writes in {descriptors_file} = 'bid.desc' or {descriptors} = \
+                     '...' in base64"
+                );
+                return self.registered(of_topic, Some(SchemaKind::Protobuf), names, &own);
+            }
+        };
+        let Some(message) = self.text(message)? else {
+            return Err(Error::invalid_arg(format!(
+                "the format protobuf needs the name of its message: {message} = 'shop.Bid'"
+            )));
+        };
+        Ok(match self.frame(framed, schema_id)? {
+            (true, schema_id) => Format::FramedProtobuf { descriptors, message, schema_id },
+            _ => Format::Protobuf { descriptors, message },
+        })
+    }
     /// What a registry knows; `own` is how the schema can be given without one.
-    fn registered(&mut self, of_topic: &str, kind: Option<SchemaKind>, subject: &'static str, message: &'static str, own: &str) -> Result<Format> {
+    fn registered(
+        &mut self,
+        of_topic: &str,
+        kind: Option<SchemaKind>,
+        names: &Names,
+        own: &str,
+    ) -> Result<Format> {
         let registry = self.text("registry")?.or_else(|| self.registry.map(str::to_owned));
         let Some(registry) = registry else {
             let either = if own.is_empty() { String::new() } else { format!("{own}, or ") };
-            return Err(Error::invalid_arg(format!("the format needs its schema: {either}registry = 'http://localhost:8081', which has it")));
+            return Err(Error::invalid_arg(format!(
+                "the format needs its schema: {either}registry = 'http://localhost:8081', which \
+                 has it"
+            )));
         };
-        let subject = self.text(subject)?.unwrap_or_else(|| of_topic.to_owned());
-        let message = if kind == Some(SchemaKind::Protobuf) { self.text(message)? } else { None };
+        let subject = self.text(names.subject)?.unwrap_or_else(|| of_topic.to_owned());
+        let message =
+            if kind == Some(SchemaKind::Protobuf) { self.text(names.message)? } else { None };
         Ok(Format::Registered(Registered { registry, subject, kind, message, schemas: Vec::new() }))
     }
     /// Whether records have the head of Confluent's serializers, and their schema's id in it.
-    fn frame(&mut self, framed: &'static str, schema_id: &'static str) -> Result<(bool, Option<u32>)> {
+    fn frame(
+        &mut self,
+        framed: &'static str,
+        schema_id: &'static str,
+    ) -> Result<(bool, Option<u32>)> {
         let id = match self.int(schema_id)? {
             None => None,
-            Some(id) => Some(u32::try_from(id).map_err(|_| Error::invalid_arg(format!("the option {schema_id} cannot be {id}")))?),
+            Some(id) => Some(u32::try_from(id).map_err(|_| {
+                Error::invalid_arg(format!("the option {schema_id} cannot be {id}"))
+            })?),
         };
         Ok((self.bool(framed)?.unwrap_or(id.is_some()), id))
     }
@@ -219,36 +281,62 @@ impl<'a> Reader<'a> {
             None => return Ok(Vec::new()),
             Some(Given::Inline(text)) => (format!("the option {inline}"), text),
             Some(Given::File(path, bytes)) => {
-                let text = String::from_utf8(bytes).map_err(|_| Error::invalid_arg(format!("{path} is not UTF-8")))?;
+                let text = String::from_utf8(bytes)
+                    .map_err(|_| Error::invalid_arg(format!("{path} is not UTF-8")))?;
                 (path, text)
             }
         };
-        let given: Value = serde_json::from_str(&text).map_err(|e| Error::invalid_arg(format!("{what} is not JSON: {e}")))?;
+        let given: Value = serde_json::from_str(&text)
+            .map_err(|e| Error::invalid_arg(format!("{what} is not JSON: {e}")))?;
         let by_id = |given: &Map<String, Value>| -> Option<Vec<WriterSchema>> {
-            given.iter().map(|(id, schema)| Some(WriterSchema { id: Some(id.parse().ok()?), schema: schema.to_string() })).collect()
+            given
+                .iter()
+                .map(|(id, schema)| {
+                    Some(WriterSchema { id: Some(id.parse().ok()?), schema: schema.to_string() })
+                })
+                .collect()
         };
         match given.as_object().and_then(by_id) {
-            Some(none) if none.is_empty() => Err(Error::invalid_arg(format!("{what} has no schema"))),
+            Some(none) if none.is_empty() => {
+                Err(Error::invalid_arg(format!("{what} has no schema")))
+            }
             Some(all) => Ok(all),
             None => Ok(vec![WriterSchema { id: None, schema: text }]),
         }
     }
-    fn inline_or_file(&mut self, inline: &'static str, file: &'static str) -> Result<Option<Given>> {
+    fn inline_or_file(
+        &mut self,
+        inline: &'static str,
+        file: &'static str,
+    ) -> Result<Option<Given>> {
         let text = self.text(inline)?;
         let Some(path) = self.text(file)? else { return Ok(text.map(Given::Inline)) };
         if text.is_some() {
-            return Err(Error::invalid_arg(format!("{inline} and {file} are both given: one is enough")));
+            return Err(Error::invalid_arg(format!(
+                "{inline} and {file} are both given: one is enough"
+            )));
         }
-        let bytes = std::fs::read(&path).map_err(|e| Error::new(Code::FS, format!("the option {file}: {path} cannot be read: {e}")))?;
+        let bytes = std::fs::read(&path).map_err(|e| {
+            Error::new(Code::FS, format!("the option {file}: {path} cannot be read: {e}"))
+        })?;
         Ok(Some(Given::File(path, bytes)))
     }
     pub fn finish(self) -> Result<()> {
         match self.with.iter().find(|(n, _)| !self.known.contains(&n.as_str())) {
             None => Ok(()),
             Some((n, _)) => {
-                let known: Vec<&str> = self.known.iter().copied().filter(|k| OTHERS.iter().all(|(there, _)| there != k)).collect();
-                let near = nearest(n, &known).map(|n| format!("; did you mean {n}?")).unwrap_or_default();
-                Err(Error::invalid_arg(format!("there is no option {n} here: {}{near}", known.join(", "))))
+                let known: Vec<&str> = self
+                    .known
+                    .iter()
+                    .copied()
+                    .filter(|k| OTHERS.iter().all(|(there, _)| there != k))
+                    .collect();
+                let near =
+                    nearest(n, &known).map(|n| format!("; did you mean {n}?")).unwrap_or_default();
+                Err(Error::invalid_arg(format!(
+                    "there is no option {n} here: {}{near}",
+                    known.join(", ")
+                )))
             }
         }
     }

@@ -1,25 +1,9 @@
 //! Statements of a text over one plan: all that a program has, whoever made it.
 
-use super::{Catalog, Entry, Kind, Place, Statement, parse_placed};
+use super::{Answer, Catalog, Entry, Kind, Place, Statement, parse_placed};
 use crate::plan::{self, NodeId, Plan};
 use serde::{Deserialize, Serialize};
 use wellhead_base::{Code, Error, Result};
-
-/// What a statement gave.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Answer {
-    /// It is done; a line that says so.
-    Done(String),
-    /// SHOW: name and what it is, a line each. DESCRIBE: column and type.
-    Rows(Vec<(String, String)>),
-    /// EXPLAIN: several lines.
-    Text(String),
-    /// SELECT: the plan's node that gives the rows.
-    Query(NodeId),
-    /// CREATE ... AS: a stream or table that is made by the plan's node.
-    Made { name: String, node: NodeId },
-}
 
 /// The streams and tables of a program and the plan that is made of its statements.
 #[derive(Clone, Default)]
@@ -33,8 +17,17 @@ impl Session {
         Session::default()
     }
     /// Goes on with a plan that is there, whose streams and tables have these names.
-    pub fn on(plan: Plan, names: impl IntoIterator<Item = (impl Into<String>, NodeId)>) -> Result<Session> {
-        let entry = |(name, node): (_, NodeId)| Entry { name: Into::into(name), node: Some(node), source: None, sink: None, grace_ms: 0 };
+    pub fn on(
+        plan: Plan,
+        names: impl IntoIterator<Item = (impl Into<String>, NodeId)>,
+    ) -> Result<Session> {
+        let entry = |(name, node): (_, NodeId)| Entry {
+            name: Into::into(name),
+            node: Some(node),
+            source: None,
+            sink: None,
+            grace_ms: 0,
+        };
         let catalog = Catalog::load(&plan, names.into_iter().map(entry).collect())?;
         Ok(Session { plan, catalog })
     }
@@ -45,7 +38,8 @@ impl Session {
     pub fn catalog(&self) -> &Catalog {
         &self.catalog
     }
-    /// Runs all statements of a text; the first mistake ends it, and leaves what was before the statement with it.
+    /// Runs all statements of a text; the first mistake ends it, and leaves what was before the
+    /// statement with it.
     pub fn run(&mut self, text: &str) -> Result<Vec<Answer>> {
         run(&mut self.catalog, &mut self.plan, text)
     }
@@ -59,7 +53,10 @@ impl Session {
 }
 
 pub(crate) fn run(catalog: &mut Catalog, plan: &mut Plan, text: &str) -> Result<Vec<Answer>> {
-    parse_placed(text)?.iter().map(|(s, at): &(Statement, Place)| catalog.execute(plan, s).map_err(|e| at.of(&e))).collect()
+    parse_placed(text)?
+        .iter()
+        .map(|(s, at): &(Statement, Place)| catalog.execute(plan, s).map_err(|e| at.of(&e)))
+        .collect()
 }
 
 #[derive(Deserialize)]
@@ -83,11 +80,14 @@ struct Told<'a> {
     kind: Option<&'static str>,
 }
 
-/// The same for fronts that keep plan and catalog as JSON: `catalog` is a list of entries, of which `{"name":"orders","node":3}` is the
-/// shortest, or an object with that list as `entries` and the address of a schema registry as `registry`. Gives `{"plan":...,"catalog":[...],"answers":[...]}`.
+/// The same for fronts that keep plan and catalog as JSON: `catalog` is a list of entries, of which
+/// `{"name":"orders","node":3}` is the shortest, or an object with that list as `entries` and the
+/// address of a schema registry as `registry`. Gives
+/// `{"plan":...,"catalog":[...],"answers":[...]}`.
 pub fn run_json(plan: &str, catalog: &str, text: &str) -> Result<String> {
     let mut plan = Plan::from_json(plan)?;
-    let wrong = |e: serde_json::Error| Error::invalid_arg(format!("the catalog cannot be read: {e}"));
+    let wrong =
+        |e: serde_json::Error| Error::invalid_arg(format!("the catalog cannot be read: {e}"));
     let (entries, registry): (Vec<Entry>, _) = match catalog.trim() {
         "" => (Vec::new(), None),
         object if object.starts_with('{') => {
@@ -113,5 +113,6 @@ pub fn run_json(plan: &str, catalog: &str, text: &str) -> Result<String> {
         _ => Told { answer, kind: None },
     });
     let ran = Ran { plan: &plan, catalog: c.entries().collect(), answers: answers.collect() };
-    serde_json::to_string(&ran).map_err(|e| Error::new(Code::FAIL, format!("an answer as JSON: {e}")))
+    serde_json::to_string(&ran)
+        .map_err(|e| Error::new(Code::FAIL, format!("an answer as JSON: {e}")))
 }

@@ -1,24 +1,11 @@
-//! Joins: which operator a join is, and what all of them share. One file per kind: `join_lookup` (stream with table or global table),
-//! `join_graced` (stream with table, waiting), `join_tables`, `join_streams` (within a window), `join_foreign` (by a foreign key).
+//! What all joins share: which rows a kind of join gives, and one side's columns made row by row.
 
-use super::{Operator, TableCodec, join_graced, join_lookup, join_streams, join_tables};
 use crate::chunk::kernel;
-use crate::plan::{Checked, CheckedNode, How, Join, Kind};
+use crate::ops::TableCodec;
+use crate::plan::{CheckedNode, How};
 use crate::state::rows::{self, Rows};
 use arrow_array::{ArrayRef, UInt32Array};
 use wellhead_base::Result;
-
-/// The operator of a join that is one node.
-pub fn build(node: &CheckedNode, plan: &Checked, j: &Join) -> Result<Box<dyn Operator>> {
-    let (left, right) = (&plan.nodes[node.inputs[0].node], &plan.nodes[node.inputs[1].node]);
-    Ok(match (left.shape, right.shape) {
-        (_, Kind::Global) => Box::new(join_lookup::Lookup::new(node, left, right, j, true)?),
-        (Kind::Stream, Kind::Table) if j.grace_ms.is_none() => Box::new(join_lookup::Lookup::new(node, left, right, j, false)?),
-        (Kind::Stream, Kind::Table) => Box::new(join_graced::Graced::new(node, left, right, j)),
-        (Kind::Table, _) => Box::new(join_tables::TableTable::new(node, left, right, j.how)),
-        _ => Box::new(join_streams::StreamStream::new(node, left, right, j)),
-    })
-}
 
 impl How {
     /// Whether the join has a row where a key has a left and a right one, or lacks one.
@@ -65,7 +52,8 @@ impl Picked {
     }
 }
 
-/// One side of what a join gives, row by row: rows of the chunk in hand (0, row) and rows out of the state (1, place in `stored`).
+/// One side of what a join gives, row by row: rows of the chunk in hand (0, row) and rows out of
+/// the state (1, place in `stored`).
 #[derive(Default)]
 pub(crate) struct Part {
     pub stored: Picked,
@@ -79,8 +67,13 @@ impl Part {
         let at = self.stored.push(bytes);
         self.picks.push((1, at));
     }
-    /// The columns: `chunk` has those of the chunk in hand, where rows of it were picked; `decode` reads what was stored.
-    pub fn columns(&self, chunk: &[ArrayRef], decode: impl FnOnce(&Picked) -> Result<Vec<ArrayRef>>) -> Result<Vec<ArrayRef>> {
+    /// The columns: `chunk` has those of the chunk in hand, where rows of it were picked; `decode`
+    /// reads what was stored.
+    pub fn columns(
+        &self,
+        chunk: &[ArrayRef],
+        decode: impl FnOnce(&Picked) -> Result<Vec<ArrayRef>>,
+    ) -> Result<Vec<ArrayRef>> {
         if self.stored.is_empty() {
             let at: Vec<Option<u32>> = self.picks.iter().map(|(_, i)| Some(*i as u32)).collect();
             return take_nullable(chunk, &at);

@@ -1,11 +1,12 @@
 //! Two tables by their keys: inner, left and outer.
 //!
-//! Owns nothing: both tables belong to the task. A change of one side meets what the other side has now, and the result changes with it;
-//! where there was no result and is none, nothing is given. A result's time is the later one of its two rows.
+//! Owns nothing: both tables belong to the task. A change of one side meets what the other side has
+//! now, and the result changes with it; where there was no result and is none, nothing is given. A
+//! result's time is the later one of its two rows.
 
-use super::join::{self, Picked};
-use super::{Cx, Operator, TableCodec};
+use super::sides::{self, Picked};
 use crate::chunk::{Chunk, Op};
+use crate::ops::{Cx, Operator, TableCodec};
 use crate::plan::{CheckedNode, How};
 use crate::types::Schema;
 use arrow_array::ArrayRef;
@@ -20,9 +21,14 @@ pub struct TableTable {
 }
 
 impl TableTable {
-    pub fn new(node: &CheckedNode, left: &CheckedNode, right: &CheckedNode, how: How) -> TableTable {
+    pub fn new(
+        node: &CheckedNode,
+        left: &CheckedNode,
+        right: &CheckedNode,
+        how: How,
+    ) -> TableTable {
         let tables = [node.inputs[0].node, node.inputs[1].node];
-        TableTable { schema: node.schema.clone(), how, codecs: join::codecs(left, right), tables }
+        TableTable { schema: node.schema.clone(), how, codecs: sides::codecs(left, right), tables }
     }
 }
 
@@ -51,8 +57,10 @@ impl Operator for TableTable {
         let keys = self.codecs[port].keys(chunk.key_columns(), chunk.len());
         let table = cx.tables.get(&self.tables[1 - port]);
         let mut others = Picked::default();
-        // Per result: a row of the chunk for the key, one for this side's value, the other side's row, and what kind of change it is.
-        let (mut key, mut this, mut other, mut ops, mut times) = (Vec::new(), Vec::new(), Vec::new(), Vec::new(), Vec::new());
+        // Per result: a row of the chunk for the key, one for this side's value, the other side's
+        // row, and what kind of change it is.
+        let (mut key, mut this, mut other, mut ops, mut times) =
+            (Vec::new(), Vec::new(), Vec::new(), Vec::new(), Vec::new());
         for (old, new) in changes(&chunk) {
             let at = new.or(old).expect("a change has a row") as usize;
             let entry = table.and_then(|t| t.get(keys.get(at)));
@@ -76,14 +84,22 @@ impl Operator for TableTable {
                 times.push(time);
             }
         }
-        let mut columns: Vec<ArrayRef> = join::take_nullable(chunk.key_columns(), &key)?;
-        let here = join::take_nullable(chunk.value_columns(), &this)?;
-        let there = join::take_nullable(&self.codecs[1 - port].decode_values(others.iter())?, &other)?;
+        let mut columns: Vec<ArrayRef> = sides::take_nullable(chunk.key_columns(), &key)?;
+        let here = sides::take_nullable(chunk.value_columns(), &this)?;
+        let there =
+            sides::take_nullable(&self.codecs[1 - port].decode_values(others.iter())?, &other)?;
         let (left, right) = if port == 0 { (here, there) } else { (there, here) };
         columns.extend(left);
         columns.extend(right);
-        let headers = chunk.headers.as_ref().and_then(|h| h.pick(key.iter().map(|at| at.map(|at| at as usize))));
-        cx.emit(Chunk::new(self.schema.clone(), columns, times).with_ops(Some(ops.into())).with_headers(headers));
+        let headers = chunk
+            .headers
+            .as_ref()
+            .and_then(|h| h.pick(key.iter().map(|at| at.map(|at| at as usize))));
+        cx.emit(
+            Chunk::new(self.schema.clone(), columns, times)
+                .with_ops(Some(ops.into()))
+                .with_headers(headers),
+        );
         Ok(())
     }
 }
