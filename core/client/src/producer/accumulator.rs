@@ -1,7 +1,7 @@
 //! The accumulator: batches of one partition from the first record to the sink. `send` encodes a record straight into the open
 //! batch; nothing is kept per record but its token and timestamp.
 
-use super::ProducerRecord;
+use super::{Persisted, ProducerRecord};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use std::collections::VecDeque;
@@ -75,6 +75,10 @@ impl Batch {
             ambiguous: false,
             part_of_ambiguous: false,
         }
+    }
+    /// Whether its records may be in the log although it fails, by what its attempts left open.
+    pub fn persisted(&self) -> Persisted {
+        if self.ambiguous || self.part_of_ambiguous { Persisted::Possibly } else { Persisted::No }
     }
     pub fn records(&self) -> usize {
         self.tokens.len()

@@ -627,8 +627,7 @@ impl Sender {
             }
         } else {
             let batch = p.in_flight.remove(at).and_then(|f| f.batch).expect("it was there a moment ago");
-            let doubt = batch.ambiguous || batch.part_of_ambiguous || leaves_doubt(code);
-            let persisted = if doubt { Persisted::Possibly } else { Persisted::No };
+            let persisted = if leaves_doubt(code) { Persisted::Possibly } else { batch.persisted() };
             if self.cfg.gapless && idempotent {
                 self.fatal = Some(Error::fatal(
                     Code::GAPLESS_GUARANTEE,
@@ -677,7 +676,7 @@ impl Sender {
                 }
                 let batch = if sent { p.retry.pop_front() } else { p.acc.queue.lock().take() };
                 let Some(batch) = batch else { break };
-                let persisted = if batch.ambiguous { Persisted::Possibly } else { Persisted::No };
+                let persisted = batch.persisted();
                 if self.cfg.gapless && self.idempotent && batch.sequence.is_some() {
                     self.fatal = Some(Error::fatal(Code::GAPLESS_GUARANTEE, "a record timed out and its successors would leave a gap"));
                 }
@@ -704,7 +703,7 @@ impl Sender {
         self.quiet = None;
         let p = &mut self.parts[index];
         while let Some(batch) = p.retry.pop_front().or_else(|| p.acc.queue.lock().take()) {
-            let persisted = if batch.ambiguous || batch.part_of_ambiguous { Persisted::Possibly } else { Persisted::No };
+            let persisted = batch.persisted();
             out.push(report(&p.acc, batch, now_us, Err((error.clone(), persisted))));
         }
         p.tell();

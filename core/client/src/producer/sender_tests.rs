@@ -522,6 +522,22 @@ fn a_batch_that_is_too_large_is_cut_and_keeps_its_numbers() {
     }
 }
 
+/// The first attempt may be in the log, and the topic's limit was lowered before the second.
+#[test]
+fn parts_of_a_batch_without_an_answer_may_be_in_the_log_when_they_time_out() {
+    let mut r = Rig::new(&[("batch.num.messages", "2")], 1);
+    r.append(0, 2);
+    r.poll();
+    r.break_oldest();
+    r.now += 10_000;
+    r.poll();
+    r.answer(Code::MSG_SIZE_TOO_LARGE);
+    r.now += 1_000_000;
+    r.poll();
+    let told: Vec<_> = r.reports.iter().map(|x| (x.error.as_ref().unwrap().code, x.persisted)).collect();
+    assert_eq!(told, [(Code::MSG_TIMED_OUT, Persisted::Possibly); 2]);
+}
+
 /// The queue's bound gets back what its records were counted with.
 #[test]
 fn parts_give_back_what_the_whole_was_counted_with() {
