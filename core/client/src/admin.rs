@@ -203,12 +203,12 @@ impl Admin {
     }
     /// What this client can tell about itself; begins new windows. Does not block.
     pub fn stats(&self) -> Stats {
-        Stats::default().of(&self.inner.cluster)
+        self.inner.cluster.stats(Stats::default())
     }
     /// What brokers told of quotas since the last call: how long they made this client wait. Does
     /// not block.
     pub fn take_throttled(&self) -> Vec<Throttled> {
-        crate::stats::take_throttled(&self.inner.cluster)
+        self.inner.cluster.take_throttled()
     }
     /// Over the connections of another client; closing the one does not close the other.
     #[allow(dead_code, reason = "so far only tests share a client's connections")]

@@ -394,7 +394,7 @@ impl Consumer {
             (s.stats(), s.given, s.received, s.queue.events.len())
         };
         let group = inner.cfg.group_id.as_ref().map(|_| cluster.cfg.identity.group(inner.membership().generation, partitions.len()));
-        Stats {
+        cluster.stats(Stats {
             waiting_records: partitions.iter().map(|p| p.waiting_records).sum(),
             waiting_bytes: partitions.iter().map(|p| p.waiting_bytes).sum(),
             records,
@@ -404,12 +404,11 @@ impl Consumer {
             partitions,
             group,
             ..Stats::default()
-        }
-        .of(cluster)
+        })
     }
     /// What brokers told of quotas since the last call: how long they made this consumer wait. Does not block.
     pub fn take_throttled(&self) -> Vec<Throttled> {
-        crate::stats::take_throttled(&self.inner().cluster)
+        self.inner().cluster.take_throttled()
     }
     pub fn is_closed(&self) -> bool {
         lock(self.inner()).closed

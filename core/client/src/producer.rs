@@ -396,7 +396,7 @@ impl Producer {
     }
     /// What brokers told of quotas since the last call: how long they made this producer wait. Does not block.
     pub fn take_throttled(&self) -> Vec<Throttled> {
-        crate::stats::take_throttled(&self.0.core.cluster)
+        self.0.core.cluster.take_throttled()
     }
     /// From now on nothing lingers: the program ends.
     pub fn hurry(&self) {

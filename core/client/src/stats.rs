@@ -7,7 +7,6 @@
 mod json;
 mod window;
 
-use crate::cluster::Cluster;
 use parking_lot::Mutex;
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
@@ -73,14 +72,20 @@ impl Identity {
         }
         quotas.push_back((broker.clone(), ms));
     }
-}
-/// What brokers told of quotas since the last call. Does not block.
-pub(crate) fn take_throttled(cluster: &Cluster) -> Vec<Throttled> {
-    let quotas = std::mem::take(&mut *cluster.cfg.identity.quotas.lock());
-    if quotas.is_empty() {
-        return Vec::new();
+    /// What `throttled` was told since the last call.
+    pub fn take_quotas(&self) -> VecDeque<(Address, i32)> {
+        std::mem::take(&mut *self.quotas.lock())
     }
-    cluster.with_cache(|c| quotas.into_iter().map(|(a, ms)| Throttled { broker: a.to_string(), node: c.node_at(&a), ms }).collect())
+    /// Gives the figures of its client their number and age, and these topics with theirs.
+    pub fn sign(&self, stats: &mut Stats, mut topics: HashMap<Arc<str>, TopicStats>) {
+        let mut since = self.topics.lock();
+        since.retain(|name, _| topics.contains_key(name));
+        for t in topics.values_mut() {
+            t.age = since.entry(t.topic.clone()).or_insert_with(Instant::now).elapsed();
+        }
+        stats.topics = topics.into_values().collect();
+        (stats.number, stats.age) = (self.number, self.since.elapsed());
+    }
 }
 
 /// Round trips in microseconds, from handing a request to the connection to its answer; a fetch that waits for data waits in here.
@@ -459,40 +464,6 @@ impl Stats {
     /// `client.id#kind-number`, so that the figures of two clients do not fall together.
     pub fn name(&self, kind: &str) -> String {
         format!("{}#{kind}-{}", self.client_id, self.number)
-    }
-    /// Adds what the cluster knows: brokers, leaders, how old the metadata is.
-    pub(crate) fn of(mut self, cluster: &Cluster) -> Stats {
-        let (now_ms, identity) = (cluster.now_ms(), &cluster.cfg.identity);
-        let mut topics: HashMap<Arc<str>, TopicStats> = self.topics.drain(..).map(|t| (t.topic.clone(), t)).collect();
-        cluster.with_cache(|c| {
-            self.topics_known = c.topics.len();
-            for p in &mut self.partitions {
-                let leader = c.leader(&p.topic, p.partition);
-                (p.leader, p.leader_epoch) = leader.map_or((-1, -1), |l| (l.leader, l.leader_epoch));
-                if !topics.contains_key(&p.topic) {
-                    topics.insert(p.topic.clone(), TopicStats { topic: p.topic.clone(), ..TopicStats::default() });
-                }
-            }
-            for t in topics.values_mut() {
-                let told = c.topics.get(&t.topic).map_or(now_ms, |i| i.told_ms);
-                t.metadata_age = Duration::from_millis((now_ms - told).max(0) as u64);
-            }
-        });
-        let mut since = identity.topics.lock();
-        since.retain(|name, _| topics.contains_key(name));
-        for t in topics.values_mut() {
-            t.age = since.entry(t.topic.clone()).or_insert_with(Instant::now).elapsed();
-        }
-        drop(since);
-        Stats {
-            brokers: cluster.broker_stats(),
-            client_id: cluster.cfg.client_id.clone(),
-            number: identity.number,
-            age: identity.since.elapsed(),
-            clock: Duration::from_micros(cluster.clock.mono_us().max(0) as u64),
-            topics: topics.into_values().collect(),
-            ..self
-        }
     }
 }
 

@@ -8,6 +8,7 @@
 //! - A leader of an older epoch never replaces one of a newer epoch of the same topic id.
 
 mod cache;
+mod figures;
 mod link;
 mod reach;
 
@@ -19,7 +20,7 @@ pub(crate) use reach::SILENCE;
 
 use crate::config::{Backoff, ClusterConfig};
 use crate::login::Token;
-use crate::stats::{BrokerStats, Counters};
+use crate::stats::Counters;
 use crate::types::{BrokerMetadata, Metadata, PartitionMetadata, TopicMetadata};
 use parking_lot::Mutex;
 use reach::Reach;
@@ -308,15 +309,6 @@ impl Cluster {
         if reached { e } else { Error::new(Code::TRANSPORT, "no broker has answered in time") }
     }
 
-    /// What went over the wire to each broker that was ever reached, by address.
-    pub fn broker_stats(&self) -> Vec<BrokerStats> {
-        let open = self.reach.standing();
-        let counters: Vec<_> = self.counters.lock().iter().map(|(a, c)| (a.clone(), c.clone())).collect();
-        let node = |a: &Address| self.cache.lock().node_at(a);
-        let mut out: Vec<_> = counters.into_iter().map(|(a, c)| c.look(a.to_string(), node(&a), open.contains(&a))).collect();
-        out.sort_by(|a, b| a.address.cmp(&b.address));
-        out
-    }
     fn counters(&self, address: &Address) -> Arc<Counters> {
         self.counters.lock().entry(address.clone()).or_default().clone()
     }

@@ -89,7 +89,7 @@ impl Core {
             age: Duration::from_micros(id.map_or(0, |n| now_us - n.since_us).max(0) as u64),
             count: id.map_or(0, |n| n.count),
         };
-        Stats {
+        self.cluster.stats(Stats {
             waiting_records: outstanding as u64,
             waiting_bytes: bytes as u64,
             records,
@@ -102,8 +102,7 @@ impl Core {
             producer_id: self.cfg.idempotent.then_some(producer_id),
             fatal: self.fatal.lock().clone(),
             ..Stats::default()
-        }
-        .of(&self.cluster)
+        })
     }
 }
 

@@ -1,7 +1,7 @@
 //! A broker that says how long a quota makes the client wait is left alone for so long, and the program can hear of it.
 
 use super::*;
-use crate::stats::{Throttled, take_throttled};
+use crate::stats::Throttled;
 
 #[test]
 fn a_throttled_client_waits_and_tells() {
@@ -20,7 +20,7 @@ fn a_throttled_client_waits_and_tells() {
     let at = at.lock().clone();
     assert!(at[1] - at[0] >= Duration::from_millis(150));
     let broker = s.fleet.first.clone();
-    let told = take_throttled(&s.admin.inner.cluster);
+    let told = s.admin.inner.cluster.take_throttled();
     assert_eq!(told, [Throttled { broker: broker.clone(), node: 1, ms: 150 }, Throttled { broker, node: 1, ms: 0 }]);
-    assert!(take_throttled(&s.admin.inner.cluster).is_empty());
+    assert!(s.admin.inner.cluster.take_throttled().is_empty());
 }
