@@ -10,8 +10,6 @@ pub mod consumer;
 mod login;
 pub mod offset;
 mod offsets;
-#[cfg(feature = "tls")]
-mod oidc;
 pub mod partitioner;
 pub mod producer;
 #[cfg(test)]

@@ -1,20 +1,30 @@
 //! How a client proves who it is, and finds out that it is the broker who answers: librdkafka's
-//! properties, and Java's where they mean the same. Owns: reading them, with the files that they name, and the
-//! conversation on a new connection. Does not own: the words of the mechanisms (`auth`), TLS (`net`).
+//! properties, and Java's where they mean the same. Owns: reading them (those of TLS in
+//! `encryption`, those of an identity provider in `oidc`), and the conversation on a new
+//! connection. Does not own: the words of the mechanisms (`auth`), TLS itself (`net`).
+
+mod encryption;
+#[cfg(feature = "tls")]
+mod oidc;
+mod texts;
+mod token;
+
+pub(crate) use encryption::encryption;
+pub(crate) use texts::Texts;
+pub use token::Token;
 
 #[cfg(feature = "tls")]
-use crate::oidc::Source;
+use oidc::Source;
 use parking_lot::RwLock;
-use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
+use token::{now_s, unsigned};
 use tokio::sync::watch;
 use wellhead_auth::{Secret, bearer, jaas, plain, scram};
 use wellhead_base::{Code, Error, Result};
-use wellhead_net::tls::{self, Choice, ClientSettings};
 use wellhead_net::{Connection, NetError};
 use wellhead_wire::headers::{decode_response, encode_request};
-use wellhead_wire::messages::{SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest};
+use wellhead_wire::messages::{SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest, SaslHandshakeResponse};
 use wellhead_wire::{Message, Request};
 
 /// How long a new connection waits for the program's first token.
@@ -57,14 +67,6 @@ impl Source {
     }
 }
 
-/// A token of an identity provider.
-#[derive(Debug, Clone)]
-pub struct Token {
-    pub value: String,
-    pub expires_ms: i64,
-    pub extensions: Vec<(String, String)>,
-}
-
 impl Mechanism {
     fn name(self) -> &'static str {
         match self {
@@ -73,93 +75,6 @@ impl Mechanism {
             Mechanism::Bearer => "OAUTHBEARER",
         }
     }
-}
-
-/// The properties as `config` has them.
-pub(crate) trait Texts {
-    /// The value, or the default.
-    fn text(&self, name: &str) -> String;
-    fn given(&self, name: &str) -> Option<String> {
-        Some(self.text(name)).filter(|v| !v.is_empty())
-    }
-}
-
-fn file(name: &str, path: &str) -> Result<Vec<u8>> {
-    std::fs::read(path).map_err(|e| Error::new(Code::INVALID_ARG, format!("{name}={path}: {e}")))
-}
-
-/// TLS, where security.protocol asks for it. Reads files.
-pub(crate) fn encryption(props: &impl Texts) -> Result<Option<tls::Client>> {
-    if !props.text("security.protocol").ends_with("ssl") {
-        return Ok(None);
-    }
-    for name in ["ssl.engine.location", "ssl.providers", "ssl.curves.list", "ssl.sigalgs.list"] {
-        if props.given(name).is_some() {
-            return Err(Error::new(Code::UNSUPPORTED_FEATURE, format!("{name} is OpenSSL's, and TLS is not OpenSSL's here: leave it out")));
-        }
-    }
-    let bad = |name: &str, why: String| Error::new(Code::SSL, format!("{name}: {why}"));
-    let key_password = props.given("ssl.key.password");
-    let mut settings = ClientSettings {
-        believes_anybody: props.text("enable.ssl.certificate.verification") == "false",
-        any_name: props.text("ssl.endpoint.identification.algorithm") == "none",
-        choice: Choice {
-            versions: Vec::new(),
-            // OpenSSL's lists have colons.
-            ciphers: props.text("ssl.cipher.suites").split([',', ':', ' ']).filter(|c| !c.is_empty()).map(str::to_owned).collect(),
-        },
-        ..ClientSettings::default()
-    };
-    // "probe" is librdkafka's word for whom the machine trusts.
-    let location = props.given("ssl.ca.location").filter(|l| l != "probe");
-    settings.authorities = if let Some(pem) = props.given("ssl.ca.pem") {
-        Some(tls::authorities(pem.as_bytes(), None).map_err(|e| bad("ssl.ca.pem", e))?)
-    } else if let Some(path) = location {
-        Some(read_trusted(&path).map_err(|e| bad("ssl.ca.location", e))?)
-    } else if let Some(path) = props.given("ssl.truststore.location") {
-        let name = "ssl.truststore.location";
-        let password = props.given("ssl.truststore.password");
-        Some(tls::authorities(&file(name, &path)?, password.as_deref()).map_err(|e| bad(name, format!("{path}: {e}")))?)
-    } else {
-        None
-    };
-    if let Some(path) = props.given("ssl.crl.location") {
-        settings.revoked = tls::revoked(&file("ssl.crl.location", &path)?).map_err(|e| bad("ssl.crl.location", e))?;
-    }
-    let chain = match (props.given("ssl.certificate.pem"), props.given("ssl.certificate.location")) {
-        (Some(pem), _) => Some(("ssl.certificate.pem", pem.into_bytes())),
-        (None, Some(path)) => Some(("ssl.certificate.location", file("ssl.certificate.location", &path)?)),
-        (None, None) => None,
-    };
-    let key = match (props.given("ssl.key.pem"), props.given("ssl.key.location")) {
-        (Some(pem), _) => Some(pem.into_bytes()),
-        (None, Some(path)) => Some(file("ssl.key.location", &path)?),
-        (None, None) => None,
-    };
-    if let Some((name, chain)) = chain {
-        settings.identity = Some(tls::identity(&chain, key.as_deref(), key_password.as_deref()).map_err(|e| bad(name, e))?);
-    } else if key.is_some() {
-        return Err(Error::invalid_arg("ssl.key.location needs the certificate that goes with it: ssl.certificate.location"));
-    } else if let Some(path) = props.given("ssl.keystore.location") {
-        let name = "ssl.keystore.location";
-        let password = props.given("ssl.keystore.password").or(key_password);
-        let identity = tls::identity(&file(name, &path)?, None, password.as_deref());
-        settings.identity = Some(identity.map_err(|e| bad(name, format!("{path}: {e}")))?);
-    }
-    tls::Client::new(&settings).map(Some).map_err(|e| Error::new(Code::SSL, e))
-}
-
-/// The certificates of a file, or of all files in a directory.
-pub(crate) fn read_trusted(path: &str) -> std::result::Result<Vec<tls::Certificate>, String> {
-    let read = |p: &Path| std::fs::read(p).map_err(|e| format!("{}: {e}", p.display()));
-    if !Path::new(path).is_dir() {
-        return tls::authorities(&read(Path::new(path))?, None).map_err(|e| format!("{path}: {e}"));
-    }
-    let mut files: Vec<PathBuf> = std::fs::read_dir(path).map_err(|e| format!("{path}: {e}"))?.filter_map(|f| Some(f.ok()?.path())).collect();
-    files.sort();
-    // Other files may lie there, too.
-    let all: Vec<_> = files.iter().filter(|f| f.is_file()).filter_map(|f| tls::authorities(&read(f).ok()?, None).ok()).flatten().collect();
-    if all.is_empty() { Err(format!("no file in {path} has a certificate")) } else { Ok(all) }
 }
 
 impl Login {
@@ -242,18 +157,7 @@ impl Login {
         let name = self.mechanism.name();
         let token = if self.mechanism == Mechanism::Bearer { Some(self.token().await?) } else { None };
         let handshake = ask(connection, client_id, id(), &SaslHandshakeRequest { mechanism: name.into() }, 1).await?;
-        match Code(handshake.error_code) {
-            Code::NO_ERROR => {}
-            Code::UNSUPPORTED_SASL_MECHANISM => {
-                let known: Vec<String> = handshake.mechanisms.iter().take(10).map(|m| shown(m)).collect();
-                return Err(NetError::Login(format!("the broker does not take sasl.mechanism={name}, but {}", known.join(", "))));
-            }
-            Code::ILLEGAL_SASL_STATE => {
-                let why = "the broker asks for no login there: set security.protocol=plaintext or ssl";
-                return Err(NetError::Login(why.into()));
-            }
-            code => return Err(NetError::Login(format!("the broker refuses the login: {}", code.description()))),
-        }
+        taken(name, &handshake)?;
         let (user, password) = self.user.read().clone();
         let last = match self.mechanism {
             Mechanism::Plain => say(connection, client_id, id(), plain::write(&user, &password.0)).await?,
@@ -285,25 +189,18 @@ impl Login {
     }
 }
 
-pub(crate) fn now_ms() -> i64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |d| d.as_millis() as i64)
-}
-fn now_s() -> i64 {
-    now_ms() / 1000
-}
-
-/// A token without a signature, from librdkafka's `principal=NAME scope=... lifeSeconds=...`.
-fn unsigned(config: &str) -> Result<Token> {
-    let get = |name: &str| config.split([' ', ',']).find_map(|p| p.trim().strip_prefix(name)?.strip_prefix('=').map(str::to_owned));
-    let principal = get("principal").ok_or_else(|| Error::invalid_arg("sasl.oauthbearer.config needs principal=NAME"))?;
-    let now_s = now_s();
-    let expires_s = now_s + get("lifeSeconds").and_then(|s| s.parse().ok()).unwrap_or(3600);
-    let claim = get("principalClaimName").unwrap_or_else(|| "sub".into());
-    Ok(Token {
-        value: bearer::unsigned(&claim, &principal, get("scope").as_deref(), now_s, expires_s),
-        expires_ms: expires_s * 1000,
-        extensions: vec![],
-    })
+/// Whether the broker takes the mechanism of this name.
+fn taken(name: &str, handshake: &SaslHandshakeResponse) -> std::result::Result<(), NetError> {
+    let why = match Code(handshake.error_code) {
+        Code::NO_ERROR => return Ok(()),
+        Code::UNSUPPORTED_SASL_MECHANISM => {
+            let known: Vec<String> = handshake.mechanisms.iter().take(10).map(|m| shown(m)).collect();
+            format!("the broker does not take sasl.mechanism={name}, but {}", known.join(", "))
+        }
+        Code::ILLEGAL_SASL_STATE => "the broker asks for no login there: set security.protocol=plaintext or ssl".into(),
+        code => format!("the broker refuses the login: {}", code.description()),
+    };
+    Err(NetError::Login(why))
 }
 
 async fn say(connection: &Connection, client_id: &str, id: i32, words: Vec<u8>) -> std::result::Result<SaslAuthenticateResponse, NetError> {

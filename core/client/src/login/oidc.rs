@@ -2,7 +2,9 @@
 //! credentials), or for a statement that somebody else has signed: librdkafka's
 //! `sasl.oauthbearer.method=oidc`, and Java's `OAuthBearerLoginCallbackHandler`.
 
-use crate::login::{Texts, Token, now_ms, read_trusted};
+use super::encryption::read_trusted;
+use super::texts::Texts;
+use super::token::{Token, now_ms};
 use std::path::PathBuf;
 use std::sync::Arc;
 use tokio::sync::Mutex;
@@ -17,7 +19,7 @@ const LIFE_MS: i64 = 300_000;
 
 /// Where the tokens of one client come from.
 #[derive(Debug)]
-pub(crate) struct Source {
+pub(super) struct Source {
     asked: Arc<Asked>,
     /// The last one, and when it is time for another.
     kept: Mutex<Option<(Token, i64)>>,

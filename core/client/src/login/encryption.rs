@@ -1,0 +1,84 @@
+//! The properties of TLS, with the files that they name.
+
+use super::texts::Texts;
+use std::path::{Path, PathBuf};
+use wellhead_base::{Code, Error, Result};
+use wellhead_net::tls::{self, Choice, ClientSettings};
+
+fn file(name: &str, path: &str) -> Result<Vec<u8>> {
+    std::fs::read(path).map_err(|e| Error::new(Code::INVALID_ARG, format!("{name}={path}: {e}")))
+}
+
+/// TLS, where security.protocol asks for it. Reads files.
+pub(crate) fn encryption(props: &impl Texts) -> Result<Option<tls::Client>> {
+    if !props.text("security.protocol").ends_with("ssl") {
+        return Ok(None);
+    }
+    for name in ["ssl.engine.location", "ssl.providers", "ssl.curves.list", "ssl.sigalgs.list"] {
+        if props.given(name).is_some() {
+            return Err(Error::new(Code::UNSUPPORTED_FEATURE, format!("{name} is OpenSSL's, and TLS is not OpenSSL's here: leave it out")));
+        }
+    }
+    let bad = |name: &str, why: String| Error::new(Code::SSL, format!("{name}: {why}"));
+    let key_password = props.given("ssl.key.password");
+    let mut settings = ClientSettings {
+        believes_anybody: props.text("enable.ssl.certificate.verification") == "false",
+        any_name: props.text("ssl.endpoint.identification.algorithm") == "none",
+        choice: Choice {
+            versions: Vec::new(),
+            // OpenSSL's lists have colons.
+            ciphers: props.text("ssl.cipher.suites").split([',', ':', ' ']).filter(|c| !c.is_empty()).map(str::to_owned).collect(),
+        },
+        ..ClientSettings::default()
+    };
+    // "probe" is librdkafka's word for whom the machine trusts.
+    let location = props.given("ssl.ca.location").filter(|l| l != "probe");
+    settings.authorities = if let Some(pem) = props.given("ssl.ca.pem") {
+        Some(tls::authorities(pem.as_bytes(), None).map_err(|e| bad("ssl.ca.pem", e))?)
+    } else if let Some(path) = location {
+        Some(read_trusted(&path).map_err(|e| bad("ssl.ca.location", e))?)
+    } else if let Some(path) = props.given("ssl.truststore.location") {
+        let name = "ssl.truststore.location";
+        let password = props.given("ssl.truststore.password");
+        Some(tls::authorities(&file(name, &path)?, password.as_deref()).map_err(|e| bad(name, format!("{path}: {e}")))?)
+    } else {
+        None
+    };
+    if let Some(path) = props.given("ssl.crl.location") {
+        settings.revoked = tls::revoked(&file("ssl.crl.location", &path)?).map_err(|e| bad("ssl.crl.location", e))?;
+    }
+    let chain = match (props.given("ssl.certificate.pem"), props.given("ssl.certificate.location")) {
+        (Some(pem), _) => Some(("ssl.certificate.pem", pem.into_bytes())),
+        (None, Some(path)) => Some(("ssl.certificate.location", file("ssl.certificate.location", &path)?)),
+        (None, None) => None,
+    };
+    let key = match (props.given("ssl.key.pem"), props.given("ssl.key.location")) {
+        (Some(pem), _) => Some(pem.into_bytes()),
+        (None, Some(path)) => Some(file("ssl.key.location", &path)?),
+        (None, None) => None,
+    };
+    if let Some((name, chain)) = chain {
+        settings.identity = Some(tls::identity(&chain, key.as_deref(), key_password.as_deref()).map_err(|e| bad(name, e))?);
+    } else if key.is_some() {
+        return Err(Error::invalid_arg("ssl.key.location needs the certificate that goes with it: ssl.certificate.location"));
+    } else if let Some(path) = props.given("ssl.keystore.location") {
+        let name = "ssl.keystore.location";
+        let password = props.given("ssl.keystore.password").or(key_password);
+        let identity = tls::identity(&file(name, &path)?, None, password.as_deref());
+        settings.identity = Some(identity.map_err(|e| bad(name, format!("{path}: {e}")))?);
+    }
+    tls::Client::new(&settings).map(Some).map_err(|e| Error::new(Code::SSL, e))
+}
+
+/// The certificates of a file, or of all files in a directory.
+pub(super) fn read_trusted(path: &str) -> std::result::Result<Vec<tls::Certificate>, String> {
+    let read = |p: &Path| std::fs::read(p).map_err(|e| format!("{}: {e}", p.display()));
+    if !Path::new(path).is_dir() {
+        return tls::authorities(&read(Path::new(path))?, None).map_err(|e| format!("{path}: {e}"));
+    }
+    let mut files: Vec<PathBuf> = std::fs::read_dir(path).map_err(|e| format!("{path}: {e}"))?.filter_map(|f| Some(f.ok()?.path())).collect();
+    files.sort();
+    // Other files may lie there, too.
+    let all: Vec<_> = files.iter().filter(|f| f.is_file()).filter_map(|f| tls::authorities(&read(f).ok()?, None).ok()).flatten().collect();
+    if all.is_empty() { Err(format!("no file in {path} has a certificate")) } else { Ok(all) }
+}
