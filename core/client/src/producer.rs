@@ -6,6 +6,7 @@ mod driver;
 mod figures;
 mod reports;
 mod sender;
+mod shared;
 mod topic;
 
 use crate::cluster::Cluster;
@@ -14,9 +15,11 @@ use crate::login::Token;
 use crate::stats::{Stats, Throttled};
 use crate::types::{Metadata, TimestampType};
 use accumulator::{BatchLimits, record_bytes};
-use driver::{Core, Driver};
+use driver::Driver;
+use figures::Figures;
 use parking_lot::Mutex;
 use reports::Reports;
+use shared::Core;
 use std::os::fd::RawFd;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
@@ -184,6 +187,7 @@ impl Producer {
             mailbox: Mutex::default(),
             notify: Notify::new(),
             reports: Reports::new(cfg.queue_records_max, cfg.queue_bytes_max, cfg.only_errors)?,
+            figures: Figures::default(),
             flushing: AtomicUsize::new(0),
             closing: AtomicBool::new(false),
             fatal: Mutex::new(None),

@@ -1,67 +1,32 @@
-//! The producer's driver: one task that feeds the sender with what happened and does what it says. Owns the connections of the
-//! sinks, the topics' metadata and the deadlines of records that wait for it. Decides nothing about batches.
+//! The producer's driver: one task that feeds the sender with what happened and does what it says.
+//! Owns the connections of the sinks, the topics' metadata and the deadlines of records that wait
+//! for it (`topics`), and the form of requests (`produce`). Decides nothing about batches.
 
-use super::accumulator::{Accumulator, BatchLimits, Queue};
-use super::reports::Reports;
+mod produce;
+mod topics;
+
+use super::DeliveryReport;
 use super::sender::{Answer, Effect, Sender};
-use super::topic::{Placing, SharedMailbox, State, Topic, Topics, Waiting};
-use super::{DeliveryReport, Persisted};
-use crate::cluster::{Class, Cluster, Link, Target};
-use crate::config::ProducerConfig;
-use crate::types::TimestampType;
+use super::shared::Core;
+use crate::cluster::{Class, Link, Target};
 use bytes::Bytes;
-use parking_lot::Mutex;
+use produce::Outcome;
 use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
-use tokio::sync::Notify;
 use tokio::task::JoinSet;
-use wellhead_base::{Code, Error, Result, TopicId};
-use wellhead_record::{BatchError, BatchRef, Codec};
-use wellhead_wire::Response;
+use topics::Tracked;
+use wellhead_base::{Code, Error, Result};
 use wellhead_wire::messages::describe_configs_request::DescribeConfigsResource;
-use wellhead_wire::messages::{DescribeConfigsRequest, InitProducerIdRequest, ProduceRequest, ProduceResponse};
-use wellhead_wire::views::ProduceRequestWriter;
+use wellhead_wire::messages::{DescribeConfigsRequest, InitProducerIdRequest};
 
 /// The broker's own limit of a request, among its properties.
 const REQUEST_MAX: &str = "socket.request.max.bytes";
 /// What DescribeConfigs calls a broker.
 const BROKER_RESOURCE: i8 = 4;
-/// The first version of Produce whose brokers know zstd (KIP-110).
-const ZSTD_SINCE: i16 = 7;
-/// How often a producer that has no address looks for its topics, for whom nothing changes any more.
-const WITHOUT_ADDRESS_US: i64 = 3_600_000_000;
-/// Topics in one metadata request.
-const METADATA_TOPICS_MAX: usize = 1000;
 /// How often a driver that ends looks, a millisecond apart, for records whose sender it met in the middle.
 const LATE_RECORDS_TURNS: usize = 1000;
-
-/// What the sending threads and the driver share.
-pub(crate) struct Core {
-    pub cfg: ProducerConfig,
-    pub cluster: Arc<Cluster>,
-    pub limits: BatchLimits,
-    pub topics: Topics,
-    pub mailbox: SharedMailbox,
-    pub notify: Notify,
-    pub reports: Reports,
-    /// Threads in flush: nothing lingers.
-    pub flushing: AtomicUsize,
-    pub closing: AtomicBool,
-    pub fatal: Mutex<Option<Error>>,
-}
-
-impl Core {
-    /// Ends the driver: what is queued fails.
-    pub fn stop(&self) {
-        self.closing.store(true, Ordering::Release);
-        self.notify.notify_one();
-    }
-    pub fn placing(&self) -> Placing<'_> {
-        Placing { partitioner: self.cfg.partitioner, sticky_ms: self.cfg.sticky_ms, limits: &self.limits }
-    }
-}
 
 /// Something that was waited for.
 enum Done {
@@ -72,25 +37,8 @@ enum Done {
     RequestMax(i32, Option<usize>),
     Metadata(Vec<Arc<str>>, Result<()>),
 }
-#[derive(Default)]
-struct Outcome {
-    answers: HashMap<usize, Answer>,
-    /// Of accumulators whose leader the broker knows better: leader and epoch.
-    leaders: Vec<(usize, i32, i32)>,
-}
 
 type UnderWay = VecDeque<(u64, Option<Result<Outcome>>)>;
-
-struct Tracked {
-    topic: Arc<Topic>,
-    /// Zero where the broker has none.
-    id: TopicId,
-    accumulators: Vec<Arc<Accumulator>>,
-    /// Since when a topic that was known is not there.
-    gone_since_us: Option<i64>,
-    /// It was given up, and has not been there since.
-    given_up: bool,
-}
 
 pub(crate) struct Driver {
     core: Arc<Core>,
@@ -190,28 +138,13 @@ impl Driver {
         self.core.cluster.close();
     }
 
-    /// When the first record was sent of those without a report.
-    fn oldest_us(&self) -> Option<i64> {
-        let waiting = self.unknown.iter().filter_map(|name| match &*self.topics.get(name)?.topic.state.read() {
-            State::Unknown { waiting, .. } => waiting.first().map(|w| w.since_us),
-            State::Known(_) => None,
-        });
-        waiting.chain(self.sender.oldest_us()).min()
-    }
-
     fn take_mail(&mut self, now: i64) {
         let mail = std::mem::take(&mut *self.core.mailbox.lock());
         for topic in mail.new_topics {
             if self.sender.wants_ids_early() {
                 self.want_ids(0);
             }
-            let name = topic.name.clone();
-            self.unknown.insert(name.clone());
-            self.stale.insert(name.clone());
-            self.ask_not_before_us = self.ask_not_before_us.min(now);
-            // One that was deleted keeps its accumulators, which its next records go to.
-            let tracked = || Tracked { topic, id: TopicId::ZERO, accumulators: Vec::new(), gone_since_us: None, given_up: false };
-            self.topics.entry(name).or_insert_with(tracked);
+            self.track(topic, now);
         }
         for i in mail.woken {
             self.sender.on_wake(now, i);
@@ -228,34 +161,12 @@ impl Driver {
         }
         if queued {
             self.sender.fail_queued(now, why_queued, &mut out);
-            for name in self.unknown.clone() {
-                let lost = self.topics.get(&name).map(|t| take_waiting(&t.topic)).unwrap_or_default();
-                self.lose(&name, lost.into_iter().map(|w| (w, why_queued.clone())).collect(), now);
-            }
+            self.fail_waiting(now, why_queued);
         }
         for e in out {
             if let Effect::Report { report, queued_bytes } = e {
                 self.reports.push((report, queued_bytes));
             }
-        }
-    }
-
-    /// Reports records that never reached an accumulator.
-    fn lose(&mut self, topic: &Arc<str>, lost: Vec<(Waiting, Error)>, now: i64) {
-        for (w, error) in lost {
-            let report = DeliveryReport {
-                topic: topic.clone(),
-                partition: w.partition,
-                base_offset: -1,
-                leader_epoch: -1,
-                timestamp_type: TimestampType::CreateTime,
-                timestamps: vec![w.timestamp_ms],
-                tokens: vec![w.token],
-                error: Some(error),
-                persisted: Persisted::No,
-                latency: Duration::from_micros((now - w.since_us).max(0) as u64),
-            };
-            self.reports.push((report, w.size));
         }
     }
 
@@ -340,10 +251,10 @@ impl Driver {
         for (i, bytes) in &batches {
             if let Some((since_us, again, records)) = self.sender.newest(*i) {
                 link.counters.left_queue(now - since_us, again);
-                self.core.reports.figures.sent(&self.sender.accumulator(*i).topic, bytes.len(), records);
+                self.core.figures.sent(&self.sender.accumulator(*i).topic, bytes.len(), records);
             }
         }
-        let (version, parts, places) = match self.encode(&link, timeout_ms, batches) {
+        let (version, parts, places) = match produce::encode(&self.core, &self.sender, &link, timeout_ms, batches) {
             Ok(x) => x,
             Err(e) => {
                 self.sender.fatal.get_or_insert(e.clone());
@@ -372,45 +283,12 @@ impl Driver {
         let wait = Duration::from_millis(timeout_ms as u64 + 500);
         self.tasks.spawn(async move {
             let outcome = match link.answer(wait, answer).await {
-                Ok(bytes) => decode(&link, &bytes, version, places),
+                Ok(bytes) => produce::decode(&link, &bytes, version, places),
                 Err(e) => Err(e),
             };
             Done::Answered { node, request, outcome }
         });
         false
-    }
-
-    /// The request's frame, and which accumulator each partition in it is.
-    #[allow(clippy::type_complexity)] // The key is what an answer names: topic (by name or id) and partition.
-    fn encode(&self, link: &Link, timeout_ms: i32, batches: Vec<(usize, Bytes)>) -> Result<(i16, Vec<Bytes>, HashMap<(Key, i32), usize>)> {
-        let mut topics: Vec<(Arc<str>, TopicId, Vec<(usize, i32, Bytes)>)> = Vec::new();
-        for (i, bytes) in batches {
-            let acc = self.sender.accumulator(i);
-            match topics.iter_mut().rev().find(|t| t.0 == acc.topic) {
-                Some(t) => t.2.push((i, acc.partition, bytes)),
-                None => {
-                    let id = self.core.cluster.topic(&acc.topic).map_or(TopicId::ZERO, |t| t.id);
-                    topics.push((acc.topic.clone(), id, vec![(i, acc.partition, bytes)]));
-                }
-            }
-        }
-        let by_id = topics.iter().all(|t| !t.1.is_zero());
-        let version = link.versions.newest::<ProduceRequest>(if by_id { i16::MAX } else { 12 })?;
-        let refused = |e: wellhead_wire::EncodeError| Error::new(Code::INVALID_ARG, e.to_string());
-        let cluster = &self.core.cluster;
-        let acks = self.core.cfg.acks;
-        let mut w = ProduceRequestWriter::new(version, cluster.correlation_id(), Some(&cluster.cfg.client_id), None, acks, timeout_ms, topics.len())
-            .map_err(refused)?;
-        let mut places = HashMap::new();
-        for (name, id, partitions) in topics {
-            w.topic(&name, id, partitions.len()).map_err(refused)?;
-            let key = if version >= 13 { Key::Id(id) } else { Key::Name(name) };
-            for (i, partition, bytes) in partitions {
-                w.partition(partition, if version < ZSTD_SINCE { without_zstd(bytes)? } else { bytes }).map_err(refused)?;
-                places.insert((key.clone(), partition), i);
-            }
-        }
-        Ok((version, w.finish(), places))
     }
 
     // --- what came ---
@@ -454,7 +332,7 @@ impl Driver {
                 }
             }
             Done::Ids(Ok((id, epoch))) => {
-                self.core.reports.figures.named(id, epoch, now);
+                self.core.figures.named(id, epoch, now);
                 self.sender.on_ids(id, epoch);
             }
             Done::Ids(Err(e)) if e.code == Code::UNSUPPORTED_FEATURE => {
@@ -510,247 +388,5 @@ impl Driver {
             }
         };
         self.perform(now, effects);
-    }
-
-    // --- topics ---
-
-    /// Asks about topics when it is time; gives when that is next.
-    fn mind_topics(&mut self, now: i64) -> Option<i64> {
-        let mut next: Option<i64> = None;
-        let mut later = |at: i64| next = Some(next.map_or(at, |n| n.min(at)));
-        // Records that wait for a topic too long.
-        if self.core.cfg.message_timeout_ms > 0 {
-            let timeout = self.core.cfg.message_timeout_ms * 1000;
-            for name in self.unknown.clone() {
-                let Some(t) = self.topics.get(&name) else { continue };
-                let mut late = Vec::new();
-                if let State::Unknown { waiting, .. } = &mut *t.topic.state.write() {
-                    let n = waiting.iter().take_while(|w| w.since_us + timeout <= now).count();
-                    late.extend(waiting.drain(..n).map(|w| (w, Error::code(Code::MSG_TIMED_OUT))));
-                    if let Some(w) = waiting.first() {
-                        later(w.since_us + timeout);
-                    }
-                }
-                self.lose(&name, late, now);
-            }
-        }
-        if let Some(every) = self.core.cluster.cfg.metadata_refresh
-            && !self.topics.is_empty()
-        {
-            let every = every.as_micros() as i64;
-            let at = *self.refresh_at_us.get_or_insert(now + every);
-            if now >= at {
-                self.stale.extend(self.topics.keys().cloned());
-                self.refresh_at_us = Some(now + every);
-            }
-            later(self.refresh_at_us.unwrap_or(now + every));
-        }
-        if !self.stale.is_empty() && !self.asking {
-            if now >= self.ask_not_before_us {
-                let names: Vec<Arc<str>> = self.stale.iter().take(METADATA_TOPICS_MAX).cloned().collect();
-                for n in &names {
-                    self.stale.remove(n);
-                }
-                self.asking = true;
-                let cluster = self.core.cluster.clone();
-                self.tasks.spawn(async move {
-                    let list: Vec<&str> = names.iter().map(|n| &**n).collect();
-                    let r = cluster.metadata_once(Some(&list), cluster.cfg.questions_create, cluster.cfg.request_timeout).await.map(drop);
-                    Done::Metadata(names, r)
-                });
-            } else {
-                later(self.ask_not_before_us);
-            }
-        }
-        next
-    }
-
-    fn on_metadata(&mut self, now: i64, asked: &[Arc<str>], outcome: Result<()>) {
-        self.asking = false;
-        let fast = self.core.cluster.cfg.metadata_fast.as_micros() as i64;
-        self.ask_not_before_us = now + if self.core.cluster.cfg.bootstrap.is_empty() { WITHOUT_ADDRESS_US } else { fast };
-        if let Err(e) = outcome {
-            self.ask_failures += 1;
-            if self.ask_failures == 1 {
-                tracing::warn!(error = %e, "cannot reach the cluster; trying on");
-            }
-            self.stale.extend(asked.iter().cloned());
-            return;
-        }
-        self.ask_failures = 0;
-        for name in asked {
-            self.learn(name, now);
-        }
-    }
-
-    /// Takes what the cache knows of a topic into the sender and the topic itself.
-    fn learn(&mut self, name: &Arc<str>, now: i64) {
-        let Some(info) = self.core.cluster.topic(name) else { return };
-        let Some(tracked) = self.topics.get_mut(name) else { return };
-        if info.partitions.is_empty() {
-            self.without_partitions(name, info.error, now);
-            return;
-        }
-        (tracked.gone_since_us, tracked.given_up) = (None, false);
-        // Made anew: its partitions know nothing of this producer.
-        if !info.id.is_zero() && std::mem::replace(&mut tracked.id, info.id) != info.id {
-            tracked.accumulators.iter().for_each(|acc| self.sender.on_new_log(acc.index));
-        }
-        let before = tracked.accumulators.len();
-        let mut leaderless = false;
-        for (p, at) in info.partitions.iter().enumerate() {
-            if p >= tracked.accumulators.len() {
-                let acc = Arc::new(Accumulator {
-                    topic: name.clone(),
-                    partition: p as i32,
-                    index: self.sender.len(),
-                    queue: Mutex::new(Queue::default()),
-                    has_leader: AtomicBool::new(false),
-                });
-                self.sender.add(acc.clone());
-                tracked.accumulators.push(acc);
-            }
-            self.sender.on_leader(tracked.accumulators[p].index, at.leader, at.leader_epoch);
-            leaderless |= at.leader < 0;
-        }
-        let shrunk = info.partitions.len() < before;
-        if tracked.accumulators.len() != before || shrunk || self.unknown.contains(name) {
-            let parts = tracked.accumulators[..info.partitions.len()].to_vec();
-            let (begun, lost) = tracked.topic.learn(parts, &self.core.placing(), self.core.cluster.clock.wall_ms());
-            for i in begun {
-                self.sender.on_wake(now, i);
-            }
-            self.unknown.remove(name);
-            self.lose(name, lost, now);
-        }
-        if leaderless {
-            self.stale.insert(name.clone());
-        }
-    }
-
-    /// A topic that is not there: perhaps it is being made; after a while its records fail.
-    fn without_partitions(&mut self, name: &Arc<str>, code: Code, now: i64) {
-        let Some(tracked) = self.topics.get_mut(name) else { return };
-        let propagation_us = patience(self.core.cfg.propagation_max_ms * 1000, tracked.given_up);
-        let given_up_since = |since: i64| {
-            let passing = code.is_ok() || code.retriable();
-            if passing && now - since < propagation_us {
-                None
-            } else if code == Code::UNKNOWN_TOPIC_OR_PART || passing {
-                // The broker's own word: programs compare with it.
-                Some(Error::new(Code::UNKNOWN_TOPIC_OR_PART, format!("topic \"{name}\" does not exist")))
-            } else {
-                Some(Error::new(code, format!("topic \"{name}\": {}", code.description())))
-            }
-        };
-        let (mut lost, mut given_up) = (Vec::new(), false);
-        let known = match &mut *tracked.topic.state.write() {
-            State::Unknown { waiting, since_us, dormant } => {
-                if let Some(e) = given_up_since(*since_us.get_or_insert(now)) {
-                    (*since_us, *dormant) = (None, true);
-                    (given_up, tracked.given_up) = (true, true);
-                    lost.extend(waiting.drain(..).map(|w| (w, e.clone())));
-                }
-                false
-            }
-            State::Known(_) => true,
-        };
-        if known && let Some(e) = given_up_since(*tracked.gone_since_us.get_or_insert(now)) {
-            tracked.gone_since_us = None;
-            (given_up, tracked.given_up) = (true, true);
-            tracked.topic.forget();
-            let mut out = Vec::new();
-            for acc in &tracked.accumulators {
-                self.sender.fail_partition(now, acc.index, &e, &mut out);
-            }
-            self.perform(now, out);
-        }
-        self.lose(name, lost, now);
-        if given_up {
-            // The next record for it asks again: under the lock above its sender sees that nobody does.
-            self.unknown.remove(name);
-        } else {
-            self.stale.insert(name.clone());
-        }
-    }
-}
-
-/// How long a topic that is not there is taken for one that is being made. One that was given up
-/// is missing until it shows itself: who goes on sending to it hears that soon, each time.
-fn patience(propagation_us: i64, given_up: bool) -> i64 {
-    const AGAIN_US: i64 = 1_000_000;
-    if given_up { propagation_us.min(AGAIN_US) } else { propagation_us }
-}
-
-/// Brokers before Kafka 2.1 do not know zstd: what is compressed with it goes to them as lz4.
-fn without_zstd(bytes: Bytes) -> Result<Bytes> {
-    let unreadable = |e: BatchError| Error::new(Code::BAD_COMPRESSION, format!("a batch cannot be encoded for an old broker: {e}"));
-    let batch = BatchRef::parse(&bytes).map_err(unreadable)?;
-    if batch.codec() != Codec::Zstd {
-        return Ok(bytes);
-    }
-    // It was made here, where no batch becomes larger.
-    batch.rewritten(Codec::Lz4, wellhead_record::LEVEL_DEFAULT, i32::MAX as usize).map(Bytes::from).map_err(unreadable)
-}
-
-/// How an answer names a topic.
-#[derive(Clone, PartialEq, Eq, Hash)]
-enum Key {
-    Name(Arc<str>),
-    Id(TopicId),
-}
-
-fn take_waiting(topic: &Topic) -> Vec<Waiting> {
-    match &mut *topic.state.write() {
-        State::Unknown { waiting, .. } => std::mem::take(waiting),
-        State::Known(_) => Vec::new(),
-    }
-}
-
-fn decode(link: &Link, bytes: &Bytes, version: i16, places: HashMap<(Key, i32), usize>) -> Result<Outcome> {
-    let (_, r) = wellhead_wire::headers::decode_response::<ProduceResponse>(bytes, version).map_err(|e| link.broken("Produce", &e))?;
-    link.throttled(ProduceRequest::API_KEY, version, r.throttle_ms());
-    let mut out = Outcome::default();
-    for t in r.responses {
-        let key = if version >= 13 { Key::Id(t.topic_id) } else { Key::Name(t.name.as_str().into()) };
-        for p in t.partition_responses {
-            let Some(&i) = places.get(&(key.clone(), p.index)) else { continue };
-            if p.current_leader.leader_id >= 0 {
-                out.leaders.push((i, p.current_leader.leader_id, p.current_leader.leader_epoch));
-            }
-            let answer =
-                Answer { code: Code(p.error_code), message: p.error_message, base_offset: p.base_offset, log_append_time_ms: p.log_append_time_ms };
-            out.answers.insert(i, answer);
-        }
-    }
-    Ok(out)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use wellhead_record::{BatchBuilder, BuilderOptions, NO_HEADERS};
-
-    #[test]
-    fn a_topic_that_was_given_up_is_not_waited_for_as_long_again() {
-        let all = [(30_000_000, false), (30_000_000, true), (5, true), (0, true)].map(|(us, given_up)| patience(us, given_up));
-        assert_eq!(all, [30_000_000, 1_000_000, 5, 0]);
-    }
-
-    #[test]
-    fn an_old_broker_gets_no_zstd() {
-        let encode = |codec| {
-            let mut b = BatchBuilder::new(BuilderOptions { codec, producer_id: 5, producer_epoch: 1, base_sequence: 9, ..Default::default() });
-            for ms in 0..3 {
-                b.append(ms, None, Some(b"value"), NO_HEADERS).expect("a small record");
-            }
-            Bytes::from(b.finish().expect("a batch"))
-        };
-        let (gzip, new) = (encode(Codec::Gzip), without_zstd(encode(Codec::Zstd)).expect("a batch"));
-        assert_eq!(without_zstd(gzip.clone()).expect("a batch"), gzip);
-        let b = BatchRef::parse(&new).expect("a batch");
-        b.verify_crc().expect("its own sum");
-        assert_eq!((b.codec(), b.producer_id(), b.producer_epoch(), b.base_sequence(), b.record_count()), (Codec::Lz4, 5, 1, 9, 3));
-        assert_eq!(b.records(&mut Vec::new(), 1000).expect("records").map(|r| r.expect("a record").timestamp).collect::<Vec<_>>(), [0, 1, 2]);
     }
 }

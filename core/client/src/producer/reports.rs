@@ -1,7 +1,6 @@
 //! Delivery reports on their way to the application, and what is counted until they are there.
 
 use super::DeliveryReport;
-use super::figures::Figures;
 use std::collections::{BTreeMap, VecDeque};
 use std::os::fd::RawFd;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicUsize, Ordering};
@@ -52,7 +51,6 @@ pub(crate) struct Reports {
     room: Notify,
     /// Records and bytes that were acknowledged, by partition. One entry for each that was ever written to.
     acknowledged: Mutex<Sums>,
-    pub figures: Figures,
 }
 
 type Listener = Box<dyn Fn(&DeliveryReport) + Send + Sync>;
@@ -86,7 +84,6 @@ impl Reports {
             listener: OnceLock::new(),
             room: Notify::new(),
             acknowledged: Mutex::default(),
-            figures: Figures::default(),
         })
     }
 

@@ -1,0 +1,263 @@
+//! The driver's care of topics: when their metadata is asked for, what the sender hears of it, and
+//! the records that wait for a topic that is not known.
+
+use super::{Done, Driver};
+use crate::producer::accumulator::{Accumulator, Queue};
+use crate::producer::topic::{State, Topic, Waiting};
+use crate::producer::{DeliveryReport, Persisted};
+use crate::types::TimestampType;
+use parking_lot::Mutex;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::time::Duration;
+use wellhead_base::{Code, Error, Result, TopicId};
+
+/// How often a producer that has no address looks for its topics, for whom nothing changes any more.
+const WITHOUT_ADDRESS_US: i64 = 3_600_000_000;
+/// Topics in one metadata request.
+const METADATA_TOPICS_MAX: usize = 1000;
+
+pub(super) struct Tracked {
+    topic: Arc<Topic>,
+    /// Zero where the broker has none.
+    id: TopicId,
+    accumulators: Vec<Arc<Accumulator>>,
+    /// Since when a topic that was known is not there.
+    gone_since_us: Option<i64>,
+    /// It was given up, and has not been there since.
+    given_up: bool,
+}
+
+impl Driver {
+    /// A record was sent to a topic that nobody asks about.
+    pub(super) fn track(&mut self, topic: Arc<Topic>, now: i64) {
+        let name = topic.name.clone();
+        self.unknown.insert(name.clone());
+        self.stale.insert(name.clone());
+        self.ask_not_before_us = self.ask_not_before_us.min(now);
+        // One that was deleted keeps its accumulators, which its next records go to.
+        let tracked = || Tracked { topic, id: TopicId::ZERO, accumulators: Vec::new(), gone_since_us: None, given_up: false };
+        self.topics.entry(name).or_insert_with(tracked);
+    }
+
+    /// When the first record was sent of those without a report.
+    pub(super) fn oldest_us(&self) -> Option<i64> {
+        let waiting = self.unknown.iter().filter_map(|name| match &*self.topics.get(name)?.topic.state.read() {
+            State::Unknown { waiting, .. } => waiting.first().map(|w| w.since_us),
+            State::Known(_) => None,
+        });
+        waiting.chain(self.sender.oldest_us()).min()
+    }
+
+    /// Fails the records that wait for their topic's metadata.
+    pub(super) fn fail_waiting(&mut self, now: i64, why: &Error) {
+        for name in self.unknown.clone() {
+            let lost = self.topics.get(&name).map(|t| take_waiting(&t.topic)).unwrap_or_default();
+            self.lose(&name, lost.into_iter().map(|w| (w, why.clone())).collect(), now);
+        }
+    }
+
+    /// Reports records that never reached an accumulator.
+    fn lose(&mut self, topic: &Arc<str>, lost: Vec<(Waiting, Error)>, now: i64) {
+        for (w, error) in lost {
+            let report = DeliveryReport {
+                topic: topic.clone(),
+                partition: w.partition,
+                base_offset: -1,
+                leader_epoch: -1,
+                timestamp_type: TimestampType::CreateTime,
+                timestamps: vec![w.timestamp_ms],
+                tokens: vec![w.token],
+                error: Some(error),
+                persisted: Persisted::No,
+                latency: Duration::from_micros((now - w.since_us).max(0) as u64),
+            };
+            self.reports.push((report, w.size));
+        }
+    }
+
+    /// Asks about topics when it is time; gives when that is next.
+    pub(super) fn mind_topics(&mut self, now: i64) -> Option<i64> {
+        let mut next: Option<i64> = None;
+        let mut later = |at: i64| next = Some(next.map_or(at, |n| n.min(at)));
+        // Records that wait for a topic too long.
+        if self.core.cfg.message_timeout_ms > 0 {
+            let timeout = self.core.cfg.message_timeout_ms * 1000;
+            for name in self.unknown.clone() {
+                let Some(t) = self.topics.get(&name) else { continue };
+                let mut late = Vec::new();
+                if let State::Unknown { waiting, .. } = &mut *t.topic.state.write() {
+                    let n = waiting.iter().take_while(|w| w.since_us + timeout <= now).count();
+                    late.extend(waiting.drain(..n).map(|w| (w, Error::code(Code::MSG_TIMED_OUT))));
+                    if let Some(w) = waiting.first() {
+                        later(w.since_us + timeout);
+                    }
+                }
+                self.lose(&name, late, now);
+            }
+        }
+        if let Some(every) = self.core.cluster.cfg.metadata_refresh
+            && !self.topics.is_empty()
+        {
+            let every = every.as_micros() as i64;
+            let at = *self.refresh_at_us.get_or_insert(now + every);
+            if now >= at {
+                self.stale.extend(self.topics.keys().cloned());
+                self.refresh_at_us = Some(now + every);
+            }
+            later(self.refresh_at_us.unwrap_or(now + every));
+        }
+        if !self.stale.is_empty() && !self.asking {
+            if now >= self.ask_not_before_us {
+                let names: Vec<Arc<str>> = self.stale.iter().take(METADATA_TOPICS_MAX).cloned().collect();
+                for n in &names {
+                    self.stale.remove(n);
+                }
+                self.asking = true;
+                let cluster = self.core.cluster.clone();
+                self.tasks.spawn(async move {
+                    let list: Vec<&str> = names.iter().map(|n| &**n).collect();
+                    let r = cluster.metadata_once(Some(&list), cluster.cfg.questions_create, cluster.cfg.request_timeout).await.map(drop);
+                    Done::Metadata(names, r)
+                });
+            } else {
+                later(self.ask_not_before_us);
+            }
+        }
+        next
+    }
+
+    pub(super) fn on_metadata(&mut self, now: i64, asked: &[Arc<str>], outcome: Result<()>) {
+        self.asking = false;
+        let fast = self.core.cluster.cfg.metadata_fast.as_micros() as i64;
+        self.ask_not_before_us = now + if self.core.cluster.cfg.bootstrap.is_empty() { WITHOUT_ADDRESS_US } else { fast };
+        if let Err(e) = outcome {
+            self.ask_failures += 1;
+            if self.ask_failures == 1 {
+                tracing::warn!(error = %e, "cannot reach the cluster; trying on");
+            }
+            self.stale.extend(asked.iter().cloned());
+            return;
+        }
+        self.ask_failures = 0;
+        for name in asked {
+            self.learn(name, now);
+        }
+    }
+
+    /// Takes what the cache knows of a topic into the sender and the topic itself.
+    pub(super) fn learn(&mut self, name: &Arc<str>, now: i64) {
+        let Some(info) = self.core.cluster.topic(name) else { return };
+        let Some(tracked) = self.topics.get_mut(name) else { return };
+        if info.partitions.is_empty() {
+            self.without_partitions(name, info.error, now);
+            return;
+        }
+        (tracked.gone_since_us, tracked.given_up) = (None, false);
+        // Made anew: its partitions know nothing of this producer.
+        if !info.id.is_zero() && std::mem::replace(&mut tracked.id, info.id) != info.id {
+            tracked.accumulators.iter().for_each(|acc| self.sender.on_new_log(acc.index));
+        }
+        let before = tracked.accumulators.len();
+        let mut leaderless = false;
+        for (p, at) in info.partitions.iter().enumerate() {
+            if p >= tracked.accumulators.len() {
+                let acc = Arc::new(Accumulator {
+                    topic: name.clone(),
+                    partition: p as i32,
+                    index: self.sender.len(),
+                    queue: Mutex::new(Queue::default()),
+                    has_leader: AtomicBool::new(false),
+                });
+                self.sender.add(acc.clone());
+                tracked.accumulators.push(acc);
+            }
+            self.sender.on_leader(tracked.accumulators[p].index, at.leader, at.leader_epoch);
+            leaderless |= at.leader < 0;
+        }
+        let shrunk = info.partitions.len() < before;
+        if tracked.accumulators.len() != before || shrunk || self.unknown.contains(name) {
+            let parts = tracked.accumulators[..info.partitions.len()].to_vec();
+            let (begun, lost) = tracked.topic.learn(parts, &self.core.placing(), self.core.cluster.clock.wall_ms());
+            for i in begun {
+                self.sender.on_wake(now, i);
+            }
+            self.unknown.remove(name);
+            self.lose(name, lost, now);
+        }
+        if leaderless {
+            self.stale.insert(name.clone());
+        }
+    }
+
+    /// A topic that is not there: perhaps it is being made; after a while its records fail.
+    fn without_partitions(&mut self, name: &Arc<str>, code: Code, now: i64) {
+        let Some(tracked) = self.topics.get_mut(name) else { return };
+        let propagation_us = patience(self.core.cfg.propagation_max_ms * 1000, tracked.given_up);
+        let given_up_since = |since: i64| {
+            let passing = code.is_ok() || code.retriable();
+            if passing && now - since < propagation_us {
+                None
+            } else if code == Code::UNKNOWN_TOPIC_OR_PART || passing {
+                // The broker's own word: programs compare with it.
+                Some(Error::new(Code::UNKNOWN_TOPIC_OR_PART, format!("topic \"{name}\" does not exist")))
+            } else {
+                Some(Error::new(code, format!("topic \"{name}\": {}", code.description())))
+            }
+        };
+        let (mut lost, mut given_up) = (Vec::new(), false);
+        let known = match &mut *tracked.topic.state.write() {
+            State::Unknown { waiting, since_us, dormant } => {
+                if let Some(e) = given_up_since(*since_us.get_or_insert(now)) {
+                    (*since_us, *dormant) = (None, true);
+                    (given_up, tracked.given_up) = (true, true);
+                    lost.extend(waiting.drain(..).map(|w| (w, e.clone())));
+                }
+                false
+            }
+            State::Known(_) => true,
+        };
+        if known && let Some(e) = given_up_since(*tracked.gone_since_us.get_or_insert(now)) {
+            tracked.gone_since_us = None;
+            (given_up, tracked.given_up) = (true, true);
+            tracked.topic.forget();
+            let mut out = Vec::new();
+            for acc in &tracked.accumulators {
+                self.sender.fail_partition(now, acc.index, &e, &mut out);
+            }
+            self.perform(now, out);
+        }
+        self.lose(name, lost, now);
+        if given_up {
+            // The next record for it asks again: under the lock above its sender sees that nobody does.
+            self.unknown.remove(name);
+        } else {
+            self.stale.insert(name.clone());
+        }
+    }
+}
+
+/// How long a topic that is not there is taken for one that is being made. One that was given up
+/// is missing until it shows itself: who goes on sending to it hears that soon, each time.
+fn patience(propagation_us: i64, given_up: bool) -> i64 {
+    const AGAIN_US: i64 = 1_000_000;
+    if given_up { propagation_us.min(AGAIN_US) } else { propagation_us }
+}
+
+fn take_waiting(topic: &Topic) -> Vec<Waiting> {
+    match &mut *topic.state.write() {
+        State::Unknown { waiting, .. } => std::mem::take(waiting),
+        State::Known(_) => Vec::new(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_topic_that_was_given_up_is_not_waited_for_as_long_again() {
+        let all = [(30_000_000, false), (30_000_000, true), (5, true), (0, true)].map(|(us, given_up)| patience(us, given_up));
+        assert_eq!(all, [30_000_000, 1_000_000, 5, 0]);
+    }
+}
