@@ -20,7 +20,12 @@
 //!   may have been larger than the broker reads: that limit is asked for, and then judged by here.
 //! - A batch is reported exactly once. While it is in flight it is not expired: its outcome is open.
 //! - One request holds at most one batch of a partition.
+//!
+//! Here is what goes out when; `answers` has what an answer means, `silence` what its absence does,
+//! and `fail` the batches that end without one.
 
+mod answers;
+mod fail;
 mod silence;
 
 use super::accumulator::{Accumulator, Batch, Beyond, Ready, Sequence};
@@ -36,12 +41,8 @@ use wellhead_base::{Code, Error};
 
 /// One produce request takes about as much; a single larger batch goes alone.
 const REQUEST_BYTES: usize = 8 * 1024 * 1024;
-/// A request that has fewer bytes than this and breaks its connection is not suspected of its size.
-const SUSPECT_BYTES: usize = 64 * 1024;
 /// What a produce request has beside its batches, at most: names of topics, numbers, the client's name.
 const REQUEST_REST: usize = 4 * 1024;
-/// New producer ids for one batch before its error is believed.
-const RENEWALS_MAX: u32 = 3;
 
 /// A producer id from the cluster. `generation` counts them, so that a partition knows a newer one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -191,28 +192,6 @@ pub(crate) struct Sender {
     /// change that clears it, so that a record to a partition among thousands does not look at all of them.
     quiet: Option<(bool, Option<i64>)>,
     pub fatal: Option<Error>,
-}
-
-/// The limit of the topic that a batch was refused by as a whole; its records may fit one by one.
-fn limit_of_size(code: Code) -> Option<&'static str> {
-    match code {
-        Code::MSG_SIZE_TOO_LARGE => Some("max.message.bytes"),
-        Code::RECORD_LIST_TOO_LARGE => Some("segment.bytes"),
-        _ => None,
-    }
-}
-
-/// Nothing certain is known of what such a request did.
-fn leaves_doubt(code: Code) -> bool {
-    matches!(
-        code,
-        Code::TRANSPORT
-            | Code::TIMED_OUT
-            | Code::REQUEST_TIMED_OUT
-            | Code::NOT_ENOUGH_REPLICAS_AFTER_APPEND
-            | Code::NETWORK_EXCEPTION
-            | Code::BAD_MSG
-    )
 }
 
 impl Sender {
@@ -497,51 +476,6 @@ impl Sender {
         out.push(Effect::Send { node, request, batches });
     }
 
-    /// The answers to a request; a partition that is missing is taken for one without an answer.
-    pub fn on_answers(&mut self, now_us: i64, node: i32, request: u64, mut answers: HashMap<usize, Answer>) -> Vec<Effect> {
-        let mut out = Vec::new();
-        for i in self.end_request(node, request).parts {
-            let answer = answers.remove(&i).unwrap_or(Answer {
-                code: Code::NETWORK_EXCEPTION,
-                message: Some("the answer lacks this partition".into()),
-                base_offset: -1,
-                log_append_time_ms: -1,
-            });
-            self.on_answer(now_us, i, request, answer, &mut out);
-        }
-        out
-    }
-    /// The request ended without an answer; whether it was served is not known.
-    pub fn on_broken(&mut self, now_us: i64, node: i32, request: u64, error: &Error) -> Vec<Effect> {
-        let mut out = Vec::new();
-        // Only the codes that leave doubt do: whatever ended it, the request was on its way.
-        let code = if leaves_doubt(error.code) { error.code } else { Code::TRANSPORT };
-        let ended = self.end_request(node, request);
-        let request_max = &mut self.sinks.entry(node).or_default().request_max;
-        if *request_max == RequestMax::Unknown && ended.bytes >= SUSPECT_BYTES && code != Code::TIMED_OUT {
-            *request_max = RequestMax::Asked;
-            out.push(Effect::WantRequestMax(node));
-        }
-        let too_large = match *request_max {
-            RequestMax::Known(max) if ended.bytes > max => Some(max),
-            _ => None,
-        };
-        for i in ended.parts {
-            let answer = |code, message| Answer { code, message: Some(message), base_offset: -1, log_append_time_ms: -1 };
-            let f = self.parts[i].in_flight.iter_mut().find(|f| f.request == request);
-            let answer = match (too_large, f.and_then(|f| f.batch.as_mut())) {
-                (Some(max), Some(batch)) if batch.size() > max => {
-                    // The broker has read no attempt of it.
-                    batch.ambiguous = false;
-                    let why = format!("the broker reads no request larger than its socket.request.max.bytes={max}");
-                    answer(Code::MSG_SIZE_TOO_LARGE, why)
-                }
-                _ => answer(code, error.message().to_owned()),
-            };
-            self.on_answer(now_us, i, request, answer, &mut out);
-        }
-        out
-    }
     /// The broker wants to be left alone until then.
     pub fn on_muted(&mut self, node: i32, until_us: i64) {
         self.quiet = None;
@@ -556,173 +490,11 @@ impl Sender {
         self.quiet = None;
         self.sinks.entry(node).or_default().request_max = max.map_or(RequestMax::Unknown, RequestMax::Known);
     }
-    fn end_request(&mut self, node: i32, request: u64) -> Request {
-        self.quiet = None;
-        self.sinks.get_mut(&node).and_then(|s| s.requests.remove(&request)).unwrap_or_default()
-    }
-
-    fn on_answer(&mut self, now_us: i64, i: usize, request: u64, answer: Answer, out: &mut Vec<Effect>) {
-        let idempotent = self.idempotent;
-        let p = &mut self.parts[i];
-        let Some(at) = p.in_flight.iter().position(|f| f.request == request) else { return };
-        let earlier_open = at > 0;
-        let code = answer.code;
-        let Some(batch) = &mut p.in_flight[at].batch else {
-            p.in_flight.remove(at);
-            self.settle(i, now_us);
-            return;
-        };
-        let said = answer.message.as_deref().filter(|m| !m.is_empty());
-        let (topic, bytes) = (p.acc.topic.clone(), batch.size());
-        let error = || match (limit_of_size(code), said) {
-            (Some(_), Some(said)) => Error::new(code, format!("a record of {bytes} bytes is too large for {topic}: {said}")),
-            (Some(limit), None) => Error::new(code, format!("a record of {bytes} bytes is larger than {limit} of {topic} allows")),
-            (None, Some(said)) => Error::new(code, said),
-            (None, None) => Error::code(code),
-        };
-        // What it may be cut into, if it is to be cut.
-        let parts = match limit_of_size(code) {
-            Some(_) if batch.records() > 1 => {
-                let bytes_max = p.acc.queue.lock().bytes_max();
-                batch.split(self.cfg.codec, self.cfg.level, bytes_max).ok()
-            }
-            _ => None,
-        };
-        let sequence_lost =
-            idempotent && matches!(code, Code::OUT_OF_ORDER_SEQUENCE_NUMBER | Code::UNKNOWN_PRODUCER_ID | Code::INVALID_PRODUCER_EPOCH);
-        if code.is_ok() || (idempotent && code == Code::DUPLICATE_SEQUENCE_NUMBER) {
-            let batch = p.in_flight.remove(at).and_then(|f| f.batch).expect("it was there a moment ago");
-            p.failures = 0;
-            p.known = true;
-            out.push(report(&p.acc, batch, now_us, Ok(&answer)));
-        } else if let Some((parts, bytes_max)) = parts {
-            p.acc.queue.lock().bound(bytes_max);
-            let (sent_us, leader_epoch) = (p.in_flight[at].sent_us, p.in_flight[at].leader_epoch);
-            p.in_flight.remove(at);
-            for (k, part) in parts.into_iter().enumerate() {
-                p.in_flight.insert(at + k, InFlight { request, batch: Some(part), retry: true, sent_us, leader_epoch });
-            }
-        } else if sequence_lost && earlier_open {
-            // It follows one that has to be sent again.
-            p.in_flight[at].retry = true;
-        } else if sequence_lost
-            && !batch.part_of_ambiguous
-            && (code == Code::OUT_OF_ORDER_SEQUENCE_NUMBER || !batch.ambiguous)
-            && batch.renewals < RENEWALS_MAX
-        {
-            tracing::debug!(topic = %p.acc.topic, partition = p.acc.partition, %code, "beginning anew under another producer id");
-            batch.renewals += 1;
-            batch.ambiguous = false;
-            p.in_flight[at].retry = true;
-            p.renew = true;
-        } else if (code.retriable() || leaves_doubt(code)) && !sequence_lost && batch.attempts <= self.cfg.retries {
-            batch.ambiguous |= leaves_doubt(code);
-            // What else was under way fails for the same reason, and who refuses it is perhaps known to have been replaced.
-            let told = p.in_flight.iter().any(|f| f.retry) || p.in_flight[at].leader_epoch < p.leader_epoch;
-            p.in_flight[at].retry = true;
-            if !told {
-                p.failures += 1;
-                p.not_before_us = now_us + self.backoff.after(p.failures) as i64 * 1000;
-                out.push(Effect::Refresh(p.acc.topic.clone()));
-            }
-        } else {
-            let batch = p.in_flight.remove(at).and_then(|f| f.batch).expect("it was there a moment ago");
-            let persisted = if leaves_doubt(code) { Persisted::Possibly } else { batch.persisted() };
-            if self.cfg.gapless && idempotent {
-                self.fatal = Some(Error::fatal(
-                    Code::GAPLESS_GUARANTEE,
-                    format!("{}: a record failed and its successors would leave a gap", error().message()),
-                ));
-            }
-            out.push(report(&p.acc, batch, now_us, Err((error(), persisted))));
-        }
-        self.settle(i, now_us);
-    }
-
-    /// Once all answers of a stalled partition are in, what is to be sent again goes to the front, in its old order.
-    fn settle(&mut self, i: usize, _now_us: i64) {
-        let p = &mut self.parts[i];
-        if p.stalled() && p.in_flight.iter().all(|f| f.retry || f.batch.is_none()) {
-            let again: Vec<Batch> = p.in_flight.drain(..).filter_map(|f| f.batch).collect();
-            for b in again.into_iter().rev() {
-                p.retry.push_front(b);
-            }
-        }
-        p.tell();
-        self.active.insert(i);
-    }
-
-    /// Fails what waited too long and is not in flight.
-    fn expire(&mut self, now_us: i64, out: &mut Vec<Effect>, next: &mut Option<i64>) {
-        if self.cfg.message_timeout_ms == 0 {
-            return;
-        }
-        let timeout = self.cfg.message_timeout_ms * 1000;
-        for &i in &self.active {
-            let p = &mut self.parts[i];
-            loop {
-                // Batches are in the order of their beginning, so the front is the oldest.
-                let (oldest, sent) = match p.retry.front() {
-                    Some(b) => (b.created_us, true),
-                    None => match p.acc.queue.lock().oldest_us() {
-                        Some(t) => (t, false),
-                        None => break,
-                    },
-                };
-                if now_us < oldest + timeout {
-                    let at = oldest + timeout;
-                    *next = Some(next.map_or(at, |n| n.min(at)));
-                    break;
-                }
-                let batch = if sent { p.retry.pop_front() } else { p.acc.queue.lock().take() };
-                let Some(batch) = batch else { break };
-                let persisted = batch.persisted();
-                if self.cfg.gapless && self.idempotent && batch.sequence.is_some() {
-                    self.fatal = Some(Error::fatal(Code::GAPLESS_GUARANTEE, "a record timed out and its successors would leave a gap"));
-                }
-                out.push(report(&p.acc, batch, now_us, Err((Error::code(Code::MSG_TIMED_OUT), persisted))));
-                p.tell();
-            }
-        }
-    }
 
     /// The partition's log was made anew: whatever sequence it sees first, it takes.
     pub fn on_new_log(&mut self, index: usize) {
         self.quiet = None;
         self.parts[index].known = false;
-    }
-
-    /// Fails everything that is not in flight.
-    pub fn fail_queued(&mut self, now_us: i64, error: &Error, out: &mut Vec<Effect>) {
-        for index in 0..self.parts.len() {
-            self.fail_partition(now_us, index, error, out);
-        }
-    }
-    /// Fails what is not in flight of one partition.
-    pub fn fail_partition(&mut self, now_us: i64, index: usize, error: &Error, out: &mut Vec<Effect>) {
-        self.quiet = None;
-        let p = &mut self.parts[index];
-        while let Some(batch) = p.retry.pop_front().or_else(|| p.acc.queue.lock().take()) {
-            let persisted = batch.persisted();
-            out.push(report(&p.acc, batch, now_us, Err((error.clone(), persisted))));
-        }
-        p.tell();
-    }
-    /// Reports what is in flight as failed; the answers will find nobody.
-    pub fn fail_in_flight(&mut self, now_us: i64, error: &Error, out: &mut Vec<Effect>) {
-        self.quiet = None;
-        for p in &mut self.parts {
-            for f in &mut p.in_flight {
-                if let Some(batch) = f.batch.take() {
-                    // Its number may or may not be taken: those after it begin anew.
-                    p.renew |= self.idempotent;
-                    out.push(report(&p.acc, batch, now_us, Err((error.clone(), Persisted::Possibly))));
-                }
-            }
-            // Those whose answer already came will get no other.
-            p.in_flight.retain(|f| !f.retry);
-            p.tell();
-        }
     }
 }
 
@@ -754,5 +526,4 @@ fn report(acc: &Accumulator, batch: Batch, now_us: i64, outcome: Result<&Answer,
 }
 
 #[cfg(test)]
-#[path = "sender_tests.rs"]
 mod tests;

@@ -1,0 +1,190 @@
+//! What an answer means for a batch: it is written, cut, sent again, numbered anew, or refused. Pure.
+
+use super::{Answer, Effect, InFlight, Partition, Request, RequestMax, Sender, report};
+use crate::producer::Persisted;
+use crate::producer::accumulator::Batch;
+use std::collections::HashMap;
+use wellhead_base::{Code, Error};
+
+/// A request that has fewer bytes than this and breaks its connection is not suspected of its size.
+const SUSPECT_BYTES: usize = 64 * 1024;
+/// New producer ids for one batch before its error is believed.
+const RENEWALS_MAX: u32 = 3;
+
+impl Sender {
+    /// The answers to a request; a partition that is missing is taken for one without an answer.
+    pub fn on_answers(&mut self, now_us: i64, node: i32, request: u64, mut answers: HashMap<usize, Answer>) -> Vec<Effect> {
+        let mut out = Vec::new();
+        for i in self.end_request(node, request).parts {
+            let answer = answers.remove(&i).unwrap_or(Answer {
+                code: Code::NETWORK_EXCEPTION,
+                message: Some("the answer lacks this partition".into()),
+                base_offset: -1,
+                log_append_time_ms: -1,
+            });
+            self.on_answer(now_us, i, request, answer, &mut out);
+        }
+        out
+    }
+    /// The request ended without an answer; whether it was served is not known.
+    pub fn on_broken(&mut self, now_us: i64, node: i32, request: u64, error: &Error) -> Vec<Effect> {
+        let mut out = Vec::new();
+        // Only the codes that leave doubt do: whatever ended it, the request was on its way.
+        let code = if leaves_doubt(error.code) { error.code } else { Code::TRANSPORT };
+        let ended = self.end_request(node, request);
+        let request_max = &mut self.sinks.entry(node).or_default().request_max;
+        if *request_max == RequestMax::Unknown && ended.bytes >= SUSPECT_BYTES && code != Code::TIMED_OUT {
+            *request_max = RequestMax::Asked;
+            out.push(Effect::WantRequestMax(node));
+        }
+        let too_large = match *request_max {
+            RequestMax::Known(max) if ended.bytes > max => Some(max),
+            _ => None,
+        };
+        for i in ended.parts {
+            let answer = |code, message| Answer { code, message: Some(message), base_offset: -1, log_append_time_ms: -1 };
+            let f = self.parts[i].in_flight.iter_mut().find(|f| f.request == request);
+            let answer = match (too_large, f.and_then(|f| f.batch.as_mut())) {
+                (Some(max), Some(batch)) if batch.size() > max => {
+                    // The broker has read no attempt of it.
+                    batch.ambiguous = false;
+                    let why = format!("the broker reads no request larger than its socket.request.max.bytes={max}");
+                    answer(Code::MSG_SIZE_TOO_LARGE, why)
+                }
+                _ => answer(code, error.message().to_owned()),
+            };
+            self.on_answer(now_us, i, request, answer, &mut out);
+        }
+        out
+    }
+    fn end_request(&mut self, node: i32, request: u64) -> Request {
+        self.quiet = None;
+        self.sinks.get_mut(&node).and_then(|s| s.requests.remove(&request)).unwrap_or_default()
+    }
+
+    pub(super) fn on_answer(&mut self, now_us: i64, i: usize, request: u64, answer: Answer, out: &mut Vec<Effect>) {
+        let idempotent = self.idempotent;
+        let p = &mut self.parts[i];
+        let Some(at) = p.in_flight.iter().position(|f| f.request == request) else { return };
+        let earlier_open = at > 0;
+        let code = answer.code;
+        let Some(batch) = &mut p.in_flight[at].batch else {
+            p.in_flight.remove(at);
+            self.settle(i);
+            return;
+        };
+        let bytes = batch.size();
+        // What it may be cut into, if it is to be cut.
+        let parts = match limit_of_size(code) {
+            Some(_) if batch.records() > 1 => {
+                let bytes_max = p.acc.queue.lock().bytes_max();
+                batch.split(self.cfg.codec, self.cfg.level, bytes_max).ok()
+            }
+            _ => None,
+        };
+        let sequence_lost =
+            idempotent && matches!(code, Code::OUT_OF_ORDER_SEQUENCE_NUMBER | Code::UNKNOWN_PRODUCER_ID | Code::INVALID_PRODUCER_EPOCH);
+        if code.is_ok() || (idempotent && code == Code::DUPLICATE_SEQUENCE_NUMBER) {
+            let batch = p.take_in_flight(at);
+            p.failures = 0;
+            p.known = true;
+            out.push(report(&p.acc, batch, now_us, Ok(&answer)));
+        } else if let Some((parts, bytes_max)) = parts {
+            p.acc.queue.lock().bound(bytes_max);
+            p.replace_in_flight(at, parts);
+        } else if sequence_lost && earlier_open {
+            // It follows one that has to be sent again.
+            p.in_flight[at].retry = true;
+        } else if sequence_lost
+            && !batch.part_of_ambiguous
+            && (code == Code::OUT_OF_ORDER_SEQUENCE_NUMBER || !batch.ambiguous)
+            && batch.renewals < RENEWALS_MAX
+        {
+            tracing::debug!(topic = %p.acc.topic, partition = p.acc.partition, %code, "beginning anew under another producer id");
+            batch.renewals += 1;
+            batch.ambiguous = false;
+            p.in_flight[at].retry = true;
+            p.renew = true;
+        } else if (code.retriable() || leaves_doubt(code)) && !sequence_lost && batch.attempts <= self.cfg.retries {
+            batch.ambiguous |= leaves_doubt(code);
+            // What else was under way fails for the same reason, and who refuses it is perhaps known to have been replaced.
+            let told = p.in_flight.iter().any(|f| f.retry) || p.in_flight[at].leader_epoch < p.leader_epoch;
+            p.in_flight[at].retry = true;
+            if !told {
+                p.failures += 1;
+                p.not_before_us = now_us + self.backoff.after(p.failures) as i64 * 1000;
+                out.push(Effect::Refresh(p.acc.topic.clone()));
+            }
+        } else {
+            let batch = p.take_in_flight(at);
+            let error = refusal(&answer, &p.acc.topic, bytes);
+            let persisted = if leaves_doubt(code) { Persisted::Possibly } else { batch.persisted() };
+            if self.cfg.gapless && idempotent {
+                let why = format!("{}: a record failed and its successors would leave a gap", error.message());
+                self.fatal = Some(Error::fatal(Code::GAPLESS_GUARANTEE, why));
+            }
+            out.push(report(&p.acc, batch, now_us, Err((error, persisted))));
+        }
+        self.settle(i);
+    }
+
+    /// Once all answers of a stalled partition are in, what is to be sent again goes to the front, in its old order.
+    fn settle(&mut self, i: usize) {
+        let p = &mut self.parts[i];
+        if p.stalled() && p.in_flight.iter().all(|f| f.retry || f.batch.is_none()) {
+            let again: Vec<Batch> = p.in_flight.drain(..).filter_map(|f| f.batch).collect();
+            for b in again.into_iter().rev() {
+                p.retry.push_front(b);
+            }
+        }
+        p.tell();
+        self.active.insert(i);
+    }
+}
+
+impl Partition {
+    fn take_in_flight(&mut self, at: usize) -> Batch {
+        self.in_flight.remove(at).and_then(|f| f.batch).expect("it was there a moment ago")
+    }
+    /// The parts of a batch take its place, to be sent again.
+    fn replace_in_flight(&mut self, at: usize, parts: Vec<Batch>) {
+        let InFlight { request, sent_us, leader_epoch, .. } = self.in_flight[at];
+        self.in_flight.remove(at);
+        for (k, part) in parts.into_iter().enumerate() {
+            self.in_flight.insert(at + k, InFlight { request, batch: Some(part), retry: true, sent_us, leader_epoch });
+        }
+    }
+}
+
+/// What the program is told of a batch of so many bytes that was refused for good.
+fn refusal(answer: &Answer, topic: &str, bytes: usize) -> Error {
+    let code = answer.code;
+    match (limit_of_size(code), answer.message.as_deref().filter(|m| !m.is_empty())) {
+        (Some(_), Some(said)) => Error::new(code, format!("a record of {bytes} bytes is too large for {topic}: {said}")),
+        (Some(limit), None) => Error::new(code, format!("a record of {bytes} bytes is larger than {limit} of {topic} allows")),
+        (None, Some(said)) => Error::new(code, said),
+        (None, None) => Error::code(code),
+    }
+}
+
+/// The limit of the topic that a batch was refused by as a whole; its records may fit one by one.
+fn limit_of_size(code: Code) -> Option<&'static str> {
+    match code {
+        Code::MSG_SIZE_TOO_LARGE => Some("max.message.bytes"),
+        Code::RECORD_LIST_TOO_LARGE => Some("segment.bytes"),
+        _ => None,
+    }
+}
+
+/// Nothing certain is known of what such a request did.
+fn leaves_doubt(code: Code) -> bool {
+    matches!(
+        code,
+        Code::TRANSPORT
+            | Code::TIMED_OUT
+            | Code::REQUEST_TIMED_OUT
+            | Code::NOT_ENOUGH_REPLICAS_AFTER_APPEND
+            | Code::NETWORK_EXCEPTION
+            | Code::BAD_MSG
+    )
+}

@@ -1,0 +1,74 @@
+//! Batches that end without an answer: their time is over, or they are given up. Pure.
+
+use super::{Effect, Sender, report};
+use crate::producer::Persisted;
+use wellhead_base::{Code, Error};
+
+impl Sender {
+    /// Fails what waited too long and is not in flight.
+    pub(super) fn expire(&mut self, now_us: i64, out: &mut Vec<Effect>, next: &mut Option<i64>) {
+        if self.cfg.message_timeout_ms == 0 {
+            return;
+        }
+        let timeout = self.cfg.message_timeout_ms * 1000;
+        for &i in &self.active {
+            let p = &mut self.parts[i];
+            loop {
+                // Batches are in the order of their beginning, so the front is the oldest.
+                let (oldest, sent) = match p.retry.front() {
+                    Some(b) => (b.created_us, true),
+                    None => match p.acc.queue.lock().oldest_us() {
+                        Some(t) => (t, false),
+                        None => break,
+                    },
+                };
+                if now_us < oldest + timeout {
+                    let at = oldest + timeout;
+                    *next = Some(next.map_or(at, |n| n.min(at)));
+                    break;
+                }
+                let batch = if sent { p.retry.pop_front() } else { p.acc.queue.lock().take() };
+                let Some(batch) = batch else { break };
+                let persisted = batch.persisted();
+                if self.cfg.gapless && self.idempotent && batch.sequence.is_some() {
+                    self.fatal = Some(Error::fatal(Code::GAPLESS_GUARANTEE, "a record timed out and its successors would leave a gap"));
+                }
+                out.push(report(&p.acc, batch, now_us, Err((Error::code(Code::MSG_TIMED_OUT), persisted))));
+                p.tell();
+            }
+        }
+    }
+
+    /// Fails everything that is not in flight.
+    pub fn fail_queued(&mut self, now_us: i64, error: &Error, out: &mut Vec<Effect>) {
+        for index in 0..self.parts.len() {
+            self.fail_partition(now_us, index, error, out);
+        }
+    }
+    /// Fails what is not in flight of one partition.
+    pub fn fail_partition(&mut self, now_us: i64, index: usize, error: &Error, out: &mut Vec<Effect>) {
+        self.quiet = None;
+        let p = &mut self.parts[index];
+        while let Some(batch) = p.retry.pop_front().or_else(|| p.acc.queue.lock().take()) {
+            let persisted = batch.persisted();
+            out.push(report(&p.acc, batch, now_us, Err((error.clone(), persisted))));
+        }
+        p.tell();
+    }
+    /// Reports what is in flight as failed; the answers will find nobody.
+    pub fn fail_in_flight(&mut self, now_us: i64, error: &Error, out: &mut Vec<Effect>) {
+        self.quiet = None;
+        for p in &mut self.parts {
+            for f in &mut p.in_flight {
+                if let Some(batch) = f.batch.take() {
+                    // Its number may or may not be taken: those after it begin anew.
+                    p.renew |= self.idempotent;
+                    out.push(report(&p.acc, batch, now_us, Err((error.clone(), Persisted::Possibly))));
+                }
+            }
+            // Those whose answer already came will get no other.
+            p.in_flight.retain(|f| !f.retry);
+            p.tell();
+        }
+    }
+}
