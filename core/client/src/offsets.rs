@@ -14,7 +14,7 @@ use wellhead_wire::messages::list_offsets_request::{ListOffsetsPartition, ListOf
 use wellhead_wire::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 use wellhead_wire::messages::offset_fetch_request::{OffsetFetchRequestGroup, OffsetFetchRequestTopic, OffsetFetchRequestTopics};
 use wellhead_wire::messages::offset_for_leader_epoch_request::{OffsetForLeaderPartition, OffsetForLeaderTopic};
-use wellhead_wire::messages::{ListOffsetsRequest, OffsetCommitRequest, OffsetFetchRequest, OffsetForLeaderEpochRequest};
+use wellhead_wire::messages::{ListOffsetsRequest, OffsetCommitRequest, OffsetFetchRequest, OffsetFetchResponse, OffsetForLeaderEpochRequest};
 
 /// ListOffsets' special timestamps (KIP-79, KIP-734, KIP-405, KIP-1005).
 pub(crate) const LATEST: i64 = -1;
@@ -96,37 +96,7 @@ pub(crate) async fn list(
         portions
     });
     for (node, rows) in portions {
-        let topics = by_topic(rows.iter().map(|(tp, timestamp, epoch)| (tp.clone(), (*timestamp, *epoch))));
-        let topics = topics.into_iter().map(|(name, ps)| ListOffsetsTopic {
-            name: name.to_string(),
-            partitions: ps
-                .into_iter()
-                .map(|(partition_index, (timestamp, current_leader_epoch))| ListOffsetsPartition { partition_index, current_leader_epoch, timestamp })
-                .collect(),
-        });
-        let request = ListOffsetsRequest {
-            replica_id: -1,
-            isolation_level: i8::from(read_committed),
-            topics: topics.collect(),
-            timeout_ms: timeout.as_millis().min(60_000) as i32,
-        };
-        match cluster.call(Target::Node(node), Class::Control, timeout, &request).await {
-            Ok(r) => {
-                let mut answers: HashMap<(String, i32), Result<Listed>> = HashMap::new();
-                for t in r.topics {
-                    for p in t.partitions {
-                        let listed = Listed { offset: p.offset, timestamp: p.timestamp, leader_epoch: p.leader_epoch };
-                        let outcome = if p.error_code == 0 { Ok(listed) } else { Err(Error::code(Code(p.error_code))) };
-                        answers.insert((t.name.clone(), p.partition_index), outcome);
-                    }
-                }
-                for (tp, _, _) in rows {
-                    let a = answers.remove(&(tp.topic.to_string(), tp.partition));
-                    out.push((tp, a.unwrap_or_else(|| Err(Error::new(Code::BAD_MSG, "the broker left the partition out of its answer")))));
-                }
-            }
-            Err(e) => out.extend(rows.into_iter().map(|(tp, _, _)| (tp, Err(e.clone())))),
-        }
+        list_portion(cluster, node, rows, read_committed, timeout, &mut out).await;
     }
     if out.iter().any(|(_, r)| r.as_ref().is_err_and(Error::retriable)) {
         let mut topics: Vec<&str> = asked.iter().map(|(tp, _)| &*tp.topic).collect();
@@ -136,6 +106,48 @@ pub(crate) async fn list(
         let _ = cluster.metadata_once(Some(&topics), false, timeout).await;
     }
     Ok(out)
+}
+
+/// One request to one leader; each of `rows` gets its outcome in `out`.
+async fn list_portion(
+    cluster: &Arc<Cluster>,
+    node: i32,
+    rows: Vec<Ask>,
+    read_committed: bool,
+    timeout: Duration,
+    out: &mut Vec<(TopicPartition, Result<Listed>)>,
+) {
+    let topics = by_topic(rows.iter().map(|(tp, timestamp, epoch)| (tp.clone(), (*timestamp, *epoch))));
+    let topics = topics.into_iter().map(|(name, ps)| ListOffsetsTopic {
+        name: name.to_string(),
+        partitions: ps
+            .into_iter()
+            .map(|(partition_index, (timestamp, current_leader_epoch))| ListOffsetsPartition { partition_index, current_leader_epoch, timestamp })
+            .collect(),
+    });
+    let request = ListOffsetsRequest {
+        replica_id: -1,
+        isolation_level: i8::from(read_committed),
+        topics: topics.collect(),
+        timeout_ms: timeout.as_millis().min(60_000) as i32,
+    };
+    match cluster.call(Target::Node(node), Class::Control, timeout, &request).await {
+        Ok(r) => {
+            let mut answers: HashMap<(String, i32), Result<Listed>> = HashMap::new();
+            for t in r.topics {
+                for p in t.partitions {
+                    let listed = Listed { offset: p.offset, timestamp: p.timestamp, leader_epoch: p.leader_epoch };
+                    let outcome = if p.error_code == 0 { Ok(listed) } else { Err(Error::code(Code(p.error_code))) };
+                    answers.insert((t.name.clone(), p.partition_index), outcome);
+                }
+            }
+            for (tp, _, _) in rows {
+                let a = answers.remove(&(tp.topic.to_string(), tp.partition));
+                out.push((tp, a.unwrap_or_else(|| Err(Error::new(Code::BAD_MSG, "the broker left the partition out of its answer")))));
+            }
+        }
+        Err(e) => out.extend(rows.into_iter().map(|(tp, _, _)| (tp, Err(e.clone())))),
+    }
 }
 
 /// Asks `node`, as the leader of `leader_epoch`, where its log leaves `epoch`. One attempt; the answer
@@ -230,8 +242,13 @@ async fn fetch_portion(
             OffsetFetchRequest { group_id: group.to_owned(), topics, require_stable: require_stable && version >= 7, ..Default::default() }
         }
     };
-    let (_, mut r) =
+    let (_, r) =
         cluster.while_coordinates(group, node, cluster.call_with(Target::Node(node), Class::Group, timeout, NAMED_VERSION_MAX, make)).await?;
+    committed(r)
+}
+
+/// The offsets in an answer, which has them by group from version 8 on.
+fn committed(mut r: OffsetFetchResponse) -> Result<Vec<TopicPartitionOffset>> {
     let mut out = Vec::new();
     let mut row = |name: &str, partition: i32, offset: i64, epoch: i32, metadata: Option<String>, code: i16| {
         let mut o = TopicPartitionOffset::new(name, partition, if offset < 0 { OFFSET_INVALID } else { offset });

@@ -16,22 +16,45 @@ use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::watch;
 use wellhead_base::{Code, Error, Result};
 use wellhead_wire::messages::FetchRequest;
-use wellhead_wire::views::FetchResponseView;
+use wellhead_wire::views::{FetchResponseView, FetchedPartitionView};
 use wellhead_wire::{Reader, headers};
 
 /// Fetch identifies topics by id from version 13 on.
 const NAMED_VERSION_MAX: i16 = 12;
 
+/// What makes a task look again: a change of the state, or of the metadata.
+struct News {
+    tick: watch::Receiver<u64>,
+    metadata: watch::Receiver<u64>,
+}
+
+impl News {
+    fn of(inner: &Inner) -> News {
+        News { tick: inner.tick.subscribe(), metadata: inner.cluster.watch() }
+    }
+    /// Called before a look: what happened until now is no news.
+    fn seen(&mut self) {
+        self.tick.borrow_and_update();
+        self.metadata.borrow_and_update();
+    }
+    /// Waits for news; false when none can come any more.
+    async fn came(&mut self) -> bool {
+        tokio::select! {
+            r = self.tick.changed() => r.is_ok(),
+            r = self.metadata.changed() => r.is_ok(),
+        }
+    }
+}
+
 /// Starts a source for every broker that leads something, and ends when the consumer closes.
 pub(super) async fn run(inner: Arc<Inner>) {
-    let mut tick = inner.tick.subscribe();
-    let mut metadata = inner.cluster.watch();
+    let mut news = News::of(&inner);
     let mut sources: BTreeMap<i32, tokio::task::JoinHandle<()>> = BTreeMap::new();
     loop {
-        tick.borrow_and_update();
-        metadata.borrow_and_update();
+        news.seen();
         if lock(&inner).closed {
             break;
         }
@@ -40,9 +63,8 @@ pub(super) async fn run(inner: Arc<Inner>) {
                 sources.insert(node, tokio::spawn(source(inner.clone(), node)));
             }
         }
-        tokio::select! {
-            r = tick.changed() => if r.is_err() { break },
-            r = metadata.changed() => if r.is_err() { break },
+        if !news.came().await {
+            break;
         }
     }
     for s in sources.into_values() {
@@ -141,28 +163,15 @@ fn wants(inner: &Inner, node: i32) -> BTreeMap<TopicPartition, Want> {
 
 async fn source(inner: Arc<Inner>, node: i32) {
     let mut session = FetchSession::default();
-    let mut tick = inner.tick.subscribe();
-    let mut metadata = inner.cluster.watch();
+    let mut news = News::of(&inner);
     let mut connection: Option<Arc<Link>> = None;
     let mut failures = 0;
     loop {
-        tick.borrow_and_update();
-        metadata.borrow_and_update();
+        news.seen();
         let wants = proven(&inner, node).await;
         if wants.is_empty() {
-            let now = inner.cluster.now_ms();
-            let (closed, retry) = {
-                let s = lock(&inner);
-                (s.closed, s.next_retry(now))
-            };
-            if closed {
+            if !rested(&inner, &mut news).await {
                 return;
-            }
-            let pause = retry.map_or(Duration::from_secs(60), |t| Duration::from_millis((t - now) as u64));
-            tokio::select! {
-                r = tick.changed() => if r.is_err() { return },
-                r = metadata.changed() => if r.is_err() { return },
-                () = tokio::time::sleep(pause) => {}
             }
             continue;
         }
@@ -189,18 +198,11 @@ async fn source(inner: Arc<Inner>, node: i32) {
         let outcome = loop {
             tokio::select! {
                 outcome = &mut exchange => break outcome,
-                r = tick.changed() => {
-                    if r.is_err() || lock(&inner).closed {
+                came = news.came() => {
+                    if !came || lock(&inner).closed {
                         return;
                     }
-                    tick.borrow_and_update();
-                    aside(&inner, node, &mut asked).await;
-                }
-                r = metadata.changed() => {
-                    if r.is_err() {
-                        return;
-                    }
-                    metadata.borrow_and_update();
+                    news.seen();
                     aside(&inner, node, &mut asked).await;
                 }
             }
@@ -227,6 +229,17 @@ async fn source(inner: Arc<Inner>, node: i32) {
             }
         }
     }
+}
+
+/// Waits until something may be wanted again; false when the consumer has closed.
+async fn rested(inner: &Inner, news: &mut News) -> bool {
+    let now = inner.cluster.now_ms();
+    let (closed, retry) = {
+        let s = lock(inner);
+        (s.closed, s.next_retry(now))
+    };
+    let pause = retry.map_or(Duration::from_secs(60), |t| Duration::from_millis((t - now) as u64));
+    !closed && tokio::time::timeout(pause, news.came()).await.unwrap_or(true)
 }
 
 /// Fetches, without waiting and outside of the session, what is wanted now and was not when the waiting fetch was sent.
@@ -329,25 +342,7 @@ fn take(inner: &Inner, node: i32, frame: &Frame, wants: &BTreeMap<TopicPartition
                 named.insert(tp.clone());
             }
             let leader_named = p.current_leader.is_some_and(|(leader, epoch)| inner.cluster.learn_leader(&tp.topic, tp.partition, leader, epoch));
-            let fetched = Fetched {
-                topic: tp.topic.clone(),
-                partition: tp.partition,
-                offset: want.offset,
-                records: if p.range.is_empty() { bytes::Bytes::new() } else { frame.bytes.slice(p.range.clone()) },
-                aborted: if inner.cfg.read_committed { p.aborted().collect() } else { Vec::new() },
-                check_crcs: inner.cfg.check_crcs,
-                open: Open::default(),
-            };
-            let answer = Answer {
-                code: Code(p.error_code),
-                high: p.high_watermark,
-                last_stable: p.last_stable_offset,
-                low: p.log_start_offset,
-                node,
-                leader_epoch: want.leader_epoch,
-                nearer: p.preferred_read_replica,
-                fetched,
-            };
+            let answer = answer_of(&inner.cfg, node, frame, &tp, want, &p);
             let mut state = lock(inner);
             let todo = state.fetched(&tp, want.offset, answer, &inner.cfg, now);
             if leader_named {
@@ -362,18 +357,8 @@ fn take(inner: &Inner, node: i32, frame: &Frame, wants: &BTreeMap<TopicPartition
     // A consumer that goes to the end of a partition which the session knows gets no answer about it; that is the answer.
     if let Some(s) = session.filter(|_| inner.cfg.eof) {
         for (tp, offset, ends) in s.unchanged(&named) {
-            let fetched = Fetched {
-                topic: tp.topic.clone(),
-                partition: tp.partition,
-                offset,
-                records: bytes::Bytes::new(),
-                aborted: Vec::new(),
-                check_crcs: false,
-                open: Open::default(),
-            };
             let leader_epoch = wants.get(tp).map_or(-1, |w| w.leader_epoch);
-            let (high, last_stable, low) = (ends.high, ends.last_stable, ends.low);
-            let answer = Answer { code: Code::NO_ERROR, high, last_stable, low, node, leader_epoch, nearer: -1, fetched };
+            let answer = nothing_new(node, tp, offset, leader_epoch, ends);
             wake |= lock(inner).fetched(tp, offset, answer, &inner.cfg, now).wake;
         }
     }
@@ -387,6 +372,44 @@ fn take(inner: &Inner, node: i32, frame: &Frame, wants: &BTreeMap<TopicPartition
         inner.touch();
     }
     Ok(())
+}
+
+/// One partition's share of a frame; its records stay where they are.
+fn answer_of(cfg: &ConsumerConfig, node: i32, frame: &Frame, tp: &TopicPartition, want: &Want, p: &FetchedPartitionView<'_>) -> Answer {
+    let fetched = Fetched {
+        topic: tp.topic.clone(),
+        partition: tp.partition,
+        offset: want.offset,
+        records: if p.range.is_empty() { bytes::Bytes::new() } else { frame.bytes.slice(p.range.clone()) },
+        aborted: if cfg.read_committed { p.aborted().collect() } else { Vec::new() },
+        check_crcs: cfg.check_crcs,
+        open: Open::default(),
+    };
+    Answer {
+        code: Code(p.error_code),
+        high: p.high_watermark,
+        last_stable: p.last_stable_offset,
+        low: p.log_start_offset,
+        node,
+        leader_epoch: want.leader_epoch,
+        nearer: p.preferred_read_replica,
+        fetched,
+    }
+}
+
+/// What it means that a session's answer leaves a partition out.
+fn nothing_new(node: i32, tp: &TopicPartition, offset: i64, leader_epoch: i32, ends: Ends) -> Answer {
+    let fetched = Fetched {
+        topic: tp.topic.clone(),
+        partition: tp.partition,
+        offset,
+        records: bytes::Bytes::new(),
+        aborted: Vec::new(),
+        check_crcs: false,
+        open: Open::default(),
+    };
+    let Ends { high, last_stable, low } = ends;
+    Answer { code: Code::NO_ERROR, high, last_stable, low, node, leader_epoch, nearer: -1, fetched }
 }
 
 /// After a failure: new metadata, and a pause that grows.

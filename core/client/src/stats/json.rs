@@ -1,7 +1,7 @@
 //! The figures as librdkafka's JSON (its STATISTICS.md names the keys), which exporters and dashboards read. Owns names and units; what is
 //! true is `stats`' business. A key that has no meaning here is there with the value of a client in which it never happens.
 
-use super::{BrokerStats, GroupStats, PartitionStats, Stats, TopicStats};
+use super::{BrokerStats, GroupStats, PartitionStats, ProducerIdStats, Stats, TopicStats};
 use std::collections::{BTreeMap, HashMap};
 use std::fmt::Write as _;
 use std::time::Duration;
@@ -67,55 +67,56 @@ impl Stats {
             broker(&mut out, b, led.get(&b.node).map_or(&[], |l| &l[..]), producer);
         }
         out.push_str("},\"topics\":{");
+        self.topics_json(&mut out, producer);
+        out.push('}');
+        if let Some(g) = &self.group {
+            group(&mut out, g);
+        }
+        if let Some(id) = &self.producer_id {
+            producer_id(&mut out, id, self.age);
+        }
+        if let Some(e) = &self.fatal {
+            let _ = write!(out, ",\"fatal\":{{\"error\":{},\"reason\":{},\"cnt\":1}}", Text(e.code.description()), Text(e.message()));
+        }
+        self.sums(&mut out, producer);
+        out
+    }
+
+    fn topics_json(&self, out: &mut String, producer: bool) {
         let mut topics: BTreeMap<&str, Vec<&PartitionStats>> = self.topics.iter().map(|t| (&*t.topic, Vec::new())).collect();
         for p in &self.partitions {
             topics.entry(&p.topic).or_default().push(p);
         }
         let known: HashMap<&str, &TopicStats> = self.topics.iter().map(|t| (&*t.topic, t)).collect();
         for (i, (name, partitions)) in topics.iter().enumerate() {
-            comma(&mut out, i);
+            comma(out, i);
             let none = TopicStats::default();
             let t = known.get(name).copied().unwrap_or(&none);
             let _ = write!(out, "{0}:{{\"topic\":{0},\"age\":{1},\"metadata_age\":{2},", Text(name), t.age.as_millis(), t.metadata_age.as_millis());
-            t.batch_bytes.json("batchsize", &mut out);
+            t.batch_bytes.json("batchsize", out);
             out.push(',');
-            t.batch_records.json("batchcnt", &mut out);
+            t.batch_records.json("batchcnt", out);
             out.push_str(",\"partitions\":{");
             for (i, p) in partitions.iter().enumerate() {
-                comma(&mut out, i);
-                self.partition(&mut out, p, producer);
+                comma(out, i);
+                self.partition(out, p, producer);
             }
             if producer {
                 // Records that wait for their topic's metadata have no partition yet.
-                comma(&mut out, partitions.len());
+                comma(out, partitions.len());
                 let waiting = PartitionStats {
                     waiting_records: t.waiting_records,
                     waiting_bytes: t.waiting_bytes,
                     ..PartitionStats::new(t.topic.clone(), -1, -1)
                 };
-                self.partition(&mut out, &waiting, producer);
+                self.partition(out, &waiting, producer);
             }
             out.push_str("}}");
         }
-        out.push('}');
-        if let Some(g) = &self.group {
-            group(&mut out, g);
-        }
-        if let Some(id) = &self.producer_id {
-            let _ = write!(
-                out,
-                ",\"eos\":{{\"idemp_state\":\"{}\",\"idemp_stateage\":{},\"txn_state\":\"Init\",\"txn_stateage\":{},\"txn_may_enq\":false,\"producer_id\":{},\"producer_epoch\":{},\"epoch_cnt\":{}}}",
-                if id.id < 0 { "RequestPID" } else { "Assigned" },
-                id.age.as_millis(),
-                self.age.as_millis(),
-                id.id,
-                id.epoch,
-                id.count
-            );
-        }
-        if let Some(e) = &self.fatal {
-            let _ = write!(out, ",\"fatal\":{{\"error\":{},\"reason\":{},\"cnt\":1}}", Text(e.code.description()), Text(e.message()));
-        }
+    }
+
+    /// The last keys, and the end of the object.
+    fn sums(&self, out: &mut String, producer: bool) {
         let sum = |f: fn(&BrokerStats) -> u64| self.brokers.iter().map(f).sum::<u64>();
         let (sent, got) = if producer { (self.records, 0) } else { (0, self.records) };
         let (sent_bytes, got_bytes) = if producer { (self.record_bytes, 0) } else { (0, self.record_bytes) };
@@ -127,7 +128,6 @@ impl Stats {
             sum(|b| b.rx),
             sum(|b| b.rx_bytes)
         );
-        out
     }
 
     fn partition(&self, out: &mut String, p: &PartitionStats, producer: bool) {
@@ -264,6 +264,20 @@ fn group(out: &mut String, g: &GroupStats) {
         g.rebalances,
         Text(&g.rebalance_reason),
         g.assigned
+    );
+}
+
+/// `age` is the client's.
+fn producer_id(out: &mut String, id: &ProducerIdStats, age: Duration) {
+    let _ = write!(
+        out,
+        ",\"eos\":{{\"idemp_state\":\"{}\",\"idemp_stateage\":{},\"txn_state\":\"Init\",\"txn_stateage\":{},\"txn_may_enq\":false,\"producer_id\":{},\"producer_epoch\":{},\"epoch_cnt\":{}}}",
+        if id.id < 0 { "RequestPID" } else { "Assigned" },
+        id.age.as_millis(),
+        age.as_millis(),
+        id.id,
+        id.epoch,
+        id.count
     );
 }
 

@@ -7,9 +7,9 @@
 use super::State;
 use super::faults::Fault;
 use crate::config::{ConsumerConfig, Reset};
-use crate::consumer::cursor::{Place, Start};
-use crate::consumer::queue::{Item, Load};
-use crate::consumer::records::{Damage, Fetched};
+use crate::consumer::cursor::{Cursor, Place, Start};
+use crate::consumer::queue::{Item, Load, Queue};
+use crate::consumer::records::{Damage, Extent, Fetched};
 use crate::types::TopicPartition;
 use wellhead_base::{Code, Error};
 
@@ -37,6 +37,10 @@ pub(crate) struct Todo {
     pub moved: bool,
 }
 
+/// An error of a place, which comes behind the records before it: its offset, and where to go on
+/// behind it.
+type Told = (i64, Option<i64>, Error);
+
 impl State {
     /// The one that was asked has named another leader: that one is asked without a pause.
     pub fn leader_named(&mut self, tp: &TopicPartition) {
@@ -61,7 +65,6 @@ impl State {
             Self::moves_near(c, answer.nearer, cfg, now_ms);
             return Todo { moved: true, ..todo };
         }
-        // An error of this place, which comes behind the records before it.
         let mut told = None;
         match answer.code {
             Code::NO_ERROR => {
@@ -85,56 +88,27 @@ impl State {
                         self.queue.push(Item::Load(load));
                         todo.wake = true;
                     }
-                    Ok(Some(extent)) => {
-                        // Asking again at once would get the same answer.
-                        let why = format!("{tp}: the broker gave records up to offset {} where {asked} was asked for", extent.offset_next);
-                        told = Some((asked, None, Error::new(Code::BAD_MSG, why)));
-                    }
-                    Ok(None) if !fetched.records.is_empty() => {
-                        let why = format!("{tp}: the batch at offset {asked} came cut off; raise fetch.message.max.bytes");
-                        told = Some((asked, None, Error::new(Code::MSG_SIZE_TOO_LARGE, why)));
-                    }
-                    Ok(_) => {}
+                    Ok(extent) => told = useless(tp, asked, extent, &fetched),
                     Err(d) => told = Some((d.at, d.behind, d.error)),
                 }
-                // Told with the last records: a fetch session leaves a partition out in which
-                // nothing changed, so the next answer may never mention it.
-                let end = if cfg.read_committed && answer.last_stable >= 0 { answer.last_stable } else { answer.high };
-                if let Place::At(next) = c.place
-                    && cfg.eof
+                if cfg.eof
                     && told.is_none()
-                    && next >= end
-                    && c.eof_at != next
+                    && let Some(offset) = newly_at_end(c, cfg.read_committed)
                 {
-                    c.eof_at = next;
-                    self.queue.push(Item::Eof { tp: tp.clone(), version: c.version, offset: next });
+                    self.queue.push(Item::Eof { tp: tp.clone(), version: c.version, offset });
                     todo.wake = true;
                 }
             }
             Code::OFFSET_OUT_OF_RANGE => {
                 todo.wake = true;
-                c.place = match cfg.reset {
-                    Reset::Earliest => Place::Find(Start::Earliest),
-                    Reset::Latest => Place::Find(Start::Latest),
-                    Reset::Error => {
-                        let e = Error::new(Code::AUTO_OFFSET_RESET, format!("{tp}: offset {asked} is out of range and auto.offset.reset is error"));
-                        self.queue.push(Item::Error(e.at(tp.topic.clone(), tp.partition, asked)));
-                        Place::Nowhere
-                    }
-                };
+                c.place = out_of_range(tp, asked, cfg.reset, &mut self.queue);
             }
             code => {
                 c.retry_at_ms = now_ms + cfg.fetch_error_backoff_ms;
                 let replaced = matches!(code, Code::NOT_LEADER_FOR_PARTITION | Code::FENCED_LEADER_EPOCH);
                 c.refused = replaced.then_some(answer.leader_epoch);
                 todo.refresh_metadata = code.retriable() || code == Code::UNKNOWN_TOPIC_OR_PART || code == Code::UNKNOWN_TOPIC_ID;
-                if code == Code::INVALID_MSG {
-                    // The broker found the damage itself.
-                    let d = Damage::new(&tp.topic, tp.partition, asked, None, "it is damaged on the broker");
-                    told = Some((asked, None, d.error));
-                } else if !todo.refresh_metadata {
-                    told = Some((asked, None, Error::new(code, format!("{tp}: {}", code.description()))));
-                }
+                told = refusal(tp, code, asked, todo.refresh_metadata);
             }
         }
         if let Some((at, behind, e)) = told
@@ -145,4 +119,59 @@ impl State {
         }
         todo
     }
+}
+
+/// What is wrong with an answer that has nothing from `asked` on, unless it is simply empty.
+fn useless(tp: &TopicPartition, asked: i64, extent: Option<Extent>, fetched: &Fetched) -> Option<Told> {
+    let error = match extent {
+        // Asking again at once would get the same answer.
+        Some(extent) => {
+            let why = format!("{tp}: the broker gave records up to offset {} where {asked} was asked for", extent.offset_next);
+            Error::new(Code::BAD_MSG, why)
+        }
+        None if fetched.records.is_empty() => return None,
+        None => {
+            let why = format!("{tp}: the batch at offset {asked} came cut off; raise fetch.message.max.bytes");
+            Error::new(Code::MSG_SIZE_TOO_LARGE, why)
+        }
+    };
+    Some((asked, None, error))
+}
+
+/// The partition's end, once for each time that it is reached. It is told with the last records: a
+/// fetch session leaves a partition out in which nothing changed, so the next answer may never
+/// mention it.
+fn newly_at_end(c: &mut Cursor, read_committed: bool) -> Option<i64> {
+    let end = if read_committed && c.last_stable >= 0 { c.last_stable } else { c.high };
+    match c.place {
+        Place::At(next) if next >= end && c.eof_at != next => {
+            c.eof_at = next;
+            Some(next)
+        }
+        _ => None,
+    }
+}
+
+/// Where a partition goes on whose log does not have `asked`.
+fn out_of_range(tp: &TopicPartition, asked: i64, reset: Reset, queue: &mut Queue) -> Place {
+    match reset {
+        Reset::Earliest => Place::Find(Start::Earliest),
+        Reset::Latest => Place::Find(Start::Latest),
+        Reset::Error => {
+            let why = format!("{tp}: offset {asked} is out of range and auto.offset.reset is error");
+            let e = Error::new(Code::AUTO_OFFSET_RESET, why);
+            queue.push(Item::Error(e.at(tp.topic.clone(), tp.partition, asked)));
+            Place::Nowhere
+        }
+    }
+}
+
+/// What the application hears of a broker's error. `passing`: new metadata may cure it.
+fn refusal(tp: &TopicPartition, code: Code, asked: i64, passing: bool) -> Option<Told> {
+    if code == Code::INVALID_MSG {
+        // The broker found the damage itself.
+        let d = Damage::new(&tp.topic, tp.partition, asked, None, "it is damaged on the broker");
+        return Some((asked, None, d.error));
+    }
+    (!passing).then(|| (asked, None, Error::new(code, format!("{tp}: {}", code.description()))))
 }
