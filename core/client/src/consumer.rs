@@ -294,6 +294,10 @@ impl Consumer {
     }
 
     /// Goes on from `offset` (may be special). Records of before are not returned any more once this returns.
+    ///
+    /// Does not block, so that the timeout, which librdkafka's seek has, is not used: the place changes
+    /// here and now, and a fetch that is under way for the old one is dropped when it comes. No broker
+    /// is asked; what is wrong with the offset is told when it is fetched.
     pub fn seek(&self, partition: &TopicPartition, offset: i64, _timeout: Duration) -> Result<()> {
         let sought = self.open()?.seek(partition, offset);
         // librdkafka's distinction: a topic that was never heard of, and one that is not assigned.
