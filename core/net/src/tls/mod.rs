@@ -9,6 +9,8 @@
 #[cfg(not(feature = "tls"))]
 mod absent;
 #[cfg(feature = "tls")]
+mod crypto;
+#[cfg(feature = "tls")]
 mod https;
 #[cfg(feature = "tls")]
 mod keys;
@@ -33,6 +35,12 @@ mod tests;
 #[cfg(not(feature = "tls"))]
 pub use absent::*;
 #[cfg(feature = "tls")]
+pub(crate) use {
+    crypto::provider,
+    https::{over, told},
+    words::{failed_at_client, failed_at_server},
+};
+#[cfg(feature = "tls")]
 pub use {
     https::accept,
     keys::{Identity, authorities, identity, out_of_time, own_certificate, revoked},
@@ -40,12 +48,6 @@ pub use {
     nodes::{NODES, Nodes},
     sides::{Certificate, Client, Revocations, Server},
     subject::subject,
-};
-#[cfg(feature = "tls")]
-pub(crate) use {
-    https::{over, told},
-    sides::provider,
-    words::{failed_at_client, failed_at_server},
 };
 
 /// Whether the client of a listener shows a certificate (`ssl.client.auth`).

@@ -1,15 +1,15 @@
 //! Both sides of a connection, as rustls wants them set up.
 
 use super::verify::{self, Anybody, Asked, Known};
-use super::{Choice, ClientAuth, ClientSettings, Identity, ServerSettings, old};
+use super::{Choice, ClientAuth, ClientSettings, Identity, ServerSettings, old, provider};
 use std::fmt;
 use std::sync::{Arc, OnceLock};
 use tokio_rustls::rustls::client::WantsClientCert;
-use tokio_rustls::rustls::crypto::{CryptoProvider, ring};
+use tokio_rustls::rustls::crypto::CryptoProvider;
 use tokio_rustls::rustls::pki_types::{CertificateDer, CertificateRevocationListDer};
 use tokio_rustls::rustls::server::WebPkiClientVerifier;
 use tokio_rustls::rustls::sign::{CertifiedKey, SingleCertAndKey};
-use tokio_rustls::rustls::{ClientConfig, ConfigBuilder, Error, InconsistentKeys, RootCertStore, ServerConfig, SupportedProtocolVersion, version};
+use tokio_rustls::rustls::{ClientConfig, ConfigBuilder, Error, InconsistentKeys, ServerConfig, SupportedProtocolVersion, version};
 
 pub type Certificate = CertificateDer<'static>;
 /// What authorities have taken back.
@@ -34,14 +34,6 @@ impl fmt::Debug for Client {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Client(..)")
     }
-}
-
-/// ring has no post-quantum algorithms, for which rustls warns; what has them needs cmake and minutes
-/// to compile.
-#[allow(deprecated)]
-pub(crate) fn provider() -> Arc<CryptoProvider> {
-    static ALL: OnceLock<Arc<CryptoProvider>> = OnceLock::new();
-    ALL.get_or_init(|| Arc::new(ring::default_provider())).clone()
 }
 
 /// A cipher's name without what Java, OpenSSL and rustls write differently.
@@ -89,17 +81,6 @@ impl Choice {
     }
 }
 
-pub(super) fn store(authorities: &[CertificateDer<'static>]) -> Result<Arc<RootCertStore>, String> {
-    let mut roots = RootCertStore::empty();
-    for a in authorities {
-        roots.add(a.clone()).map_err(|e| format!("a trusted certificate cannot be read: {e}"))?;
-    }
-    if roots.is_empty() {
-        return Err("there is no certificate whose owner could be trusted".into());
-    }
-    Ok(Arc::new(roots))
-}
-
 /// Whom this machine trusts. Read once: it takes milliseconds.
 fn of_this_machine() -> Result<Vec<CertificateDer<'static>>, String> {
     static FOUND: OnceLock<Vec<CertificateDer<'static>>> = OnceLock::new();
@@ -140,7 +121,7 @@ impl Server {
         let builder = match settings.client_auth {
             ClientAuth::None => builder.with_no_client_auth(),
             asked => {
-                let verifier = WebPkiClientVerifier::builder_with_provider(store(&settings.authorities)?, provider.clone());
+                let verifier = WebPkiClientVerifier::builder_with_provider(verify::store(&settings.authorities)?, provider.clone());
                 let verifier = if asked == ClientAuth::Requested { verifier.allow_unauthenticated() } else { verifier };
                 let verifier = verifier.build().map_err(|e| e.to_string())?;
                 builder.with_client_cert_verifier(Arc::new(Asked { verifier, known: Known(settings.authorities.clone()), provider }))

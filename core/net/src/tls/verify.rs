@@ -10,7 +10,7 @@ use tokio_rustls::rustls::crypto::{CryptoProvider, WebPkiSupportedAlgorithms, ve
 use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use tokio_rustls::rustls::server::ParsedCertificate;
 use tokio_rustls::rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
-use tokio_rustls::rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error, SignatureScheme};
+use tokio_rustls::rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error, RootCertStore, SignatureScheme};
 
 /// Certificates that were named as trusted.
 #[derive(Debug)]
@@ -40,6 +40,18 @@ impl Known {
     }
 }
 
+/// The authorities as rustls wants them.
+pub(super) fn store(authorities: &[CertificateDer<'static>]) -> Result<Arc<RootCertStore>, String> {
+    let mut roots = RootCertStore::empty();
+    for a in authorities {
+        roots.add(a.clone()).map_err(|e| format!("a trusted certificate cannot be read: {e}"))?;
+    }
+    if roots.is_empty() {
+        return Err("there is no certificate whose owner could be trusted".into());
+    }
+    Ok(Arc::new(roots))
+}
+
 /// The check of brokers.
 #[derive(Debug)]
 pub(super) struct Brokers {
@@ -54,8 +66,7 @@ pub(super) fn brokers(
     settings: &ClientSettings,
     provider: Arc<CryptoProvider>,
 ) -> Result<Brokers, String> {
-    let verifier =
-        WebPkiServerVerifier::builder_with_provider(super::sides::store(&authorities)?, provider.clone()).with_crls(settings.revoked.clone());
+    let verifier = WebPkiServerVerifier::builder_with_provider(store(&authorities)?, provider.clone()).with_crls(settings.revoked.clone());
     let verifier = verifier.allow_unknown_revocation_status().build().map_err(|e| e.to_string())?;
     Ok(Brokers { verifier, known: Known(authorities), any_name: settings.any_name, provider })
 }
