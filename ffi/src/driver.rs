@@ -1,7 +1,4 @@
 //! The test driver over the border: a plan without a broker, fed record by record.
-//!
-//! A driver's calls are one at a time: another thread waits. A function of the plan that calls its own driver is refused, as it would
-//! see it half way.
 #![allow(unsafe_code)]
 
 use crate::batch::{Batch, wh_record, wh_view};
@@ -11,29 +8,12 @@ use crate::handle::{self, Object};
 use crate::lists::{Answer, wh_partition_count};
 use crate::streams::{arrow_stream, json, json_lines};
 use arrow_array::ffi_stream::FFI_ArrowArrayStream;
-use parking_lot::ReentrantMutex;
-use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use wellhead::streams::ops::Functions;
-use wellhead::streams::{Keys, Plan, TestDriver};
-use wellhead_base::{Code, Error, Result};
+use wellhead::streams::{Keys, Plan};
+use wellhead_base::{Error, Result};
 
-/// A test driver and what it needs to start again.
-pub struct Driver {
-    plan: Plan,
-    functions: Functions,
-    inner: ReentrantMutex<RefCell<TestDriver>>,
-}
-
-impl Driver {
-    fn with<T>(&self, f: impl FnOnce(&mut TestDriver) -> Result<T>) -> Result<T> {
-        let inner = self.inner.lock();
-        let mut driver =
-            inner.try_borrow_mut().map_err(|_| Error::new(Code::STATE, "a function of the plan cannot call the driver that is running it"))?;
-        f(&mut driver)
-    }
-}
+pub use crate::driven::Driver;
 
 /// Opens a driver for a plan (JSON). Every topic has one partition but for those of `partitions`, a list of topics with their counts.
 /// The wall clock begins at 0.
@@ -71,9 +51,7 @@ pub unsafe extern "C" fn wh_driver_new(
             }
             by_topic.insert(topic.to_owned(), c.partitions);
         }
-        let plan = Plan::from_json(plan)?;
-        let inner = TestDriver::with_partitions(&plan, registered.functions.clone(), &by_topic)?;
-        let made = Driver { plan, functions: registered.functions.clone(), inner: ReentrantMutex::new(RefCell::new(inner)) };
+        let made = Driver::new(Plan::from_json(plan)?, registered.functions.clone(), &by_topic)?;
         out.put(handle::insert(Object::Driver(Arc::new(made)))?);
         registered.keep();
         Ok(())
@@ -262,10 +240,7 @@ pub unsafe extern "C" fn wh_driver_told(driver: u64, batch: *mut u64, view: *mut
 /// `err` is null or points to a wh_error.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn wh_driver_restart(driver: u64, err: *mut wh_error) -> i32 {
-    border(err, || {
-        let driver = handle::driver(driver)?;
-        driver.with(|d| d.restart(&driver.plan, driver.functions.clone()))
-    })
+    border(err, || handle::driver(driver)?.restart())
 }
 
 /// Closes the handle; what was not read is gone.

@@ -10,7 +10,7 @@
 //! A call holds its object by a reference count while it runs, so a close on another thread cannot pull it away.
 
 use crate::batch::Batch;
-use crate::driver::Driver;
+use crate::driven::Driver;
 use parking_lot::RwLock;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};

@@ -15,6 +15,7 @@ pub mod batch;
 pub mod border;
 pub mod broker;
 pub mod consumer;
+mod driven;
 pub mod driver;
 pub mod functions;
 pub mod handle;
