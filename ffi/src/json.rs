@@ -3,13 +3,16 @@
 //! Owns the shapes, which docs/format.md lists ("The C border", admin). A failure of one item is its "error" member
 //! {"code", "message", "flags"}; a member that is null or missing takes its default.
 
+mod configs;
+mod groups;
 mod security;
+mod topics;
 
 use crate::border::flags;
 use serde_json::{Map, Value, json};
 use std::sync::Arc;
 use std::time::Duration;
-use wellhead::admin::{AlterOp, ConfigChange, ConfigEntry, ConfigResource, GroupDescription, NewTopic, OffsetSpec, ResourceType};
+use wellhead::admin::{ConfigResource, ResourceType};
 use wellhead::{Admin, BrokerMetadata, Metadata, TopicMetadata, TopicPartition, TopicPartitionOffset};
 use wellhead_base::{Error, Result};
 
@@ -91,117 +94,28 @@ pub fn call(admin: &Admin, op: &str, request: &str, timeout: Duration) -> Result
         serde_json::from_str(request).map_err(|e| Error::invalid_arg(format!("the request is not JSON: {e}")))?
     };
     let r = Req(&parsed, "request");
-    let validate_only = || r.get("validate_only").flag();
     let answer = match op {
-        "create_topics" => {
-            let topics = r.get("topics").list(|t| {
-                Ok(NewTopic {
-                    name: t.get("name").text()?.to_owned(),
-                    partitions: t.get("partitions").int32(-1)?,
-                    replication: t.get("replication").int32(-1)?,
-                    assignment: t.get("assignment").ids()?,
-                    configs: t.get("configs").pairs(|k, v| Ok((k.to_owned(), v.text()?.to_owned())))?,
-                })
-            })?;
-            outcomes(admin.create_topics(&topics, timeout, validate_only()?)?, |()| Map::new())
-        }
-        "delete_topics" => outcomes(admin.delete_topics(&r.get("topics").texts()?, timeout)?, |()| Map::new()),
-        "create_partitions" => {
-            let topics = r.get("topics").list(|t| Ok((t.get("name").text()?, t.get("partitions").int32(-1)?, t.get("assignment").ids()?)))?;
-            outcomes(admin.create_partitions(&topics, timeout, validate_only()?)?, |()| Map::new())
-        }
-        "delete_records" => partitions(&admin.delete_records(&r.get("partitions").list(|p| p.tpo())?, timeout)?),
-        "metadata" => metadata(&admin.metadata(r.get("topic").text_or_none()?, timeout)?),
-        "describe_topics" => Value::Array(admin.describe_topics(&r.get("topics").texts()?, timeout)?.iter().map(topic).collect()),
-        "topic_operations" => {
-            let told = admin.topic_operations(&r.get("topics").texts()?, timeout)?;
-            Value::Array(told.iter().map(|(name, bits)| json!({"name": name, "authorized_operations": bits})).collect())
-        }
-        "describe_cluster" => {
-            let c = admin.describe_cluster(timeout)?;
-            json!({
-                "cluster_id": c.cluster_id, "controller_id": c.controller_id, "brokers": c.brokers.iter().map(broker).collect::<Vec<_>>(),
-                "authorized_operations": c.authorized_operations,
-            })
-        }
-        "describe_configs" => {
-            let found = admin.describe_configs(&r.get("resources").list(|x| x.resource())?, timeout)?;
-            found
-                .into_iter()
-                .map(|(res, outcome)| {
-                    resource(&res, outcome, |entries| [("entries".to_owned(), entries.iter().map(config).collect())].into_iter().collect())
-                })
-                .collect()
-        }
-        "alter_configs" => {
-            let changes = r
-                .get("resources")
-                .list(|x| Ok((x.resource()?, x.get("configs").pairs(|k, v| Ok((k.to_owned(), v.text_or_none()?.map(str::to_owned))))?)))?;
-            let done = admin.alter_configs(&changes, timeout, validate_only()?)?;
-            done.into_iter().map(|(res, outcome)| resource(&res, outcome, |()| Map::new())).collect()
-        }
-        "incremental_alter_configs" => {
-            let changes = r.get("resources").list(|x| {
-                let changes = x.get("changes").list(|c| {
-                    let op = match c.get("op").int(0)? {
-                        0 => AlterOp::Set,
-                        1 => AlterOp::Delete,
-                        2 => AlterOp::Append,
-                        3 => AlterOp::Subtract,
-                        n => return Err(Error::invalid_arg(format!("there is no config operation {n}"))),
-                    };
-                    Ok(ConfigChange { name: c.get("name").text()?.to_owned(), op, value: c.get("value").text_or_none()?.map(str::to_owned) })
-                })?;
-                Ok((x.resource()?, changes))
-            })?;
-            let done = admin.incremental_alter_configs(&changes, timeout, validate_only()?)?;
-            done.into_iter().map(|(res, outcome)| resource(&res, outcome, |()| Map::new())).collect()
-        }
-        "list_groups" => {
-            let (groups, errors) = admin.list_groups(&r.get("states").texts()?, &r.get("types").texts()?, timeout)?;
-            let groups: Vec<_> = groups
-                .iter()
-                .map(|g| json!({"group_id": g.group_id, "protocol_type": g.protocol_type, "state": g.state, "type": g.group_type}))
-                .collect();
-            json!({"groups": groups, "errors": errors.iter().map(error).collect::<Vec<_>>()})
-        }
-        "describe_groups" => outcomes(admin.describe_groups(&r.get("groups").texts()?, timeout)?, group),
-        "delete_groups" => outcomes(admin.delete_groups(&r.get("groups").texts()?, timeout)?, |()| Map::new()),
-        "list_group_offsets" => {
-            let wanted = r.get("partitions");
-            let tps = wanted.list(|p| p.tp())?;
-            let tps = (!wanted.is_null()).then_some(tps.as_slice());
-            partitions(&admin.list_group_offsets(r.get("group").text()?, tps, r.get("require_stable").flag()?, timeout)?)
-        }
-        "alter_group_offsets" => partitions(&admin.alter_group_offsets(r.get("group").text()?, &r.get("partitions").list(|p| p.tpo())?, timeout)?),
-        "delete_group_offsets" => partitions(&admin.delete_group_offsets(r.get("group").text()?, &r.get("partitions").list(|p| p.tp())?, timeout)?),
-        "list_offsets" => {
-            let specs = r.get("partitions").list(|p| {
-                let spec = match (p.get("spec").text_or_none()?, p.get("timestamp").int(-1)?) {
-                    (Some("earliest"), _) => OffsetSpec::Earliest,
-                    (Some("latest"), _) => OffsetSpec::Latest,
-                    (Some("max_timestamp"), _) => OffsetSpec::MaxTimestamp,
-                    (Some("earliest_local"), _) => OffsetSpec::EarliestLocal,
-                    (Some("latest_tiered"), _) => OffsetSpec::LatestTiered,
-                    (None, ms) if ms >= 0 => OffsetSpec::Timestamp(ms),
-                    _ => return Err(Error::invalid_arg("an entry has neither a known \"spec\" nor a \"timestamp\"")),
-                };
-                Ok((p.tp()?, spec))
-            })?;
-            let found = admin.list_offsets(&specs, r.get("read_committed").flag()?, timeout)?;
-            found
-                .into_iter()
-                .map(|(tp, outcome)| match outcome {
-                    Ok(o) => json!({
-                        "topic": &*tp.topic, "partition": tp.partition, "offset": o.offset, "timestamp": o.timestamp, "leader_epoch": o.leader_epoch,
-                    }),
-                    Err(e) => json!({"topic": &*tp.topic, "partition": tp.partition, "error": error(&e)}),
-                })
-                .collect()
-        }
-        _ => security::call(admin, op, &r, timeout)?,
+        "create_topics" => topics::create_topics(admin, &r, timeout),
+        "delete_topics" => topics::delete_topics(admin, &r, timeout),
+        "create_partitions" => topics::create_partitions(admin, &r, timeout),
+        "delete_records" => topics::delete_records(admin, &r, timeout),
+        "metadata" => topics::metadata(admin, &r, timeout),
+        "describe_topics" => topics::describe_topics(admin, &r, timeout),
+        "topic_operations" => topics::topic_operations(admin, &r, timeout),
+        "describe_cluster" => configs::describe_cluster(admin, timeout),
+        "describe_configs" => configs::describe_configs(admin, &r, timeout),
+        "alter_configs" => configs::alter_configs(admin, &r, timeout),
+        "incremental_alter_configs" => configs::incremental_alter_configs(admin, &r, timeout),
+        "list_groups" => groups::list_groups(admin, &r, timeout),
+        "describe_groups" => groups::describe_groups(admin, &r, timeout),
+        "delete_groups" => groups::delete_groups(admin, &r, timeout),
+        "list_group_offsets" => groups::list_group_offsets(admin, &r, timeout),
+        "alter_group_offsets" => groups::alter_group_offsets(admin, &r, timeout),
+        "delete_group_offsets" => groups::delete_group_offsets(admin, &r, timeout),
+        "list_offsets" => topics::list_offsets(admin, &r, timeout),
+        _ => security::call(admin, op, &r, timeout),
     };
-    Ok(answer.to_string())
+    Ok(answer?.to_string())
 }
 
 fn error(e: &Error) -> Value {
@@ -225,25 +139,6 @@ fn outcomes<T>(all: Vec<(String, Result<T>)>, body: impl Fn(T) -> Map<String, Va
         .collect()
 }
 
-fn resource<T>(r: &ConfigResource, outcome: Result<T>, body: impl Fn(T) -> Map<String, Value>) -> Value {
-    let mut m = Map::new();
-    m.insert("type".into(), (r.kind as i8).into());
-    m.insert("name".into(), r.name.as_str().into());
-    match outcome {
-        Ok(t) => m.extend(body(t)),
-        Err(e) => _ = m.insert("error".into(), error(&e)),
-    }
-    Value::Object(m)
-}
-
-fn config(c: &ConfigEntry) -> Value {
-    let synonyms: Vec<_> = c.synonyms.iter().map(|s| json!({"name": s.name, "value": s.value, "source": s.source})).collect();
-    json!({
-        "name": c.name, "value": c.value, "read_only": c.read_only, "is_default": c.is_default, "sensitive": c.sensitive, "source": c.source,
-        "synonyms": synonyms, "kind": c.kind, "documentation": c.documentation,
-    })
-}
-
 fn partitions(list: &[TopicPartitionOffset]) -> Value {
     list.iter()
         .map(|p| {
@@ -253,27 +148,6 @@ fn partitions(list: &[TopicPartitionOffset]) -> Value {
             })
         })
         .collect()
-}
-
-fn group(g: GroupDescription) -> Map<String, Value> {
-    let members: Vec<_> = g
-        .members
-        .iter()
-        .map(|m| {
-            let assignment: Vec<_> = m.assignment.iter().map(|p| json!({"topic": &*p.topic, "partition": p.partition})).collect();
-            json!({
-                "member_id": m.member_id, "group_instance_id": m.group_instance_id, "client_id": m.client_id, "client_host": m.client_host,
-                "assignment": assignment,
-            })
-        })
-        .collect();
-    let Value::Object(m) = json!({
-        "state": g.state, "protocol_type": g.protocol_type, "protocol": g.protocol, "members": members, "coordinator": broker(&g.coordinator),
-        "authorized_operations": g.authorized_operations,
-    }) else {
-        return Map::new();
-    };
-    m
 }
 
 fn broker(b: &BrokerMetadata) -> Value {

@@ -1,0 +1,59 @@
+//! The admin's operations about groups and their offsets, as JSON.
+
+use super::{Req, broker, error, outcomes, partitions};
+use serde_json::{Map, Value, json};
+use std::time::Duration;
+use wellhead::Admin;
+use wellhead::admin::GroupDescription;
+use wellhead_base::Result;
+
+pub(super) fn list_groups(admin: &Admin, r: &Req<'_>, timeout: Duration) -> Result<Value> {
+    let (groups, errors) = admin.list_groups(&r.get("states").texts()?, &r.get("types").texts()?, timeout)?;
+    let groups: Vec<_> =
+        groups.iter().map(|g| json!({"group_id": g.group_id, "protocol_type": g.protocol_type, "state": g.state, "type": g.group_type})).collect();
+    Ok(json!({"groups": groups, "errors": errors.iter().map(error).collect::<Vec<_>>()}))
+}
+
+pub(super) fn describe_groups(admin: &Admin, r: &Req<'_>, timeout: Duration) -> Result<Value> {
+    Ok(outcomes(admin.describe_groups(&r.get("groups").texts()?, timeout)?, group))
+}
+
+pub(super) fn delete_groups(admin: &Admin, r: &Req<'_>, timeout: Duration) -> Result<Value> {
+    Ok(outcomes(admin.delete_groups(&r.get("groups").texts()?, timeout)?, |()| Map::new()))
+}
+
+pub(super) fn list_group_offsets(admin: &Admin, r: &Req<'_>, timeout: Duration) -> Result<Value> {
+    let wanted = r.get("partitions");
+    let tps = wanted.list(|p| p.tp())?;
+    let tps = (!wanted.is_null()).then_some(tps.as_slice());
+    Ok(partitions(&admin.list_group_offsets(r.get("group").text()?, tps, r.get("require_stable").flag()?, timeout)?))
+}
+
+pub(super) fn alter_group_offsets(admin: &Admin, r: &Req<'_>, timeout: Duration) -> Result<Value> {
+    Ok(partitions(&admin.alter_group_offsets(r.get("group").text()?, &r.get("partitions").list(|p| p.tpo())?, timeout)?))
+}
+
+pub(super) fn delete_group_offsets(admin: &Admin, r: &Req<'_>, timeout: Duration) -> Result<Value> {
+    Ok(partitions(&admin.delete_group_offsets(r.get("group").text()?, &r.get("partitions").list(|p| p.tp())?, timeout)?))
+}
+
+fn group(g: GroupDescription) -> Map<String, Value> {
+    let members: Vec<_> = g
+        .members
+        .iter()
+        .map(|m| {
+            let assignment: Vec<_> = m.assignment.iter().map(|p| json!({"topic": &*p.topic, "partition": p.partition})).collect();
+            json!({
+                "member_id": m.member_id, "group_instance_id": m.group_instance_id, "client_id": m.client_id, "client_host": m.client_host,
+                "assignment": assignment,
+            })
+        })
+        .collect();
+    let Value::Object(m) = json!({
+        "state": g.state, "protocol_type": g.protocol_type, "protocol": g.protocol, "members": members, "coordinator": broker(&g.coordinator),
+        "authorized_operations": g.authorized_operations,
+    }) else {
+        return Map::new();
+    };
+    m
+}
