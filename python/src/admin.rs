@@ -4,6 +4,7 @@
 mod security;
 
 use crate::errors::{self, KafkaError};
+use crate::exit;
 use crate::types::{self, TopicPartition};
 use crate::wait::{self, Kept};
 use pyo3::exceptions::PyValueError;
@@ -138,7 +139,7 @@ impl Admin {
     /// Waits a moment for what goes wrong beside the calls; None: the client is closed, or the interpreter is ending.
     fn next_troubles(&self, py: Python<'_>) -> PyResult<Option<Vec<Py<KafkaError>>>> {
         let Some(troubles) = &self.troubles else { return Ok(None) };
-        if !self.engine.here() || self.closed.load(Ordering::Relaxed) || wait::ending() {
+        if !self.engine.here() || self.closed.load(Ordering::Relaxed) || exit::begun() {
             return Ok(None);
         }
         let found: Vec<Error> = py.detach(|| {

@@ -1,7 +1,6 @@
 //! Records to Arrow columns, and the Arrow C capsules. The capsules own what they hold: if nobody takes it out, it is released
 //! with the capsule.
 
-use crate::batch::Part;
 use crate::errors;
 use arrow_array::builder::{ArrayBuilder, BinaryBuilder, StringBuilder};
 use arrow_array::ffi_stream::FFI_ArrowArrayStream;
@@ -19,6 +18,14 @@ use wellhead_base::Code;
 
 /// Offsets into a binary column are 32 bits: a chunk ends before its keys, or its values, or its headers pass this.
 const CHUNK_BYTES_MAX: usize = 1 << 30;
+
+/// The records `from..to` of a set.
+#[derive(Clone)]
+pub struct Part {
+    pub set: Arc<RecordSet>,
+    pub from: usize,
+    pub to: usize,
+}
 
 fn header_fields() -> Fields {
     Fields::from(vec![Field::new("key", DataType::Utf8, false), Field::new("value", DataType::Binary, true)])

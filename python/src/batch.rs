@@ -1,8 +1,8 @@
 //! `Batch`: records of a consumer as columns. Holds the fetched batches they lie in; columns are made when they are asked for
 //! through `__arrow_c_stream__`, and what is handed out then lives on its own, also after the batch and the consumer are gone.
 
-use crate::arrow;
-use crate::consumer::Handle;
+use crate::arrow::{self, Part};
+use crate::handle::Handle;
 use crate::message::Message;
 use crate::{errors, types, wait};
 use pyo3::exceptions::{PyIndexError, PyValueError};
@@ -10,14 +10,6 @@ use pyo3::prelude::*;
 use pyo3::types::{PyBytes, PyCapsule, PyList, PySlice, PyType};
 use std::sync::Arc;
 use wellhead::{RecordSet, TopicPartitionOffset};
-
-/// The records `from..to` of a set.
-#[derive(Clone)]
-pub struct Part {
-    pub set: Arc<RecordSet>,
-    pub from: usize,
-    pub to: usize,
-}
 
 /// Records of one or more partitions, in the order they were read. Anything that takes the Arrow C stream interface reads it:
 /// `pyarrow.table(batch)`, `polars.DataFrame(batch)`, `duckdb`.

@@ -9,6 +9,7 @@ mod read;
 
 use crate::batch::Batch;
 use crate::errors;
+use crate::handle::Handle;
 use crate::message::Message;
 use crate::stats::StatsCallback;
 use crate::types;
@@ -29,22 +30,6 @@ use wellhead_base::Code;
 const CONSUME_MAX: i64 = 1_000_000;
 /// How long `close()` waits for the last commit and the goodbye to the group.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(30);
-
-/// The engine's consumer and whether it is closed; batches hold it to commit.
-pub struct Handle {
-    engine: Kept<wellhead::Consumer>,
-    closed: AtomicBool,
-}
-
-impl Handle {
-    pub fn engine(&self) -> PyResult<&wellhead::Consumer> {
-        self.engine.check("Consumer")?;
-        if self.closed.load(Ordering::Relaxed) {
-            return Err(errors::closed("Consumer closed"));
-        }
-        Ok(self.engine.get())
-    }
-}
 
 #[pyclass(name = "_Consumer", module = "wellhead._wellhead", subclass, frozen)]
 pub struct Consumer {

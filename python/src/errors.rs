@@ -1,7 +1,7 @@
 //! Errors on the Python side. Owns: the exception `KafkaException`, and how the engine's errors become the `KafkaError` that it
 //! carries. Does not own: that class, which is Python's (`wellhead/_errors.py` says why), nor the table of codes (`base`).
 
-use crate::wait;
+use crate::exit;
 use pyo3::exceptions::{PyBufferError, PyException, PyRuntimeError};
 use pyo3::prelude::*;
 use pyo3::types::PyDict;
@@ -38,7 +38,7 @@ pub fn queue_full() -> PyErr {
 }
 
 pub fn closed(what: &str) -> PyErr {
-    wait::rest_if_over();
+    exit::rest_if_over();
     PyRuntimeError::new_err(what.to_owned())
 }
 

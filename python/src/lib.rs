@@ -15,9 +15,11 @@ mod consumer;
 mod copy;
 mod end;
 mod errors;
+mod exit;
 mod files;
 mod follow;
 mod frame;
+mod handle;
 mod load;
 mod log;
 mod message;
@@ -51,6 +53,8 @@ mod _wellhead {
     #[pymodule_export]
     use super::end::_end_clients;
     #[pymodule_export]
+    use super::exit::_leaving;
+    #[pymodule_export]
     use super::files::Files;
     #[pymodule_export]
     use super::follow::Following;
@@ -75,7 +79,7 @@ mod _wellhead {
     #[pymodule_export]
     use super::types::TopicPartition;
     #[pymodule_export]
-    use super::wait::{_forked, _leaving};
+    use super::wait::_forked;
 
     #[pymodule_init]
     fn init(m: &Bound<'_, PyModule>) -> PyResult<()> {

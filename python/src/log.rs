@@ -5,7 +5,8 @@
 //! The engine's threads must not touch Python, so what they say waits here. What belongs to nobody is handed over by a thread that lives
 //! while there is something to say, and that the interpreter's end waits for. Bounded: when nobody serves, the oldest go.
 
-use crate::wait::{self, lock};
+use crate::exit;
+use crate::wait::lock;
 use pyo3::prelude::*;
 use pyo3::types::PyString;
 use std::collections::{BTreeMap, VecDeque};
@@ -113,7 +114,7 @@ fn hand_over() {
     loop {
         {
             let _handing = lock(&heard.handing);
-            if wait::ending() {
+            if exit::begun() {
                 return;
             }
             // An exception of a handler is nobody's: there is no call of the program that it could come out of.
@@ -131,7 +132,7 @@ fn hand_over() {
 #[pyfunction]
 pub fn _ending(py: Python<'_>) -> PyResult<()> {
     let heard = heard();
-    wait::end();
+    exit::begin();
     py.detach(|| drop(lock(&heard.handing)));
     let clients: Vec<_> = lock(&heard.clients).values().cloned().collect();
     for queue in clients {

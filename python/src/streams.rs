@@ -5,6 +5,7 @@
 //! cause) where Python waits for the program.
 
 use crate::errors;
+use crate::exit;
 use crate::frame::Frame;
 use crate::log;
 use crate::wait::{self, Kept, Slices, lock};
@@ -33,7 +34,7 @@ type Raised = Arc<Mutex<Option<PyErr>>>;
 /// Calls Python from the engine. The error's text is the traceback.
 fn call<T>(name: &str, raised: &Raised, work: impl FnOnce(Python<'_>) -> PyResult<T>) -> Result<T> {
     let over = || Error::new(Code::DESTROY, "the interpreter is ending");
-    if wait::ending() {
+    if exit::begun() {
         return Err(over());
     }
     let done = Python::try_attach(|py| {

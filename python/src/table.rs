@@ -5,6 +5,7 @@
 //! stream ends the reading. Does not own: what is a row, which is the streams engine's.
 
 use crate::errors;
+use crate::exit;
 use crate::frame::Frame;
 use crate::streams::raise;
 use crate::told::Told;
@@ -137,11 +138,11 @@ impl Rows {
             *query = Some(Query::open(&plan, node, &client, Until::Now, timeout)?);
         }
         while let Some(q) = &mut *query {
-            if wait::ending() {
+            if exit::begun() {
                 return Err(wellhead_base::Error::new(Code::DESTROY, "the interpreter is ending"));
             }
             let whole = q.is_table();
-            let chunks = if whole { q.finish(usize::MAX, || !wait::ending())?.map(|c| vec![c]) } else { q.next(wait::SLICE)? };
+            let chunks = if whole { q.finish(usize::MAX, || !exit::begun())?.map(|c| vec![c]) } else { q.next(wait::SLICE)? };
             if whole || chunks.is_none() {
                 self.told.get().keep(q.told());
                 *query = None;

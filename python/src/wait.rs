@@ -1,18 +1,17 @@
-//! How Python waits for the engine. Owns: the length of one wait with the GIL released, so that Ctrl-C is seen soon; the mark
-//! that the interpreter is ending; the count of forks, so that an object made before a fork says so instead of hanging.
+//! How Python waits for the engine. Owns: the length of one wait with the GIL released, so that Ctrl-C is seen soon; the
+//! count of forks, so that an object made before a fork says so instead of hanging.
 //!
 //! Invariant: no thread of the engine ever takes the GIL, but for one that calls a Python function of a streams program
 //! (`streams::call`). What blocks long runs on a thread of its own that knows nothing of Python, and the Python thread looks in
 //! every `SLICE`; if the interpreter ends meanwhile, that thread touches nothing of it.
 
-use crate::errors;
+use crate::{errors, exit};
 use pyo3::exceptions::PyRuntimeError;
 use pyo3::prelude::*;
 use pyo3::types::PyInt;
 use std::cell::Cell;
-use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
-use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError, mpsc};
-use std::thread::ThreadId;
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::{Mutex, MutexGuard, PoisonError, mpsc};
 use std::time::{Duration, Instant};
 use wellhead_base::{Code, Erased, Result};
 
@@ -21,41 +20,7 @@ pub const SLICE: Duration = Duration::from_millis(100);
 /// What "for ever" means, so that deadlines can be added up.
 pub const FOREVER: Duration = Duration::from_secs(365 * 24 * 3600);
 
-static ENDING: AtomicBool = AtomicBool::new(false);
 static FORKS: AtomicU32 = AtomicU32::new(0);
-
-/// The interpreter begins to end: whoever waits in here gives up.
-pub fn end() {
-    ENDING.store(true, Ordering::SeqCst);
-}
-
-/// The thread that ends everything, once the program is over.
-static LEAVING: OnceLock<ThreadId> = OnceLock::new();
-
-/// Called before the program's clients are closed at its end.
-#[pyfunction]
-pub fn _leaving() {
-    let _ = LEAVING.set(std::thread::current().id());
-}
-
-/// Does not come back when the program is over: a daemon thread that still polls is not told that its client was closed, since nobody closed
-/// it. Python itself stops such threads in the same way, a moment later.
-pub fn rest_if_over() {
-    if LEAVING.get().is_some_and(|thread| *thread != std::thread::current().id()) {
-        Python::attach(|py| {
-            py.detach(|| {
-                loop {
-                    std::thread::park();
-                }
-            });
-        });
-    }
-}
-
-/// Whether the interpreter has begun to end.
-pub fn ending() -> bool {
-    ENDING.load(Ordering::Relaxed)
-}
 
 /// Called in the child after a fork.
 #[pyfunction]
@@ -159,7 +124,7 @@ impl Slices {
         let end = self.end.get().unwrap_or(now + self.timeout);
         self.end.set(Some(end));
         let left = end.saturating_duration_since(now);
-        if ENDING.load(Ordering::Relaxed) {
+        if exit::begun() {
             return Ok(None);
         }
         Ok((!left.is_zero()).then(|| left.min(SLICE)))
@@ -195,7 +160,7 @@ fn run_erased(py: Python<'_>, work: Box<dyn FnOnce() -> Erased + Send>) -> PyRes
             }
             Err(mpsc::RecvTimeoutError::Timeout) => py.check_signals()?,
         }
-        if ENDING.load(Ordering::Relaxed) {
+        if exit::begun() {
             return Err(PyRuntimeError::new_err("the interpreter is ending"));
         }
     }

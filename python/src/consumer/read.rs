@@ -5,7 +5,8 @@
 
 use super::Consumer;
 use super::events::{self, Note};
-use crate::batch::{Batch, Part};
+use crate::arrow::Part;
+use crate::batch::Batch;
 use crate::errors;
 use crate::message::Message;
 use crate::wait::{self, Slices, lock};
