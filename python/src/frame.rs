@@ -192,10 +192,7 @@ fn of_dict(d: &Bound<'_, PyDict>, types: &[(String, String)]) -> PyResult<Record
 
 /// A column of Python's values; None is null.
 fn from_values(ty: &Type, values: &[Option<Bound<'_, PyAny>>], name: &str) -> PyResult<ArrayRef> {
-    let wrong = |v: &Bound<'_, PyAny>, row: usize| {
-        let of = v.get_type().qualname().map_or_else(|_| "?".to_owned(), |n| n.to_string());
-        PyTypeError::new_err(format!("the column {name:?} is of type {ty}, and its value {row} is of type {of}"))
-    };
+    let wrong = |v: &Bound<'_, PyAny>, row: usize| wrong_type(ty, name, v, row);
     macro_rules! filled {
         ($builder:expr, $t:ty) => {{
             let mut b = $builder;
@@ -251,27 +248,35 @@ fn from_values(ty: &Type, values: &[Option<Bound<'_, PyAny>>], name: &str) -> Py
             let ints: Arc<Int64Array> = filled!(Int64Builder::with_capacity(values.len()), i64);
             Arc::new(ints.reinterpret_cast::<TimestampMillisecondType>())
         }
-        Type::List(of) => {
-            let mut ends = vec![0_i32];
-            let mut items = Vec::new();
-            for (row, v) in values.iter().enumerate() {
-                if let Some(v) = v {
-                    if v.is_instance_of::<PyString>() || v.is_instance_of::<PyBytes>() {
-                        return Err(wrong(v, row));
-                    }
-                    for item in v.try_iter().map_err(|_| wrong(v, row))? {
-                        let item = item?;
-                        items.push((!item.is_none()).then_some(item));
-                    }
-                }
-                ends.push(i32::try_from(items.len()).map_err(|_| PyValueError::new_err("the lists of a column have too many items"))?);
-            }
-            let nulls: NullBuffer = values.iter().map(Option::is_some).collect::<Vec<bool>>().into();
-            let item = Arc::new(Field::new("item", of.arrow(), true));
-            let list = ListArray::try_new(item, OffsetBuffer::new(ends.into()), from_values(of, &items, name)?, Some(nulls));
-            Arc::new(list.map_err(|e| failed(&e))?)
-        }
+        Type::List(of) => from_lists(ty, of, values, name)?,
     })
+}
+
+/// A column of type `ty`, whose values are lists of `of`.
+fn from_lists(ty: &Type, of: &Type, values: &[Option<Bound<'_, PyAny>>], name: &str) -> PyResult<ArrayRef> {
+    let mut ends = vec![0_i32];
+    let mut items = Vec::new();
+    for (row, v) in values.iter().enumerate() {
+        if let Some(v) = v {
+            if v.is_instance_of::<PyString>() || v.is_instance_of::<PyBytes>() {
+                return Err(wrong_type(ty, name, v, row));
+            }
+            for item in v.try_iter().map_err(|_| wrong_type(ty, name, v, row))? {
+                let item = item?;
+                items.push((!item.is_none()).then_some(item));
+            }
+        }
+        ends.push(i32::try_from(items.len()).map_err(|_| PyValueError::new_err("the lists of a column have too many items"))?);
+    }
+    let nulls: NullBuffer = values.iter().map(Option::is_some).collect::<Vec<bool>>().into();
+    let item = Arc::new(Field::new("item", of.arrow(), true));
+    let list = ListArray::try_new(item, OffsetBuffer::new(ends.into()), from_values(of, &items, name)?, Some(nulls));
+    Ok(Arc::new(list.map_err(|e| failed(&e))?))
+}
+
+fn wrong_type(ty: &Type, name: &str, v: &Bound<'_, PyAny>, row: usize) -> PyErr {
+    let of = v.get_type().qualname().map_or_else(|_| "?".to_owned(), |n| n.to_string());
+    PyTypeError::new_err(format!("the column {name:?} is of type {ty}, and its value {row} is of type {of}"))
 }
 
 /// A column's values; null is None, a timestamp its milliseconds.

@@ -142,20 +142,7 @@ pub fn _load<'py>(
     let out = PyDict::new(py);
     let mut listener = Listener { progress, understood: Vec::new(), looked: Instant::now(), raised: None };
     let Some(topic) = topic else {
-        let files = PyList::empty(py);
-        for input in all {
-            let reader = match input {
-                Input::File(path) => Box::new(py.detach(|| wellhead_files::open(path, &settings)).map_err(|e| raise(&e))?),
-                Input::Reader(r) => r,
-            };
-            let d = PyDict::new(py);
-            let columns = reader.columns().iter().map(|c| (c.field.name.clone(), c.field.ty.to_string()));
-            d.set_item("name", reader.name())?;
-            d.set_item("columns", columns.collect::<Vec<_>>())?;
-            files.append(d)?;
-            listener.opened(&reader);
-        }
-        out.set_item("files", files)?;
+        out.set_item("files", look(py, all, &settings, &mut listener)?)?;
         out.set_item("understood", listener.understood)?;
         return Ok(out);
     };
@@ -189,4 +176,22 @@ pub fn _load<'py>(
             Err(raise(&Error::new(e.code, format!("{}: {there} rows are there, and the same call goes on behind them", e.message()))))
         }
     }
+}
+
+/// The name and the columns of each input; nothing is loaded.
+fn look<'py>(py: Python<'py>, all: Vec<Input>, settings: &Options, listener: &mut Listener) -> PyResult<Bound<'py, PyList>> {
+    let files = PyList::empty(py);
+    for input in all {
+        let reader = match input {
+            Input::File(path) => Box::new(py.detach(|| wellhead_files::open(path, settings)).map_err(|e| raise(&e))?),
+            Input::Reader(r) => r,
+        };
+        let d = PyDict::new(py);
+        let columns = reader.columns().iter().map(|c| (c.field.name.clone(), c.field.ty.to_string()));
+        d.set_item("name", reader.name())?;
+        d.set_item("columns", columns.collect::<Vec<_>>())?;
+        files.append(d)?;
+        listener.opened(&reader);
+    }
+    Ok(files)
 }
