@@ -1,12 +1,14 @@
-//! The admin client's public face. Every call blocks up to its timeout; a per-item outcome is in the item, a failure of the
-//! whole call is the call's error.
+//! The admin client's public face. Every call blocks up to its timeout; a per-item outcome is in
+//! the item, a failure of the whole call is the call's error.
 //!
-//! What may pass is tried again with growing pauses until the timeout: a broker that cannot be reached, a controller, leader or
-//! coordinator that moved or is loading. What is then still open is `TIMED_OUT`, with what was waited for. A request whose answer
-//! got lost is repeated as well, so that a creation may report `TOPIC_ALREADY_EXISTS` for what its first attempt made.
+//! What may pass is tried again with growing pauses until the timeout: a broker that cannot be
+//! reached, a controller, leader or coordinator that moved or is loading. What is then still open
+//! is `TIMED_OUT`, with what was waited for. A request whose answer got lost is repeated as well,
+//! so that a creation may report `TOPIC_ALREADY_EXISTS` for what its first attempt made.
 //!
-//! Owns: which broker is asked what, and which outcome is final (`admin/*`). Does not own: connections, versions and the metadata
-//! cache (`cluster`), the questions about offsets that the consumer asks too (`offsets`).
+//! Owns: which broker is asked what, and which outcome is final (`admin/*`). Does not own:
+//! connections, versions and the metadata cache (`cluster`), the questions about offsets that the
+//! consumer asks too (`offsets`).
 
 mod call;
 mod configs;
@@ -43,7 +45,8 @@ pub struct NewTopic {
     pub partitions: i32,
     /// -1: the broker's default.
     pub replication: i32,
-    /// Replica ids per partition; empty: the broker chooses. When given, `partitions` and `replication` are ignored.
+    /// Replica ids per partition; empty: the broker chooses. When given, `partitions` and
+    /// `replication` are ignored.
     pub assignment: Vec<Vec<i32>>,
     pub configs: Vec<(String, String)>,
 }
@@ -189,14 +192,25 @@ struct Inner {
 }
 
 impl Admin {
-    /// Reads librdkafka's property names; those of producers and consumers are accepted and ignored. Connects to nobody yet.
-    pub fn new<K: AsRef<str>, V: AsRef<str>>(pairs: impl IntoIterator<Item = (K, V)>) -> Result<Admin> {
+    /// Reads librdkafka's property names; those of producers and consumers are accepted and
+    /// ignored. Connects to nobody yet.
+    pub fn new<K: AsRef<str>, V: AsRef<str>>(
+        pairs: impl IntoIterator<Item = (K, V)>,
+    ) -> Result<Admin> {
         let cluster = Cluster::new(Config::read(pairs)?.cluster()?)?;
         let client_id = cluster.cfg.client_id.as_str().into();
-        Ok(Self { inner: Arc::new(Inner { cluster, client_id, owned: true, closed: watch::channel(false).0 }) })
+        Ok(Self {
+            inner: Arc::new(Inner {
+                cluster,
+                client_id,
+                owned: true,
+                closed: watch::channel(false).0,
+            }),
+        })
     }
-    /// Tells `listener`, from a task of the runtime, of brokers that cannot be reached (TRANSPORT, RESOLVE) and that none can be
-    /// (ALL_BROKERS_DOWN), also before anything is asked. It must not block.
+    /// Tells `listener`, from a task of the runtime, of brokers that cannot be reached (TRANSPORT,
+    /// RESOLVE) and that none can be (ALL_BROKERS_DOWN), also before anything is asked. It must not
+    /// block.
     pub fn watch_troubles(&self, listener: impl Fn(Error) + Send + Sync + 'static) {
         self.inner.cluster.on_trouble(listener);
         self.inner.cluster.probe();
@@ -213,30 +227,61 @@ impl Admin {
     /// Over the connections of another client; closing the one does not close the other.
     #[allow(dead_code, reason = "so far only tests share a client's connections")]
     pub(crate) fn over(cluster: Arc<Cluster>, client_id: impl Into<Arc<str>>) -> Admin {
-        Self { inner: Arc::new(Inner { cluster, client_id: client_id.into(), owned: false, closed: watch::channel(false).0 }) }
+        Self {
+            inner: Arc::new(Inner {
+                cluster,
+                client_id: client_id.into(),
+                owned: false,
+                closed: watch::channel(false).0,
+            }),
+        }
     }
 
-    /// Creates topics, and waits within the timeout until the metadata shows their partitions with leaders, so that they can be
-    /// written to at once. A topic that was created but does not show in time is still a success. `validate_only`: nothing is
-    /// created, the outcome tells what would be.
-    pub fn create_topics(&self, topics: &[NewTopic], timeout: Duration, validate_only: bool) -> Result<Outcomes<()>> {
+    /// Creates topics, and waits within the timeout until the metadata shows their partitions with
+    /// leaders, so that they can be written to at once. A topic that was created but does not show
+    /// in time is still a success. `validate_only`: nothing is created, the outcome tells what
+    /// would be.
+    pub fn create_topics(
+        &self,
+        topics: &[NewTopic],
+        timeout: Duration,
+        validate_only: bool,
+    ) -> Result<Outcomes<()>> {
         once("topic", topics.iter().map(|t| &t.name))?;
         let topics = topics.to_vec();
-        self.run("creating topics", timeout, |call| topics::create(call, topics.into(), validate_only))
+        self.run("creating topics", timeout, |call| {
+            topics::create(call, topics.into(), validate_only)
+        })
     }
     pub fn delete_topics(&self, topics: &[&str], timeout: Duration) -> Result<Outcomes<()>> {
         once("topic", topics)?;
         let topics = owned(topics);
         self.run("deleting topics", timeout, |call| topics::delete(call, topics))
     }
-    /// `(topic, new total, replica ids of each new partition or empty)`. Waits for the new partitions as `create_topics` does.
-    pub fn create_partitions(&self, topics: &[(&str, i32, Vec<Vec<i32>>)], timeout: Duration, validate_only: bool) -> Result<Outcomes<()>> {
+    /// `(topic, new total, replica ids of each new partition or
+    /// empty)`. Waits for the new partitions as `create_topics` does.
+    pub fn create_partitions(
+        &self,
+        topics: &[(&str, i32, Vec<Vec<i32>>)],
+        timeout: Duration,
+        validate_only: bool,
+    ) -> Result<Outcomes<()>> {
         once("topic", topics.iter().map(|t| t.0))?;
-        let topics: Arc<[_]> = topics.iter().map(|(name, total, replicas)| ((*name).to_owned(), *total, replicas.clone())).collect();
-        self.run("creating partitions", timeout, move |call| topics::add_partitions(call, topics, validate_only))
+        let topics: Arc<[_]> = topics
+            .iter()
+            .map(|(name, total, replicas)| ((*name).to_owned(), *total, replicas.clone()))
+            .collect();
+        self.run("creating partitions", timeout, move |call| {
+            topics::add_partitions(call, topics, validate_only)
+        })
     }
-    /// Deletes what lies before each offset (OFFSET_END: everything). The answer's offset is the new first one.
-    pub fn delete_records(&self, before: &[TopicPartitionOffset], timeout: Duration) -> Result<Vec<TopicPartitionOffset>> {
+    /// Deletes what lies before each offset (OFFSET_END: everything). The answer's offset is the
+    /// new first one.
+    pub fn delete_records(
+        &self,
+        before: &[TopicPartitionOffset],
+        timeout: Duration,
+    ) -> Result<Vec<TopicPartitionOffset>> {
         once("partition", before.iter().map(TopicPartitionOffset::tp))?;
         let before: Arc<[_]> = before.into();
         self.run("deleting records", timeout, |call| topics::delete_records(call, before))
@@ -245,13 +290,18 @@ impl Admin {
     pub fn metadata(&self, topic: Option<&str>, timeout: Duration) -> Result<Metadata> {
         self.ask_metadata(topic, timeout, false)
     }
-    /// As `metadata`, but a topic that does not exist is made where the broker allows that, unless allow.auto.create.topics is false: what
-    /// librdkafka's question does.
+    /// As `metadata`, but a topic that does not exist is made where the broker allows that, unless
+    /// allow.auto.create.topics is false: what librdkafka's question does.
     pub fn list_topics(&self, topic: Option<&str>, timeout: Duration) -> Result<Metadata> {
         let told = self.ask_metadata(topic, timeout, self.inner.cluster.cfg.questions_create);
         told.map_err(|e| self.inner.cluster.out_of_reach(e))
     }
-    fn ask_metadata(&self, topic: Option<&str>, timeout: Duration, create: bool) -> Result<Metadata> {
+    fn ask_metadata(
+        &self,
+        topic: Option<&str>,
+        timeout: Duration,
+        create: bool,
+    ) -> Result<Metadata> {
         let topic = topic.map(str::to_owned);
         self.run("metadata", timeout, move |call| async move {
             let one: Option<[&str; 1]> = topic.as_deref().map(|t| [t]);
@@ -259,12 +309,21 @@ impl Admin {
         })
     }
     /// In the order asked for; a topic that does not exist has its `error` set.
-    pub fn describe_topics(&self, topics: &[&str], timeout: Duration) -> Result<Vec<TopicMetadata>> {
+    pub fn describe_topics(
+        &self,
+        topics: &[&str],
+        timeout: Duration,
+    ) -> Result<Vec<TopicMetadata>> {
         let topics = owned(topics);
         self.run("describing topics", timeout, |call| topics::describe(call, topics))
     }
-    /// What this client may do with each topic, as a set of bits by Kafka's numbers of operations; `i32::MIN` where that is not told.
-    pub fn topic_operations(&self, topics: &[&str], timeout: Duration) -> Result<Vec<(String, i32)>> {
+    /// What this client may do with each topic, as a set of bits by Kafka's numbers of operations;
+    /// `i32::MIN` where that is not told.
+    pub fn topic_operations(
+        &self,
+        topics: &[&str],
+        timeout: Duration,
+    ) -> Result<Vec<(String, i32)>> {
         let topics = owned(topics);
         self.run("asking for rights on topics", timeout, |call| topics::operations(call, topics))
     }
@@ -272,7 +331,11 @@ impl Admin {
         self.run("describing the cluster", timeout, configs::describe_cluster)
     }
     /// Every config of each resource. What belongs to a broker is asked of that broker.
-    pub fn describe_configs(&self, resources: &[ConfigResource], timeout: Duration) -> Result<Vec<(ConfigResource, Result<Vec<ConfigEntry>>)>> {
+    pub fn describe_configs(
+        &self,
+        resources: &[ConfigResource],
+        timeout: Duration,
+    ) -> Result<Vec<(ConfigResource, Result<Vec<ConfigEntry>>)>> {
         once("resource", resources)?;
         let resources = resources.into();
         self.run("describing configs", timeout, |call| configs::describe(call, resources))
@@ -286,7 +349,9 @@ impl Admin {
     ) -> Result<Vec<(ConfigResource, Result<()>)>> {
         once("resource", changes.iter().map(|c| &c.0))?;
         let (resources, values) = changes.iter().cloned().unzip();
-        self.run("altering configs", timeout, move |call| configs::alter(call, resources, values, validate_only))
+        self.run("altering configs", timeout, move |call| {
+            configs::alter(call, resources, values, validate_only)
+        })
     }
     pub fn incremental_alter_configs(
         &self,
@@ -296,16 +361,27 @@ impl Admin {
     ) -> Result<Vec<(ConfigResource, Result<()>)>> {
         once("resource", changes.iter().map(|c| &c.0))?;
         let (resources, changes) = changes.iter().cloned().unzip();
-        self.run("altering configs", timeout, move |call| configs::alter_some(call, resources, changes, validate_only))
+        self.run("altering configs", timeout, move |call| {
+            configs::alter_some(call, resources, changes, validate_only)
+        })
     }
-    /// Groups of all brokers, by name. `states` (e.g. `Stable`) and `types` (e.g. `classic`) filter; empty: all. A broker that fails
-    /// is in the second list.
-    pub fn list_groups(&self, states: &[&str], types: &[&str], timeout: Duration) -> Result<(Vec<GroupListing>, Vec<Error>)> {
+    /// Groups of all brokers, by name. `states` (e.g. `Stable`) and `types` (e.g. `classic`)
+    /// filter; empty: all. A broker that fails is in the second list.
+    pub fn list_groups(
+        &self,
+        states: &[&str],
+        types: &[&str],
+        timeout: Duration,
+    ) -> Result<(Vec<GroupListing>, Vec<Error>)> {
         let (states, types) = (owned(states), owned(types));
         self.run("listing groups", timeout, |call| groups::list(call, states, types))
     }
     /// A group that does not exist is described as `Dead`, whatever the broker's age.
-    pub fn describe_groups(&self, groups: &[&str], timeout: Duration) -> Result<Outcomes<GroupDescription>> {
+    pub fn describe_groups(
+        &self,
+        groups: &[&str],
+        timeout: Duration,
+    ) -> Result<Outcomes<GroupDescription>> {
         once("group", groups)?;
         let groups = owned(groups);
         self.run("describing groups", timeout, |call| groups::describe(call, groups))
@@ -315,8 +391,8 @@ impl Admin {
         let groups = owned(groups);
         self.run("deleting groups", timeout, |call| groups::delete(call, groups))
     }
-    /// None: every partition with a committed offset. OFFSET_INVALID where there is none. `require_stable`: offsets of transactions
-    /// that are not decided yet are waited for.
+    /// None: every partition with a committed offset. OFFSET_INVALID where there is none.
+    /// `require_stable`: offsets of transactions that are not decided yet are waited for.
     pub fn list_group_offsets(
         &self,
         group: &str,
@@ -326,24 +402,44 @@ impl Admin {
     ) -> Result<Vec<TopicPartitionOffset>> {
         once("partition", partitions.unwrap_or_default())?;
         let (group, partitions) = (group.to_owned(), partitions.map(<[_]>::to_vec));
-        self.run("a group's offsets", timeout, move |call| groups::offsets(call, group, partitions, require_stable))
+        self.run("a group's offsets", timeout, move |call| {
+            groups::offsets(call, group, partitions, require_stable)
+        })
     }
     /// Commits for a group without members; a partition's outcome is in its `error`.
-    pub fn alter_group_offsets(&self, group: &str, offsets: &[TopicPartitionOffset], timeout: Duration) -> Result<Vec<TopicPartitionOffset>> {
+    pub fn alter_group_offsets(
+        &self,
+        group: &str,
+        offsets: &[TopicPartitionOffset],
+        timeout: Duration,
+    ) -> Result<Vec<TopicPartitionOffset>> {
         once("partition", offsets.iter().map(TopicPartitionOffset::tp))?;
         if let Some(o) = offsets.iter().find(|o| o.offset < 0) {
-            return Err(Error::invalid_arg(format!("{}: an offset to commit must be 0 or more, not {}", o.tp(), o.offset)));
+            return Err(Error::invalid_arg(format!(
+                "{}: an offset to commit must be 0 or more, not {}",
+                o.tp(),
+                o.offset
+            )));
         }
         let group = group.to_owned();
         let offsets = offsets.into();
-        self.run("committing a group's offsets", timeout, |call| groups::commit(call, group, offsets))
+        self.run("committing a group's offsets", timeout, |call| {
+            groups::commit(call, group, offsets)
+        })
     }
     /// Forgets what a group committed; a partition's outcome is in its `error`.
-    pub fn delete_group_offsets(&self, group: &str, partitions: &[TopicPartition], timeout: Duration) -> Result<Vec<TopicPartitionOffset>> {
+    pub fn delete_group_offsets(
+        &self,
+        group: &str,
+        partitions: &[TopicPartition],
+        timeout: Duration,
+    ) -> Result<Vec<TopicPartitionOffset>> {
         once("partition", partitions)?;
         let group = group.to_owned();
         let partitions = partitions.into();
-        self.run("deleting a group's offsets", timeout, |call| groups::delete_offsets(call, group, partitions))
+        self.run("deleting a group's offsets", timeout, |call| {
+            groups::delete_offsets(call, group, partitions)
+        })
     }
     /// In the order asked for. `read_committed`: `Latest` is the last stable offset.
     pub fn list_offsets(
@@ -353,20 +449,26 @@ impl Admin {
         timeout: Duration,
     ) -> Result<Vec<(TopicPartition, Result<ListedOffset>)>> {
         once("partition", specs.iter().map(|s| &s.0))?;
-        if let Some((tp, _)) = specs.iter().find(|s| matches!(s.1, OffsetSpec::Timestamp(t) if t < 0)) {
+        if let Some((tp, _)) =
+            specs.iter().find(|s| matches!(s.1, OffsetSpec::Timestamp(t) if t < 0))
+        {
             return Err(Error::invalid_arg(format!("{tp}: a timestamp must be 0 or more")));
         }
         let specs = specs.into();
-        self.run("listing offsets", timeout, move |call| topics::list_offsets(call, specs, read_committed))
+        self.run("listing offsets", timeout, move |call| {
+            topics::list_offsets(call, specs, read_committed)
+        })
     }
     pub fn client_id(&self) -> &str {
         &self.inner.client_id
     }
-    /// What this client logs in with from the next connection on, if it logs in by a password (SASL PLAIN and SCRAM).
+    /// What this client logs in with from the next connection on, if it logs in by a password (SASL
+    /// PLAIN and SCRAM).
     pub fn set_credentials(&self, user: &str, password: &str) {
         self.inner.cluster.set_credentials(user, password);
     }
-    /// The token that it shows from the next connection on (SASL OAUTHBEARER). STATE: it does not log in that way.
+    /// The token that it shows from the next connection on (SASL OAUTHBEARER). STATE: it does not
+    /// log in that way.
     pub fn set_token(&self, token: Token) -> Result<()> {
         self.inner.cluster.set_token(token)
     }
@@ -378,7 +480,12 @@ impl Admin {
     }
 
     /// Runs a call on the runtime and blocks for its end.
-    fn run<T, F>(&self, what: &'static str, timeout: Duration, work: impl FnOnce(Call) -> F) -> Result<T>
+    fn run<T, F>(
+        &self,
+        what: &'static str,
+        timeout: Duration,
+        work: impl FnOnce(Call) -> F,
+    ) -> Result<T>
     where
         T: Send + 'static,
         F: Future<Output = Result<T>> + Send + 'static,
@@ -389,13 +496,18 @@ impl Admin {
         }
         // At once, under the code that librdkafka gives it after its time-out.
         if self.inner.cluster.cfg.bootstrap.is_empty() {
-            return Err(Error::new(Code::TIMED_OUT, format!("{what}: {}", crate::cluster::NO_BOOTSTRAP)));
+            return Err(Error::new(
+                Code::TIMED_OUT,
+                format!("{what}: {}", crate::cluster::NO_BOOTSTRAP),
+            ));
         }
         let work = work(Call::new(self.inner.cluster.clone(), what, timeout));
         self.inner.cluster.block_on(timeout.saturating_add(GRACE), async move {
             tokio::select! {
                 done = work => done,
-                _ = closed.wait_for(|c| *c) => Err(Error::new(Code::DESTROY, "the admin client was closed meanwhile")),
+                _ = closed.wait_for(|c| *c) => {
+                    Err(Error::new(Code::DESTROY, "the admin client was closed meanwhile"))
+                }
             }
         })
     }

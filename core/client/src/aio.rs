@@ -37,7 +37,9 @@ pub struct Delivery(oneshot::Receiver<Result<Written>>);
 impl Future for Delivery {
     type Output = Result<Written>;
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
-        let lost = || Err(Error::new(Code::DESTROY, "the producer ended before the record had its answer"));
+        let lost = || {
+            Err(Error::new(Code::DESTROY, "the producer ended before the record had its answer"))
+        };
         Pin::new(&mut self.0).poll(cx).map(|r| r.unwrap_or_else(|_| lost()))
     }
 }
@@ -74,7 +76,9 @@ pub struct AsyncProducer {
 
 impl AsyncProducer {
     /// As `Producer::new`. Does not wait for a broker.
-    pub fn new<K: AsRef<str>, V: AsRef<str>>(pairs: impl IntoIterator<Item = (K, V)>) -> Result<Self> {
+    pub fn new<K: AsRef<str>, V: AsRef<str>>(
+        pairs: impl IntoIterator<Item = (K, V)>,
+    ) -> Result<Self> {
         let producer = Producer::new(pairs)?;
         let waiters = Arc::new(Waiters::default());
         let told = waiters.clone();
@@ -152,7 +156,8 @@ impl Received {
     }
     /// What to commit or to store when it is done with.
     pub fn next(&self) -> TopicPartitionOffset {
-        let next = TopicPartitionOffset::new(self.topic().clone(), self.partition(), self.offset() + 1);
+        let next =
+            TopicPartitionOffset::new(self.topic().clone(), self.partition(), self.offset() + 1);
         TopicPartitionOffset { leader_epoch: self.records.leader_epoch, ..next }
     }
 }
@@ -169,7 +174,9 @@ type Told = Box<dyn Fn(&Consumer, &Event) + Send + Sync>;
 
 impl AsyncConsumer {
     /// As `Consumer::new`. Does not wait for a broker.
-    pub fn new<K: AsRef<str>, V: AsRef<str>>(pairs: impl IntoIterator<Item = (K, V)>) -> Result<Self> {
+    pub fn new<K: AsRef<str>, V: AsRef<str>>(
+        pairs: impl IntoIterator<Item = (K, V)>,
+    ) -> Result<Self> {
         Ok(Self { consumer: Consumer::new(pairs)?, loan: Arc::default(), told: Arc::default() })
     }
     /// As `Consumer::subscribe`. Does not wait.
@@ -177,9 +184,9 @@ impl AsyncConsumer {
         self.consumer.subscribe(topics)
     }
     /// From now on `told` hears inside `recv` of partitions that come (`Event::Assign`) and go
-    /// (`Event::Revoke`), before they do. It may answer by `assign`, say with other offsets to begin
-    /// at, and begin commits by `commit_async`, which partitions that go wait for. It must not
-    /// block. The first one stays.
+    /// (`Event::Revoke`), before they do. It may answer by `assign`, say with other offsets to
+    /// begin at, and begin commits by `commit_async`, which partitions that go wait for. It must
+    /// not block. The first one stays.
     pub fn on_rebalance(&self, told: impl Fn(&Consumer, &Event) + Send + Sync + 'static) {
         let _ = self.told.set(Box::new(told));
         self.consumer.set_rebalance_events(true);
@@ -201,9 +208,15 @@ impl AsyncConsumer {
                 match event {
                     Event::Error(e) => return Err(e),
                     Event::PartitionEof { topic, partition, offset } => {
-                        return Err(Error::new(Code::PARTITION_EOF, format!("{topic} [{partition}] ends at {offset}")).at(topic, partition, offset));
+                        return Err(Error::new(
+                            Code::PARTITION_EOF,
+                            format!("{topic} [{partition}] ends at {offset}"),
+                        )
+                        .at(topic, partition, offset));
                     }
-                    Event::Committed { error: Some(e), .. } => tracing::warn!("an automatic commit failed: {e}"),
+                    Event::Committed { error: Some(e), .. } => {
+                        tracing::warn!("an automatic commit failed: {e}");
+                    }
                     Event::Assign(_) | Event::Revoke { .. } => {
                         if let Some(told) = self.told.get() {
                             told(&self.consumer, &event);
@@ -219,12 +232,21 @@ impl AsyncConsumer {
         let loan = self.loan.lock();
         let loan = loan.as_ref()?;
         let taken = loan.take(1);
-        (!taken.is_empty()).then(|| Received { records: loan.records().clone(), index: taken.start })
+        (!taken.is_empty())
+            .then(|| Received { records: loan.records().clone(), index: taken.start })
     }
     /// As `Consumer::commit_all`: commits what was handed out, or `offsets`.
-    pub async fn commit(&self, offsets: Option<&[TopicPartitionOffset]>, timeout: Duration) -> Result<()> {
+    pub async fn commit(
+        &self,
+        offsets: Option<&[TopicPartitionOffset]>,
+        timeout: Duration,
+    ) -> Result<()> {
         let (consumer, offsets) = (self.consumer.clone(), offsets.map(<[_]>::to_vec));
-        self.consumer.cluster().aside(move || consumer.commit_all(offsets.as_deref(), timeout)).await?.map(drop)
+        self.consumer
+            .cluster()
+            .aside(move || consumer.commit_all(offsets.as_deref(), timeout))
+            .await?
+            .map(drop)
     }
     /// As `Consumer::close`: commits, leaves the group, ends.
     pub async fn close(&self, timeout: Duration) -> Result<()> {

@@ -16,9 +16,11 @@ use wellhead_record::Codec;
 #[derive(Clone, Debug)]
 pub(crate) struct ClusterConfig {
     pub client_id: String,
-    /// Who this client is among those of its process. A second one with the same properties is another.
+    /// Who this client is among those of its process. A second one with the same properties is
+    /// another.
     pub identity: Identity,
-    /// Whether a producer's or an admin's question about a topic may make it: as long as nobody says otherwise.
+    /// Whether a producer's or an admin's question about a topic may make it: as long as nobody
+    /// says otherwise.
     pub questions_create: bool,
     pub rack: String,
     pub bootstrap: Vec<Address>,
@@ -109,7 +111,9 @@ pub(crate) struct ConsumerConfig {
 }
 
 /// Whether clients of each kind could be made of these properties. Connects to nobody.
-pub fn check_properties<K: AsRef<str>, V: AsRef<str>>(pairs: impl IntoIterator<Item = (K, V)>) -> Result<()> {
+pub fn check_properties<K: AsRef<str>, V: AsRef<str>>(
+    pairs: impl IntoIterator<Item = (K, V)>,
+) -> Result<()> {
     let c = Config::read(pairs)?;
     c.cluster()?;
     c.producer()?;
@@ -124,11 +128,16 @@ pub(crate) struct Config {
 }
 
 impl Config {
-    pub fn read<K: AsRef<str>, V: AsRef<str>>(pairs: impl IntoIterator<Item = (K, V)>) -> Result<Config> {
+    pub fn read<K: AsRef<str>, V: AsRef<str>>(
+        pairs: impl IntoIterator<Item = (K, V)>,
+    ) -> Result<Config> {
         let props = Properties::read(&[TABLE], pairs)?;
         let c = Config { props };
         if !c.text("plugin.library.paths").is_empty() {
-            return Err(Error::new(Code::UNSUPPORTED_FEATURE, "plugin.library.paths: plugins are not supported"));
+            return Err(Error::new(
+                Code::UNSUPPORTED_FEATURE,
+                "plugin.library.paths: plugins are not supported",
+            ));
         }
         Ok(c)
     }
@@ -168,29 +177,44 @@ impl Config {
     fn contradiction(&self, one: &str, other: &str, why: &str) -> Result<()> {
         let text = |name: &str| format!("{name}={}", self.text(name));
         if self.is_set(one) && self.is_set(other) {
-            return Err(Error::invalid_arg(format!("{} and {} contradict each other: {why}", text(one), text(other))));
+            return Err(Error::invalid_arg(format!(
+                "{} and {} contradict each other: {why}",
+                text(one),
+                text(other)
+            )));
         }
         Ok(())
     }
 
     pub fn cluster(&self) -> Result<ClusterConfig> {
         if self.int("reconnect.backoff.ms") > self.int("reconnect.backoff.max.ms") {
-            self.contradiction("reconnect.backoff.ms", "reconnect.backoff.max.ms", "the first pause is longer than the longest")?;
+            self.contradiction(
+                "reconnect.backoff.ms",
+                "reconnect.backoff.max.ms",
+                "the first pause is longer than the longest",
+            )?;
         }
         let protocol = self.text("security.protocol");
         let tls = protocol.ends_with("ssl");
         let plain = |a: Address| match a {
             Address::Tls { host, port } if tls => Ok(Address::Tcp { host, port }),
-            Address::Tls { .. } => Err(Error::invalid_arg(format!("bootstrap.servers has {a}, and security.protocol is {protocol}"))),
+            Address::Tls { .. } => Err(Error::invalid_arg(format!(
+                "bootstrap.servers has {a}, and security.protocol is {protocol}"
+            ))),
             a => Ok(a),
         };
-        let bootstrap = Address::parse_list(&self.text("bootstrap.servers"))?.into_iter().map(plain).collect::<Result<Vec<_>>>()?;
-        let response_bytes_max = self.int("receive.message.max.bytes").max(self.int("fetch.max.bytes") + 512) as usize;
+        let bootstrap = Address::parse_list(&self.text("bootstrap.servers"))?
+            .into_iter()
+            .map(plain)
+            .collect::<Result<Vec<_>>>()?;
+        let response_bytes_max =
+            self.int("receive.message.max.bytes").max(self.int("fetch.max.bytes") + 512) as usize;
         let refresh = self.int("topic.metadata.refresh.interval.ms");
         Ok(ClusterConfig {
             client_id: self.text("client.id"),
             identity: Identity::new(),
-            questions_create: !self.is_set("allow.auto.create.topics") || self.flag("allow.auto.create.topics"),
+            questions_create: !self.is_set("allow.auto.create.topics")
+                || self.flag("allow.auto.create.topics"),
             rack: self.text("client.rack"),
             bootstrap,
             connect: ConnectOptions {
@@ -209,8 +233,14 @@ impl Config {
             },
             login: Login::read(&self.texts())?,
             request_timeout: self.ms("socket.timeout.ms"),
-            reconnect_backoff: Backoff { first_ms: self.int("reconnect.backoff.ms") as u64, max_ms: self.int("reconnect.backoff.max.ms") as u64 },
-            retry_backoff: Backoff { first_ms: self.int("retry.backoff.ms") as u64, max_ms: self.int("retry.backoff.max.ms") as u64 },
+            reconnect_backoff: Backoff {
+                first_ms: self.int("reconnect.backoff.ms") as u64,
+                max_ms: self.int("reconnect.backoff.max.ms") as u64,
+            },
+            retry_backoff: Backoff {
+                first_ms: self.int("retry.backoff.ms") as u64,
+                max_ms: self.int("retry.backoff.max.ms") as u64,
+            },
             metadata_refresh: u64::try_from(refresh)
                 .ok()
                 .filter(|&n| n > 0)
@@ -221,7 +251,10 @@ impl Config {
 
     pub fn producer(&self) -> Result<ProducerConfig> {
         if !self.text("transactional.id").is_empty() {
-            return Err(Error::new(Code::UNSUPPORTED_FEATURE, "transactional.id: transactions are not built yet"));
+            return Err(Error::new(
+                Code::UNSUPPORTED_FEATURE,
+                "transactional.id: transactions are not built yet",
+            ));
         }
         let acks: i16 = self.text("acks").parse().expect("the table checked it");
         let retries = self.int("retries");
@@ -242,15 +275,23 @@ impl Config {
             return Err(Error::invalid_arg(format!("enable.idempotence=true needs {needs}")));
         }
         let idempotent = self.flag("enable.idempotence") && excluded.is_none();
-        let in_flight_bound = if idempotent { 5 } else { wellhead_base::limits::IN_FLIGHT_PER_CONNECTION_MAX };
-        let queue_bytes_max =
-            if self.is_set("buffer.memory") { self.int("buffer.memory") as usize } else { self.int("queue.buffering.max.kbytes") as usize * 1024 };
+        let in_flight_bound =
+            if idempotent { 5 } else { wellhead_base::limits::IN_FLIGHT_PER_CONNECTION_MAX };
+        let queue_bytes_max = if self.is_set("buffer.memory") {
+            self.int("buffer.memory") as usize
+        } else {
+            self.int("queue.buffering.max.kbytes") as usize * 1024
+        };
         let records_max = self.int("queue.buffering.max.messages") as usize;
         let message_bytes_max = self.int("message.max.bytes") as usize;
         let mut linger: f64 = self.text("linger.ms").parse().expect("the table checked it");
         let lives = self.int("message.timeout.ms");
         if lives != 0 && lives as f64 <= linger {
-            self.contradiction("message.timeout.ms", "linger.ms", "each record would fail before its batch is sent")?;
+            self.contradiction(
+                "message.timeout.ms",
+                "linger.ms",
+                "each record would fail before its batch is sent",
+            )?;
             linger = lives as f64 / 2.0;
         }
         if self.flag("enable.gapless.guarantee") && !idempotent {
@@ -273,7 +314,8 @@ impl Config {
             level: self.int("compression.level") as i32,
             queue_records_max: if records_max == 0 { usize::MAX } else { records_max },
             queue_bytes_max,
-            partitioner: Partitioner::parse(&self.text("partitioner")).expect("the table checked it"),
+            partitioner: Partitioner::parse(&self.text("partitioner"))
+                .expect("the table checked it"),
             sticky_ms: self.int("sticky.partitioning.linger.ms"),
             only_errors: self.flag("delivery.report.only.error"),
             propagation_max_ms: self.int("topic.metadata.propagation.max.ms"),
@@ -282,14 +324,19 @@ impl Config {
 
     pub fn consumer(&self) -> Result<ConsumerConfig> {
         if self.text("group.protocol") == "consumer" {
-            return Err(Error::new(Code::UNSUPPORTED_FEATURE, "group.protocol=consumer is not built yet; classic works"));
+            return Err(Error::new(
+                Code::UNSUPPORTED_FEATURE,
+                "group.protocol=consumer is not built yet; classic works",
+            ));
         }
         let non_empty = |name: &str| Some(self.text(name)).filter(|s| !s.is_empty());
         let mut assignors = Vec::new();
-        for word in self.text("partition.assignment.strategy").split(',').filter(|s| !s.is_empty()) {
+        for word in self.text("partition.assignment.strategy").split(',').filter(|s| !s.is_empty())
+        {
             let a = Assignor::parse(word).ok_or_else(|| {
                 Error::invalid_arg(format!(
-                    "partition.assignment.strategy: no assignor \"{word}\"; there are range, roundrobin, cooperative-sticky, copartitioned"
+                    "partition.assignment.strategy: no assignor \"{word}\"; there are range, \
+                     roundrobin, cooperative-sticky, copartitioned"
                 ))
             })?;
             if !assignors.contains(&a) {
@@ -300,14 +347,22 @@ impl Config {
             return Err(Error::invalid_arg("partition.assignment.strategy is empty"));
         }
         if assignors.iter().any(|a| a.cooperative()) && !assignors.iter().all(|a| a.cooperative()) {
-            return Err(Error::invalid_arg("partition.assignment.strategy: eager and cooperative assignors must not be mixed"));
+            return Err(Error::invalid_arg(
+                "partition.assignment.strategy: eager and cooperative assignors must not be mixed",
+            ));
         }
         if self.int("fetch.max.bytes") < self.int("message.max.bytes") {
-            self.contradiction("fetch.max.bytes", "message.max.bytes", "a fetch would have less room than a record")?;
+            self.contradiction(
+                "fetch.max.bytes",
+                "message.max.bytes",
+                "a fetch would have less room than a record",
+            )?;
         }
         let (session, poll) = (self.int("session.timeout.ms"), self.int("max.poll.interval.ms"));
         if poll < session {
-            return Err(Error::invalid_arg("max.poll.interval.ms must be at least session.timeout.ms"));
+            return Err(Error::invalid_arg(
+                "max.poll.interval.ms must be at least session.timeout.ms",
+            ));
         }
         Ok(ConsumerConfig {
             group_id: non_empty("group.id"),
@@ -337,9 +392,17 @@ impl Config {
             check_crcs: self.flag("check.crcs"),
             auto_create: self.flag("allow.auto.create.topics"),
             stores_elsewhere: Some(self.text("offset.store.method")).filter(|m| m != "broker"),
-            blacklist: (self.text("topic.blacklist").split(',').map(str::trim).filter(|p| !p.is_empty()))
-                .map(|p| regex_lite::Regex::new(p).map_err(|e| Error::invalid_arg(format!("topic.blacklist: {p} cannot be read: {e}"))))
-                .collect::<Result<_>>()?,
+            blacklist: (self
+                .text("topic.blacklist")
+                .split(',')
+                .map(str::trim)
+                .filter(|p| !p.is_empty()))
+            .map(|p| {
+                regex_lite::Regex::new(p).map_err(|e| {
+                    Error::invalid_arg(format!("topic.blacklist: {p} cannot be read: {e}"))
+                })
+            })
+            .collect::<Result<_>>()?,
         })
     }
 }
@@ -356,7 +419,12 @@ mod tests {
     fn idempotence_is_on_and_gives_way_only_to_what_excludes_it() {
         assert!(producer(&[]).unwrap().idempotent);
         assert_eq!(producer(&[]).unwrap().in_flight_max, 5);
-        for pair in [("acks", "1"), ("retries", "0"), ("max.in.flight", "6"), ("enable.idempotence", "false")] {
+        for pair in [
+            ("acks", "1"),
+            ("retries", "0"),
+            ("max.in.flight", "6"),
+            ("enable.idempotence", "false"),
+        ] {
             assert!(!producer(&[pair]).unwrap().idempotent, "{pair:?}");
         }
         for pair in [("acks", "1"), ("retries", "0"), ("max.in.flight", "6")] {
@@ -371,26 +439,43 @@ mod tests {
             let c = Config::read([pair]).and_then(|c| c.producer().and_then(|_| c.consumer()));
             assert!(c.is_err(), "{pair:?}");
         }
-        let mixed = Config::read([("partition.assignment.strategy", "range,cooperative-sticky")]).unwrap().consumer();
+        let mixed = Config::read([("partition.assignment.strategy", "range,cooperative-sticky")])
+            .unwrap()
+            .consumer();
         assert!(mixed.unwrap_err().message().contains("mixed"));
     }
 
     /// Names of librdkafka, and Java's where people copy them.
     #[test]
     fn logins_are_read_and_what_is_missing_is_named() {
-        let read = |pairs: &[(&str, &str)]| Config::read(pairs.iter().copied()).and_then(|c| c.cluster());
+        let read =
+            |pairs: &[(&str, &str)]| Config::read(pairs.iter().copied()).and_then(|c| c.cluster());
         let sasl = ("security.protocol", "SASL_PLAINTEXT");
         let (user, password) = (("sasl.username", "ann"), ("sasl.password", "x"));
-        assert!(read(&[sasl, ("sasl.mechanism", "scram-sha-256"), user, password]).unwrap().login.is_some());
-        let line = "org.apache.kafka.common.security.plain.PlainLoginModule required username=\"a\" password=\"b\";";
-        assert!(read(&[sasl, ("sasl.mechanism", "PLAIN"), ("sasl.jaas.config", line)]).unwrap().login.is_some());
+        assert!(
+            read(&[sasl, ("sasl.mechanism", "scram-sha-256"), user, password])
+                .unwrap()
+                .login
+                .is_some()
+        );
+        let line = "org.apache.kafka.common.security.plain.PlainLoginModule required \
+                    username=\"a\" password=\"b\";";
+        assert!(
+            read(&[sasl, ("sasl.mechanism", "PLAIN"), ("sasl.jaas.config", line)])
+                .unwrap()
+                .login
+                .is_some()
+        );
         assert!(read(&[user, password]).unwrap().login.is_none());
         for (pairs, part) in [
             (&[sasl, user, password][..], "sasl.mechanism=GSSAPI"),
             (&[sasl, ("sasl.mechanism", "PLAIN"), user], "sasl.password"),
             (&[("security.protocol", "ssl"), ("ssl.ca.location", "/nowhere")], "/nowhere"),
             (&[("security.protocol", "ssl"), ("ssl.ca.pem", "nonsense")], "ssl.ca.pem"),
-            (&[("security.protocol", "ssl"), ("ssl.ca.pem", ""), ("ssl.key.pem", "x")], "ssl.certificate.location"),
+            (
+                &[("security.protocol", "ssl"), ("ssl.ca.pem", ""), ("ssl.key.pem", "x")],
+                "ssl.certificate.location",
+            ),
             (&[("bootstrap.servers", "SSL://h:1")], "security.protocol is plaintext"),
         ] {
             let said = read(pairs).unwrap_err();
@@ -416,10 +501,17 @@ mod tests {
             let e = read(&pairs).expect_err(pairs[0].0);
             assert!(e.message().contains(pairs[0].0) && e.code == Code::INVALID_ARG, "{e}");
         }
-        for pair in [("reconnect.backoff.ms", "20000"), ("fetch.max.bytes", "2000"), ("enable.gapless.guarantee", "true")] {
+        for pair in [
+            ("reconnect.backoff.ms", "20000"),
+            ("fetch.max.bytes", "2000"),
+            ("enable.gapless.guarantee", "true"),
+        ] {
             assert!(read(&[pair]).is_ok(), "{pair:?}");
         }
-        assert!(read(&[("message.timeout.ms", "4")]).is_ok_and(|c| c.linger_us < 4000), "a batch goes out while its records live");
+        assert!(
+            read(&[("message.timeout.ms", "4")]).is_ok_and(|c| c.linger_us < 4000),
+            "a batch goes out while its records live"
+        );
     }
 
     #[test]

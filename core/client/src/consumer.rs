@@ -1,10 +1,12 @@
-//! The consumer's public face: subscribing, assigning, closing. Below it: `state` (where it stands, pure), with `cursor`, `queue` and
-//! `subscription` as its parts; `reading` and `offsets` (the rest of the public face); `inner` (what the tasks share, and commits, which wait in `asked`);
-//! `records` (fetched bytes as records); `session` and `fetch` (sources, one task per broker); `membership` and `group` (the group
-//! protocol).
+//! The consumer's public face: subscribing, assigning, closing. Below it: `state` (where it stands,
+//! pure), with `cursor`, `queue` and `subscription` as its parts; `reading` and `offsets` (the rest
+//! of the public face); `inner` (what the tasks share, and commits, which wait in `asked`);
+//! `records` (fetched bytes as records); `session` and `fetch` (sources, one task per broker);
+//! `membership` and `group` (the group protocol).
 //!
-//! Tasks of one consumer: a source per broker, the group's driver, upkeep (metadata, places to find, automatic commits). They share
-//! `Inner`; its state mutex is held for moments and never across an await.
+//! Tasks of one consumer: a source per broker, the group's driver, upkeep (metadata, places to
+//! find, automatic commits). They share `Inner`; its state mutex is held for moments and never
+//! across an await.
 
 mod asked;
 mod cursor;
@@ -58,9 +60,11 @@ pub enum Event {
         partition: i32,
         offset: i64,
     },
-    /// Only with `set_rebalance_events(true)`: the application must call assign (or incremental_assign).
+    /// Only with `set_rebalance_events(true)`: the application must call assign (or
+    /// incremental_assign).
     Assign(Vec<TopicPartitionOffset>),
-    /// Only with `set_rebalance_events(true)`: the application must call unassign (or incremental_unassign).
+    /// Only with `set_rebalance_events(true)`: the application must call unassign (or
+    /// incremental_unassign).
     Revoke {
         partitions: Vec<TopicPartitionOffset>,
         lost: bool,
@@ -86,9 +90,9 @@ pub struct GroupMetadata {
 const FORGOTTEN: Duration = Duration::from_secs(5);
 
 /// Stops the tasks when the last handle is dropped. A member of a group leaves it first, behind the
-/// program's back: whoever makes a consumer anew, as a notebook's cell does that is run twice, would
-/// wait until the session of the old one ends. It commits nothing more, as an error may have ended
-/// its work in the middle.
+/// program's back: whoever makes a consumer anew, as a notebook's cell does that is run twice,
+/// would wait until the session of the old one ends. It commits nothing more, as an error may have
+/// ended its work in the middle.
 struct Handle {
     inner: Arc<Inner>,
     config: Config,
@@ -121,7 +125,12 @@ async fn goodbye(inner: &Arc<Inner>, commits: bool, timeout: Duration) {
     if commits && inner.cfg.auto_commit {
         inner.commit_last(timeout).await;
     }
-    group::leave(inner, group, if commits { "the consumer closed" } else { "the consumer gave up" }).await;
+    group::leave(
+        inner,
+        group,
+        if commits { "the consumer closed" } else { "the consumer gave up" },
+    )
+    .await;
 }
 
 fn stop(inner: &Inner) {
@@ -141,15 +150,19 @@ pub struct Consumer {
 }
 
 impl Consumer {
-    /// Reads librdkafka's property names. Without group.id the consumer can assign, but neither subscribe nor commit.
-    pub fn new<K: AsRef<str>, V: AsRef<str>>(pairs: impl IntoIterator<Item = (K, V)>) -> Result<Consumer> {
+    /// Reads librdkafka's property names. Without group.id the consumer can assign, but neither
+    /// subscribe nor commit.
+    pub fn new<K: AsRef<str>, V: AsRef<str>>(
+        pairs: impl IntoIterator<Item = (K, V)>,
+    ) -> Result<Consumer> {
         Self::with(Config::read(pairs)?)
     }
     /// Not generic, or every crate that makes a consumer would compile its tasks again.
     fn with(config: Config) -> Result<Consumer> {
         let cfg = config.consumer()?;
         let cluster = Cluster::new(config.cluster()?)?;
-        let fd = WakeFd::new().map_err(|e| Error::new(Code::CRIT_SYS_RESOURCE, format!("eventfd: {e}")))?;
+        let fd = WakeFd::new()
+            .map_err(|e| Error::new(Code::CRIT_SYS_RESOURCE, format!("eventfd: {e}")))?;
         let state = State::new(&cfg, cluster.now_ms());
         let inner = Arc::new(Inner::new(cluster, cfg, state, fd));
         let listener = Arc::downgrade(&inner);
@@ -189,11 +202,14 @@ impl Consumer {
         }
     }
 
-    /// Joins the group for these topics; a name that begins with ^ is a regular expression over all topics. Replaces the
-    /// former subscription, of which no record comes any more. Does not block.
+    /// Joins the group for these topics; a name that begins with ^ is a regular expression over all
+    /// topics. Replaces the former subscription, of which no record comes any more. Does not block.
     pub fn subscribe(&self, topics: &[&str]) -> Result<()> {
         if self.inner().cfg.group_id.is_none() {
-            return Err(Error::new(Code::UNKNOWN_GROUP, "group.id is not set: subscribing needs a group"));
+            return Err(Error::new(
+                Code::UNKNOWN_GROUP,
+                "group.id is not set: subscribing needs a group",
+            ));
         }
         let mut s = self.member()?;
         s.subscribe(topics)?;
@@ -226,7 +242,8 @@ impl Consumer {
         self.inner().want_metadata();
         Ok(())
     }
-    /// Replaces the assignment. An offset may be special; OFFSET_INVALID means the committed one, else auto.offset.reset.
+    /// Replaces the assignment. An offset may be special; OFFSET_INVALID means the committed one,
+    /// else auto.offset.reset.
     pub fn assign(&self, partitions: &[TopicPartitionOffset]) -> Result<()> {
         check(partitions)?;
         self.reassign(|s| {
@@ -254,7 +271,8 @@ impl Consumer {
     pub fn assignment(&self) -> Vec<TopicPartition> {
         lock(self.inner()).assignment()
     }
-    /// The assignment as it was given: with the offsets to begin at, special ones too. `position` tells where it is.
+    /// The assignment as it was given: with the offsets to begin at, special ones too. `position`
+    /// tells where it is.
     pub fn assigned(&self) -> Vec<TopicPartitionOffset> {
         lock(self.inner()).assigned()
     }
@@ -272,7 +290,8 @@ impl Consumer {
             "EAGER"
         }
     }
-    /// Whether `Assign` and `Revoke` come out of `poll` and wait for the application's answer. Off: handled inside.
+    /// Whether `Assign` and `Revoke` come out of `poll` and wait for the application's answer. Off:
+    /// handled inside.
     pub fn set_rebalance_events(&self, wanted: bool) {
         lock(self.inner()).rebalance_events = wanted;
     }
@@ -285,29 +304,36 @@ impl Consumer {
         match event {
             Event::Assign(partitions) if cooperative => self.incremental_assign(partitions),
             Event::Assign(partitions) => self.assign(partitions),
-            Event::Revoke { partitions, .. } if cooperative => {
-                self.incremental_unassign(&partitions.iter().map(TopicPartitionOffset::tp).collect::<Vec<_>>())
-            }
+            Event::Revoke { partitions, .. } if cooperative => self.incremental_unassign(
+                &partitions.iter().map(TopicPartitionOffset::tp).collect::<Vec<_>>(),
+            ),
             Event::Revoke { .. } => self.unassign(),
             _ => Ok(()),
         }
     }
 
-    /// Goes on from `offset` (may be special). Records of before are not returned any more once this returns.
+    /// Goes on from `offset` (may be special). Records of before are not returned any more once
+    /// this returns.
     ///
-    /// Does not block, so that the timeout, which librdkafka's seek has, is not used: the place changes
-    /// here and now, and a fetch that is under way for the old one is dropped when it comes. No broker
-    /// is asked; what is wrong with the offset is told when it is fetched.
+    /// Does not block, so that the timeout, which librdkafka's seek has, is not used: the place
+    /// changes here and now, and a fetch that is under way for the old one is dropped when it
+    /// comes. No broker is asked; what is wrong with the offset is told when it is fetched.
     pub fn seek(&self, partition: &TopicPartition, offset: i64, _timeout: Duration) -> Result<()> {
         let sought = self.open()?.seek(partition, offset);
         // librdkafka's distinction: a topic that was never heard of, and one that is not assigned.
         let known = || self.inner().cluster.topic(&partition.topic).is_some();
-        sought.map_err(|e| if e.code == Code::STATE && !known() { Error::new(Code::UNKNOWN_PARTITION, e.message()) } else { e })?;
+        sought.map_err(|e| {
+            if e.code == Code::STATE && !known() {
+                Error::new(Code::UNKNOWN_PARTITION, e.message())
+            } else {
+                e
+            }
+        })?;
         self.inner().touch();
         Ok(())
     }
-    /// Gives nothing of these partitions until `resume`. That belongs to the partition: it need not be assigned yet, and stays paused when
-    /// a rebalance or `assign` gives it again.
+    /// Gives nothing of these partitions until `resume`. That belongs to the partition: it need not
+    /// be assigned yet, and stays paused when a rebalance or `assign` gives it again.
     pub fn pause(&self, partitions: &[TopicPartition]) -> Result<()> {
         self.open()?.pause(partitions);
         Ok(())
@@ -321,8 +347,9 @@ impl Consumer {
     pub fn paused(&self) -> Vec<TopicPartition> {
         lock(self.inner()).paused()
     }
-    /// Partitions that do not go on, for a reason that an `Event::Error` told: a record that cannot be read, or no offset to begin at
-    /// (auto.offset.reset=error). The offset is the one to seek to for going on behind it; OFFSET_INVALID where it is not known.
+    /// Partitions that do not go on, for a reason that an `Event::Error` told: a record that cannot
+    /// be read, or no offset to begin at (auto.offset.reset=error). The offset is the one to seek
+    /// to for going on behind it; OFFSET_INVALID where it is not known.
     pub fn halted(&self) -> Vec<TopicPartitionOffset> {
         lock(self.inner()).halted()
     }
@@ -331,7 +358,12 @@ impl Consumer {
     pub fn group_metadata(&self) -> Option<GroupMetadata> {
         let group_id = self.inner().cfg.group_id.clone()?;
         let m = self.inner().membership();
-        Some(GroupMetadata { group_id, generation_id: m.generation, member_id: m.member_id, group_instance_id: self.inner().cfg.instance_id.clone() })
+        Some(GroupMetadata {
+            group_id,
+            generation_id: m.generation,
+            member_id: m.member_id,
+            group_instance_id: self.inner().cfg.instance_id.clone(),
+        })
     }
     /// "" before the first join.
     pub fn member_id(&self) -> String {
@@ -344,15 +376,18 @@ impl Consumer {
     pub fn fatal_error(&self) -> Option<Error> {
         lock(self.inner()).fatal.clone()
     }
-    /// What this client logs in with from the next connection on, if it logs in by a password (SASL PLAIN and SCRAM).
+    /// What this client logs in with from the next connection on, if it logs in by a password (SASL
+    /// PLAIN and SCRAM).
     pub fn set_credentials(&self, user: &str, password: &str) {
         self.inner().cluster.set_credentials(user, password);
     }
-    /// The token that it shows from the next connection on (SASL OAUTHBEARER). STATE: it does not log in that way.
+    /// The token that it shows from the next connection on (SASL OAUTHBEARER). STATE: it does not
+    /// log in that way.
     pub fn set_token(&self, token: Token) -> Result<()> {
         self.inner().cluster.set_token(token)
     }
-    /// Commits what is stored (enable.auto.commit), leaves the group, stops. Waits up to `timeout`. A second call does nothing.
+    /// Commits what is stored (enable.auto.commit), leaves the group, stops. Waits up to `timeout`.
+    /// A second call does nothing.
     pub fn close(&self, timeout: Duration) -> Result<()> {
         self.end(timeout, true)
     }
@@ -397,7 +432,10 @@ impl Consumer {
             let mut s = lock(inner);
             (s.stats(), s.given, s.received, s.queue.events.len())
         };
-        let group = inner.cfg.group_id.as_ref().map(|_| cluster.cfg.identity.group(inner.membership().generation, partitions.len()));
+        let group =
+            inner.cfg.group_id.as_ref().map(|_| {
+                cluster.cfg.identity.group(inner.membership().generation, partitions.len())
+            });
         cluster.stats(Stats {
             waiting_records: partitions.iter().map(|p| p.waiting_records).sum(),
             waiting_bytes: partitions.iter().map(|p| p.waiting_bytes).sum(),
@@ -410,7 +448,8 @@ impl Consumer {
             ..Stats::default()
         })
     }
-    /// What brokers told of quotas since the last call: how long they made this consumer wait. Does not block.
+    /// What brokers told of quotas since the last call: how long they made this consumer wait. Does
+    /// not block.
     pub fn take_throttled(&self) -> Vec<Throttled> {
         self.inner().cluster.take_throttled()
     }
@@ -437,7 +476,10 @@ fn check(partitions: &[TopicPartitionOffset]) -> Result<()> {
     for p in partitions {
         cursor::check_offset(p.offset)?;
         if p.partition < 0 {
-            return Err(Error::new(Code::UNKNOWN_PARTITION, format!("{} is not a partition", p.tp())));
+            return Err(Error::new(
+                Code::UNKNOWN_PARTITION,
+                format!("{} is not a partition", p.tp()),
+            ));
         }
         if !seen.insert((&p.topic, p.partition)) {
             return Err(Error::invalid_arg(format!("{} is there twice", p.tp())));

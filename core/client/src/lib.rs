@@ -1,5 +1,6 @@
-//! Producer, consumer and admin of any Kafka cluster, over TCP or in process. Decisions (batching and retries, group membership,
-//! positions, assignment) are plain state machines; a thin asynchronous driver feeds them. The public calls are synchronous.
+//! Producer, consumer and admin of any Kafka cluster, over TCP or in process. Decisions (batching
+//! and retries, group membership, positions, assignment) are plain state machines; a thin
+//! asynchronous driver feeds them. The public calls are synchronous.
 
 pub mod admin;
 pub mod aio;
@@ -24,7 +25,8 @@ pub use login::Token;
 pub use offset::Offset;
 pub use producer::{DeliveryReport, Mark, Persisted, Producer, ProducerRecord};
 pub use types::{
-    BrokerMetadata, Metadata, OFFSET_BEGINNING, OFFSET_END, OFFSET_INVALID, OFFSET_STORED, OFFSET_TAIL_BASE, PARTITION_ANY, PartitionMetadata,
-    TimestampType, TopicMetadata, TopicPartition, TopicPartitionOffset, offset_tail,
+    BrokerMetadata, Metadata, OFFSET_BEGINNING, OFFSET_END, OFFSET_INVALID, OFFSET_STORED,
+    OFFSET_TAIL_BASE, PARTITION_ANY, PartitionMetadata, TimestampType, TopicMetadata,
+    TopicPartition, TopicPartitionOffset, offset_tail,
 };
 pub use wellhead_base::{Code, Error, Result};

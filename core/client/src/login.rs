@@ -24,13 +24,16 @@ use wellhead_auth::{Secret, bearer, jaas, plain, scram};
 use wellhead_base::{Code, Error, Result};
 use wellhead_net::{Connection, NetError};
 use wellhead_wire::headers::{decode_response, encode_request};
-use wellhead_wire::messages::{SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest, SaslHandshakeResponse};
+use wellhead_wire::messages::{
+    SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest, SaslHandshakeResponse,
+};
 use wellhead_wire::{Message, Request};
 
 /// How long a new connection waits for the program's first token.
 const TOKEN_PATIENCE: Duration = Duration::from_secs(5);
 
-/// A client's way of logging in. Clones of a client share it, so that new credentials count for all.
+/// A client's way of logging in. Clones of a client share it, so that new credentials count for
+/// all.
 #[derive(Debug)]
 pub(crate) struct Login {
     mechanism: Mechanism,
@@ -58,7 +61,10 @@ impl Source {
     fn read(props: &impl Texts, _: Option<&jaas::Module>) -> Result<Option<Source>> {
         match props.given("sasl.oauthbearer.token.endpoint.url") {
             None => Ok(None),
-            Some(_) => Err(Error::new(Code::UNSUPPORTED_FEATURE, "tokens are fetched with the feature `tls` of the crate wellhead")),
+            Some(_) => Err(Error::new(
+                Code::UNSUPPORTED_FEATURE,
+                "tokens are fetched with the feature `tls` of the crate wellhead",
+            )),
         }
     }
     #[allow(clippy::unused_async)]
@@ -85,7 +91,9 @@ impl Login {
         }
         let line = props.given("sasl.jaas.config").map(|l| jaas::parse(&l)).transpose();
         let line = line.map_err(|e| Error::invalid_arg(format!("sasl.jaas.config: {e}")))?;
-        let of = |name: &str, option: &str| props.given(name).or_else(|| line.as_ref()?.get(option).map(str::to_owned));
+        let of = |name: &str, option: &str| {
+            props.given(name).or_else(|| line.as_ref()?.get(option).map(str::to_owned))
+        };
         let asked = props.text("sasl.mechanisms").to_ascii_uppercase();
         let mechanism = match asked.as_str() {
             "PLAIN" => Mechanism::Plain,
@@ -94,42 +102,65 @@ impl Login {
                 Some(m) => Mechanism::Scram(m),
                 None => {
                     let known = wellhead_auth::MECHANISMS.join(", ");
-                    let why = format!("sasl.mechanism={asked} is not spoken here: set one of {known}");
+                    let why =
+                        format!("sasl.mechanism={asked} is not spoken here: set one of {known}");
                     return Err(Error::new(Code::UNSUPPORTED_FEATURE, why));
                 }
             },
         };
-        let user = (of("sasl.username", "username").unwrap_or_default(), of("sasl.password", "password").unwrap_or_default());
+        let user = (
+            of("sasl.username", "username").unwrap_or_default(),
+            of("sasl.password", "password").unwrap_or_default(),
+        );
         if mechanism != Mechanism::Bearer && (user.0.is_empty() || user.1.is_empty()) {
-            return Err(Error::invalid_arg(format!("sasl.mechanism={asked} needs sasl.username and sasl.password")));
+            return Err(Error::invalid_arg(format!(
+                "sasl.mechanism={asked} needs sasl.username and sasl.password"
+            )));
         }
-        let token = (mechanism == Mechanism::Bearer && props.text("enable.sasl.oauthbearer.unsecure.jwt") == "true")
+        let token = (mechanism == Mechanism::Bearer
+            && props.text("enable.sasl.oauthbearer.unsecure.jwt") == "true")
             .then(|| unsigned(&props.text("sasl.oauthbearer.config")))
             .transpose()?;
         let provider = match mechanism {
             Mechanism::Bearer if token.is_none() => Source::read(props, line.as_ref())?,
             _ => None,
         };
-        let by_token = line.as_ref().and_then(|l| l.get("tokenauth")).is_some_and(|t| t.eq_ignore_ascii_case("true"));
+        let by_token = line
+            .as_ref()
+            .and_then(|l| l.get("tokenauth"))
+            .is_some_and(|t| t.eq_ignore_ascii_case("true"));
         let user = RwLock::new((user.0, Secret(user.1)));
-        Ok(Some(Arc::new(Login { mechanism, user, by_token, token: watch::Sender::new(token), provider })))
+        Ok(Some(Arc::new(Login {
+            mechanism,
+            user,
+            by_token,
+            token: watch::Sender::new(token),
+            provider,
+        })))
     }
 
     /// For connections that are made from now on.
     pub fn set_credentials(&self, user: &str, password: &str) {
         *self.user.write() = (user.to_owned(), Secret(password.to_owned()));
     }
-    /// False: this client shows no token. An empty one, of a program that got none, leaves the last.
+    /// False: this client shows no token. An empty one, of a program that got none, leaves the
+    /// last.
     pub fn set_token(&self, token: Token) -> Result<bool> {
         if self.mechanism != Mechanism::Bearer {
             return Ok(false);
         }
         if self.provider.is_some() {
-            return Err(Error::new(Code::STATE, "this client gets its tokens from sasl.oauthbearer.token.endpoint.url"));
+            return Err(Error::new(
+                Code::STATE,
+                "this client gets its tokens from sasl.oauthbearer.token.endpoint.url",
+            ));
         }
         if !token.value.is_empty() {
             if token.expires_ms / 1000 <= now_s() {
-                return Err(Error::invalid_arg(format!("the token's end, {} ms since 1970, has passed", token.expires_ms)));
+                return Err(Error::invalid_arg(format!(
+                    "the token's end, {} ms since 1970, has passed",
+                    token.expires_ms
+                )));
             }
             self.token.send_replace(Some(token));
         }
@@ -144,10 +175,13 @@ impl Login {
         let mut given = self.token.subscribe();
         let found = tokio::time::timeout(TOKEN_PATIENCE, given.wait_for(Option::is_some)).await;
         let found = found.ok().and_then(|f| f.ok()?.clone());
-        found.ok_or_else(|| NetError::Login("sasl.mechanism=OAUTHBEARER, and the program has set no token".into()))
+        found.ok_or_else(|| {
+            NetError::Login("sasl.mechanism=OAUTHBEARER, and the program has set no token".into())
+        })
     }
 
-    /// Makes itself known on a connection; nothing else may be under way on it. Gives how long it is good for, where the broker says it.
+    /// Makes itself known on a connection; nothing else may be under way on it. Gives how long it
+    /// is good for, where the broker says it.
     pub async fn run(
         &self,
         connection: &Connection,
@@ -155,28 +189,50 @@ impl Login {
         mut id: impl FnMut() -> i32,
     ) -> std::result::Result<Option<Duration>, NetError> {
         let name = self.mechanism.name();
-        let token = if self.mechanism == Mechanism::Bearer { Some(self.token().await?) } else { None };
-        let handshake = ask(connection, client_id, id(), &SaslHandshakeRequest { mechanism: name.into() }, 1).await?;
+        let token =
+            if self.mechanism == Mechanism::Bearer { Some(self.token().await?) } else { None };
+        let handshake =
+            ask(connection, client_id, id(), &SaslHandshakeRequest { mechanism: name.into() }, 1)
+                .await?;
         taken(name, &handshake)?;
         let (user, password) = self.user.read().clone();
         let last = match self.mechanism {
-            Mechanism::Plain => say(connection, client_id, id(), plain::write(&user, &password.0)).await?,
+            Mechanism::Plain => {
+                say(connection, client_id, id(), plain::write(&user, &password.0)).await?
+            }
             Mechanism::Scram(m) => {
                 let mut random = [0; 24];
-                getrandom::fill(&mut random).map_err(|e| NetError::Login(format!("the operating system gives no random bytes: {e}")))?;
-                let begin = if self.by_token { scram::Client::begin_by_token } else { scram::Client::begin };
+                getrandom::fill(&mut random).map_err(|e| {
+                    NetError::Login(format!("the operating system gives no random bytes: {e}"))
+                })?;
+                let begin = if self.by_token {
+                    scram::Client::begin_by_token
+                } else {
+                    scram::Client::begin
+                };
                 let (mut exchange, first) = begin(m, &user, &password.0, &random);
                 let told = say(connection, client_id, id(), first).await?;
                 // Milliseconds of work, which others on this runtime would wait for.
-                let proven = tokio::task::spawn_blocking(move || exchange.prove(&told.auth_bytes).map(|proof| (exchange, proof))).await;
-                let (exchange, proof) = proven.map_err(|e| NetError::Login(e.to_string()))?.map_err(NetError::Login)?;
+                let proven = tokio::task::spawn_blocking(move || {
+                    exchange.prove(&told.auth_bytes).map(|proof| (exchange, proof))
+                })
+                .await;
+                let (exchange, proof) =
+                    proven.map_err(|e| NetError::Login(e.to_string()))?.map_err(NetError::Login)?;
                 let told = say(connection, client_id, id(), proof).await?;
                 exchange.finish(&told.auth_bytes).map_err(NetError::Login)?;
                 told
             }
             Mechanism::Bearer => {
-                let token = token.ok_or_else(|| NetError::Login("there is no OAuth token".into()))?;
-                let told = say(connection, client_id, id(), bearer::write(&token.value, &token.extensions)).await?;
+                let token =
+                    token.ok_or_else(|| NetError::Login("there is no OAuth token".into()))?;
+                let told = say(
+                    connection,
+                    client_id,
+                    id(),
+                    bearer::write(&token.value, &token.extensions),
+                )
+                .await?;
                 if !told.auth_bytes.is_empty() {
                     // The reason stands in the broker's log; the exchange has to be ended.
                     let _ = say(connection, client_id, id(), bearer::GIVEN_UP.to_vec()).await?;
@@ -185,7 +241,10 @@ impl Login {
                 told
             }
         };
-        Ok(u64::try_from(last.session_lifetime_ms).ok().filter(|ms| *ms > 0).map(Duration::from_millis))
+        Ok(u64::try_from(last.session_lifetime_ms)
+            .ok()
+            .filter(|ms| *ms > 0)
+            .map(Duration::from_millis))
     }
 }
 
@@ -194,27 +253,46 @@ fn taken(name: &str, handshake: &SaslHandshakeResponse) -> std::result::Result<(
     let why = match Code(handshake.error_code) {
         Code::NO_ERROR => return Ok(()),
         Code::UNSUPPORTED_SASL_MECHANISM => {
-            let known: Vec<String> = handshake.mechanisms.iter().take(10).map(|m| shown(m)).collect();
+            let known: Vec<String> =
+                handshake.mechanisms.iter().take(10).map(|m| shown(m)).collect();
             format!("the broker does not take sasl.mechanism={name}, but {}", known.join(", "))
         }
-        Code::ILLEGAL_SASL_STATE => "the broker asks for no login there: set security.protocol=plaintext or ssl".into(),
+        Code::ILLEGAL_SASL_STATE => {
+            "the broker asks for no login there: set security.protocol=plaintext or ssl".into()
+        }
         code => format!("the broker refuses the login: {}", code.description()),
     };
     Err(NetError::Login(why))
 }
 
-async fn say(connection: &Connection, client_id: &str, id: i32, words: Vec<u8>) -> std::result::Result<SaslAuthenticateResponse, NetError> {
-    let answer = ask(connection, client_id, id, &SaslAuthenticateRequest { auth_bytes: words.into() }, 2).await?;
+async fn say(
+    connection: &Connection,
+    client_id: &str,
+    id: i32,
+    words: Vec<u8>,
+) -> std::result::Result<SaslAuthenticateResponse, NetError> {
+    let answer =
+        ask(connection, client_id, id, &SaslAuthenticateRequest { auth_bytes: words.into() }, 2)
+            .await?;
     if answer.error_code != 0 {
         let why = answer.error_message.filter(|m| !m.is_empty());
-        return Err(NetError::Login(shown(&why.unwrap_or_else(|| Code(answer.error_code).description().to_owned()))));
+        return Err(NetError::Login(shown(
+            &why.unwrap_or_else(|| Code(answer.error_code).description().to_owned()),
+        )));
     }
     Ok(answer)
 }
 
-async fn ask<R: Request>(connection: &Connection, client_id: &str, id: i32, request: &R, version: i16) -> std::result::Result<R::Response, NetError> {
+async fn ask<R: Request>(
+    connection: &Connection,
+    client_id: &str,
+    id: i32,
+    request: &R,
+    version: i16,
+) -> std::result::Result<R::Response, NetError> {
     let bad = |e: String| NetError::BadFrame(format!("{}: {e}", <R::Response as Message>::NAME));
-    let frame = encode_request(request, version, id, Some(client_id)).map_err(|e| bad(e.to_string()))?;
+    let frame =
+        encode_request(request, version, id, Some(client_id)).map_err(|e| bad(e.to_string()))?;
     let answer = connection.call(vec![frame]).await?;
     decode_response::<R::Response>(&answer, version).map(|(_, m)| m).map_err(|e| bad(e.to_string()))
 }

@@ -1,8 +1,10 @@
-//! Where in a partition, without numbers that mean something else: the special offsets have names here, and what is not known is None.
+//! Where in a partition, without numbers that mean something else: the special offsets have names
+//! here, and what is not known is None.
 
 use crate::producer::{DeliveryReport, ProducerRecord};
 use crate::types::{
-    OFFSET_BEGINNING, OFFSET_END, OFFSET_INVALID, OFFSET_STORED, OFFSET_TAIL_BASE, TopicPartition, TopicPartitionOffset, offset_tail,
+    OFFSET_BEGINNING, OFFSET_END, OFFSET_INVALID, OFFSET_STORED, OFFSET_TAIL_BASE, TopicPartition,
+    TopicPartitionOffset, offset_tail,
 };
 use std::ops::Range;
 
@@ -69,7 +71,8 @@ impl DeliveryReport {
     }
     /// The records' offsets, in the order of `tokens`; None where the broker did not tell them.
     pub fn offsets(&self) -> Option<Range<i64>> {
-        (self.base_offset >= 0).then(|| self.base_offset..self.base_offset + self.tokens.len() as i64)
+        (self.base_offset >= 0)
+            .then(|| self.base_offset..self.base_offset + self.tokens.len() as i64)
     }
 }
 
@@ -96,12 +99,23 @@ mod tests {
 
     #[test]
     fn each_place_is_its_number_and_back() {
-        let places =
-            [Offset::Beginning, Offset::End, Offset::Tail(0), Offset::Tail(7), Offset::Stored, Offset::Invalid, Offset::At(0), Offset::At(i64::MAX)];
+        let places = [
+            Offset::Beginning,
+            Offset::End,
+            Offset::Tail(0),
+            Offset::Tail(7),
+            Offset::Stored,
+            Offset::Invalid,
+            Offset::At(0),
+            Offset::At(i64::MAX),
+        ];
         for place in places {
             assert_eq!(Offset::from(i64::from(place)), place);
         }
-        assert_eq!((i64::from(Offset::Tail(-3)), i64::from(Offset::At(-3))), (OFFSET_TAIL_BASE, OFFSET_INVALID));
+        assert_eq!(
+            (i64::from(Offset::Tail(-3)), i64::from(Offset::At(-3))),
+            (OFFSET_TAIL_BASE, OFFSET_INVALID)
+        );
         assert_eq!((Offset::from(-3), Offset::from(-1999)), (Offset::Invalid, Offset::Invalid));
         assert_eq!(TopicPartition::new("t", 1).starting(Offset::End).place(), Offset::End);
     }

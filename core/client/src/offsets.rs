@@ -1,7 +1,8 @@
-//! Questions about offsets that consumer and admin share: where partitions begin and end, what a group committed, and committing.
+//! Questions about offsets that consumer and admin share: where partitions begin and end, what a
+//! group committed, and committing.
 //!
-//! Each function makes the requests that are needed, one per broker, and gives every partition its own outcome. Retries are the
-//! caller's, except that a commit follows its coordinator.
+//! Each function makes the requests that are needed, one per broker, and gives every partition its
+//! own outcome. Retries are the caller's, except that a commit follows its coordinator.
 
 use crate::cluster::{Class, Cluster, Target};
 use crate::types::{OFFSET_INVALID, TopicPartition, TopicPartitionOffset};
@@ -11,10 +12,19 @@ use std::time::Duration;
 use wellhead_base::limits::ELEMENTS_ASKED_MAX;
 use wellhead_base::{Code, Error, Result};
 use wellhead_wire::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
-use wellhead_wire::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
-use wellhead_wire::messages::offset_fetch_request::{OffsetFetchRequestGroup, OffsetFetchRequestTopic, OffsetFetchRequestTopics};
-use wellhead_wire::messages::offset_for_leader_epoch_request::{OffsetForLeaderPartition, OffsetForLeaderTopic};
-use wellhead_wire::messages::{ListOffsetsRequest, OffsetCommitRequest, OffsetFetchRequest, OffsetFetchResponse, OffsetForLeaderEpochRequest};
+use wellhead_wire::messages::offset_commit_request::{
+    OffsetCommitRequestPartition, OffsetCommitRequestTopic,
+};
+use wellhead_wire::messages::offset_fetch_request::{
+    OffsetFetchRequestGroup, OffsetFetchRequestTopic, OffsetFetchRequestTopics,
+};
+use wellhead_wire::messages::offset_for_leader_epoch_request::{
+    OffsetForLeaderPartition, OffsetForLeaderTopic,
+};
+use wellhead_wire::messages::{
+    ListOffsetsRequest, OffsetCommitRequest, OffsetFetchRequest, OffsetFetchResponse,
+    OffsetForLeaderEpochRequest,
+};
 
 /// ListOffsets' special timestamps (KIP-79, KIP-734, KIP-405, KIP-1005).
 pub(crate) const LATEST: i64 = -1;
@@ -23,7 +33,8 @@ pub(crate) const MAX_TIMESTAMP: i64 = -3;
 pub(crate) const EARLIEST_LOCAL: i64 = -4;
 pub(crate) const LATEST_TIERED: i64 = -5;
 
-/// OffsetCommit and OffsetFetch name topics up to here, and identify them by id from the next version on.
+/// OffsetCommit and OffsetFetch name topics up to here, and identify them by id from the next
+/// version on.
 const NAMED_VERSION_MAX: i16 = 9;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,7 +45,9 @@ pub(crate) struct Listed {
     pub leader_epoch: i32,
 }
 
-fn by_topic<T>(rows: impl IntoIterator<Item = (TopicPartition, T)>) -> BTreeMap<Arc<str>, Vec<(i32, T)>> {
+fn by_topic<T>(
+    rows: impl IntoIterator<Item = (TopicPartition, T)>,
+) -> BTreeMap<Arc<str>, Vec<(i32, T)>> {
     let mut out: BTreeMap<Arc<str>, Vec<(i32, T)>> = BTreeMap::new();
     for (tp, v) in rows {
         out.entry(tp.topic).or_default().push((tp.partition, v));
@@ -43,8 +56,15 @@ fn by_topic<T>(rows: impl IntoIterator<Item = (TopicPartition, T)>) -> BTreeMap<
 }
 
 /// Makes sure that the leaders of `topics` are known, asking once for those that are not.
-pub(crate) async fn know_topics(cluster: &Cluster, topics: impl Iterator<Item = &Arc<str>>, timeout: Duration) -> Result<()> {
-    let mut unknown: Vec<&str> = topics.filter(|t| cluster.topic(t).is_none_or(|i| i.partitions.is_empty())).map(|t| &**t).collect();
+pub(crate) async fn know_topics(
+    cluster: &Cluster,
+    topics: impl Iterator<Item = &Arc<str>>,
+    timeout: Duration,
+) -> Result<()> {
+    let mut unknown: Vec<&str> = topics
+        .filter(|t| cluster.topic(t).is_none_or(|i| i.partitions.is_empty()))
+        .map(|t| &**t)
+        .collect();
     unknown.sort_unstable();
     unknown.dedup();
     if !unknown.is_empty() {
@@ -75,15 +95,22 @@ pub(crate) async fn list(
         match cluster.with_cache(|c| c.leader(&tp.topic, tp.partition)) {
             Some(p) if p.leader >= 0 => {
                 let round = rounds.entry(tp).or_default();
-                by_leader.entry((*round, p.leader)).or_default().push((tp.clone(), *timestamp, p.leader_epoch));
+                by_leader.entry((*round, p.leader)).or_default().push((
+                    tp.clone(),
+                    *timestamp,
+                    p.leader_epoch,
+                ));
                 *round += 1;
             }
             Some(_) => out.push((tp.clone(), Err(Error::code(Code::LEADER_NOT_AVAILABLE)))),
             None => {
-                let code = cluster
-                    .topic(&tp.topic)
-                    .map_or(Code::UNKNOWN_TOPIC_OR_PART, |t| if t.partitions.is_empty() { t.error } else { Code::UNKNOWN_PARTITION });
-                out.push((tp.clone(), Err(Error::new(code, format!("{tp}: {}", code.description())))));
+                let code = cluster.topic(&tp.topic).map_or(Code::UNKNOWN_TOPIC_OR_PART, |t| {
+                    if t.partitions.is_empty() { t.error } else { Code::UNKNOWN_PARTITION }
+                });
+                out.push((
+                    tp.clone(),
+                    Err(Error::new(code, format!("{tp}: {}", code.description()))),
+                ));
             }
         }
     }
@@ -117,12 +144,17 @@ async fn list_portion(
     timeout: Duration,
     out: &mut Vec<(TopicPartition, Result<Listed>)>,
 ) {
-    let topics = by_topic(rows.iter().map(|(tp, timestamp, epoch)| (tp.clone(), (*timestamp, *epoch))));
+    let topics =
+        by_topic(rows.iter().map(|(tp, timestamp, epoch)| (tp.clone(), (*timestamp, *epoch))));
     let topics = topics.into_iter().map(|(name, ps)| ListOffsetsTopic {
         name: name.to_string(),
         partitions: ps
             .into_iter()
-            .map(|(partition_index, (timestamp, current_leader_epoch))| ListOffsetsPartition { partition_index, current_leader_epoch, timestamp })
+            .map(|(partition_index, (timestamp, current_leader_epoch))| ListOffsetsPartition {
+                partition_index,
+                current_leader_epoch,
+                timestamp,
+            })
             .collect(),
     });
     let request = ListOffsetsRequest {
@@ -136,22 +168,39 @@ async fn list_portion(
             let mut answers: HashMap<(String, i32), Result<Listed>> = HashMap::new();
             for t in r.topics {
                 for p in t.partitions {
-                    let listed = Listed { offset: p.offset, timestamp: p.timestamp, leader_epoch: p.leader_epoch };
-                    let outcome = if p.error_code == 0 { Ok(listed) } else { Err(Error::code(Code(p.error_code))) };
+                    let listed = Listed {
+                        offset: p.offset,
+                        timestamp: p.timestamp,
+                        leader_epoch: p.leader_epoch,
+                    };
+                    let outcome = if p.error_code == 0 {
+                        Ok(listed)
+                    } else {
+                        Err(Error::code(Code(p.error_code)))
+                    };
                     answers.insert((t.name.clone(), p.partition_index), outcome);
                 }
             }
             for (tp, _, _) in rows {
                 let a = answers.remove(&(tp.topic.to_string(), tp.partition));
-                out.push((tp, a.unwrap_or_else(|| Err(Error::new(Code::BAD_MSG, "the broker left the partition out of its answer")))));
+                out.push((
+                    tp,
+                    a.unwrap_or_else(|| {
+                        Err(Error::new(
+                            Code::BAD_MSG,
+                            "the broker left the partition out of its answer",
+                        ))
+                    }),
+                ));
             }
         }
         Err(e) => out.extend(rows.into_iter().map(|(tp, _, _)| (tp, Err(e.clone())))),
     }
 }
 
-/// Asks `node`, as the leader of `leader_epoch`, where its log leaves `epoch`. One attempt; the answer
-/// is the last epoch up to that one that the log has, and where it ends, -1 where it has none.
+/// Asks `node`, as the leader of `leader_epoch`, where its log leaves `epoch`. One attempt; the
+/// answer is the last epoch up to that one that the log has, and where it ends, -1 where it has
+/// none.
 pub(crate) async fn epoch_ends(
     cluster: &Cluster,
     node: i32,
@@ -163,22 +212,34 @@ pub(crate) async fn epoch_ends(
     let link = cluster.link(Target::Node(node), Class::Control).await?;
     let version = link.versions.newest::<OffsetForLeaderEpochRequest>(i16::MAX)?;
     if version < CLIENTS_FROM {
-        return Err(Error::new(Code::UNSUPPORTED_FEATURE, "the broker tells clients of no leader epochs"));
+        return Err(Error::new(
+            Code::UNSUPPORTED_FEATURE,
+            "the broker tells clients of no leader epochs",
+        ));
     }
     let mut out = HashMap::with_capacity(asked.len());
     for portion in asked.chunks(ELEMENTS_ASKED_MAX) {
-        let topics = by_topic(portion.iter().map(|(tp, epoch, leader_epoch)| (tp.clone(), (*epoch, *leader_epoch))));
-        let topics = topics.into_iter().map(|(topic, ps)| OffsetForLeaderTopic {
-            topic: topic.to_string(),
-            partitions: ps
-                .into_iter()
-                .map(|(partition, (leader_epoch, current_leader_epoch))| OffsetForLeaderPartition { partition, current_leader_epoch, leader_epoch })
-                .collect(),
-        });
+        let topics = by_topic(
+            portion.iter().map(|(tp, epoch, leader_epoch)| (tp.clone(), (*epoch, *leader_epoch))),
+        );
+        let topics =
+            topics.into_iter().map(|(topic, ps)| OffsetForLeaderTopic {
+                topic: topic.to_string(),
+                partitions: ps
+                    .into_iter()
+                    .map(|(partition, (leader_epoch, current_leader_epoch))| {
+                        OffsetForLeaderPartition { partition, current_leader_epoch, leader_epoch }
+                    })
+                    .collect(),
+            });
         let request = OffsetForLeaderEpochRequest { replica_id: -1, topics: topics.collect() };
         let (_, r) = cluster.call_on(&link, version, timeout, &request).await?;
         for (t, p) in r.topics.iter().flat_map(|t| t.partitions.iter().map(move |p| (t, p))) {
-            let outcome = if p.error_code == 0 { Ok((p.leader_epoch, p.end_offset)) } else { Err(Error::code(Code(p.error_code))) };
+            let outcome = if p.error_code == 0 {
+                Ok((p.leader_epoch, p.end_offset))
+            } else {
+                Err(Error::code(Code(p.error_code)))
+            };
             out.insert(TopicPartition::new(t.topic.as_str(), p.partition), outcome);
         }
     }
@@ -199,7 +260,8 @@ pub(crate) fn coordinator_moved(code: Code) -> bool {
     )
 }
 
-/// What a group committed; None: of every partition. Offsets are OFFSET_INVALID where nothing was. One attempt.
+/// What a group committed; None: of every partition. Offsets are OFFSET_INVALID where nothing was.
+/// One attempt.
 pub(crate) async fn fetch_committed(
     cluster: &Arc<Cluster>,
     group: &str,
@@ -230,28 +292,60 @@ async fn fetch_portion(
         if version >= 8 {
             let topics = named.as_ref().map(|n| {
                 n.iter()
-                    .map(|(t, ps)| OffsetFetchRequestTopics { name: t.to_string(), partition_indexes: indexes(ps), ..Default::default() })
+                    .map(|(t, ps)| OffsetFetchRequestTopics {
+                        name: t.to_string(),
+                        partition_indexes: indexes(ps),
+                        ..Default::default()
+                    })
                     .collect()
             });
-            let g = OffsetFetchRequestGroup { group_id: group.to_owned(), topics, ..Default::default() };
+            let g = OffsetFetchRequestGroup {
+                group_id: group.to_owned(),
+                topics,
+                ..Default::default()
+            };
             OffsetFetchRequest { groups: vec![g], require_stable, ..Default::default() }
         } else {
-            let topics = named
-                .as_ref()
-                .map(|n| n.iter().map(|(t, ps)| OffsetFetchRequestTopic { name: t.to_string(), partition_indexes: indexes(ps) }).collect());
-            OffsetFetchRequest { group_id: group.to_owned(), topics, require_stable: require_stable && version >= 7, ..Default::default() }
+            let topics = named.as_ref().map(|n| {
+                n.iter()
+                    .map(|(t, ps)| OffsetFetchRequestTopic {
+                        name: t.to_string(),
+                        partition_indexes: indexes(ps),
+                    })
+                    .collect()
+            });
+            OffsetFetchRequest {
+                group_id: group.to_owned(),
+                topics,
+                require_stable: require_stable && version >= 7,
+                ..Default::default()
+            }
         }
     };
-    let (_, r) =
-        cluster.while_coordinates(group, node, cluster.call_with(Target::Node(node), Class::Group, timeout, NAMED_VERSION_MAX, make)).await?;
+    let (_, r) = cluster
+        .while_coordinates(
+            group,
+            node,
+            cluster.call_with(Target::Node(node), Class::Group, timeout, NAMED_VERSION_MAX, make),
+        )
+        .await?;
     committed(r)
 }
 
 /// The offsets in an answer, which has them by group from version 8 on.
 fn committed(mut r: OffsetFetchResponse) -> Result<Vec<TopicPartitionOffset>> {
     let mut out = Vec::new();
-    let mut row = |name: &str, partition: i32, offset: i64, epoch: i32, metadata: Option<String>, code: i16| {
-        let mut o = TopicPartitionOffset::new(name, partition, if offset < 0 { OFFSET_INVALID } else { offset });
+    let mut row = |name: &str,
+                   partition: i32,
+                   offset: i64,
+                   epoch: i32,
+                   metadata: Option<String>,
+                   code: i16| {
+        let mut o = TopicPartitionOffset::new(
+            name,
+            partition,
+            if offset < 0 { OFFSET_INVALID } else { offset },
+        );
         o.leader_epoch = epoch;
         o.metadata = metadata.filter(|m| !m.is_empty());
         o.error = crate::cluster::error_of(code);
@@ -261,7 +355,14 @@ fn committed(mut r: OffsetFetchResponse) -> Result<Vec<TopicPartitionOffset>> {
         Some(g) => {
             for t in g.topics {
                 for p in t.partitions {
-                    row(&t.name, p.partition_index, p.committed_offset, p.committed_leader_epoch, p.metadata, p.error_code);
+                    row(
+                        &t.name,
+                        p.partition_index,
+                        p.committed_offset,
+                        p.committed_leader_epoch,
+                        p.metadata,
+                        p.error_code,
+                    );
                 }
             }
             g.error_code
@@ -269,7 +370,14 @@ fn committed(mut r: OffsetFetchResponse) -> Result<Vec<TopicPartitionOffset>> {
         None => {
             for t in r.topics {
                 for p in t.partitions {
-                    row(&t.name, p.partition_index, p.committed_offset, p.committed_leader_epoch, p.metadata, p.error_code);
+                    row(
+                        &t.name,
+                        p.partition_index,
+                        p.committed_offset,
+                        p.committed_leader_epoch,
+                        p.metadata,
+                        p.error_code,
+                    );
                 }
             }
             r.error_code
@@ -304,7 +412,11 @@ pub(crate) async fn commit(
             Ok(rows) => out.extend(rows),
             Err(e) if out.is_empty() => return Err(e),
             // What went before it is committed.
-            Err(e) => out.extend(portion.iter().map(|o| TopicPartitionOffset { error: Some(e.clone()), ..o.clone() })),
+            Err(e) => out.extend(
+                portion
+                    .iter()
+                    .map(|o| TopicPartitionOffset { error: Some(e.clone()), ..o.clone() }),
+            ),
         }
     }
     Ok(out)
@@ -316,18 +428,20 @@ async fn commit_portion(
     timeout: Duration,
 ) -> Result<Vec<TopicPartitionOffset>> {
     let node = cluster.coordinator(&who.group, timeout).await?;
-    let topics = by_topic(offsets.iter().map(|o| (o.tp(), o))).into_iter().map(|(name, ps)| OffsetCommitRequestTopic {
-        name: name.to_string(),
-        partitions: ps
-            .into_iter()
-            .map(|(partition_index, o)| OffsetCommitRequestPartition {
-                partition_index,
-                committed_offset: o.offset,
-                committed_leader_epoch: o.leader_epoch,
-                committed_metadata: Some(o.metadata.clone().unwrap_or_default()),
-            })
-            .collect(),
-        ..Default::default()
+    let topics = by_topic(offsets.iter().map(|o| (o.tp(), o))).into_iter().map(|(name, ps)| {
+        OffsetCommitRequestTopic {
+            name: name.to_string(),
+            partitions: ps
+                .into_iter()
+                .map(|(partition_index, o)| OffsetCommitRequestPartition {
+                    partition_index,
+                    committed_offset: o.offset,
+                    committed_leader_epoch: o.leader_epoch,
+                    committed_metadata: Some(o.metadata.clone().unwrap_or_default()),
+                })
+                .collect(),
+            ..Default::default()
+        }
     });
     let request = OffsetCommitRequest {
         group_id: who.group.clone(),
@@ -338,7 +452,13 @@ async fn commit_portion(
         topics: topics.collect(),
     };
     let (_, r) = cluster
-        .while_coordinates(&who.group, node, cluster.call_with(Target::Node(node), Class::Group, timeout, NAMED_VERSION_MAX, |_| request))
+        .while_coordinates(
+            &who.group,
+            node,
+            cluster.call_with(Target::Node(node), Class::Group, timeout, NAMED_VERSION_MAX, |_| {
+                request
+            }),
+        )
         .await?;
     let mut codes: HashMap<(String, i32), Code> = HashMap::new();
     for t in r.topics {

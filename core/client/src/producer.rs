@@ -1,5 +1,6 @@
-//! The producer. Four nouns explain it: the accumulator (open batch of one partition) takes records as they are sent, the sender
-//! decides, the sink (outbox of one broker) holds what is under way, the report tells what became of it.
+//! The producer. Four nouns explain it: the accumulator (open batch of one partition) takes records
+//! as they are sent, the sender decides, the sink (outbox of one broker) holds what is under way,
+//! the report tells what became of it.
 
 mod accumulator;
 mod driver;
@@ -48,7 +49,15 @@ pub struct ProducerRecord<'a> {
 impl<'a> ProducerRecord<'a> {
     /// A record with neither key nor value, for any partition, now.
     pub fn to(topic: &'a str) -> Self {
-        Self { topic, partition: -1, key: None, value: None, headers: &[], timestamp_ms: 0, token: 0 }
+        Self {
+            topic,
+            partition: -1,
+            key: None,
+            value: None,
+            headers: &[],
+            timestamp_ms: 0,
+            token: 0,
+        }
     }
     pub fn key(self, key: &'a [u8]) -> Self {
         Self { key: Some(key), ..self }
@@ -78,7 +87,8 @@ pub struct DeliveryReport {
     pub topic: Arc<str>,
     /// -1 when the records never got one.
     pub partition: i32,
-    /// The offset of the first record, -1 when not known (an error, acks=0); the following records have the following offsets.
+    /// The offset of the first record, -1 when not known (an error, acks=0); the following records
+    /// have the following offsets.
     pub base_offset: i64,
     /// Of the broker's leader when it was appended; -1 when not known.
     pub leader_epoch: i32,
@@ -97,8 +107,9 @@ pub struct DeliveryReport {
 #[derive(Clone, Copy, Debug)]
 pub struct Mark(i64);
 
-/// A shared handle. When the last one is dropped the producer goes on by itself until what was sent is delivered, for `FORGOTTEN` at most,
-/// and says what was not; the end of the process does not wait for it, unless it calls `finish_forgotten`. Call `flush` or `close`.
+/// A shared handle. When the last one is dropped the producer goes on by itself until what was sent
+/// is delivered, for `FORGOTTEN` at most, and says what was not; the end of the process does not
+/// wait for it, unless it calls `finish_forgotten`. Call `flush` or `close`.
 #[derive(Clone)]
 pub struct Producer(Arc<Handle>);
 
@@ -145,7 +156,8 @@ impl Drop for Handle {
             if lost > 0 && !core.closing.load(Ordering::Acquire) {
                 let (client, after) = (core.cluster.cfg.client_id.as_str(), FORGOTTEN.as_secs());
                 tracing::warn!(
-                    "a producer ({client}) was dropped without flush() or close(), and {lost} of its records could not be delivered within {after} s"
+                    "a producer ({client}) was dropped without flush() or close(), and {lost} of \
+                     its records could not be delivered within {after} s"
                 );
             }
             core.stop();
@@ -153,22 +165,31 @@ impl Drop for Handle {
     }
 }
 
-/// Waits up to `timeout` for what producers still send that were dropped without a flush, and ends them. Gives the records that were not
-/// delivered: for a program that ends.
+/// Waits up to `timeout` for what producers still send that were dropped without a flush, and ends
+/// them. Gives the records that were not delivered: for a program that ends.
 pub fn finish_forgotten(timeout: Duration) -> usize {
-    let left = LEFT.get_or_init(Mutex::default).lock().drain(..).filter_map(|core| core.upgrade()).collect::<Vec<_>>();
+    let left = LEFT
+        .get_or_init(Mutex::default)
+        .lock()
+        .drain(..)
+        .filter_map(|core| core.upgrade())
+        .collect::<Vec<_>>();
     let until = Instant::now() + timeout;
     let mut lost = 0;
     for core in left {
-        lost += core.reports.wait_settled(i64::MAX, until.saturating_duration_since(Instant::now()));
+        lost +=
+            core.reports.wait_settled(i64::MAX, until.saturating_duration_since(Instant::now()));
         core.stop();
     }
     lost
 }
 
 impl Producer {
-    /// Reads librdkafka's property names; an unknown name or a wrong value is `INVALID_ARG`. Does not wait for a broker.
-    pub fn new<K: AsRef<str>, V: AsRef<str>>(pairs: impl IntoIterator<Item = (K, V)>) -> Result<Producer> {
+    /// Reads librdkafka's property names; an unknown name or a wrong value is `INVALID_ARG`. Does
+    /// not wait for a broker.
+    pub fn new<K: AsRef<str>, V: AsRef<str>>(
+        pairs: impl IntoIterator<Item = (K, V)>,
+    ) -> Result<Producer> {
         Self::with(Config::read(pairs)?)
     }
     fn with(config: Config) -> Result<Producer> {
@@ -199,9 +220,10 @@ impl Producer {
         Ok(Producer(Arc::new(Handle { core, config })))
     }
 
-    /// Queues a record. Never blocks. `QUEUE_FULL`: try again after reports were polled, or, in a program that never polls them, after a
-    /// flush. `MSG_SIZE_TOO_LARGE`: larger than
-    /// message.max.bytes. `UNKNOWN_PARTITION`, `INVALID_ARG`: this record cannot be sent. After a fatal error: that error.
+    /// Queues a record. Never blocks. `QUEUE_FULL`: try again after reports were polled, or, in a
+    /// program that never polls them, after a flush. `MSG_SIZE_TOO_LARGE`: larger than
+    /// message.max.bytes. `UNKNOWN_PARTITION`, `INVALID_ARG`: this record cannot be sent. After a
+    /// fatal error: that error.
     pub fn send(&self, record: &ProducerRecord<'_>) -> Result<()> {
         self.send_as_of(record, None)
     }
@@ -216,7 +238,8 @@ impl Producer {
         self.0.core.cluster.clock.wall_ms()
     }
 
-    /// As `send`, at a time that the caller has just asked for: whoever sends many records at once asks once.
+    /// As `send`, at a time that the caller has just asked for: whoever sends many records at once
+    /// asks once.
     pub fn send_at(&self, record: &ProducerRecord<'_>, wall_ms: i64) -> Result<()> {
         self.send_as_of(record, Some(wall_ms))
     }
@@ -230,23 +253,35 @@ impl Producer {
         if size > core.limits.record_bytes {
             return Err(Error::new(
                 Code::MSG_SIZE_TOO_LARGE,
-                format!("a record of {size} bytes is larger than message.max.bytes={}", core.limits.record_bytes),
+                format!(
+                    "a record of {size} bytes is larger than message.max.bytes={}",
+                    core.limits.record_bytes
+                ),
             ));
         }
-        if let Some(sent) = core.topics.with(record.topic, |topic| self.send_to(topic, record, size, wall_ms)) {
+        if let Some(sent) =
+            core.topics.with(record.topic, |topic| self.send_to(topic, record, size, wall_ms))
+        {
             return sent;
         }
         let topic = self.new_topic(record.topic)?;
         self.send_to(&topic, record, size, wall_ms)
     }
 
-    fn send_to(&self, topic: &Arc<Topic>, record: &ProducerRecord<'_>, size: usize, known_ms: Option<i64>) -> Result<()> {
+    fn send_to(
+        &self,
+        topic: &Arc<Topic>,
+        record: &ProducerRecord<'_>,
+        size: usize,
+        known_ms: Option<i64>,
+    ) -> Result<()> {
         let core = &*self.0.core;
         core.reports.admit(size)?;
         let clock = &*core.cluster.clock;
         // A record with a time and a place of its own costs no look at a clock.
         let wall = known_ms.or_else(|| (record.timestamp_ms == 0).then(|| clock.wall_ms()));
-        let timestamp_ms = if record.timestamp_ms == 0 { wall.unwrap_or_default() } else { record.timestamp_ms };
+        let timestamp_ms =
+            if record.timestamp_ms == 0 { wall.unwrap_or_default() } else { record.timestamp_ms };
         let wall_ms = || wall.unwrap_or_else(|| clock.wall_ms());
         match topic.send(&core.placing(), record, size, timestamp_ms, wall_ms, || clock.mono_us()) {
             Ok(Sent::Quietly | Sent::Waits) => Ok(()),
@@ -256,7 +291,8 @@ impl Producer {
                 Ok(())
             }
             Ok(Sent::Begun(index)) => {
-                // Once per batch: a child of a fork has no driver, and must not go on as if its records were on their way.
+                // Once per batch: a child of a fork has no driver, and must not go on as if its
+                // records were on their way.
                 if let Err(e) = core.cluster.here() {
                     core.closing.store(true, Ordering::Release);
                     return Err(e);
@@ -280,7 +316,9 @@ impl Producer {
             return Err(e);
         }
         if !wellhead_base::ids::topic_name_valid(name) {
-            return Err(Error::invalid_arg(format!("\"{name}\" is not a topic's name: 1 to 249 of a-z A-Z 0-9 . _ -")));
+            return Err(Error::invalid_arg(format!(
+                "\"{name}\" is not a topic's name: 1 to 249 of a-z A-Z 0-9 . _ -"
+            )));
         }
         Ok(core.topics.get_or_add(name))
     }
@@ -292,7 +330,8 @@ impl Producer {
         }
         self.0.core.reports.poll(max, timeout)
     }
-    /// From now on brokers that cannot be reached are told of by `take_troubles`. With `at_once` also before anything is sent.
+    /// From now on brokers that cannot be reached are told of by `take_troubles`. With `at_once`
+    /// also before anything is sent.
     pub fn watch_troubles(&self, at_once: bool) {
         let listener = Arc::downgrade(&self.0.core);
         self.0.core.cluster.on_trouble(move |e| {
@@ -304,18 +343,20 @@ impl Producer {
             self.0.core.cluster.probe();
         }
     }
-    /// What went wrong since the last call and belongs to no record: TRANSPORT, RESOLVE, ALL_BROKERS_DOWN. They wake `poll_reports`
-    /// and the descriptor as reports do. Does not block.
+    /// What went wrong since the last call and belongs to no record: TRANSPORT, RESOLVE,
+    /// ALL_BROKERS_DOWN. They wake `poll_reports` and the descriptor as reports do. Does not block.
     pub fn take_troubles(&self) -> Vec<Error> {
         self.0.core.reports.take_troubles()
     }
-    /// With false, reports are dropped as they come; then only `outstanding` and `flush` tell of delivery.
+    /// With false, reports are dropped as they come; then only `outstanding` and `flush` tell of
+    /// delivery.
     pub fn set_reports(&self, wanted: bool) {
         self.0.core.reports.set_wanted(wanted);
     }
-    /// Sends what lingers and waits up to `timeout` until all that was sent before the call is delivered or failed. Returns 0 then, else
-    /// the records still under way. What other threads send meanwhile is not waited for. Reports are not consumed; but where none was ever
-    /// polled and `send` was refused for them, they make room now, and failures among them go to the log.
+    /// Sends what lingers and waits up to `timeout` until all that was sent before the call is
+    /// delivered or failed. Returns 0 then, else the records still under way. What other threads
+    /// send meanwhile is not waited for. Reports are not consumed; but where none was ever polled
+    /// and `send` was refused for them, they make room now, and failures among them go to the log.
     #[must_use = "what is still under way is not delivered yet"]
     pub fn flush(&self, timeout: Duration) -> usize {
         self.flush_to(self.mark(), timeout)
@@ -357,7 +398,8 @@ impl Producer {
     pub fn reports_waiting(&self) -> usize {
         self.0.core.reports.waiting()
     }
-    /// Fails what is queued (`PURGE_QUEUE`) and, when asked, what is in flight (`PURGE_INFLIGHT`). Does not wait for the reports.
+    /// Fails what is queued (`PURGE_QUEUE`) and, when asked, what is in flight (`PURGE_INFLIGHT`).
+    /// Does not wait for the reports.
     pub fn purge(&self, queued: bool, in_flight: bool) {
         self.0.core.mailbox.lock().purges.push((queued, in_flight));
         self.0.core.notify.notify_one();
@@ -366,14 +408,18 @@ impl Producer {
     pub fn event_fd(&self) -> RawFd {
         self.0.core.reports.fd()
     }
-    /// Asks the cluster: one topic, or all of them. Blocks up to `timeout`. A topic that is asked for by name and does not exist is made
-    /// where the broker allows that, unless allow.auto.create.topics is false.
+    /// Asks the cluster: one topic, or all of them. Blocks up to `timeout`. A topic that is asked
+    /// for by name and does not exist is made where the broker allows that, unless
+    /// allow.auto.create.topics is false.
     pub fn metadata(&self, topic: Option<&str>, timeout: Duration) -> Result<Metadata> {
         let cluster = self.0.core.cluster.clone();
         let topic = topic.map(str::to_owned);
         let asked = self.0.core.cluster.block_on(timeout, async move {
             let list: Option<Vec<&str>> = topic.as_deref().map(|t| vec![t]);
-            cluster.metadata(list.as_deref(), cluster.cfg.questions_create, timeout).await.map_err(|e| cluster.without_bootstrap(e, Code::TRANSPORT))
+            cluster
+                .metadata(list.as_deref(), cluster.cfg.questions_create, timeout)
+                .await
+                .map_err(|e| cluster.without_bootstrap(e, Code::TRANSPORT))
         });
         asked.map_err(|e| self.0.core.cluster.out_of_reach(e))
     }
@@ -381,16 +427,19 @@ impl Producer {
     pub fn fatal_error(&self) -> Option<Error> {
         self.0.core.fatal.lock().clone()
     }
-    /// Flushes up to `timeout`, then fails the rest and stops. Further sends return `STATE`. Reports may still be polled.
+    /// Flushes up to `timeout`, then fails the rest and stops. Further sends return `STATE`.
+    /// Reports may still be polled.
     pub fn close(&self, timeout: Duration) {
         let _ = self.flush(timeout);
         self.0.core.stop();
     }
-    /// What this client logs in with from the next connection on, if it logs in by a password (SASL PLAIN and SCRAM).
+    /// What this client logs in with from the next connection on, if it logs in by a password (SASL
+    /// PLAIN and SCRAM).
     pub fn set_credentials(&self, user: &str, password: &str) {
         self.0.core.cluster.set_credentials(user, password);
     }
-    /// The token that it shows from the next connection on (SASL OAUTHBEARER). STATE: it does not log in that way.
+    /// The token that it shows from the next connection on (SASL OAUTHBEARER). STATE: it does not
+    /// log in that way.
     pub fn set_token(&self, token: Token) -> Result<()> {
         self.0.core.cluster.set_token(token)
     }
@@ -398,7 +447,8 @@ impl Producer {
     pub fn stats(&self) -> Stats {
         self.0.core.stats()
     }
-    /// What brokers told of quotas since the last call: how long they made this producer wait. Does not block.
+    /// What brokers told of quotas since the last call: how long they made this producer wait. Does
+    /// not block.
     pub fn take_throttled(&self) -> Vec<Throttled> {
         self.0.core.cluster.take_throttled()
     }

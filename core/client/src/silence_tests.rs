@@ -1,5 +1,6 @@
-//! A leader that says nothing any more while its connections stand (it was stopped, or its cable is cut), and another broker that leads
-//! since: clients waited for `request.timeout.ms` and longer, which these tests do not.
+//! A leader that says nothing any more while its connections stand (it was stopped, or its cable is
+//! cut), and another broker that leads since: clients waited for `request.timeout.ms` and longer,
+//! which these tests do not.
 
 use crate::cluster::tests::{FakeBroker, answer};
 use crate::{Consumer, Event, Producer, ProducerRecord, TopicPartition};
@@ -12,11 +13,16 @@ use wellhead_base::TopicId;
 use wellhead_net::Frame;
 use wellhead_record::{BatchBuilder, BatchRef, Batches, BuilderOptions, NO_HEADERS};
 use wellhead_wire::messages::fetch_response::{FetchableTopicResponse, PartitionData};
-use wellhead_wire::messages::metadata_response::{MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic};
-use wellhead_wire::messages::offset_for_leader_epoch_response::{EpochEndOffset, OffsetForLeaderTopicResult};
+use wellhead_wire::messages::metadata_response::{
+    MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
+};
+use wellhead_wire::messages::offset_for_leader_epoch_response::{
+    EpochEndOffset, OffsetForLeaderTopicResult,
+};
 use wellhead_wire::messages::produce_response::{PartitionProduceResponse, TopicProduceResponse};
 use wellhead_wire::messages::{
-    FetchRequest, FetchResponse, InitProducerIdResponse, MetadataResponse, OffsetForLeaderEpochResponse, ProduceRequest, ProduceResponse,
+    FetchRequest, FetchResponse, InitProducerIdResponse, MetadataResponse,
+    OffsetForLeaderEpochResponse, ProduceRequest, ProduceResponse,
 };
 use wellhead_wire::{Reader, RequestHeader};
 
@@ -44,13 +50,16 @@ impl Shared {
         let new = BatchRef::parse(batch).unwrap();
         let end = self.end();
         let mut log = self.log.lock();
-        let same = |b: &BatchRef<'_>| (b.producer_id(), b.base_sequence()) == (new.producer_id(), new.base_sequence());
+        let same = |b: &BatchRef<'_>| {
+            (b.producer_id(), b.base_sequence()) == (new.producer_id(), new.base_sequence())
+        };
         if let Some(known) = log.iter().map(|b| BatchRef::parse(b).unwrap()).find(same) {
             return known.base_offset();
         }
         let mut stored = batch.to_vec();
         stored[..8].copy_from_slice(&end.to_be_bytes());
-        stored[12..16].copy_from_slice(&i32::from(self.silent.load(Ordering::SeqCst)).to_be_bytes());
+        stored[12..16]
+            .copy_from_slice(&i32::from(self.silent.load(Ordering::SeqCst)).to_be_bytes());
         log.push(stored.into());
         end
     }
@@ -66,18 +75,35 @@ impl Shared {
 
     fn metadata(&self, h: &RequestHeader) -> Frame {
         let epoch = i32::from(self.silent.load(Ordering::SeqCst));
-        let broker =
-            |(i, name): (usize, &String)| MetadataResponseBroker { node_id: i as i32 + 1, host: name.clone(), port: 9, ..Default::default() };
+        let broker = |(i, name): (usize, &String)| MetadataResponseBroker {
+            node_id: i as i32 + 1,
+            host: name.clone(),
+            port: 9,
+            ..Default::default()
+        };
         let brokers = self.names.lock().iter().enumerate().map(broker).collect();
-        let partition = MetadataResponsePartition { leader_id: 1 + epoch, leader_epoch: epoch, ..Default::default() };
-        let topic = MetadataResponseTopic { name: Some("t".into()), topic_id: TOPIC, partitions: vec![partition], ..Default::default() };
+        let partition = MetadataResponsePartition {
+            leader_id: 1 + epoch,
+            leader_epoch: epoch,
+            ..Default::default()
+        };
+        let topic = MetadataResponseTopic {
+            name: Some("t".into()),
+            topic_id: TOPIC,
+            partitions: vec![partition],
+            ..Default::default()
+        };
         answer(h, &MetadataResponse { brokers, topics: vec![topic], ..Default::default() })
     }
     fn produced(&self, h: &RequestHeader, body: &Bytes) -> Frame {
         let r = ProduceRequest::decode(&mut Reader::new(body), h.api_version).unwrap();
         let topics = r.topic_data.into_iter().map(|t| {
-            let row = |records: Option<Bytes>| PartitionProduceResponse { base_offset: self.append(&records.unwrap()), ..Default::default() };
-            let partition_responses = t.partition_data.into_iter().map(|p| row(p.records)).collect();
+            let row = |records: Option<Bytes>| PartitionProduceResponse {
+                base_offset: self.append(&records.unwrap()),
+                ..Default::default()
+            };
+            let partition_responses =
+                t.partition_data.into_iter().map(|p| row(p.records)).collect();
             TopicProduceResponse { name: t.name, topic_id: t.topic_id, partition_responses }
         });
         answer(h, &ProduceResponse { responses: topics.collect(), ..Default::default() })
@@ -88,8 +114,14 @@ impl Shared {
         let at = r.topics.first()?.partitions.first()?.fetch_offset;
         let log = self.log.lock();
         let records = log.iter().find(|b| BatchRef::parse(b).unwrap().base_offset() == at)?.clone();
-        let partitions = vec![PartitionData { high_watermark: 99, preferred_read_replica: -1, records: Some(records), ..Default::default() }];
-        let responses = vec![FetchableTopicResponse { topic_id: TOPIC, partitions, ..Default::default() }];
+        let partitions = vec![PartitionData {
+            high_watermark: 99,
+            preferred_read_replica: -1,
+            records: Some(records),
+            ..Default::default()
+        }];
+        let responses =
+            vec![FetchableTopicResponse { topic_id: TOPIC, partitions, ..Default::default() }];
         Some(answer(h, &FetchResponse { responses, ..Default::default() }))
     }
 }
@@ -116,10 +148,13 @@ fn brokers() -> (Arc<Shared>, Vec<FakeBroker>) {
                 None
             }),
             3 => Some(s.metadata(&h)),
-            22 => Some(answer(&h, &InitProducerIdResponse { producer_id: 5, ..Default::default() })),
+            22 => {
+                Some(answer(&h, &InitProducerIdResponse { producer_id: 5, ..Default::default() }))
+            }
             23 => {
                 let end = EpochEndOffset { leader_epoch: 0, end_offset: 3, ..Default::default() };
-                let topics = vec![OffsetForLeaderTopicResult { topic: "t".into(), partitions: vec![end] }];
+                let topics =
+                    vec![OffsetForLeaderTopicResult { topic: "t".into(), partitions: vec![end] }];
                 Some(answer(&h, &OffsetForLeaderEpochResponse { topics, ..Default::default() }))
             }
             other => panic!("unexpected api {other}"),
@@ -137,8 +172,15 @@ fn a_producer_goes_on_at_the_new_leader_and_nothing_is_written_twice() {
         let (shared, both) = brokers();
         shared.hands_on.store(hands_on, Ordering::SeqCst);
         let bootstrap = both.iter().map(FakeBroker::address).collect::<Vec<_>>().join(",");
-        let p = Producer::new([("bootstrap.servers", bootstrap.as_str()), ("batch.num.messages", "2"), ("linger.ms", "0")]).unwrap();
-        let send = |n: u64| p.send(&ProducerRecord::to("t").value(&n.to_be_bytes()).partition(0).token(n)).unwrap();
+        let p = Producer::new([
+            ("bootstrap.servers", bootstrap.as_str()),
+            ("batch.num.messages", "2"),
+            ("linger.ms", "0"),
+        ])
+        .unwrap();
+        let send = |n: u64| {
+            p.send(&ProducerRecord::to("t").value(&n.to_be_bytes()).partition(0).token(n)).unwrap();
+        };
         send(0);
         assert_eq!(p.flush(LONG), 0);
         shared.silent.store(true, Ordering::SeqCst);
@@ -146,7 +188,10 @@ fn a_producer_goes_on_at_the_new_leader_and_nothing_is_written_twice() {
         assert_eq!(p.flush(LONG), 0, "it waits for who does not answer");
         let reports = p.poll_reports(100, Duration::ZERO);
         assert!(reports.iter().all(|r| r.error.is_none()), "{reports:?}");
-        assert_eq!(reports.iter().flat_map(|r| r.tokens.clone()).collect::<Vec<_>>(), (0..20).collect::<Vec<_>>());
+        assert_eq!(
+            reports.iter().flat_map(|r| r.tokens.clone()).collect::<Vec<_>>(),
+            (0..20).collect::<Vec<_>>()
+        );
         assert_eq!(shared.values(), (0..20).collect::<Vec<_>>(), "handed on: {hands_on}");
     }
 }
@@ -155,7 +200,11 @@ fn a_producer_goes_on_at_the_new_leader_and_nothing_is_written_twice() {
 fn a_consumer_goes_on_at_the_new_leader_where_it_was() {
     let (shared, both) = brokers();
     for from in [0, 3, 6] {
-        let mut b = BatchBuilder::new(BuilderOptions { producer_id: from, base_sequence: 0, ..Default::default() });
+        let mut b = BatchBuilder::new(BuilderOptions {
+            producer_id: from,
+            base_sequence: 0,
+            ..Default::default()
+        });
         for n in from..from + 3 {
             b.append(0, None, Some(&(n as u64).to_be_bytes()), NO_HEADERS).unwrap();
         }

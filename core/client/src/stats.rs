@@ -1,6 +1,7 @@
-//! What a client can tell about itself: what went over the wire to each broker and how long the answers took, what waits, and where
-//! the partitions stand. Owns the counters per broker address, and who a client is among those of its process; the figures of partitions
-//! are read from their owners when asked. `json` has all of it in the form that librdkafka's users know.
+//! What a client can tell about itself: what went over the wire to each broker and how long the
+//! answers took, what waits, and where the partitions stand. Owns the counters per broker address,
+//! and who a client is among those of its process; the figures of partitions are read from their
+//! owners when asked. `json` has all of it in the form that librdkafka's users know.
 //!
 //! Counters only grow, except the windows, which hold what came since the last look.
 
@@ -16,7 +17,8 @@ use wellhead_base::Error;
 use wellhead_net::Address;
 pub use window::Window;
 
-/// Who a client is among those of its process, and what its brokers told it of quotas that nobody has taken yet.
+/// Who a client is among those of its process, and what its brokers told it of quotas that nobody
+/// has taken yet.
 #[derive(Clone, Debug)]
 pub(crate) struct Identity {
     number: u32,
@@ -88,7 +90,8 @@ impl Identity {
     }
 }
 
-/// Round trips in microseconds, from handing a request to the connection to its answer; a fetch that waits for data waits in here.
+/// Round trips in microseconds, from handing a request to the connection to its answer; a fetch
+/// that waits for data waits in here.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct RoundTrips {
     pub count: u64,
@@ -231,7 +234,8 @@ impl Counters {
             self.windows.lock().queued.add(after_us.max(0) as u64);
         }
     }
-    /// What an answer says of quotas. Gives whether that is worth telling: a wait, or the first answer without one behind it.
+    /// What an answer says of quotas. Gives whether that is worth telling: a wait, or the first
+    /// answer without one behind it.
     pub fn throttled(&self, ms: i32) -> bool {
         let ms = ms.max(0);
         // Nearly always nothing has changed, and nothing is locked.
@@ -247,14 +251,23 @@ impl Counters {
     pub fn look(&self, address: String, node: i32, connected: bool) -> BrokerStats {
         let now = Instant::now();
         let mut w = self.windows.lock();
-        let changed = w.state.filter(|s| s.0 == connected).map_or(if w.state.is_some() { now } else { self.since }, |s| s.1);
+        let changed = w
+            .state
+            .filter(|s| s.0 == connected)
+            .map_or(if w.state.is_some() { now } else { self.since }, |s| s.1);
         w.state = Some((connected, changed));
-        let (answers, throttled, queued) = (std::mem::take(&mut w.answers), std::mem::take(&mut w.throttled), std::mem::take(&mut w.queued));
+        let (answers, throttled, queued) = (
+            std::mem::take(&mut w.answers),
+            std::mem::take(&mut w.throttled),
+            std::mem::take(&mut w.queued),
+        );
         let mut requests: Vec<_> = w.requests.iter().map(|(k, n)| (*k, *n)).collect();
         drop(w);
         requests.sort_unstable();
         let get = |n: &AtomicU64| n.load(Ordering::Relaxed);
-        let idle = |last: u64| (last > 0).then(|| Duration::from_micros(self.micros(now).saturating_sub(last)));
+        let idle = |last: u64| {
+            (last > 0).then(|| Duration::from_micros(self.micros(now).saturating_sub(last)))
+        };
         BrokerStats {
             address,
             node,
@@ -263,7 +276,12 @@ impl Counters {
             tx_bytes: get(&self.tx_bytes),
             rx: get(&self.rx),
             rx_bytes: get(&self.rx_bytes),
-            round_trips: RoundTrips { count: answers.count, sum_us: answers.sum, min_us: answers.min, max_us: answers.max },
+            round_trips: RoundTrips {
+                count: answers.count,
+                sum_us: answers.sum,
+                min_us: answers.min,
+                max_us: answers.max,
+            },
             state_age: now - changed,
             tx_errors: get(&self.tx_errors),
             rx_errors: get(&self.rx_errors),
@@ -317,20 +335,23 @@ pub struct BrokerStats {
     pub answers: Window,
     /// What answers told of quotas, in milliseconds.
     pub throttled: Window,
-    /// How long batches waited here before they were first sent, in microseconds, counted from their first record.
+    /// How long batches waited here before they were first sent, in microseconds, counted from
+    /// their first record.
     pub queued: Window,
     /// Requests by their API's key.
     pub requests: Vec<(i16, u64)>,
 }
 
-/// Where a partition stands. What the client's kind does not have is 0, or OFFSET_INVALID for offsets.
+/// Where a partition stands. What the client's kind does not have is 0, or OFFSET_INVALID for
+/// offsets.
 #[derive(Clone, Debug)]
 pub struct PartitionStats {
     pub topic: Arc<str>,
     pub partition: i32,
     /// -1 where not known.
     pub leader: i32,
-    /// Records and bytes that were fetched and not given out (consumer), or were never sent (producer).
+    /// Records and bytes that were fetched and not given out (consumer), or were never sent
+    /// (producer).
     pub waiting_records: u64,
     pub waiting_bytes: u64,
     /// A producer's acknowledged records, a consumer's records given out.
@@ -432,10 +453,12 @@ pub struct ProducerIdStats {
 pub struct Stats {
     pub brokers: Vec<BrokerStats>,
     pub partitions: Vec<PartitionStats>,
-    /// Records and bytes that wait or are under way (producer), or are fetched and not given out (consumer).
+    /// Records and bytes that wait or are under way (producer), or are fetched and not given out
+    /// (consumer).
     pub waiting_records: u64,
     pub waiting_bytes: u64,
-    /// Records acknowledged (producer) or given out (consumer), also of partitions that are not held any more.
+    /// Records acknowledged (producer) or given out (consumer), also of partitions that are not
+    /// held any more.
     pub records: u64,
     /// Bytes of these; a consumer counts what it fetched, as it came.
     pub record_bytes: u64,

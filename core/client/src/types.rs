@@ -47,8 +47,8 @@ impl fmt::Debug for TopicPartition {
     }
 }
 
-/// A partition with an offset (or one of the special offsets) and what belongs to it. In answers `error` tells about this
-/// partition alone.
+/// A partition with an offset (or one of the special offsets) and what belongs to it. In answers
+/// `error` tells about this partition alone.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TopicPartitionOffset {
     pub topic: Arc<str>,
@@ -62,7 +62,14 @@ pub struct TopicPartitionOffset {
 }
 impl TopicPartitionOffset {
     pub fn new(topic: impl Into<Arc<str>>, partition: i32, offset: i64) -> Self {
-        Self { topic: topic.into(), partition, offset, leader_epoch: -1, metadata: None, error: None }
+        Self {
+            topic: topic.into(),
+            partition,
+            offset,
+            leader_epoch: -1,
+            metadata: None,
+            error: None,
+        }
     }
     pub fn tp(&self) -> TopicPartition {
         TopicPartition { topic: self.topic.clone(), partition: self.partition }

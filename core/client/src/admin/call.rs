@@ -1,6 +1,8 @@
-//! One admin call: how long it may still take, when it is tried again, and which of its items are still open.
+//! One admin call: how long it may still take, when it is tried again, and which of its items are
+//! still open.
 //!
-//! Invariants: no request waits longer than the call; an outcome that is final is never asked for again.
+//! Invariants: no request waits longer than the call; an outcome that is final is never asked for
+//! again.
 
 use crate::cluster::{Class, Cluster, Target, Work};
 use std::collections::HashMap;
@@ -12,7 +14,8 @@ use tokio::task::JoinSet;
 use wellhead_base::{Code, Erased, Error, Result};
 use wellhead_wire::Request;
 
-/// What a request may take longer than the call, so that its own error is told rather than that of the whole.
+/// What a request may take longer than the call, so that its own error is told rather than that of
+/// the whole.
 const TIMER_SLACK: Duration = Duration::from_millis(20);
 
 /// Outcomes, each with the place of its item.
@@ -31,7 +34,8 @@ pub(super) struct Call {
     failures: u32,
 }
 
-/// What may pass by itself or with fresh metadata. Not that a topic is unknown: the metadata was asked for just before.
+/// What may pass by itself or with fresh metadata. Not that a topic is unknown: the metadata was
+/// asked for just before.
 pub(super) fn passing(code: Code) -> bool {
     matches!(
         code,
@@ -76,8 +80,13 @@ pub(super) fn match_up<K: Eq + Hash, T>(
     items.iter().map(|&i| (i, answers.remove(&key(i)).unwrap_or_else(left_out))).collect()
 }
 
-/// `items` in portions of which each fits a request: their weights come to `max` at most, but for one that is heavier alone.
-pub(super) fn portions(items: &[usize], max: usize, weight: impl Fn(usize) -> usize) -> Vec<Vec<usize>> {
+/// `items` in portions of which each fits a request: their weights come to `max` at most, but for
+/// one that is heavier alone.
+pub(super) fn portions(
+    items: &[usize],
+    max: usize,
+    weight: impl Fn(usize) -> usize,
+) -> Vec<Vec<usize>> {
     let (mut out, mut left): (Vec<Vec<usize>>, usize) = (Vec::new(), 0);
     for &i in items {
         let w = weight(i);
@@ -135,9 +144,15 @@ impl Call {
     }
 
     /// One request, with fields that may depend on its version.
-    pub async fn request<R: Request>(&self, target: Target, make: impl FnOnce(i16) -> R) -> Result<R::Response> {
+    pub async fn request<R: Request>(
+        &self,
+        target: Target,
+        make: impl FnOnce(i16) -> R,
+    ) -> Result<R::Response> {
         let timeout = self.left().min(self.cluster.cfg.request_timeout);
-        let (_, response) = self.bounded(self.cluster.call_with(target, Class::Control, timeout, i16::MAX, make)).await?;
+        let (_, response) = self
+            .bounded(self.cluster.call_with(target, Class::Control, timeout, i16::MAX, make))
+            .await?;
         Ok(response)
     }
 
@@ -157,7 +172,8 @@ impl Call {
         self.bounded(self.cluster.coordinator(group, self.left())).await
     }
 
-    /// Pauses before another attempt; when there is no time left for one, the error that ends the call.
+    /// Pauses before another attempt; when there is no time left for one, the error that ends the
+    /// call.
     pub async fn again(&mut self, why: Error) -> Result<()> {
         if self.cluster.is_closed() {
             return Err(Error::new(Code::DESTROY, "the client was closed meanwhile"));
@@ -165,7 +181,12 @@ impl Call {
         self.failures += 1;
         let pause = Duration::from_millis(self.cluster.retry_backoff().after(self.failures));
         if pause >= self.left() {
-            let text = format!("{} was not done within {} ms: {}", self.what, self.timeout.as_millis(), why.message());
+            let text = format!(
+                "{} was not done within {} ms: {}",
+                self.what,
+                self.timeout.as_millis(),
+                why.message()
+            );
             return Err(Error::new(Code::TIMED_OUT, text));
         }
         tokio::time::sleep(pause).await;
@@ -189,8 +210,8 @@ impl Call {
         }
     }
 
-    /// As `each`, with requests that name no more than a broker takes: the weights of one request's items come to `max` at most. What one of
-    /// them fails with is the outcome of its items.
+    /// As `each`, with requests that name no more than a broker takes: the weights of one request's
+    /// items come to `max` at most. What one of them fails with is the outcome of its items.
     pub async fn each_in_portions<T, F>(
         &mut self,
         count: usize,
@@ -204,7 +225,10 @@ impl Call {
         self.each(count, |call, open| {
             let portions = portions(&open, max, &weight);
             let single = portions.len() == 1;
-            let asks: Vec<_> = portions.into_iter().map(|items| (items.clone(), ask(call.clone(), items))).collect();
+            let asks: Vec<_> = portions
+                .into_iter()
+                .map(|items| (items.clone(), ask(call.clone(), items)))
+                .collect();
             async move {
                 let mut out = Vec::new();
                 for (items, ask) in asks {
@@ -220,9 +244,13 @@ impl Call {
         .await
     }
 
-    /// Asks about `count` items until each has its final outcome or the time is up; only those that are open are asked for again.
-    /// A failure of all without any outcome is the call's error.
-    pub async fn each<'a, T, F>(&mut self, count: usize, mut ask: impl FnMut(Call, Vec<usize>) -> F + Send) -> Result<Vec<Result<T>>>
+    /// Asks about `count` items until each has its final outcome or the time is up; only those that
+    /// are open are asked for again. A failure of all without any outcome is the call's error.
+    pub async fn each<'a, T, F>(
+        &mut self,
+        count: usize,
+        mut ask: impl FnMut(Call, Vec<usize>) -> F + Send,
+    ) -> Result<Vec<Result<T>>>
     where
         T: Send + 'static,
         F: Future<Output = Result<Rows<T>>> + Send + 'a,
@@ -235,8 +263,13 @@ impl Call {
         let done = self.each_erased(count, &mut ask).await?;
         Ok(done.into_iter().map(|row| row.map(Erased::take)).collect())
     }
-    async fn each_erased(&mut self, count: usize, ask: &mut Ask<'_, '_>) -> Result<Vec<Result<Erased>>> {
-        let mut done: Vec<Option<Result<Erased>>> = std::iter::repeat_with(|| None).take(count).collect();
+    async fn each_erased(
+        &mut self,
+        count: usize,
+        ask: &mut Ask<'_, '_>,
+    ) -> Result<Vec<Result<Erased>>> {
+        let mut done: Vec<Option<Result<Erased>>> =
+            std::iter::repeat_with(|| None).take(count).collect();
         loop {
             let open: Vec<usize> = (0..count).filter(|&i| done[i].is_none()).collect();
             if open.is_empty() {

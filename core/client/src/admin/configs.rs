@@ -1,7 +1,10 @@
-//! Configs and the cluster as a whole. What belongs to one broker is that broker's business; the rest any broker answers.
+//! Configs and the cluster as a whole. What belongs to one broker is that broker's business; the
+//! rest any broker answers.
 
 use super::call::{Call, all_failed, at_once, match_up, outcome, portions};
-use super::{ClusterDescription, ConfigChange, ConfigEntry, ConfigResource, ConfigSynonym, ResourceType};
+use super::{
+    ClusterDescription, ConfigChange, ConfigEntry, ConfigResource, ConfigSynonym, ResourceType,
+};
 use crate::cluster::Target;
 use crate::types::BrokerMetadata;
 use std::collections::BTreeMap;
@@ -10,9 +13,16 @@ use wellhead_base::limits::METADATA_RECORDS_PER_REQUEST_MAX;
 use wellhead_base::{Code, Error, Result};
 use wellhead_wire::Request;
 use wellhead_wire::messages::describe_configs_request::DescribeConfigsResource;
-use wellhead_wire::messages::describe_configs_response::{DescribeConfigsResourceResult, DescribeConfigsResult};
-use wellhead_wire::messages::{AlterConfigsRequest, DescribeClusterRequest, DescribeConfigsRequest, IncrementalAlterConfigsRequest};
-use wellhead_wire::messages::{alter_configs_request as replace, incremental_alter_configs_request as change};
+use wellhead_wire::messages::describe_configs_response::{
+    DescribeConfigsResourceResult, DescribeConfigsResult,
+};
+use wellhead_wire::messages::{
+    AlterConfigsRequest, DescribeClusterRequest, DescribeConfigsRequest,
+    IncrementalAlterConfigsRequest,
+};
+use wellhead_wire::messages::{
+    alter_configs_request as replace, incremental_alter_configs_request as change,
+};
 
 /// Kafka's numbers for who set a config.
 const SOURCE_TOPIC: i8 = 1;
@@ -20,7 +30,8 @@ const SOURCE_BROKER_FILE: i8 = 4;
 const SOURCE_DEFAULT: i8 = 5;
 /// Resources in one DescribeConfigs: their answers come to some tens of megabytes.
 const DESCRIBED_MAX: usize = 2_000;
-/// DescribeConfigs tells where a value comes from, and which others there are, from this version on.
+/// DescribeConfigs tells where a value comes from, and which others there are, from this version
+/// on.
 const WITH_SYNONYMS: i16 = 1;
 /// DescribeConfigs tells documentation from this version on.
 const DOCUMENTED: i16 = 3;
@@ -38,7 +49,9 @@ fn node_of(r: &ConfigResource) -> Result<Option<i32>> {
             Ok(id) => Ok(Some(id)),
             Err(_) => Err(Error::invalid_arg(format!("\"{}\" is not a broker's id", r.name))),
         },
-        ResourceType::Unknown => Err(Error::invalid_arg(format!("\"{}\": a resource needs a type", r.name))),
+        ResourceType::Unknown => {
+            Err(Error::invalid_arg(format!("\"{}\": a resource needs a type", r.name)))
+        }
         _ => Ok(None),
     }
 }
@@ -69,12 +82,24 @@ where
     if by_node.keys().any(Option::is_some) {
         call.learn(&[]).await?;
     }
-    let asks: Vec<_> = by_node.into_iter().flat_map(|(node, items)| portions(&items, max, &weight).into_iter().map(move |p| (node, p))).collect();
+    let asks: Vec<_> = by_node
+        .into_iter()
+        .flat_map(|(node, items)| {
+            portions(&items, max, &weight).into_iter().map(move |p| (node, p))
+        })
+        .collect();
     let asks = asks.into_iter().map(|(node, items)| {
         let (call, resources, make) = (call.clone(), resources.clone(), make.clone());
         async move {
-            match call.request(node.map_or(Target::Any, Target::Node), |version| make(version, &items)).await {
-                Ok(r) => match_up(&items, |i| (resources[i].kind as i8, resources[i].name.clone()), read(r)),
+            match call
+                .request(node.map_or(Target::Any, Target::Node), |version| make(version, &items))
+                .await
+            {
+                Ok(r) => match_up(
+                    &items,
+                    |i| (resources[i].kind as i8, resources[i].name.clone()),
+                    read(r),
+                ),
                 Err(e) => all_failed(&items, &e),
             }
         }
@@ -83,13 +108,17 @@ where
     Ok(rows)
 }
 
-fn named<T>(resources: &[ConfigResource], outcomes: Vec<Result<T>>) -> Vec<(ConfigResource, Result<T>)> {
+fn named<T>(
+    resources: &[ConfigResource],
+    outcomes: Vec<Result<T>>,
+) -> Vec<(ConfigResource, Result<T>)> {
     resources.iter().cloned().zip(outcomes).collect()
 }
 
 /// `of`: the resource's type.
 fn entry(c: DescribeConfigsResourceResult, of: i8) -> ConfigEntry {
-    // Before Kafka 1.1 a broker told no more than whether somebody set it, and that was done in one place for each type.
+    // Before Kafka 1.1 a broker told no more than whether somebody set it, and that was done in one
+    // place for each type.
     let source = match c.config_source {
         -1 if c.is_default => SOURCE_DEFAULT,
         -1 if of == ResourceType::Topic as i8 => SOURCE_TOPIC,
@@ -103,13 +132,20 @@ fn entry(c: DescribeConfigsResourceResult, of: i8) -> ConfigEntry {
         is_default: source == SOURCE_DEFAULT,
         sensitive: c.is_sensitive,
         source,
-        synonyms: c.synonyms.into_iter().map(|s| ConfigSynonym { name: s.name, value: s.value, source: s.source }).collect(),
+        synonyms: c
+            .synonyms
+            .into_iter()
+            .map(|s| ConfigSynonym { name: s.name, value: s.value, source: s.source })
+            .collect(),
         kind: c.config_type,
         documentation: c.documentation,
     }
 }
 
-pub(super) async fn describe(mut call: Call, resources: Arc<[ConfigResource]>) -> Result<Vec<(ConfigResource, Result<Vec<ConfigEntry>>)>> {
+pub(super) async fn describe(
+    mut call: Call,
+    resources: Arc<[ConfigResource]>,
+) -> Result<Vec<(ConfigResource, Result<Vec<ConfigEntry>>)>> {
     let told = call
         .each(resources.len(), |call, open| {
             let all = resources.clone();
@@ -128,8 +164,12 @@ pub(super) async fn describe(mut call: Call, resources: Arc<[ConfigResource]>) -
             // Each answers with all its settings, of which there are some hundreds.
             ask(call, resources.clone(), open, (DESCRIBED_MAX, |_| 1), make, |r| {
                 let row = |r: DescribeConfigsResult| {
-                    let entries = |()| r.configs.into_iter().map(|c| entry(c, r.resource_type)).collect();
-                    ((r.resource_type, r.resource_name), outcome(r.error_code, r.error_message).map(entries))
+                    let entries =
+                        |()| r.configs.into_iter().map(|c| entry(c, r.resource_type)).collect();
+                    (
+                        (r.resource_type, r.resource_name),
+                        outcome(r.error_code, r.error_message).map(entries),
+                    )
                 };
                 r.results.into_iter().map(row).collect()
             })
@@ -156,16 +196,25 @@ pub(super) async fn alter(
                         resource_name: all[i].name.clone(),
                         configs: values[i]
                             .iter()
-                            .map(|(name, value)| replace::AlterableConfig { name: name.clone(), value: value.clone() })
+                            .map(|(name, value)| replace::AlterableConfig {
+                                name: name.clone(),
+                                value: value.clone(),
+                            })
                             .collect(),
                     })
                     .collect(),
                 validate_only,
             };
             // The controller writes a record for each.
-            let records = (METADATA_RECORDS_PER_REQUEST_MAX, move |i: usize| counts[i].len().max(1));
+            let records =
+                (METADATA_RECORDS_PER_REQUEST_MAX, move |i: usize| counts[i].len().max(1));
             ask(call, resources.clone(), open, records, make, |r| {
-                r.responses.into_iter().map(|r| ((r.resource_type, r.resource_name), outcome(r.error_code, r.error_message))).collect()
+                r.responses
+                    .into_iter()
+                    .map(|r| {
+                        ((r.resource_type, r.resource_name), outcome(r.error_code, r.error_message))
+                    })
+                    .collect()
             })
         })
         .await?;
@@ -182,7 +231,11 @@ pub(super) async fn alter_some(
     let done = call
         .each(resources.len(), |call, open| {
             let (all, changes, counts) = (resources.clone(), changes.clone(), changes.clone());
-            let config = |c: &ConfigChange| change::AlterableConfig { name: c.name.clone(), config_operation: c.op as i8, value: c.value.clone() };
+            let config = |c: &ConfigChange| change::AlterableConfig {
+                name: c.name.clone(),
+                config_operation: c.op as i8,
+                value: c.value.clone(),
+            };
             let make = move |_, items: &[usize]| IncrementalAlterConfigsRequest {
                 resources: items
                     .iter()
@@ -195,9 +248,15 @@ pub(super) async fn alter_some(
                 validate_only,
             };
             // The controller writes a record for each.
-            let records = (METADATA_RECORDS_PER_REQUEST_MAX, move |i: usize| counts[i].len().max(1));
+            let records =
+                (METADATA_RECORDS_PER_REQUEST_MAX, move |i: usize| counts[i].len().max(1));
             ask(call, resources.clone(), open, records, make, |r| {
-                r.responses.into_iter().map(|r| ((r.resource_type, r.resource_name), outcome(r.error_code, r.error_message))).collect()
+                r.responses
+                    .into_iter()
+                    .map(|r| {
+                        ((r.resource_type, r.resource_name), outcome(r.error_code, r.error_message))
+                    })
+                    .collect()
             })
         })
         .await?;
@@ -206,11 +265,20 @@ pub(super) async fn alter_some(
 
 pub(super) async fn describe_cluster(mut call: Call) -> Result<ClusterDescription> {
     call.one(|call| async move {
-        let ask = |_| DescribeClusterRequest { include_cluster_authorized_operations: true, endpoint_type: BROKERS, ..Default::default() };
+        let ask = |_| DescribeClusterRequest {
+            include_cluster_authorized_operations: true,
+            endpoint_type: BROKERS,
+            ..Default::default()
+        };
         match call.request(Target::Any, ask).await {
             Ok(r) => {
                 outcome(r.error_code, r.error_message)?;
-                let brokers = r.brokers.into_iter().map(|b| BrokerMetadata { id: b.broker_id, host: b.host, port: b.port, rack: b.rack });
+                let brokers = r.brokers.into_iter().map(|b| BrokerMetadata {
+                    id: b.broker_id,
+                    host: b.host,
+                    port: b.port,
+                    rack: b.rack,
+                });
                 let mut brokers: Vec<_> = brokers.collect();
                 brokers.sort_by_key(|b| b.id);
                 Ok(ClusterDescription {
@@ -220,7 +288,8 @@ pub(super) async fn describe_cluster(mut call: Call) -> Result<ClusterDescriptio
                     authorized_operations: r.cluster_authorized_operations,
                 })
             }
-            // Brokers before DescribeCluster say the same in their metadata, but for the operations.
+            // Brokers before DescribeCluster say the same in their metadata, but for the
+            // operations.
             Err(e) if e.code == Code::UNSUPPORTED_FEATURE => {
                 let m = call.learn(&[]).await?;
                 Ok(ClusterDescription {

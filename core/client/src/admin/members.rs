@@ -9,8 +9,14 @@ use wellhead_wire::messages::LeaveGroupRequest;
 use wellhead_wire::messages::leave_group_request::MemberIdentity;
 
 impl Admin {
-    /// Removes members from a group by their ids, as if each had left it. A member that lives joins again.
-    pub fn remove_members(&self, group: &str, members: &[&str], timeout: Duration) -> Result<Outcomes<()>> {
+    /// Removes members from a group by their ids, as if each had left it. A member that lives joins
+    /// again.
+    pub fn remove_members(
+        &self,
+        group: &str,
+        members: &[&str],
+        timeout: Duration,
+    ) -> Result<Outcomes<()>> {
         once("member", members)?;
         let group = group.to_owned();
         let members: Vec<String> = members.iter().map(|m| (*m).to_owned()).collect();
@@ -21,17 +27,24 @@ impl Admin {
             // One by one: old brokers take no more.
             for id in members {
                 let make = |version: i16| {
-                    let mut request = LeaveGroupRequest { group_id: group.clone(), ..LeaveGroupRequest::default() };
+                    let mut request = LeaveGroupRequest {
+                        group_id: group.clone(),
+                        ..LeaveGroupRequest::default()
+                    };
                     if version >= 3 {
-                        request.members = vec![MemberIdentity { member_id: id.clone(), ..MemberIdentity::default() }];
+                        request.members = vec![MemberIdentity {
+                            member_id: id.clone(),
+                            ..MemberIdentity::default()
+                        }];
                     } else {
                         request.member_id.clone_from(&id);
                     }
                     request
                 };
                 let answer = call.request(Target::Node(node), make).await?;
-                let code =
-                    answer.members.first().map_or(answer.error_code, |m| if answer.error_code == 0 { m.error_code } else { answer.error_code });
+                let code = answer.members.first().map_or(answer.error_code, |m| {
+                    if answer.error_code == 0 { m.error_code } else { answer.error_code }
+                });
                 out.push((id, outcome(code, None)));
             }
             Ok(out)

@@ -7,11 +7,15 @@ use crate::types::TopicPartition;
 use std::sync::Arc;
 use std::time::Duration;
 use wellhead_base::{Code, Error, Result};
-use wellhead_wire::messages::alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
+use wellhead_wire::messages::alter_partition_reassignments_request::{
+    ReassignablePartition, ReassignableTopic,
+};
 use wellhead_wire::messages::describe_quorum_request::{PartitionData, TopicData};
 use wellhead_wire::messages::describe_quorum_response::ReplicaState;
+use wellhead_wire::messages::list_partition_reassignments_response::OngoingPartitionReassignment;
 use wellhead_wire::messages::{
-    AlterPartitionReassignmentsRequest, DescribeQuorumRequest, ListPartitionReassignmentsRequest, UnregisterBrokerRequest,
+    AlterPartitionReassignmentsRequest, DescribeQuorumRequest, ListPartitionReassignmentsRequest,
+    UnregisterBrokerRequest,
 };
 
 /// A partition whose replicas move: those it has now, old and new, and which of them come and go.
@@ -24,9 +28,14 @@ pub struct Moving {
 }
 
 impl Admin {
-    /// Has these partitions have their replicas on these brokers, the preferred leader first; None takes a move under way back. It is
-    /// begun when this returns; [`Self::moves`] tells what is left.
-    pub fn reassign(&self, moves: &[(TopicPartition, Option<Vec<i32>>)], timeout: Duration) -> Result<Vec<(TopicPartition, Result<()>)>> {
+    /// Has these partitions have their replicas on these brokers, the preferred leader first; None
+    /// takes a move under way back. It is begun when this returns; [`Self::moves`] tells what is
+    /// left.
+    pub fn reassign(
+        &self,
+        moves: &[(TopicPartition, Option<Vec<i32>>)],
+        timeout: Duration,
+    ) -> Result<Vec<(TopicPartition, Result<()>)>> {
         let partitions: Vec<TopicPartition> = moves.iter().map(|m| m.0.clone()).collect();
         once("partition", &partitions)?;
         let moves: Arc<[_]> = moves.into();
@@ -38,24 +47,35 @@ impl Admin {
         self.run("listing moves", timeout, |mut call| async move {
             call.one(|call| async move {
                 call.know_brokers().await?;
-                let ask = |_| ListPartitionReassignmentsRequest { timeout_ms: call.left_ms(), topics: None };
+                let ask = |_| ListPartitionReassignmentsRequest {
+                    timeout_ms: call.left_ms(),
+                    topics: None,
+                };
                 let answer = call.request(Target::Controller, ask).await?;
                 outcome(answer.error_code, answer.error_message)?;
-                let partition =
-                    |topic: &str, p: wellhead_wire::messages::list_partition_reassignments_response::OngoingPartitionReassignment| Moving {
-                        partition: TopicPartition::new(topic, p.partition_index),
-                        replicas: p.replicas,
-                        adding: p.adding_replicas,
-                        removing: p.removing_replicas,
-                    };
-                Ok(answer.topics.into_iter().flat_map(|t| t.partitions.into_iter().map(move |p| partition(&t.name, p)).collect::<Vec<_>>()).collect())
+                let partition = |topic: &str, p: OngoingPartitionReassignment| Moving {
+                    partition: TopicPartition::new(topic, p.partition_index),
+                    replicas: p.replicas,
+                    adding: p.adding_replicas,
+                    removing: p.removing_replicas,
+                };
+                Ok(answer
+                    .topics
+                    .into_iter()
+                    .flat_map(|t| {
+                        t.partitions
+                            .into_iter()
+                            .map(move |p| partition(&t.name, p))
+                            .collect::<Vec<_>>()
+                    })
+                    .collect())
             })
             .await
         })
     }
 
-    /// The nodes that vote on the cluster's metadata: more than half of them must be up. UNSUPPORTED_FEATURE from clusters of
-    /// before Kafka 3.3.
+    /// The nodes that vote on the cluster's metadata: more than half of them must be up.
+    /// UNSUPPORTED_FEATURE from clusters of before Kafka 3.3.
     pub fn voters(&self, timeout: Duration) -> Result<Vec<i32>> {
         self.keepers(timeout).map(|(voters, _)| voters)
     }
@@ -64,11 +84,18 @@ impl Admin {
         self.run("asking who votes", timeout, |mut call| async move {
             call.one(|call| async move {
                 call.know_brokers().await?;
-                let log = TopicData { topic_name: "__cluster_metadata".into(), partitions: vec![PartitionData { partition_index: 0 }] };
-                let answer = call.request(Target::Controller, |_| DescribeQuorumRequest { topics: vec![log] }).await?;
+                let log = TopicData {
+                    topic_name: "__cluster_metadata".into(),
+                    partitions: vec![PartitionData { partition_index: 0 }],
+                };
+                let answer = call
+                    .request(Target::Controller, |_| DescribeQuorumRequest { topics: vec![log] })
+                    .await?;
                 outcome(answer.error_code, answer.error_message)?;
                 let partition = answer.topics.into_iter().flat_map(|t| t.partitions).next();
-                let partition = partition.ok_or_else(|| Error::new(Code::BAD_MSG, "the answer says nothing of the metadata log"))?;
+                let partition = partition.ok_or_else(|| {
+                    Error::new(Code::BAD_MSG, "the answer says nothing of the metadata log")
+                })?;
                 outcome(partition.error_code, partition.error_message)?;
                 let ids = |all: &[ReplicaState]| all.iter().map(|r| r.replica_id).collect();
                 Ok((ids(&partition.current_voters), ids(&partition.observers)))
@@ -82,7 +109,9 @@ impl Admin {
         self.run("taking out a broker", timeout, move |mut call| async move {
             call.one(|call| async move {
                 call.know_brokers().await?;
-                let answer = call.request(Target::Controller, |_| UnregisterBrokerRequest { broker_id: id }).await?;
+                let answer = call
+                    .request(Target::Controller, |_| UnregisterBrokerRequest { broker_id: id })
+                    .await?;
                 outcome(answer.error_code, answer.error_message)
             })
             .await
@@ -90,7 +119,10 @@ impl Admin {
     }
 }
 
-async fn reassign(mut call: Call, moves: Arc<[(TopicPartition, Option<Vec<i32>>)]>) -> Result<Vec<(TopicPartition, Result<()>)>> {
+async fn reassign(
+    mut call: Call,
+    moves: Arc<[(TopicPartition, Option<Vec<i32>>)]>,
+) -> Result<Vec<(TopicPartition, Result<()>)>> {
     let asked = moves.clone();
     let done = call
         .each(moves.len(), |call, open| {
@@ -99,21 +131,33 @@ async fn reassign(mut call: Call, moves: Arc<[(TopicPartition, Option<Vec<i32>>)
                 call.know_brokers().await?;
                 let mut topics: Vec<ReassignableTopic> = Vec::new();
                 for (partition, replicas) in open.iter().map(|&i| &moves[i]) {
-                    let wanted = ReassignablePartition { partition_index: partition.partition, replicas: replicas.clone() };
+                    let wanted = ReassignablePartition {
+                        partition_index: partition.partition,
+                        replicas: replicas.clone(),
+                    };
                     match topics.iter_mut().find(|t| *t.name == *partition.topic) {
                         Some(topic) => topic.partitions.push(wanted),
-                        None => topics.push(ReassignableTopic { name: partition.topic.to_string(), partitions: vec![wanted] }),
+                        None => topics.push(ReassignableTopic {
+                            name: partition.topic.to_string(),
+                            partitions: vec![wanted],
+                        }),
                     }
                 }
-                let ask =
-                    |_| AlterPartitionReassignmentsRequest { timeout_ms: call.left_ms(), topics, ..AlterPartitionReassignmentsRequest::default() };
+                let ask = |_| AlterPartitionReassignmentsRequest {
+                    timeout_ms: call.left_ms(),
+                    topics,
+                    ..AlterPartitionReassignmentsRequest::default()
+                };
                 let answer = call.request(Target::Controller, ask).await?;
                 outcome(answer.error_code, answer.error_message)?;
                 let rows = answer.responses.into_iter().flat_map(|t| {
                     let name = t.name;
-                    t.partitions
-                        .into_iter()
-                        .map(move |p| (TopicPartition::new(name.as_str(), p.partition_index), outcome(p.error_code, p.error_message)))
+                    t.partitions.into_iter().map(move |p| {
+                        (
+                            TopicPartition::new(name.as_str(), p.partition_index),
+                            outcome(p.error_code, p.error_message),
+                        )
+                    })
                 });
                 Ok(match_up(&open, |i| moves[i].0.clone(), rows))
             }

@@ -13,8 +13,8 @@ use wellhead_wire::messages::{AlterClientQuotasRequest, DescribeClientQuotasRequ
 pub struct Quota {
     /// `user`, `client-id` or `ip`, each with a name, or None for all without one of their own.
     pub entity: Vec<(String, Option<String>)>,
-    /// `producer_byte_rate`, `consumer_byte_rate`, `request_percentage`, `controller_mutation_rate`; of addresses
-    /// `connection_creation_rate`.
+    /// `producer_byte_rate`, `consumer_byte_rate`, `request_percentage`,
+    /// `controller_mutation_rate`; of addresses `connection_creation_rate`.
     pub key: String,
     /// None removes it.
     pub value: Option<f64>,
@@ -37,8 +37,13 @@ async fn describe(mut call: Call) -> Result<Vec<Quota>> {
         let r = call.request(Target::Any, |_| DescribeClientQuotasRequest::default()).await?;
         outcome(r.error_code, r.error_message)?;
         let of = |e: wellhead_wire::messages::describe_client_quotas_response::EntryData| {
-            let entity: Vec<_> = e.entity.into_iter().map(|p| (p.entity_type, p.entity_name)).collect();
-            e.values.into_iter().map(move |v| Quota { entity: entity.clone(), key: v.key, value: Some(v.value) })
+            let entity: Vec<_> =
+                e.entity.into_iter().map(|p| (p.entity_type, p.entity_name)).collect();
+            e.values.into_iter().map(move |v| Quota {
+                entity: entity.clone(),
+                key: v.key,
+                value: Some(v.value),
+            })
         };
         Ok(r.entries.unwrap_or_default().into_iter().flat_map(of).collect())
     })
@@ -48,13 +53,29 @@ async fn describe(mut call: Call) -> Result<Vec<Quota>> {
 async fn alter(mut call: Call, quotas: Vec<Quota>) -> Result<Vec<Result<()>>> {
     call.one(|call| {
         let entry = |q: &Quota| EntryData {
-            entity: q.entity.iter().map(|(kind, name)| EntityData { entity_type: kind.clone(), entity_name: name.clone() }).collect(),
-            ops: vec![OpData { key: q.key.clone(), value: q.value.unwrap_or_default(), remove: q.value.is_none() }],
+            entity: q
+                .entity
+                .iter()
+                .map(|(kind, name)| EntityData {
+                    entity_type: kind.clone(),
+                    entity_name: name.clone(),
+                })
+                .collect(),
+            ops: vec![OpData {
+                key: q.key.clone(),
+                value: q.value.unwrap_or_default(),
+                remove: q.value.is_none(),
+            }],
         };
         let entries = quotas.iter().map(entry).collect();
         async move {
             call.know_brokers().await?;
-            let r = call.request(Target::Controller, |_| AlterClientQuotasRequest { entries, validate_only: false }).await?;
+            let r = call
+                .request(Target::Controller, |_| AlterClientQuotasRequest {
+                    entries,
+                    validate_only: false,
+                })
+                .await?;
             Ok(r.entries.into_iter().map(|e| outcome(e.error_code, e.error_message)).collect())
         }
     })

@@ -1,6 +1,8 @@
-//! Who may do what (ACLs, users' SCRAM credentials), and elections of leaders: what the controller answers about the cluster's keeping.
+//! Who may do what (ACLs, users' SCRAM credentials), and elections of leaders: what the controller
+//! answers about the cluster's keeping.
 //!
-//! Kinds, operations and permissions are Kafka's numbers, as they are on the wire: a broker may know more of them than this client.
+//! Kinds, operations and permissions are Kafka's numbers, as they are on the wire: a broker may
+//! know more of them than this client.
 
 use super::call::{Call, match_up, outcome};
 use super::{Admin, Outcomes, once};
@@ -11,14 +13,16 @@ use std::sync::Arc;
 use std::time::Duration;
 use wellhead_auth::scram::Mechanism;
 use wellhead_base::{Code, Error, Result};
-use wellhead_wire::messages::alter_user_scram_credentials_request::{ScramCredentialDeletion, ScramCredentialUpsertion};
+use wellhead_wire::messages::alter_user_scram_credentials_request::{
+    ScramCredentialDeletion, ScramCredentialUpsertion,
+};
 use wellhead_wire::messages::create_acls_request::AclCreation;
 use wellhead_wire::messages::delete_acls_request::DeleteAclsFilter;
 use wellhead_wire::messages::describe_user_scram_credentials_request::UserName;
 use wellhead_wire::messages::elect_leaders_request::TopicPartitions;
 use wellhead_wire::messages::{
-    AlterUserScramCredentialsRequest, CreateAclsRequest, DeleteAclsRequest, DescribeAclsRequest, DescribeUserScramCredentialsRequest,
-    ElectLeadersRequest,
+    AlterUserScramCredentialsRequest, CreateAclsRequest, DeleteAclsRequest, DescribeAclsRequest,
+    DescribeUserScramCredentialsRequest, ElectLeadersRequest,
 };
 
 /// Of a new password (Kafka: 4096 to 16384).
@@ -56,7 +60,15 @@ pub struct AclFilter {
 }
 impl Default for AclFilter {
     fn default() -> Self {
-        Self { resource_type: 1, name: None, pattern: 1, principal: None, host: None, operation: 1, permission: 1 }
+        Self {
+            resource_type: 1,
+            name: None,
+            pattern: 1,
+            principal: None,
+            host: None,
+            operation: 1,
+            permission: 1,
+        }
     }
 }
 
@@ -99,36 +111,56 @@ impl Admin {
         let filter = filter.clone();
         self.run("describing ACLs", timeout, |call| describe(call, filter))
     }
-    /// Deletes the permissions that match any of the filters; the outcomes are in the filters' order.
-    pub fn delete_acls(&self, filters: &[AclFilter], timeout: Duration) -> Result<Vec<DeletedAcls>> {
+    /// Deletes the permissions that match any of the filters; the outcomes are in the filters'
+    /// order.
+    pub fn delete_acls(
+        &self,
+        filters: &[AclFilter],
+        timeout: Duration,
+    ) -> Result<Vec<DeletedAcls>> {
         let filters: Arc<[AclFilter]> = filters.into();
         self.run("deleting ACLs", timeout, |call| delete(call, filters))
     }
     /// The SCRAM credentials of these users; None: of all that have some.
-    pub fn describe_scram(&self, users: Option<&[&str]>, timeout: Duration) -> Result<Outcomes<Vec<ScramCredential>>> {
+    pub fn describe_scram(
+        &self,
+        users: Option<&[&str]>,
+        timeout: Duration,
+    ) -> Result<Outcomes<Vec<ScramCredential>>> {
         once("user", users.unwrap_or_default())?;
         let users: Option<Vec<String>> = users.map(|u| u.iter().map(|u| (*u).to_owned()).collect());
         self.run("describing credentials", timeout, |call| describe_scram(call, users))
     }
     /// Sets and deletes SCRAM credentials; the outcomes are by user.
-    pub fn alter_scram(&self, changes: &[(String, ScramChange)], timeout: Duration) -> Result<Outcomes<()>> {
+    pub fn alter_scram(
+        &self,
+        changes: &[(String, ScramChange)],
+        timeout: Duration,
+    ) -> Result<Outcomes<()>> {
         let changes: Arc<[_]> = changes.into();
         self.run("altering credentials", timeout, |call| alter_scram(call, changes))
     }
-    /// Makes a user, or changes his password: a credential of each mechanism, so that he can log in by any. The password itself is not sent.
+    /// Makes a user, or changes his password: a credential of each mechanism, so that he can log in
+    /// by any. The password itself is not sent.
     pub fn set_password(&self, user: &str, password: &str, timeout: Duration) -> Result<()> {
         let mut changes = Vec::new();
         for m in Mechanism::ALL {
             let mut salt = [0; 20];
-            getrandom::fill(&mut salt).map_err(|e| Error::new(Code::FAIL, format!("the operating system gives no random bytes: {e}")))?;
+            getrandom::fill(&mut salt).map_err(|e| {
+                Error::new(Code::FAIL, format!("the operating system gives no random bytes: {e}"))
+            })?;
             let salted = m.salted(password, &salt, ITERATIONS);
             let credential = ScramCredential { mechanism: m.id(), iterations: ITERATIONS as i32 };
-            changes.push((user.to_owned(), ScramChange::Set { credential, salt: salt.to_vec(), salted }));
+            changes.push((
+                user.to_owned(),
+                ScramChange::Set { credential, salt: salt.to_vec(), salted },
+            ));
         }
         self.alter_scram(&changes, timeout)?.into_iter().try_for_each(|(_, done)| done)
     }
-    /// Has the leaders of these partitions elected anew (None: of all that need it): the preferred ones, or, `unclean`, any replica
-    /// there is where none that has everything is left, which loses records. `ELECTION_NOT_NEEDED` is an outcome, too.
+    /// Has the leaders of these partitions elected anew (None: of all that need it): the preferred
+    /// ones, or, `unclean`, any replica there is where none that has everything is left, which
+    /// loses records. `ELECTION_NOT_NEEDED` is an outcome, too.
     pub fn elect_leaders(
         &self,
         unclean: bool,
@@ -156,7 +188,13 @@ async fn create(mut call: Call, acls: Arc<[Acl]>) -> Result<Vec<Result<()>>> {
         async move {
             call.know_brokers().await?;
             let r = call.request(Target::Controller, |_| CreateAclsRequest { creations }).await?;
-            Ok(match_up(&open, |i| i, open.iter().copied().zip(r.results.into_iter().map(|r| outcome(r.error_code, r.error_message)))))
+            Ok(match_up(
+                &open,
+                |i| i,
+                open.iter()
+                    .copied()
+                    .zip(r.results.into_iter().map(|r| outcome(r.error_code, r.error_message))),
+            ))
         }
     })
     .await
@@ -211,41 +249,58 @@ async fn delete(mut call: Call, filters: Arc<[AclFilter]>) -> Result<Vec<Deleted
             async move {
                 call.know_brokers().await?;
                 let r = call.request(Target::Controller, |_| DeleteAclsRequest { filters }).await?;
-                let row = |r: wellhead_wire::messages::delete_acls_response::DeleteAclsFilterResult| {
-                    outcome(r.error_code, r.error_message)?;
-                    let mut row = DeletedAcls::default();
-                    for m in r.matching_acls {
-                        match outcome(m.error_code, m.error_message) {
-                            Ok(()) => row.acls.push(Acl {
-                                resource_type: m.resource_type,
-                                name: m.resource_name,
-                                pattern: m.pattern_type,
-                                principal: m.principal,
-                                host: m.host,
-                                operation: m.operation,
-                                permission: m.permission_type,
-                            }),
-                            Err(e) => row.error = Some(e),
+                let row =
+                    |r: wellhead_wire::messages::delete_acls_response::DeleteAclsFilterResult| {
+                        outcome(r.error_code, r.error_message)?;
+                        let mut row = DeletedAcls::default();
+                        for m in r.matching_acls {
+                            match outcome(m.error_code, m.error_message) {
+                                Ok(()) => row.acls.push(Acl {
+                                    resource_type: m.resource_type,
+                                    name: m.resource_name,
+                                    pattern: m.pattern_type,
+                                    principal: m.principal,
+                                    host: m.host,
+                                    operation: m.operation,
+                                    permission: m.permission_type,
+                                }),
+                                Err(e) => row.error = Some(e),
+                            }
                         }
-                    }
-                    Ok(row)
-                };
-                Ok(match_up(&open, |i| i, open.iter().copied().zip(r.filter_results.into_iter().map(row))))
+                        Ok(row)
+                    };
+                Ok(match_up(
+                    &open,
+                    |i| i,
+                    open.iter().copied().zip(r.filter_results.into_iter().map(row)),
+                ))
             }
         })
         .await?;
-    Ok(done.into_iter().map(|r| r.unwrap_or_else(|e| DeletedAcls { acls: Vec::new(), error: Some(e) })).collect())
+    Ok(done
+        .into_iter()
+        .map(|r| r.unwrap_or_else(|e| DeletedAcls { acls: Vec::new(), error: Some(e) }))
+        .collect())
 }
 
-async fn describe_scram(mut call: Call, users: Option<Vec<String>>) -> Result<Outcomes<Vec<ScramCredential>>> {
+async fn describe_scram(
+    mut call: Call,
+    users: Option<Vec<String>>,
+) -> Result<Outcomes<Vec<ScramCredential>>> {
     call.one(|call| {
-        let users = users.as_ref().map(|u| u.iter().map(|name| UserName { name: name.clone() }).collect());
+        let users =
+            users.as_ref().map(|u| u.iter().map(|name| UserName { name: name.clone() }).collect());
         async move {
             call.know_brokers().await?;
-            let r = call.request(Target::Controller, |_| DescribeUserScramCredentialsRequest { users }).await?;
+            let r = call
+                .request(Target::Controller, |_| DescribeUserScramCredentialsRequest { users })
+                .await?;
             outcome(r.error_code, r.error_message)?;
             let told = r.results.into_iter().map(|u| {
-                let all = u.credential_infos.into_iter().map(|c| ScramCredential { mechanism: c.mechanism, iterations: c.iterations });
+                let all = u
+                    .credential_infos
+                    .into_iter()
+                    .map(|c| ScramCredential { mechanism: c.mechanism, iterations: c.iterations });
                 (u.user, outcome(u.error_code, u.error_message).map(|()| all.collect()))
             });
             Ok(told.collect())
@@ -254,42 +309,60 @@ async fn describe_scram(mut call: Call, users: Option<Vec<String>>) -> Result<Ou
     .await
 }
 
-async fn alter_scram(mut call: Call, changes: Arc<[(String, ScramChange)]>) -> Result<Outcomes<()>> {
+async fn alter_scram(
+    mut call: Call,
+    changes: Arc<[(String, ScramChange)]>,
+) -> Result<Outcomes<()>> {
     call.one(|call| {
         let mut ask = AlterUserScramCredentialsRequest::default();
         for (name, change) in changes.iter() {
             let name = name.clone();
             match change {
-                ScramChange::Set { credential: c, salt, salted } => ask.upsertions.push(ScramCredentialUpsertion {
-                    name,
-                    mechanism: c.mechanism,
-                    iterations: c.iterations,
-                    salt: salt.clone().into(),
-                    salted_password: salted.clone().into(),
-                }),
-                ScramChange::Delete { mechanism } => ask.deletions.push(ScramCredentialDeletion { name, mechanism: *mechanism }),
+                ScramChange::Set { credential: c, salt, salted } => {
+                    ask.upsertions.push(ScramCredentialUpsertion {
+                        name,
+                        mechanism: c.mechanism,
+                        iterations: c.iterations,
+                        salt: salt.clone().into(),
+                        salted_password: salted.clone().into(),
+                    });
+                }
+                ScramChange::Delete { mechanism } => {
+                    ask.deletions.push(ScramCredentialDeletion { name, mechanism: *mechanism });
+                }
             }
         }
         async move {
             call.know_brokers().await?;
             let r = call.request(Target::Controller, |_| ask).await?;
-            Ok(r.results.into_iter().map(|u| (u.user, outcome(u.error_code, u.error_message))).collect())
+            Ok(r.results
+                .into_iter()
+                .map(|u| (u.user, outcome(u.error_code, u.error_message)))
+                .collect())
         }
     })
     .await
 }
 
-/// ElectLeaders knows kinds of elections from this version on; before, each is that of preferred leaders.
+/// ElectLeaders knows kinds of elections from this version on; before, each is that of preferred
+/// leaders.
 const KINDS: i16 = 1;
 
-async fn elect(mut call: Call, unclean: bool, partitions: Option<Vec<TopicPartition>>) -> Result<Vec<(TopicPartition, Result<()>)>> {
+async fn elect(
+    mut call: Call,
+    unclean: bool,
+    partitions: Option<Vec<TopicPartition>>,
+) -> Result<Vec<(TopicPartition, Result<()>)>> {
     call.one(|call| {
         let by_topic = partitions.as_ref().map(|all| {
             let mut topics: BTreeMap<&str, Vec<i32>> = BTreeMap::new();
             for p in all {
                 topics.entry(&p.topic).or_default().push(p.partition);
             }
-            topics.into_iter().map(|(topic, partitions)| TopicPartitions { topic: topic.to_owned(), partitions }).collect::<Vec<_>>()
+            topics
+                .into_iter()
+                .map(|(topic, partitions)| TopicPartitions { topic: topic.to_owned(), partitions })
+                .collect::<Vec<_>>()
         });
         async move {
             call.know_brokers().await?;
@@ -299,18 +372,28 @@ async fn elect(mut call: Call, unclean: bool, partitions: Option<Vec<TopicPartit
                 too_old = unclean && version < KINDS;
                 // Nobody is elected where the broker would misunderstand what is asked.
                 let topic_partitions = if too_old { Some(Vec::new()) } else { by_topic };
-                ElectLeadersRequest { election_type: i8::from(unclean && !too_old), topic_partitions, timeout_ms }
+                ElectLeadersRequest {
+                    election_type: i8::from(unclean && !too_old),
+                    topic_partitions,
+                    timeout_ms,
+                }
             };
             let r = call.request(Target::Controller, ask).await?;
             if too_old {
-                return Err(Error::new(Code::UNSUPPORTED_FEATURE, "the broker knows no unclean elections: it takes version 0 of ElectLeaders"));
+                return Err(Error::new(
+                    Code::UNSUPPORTED_FEATURE,
+                    "the broker knows no unclean elections: it takes version 0 of ElectLeaders",
+                ));
             }
             outcome(r.error_code, None)?;
             let rows = r.replica_election_results.into_iter().flat_map(|t| {
                 let topic: Arc<str> = t.topic.into();
-                t.partition_result
-                    .into_iter()
-                    .map(move |p| (TopicPartition::new(topic.clone(), p.partition_id), outcome(p.error_code, p.error_message)))
+                t.partition_result.into_iter().map(move |p| {
+                    (
+                        TopicPartition::new(topic.clone(), p.partition_id),
+                        outcome(p.error_code, p.error_message),
+                    )
+                })
             });
             Ok(rows.collect())
         }

@@ -1,4 +1,5 @@
-//! Each API against scripted brokers over the in-process transport: what is asked of whom, how outcomes are told, what is asked again.
+//! Each API against scripted brokers over the in-process transport: what is asked of whom, how
+//! outcomes are told, what is asked again.
 
 mod groups;
 mod old_brokers;
@@ -20,20 +21,36 @@ use wellhead_wire::messages::create_partitions_response::CreatePartitionsTopicRe
 use wellhead_wire::messages::create_topics_request::CreatableReplicaAssignment;
 use wellhead_wire::messages::create_topics_response::CreatableTopicResult;
 use wellhead_wire::messages::delete_groups_response::DeletableGroupResult;
-use wellhead_wire::messages::delete_records_response::{DeleteRecordsPartitionResult, DeleteRecordsTopicResult};
+use wellhead_wire::messages::delete_records_response::{
+    DeleteRecordsPartitionResult, DeleteRecordsTopicResult,
+};
 use wellhead_wire::messages::delete_topics_response::DeletableTopicResult;
 use wellhead_wire::messages::describe_cluster_response::DescribeClusterBroker;
-use wellhead_wire::messages::describe_configs_response::{DescribeConfigsResourceResult, DescribeConfigsResult, DescribeConfigsSynonym};
+use wellhead_wire::messages::describe_configs_response::{
+    DescribeConfigsResourceResult, DescribeConfigsResult, DescribeConfigsSynonym,
+};
 use wellhead_wire::messages::describe_groups_response::{DescribedGroup, DescribedGroupMember};
 use wellhead_wire::messages::find_coordinator_response::Coordinator;
 use wellhead_wire::messages::list_groups_response::ListedGroup;
-use wellhead_wire::messages::list_offsets_response::{ListOffsetsPartitionResponse, ListOffsetsTopicResponse};
-use wellhead_wire::messages::metadata_response::{MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic};
-use wellhead_wire::messages::offset_commit_response::{OffsetCommitResponsePartition, OffsetCommitResponseTopic};
-use wellhead_wire::messages::offset_delete_response::{OffsetDeleteResponsePartition, OffsetDeleteResponseTopic};
-use wellhead_wire::messages::offset_fetch_response::{OffsetFetchResponseGroup, OffsetFetchResponsePartitions, OffsetFetchResponseTopics};
+use wellhead_wire::messages::list_offsets_response::{
+    ListOffsetsPartitionResponse, ListOffsetsTopicResponse,
+};
+use wellhead_wire::messages::metadata_response::{
+    MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
+};
+use wellhead_wire::messages::offset_commit_response::{
+    OffsetCommitResponsePartition, OffsetCommitResponseTopic,
+};
+use wellhead_wire::messages::offset_delete_response::{
+    OffsetDeleteResponsePartition, OffsetDeleteResponseTopic,
+};
+use wellhead_wire::messages::offset_fetch_response::{
+    OffsetFetchResponseGroup, OffsetFetchResponsePartitions, OffsetFetchResponseTopics,
+};
 use wellhead_wire::messages::*;
-use wellhead_wire::messages::{alter_configs_response as replaced, incremental_alter_configs_response as changed};
+use wellhead_wire::messages::{
+    alter_configs_response as replaced, incremental_alter_configs_response as changed,
+};
 use wellhead_wire::{APIS, Reader, Request, RequestHeader};
 
 /// Long enough for any busy machine; nothing waits for its end.
@@ -58,8 +75,8 @@ struct Map {
     only: &'static [(i16, i16, i16)],
 }
 
-/// Brokers 1, 2, ... whose versions, metadata and coordinators are told from the map; the rest is the handler's, which is silent
-/// where it gives None.
+/// Brokers 1, 2, ... whose versions, metadata and coordinators are told from the map; the rest is
+/// the handler's, which is silent where it gives None.
 struct Fleet {
     first: String,
     map: Arc<Mutex<Map>>,
@@ -71,17 +88,31 @@ impl Drop for Fleet {
     }
 }
 
-type Handler = dyn Fn(&mut Map, i32, &RequestHeader, &Bytes) -> Option<Frame> + Send + Sync;
+type Said = Option<Frame>;
+type Handler = dyn Fn(&mut Map, i32, &RequestHeader, &Bytes) -> Said + Send + Sync;
 
-fn fleet(size: i32, handler: impl Fn(&mut Map, i32, &RequestHeader, &Bytes) -> Option<Frame> + Send + Sync + 'static) -> Fleet {
+fn fleet(
+    size: i32,
+    handler: impl Fn(&mut Map, i32, &RequestHeader, &Bytes) -> Said + Send + Sync + 'static,
+) -> Fleet {
     let handler: Arc<Handler> = Arc::new(handler);
-    let map =
-        Map { controller: 1, coordinator: 1, leaders: vec![1; 3], leaderless: 0, metadata_asks: 0, coordinator_asks: 0, lacking: None, only: &[] };
+    let map = Map {
+        controller: 1,
+        coordinator: 1,
+        leaders: vec![1; 3],
+        leaderless: 0,
+        metadata_asks: 0,
+        coordinator_asks: 0,
+        lacking: None,
+        only: &[],
+    };
     let map = Arc::new(Mutex::new(map));
-    let names: Arc<[String]> = (0..size).map(|_| format!("embedded:{}", unique_name("fleet"))).collect();
+    let names: Arc<[String]> =
+        (0..size).map(|_| format!("embedded:{}", unique_name("fleet"))).collect();
     let mut tasks = Vec::new();
     for node in 1..=size {
-        let mut acceptor = in_process::listen(names[node as usize - 1].trim_start_matches("embedded:")).unwrap();
+        let mut acceptor =
+            in_process::listen(names[node as usize - 1].trim_start_matches("embedded:")).unwrap();
         let (names, map, handler) = (names.clone(), map.clone(), handler.clone());
         tasks.push(wellhead_net::runtime().unwrap().spawn(async move {
             while let Some(mut end) = acceptor.accept().await {
@@ -115,14 +146,23 @@ fn fleet(size: i32, handler: impl Fn(&mut Map, i32, &RequestHeader, &Bytes) -> O
 
 fn served(map: &Map, h: &RequestHeader) -> Frame {
     if !map.only.is_empty() {
-        let api_keys = map.only.iter().map(|&(api_key, min_version, max_version)| ApiVersion { api_key, min_version, max_version });
-        return answer(h, &ApiVersionsResponse { api_keys: api_keys.collect(), ..Default::default() });
+        let api_keys = map.only.iter().map(|&(api_key, min_version, max_version)| ApiVersion {
+            api_key,
+            min_version,
+            max_version,
+        });
+        return answer(
+            h,
+            &ApiVersionsResponse { api_keys: api_keys.collect(), ..Default::default() },
+        );
     }
     if map.lacking.is_none() {
         return versions(h);
     }
     let api_keys = APIS.iter().filter(|a| Some(a.key as i16) != map.lacking);
-    let api_keys = api_keys.map(|a| ApiVersion { api_key: a.key as i16, min_version: a.min, max_version: a.max }).collect();
+    let api_keys = api_keys
+        .map(|a| ApiVersion { api_key: a.key as i16, min_version: a.min, max_version: a.max })
+        .collect();
     answer(h, &ApiVersionsResponse { api_keys, ..Default::default() })
 }
 
@@ -143,12 +183,21 @@ fn metadata(map: &mut Map, names: &[String], h: &RequestHeader, body: &Bytes) ->
         };
         MetadataResponseTopic {
             error_code: if missing { Code::UNKNOWN_TOPIC_OR_PART.get() } else { 0 },
-            partitions: if missing { Vec::new() } else { map.leaders.iter().zip(0..).map(partition).collect() },
+            partitions: if missing {
+                Vec::new()
+            } else {
+                map.leaders.iter().zip(0..).map(partition).collect()
+            },
             name: t.name,
             ..Default::default()
         }
     });
-    let brokers = names.iter().zip(1..).map(|(n, node_id)| MetadataResponseBroker { node_id, host: n.clone(), port: 0, ..Default::default() });
+    let brokers = names.iter().zip(1..).map(|(n, node_id)| MetadataResponseBroker {
+        node_id,
+        host: n.clone(),
+        port: 0,
+        ..Default::default()
+    });
     let r = MetadataResponse {
         topics: topics.collect(),
         brokers: brokers.collect(),
@@ -163,11 +212,17 @@ fn coordinators(map: &mut Map, names: &[String], h: &RequestHeader, body: &Bytes
     let ask = FindCoordinatorRequest::decode(&mut Reader::new(body), h.api_version).unwrap();
     map.coordinator_asks += 1;
     let host = &names[map.coordinator as usize - 1];
-    let found = ask.coordinator_keys.into_iter().map(|key| Coordinator { key, node_id: map.coordinator, host: host.clone(), ..Default::default() });
+    let found = ask.coordinator_keys.into_iter().map(|key| Coordinator {
+        key,
+        node_id: map.coordinator,
+        host: host.clone(),
+        ..Default::default()
+    });
     answer(h, &FindCoordinatorResponse { coordinators: found.collect(), ..Default::default() })
 }
 
-/// A fleet that serves one API: `reply` gets the number of the request (from 0), the node and the request.
+/// A fleet that serves one API: `reply` gets the number of the request (from 0), the node and the
+/// request.
 struct Script<R> {
     fleet: Fleet,
     admin: Admin,
@@ -213,12 +268,16 @@ fn told<N: Display, T>(rows: &[(N, Result<T>)]) -> Vec<String> {
     rows.iter().map(row).collect()
 }
 fn told_offsets(rows: &[TopicPartitionOffset]) -> Vec<(i32, i64, Code)> {
-    rows.iter().map(|o| (o.partition, o.offset, o.error.as_ref().map_or(Code::NO_ERROR, |e| e.code))).collect()
+    rows.iter()
+        .map(|o| (o.partition, o.offset, o.error.as_ref().map_or(Code::NO_ERROR, |e| e.code)))
+        .collect()
 }
 
 // --- topics ---
 
-fn created(topics: impl IntoIterator<Item = (String, Code, Option<&'static str>)>) -> CreateTopicsResponse {
+fn created(
+    topics: impl IntoIterator<Item = (String, Code, Option<&'static str>)>,
+) -> CreateTopicsResponse {
     let row = |(name, code, message): (String, Code, Option<&str>)| CreatableTopicResult {
         name,
         error_code: code.get(),
@@ -235,12 +294,19 @@ fn new_topic(name: &str) -> NewTopic {
 #[test]
 fn created_topics_have_their_own_outcomes_and_only_open_ones_are_asked_for_again() {
     let s = script::<CreateTopicsRequest>(2, |map, n, node, r| {
-        // The controller moves from 1 to 2 after the first request, and the broker answers in an order of its own.
+        // The controller moves from 1 to 2 after the first request, and the broker answers in an
+        // order of its own.
         map.controller = 2;
         Some(created(r.topics.iter().rev().map(|t| match t.name.as_str() {
-            "there" => (t.name.clone(), Code::TOPIC_ALREADY_EXISTS, Some("Topic 'there' already exists.")),
+            "there" => {
+                (t.name.clone(), Code::TOPIC_ALREADY_EXISTS, Some("Topic 'there' already exists."))
+            }
             "late" if n == 0 => (t.name.clone(), Code::NOT_CONTROLLER, None),
-            "late" => (t.name.clone(), if node == 2 { Code::NO_ERROR } else { Code::NOT_CONTROLLER }, None),
+            "late" => (
+                t.name.clone(),
+                if node == 2 { Code::NO_ERROR } else { Code::NOT_CONTROLLER },
+                None,
+            ),
             _ => (t.name.clone(), Code::NO_ERROR, Some("")),
         })))
     });
@@ -252,25 +318,44 @@ fn created_topics_have_their_own_outcomes_and_only_open_ones_are_asked_for_again
         name: "given".into(),
     };
     let began = Instant::now();
-    let rows = s.admin.create_topics(&[new_topic("late"), new_topic("there"), given], LONG, false).unwrap();
+    let rows = s
+        .admin
+        .create_topics(&[new_topic("late"), new_topic("there"), given], LONG, false)
+        .unwrap();
     assert!(began.elapsed() < LONG / 2, "more partitions were waited for than there are");
-    assert_eq!(told(&rows), ["late: ok", "there: TOPIC_ALREADY_EXISTS Topic 'there' already exists.", "given: ok"]);
+    assert_eq!(
+        told(&rows),
+        ["late: ok", "there: TOPIC_ALREADY_EXISTS Topic 'there' already exists.", "given: ok"]
+    );
     let asked = s.asked();
-    assert_eq!(asked.iter().map(|(node, r)| (*node, r.topics.len())).collect::<Vec<_>>(), [(1, 3), (2, 1)]);
+    assert_eq!(
+        asked.iter().map(|(node, r)| (*node, r.topics.len())).collect::<Vec<_>>(),
+        [(1, 3), (2, 1)]
+    );
     let (late, given) = (&asked[0].1.topics[0], &asked[0].1.topics[2]);
     assert_eq!((late.num_partitions, late.replication_factor, late.assignments.len()), (3, 1, 0));
     assert_eq!((given.num_partitions, given.replication_factor), (-1, -1));
-    assert_eq!(given.assignments[1], CreatableReplicaAssignment { partition_index: 1, broker_ids: vec![2] });
-    assert_eq!((given.configs[0].name.as_str(), given.configs[0].value.as_deref()), ("retention.ms", Some("7")));
+    assert_eq!(
+        given.assignments[1],
+        CreatableReplicaAssignment { partition_index: 1, broker_ids: vec![2] }
+    );
+    assert_eq!(
+        (given.configs[0].name.as_str(), given.configs[0].value.as_deref()),
+        ("retention.ms", Some("7"))
+    );
     let (_, first) = &asked[0];
-    assert!(!first.validate_only && first.timeout_ms > 20_000 && first.timeout_ms <= 30_000, "{first:?}");
+    assert!(
+        !first.validate_only && first.timeout_ms > 20_000 && first.timeout_ms <= 30_000,
+        "{first:?}"
+    );
     assert_eq!(asked[1].1.topics[0].name, "late");
 }
 
 #[test]
 fn a_created_topic_is_waited_for_until_it_has_leaders() {
-    let reply =
-        |_: &mut Map, _: usize, _: i32, r: &CreateTopicsRequest| Some(created(r.topics.iter().map(|t| (t.name.clone(), Code::NO_ERROR, None))));
+    let reply = |_: &mut Map, _: usize, _: i32, r: &CreateTopicsRequest| {
+        Some(created(r.topics.iter().map(|t| (t.name.clone(), Code::NO_ERROR, None))))
+    };
     let s = script(1, reply);
     s.fleet.map.lock().leaderless = 3;
     assert_eq!(told(&s.admin.create_topics(&[new_topic("a")], LONG, false).unwrap()), ["a: ok"]);
@@ -293,7 +378,10 @@ fn nothing_may_be_named_twice() {
     assert_eq!((e.code, e.message()), (Code::INVALID_ARG, "topic a is named twice"));
     let e = a.delete_group_offsets("g", &[tp("t", 0), tp("t", 0)], LONG).unwrap_err();
     assert_eq!((e.code, e.message()), (Code::INVALID_ARG, "partition t [0] is named twice"));
-    for e in [a.describe_groups(&["g", "g"], LONG).unwrap_err(), a.delete_topics(&["g", "g"], LONG).unwrap_err()] {
+    for e in [
+        a.describe_groups(&["g", "g"], LONG).unwrap_err(),
+        a.delete_topics(&["g", "g"], LONG).unwrap_err(),
+    ] {
         assert_eq!(e.code, Code::INVALID_ARG);
     }
     // And what asks for nothing asks nobody.
@@ -307,12 +395,22 @@ fn deleted_topics_and_new_partitions_have_their_own_outcomes() {
     let s = script::<DeleteTopicsRequest>(1, |_, _, _, r| {
         let row = |name: Option<String>| {
             let gone = name.as_deref() != Some("never");
-            DeletableTopicResult { name, error_code: if gone { 0 } else { Code::UNKNOWN_TOPIC_OR_PART.get() }, ..Default::default() }
+            DeletableTopicResult {
+                name,
+                error_code: if gone { 0 } else { Code::UNKNOWN_TOPIC_OR_PART.get() },
+                ..Default::default()
+            }
         };
-        Some(DeleteTopicsResponse { responses: r.topics.iter().map(|t| row(t.name.clone())).collect(), ..Default::default() })
+        Some(DeleteTopicsResponse {
+            responses: r.topics.iter().map(|t| row(t.name.clone())).collect(),
+            ..Default::default()
+        })
     });
     let rows = s.admin.delete_topics(&["a", "never"], LONG).unwrap();
-    assert_eq!(told(&rows), ["a: ok", "never: UNKNOWN_TOPIC_OR_PART Broker: Unknown topic or partition"]);
+    assert_eq!(
+        told(&rows),
+        ["a: ok", "never: UNKNOWN_TOPIC_OR_PART Broker: Unknown topic or partition"]
+    );
     assert_eq!(s.asked().len(), 1, "an unknown topic is not asked for again");
 
     let s = script::<CreatePartitionsRequest>(1, |_, _, _, r| {
@@ -321,9 +419,15 @@ fn deleted_topics_and_new_partitions_have_their_own_outcomes() {
             error_code: if name == "b" { Code::INVALID_PARTITIONS.get() } else { 0 },
             error_message: text("Topic currently has 3 partitions."),
         };
-        Some(CreatePartitionsResponse { results: r.topics.iter().map(|t| row(&t.name)).collect(), ..Default::default() })
+        Some(CreatePartitionsResponse {
+            results: r.topics.iter().map(|t| row(&t.name)).collect(),
+            ..Default::default()
+        })
     });
-    let rows = s.admin.create_partitions(&[("a", 3, vec![vec![1], vec![2]]), ("b", 2, vec![])], LONG, false).unwrap();
+    let rows = s
+        .admin
+        .create_partitions(&[("a", 3, vec![vec![1], vec![2]]), ("b", 2, vec![])], LONG, false)
+        .unwrap();
     assert_eq!(told(&rows), ["a: ok", "b: INVALID_PARTITIONS Topic currently has 3 partitions."]);
     let (_, r) = &s.asked()[0];
     assert_eq!(r.topics[0].assignments.as_ref().unwrap()[1].broker_ids, [2]);
@@ -342,22 +446,35 @@ fn records_are_deleted_at_their_leaders_and_a_moved_leader_is_followed() {
             low_watermark: if node == 2 { 40 + i64::from(p) } else { -1 },
             error_code: if node == 2 { 0 } else { Code::NOT_LEADER_FOR_PARTITION.get() },
         };
-        let topics = r
-            .topics
-            .iter()
-            .map(|t| DeleteRecordsTopicResult { name: t.name.clone(), partitions: t.partitions.iter().map(|p| row(p.partition_index)).collect() });
+        let topics = r.topics.iter().map(|t| DeleteRecordsTopicResult {
+            name: t.name.clone(),
+            partitions: t.partitions.iter().map(|p| row(p.partition_index)).collect(),
+        });
         Some(DeleteRecordsResponse { topics: topics.collect(), ..Default::default() })
     });
     s.fleet.map.lock().leaders = vec![1, 1, 1];
-    let before = [tp("t", 2).at(7), tp("missing", 0).at(1), tp("t", 0).at(OFFSET_END), tp("t", 9).at(1)];
+    let before =
+        [tp("t", 2).at(7), tp("missing", 0).at(1), tp("t", 0).at(OFFSET_END), tp("t", 9).at(1)];
     let rows = s.admin.delete_records(&before, LONG).unwrap();
     let unknown = Code::UNKNOWN_TOPIC_OR_PART;
-    assert_eq!(told_offsets(&rows), [(2, 42, Code::NO_ERROR), (0, OFFSET_INVALID, unknown), (0, 40, Code::NO_ERROR), (9, OFFSET_INVALID, unknown)]);
+    assert_eq!(
+        told_offsets(&rows),
+        [
+            (2, 42, Code::NO_ERROR),
+            (0, OFFSET_INVALID, unknown),
+            (0, 40, Code::NO_ERROR),
+            (9, OFFSET_INVALID, unknown)
+        ]
+    );
     let asked = s.asked();
     assert_eq!(asked.iter().map(|a| a.0).collect::<Vec<_>>(), [1, 2]);
-    let offsets: Vec<_> = asked[1].1.topics[0].partitions.iter().map(|p| (p.partition_index, p.offset)).collect();
+    let offsets: Vec<_> =
+        asked[1].1.topics[0].partitions.iter().map(|p| (p.partition_index, p.offset)).collect();
     assert_eq!(offsets, [(2, 7), (0, -1)]);
-    assert_eq!(s.admin.delete_records(&[tp("t", 0).at(OFFSET_INVALID)], LONG).unwrap_err().code, Code::INVALID_ARG);
+    assert_eq!(
+        s.admin.delete_records(&[tp("t", 0).at(OFFSET_INVALID)], LONG).unwrap_err().code,
+        Code::INVALID_ARG
+    );
 }
 
 #[test]
@@ -388,9 +505,18 @@ fn offsets_are_listed_at_the_leaders() {
     assert_eq!(rows[0], (tp("t", 2), Ok(listed(102, 55))));
     assert_eq!(rows[1], (tp("t", 1), Ok(listed(201, -1))));
     assert_eq!(rows[2], (tp("t", 0), Ok(listed(100, -3))));
-    assert_eq!((&rows[3].0, rows[3].1.as_ref().unwrap_err().code), (&tp("missing", 0), Code::UNKNOWN_TOPIC_OR_PART));
+    assert_eq!(
+        (&rows[3].0, rows[3].1.as_ref().unwrap_err().code),
+        (&tp("missing", 0), Code::UNKNOWN_TOPIC_OR_PART)
+    );
     assert!(s.asked().iter().all(|(_, r)| r.isolation_level == 1));
-    assert_eq!(s.admin.list_offsets(&[(tp("t", 0), OffsetSpec::Timestamp(-3))], false, LONG).unwrap_err().code, Code::INVALID_ARG);
+    assert_eq!(
+        s.admin
+            .list_offsets(&[(tp("t", 0), OffsetSpec::Timestamp(-3))], false, LONG)
+            .unwrap_err()
+            .code,
+        Code::INVALID_ARG
+    );
 }
 
 #[test]
@@ -398,7 +524,10 @@ fn topics_are_described_in_the_order_asked_for() {
     let f = fleet(1, |_, _, _, _| None);
     let a = Admin::over(cluster(&f.first), "tests");
     let t = a.describe_topics(&["t", "missing", "a", "t"], LONG).unwrap();
-    assert_eq!(t.iter().map(|t| (&*t.name, t.partitions.len())).collect::<Vec<_>>(), [("t", 3), ("missing", 0), ("a", 3), ("t", 3)]);
+    assert_eq!(
+        t.iter().map(|t| (&*t.name, t.partitions.len())).collect::<Vec<_>>(),
+        [("t", 3), ("missing", 0), ("a", 3), ("t", 3)]
+    );
     assert_eq!(t[1].error.as_ref().unwrap().code, Code::UNKNOWN_TOPIC_OR_PART);
     let m = a.metadata(Some("t"), LONG).unwrap();
     assert_eq!((m.topics.len(), m.brokers.len(), m.cluster_id.as_deref()), (1, 1, Some("c")));
@@ -435,10 +564,21 @@ fn a_brokers_configs_are_asked_of_that_broker() {
             resource_type: kind,
             resource_name: name.into(),
             error_code: if name == "never" { 3 } else { 0 },
-            error_message: if name == "never" { text("Topic 'never' does not exist.") } else { None },
-            configs: if name == "never" { Vec::new() } else { vec![config.clone(), secret.clone()] },
+            error_message: if name == "never" {
+                text("Topic 'never' does not exist.")
+            } else {
+                None
+            },
+            configs: if name == "never" {
+                Vec::new()
+            } else {
+                vec![config.clone(), secret.clone()]
+            },
         };
-        Some(DescribeConfigsResponse { results: r.resources.iter().map(|r| row(r.resource_type, &r.resource_name)).collect(), ..Default::default() })
+        Some(DescribeConfigsResponse {
+            results: r.resources.iter().map(|r| row(r.resource_type, &r.resource_name)).collect(),
+            ..Default::default()
+        })
     });
     let resources = [
         resource(ResourceType::Broker, "2"),
@@ -452,46 +592,91 @@ fn a_brokers_configs_are_asked_of_that_broker() {
     assert_eq!(rows.iter().map(|r| &r.0).collect::<Vec<_>>(), resources.iter().collect::<Vec<_>>());
     let config = |i: usize| &rows[i].1.as_ref().unwrap()[0];
     assert_eq!((config(0).value.as_deref(), config(3).value.as_deref()), (Some("2"), Some("1")));
-    assert!(config(2).is_default && config(2).kind == 3 && config(2).documentation.is_some() && config(2).synonyms[0].source == 4);
+    assert!(
+        config(2).is_default
+            && config(2).kind == 3
+            && config(2).documentation.is_some()
+            && config(2).synonyms[0].source == 4
+    );
     let secret = &rows[0].1.as_ref().unwrap()[1];
     assert!(secret.value.is_none() && secret.sensitive && secret.read_only && !secret.is_default);
     assert_eq!(told(&rows)[1], "Topic never: UNKNOWN_TOPIC_OR_PART Topic 'never' does not exist.");
-    assert_eq!([4, 5].map(|i: usize| rows[i].1.as_ref().unwrap_err().code), [Code::UNKNOWN_BROKER, Code::INVALID_ARG]);
+    assert_eq!(
+        [4, 5].map(|i: usize| rows[i].1.as_ref().unwrap_err().code),
+        [Code::UNKNOWN_BROKER, Code::INVALID_ARG]
+    );
     let (_, r) = &s.asked()[0];
-    assert!(r.include_synonyms && r.include_documentation && r.resources[0].configuration_keys.is_none());
+    assert!(
+        r.include_synonyms
+            && r.include_documentation
+            && r.resources[0].configuration_keys.is_none()
+    );
 }
 
 #[test]
 fn configs_are_altered_where_they_live() {
     let s = script::<AlterConfigsRequest>(2, |_, _, _, r| {
-        let row = |r: &alter_configs_request::AlterConfigsResource| replaced::AlterConfigsResourceResponse {
-            resource_type: r.resource_type,
-            resource_name: r.resource_name.clone(),
-            error_code: if r.configs[0].name == "bad" { Code::INVALID_CONFIG.get() } else { 0 },
-            error_message: text("Unknown config bad"),
+        let row = |r: &alter_configs_request::AlterConfigsResource| {
+            replaced::AlterConfigsResourceResponse {
+                resource_type: r.resource_type,
+                resource_name: r.resource_name.clone(),
+                error_code: if r.configs[0].name == "bad" { Code::INVALID_CONFIG.get() } else { 0 },
+                error_message: text("Unknown config bad"),
+            }
         };
-        Some(AlterConfigsResponse { responses: r.resources.iter().map(row).collect(), ..Default::default() })
+        Some(AlterConfigsResponse {
+            responses: r.resources.iter().map(row).collect(),
+            ..Default::default()
+        })
     });
     let set = |name: &str, value: Option<&str>| vec![(name.to_owned(), value.map(str::to_owned))];
-    let changes = [(resource(ResourceType::Broker, "2"), set("a", Some("1"))), (resource(ResourceType::Topic, "t"), set("bad", None))];
-    assert_eq!(told(&s.admin.alter_configs(&changes, LONG, true).unwrap()), ["Broker 2: ok", "Topic t: INVALID_CONFIG Unknown config bad"]);
+    let changes = [
+        (resource(ResourceType::Broker, "2"), set("a", Some("1"))),
+        (resource(ResourceType::Topic, "t"), set("bad", None)),
+    ];
+    assert_eq!(
+        told(&s.admin.alter_configs(&changes, LONG, true).unwrap()),
+        ["Broker 2: ok", "Topic t: INVALID_CONFIG Unknown config bad"]
+    );
     let asked = s.asked();
-    assert!(asked.len() == 2 && asked.iter().all(|(_, r)| r.validate_only && r.resources.len() == 1));
+    assert!(
+        asked.len() == 2 && asked.iter().all(|(_, r)| r.validate_only && r.resources.len() == 1)
+    );
     let of_broker = asked.iter().find(|(_, r)| r.resources[0].resource_type == 4).unwrap();
     assert_eq!((of_broker.0, of_broker.1.resources[0].configs[0].value.as_deref()), (2, Some("1")));
 
     let s = script::<IncrementalAlterConfigsRequest>(1, |_, n, _, r| {
-        let row = |r: &incremental_alter_configs_request::AlterConfigsResource| changed::AlterConfigsResourceResponse {
-            resource_type: r.resource_type,
-            resource_name: r.resource_name.clone(),
-            error_code: if n == 0 { Code::NOT_CONTROLLER.get() } else { 0 },
-            ..Default::default()
+        let row = |r: &incremental_alter_configs_request::AlterConfigsResource| {
+            changed::AlterConfigsResourceResponse {
+                resource_type: r.resource_type,
+                resource_name: r.resource_name.clone(),
+                error_code: if n == 0 { Code::NOT_CONTROLLER.get() } else { 0 },
+                ..Default::default()
+            }
         };
-        Some(IncrementalAlterConfigsResponse { responses: r.resources.iter().map(row).collect(), ..Default::default() })
+        Some(IncrementalAlterConfigsResponse {
+            responses: r.resources.iter().map(row).collect(),
+            ..Default::default()
+        })
     });
-    let change = |name: &str, op, value: Option<&str>| ConfigChange { name: name.into(), op, value: value.map(str::to_owned) };
+    let change = |name: &str, op, value: Option<&str>| ConfigChange {
+        name: name.into(),
+        op,
+        value: value.map(str::to_owned),
+    };
     let changes = vec![change("a", AlterOp::Delete, None), change("b", AlterOp::Append, Some("x"))];
-    assert_eq!(told(&s.admin.incremental_alter_configs(&[(resource(ResourceType::Topic, "t"), changes)], LONG, false).unwrap()), ["Topic t: ok"]);
+    assert_eq!(
+        told(
+            &s.admin
+                .incremental_alter_configs(
+                    &[(resource(ResourceType::Topic, "t"), changes)],
+                    LONG,
+                    false
+                )
+                .unwrap()
+        ),
+        ["Topic t: ok"]
+    );
     let asked = s.asked();
     let configs = &asked[1].1.resources[0].configs;
     assert_eq!(asked.len(), 2);
@@ -502,7 +687,13 @@ fn configs_are_altered_where_they_live() {
 #[test]
 fn the_cluster_is_described_by_old_brokers_too() {
     let s = script::<DescribeClusterRequest>(2, |_, _, _, r| {
-        let brokers = [2, 1].map(|broker_id| DescribeClusterBroker { broker_id, host: "h".into(), port: 9, rack: text("r"), ..Default::default() });
+        let brokers = [2, 1].map(|broker_id| DescribeClusterBroker {
+            broker_id,
+            host: "h".into(),
+            port: 9,
+            rack: text("r"),
+            ..Default::default()
+        });
         assert!(r.include_cluster_authorized_operations && r.endpoint_type == 1);
         Some(DescribeClusterResponse {
             cluster_id: "id".into(),
@@ -514,12 +705,18 @@ fn the_cluster_is_described_by_old_brokers_too() {
     });
     let d = s.admin.describe_cluster(LONG).unwrap();
     assert_eq!((d.cluster_id.as_str(), d.controller_id, d.authorized_operations), ("id", 2, 6));
-    assert_eq!(d.brokers.iter().map(|b| (b.id, b.rack.as_deref())).collect::<Vec<_>>(), [(1, Some("r")), (2, Some("r"))]);
+    assert_eq!(
+        d.brokers.iter().map(|b| (b.id, b.rack.as_deref())).collect::<Vec<_>>(),
+        [(1, Some("r")), (2, Some("r"))]
+    );
 
     let f = fleet(2, |_, _, _, _| None);
     f.map.lock().lacking = Some(DescribeClusterRequest::API_KEY);
     let d = Admin::over(cluster(&f.first), "tests").describe_cluster(LONG).unwrap();
-    assert_eq!((d.cluster_id.as_str(), d.controller_id, d.brokers.len(), d.authorized_operations), ("c", 1, 2, i32::MIN));
+    assert_eq!(
+        (d.cluster_id.as_str(), d.controller_id, d.brokers.len(), d.authorized_operations),
+        ("c", 1, 2, i32::MIN)
+    );
 }
 
 // --- time ---
@@ -529,29 +726,53 @@ fn what_is_open_at_the_end_is_timed_out_with_what_was_waited_for() {
     // Nobody there.
     let a = Admin::over(cluster("embedded:nobody-is-here-either"), "tests");
     let e = a.create_topics(&[new_topic("a")], SHORT, false).unwrap_err();
-    assert!(e.code == Code::TIMED_OUT && e.message().contains("creating topics") && e.message().contains("nobody-is-here-either"), "{e}");
+    assert!(
+        e.code == Code::TIMED_OUT
+            && e.message().contains("creating topics")
+            && e.message().contains("nobody-is-here-either"),
+        "{e}"
+    );
 
     // A broker that never becomes the controller.
     let s = script::<CreateTopicsRequest>(1, |_, _, _, r| {
-        let code = |name: &str| if name == "b" { Code::INVALID_PARTITIONS } else { Code::NOT_CONTROLLER };
+        let code =
+            |name: &str| if name == "b" { Code::INVALID_PARTITIONS } else { Code::NOT_CONTROLLER };
         Some(created(r.topics.iter().map(|t| (t.name.clone(), code(&t.name), None))))
     });
     let rows = s.admin.create_topics(&[new_topic("a"), new_topic("b")], SHORT, false).unwrap();
-    assert_eq!(rows.iter().map(|r| r.1.as_ref().unwrap_err().code).collect::<Vec<_>>(), [Code::TIMED_OUT, Code::INVALID_PARTITIONS]);
+    assert_eq!(
+        rows.iter().map(|r| r.1.as_ref().unwrap_err().code).collect::<Vec<_>>(),
+        [Code::TIMED_OUT, Code::INVALID_PARTITIONS]
+    );
     assert!(rows[0].1.as_ref().unwrap_err().message().contains("Not controller"), "{rows:?}");
     assert!(s.asked().len() > 1);
 
     // One of two is silent: the other's answer is not lost.
     let s = script::<DescribeConfigsRequest>(2, |_, _, node, r| {
-        let row = |kind: i8, name: &str| DescribeConfigsResult { resource_type: kind, resource_name: name.into(), ..Default::default() };
+        let row = |kind: i8, name: &str| DescribeConfigsResult {
+            resource_type: kind,
+            resource_name: name.into(),
+            ..Default::default()
+        };
         let results = r.resources.iter().map(|r| row(r.resource_type, &r.resource_name)).collect();
         (node == 1).then(|| DescribeConfigsResponse { results, ..Default::default() })
     });
     let began = Instant::now();
-    let rows = s.admin.describe_configs(&[resource(ResourceType::Broker, "2"), resource(ResourceType::Broker, "1")], SHORT).unwrap();
+    let rows = s
+        .admin
+        .describe_configs(
+            &[resource(ResourceType::Broker, "2"), resource(ResourceType::Broker, "1")],
+            SHORT,
+        )
+        .unwrap();
     assert!(rows[1].1.is_ok());
     let e = rows[0].1.as_ref().unwrap_err();
-    assert!(e.code == Code::TIMED_OUT && e.message().contains("describing configs") && e.message().contains("no answer"), "{e}");
+    assert!(
+        e.code == Code::TIMED_OUT
+            && e.message().contains("describing configs")
+            && e.message().contains("no answer"),
+        "{e}"
+    );
     assert!(began.elapsed() < LONG / 2);
 }
 
@@ -566,12 +787,19 @@ fn an_answer_that_cannot_be_read_spoils_only_itself() {
             return Some(Bytes::from(garbage).into());
         }
         let r = DeleteGroupsRequest::decode(&mut Reader::new(body), h.api_version).unwrap();
-        let results = r.groups_names.iter().map(|id| DeletableGroupResult { group_id: id.clone(), error_code: 0 }).collect();
+        let results = r
+            .groups_names
+            .iter()
+            .map(|id| DeletableGroupResult { group_id: id.clone(), error_code: 0 })
+            .collect();
         Some(answer(h, &DeleteGroupsResponse { results, ..Default::default() }))
     });
     let a = Admin::over(cluster(&f.first), "tests");
     // What cannot be read is not repeated by itself, and does not spoil what comes after.
-    assert_eq!(told(&a.delete_groups(&["g"], LONG).unwrap())[0].split(' ').nth(1), Some("_BAD_MSG"));
+    assert_eq!(
+        told(&a.delete_groups(&["g"], LONG).unwrap())[0].split(' ').nth(1),
+        Some("_BAD_MSG")
+    );
     assert_eq!(told(&a.delete_groups(&["g"], LONG).unwrap()), ["g: ok"]);
 }
 
@@ -594,7 +822,13 @@ fn closing_cancels_what_is_under_way() {
     assert!(!s.admin.inner.cluster.is_closed(), "the connections are another client's");
     s.admin.close();
 
-    let own = Admin::new([("bootstrap.servers", s.fleet.first.as_str()), ("client.id", "me"), ("acks", "1"), ("group.id", "g")]).unwrap();
+    let own = Admin::new([
+        ("bootstrap.servers", s.fleet.first.as_str()),
+        ("client.id", "me"),
+        ("acks", "1"),
+        ("group.id", "g"),
+    ])
+    .unwrap();
     assert_eq!((own.client_id(), own.metadata(None, LONG).unwrap().brokers.len()), ("me", 1));
     own.close();
     assert!(own.inner.cluster.is_closed());

@@ -4,99 +4,166 @@ use super::call::{Call, all_failed, at_once, match_up, outcome, portions};
 use super::{ListedOffset, NewTopic, OffsetSpec, Outcomes};
 use crate::cluster::Target;
 use crate::offsets;
-use crate::types::{OFFSET_END, OFFSET_INVALID, TopicMetadata, TopicPartition, TopicPartitionOffset};
+use crate::types::{
+    OFFSET_END, OFFSET_INVALID, TopicMetadata, TopicPartition, TopicPartitionOffset,
+};
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use wellhead_base::limits::{ELEMENTS_ASKED_MAX, METADATA_RECORDS_PER_REQUEST_MAX};
 use wellhead_base::{Code, Error, Result, TopicId};
-use wellhead_wire::messages::create_partitions_request::{CreatePartitionsAssignment, CreatePartitionsTopic};
-use wellhead_wire::messages::create_topics_request::{CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig};
+use wellhead_wire::messages::create_partitions_request::{
+    CreatePartitionsAssignment, CreatePartitionsTopic,
+};
+use wellhead_wire::messages::create_topics_request::{
+    CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig,
+};
 use wellhead_wire::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
+use wellhead_wire::messages::delete_records_response::DeleteRecordsPartitionResult;
 use wellhead_wire::messages::delete_topics_request::DeleteTopicState;
 use wellhead_wire::messages::metadata_request::MetadataRequestTopic;
-use wellhead_wire::messages::{CreatePartitionsRequest, CreateTopicsRequest, DeleteRecordsRequest, DeleteTopicsRequest, MetadataRequest};
+use wellhead_wire::messages::{
+    CreatePartitionsRequest, CreateTopicsRequest, DeleteRecordsRequest, DeleteTopicsRequest,
+    MetadataRequest,
+};
 
 /// DeleteTopics identifies topics by name or id from this version on.
 const DELETE_BY_STATE: i16 = 6;
 
-/// What a topic without a number of partitions is taken to have, when requests are filled: the broker's default is not known.
+/// What a topic without a number of partitions is taken to have, when requests are filled: the
+/// broker's default is not known.
 const PARTITIONS_GUESSED: usize = 100;
 
-/// A topic as CreateTopics makes it: with as many partitions as one request may make. The rest is added.
+/// A topic as CreateTopics makes it: with as many partitions as one request may make. The rest is
+/// added.
 fn creatable(t: &NewTopic) -> CreatableTopic {
     let (given, most) = (!t.assignment.is_empty(), first_partitions(t));
     let assignments = t.assignment.iter().take(most).zip(0..);
-    let assignments = assignments.map(|(ids, partition_index)| CreatableReplicaAssignment { partition_index, broker_ids: ids.clone() });
+    let assignments = assignments.map(|(ids, partition_index)| CreatableReplicaAssignment {
+        partition_index,
+        broker_ids: ids.clone(),
+    });
     CreatableTopic {
         name: t.name.clone(),
         num_partitions: if given { -1 } else { t.partitions.min(most as i32) },
         replication_factor: if given { -1 } else { t.replication.try_into().unwrap_or(i16::MAX) },
         assignments: assignments.collect(),
-        configs: t.configs.iter().map(|(name, value)| CreatableTopicConfig { name: name.clone(), value: Some(value.clone()) }).collect(),
+        configs: t
+            .configs
+            .iter()
+            .map(|(name, value)| CreatableTopicConfig {
+                name: name.clone(),
+                value: Some(value.clone()),
+            })
+            .collect(),
     }
 }
-/// The controller writes a record for the topic, each setting and each partition, and takes no more than so many in one request.
+/// The controller writes a record for the topic, each setting and each partition, and takes no more
+/// than so many in one request.
 fn first_partitions(t: &NewTopic) -> usize {
     METADATA_RECORDS_PER_REQUEST_MAX.saturating_sub(1 + t.configs.len()).max(1)
 }
 /// How many partitions it is to have; None: the broker's default.
 fn total(t: &NewTopic) -> Option<usize> {
-    if t.assignment.is_empty() { usize::try_from(t.partitions).ok() } else { Some(t.assignment.len()) }
+    if t.assignment.is_empty() {
+        usize::try_from(t.partitions).ok()
+    } else {
+        Some(t.assignment.len())
+    }
 }
 
-pub(super) async fn create(mut call: Call, topics: Arc<[NewTopic]>, validate_only: bool) -> Result<Outcomes<()>> {
-    let records = |i: usize| 1 + topics[i].configs.len() + total(&topics[i]).unwrap_or(PARTITIONS_GUESSED);
+pub(super) async fn create(
+    mut call: Call,
+    topics: Arc<[NewTopic]>,
+    validate_only: bool,
+) -> Result<Outcomes<()>> {
+    let records =
+        |i: usize| 1 + topics[i].configs.len() + total(&topics[i]).unwrap_or(PARTITIONS_GUESSED);
     let mut made = call
-        .each_in_portions(topics.len(), (METADATA_RECORDS_PER_REQUEST_MAX, records), |call, open| {
-            let topics = topics.clone();
-            async move {
-                call.know_brokers().await?;
-                let make = |_| CreateTopicsRequest {
-                    topics: open.iter().map(|&i| creatable(&topics[i])).collect(),
-                    timeout_ms: call.left_ms(),
-                    validate_only,
-                };
-                let r = call.request(Target::Controller, make).await?;
-                let answers = r.topics.into_iter().map(|t| (t.name, outcome(t.error_code, t.error_message).map(|()| t.num_partitions)));
-                Ok(match_up(&open, |i| topics[i].name.clone(), answers))
-            }
-        })
+        .each_in_portions(
+            topics.len(),
+            (METADATA_RECORDS_PER_REQUEST_MAX, records),
+            |call, open| {
+                let topics = topics.clone();
+                async move {
+                    call.know_brokers().await?;
+                    let make = |_| CreateTopicsRequest {
+                        topics: open.iter().map(|&i| creatable(&topics[i])).collect(),
+                        timeout_ms: call.left_ms(),
+                        validate_only,
+                    };
+                    let r = call.request(Target::Controller, make).await?;
+                    let answers = r.topics.into_iter().map(|t| {
+                        (t.name, outcome(t.error_code, t.error_message).map(|()| t.num_partitions))
+                    });
+                    Ok(match_up(&open, |i| topics[i].name.clone(), answers))
+                }
+            },
+        )
         .await?;
     if !validate_only {
         for (t, made) in topics.iter().zip(&mut made) {
             let (first, Some(total)) = (first_partitions(t), total(t)) else { continue };
             if total > first && made.is_ok() {
                 let grown = grow(&mut call, &t.name, first, total, &t.assignment).await;
-                *made = grown
-                    .map(|()| total as i32)
-                    .map_err(|(have, e)| Error::new(e.code, format!("{} was created with {have} of {total} partitions: {}", t.name, e.message())));
+                *made = grown.map(|()| total as i32).map_err(|(have, e)| {
+                    Error::new(
+                        e.code,
+                        format!(
+                            "{} was created with {have} of {total} partitions: {}",
+                            t.name,
+                            e.message()
+                        ),
+                    )
+                });
             }
         }
         let count = |t: &NewTopic, told: i32| {
-            // Older brokers do not tell how many partitions there are; then it is what was asked for, or at least one.
+            // Older brokers do not tell how many partitions there are; then it is what was asked
+            // for, or at least one.
             if told > 0 { told as usize } else { total(t).unwrap_or(1).max(1) }
         };
-        let new = topics.iter().zip(&made).filter_map(|(t, m)| Some((t.name.clone(), count(t, *m.as_ref().ok()?))));
+        let new = topics
+            .iter()
+            .zip(&made)
+            .filter_map(|(t, m)| Some((t.name.clone(), count(t, *m.as_ref().ok()?))));
         wait_for_leaders(&mut call, new.collect()).await;
     }
     Ok(topics.iter().map(|t| t.name.clone()).zip(made.into_iter().map(|m| m.map(|_| ()))).collect())
 }
 
-/// Adds partitions from `have` to `total`, as many at once as a request may make. `replicas` are those of all partitions, or none. An error
-/// comes with the number that there is.
-async fn grow(call: &mut Call, name: &str, mut have: usize, total: usize, replicas: &[Vec<i32>]) -> Result<(), (usize, Error)> {
+/// Adds partitions from `have` to `total`, as many at once as a request may make. `replicas` are
+/// those of all partitions, or none. An error comes with the number that there is.
+async fn grow(
+    call: &mut Call,
+    name: &str,
+    mut have: usize,
+    total: usize,
+    replicas: &[Vec<i32>],
+) -> Result<(), (usize, Error)> {
     while have < total {
         let next = total.min(have + METADATA_RECORDS_PER_REQUEST_MAX);
-        let new = replicas.iter().take(next).skip(have).map(|ids| CreatePartitionsAssignment { broker_ids: ids.clone() });
+        let new = replicas
+            .iter()
+            .take(next)
+            .skip(have)
+            .map(|ids| CreatePartitionsAssignment { broker_ids: ids.clone() });
         let assignments = (!replicas.is_empty()).then(|| new.collect());
-        let topic = CreatePartitionsTopic { name: name.to_owned(), count: next as i32, assignments };
+        let topic =
+            CreatePartitionsTopic { name: name.to_owned(), count: next as i32, assignments };
         let done = call.one(|call| {
             let topic = topic.clone();
             async move {
-                let make = |_| CreatePartitionsRequest { topics: vec![topic], timeout_ms: call.left_ms(), validate_only: false };
+                let make = |_| CreatePartitionsRequest {
+                    topics: vec![topic],
+                    timeout_ms: call.left_ms(),
+                    validate_only: false,
+                };
                 let r = call.request(Target::Controller, make).await?;
                 let left_out = Error::new(Code::BAD_MSG, "the broker left it out of its answer");
-                r.results.into_iter().next().map_or(Err(left_out), |t| outcome(t.error_code, t.error_message))
+                r.results
+                    .into_iter()
+                    .next()
+                    .map_or(Err(left_out), |t| outcome(t.error_code, t.error_message))
             }
         });
         done.await.map_err(|e| (have, e))?;
@@ -105,20 +172,26 @@ async fn grow(call: &mut Call, name: &str, mut have: usize, total: usize, replic
     Ok(())
 }
 
-/// Waits until the metadata shows that many partitions of each topic, all with leaders, or until the call's time is up.
+/// Waits until the metadata shows that many partitions of each topic, all with leaders, or until
+/// the call's time is up.
 async fn wait_for_leaders(call: &mut Call, mut missing: Vec<(String, usize)>) {
     call.calm();
     while !missing.is_empty() {
         let names: Vec<&str> = missing.iter().map(|m| m.0.as_str()).collect();
         if let Ok(told) = call.learn(&names).await {
-            let topics: HashMap<&str, &TopicMetadata> = told.topics.iter().map(|t| (&*t.name, t)).collect();
+            let topics: HashMap<&str, &TopicMetadata> =
+                told.topics.iter().map(|t| (&*t.name, t)).collect();
             let shown = |name: &str, count: usize| {
                 let t = topics.get(name);
-                t.is_some_and(|t| t.partitions.len() >= count && t.partitions.iter().all(|p| p.leader >= 0 && p.error.is_none()))
+                t.is_some_and(|t| {
+                    t.partitions.len() >= count
+                        && t.partitions.iter().all(|p| p.leader >= 0 && p.error.is_none())
+                })
             };
             missing.retain(|(name, count)| !shown(name, *count));
         }
-        if !missing.is_empty() && call.again(Error::code(Code::LEADER_NOT_AVAILABLE)).await.is_err() {
+        if !missing.is_empty() && call.again(Error::code(Code::LEADER_NOT_AVAILABLE)).await.is_err()
+        {
             return;
         }
     }
@@ -132,16 +205,25 @@ pub(super) async fn delete(mut call: Call, topics: Arc<[String]>) -> Result<Outc
                 call.know_brokers().await?;
                 let names = || open.iter().map(|&i| topics[i].clone());
                 let make = |version| {
-                    let mut r = DeleteTopicsRequest { timeout_ms: call.left_ms(), ..Default::default() };
+                    let mut r =
+                        DeleteTopicsRequest { timeout_ms: call.left_ms(), ..Default::default() };
                     if version >= DELETE_BY_STATE {
-                        r.topics = names().map(|name| DeleteTopicState { name: Some(name), topic_id: TopicId::default() }).collect();
+                        r.topics = names()
+                            .map(|name| DeleteTopicState {
+                                name: Some(name),
+                                topic_id: TopicId::default(),
+                            })
+                            .collect();
                     } else {
                         r.topic_names = names().collect();
                     }
                     r
                 };
                 let r = call.request(Target::Controller, make).await?;
-                let answers = r.responses.into_iter().filter_map(|t| Some((t.name?, outcome(t.error_code, t.error_message))));
+                let answers = r
+                    .responses
+                    .into_iter()
+                    .filter_map(|t| Some((t.name?, outcome(t.error_code, t.error_message))));
                 Ok(match_up(&open, |i| topics[i].clone(), answers))
             }
         })
@@ -152,10 +234,15 @@ pub(super) async fn delete(mut call: Call, topics: Arc<[String]>) -> Result<Outc
 /// A topic, its new number of partitions, and the replicas of each new one or nothing.
 type MorePartitions = (String, i32, Vec<Vec<i32>>);
 
-pub(super) async fn add_partitions(mut call: Call, topics: Arc<[MorePartitions]>, validate_only: bool) -> Result<Outcomes<()>> {
-    // How many are new is not known before; those that may be too many for one request are added in steps.
-    let (small, large): (Vec<usize>, Vec<usize>) =
-        (0..topics.len()).partition(|&i| validate_only || topics[i].1 <= METADATA_RECORDS_PER_REQUEST_MAX as i32);
+pub(super) async fn add_partitions(
+    mut call: Call,
+    topics: Arc<[MorePartitions]>,
+    validate_only: bool,
+) -> Result<Outcomes<()>> {
+    // How many are new is not known before; those that may be too many for one request are added in
+    // steps.
+    let (small, large): (Vec<usize>, Vec<usize>) = (0..topics.len())
+        .partition(|&i| validate_only || topics[i].1 <= METADATA_RECORDS_PER_REQUEST_MAX as i32);
     let weight = |at: usize| topics[small[at]].1.max(1) as usize;
     let made = call
         .each_in_portions(small.len(), (METADATA_RECORDS_PER_REQUEST_MAX, weight), |call, open| {
@@ -164,13 +251,24 @@ pub(super) async fn add_partitions(mut call: Call, topics: Arc<[MorePartitions]>
                 call.know_brokers().await?;
                 let topic = |at: usize| {
                     let (name, count, replicas) = &topics[small[at]];
-                    let assignments = replicas.iter().map(|ids| CreatePartitionsAssignment { broker_ids: ids.clone() }).collect::<Vec<_>>();
-                    CreatePartitionsTopic { name: name.clone(), count: *count, assignments: Some(assignments).filter(|a| !a.is_empty()) }
+                    let assignments = replicas
+                        .iter()
+                        .map(|ids| CreatePartitionsAssignment { broker_ids: ids.clone() })
+                        .collect::<Vec<_>>();
+                    CreatePartitionsTopic {
+                        name: name.clone(),
+                        count: *count,
+                        assignments: Some(assignments).filter(|a| !a.is_empty()),
+                    }
                 };
-                let make =
-                    |_| CreatePartitionsRequest { topics: open.iter().map(|&at| topic(at)).collect(), timeout_ms: call.left_ms(), validate_only };
+                let make = |_| CreatePartitionsRequest {
+                    topics: open.iter().map(|&at| topic(at)).collect(),
+                    timeout_ms: call.left_ms(),
+                    validate_only,
+                };
                 let r = call.request(Target::Controller, make).await?;
-                let answers = r.results.into_iter().map(|t| (t.name, outcome(t.error_code, t.error_message)));
+                let answers =
+                    r.results.into_iter().map(|t| (t.name, outcome(t.error_code, t.error_message)));
                 Ok(match_up(&open, |at| topics[small[at]].0.clone(), answers))
             }
         })
@@ -180,10 +278,18 @@ pub(super) async fn add_partitions(mut call: Call, topics: Arc<[MorePartitions]>
         made.insert(i, add_many(&mut call, &topics[i]).await);
     }
     if !validate_only {
-        let new = topics.iter().enumerate().filter(|(i, _)| made[i].is_ok()).map(|(_, t)| (t.0.clone(), t.1.max(1) as usize));
+        let new = topics
+            .iter()
+            .enumerate()
+            .filter(|(i, _)| made[i].is_ok())
+            .map(|(_, t)| (t.0.clone(), t.1.max(1) as usize));
         wait_for_leaders(&mut call, new.collect()).await;
     }
-    Ok(topics.iter().enumerate().filter_map(|(i, t)| Some((t.0.clone(), made.remove(&i)?))).collect())
+    Ok(topics
+        .iter()
+        .enumerate()
+        .filter_map(|(i, t)| Some((t.0.clone(), made.remove(&i)?)))
+        .collect())
 }
 
 async fn add_many(call: &mut Call, (name, total, replicas): &MorePartitions) -> Result<()> {
@@ -195,10 +301,20 @@ async fn add_many(call: &mut Call, (name, total, replicas): &MorePartitions) -> 
         return grow(call, name, total.saturating_sub(1), total, &[]).await.map_err(|(_, e)| e);
     }
     // Replicas are named for the new ones alone.
-    let all: Vec<Vec<i32>> =
-        if replicas.is_empty() { Vec::new() } else { std::iter::repeat_n(Vec::new(), have).chain(replicas.iter().cloned()).collect() };
+    let all: Vec<Vec<i32>> = if replicas.is_empty() {
+        Vec::new()
+    } else {
+        std::iter::repeat_n(Vec::new(), have).chain(replicas.iter().cloned()).collect()
+    };
     grow(call, name, have, total, &all).await.map_err(|(now, e)| {
-        if now == have { e } else { Error::new(e.code, format!("{name} has {now} partitions now, not {total}: {}", e.message())) }
+        if now == have {
+            e
+        } else {
+            Error::new(
+                e.code,
+                format!("{name} has {now} partitions now, not {total}: {}", e.message()),
+            )
+        }
     })
 }
 
@@ -225,13 +341,19 @@ pub(super) async fn describe(mut call: Call, topics: Arc<[String]>) -> Result<Ve
         error: Some(Error::code(Code::UNKNOWN_TOPIC_OR_PART)),
     };
     let told: HashMap<&str, &TopicMetadata> = told.topics.iter().map(|t| (&*t.name, t)).collect();
-    Ok(topics.iter().map(|n| told.get(n.as_str()).map_or_else(|| left_out(n), |t| (*t).clone())).collect())
+    Ok(topics
+        .iter()
+        .map(|n| told.get(n.as_str()).map_or_else(|| left_out(n), |t| (*t).clone()))
+        .collect())
 }
 
 /// The first version of Metadata that tells what a client may do.
 const WITH_OPERATIONS: i16 = 8;
 
-pub(super) async fn operations(mut call: Call, topics: Arc<[String]>) -> Result<Vec<(String, i32)>> {
+pub(super) async fn operations(
+    mut call: Call,
+    topics: Arc<[String]>,
+) -> Result<Vec<(String, i32)>> {
     if topics.is_empty() {
         return Ok(Vec::new());
     }
@@ -239,7 +361,10 @@ pub(super) async fn operations(mut call: Call, topics: Arc<[String]>) -> Result<
         .one(|call| {
             let topics = topics.clone();
             async move {
-                let topic = |name: &String| MetadataRequestTopic { name: Some(name.clone()), ..MetadataRequestTopic::default() };
+                let topic = |name: &String| MetadataRequestTopic {
+                    name: Some(name.clone()),
+                    ..MetadataRequestTopic::default()
+                };
                 let ask = |version: i16| MetadataRequest {
                     topics: Some(topics.iter().map(topic).collect()),
                     // Older ones cannot be told.
@@ -251,7 +376,11 @@ pub(super) async fn operations(mut call: Call, topics: Arc<[String]>) -> Result<
             }
         })
         .await?;
-    let of: HashMap<String, i32> = told.topics.into_iter().filter_map(|t| Some((t.name?, t.topic_authorized_operations))).collect();
+    let of: HashMap<String, i32> = told
+        .topics
+        .into_iter()
+        .filter_map(|t| Some((t.name?, t.topic_authorized_operations)))
+        .collect();
     Ok(topics.iter().map(|t| (t.clone(), of.get(t).copied().unwrap_or(i32::MIN))).collect())
 }
 
@@ -259,9 +388,13 @@ pub(super) async fn operations(mut call: Call, topics: Arc<[String]>) -> Result<
 fn leader(call: &Call, topic: &str, partition: i32) -> Result<i32> {
     match call.cluster.with_cache(|c| c.leader(topic, partition)) {
         Some(p) if p.leader >= 0 => Ok(p.leader),
-        Some(_) => Err(Error::new(Code::LEADER_NOT_AVAILABLE, format!("{topic} [{partition}] has no leader"))),
+        Some(_) => Err(Error::new(
+            Code::LEADER_NOT_AVAILABLE,
+            format!("{topic} [{partition}] has no leader"),
+        )),
         None => {
-            let of_topic = call.cluster.topic(topic).map_or(Code::UNKNOWN_TOPIC_OR_PART, |t| t.error);
+            let of_topic =
+                call.cluster.topic(topic).map_or(Code::UNKNOWN_TOPIC_OR_PART, |t| t.error);
             let code = if of_topic.is_ok() { Code::UNKNOWN_TOPIC_OR_PART } else { of_topic };
             Err(Error::new(code, format!("{topic} [{partition}]: {}", code.description())))
         }
@@ -270,13 +403,24 @@ fn leader(call: &Call, topic: &str, partition: i32) -> Result<i32> {
 
 /// A broker that is no longer in the metadata may come back, or another becomes leader.
 fn of_leader(e: Error) -> Error {
-    if e.code == Code::UNKNOWN_BROKER { Error::new(Code::LEADER_NOT_AVAILABLE, e.message()) } else { e }
+    if e.code == Code::UNKNOWN_BROKER {
+        Error::new(Code::LEADER_NOT_AVAILABLE, e.message())
+    } else {
+        e
+    }
 }
 
-pub(super) async fn delete_records(mut call: Call, before: Arc<[TopicPartitionOffset]>) -> Result<Vec<TopicPartitionOffset>> {
+pub(super) async fn delete_records(
+    mut call: Call,
+    before: Arc<[TopicPartitionOffset]>,
+) -> Result<Vec<TopicPartitionOffset>> {
     // Everything: up to the high watermark, which is -1 in this request.
     if let Some(o) = before.iter().find(|o| o.offset < 0 && o.offset != OFFSET_END) {
-        return Err(Error::invalid_arg(format!("{}: delete before an offset of 0 or more, or before the end, not {}", o.tp(), o.offset)));
+        return Err(Error::invalid_arg(format!(
+            "{}: delete before an offset of 0 or more, or before the end, not {}",
+            o.tp(),
+            o.offset
+        )));
     }
     let firsts = call
         .each(before.len(), |call, open| {
@@ -296,7 +440,9 @@ pub(super) async fn delete_records(mut call: Call, before: Arc<[TopicPartitionOf
                 }
                 let asks = by_leader.into_iter().flat_map(|(node, items)| {
                     let (call, before) = (call.clone(), before.clone());
-                    portions(&items, ELEMENTS_ASKED_MAX, |_| 1).into_iter().map(move |items| delete_at(call.clone(), node, before.clone(), items))
+                    portions(&items, ELEMENTS_ASKED_MAX, |_| 1)
+                        .into_iter()
+                        .map(move |items| delete_at(call.clone(), node, before.clone(), items))
                 });
                 rows.extend(at_once(asks).await);
                 Ok(rows)
@@ -313,21 +459,35 @@ pub(super) async fn delete_records(mut call: Call, before: Arc<[TopicPartitionOf
     Ok(before.iter().zip(firsts).map(row).collect())
 }
 
-async fn delete_at(call: Call, node: i32, before: Arc<[TopicPartitionOffset]>, items: Vec<usize>) -> Vec<(usize, Result<i64>)> {
+async fn delete_at(
+    call: Call,
+    node: i32,
+    before: Arc<[TopicPartitionOffset]>,
+    items: Vec<usize>,
+) -> Vec<(usize, Result<i64>)> {
     let mut topics: BTreeMap<&str, Vec<DeleteRecordsPartition>> = BTreeMap::new();
     for &i in &items {
         let o = &before[i];
-        topics.entry(&o.topic).or_default().push(DeleteRecordsPartition { partition_index: o.partition, offset: o.offset });
+        topics
+            .entry(&o.topic)
+            .or_default()
+            .push(DeleteRecordsPartition { partition_index: o.partition, offset: o.offset });
     }
-    let topics = topics.into_iter().map(|(name, partitions)| DeleteRecordsTopic { name: name.to_owned(), partitions }).collect();
+    let topics = topics
+        .into_iter()
+        .map(|(name, partitions)| DeleteRecordsTopic { name: name.to_owned(), partitions })
+        .collect();
     let request = DeleteRecordsRequest { topics, timeout_ms: call.left_ms() };
     match call.request(Target::Node(node), |_| request).await {
         Ok(r) => {
-            let of_topic = |name: &str, p: &_| {
-                let p: &wellhead_wire::messages::delete_records_response::DeleteRecordsPartitionResult = p;
-                ((name.to_owned(), p.partition_index), outcome(p.error_code, None).map(|()| p.low_watermark))
+            let of_topic = |name: &str, p: &DeleteRecordsPartitionResult| {
+                (
+                    (name.to_owned(), p.partition_index),
+                    outcome(p.error_code, None).map(|()| p.low_watermark),
+                )
             };
-            let answers = r.topics.iter().flat_map(|t| t.partitions.iter().map(|p| of_topic(&t.name, p)));
+            let answers =
+                r.topics.iter().flat_map(|t| t.partitions.iter().map(|p| of_topic(&t.name, p)));
             match_up(&items, |i| (before[i].topic.to_string(), before[i].partition), answers)
         }
         Err(e) => all_failed(&items, &of_leader(e)),
@@ -358,14 +518,21 @@ pub(super) async fn list_offsets(
                 names.sort_unstable();
                 names.dedup();
                 call.learn(&names).await?;
-                let asked: Vec<_> = open.iter().map(|&i| (specs[i].0.clone(), timestamp(specs[i].1))).collect();
+                let asked: Vec<_> =
+                    open.iter().map(|&i| (specs[i].0.clone(), timestamp(specs[i].1))).collect();
                 let timeout = call.left().min(call.cluster.cfg.request_timeout);
-                let rows = call.bounded(offsets::list(&call.cluster, &asked, read_committed, timeout)).await?;
+                let rows = call
+                    .bounded(offsets::list(&call.cluster, &asked, read_committed, timeout))
+                    .await?;
                 let answers = rows.into_iter().map(|(tp, listed)| (tp, listed.map_err(of_leader)));
                 Ok(match_up(&open, |i| specs[i].0.clone(), answers))
             }
         })
         .await?;
-    let public = |l: offsets::Listed| ListedOffset { offset: l.offset, timestamp: l.timestamp, leader_epoch: l.leader_epoch };
+    let public = |l: offsets::Listed| ListedOffset {
+        offset: l.offset,
+        timestamp: l.timestamp,
+        leader_epoch: l.leader_epoch,
+    };
     Ok(specs.iter().map(|s| s.0.clone()).zip(listed.into_iter().map(|l| l.map(public))).collect())
 }

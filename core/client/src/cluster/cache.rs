@@ -37,8 +37,8 @@ pub(crate) struct MetadataCache {
 }
 
 impl MetadataCache {
-    /// How a broker is reached that an answer from `from` named. An embedded broker that is alone is reached the way we came,
-    /// whatever address it tells to the outside.
+    /// How a broker is reached that an answer from `from` named. An embedded broker that is alone
+    /// is reached the way we came, whatever address it tells to the outside.
     fn address_of(from: &Address, host: &str, port: i32, alone: bool) -> Option<Address> {
         if alone && matches!(from, Address::Embedded(_)) {
             return Some(from.clone());
@@ -50,7 +50,13 @@ impl MetadataCache {
         Some(Address::Tcp { host: host.to_owned(), port })
     }
 
-    pub fn learn_brokers(&mut self, from: &Address, brokers: &[BrokerMetadata], controller: i32, cluster_id: Option<String>) {
+    pub fn learn_brokers(
+        &mut self,
+        from: &Address,
+        brokers: &[BrokerMetadata],
+        controller: i32,
+        cluster_id: Option<String>,
+    ) {
         self.version += 1;
         self.controller = controller;
         if cluster_id.is_some() {
@@ -58,8 +64,15 @@ impl MetadataCache {
         }
         // A broker that is starting may answer without any; then what was known stays.
         if !brokers.is_empty() {
-            self.brokers =
-                brokers.iter().filter_map(|b| Some((b.id, (Self::address_of(from, &b.host, b.port, brokers.len() == 1)?, b.clone())))).collect();
+            self.brokers = brokers
+                .iter()
+                .filter_map(|b| {
+                    Some((
+                        b.id,
+                        (Self::address_of(from, &b.host, b.port, brokers.len() == 1)?, b.clone()),
+                    ))
+                })
+                .collect();
         }
     }
 
@@ -69,11 +82,13 @@ impl MetadataCache {
             && !self.brokers.contains_key(&id)
             && let Some(a) = Self::address_of(from, host, port, false)
         {
-            self.brokers.insert(id, (a, BrokerMetadata { id, host: host.to_owned(), port, rack: None }));
+            self.brokers
+                .insert(id, (a, BrokerMetadata { id, host: host.to_owned(), port, rack: None }));
         }
     }
 
-    /// `asked`: the topics asked for; what of them is not in the answer is forgotten. None: all were asked for.
+    /// `asked`: the topics asked for; what of them is not in the answer is forgotten. None: all
+    /// were asked for.
     pub fn learn_topics(&mut self, asked: Option<&[&str]>, told: &[TopicMetadata], now_ms: i64) {
         self.version += 1;
         if asked.is_none() {
@@ -101,12 +116,14 @@ impl MetadataCache {
                 && let Some(b) = &before
                 && !b.partitions.is_empty()
             {
-                continue; // A passing trouble (leaders not elected) does not take away what is known.
+                // A passing trouble (leaders not elected) does not take away what is known.
+                continue;
             }
             if !t.id.is_zero() {
                 self.ids.insert(t.id, t.name.clone());
             }
-            let info = TopicInfo { name: t.name.clone(), id: t.id, error, partitions, told_ms: now_ms };
+            let info =
+                TopicInfo { name: t.name.clone(), id: t.id, error, partitions, told_ms: now_ms };
             self.topics.insert(t.name.clone(), Arc::new(info));
         }
     }
@@ -114,7 +131,9 @@ impl MetadataCache {
     /// A leader told by an answer to produce or fetch (KIP-951). Gives whether it was news.
     pub fn learn_leader(&mut self, topic: &str, partition: i32, leader: i32, epoch: i32) -> bool {
         let Some(info) = self.topics.get(topic) else { return false };
-        let Some(p) = usize::try_from(partition).ok().and_then(|i| info.partitions.get(i)) else { return false };
+        let Some(p) = usize::try_from(partition).ok().and_then(|i| info.partitions.get(i)) else {
+            return false;
+        };
         if leader < 0 || epoch <= p.leader_epoch || !self.brokers.contains_key(&leader) {
             return false;
         }

@@ -11,14 +11,19 @@ impl Cluster {
     /// A client's own figures, with what is known here.
     pub fn stats(&self, mut own: Stats) -> Stats {
         let now_ms = self.now_ms();
-        let mut topics: HashMap<Arc<str>, TopicStats> = own.topics.drain(..).map(|t| (t.topic.clone(), t)).collect();
+        let mut topics: HashMap<Arc<str>, TopicStats> =
+            own.topics.drain(..).map(|t| (t.topic.clone(), t)).collect();
         self.with_cache(|c| {
             own.topics_known = c.topics.len();
             for p in &mut own.partitions {
                 let leader = c.leader(&p.topic, p.partition);
-                (p.leader, p.leader_epoch) = leader.map_or((-1, -1), |l| (l.leader, l.leader_epoch));
+                (p.leader, p.leader_epoch) =
+                    leader.map_or((-1, -1), |l| (l.leader, l.leader_epoch));
                 if !topics.contains_key(&p.topic) {
-                    topics.insert(p.topic.clone(), TopicStats { topic: p.topic.clone(), ..TopicStats::default() });
+                    topics.insert(
+                        p.topic.clone(),
+                        TopicStats { topic: p.topic.clone(), ..TopicStats::default() },
+                    );
                 }
             }
             for t in topics.values_mut() {
@@ -41,15 +46,24 @@ impl Cluster {
         if quotas.is_empty() {
             return Vec::new();
         }
-        self.with_cache(|c| quotas.into_iter().map(|(a, ms)| Throttled { broker: a.to_string(), node: c.node_at(&a), ms }).collect())
+        self.with_cache(|c| {
+            quotas
+                .into_iter()
+                .map(|(a, ms)| Throttled { broker: a.to_string(), node: c.node_at(&a), ms })
+                .collect()
+        })
     }
 
     /// What went over the wire to each broker that was ever reached, by address.
     fn broker_stats(&self) -> Vec<BrokerStats> {
         let open = self.reach.standing();
-        let counters: Vec<_> = self.counters.lock().iter().map(|(a, c)| (a.clone(), c.clone())).collect();
+        let counters: Vec<_> =
+            self.counters.lock().iter().map(|(a, c)| (a.clone(), c.clone())).collect();
         let node = |a: &Address| self.cache.lock().node_at(a);
-        let mut out: Vec<_> = counters.into_iter().map(|(a, c)| c.look(a.to_string(), node(&a), open.contains(&a))).collect();
+        let mut out: Vec<_> = counters
+            .into_iter()
+            .map(|(a, c)| c.look(a.to_string(), node(&a), open.contains(&a)))
+            .collect();
         out.sort_by(|a, b| a.address.cmp(&b.address));
         out
     }

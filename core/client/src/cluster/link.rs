@@ -15,7 +15,8 @@ use wellhead_wire::headers::{decode_response, encode_request};
 use wellhead_wire::messages::{ApiVersionsRequest, ApiVersionsResponse};
 use wellhead_wire::{Api, ApiKey, Request};
 
-/// The newest ApiVersions that we speak; a broker that does not know it answers in version 0, with what it knows.
+/// The newest ApiVersions that we speak; a broker that does not know it answers in version 0, with
+/// what it knows.
 const API_VERSIONS: i16 = 4;
 
 /// What the broker serves: key, lowest and highest version, by key.
@@ -24,7 +25,8 @@ pub(crate) struct Versions(Vec<(i16, i16, i16)>);
 
 impl Versions {
     pub fn of(r: &ApiVersionsResponse) -> Versions {
-        let mut v: Vec<_> = r.api_keys.iter().map(|k| (k.api_key, k.min_version, k.max_version)).collect();
+        let mut v: Vec<_> =
+            r.api_keys.iter().map(|k| (k.api_key, k.min_version, k.max_version)).collect();
         v.sort_unstable();
         Versions(v)
     }
@@ -34,11 +36,19 @@ impl Versions {
     }
     pub fn newest_of(&self, key: i16, max: i16) -> Result<i16> {
         let api = Api::find(key).expect("requests have a key of the table");
-        let lacking = |what: String| Err(Error::new(Code::UNSUPPORTED_FEATURE, format!("the broker {what} {}", api.name)));
-        let Ok(i) = self.0.binary_search_by_key(&key, |v| v.0) else { return lacking("does not serve".into()) };
+        let lacking = |what: String| {
+            Err(Error::new(Code::UNSUPPORTED_FEATURE, format!("the broker {what} {}", api.name)))
+        };
+        let Ok(i) = self.0.binary_search_by_key(&key, |v| v.0) else {
+            return lacking("does not serve".into());
+        };
         let (_, low, high) = self.0[i];
         let newest = api.max.min(high).min(max);
-        if newest < low.max(api.clients_from) { lacking(format!("serves only versions {low} to {high} of")) } else { Ok(newest) }
+        if newest < low.max(api.clients_from) {
+            lacking(format!("serves only versions {low} to {high} of"))
+        } else {
+            Ok(newest)
+        }
     }
 }
 
@@ -62,8 +72,8 @@ fn login_due(lifetime: Duration) -> Instant {
     Instant::now() + lifetime.mul_f64(0.85)
 }
 
-/// Whether a broker answers at once and makes the client wait afterwards: the first version of each API in which it does. Before, it
-/// has waited itself.
+/// Whether a broker answers at once and makes the client wait afterwards: the first version of each
+/// API in which it does. Before, it has waited itself.
 fn waits_afterwards(api: ApiKey, version: i16) -> bool {
     let first = match api {
         ApiKey::Fetch => 8,
@@ -111,64 +121,109 @@ impl Link {
             let mut version = API_VERSIONS;
             loop {
                 let request = ApiVersionsRequest {
-                    client_software_name: if version >= 3 { "wellhead".into() } else { String::new() },
-                    client_software_version: if version >= 3 { env!("CARGO_PKG_VERSION").into() } else { String::new() },
+                    client_software_name: if version >= 3 {
+                        "wellhead".into()
+                    } else {
+                        String::new()
+                    },
+                    client_software_version: if version >= 3 {
+                        env!("CARGO_PKG_VERSION").into()
+                    } else {
+                        String::new()
+                    },
                 };
                 let bad = |e: String| NetError::BadFrame(format!("ApiVersions: {e}"));
-                let frame =
-                    encode_request(&request, version, cluster.correlation_id(), Some(&cluster.cfg.client_id)).map_err(|e| bad(e.to_string()))?;
+                let frame = encode_request(
+                    &request,
+                    version,
+                    cluster.correlation_id(),
+                    Some(&cluster.cfg.client_id),
+                )
+                .map_err(|e| bad(e.to_string()))?;
                 let bytes = conn.call(vec![frame]).await?;
-                let refused = bytes.get(4..6) == Some(&Code::UNSUPPORTED_VERSION.get().to_be_bytes()[..]);
+                let refused =
+                    bytes.get(4..6) == Some(&Code::UNSUPPORTED_VERSION.get().to_be_bytes()[..]);
                 if refused && version > 0 {
-                    // Kafka says in version 0 what it knows; others answer in a form of their own, then the next lower ones are tried.
+                    // Kafka says in version 0 what it knows; others answer in a form of their own,
+                    // then the next lower ones are tried.
                     let told = decode_response::<ApiVersionsResponse>(&bytes, 0).ok();
-                    let known = told.and_then(|(_, r)| Versions::of(&r).newest::<ApiVersionsRequest>(version - 1).ok());
+                    let known = told.and_then(|(_, r)| {
+                        Versions::of(&r).newest::<ApiVersionsRequest>(version - 1).ok()
+                    });
                     version = known.unwrap_or(if version > 3 { 3 } else { 0 });
                     continue;
                 }
-                let (_, r): (_, ApiVersionsResponse) = decode_response(&bytes, version).map_err(|e| bad(e.to_string()))?;
+                let (_, r): (_, ApiVersionsResponse) =
+                    decode_response(&bytes, version).map_err(|e| bad(e.to_string()))?;
                 if r.error_code != 0 {
                     return Err(bad(Code(r.error_code).to_string()));
                 }
-                if let Some(k) = r.api_keys.iter().find(|k| k.min_version < 0 || k.min_version > k.max_version) {
+                if let Some(k) =
+                    r.api_keys.iter().find(|k| k.min_version < 0 || k.min_version > k.max_version)
+                {
                     // It would be believed for as long as the connection lasts.
-                    return Err(bad(format!("versions {} to {} of API {}", k.min_version, k.max_version, k.api_key)));
+                    return Err(bad(format!(
+                        "versions {} to {} of API {}",
+                        k.min_version, k.max_version, k.api_key
+                    )));
                 }
                 return Ok(Versions::of(&r));
             }
         };
         let introduced = async {
             let versions = ask.await?;
-            if let Some(login) = cluster.cfg.login.as_ref().filter(|_| !matches!(address, Address::Embedded(_))) {
-                let lifetime = login.run(&conn, &cluster.cfg.client_id, || cluster.correlation_id()).await?;
+            if let Some(login) =
+                cluster.cfg.login.as_ref().filter(|_| !matches!(address, Address::Embedded(_)))
+            {
+                let lifetime =
+                    login.run(&conn, &cluster.cfg.client_id, || cluster.correlation_id()).await?;
                 return Ok((versions, lifetime.map(login_due)));
             }
             Ok::<_, NetError>((versions, None))
         };
-        let (versions, due) = tokio::time::timeout(cluster.cfg.connect.setup_timeout, introduced).await.map_err(|_| NetError::Timeout)??;
+        let (versions, due) = tokio::time::timeout(cluster.cfg.connect.setup_timeout, introduced)
+            .await
+            .map_err(|_| NetError::Timeout)??;
         let counters = cluster.counters(address);
         counters.connected();
         let (address, identity) = (address.clone(), cluster.cfg.identity.clone());
-        let unheard = AtomicBool::new(cluster.cfg.login.is_none() && !matches!(address, Address::Embedded(_)));
-        Ok(Link { conn, versions, address, counters, identity, unheard, muted_until: Mutex::default(), login_due: Mutex::new(due) })
+        let unheard = AtomicBool::new(
+            cluster.cfg.login.is_none() && !matches!(address, Address::Embedded(_)),
+        );
+        Ok(Link {
+            conn,
+            versions,
+            address,
+            counters,
+            identity,
+            unheard,
+            muted_until: Mutex::default(),
+            login_due: Mutex::new(due),
+        })
     }
 
     /// In how long the next login is due; None: this one does not end.
     pub fn login_due(&self) -> Option<Duration> {
         self.login_due.lock().map(|due| due.saturating_duration_since(Instant::now()))
     }
-    /// Logs in again on the same connection when that is due, once all that is under way is answered. An error: the broker may know this
-    /// client no more.
+    /// Logs in again on the same connection when that is due, once all that is under way is
+    /// answered. An error: the broker may know this client no more.
     pub async fn stay_known(&self, cluster: &Cluster) -> Result<(), NetError> {
         const LOOK: Duration = Duration::from_millis(2);
-        let Some(login) = cluster.cfg.login.as_ref().filter(|_| self.login_due() == Some(Duration::ZERO)) else { return Ok(()) };
+        let Some(login) =
+            cluster.cfg.login.as_ref().filter(|_| self.login_due() == Some(Duration::ZERO))
+        else {
+            return Ok(());
+        };
         let again = async {
             while self.conn.under_way() > 0 {
                 tokio::time::sleep(LOOK).await;
             }
             login.run(&self.conn, &cluster.cfg.client_id, || cluster.correlation_id()).await
         };
-        let lifetime = tokio::time::timeout(cluster.cfg.connect.setup_timeout, again).await.map_err(|_| NetError::Timeout)??;
+        let lifetime = tokio::time::timeout(cluster.cfg.connect.setup_timeout, again)
+            .await
+            .map_err(|_| NetError::Timeout)??;
         *self.login_due.lock() = lifetime.map(login_due);
         tracing::debug!(broker = %self.address, "logged in again");
         Ok(())
@@ -201,8 +256,12 @@ impl Link {
         }
     }
 
-    /// Queues a request here and now, and counts it and its answer. The connection says what `parts` are.
-    pub fn call(&self, parts: Vec<Bytes>) -> impl Future<Output = Result<Bytes, NetError>> + Send + 'static {
+    /// Queues a request here and now, and counts it and its answer. The connection says what
+    /// `parts` are.
+    pub fn call(
+        &self,
+        parts: Vec<Bytes>,
+    ) -> impl Future<Output = Result<Bytes, NetError>> + Send + 'static {
         let waits = self.counters.waits(self.sent(&parts));
         let answer = self.conn.call(parts);
         async move {
@@ -220,11 +279,17 @@ impl Link {
         self.conn.cast(parts)
     }
     fn sent(&self, parts: &[Bytes]) -> Instant {
-        self.counters.sent(parts.first().map_or(&[], |p| &p[..]), parts.iter().map(Bytes::len).sum())
+        self.counters
+            .sent(parts.first().map_or(&[], |p| &p[..]), parts.iter().map(Bytes::len).sum())
     }
 
-    /// Waits for an answer. No answer in time ends the connection: what comes later would hold up what is asked next.
-    pub async fn answer(&self, timeout: Duration, answer: impl Future<Output = Result<Bytes, NetError>>) -> Result<Bytes> {
+    /// Waits for an answer. No answer in time ends the connection: what comes later would hold up
+    /// what is asked next.
+    pub async fn answer(
+        &self,
+        timeout: Duration,
+        answer: impl Future<Output = Result<Bytes, NetError>>,
+    ) -> Result<Bytes> {
         match tokio::time::timeout(timeout, answer).await {
             Ok(Ok(bytes)) => {
                 self.unheard.store(false, Ordering::Relaxed);
@@ -233,14 +298,20 @@ impl Link {
             Ok(Err(NetError::Closed)) if self.unheard.load(Ordering::Relaxed) => Err(Error::new(
                 Code::TRANSPORT,
                 format!(
-                    "{}: the connection was closed at its first question: the broker may want a login (security.protocol=sasl_plaintext or sasl_ssl)",
+                    "{}: the connection was closed at its first question: the broker may want a \
+                     login (security.protocol=sasl_plaintext or sasl_ssl)",
                     self.address
                 ),
             )),
-            Ok(Err(e)) => Err(Error::new(super::transport_code(&e), format!("{}: {e}", self.address))),
+            Ok(Err(e)) => {
+                Err(Error::new(super::transport_code(&e), format!("{}: {e}", self.address)))
+            }
             Err(_) => {
                 self.conn.close();
-                Err(Error::new(Code::TIMED_OUT, format!("{}: no answer within {} ms", self.address, timeout.as_millis())))
+                Err(Error::new(
+                    Code::TIMED_OUT,
+                    format!("{}: no answer within {} ms", self.address, timeout.as_millis()),
+                ))
             }
         }
     }

@@ -1,7 +1,9 @@
-//! What a client knows of its cluster, and how it asks: bootstrap, one connection per broker and class of requests, version
-//! negotiation, the metadata cache, coordinators. Shared by producer, consumer and admin.
+//! What a client knows of its cluster, and how it asks: bootstrap, one connection per broker and
+//! class of requests, version negotiation, the metadata cache, coordinators. Shared by producer,
+//! consumer and admin.
 //!
-//! Does not own: how a broker is reached (`reach`), which request to send when, and what to retry (the callers).
+//! Does not own: how a broker is reached (`reach`), which request to send when, and what to retry
+//! (the callers).
 //!
 //! Invariants:
 //! - A version is one that both sides know, and the newest such.
@@ -55,8 +57,8 @@ pub(crate) enum Target {
 /// After so long without an answer of a coordinator the others are asked whether it still is one.
 const COORDINATOR_SILENCE: Duration = Duration::from_secs(3);
 
-/// Requests that may keep a connection waiting have one of their own, so that none waits behind another: a broker may answer the
-/// requests of one connection one after the other.
+/// Requests that may keep a connection waiting have one of their own, so that none waits behind
+/// another: a broker may answer the requests of one connection one after the other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Class {
     Control,
@@ -66,7 +68,8 @@ pub(crate) enum Class {
     FetchAside,
     /// Heartbeat, OffsetCommit, OffsetFetch, LeaveGroup.
     Group,
-    /// JoinGroup and SyncGroup, which wait for other members: commits and the goodbye must not wait behind them.
+    /// JoinGroup and SyncGroup, which wait for other members: commits and the goodbye must not wait
+    /// behind them.
     Join,
 }
 
@@ -112,20 +115,29 @@ impl Cluster {
         }))
     }
 
-    /// Fails in a child of a fork: the tasks of this client run in the parent alone. Costs next to nothing.
+    /// Fails in a child of a fork: the tasks of this client run in the parent alone. Costs next to
+    /// nothing.
     pub fn here(&self) -> Result<()> {
         Ok(wellhead_net::born_here(self.born)?)
     }
 
     /// Runs a task of this client; what it has to say is said in the client's name.
-    pub fn spawn<T: Send + 'static>(&self, work: impl Future<Output = T> + Send + 'static) -> JoinHandle<T> {
+    pub fn spawn<T: Send + 'static>(
+        &self,
+        work: impl Future<Output = T> + Send + 'static,
+    ) -> JoinHandle<T> {
         self.handle.spawn(self.speaker.says(work))
     }
 
-    /// Runs `work` on the runtime and blocks this thread for its end, which is an error `TIMED_OUT` after `timeout`. May be
-    /// called from anywhere but a task of the runtime itself. Closing the cluster ends it with DESTROY, however long it may take:
-    /// a thread must not wait for an answer that nobody fetches any more.
-    pub fn block_on<T: Send + 'static>(&self, timeout: Duration, work: impl Future<Output = Result<T>> + Send + 'static) -> Result<T> {
+    /// Runs `work` on the runtime and blocks this thread for its end, which is an error `TIMED_OUT`
+    /// after `timeout`. May be called from anywhere but a task of the runtime itself. Closing the
+    /// cluster ends it with DESTROY, however long it may take: a thread must not wait for an answer
+    /// that nobody fetches any more.
+    pub fn block_on<T: Send + 'static>(
+        &self,
+        timeout: Duration,
+        work: impl Future<Output = Result<T>> + Send + 'static,
+    ) -> Result<T> {
         self.wait_for(timeout, Box::pin(async { work.await.map(Erased::new) })).map(Erased::take)
     }
     fn wait_for(&self, timeout: Duration, work: Work<'static, Result<Erased>>) -> Result<Erased> {
@@ -133,13 +145,16 @@ impl Cluster {
         let (tx, rx) = std::sync::mpsc::sync_channel(1);
         let mut closed = self.closed.subscribe();
         self.spawn(async move {
+            let timeout = timeout.min(Duration::from_secs(86_400));
             let done = tokio::select! {
                 biased;
-                r = tokio::time::timeout(timeout.min(Duration::from_secs(86_400)), work) => match r {
+                r = tokio::time::timeout(timeout, work) => match r {
                     Ok(r) => r,
                     Err(_) => Err(Error::code(Code::TIMED_OUT)),
                 },
-                _ = closed.wait_for(|c| *c) => Err(Error::new(Code::DESTROY, "the client was closed")),
+                _ = closed.wait_for(|c| *c) => {
+                    Err(Error::new(Code::DESTROY, "the client was closed"))
+                }
             };
             let _ = tx.send(done);
         });
@@ -148,7 +163,10 @@ impl Cluster {
 
     /// Runs a call that blocks on a thread made for that, so that who awaits it holds none. It goes
     /// on when nobody awaits it any more.
-    pub async fn aside<T: Send + 'static>(&self, call: impl FnOnce() -> T + Send + 'static) -> Result<T> {
+    pub async fn aside<T: Send + 'static>(
+        &self,
+        call: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T> {
         self.here()?;
         let call: Box<dyn FnOnce() -> Erased + Send> = Box::new(|| Erased::new(call()));
         let done = self.handle.spawn_blocking(call).await.map(Erased::take);
@@ -186,15 +204,23 @@ impl Cluster {
 
     // --- requests ---
 
-    /// Sends one request and gives its answer, in the newest version that both sides know. One attempt; a failure of the transport
-    /// is TRANSPORT or RESOLVE, no answer in time TIMED_OUT, an API that the broker lacks UNSUPPORTED_FEATURE.
-    pub async fn call<R: Request>(&self, target: Target, class: Class, timeout: Duration, request: &R) -> Result<R::Response> {
+    /// Sends one request and gives its answer, in the newest version that both sides know. One
+    /// attempt; a failure of the transport is TRANSPORT or RESOLVE, no answer in time TIMED_OUT, an
+    /// API that the broker lacks UNSUPPORTED_FEATURE.
+    pub async fn call<R: Request>(
+        &self,
+        target: Target,
+        class: Class,
+        timeout: Duration,
+        request: &R,
+    ) -> Result<R::Response> {
         let link = self.link(target, class).await?;
         let version = link.versions.newest::<R>(i16::MAX)?;
         self.call_on(&link, version, timeout, request).await.map(|(_, r)| r)
     }
 
-    /// As `call`, for requests whose fields depend on the version, which is at most `version_max`. Also gives the version.
+    /// As `call`, for requests whose fields depend on the version, which is at most `version_max`.
+    /// Also gives the version.
     pub async fn call_with<R: Request>(
         &self,
         target: Target,
@@ -208,9 +234,13 @@ impl Cluster {
         self.call_on(&link, version, timeout, &make(version)).await
     }
 
-    /// Asks any broker what all of them know, in one attempt. Who keeps silent is not waited for alone:
-    /// the next one is asked beside it, and is the first to be asked from then on.
-    pub async fn call_any<R: Request>(&self, timeout: Duration, make: impl Fn(i16) -> R + Sync) -> Result<(Arc<Link>, R::Response)> {
+    /// Asks any broker what all of them know, in one attempt. Who keeps silent is not waited for
+    /// alone: the next one is asked beside it, and is the first to be asked from then on.
+    pub async fn call_any<R: Request>(
+        &self,
+        timeout: Duration,
+        make: impl Fn(i16) -> R + Sync,
+    ) -> Result<(Arc<Link>, R::Response)> {
         let make = &make;
         let ask = |link: Arc<Link>| async move {
             let version = link.versions.newest::<R>(i16::MAX)?;
@@ -244,42 +274,60 @@ impl Cluster {
     }
 
     /// As `call`, on a connection and in a version already chosen.
-    pub async fn call_on<R: Request>(&self, link: &Link, version: i16, timeout: Duration, request: &R) -> Result<(i16, R::Response)> {
+    pub async fn call_on<R: Request>(
+        &self,
+        link: &Link,
+        version: i16,
+        timeout: Duration,
+        request: &R,
+    ) -> Result<(i16, R::Response)> {
         let id = self.correlation_id();
-        let frame = wellhead_wire::headers::encode_request(request, version, id, Some(&self.cfg.client_id))
-            .map_err(|e| Error::new(Code::UNSUPPORTED_FEATURE, format!("{}: {e}", R::NAME)))?;
+        let frame =
+            wellhead_wire::headers::encode_request(request, version, id, Some(&self.cfg.client_id))
+                .map_err(|e| Error::new(Code::UNSUPPORTED_FEATURE, format!("{}: {e}", R::NAME)))?;
         link.calm().await;
         let bytes = link.answer(timeout, link.call(vec![frame])).await?;
-        let (_, response) = wellhead_wire::headers::decode_response::<R::Response>(&bytes, version).map_err(|e| link.broken(R::NAME, &e))?;
+        let (_, response) = wellhead_wire::headers::decode_response::<R::Response>(&bytes, version)
+            .map_err(|e| link.broken(R::NAME, &e))?;
         link.throttled(R::API_KEY, version, response.throttle_ms());
         Ok((version, response))
     }
 
     // --- metadata ---
 
-    /// Asks any broker about topics (None: all), updates the cache and gives the answer. `create`: a topic that does not exist
-    /// may be made. Tries again until `timeout`.
-    pub async fn metadata(&self, topics: Option<&[&str]>, create: bool, timeout: Duration) -> Result<Metadata> {
+    /// Asks any broker about topics (None: all), updates the cache and gives the answer. `create`:
+    /// a topic that does not exist may be made. Tries again until `timeout`.
+    pub async fn metadata(
+        &self,
+        topics: Option<&[&str]>,
+        create: bool,
+        timeout: Duration,
+    ) -> Result<Metadata> {
         let deadline = self.now_ms() + timeout.as_millis().min(86_400_000) as i64;
         let mut failures = 0;
         let mut refused = None;
         loop {
             let left = deadline - self.now_ms();
-            let once = self.metadata_once(topics, create, Duration::from_millis(left.max(1) as u64));
-            let outcome = match tokio::time::timeout(Duration::from_millis(left.max(1) as u64), once).await {
-                Ok(r) => r,
-                Err(_) => Err(Error::code(Code::TIMED_OUT)),
-            };
+            let once =
+                self.metadata_once(topics, create, Duration::from_millis(left.max(1) as u64));
+            let outcome =
+                match tokio::time::timeout(Duration::from_millis(left.max(1) as u64), once).await {
+                    Ok(r) => r,
+                    Err(_) => Err(Error::code(Code::TIMED_OUT)),
+                };
             match outcome {
                 Ok(m) => return Ok(m),
                 Err(e) => {
                     failures += 1;
-                    // That the last try was still under way at the end says less than why others failed.
-                    let e = if e.code == Code::TIMED_OUT { refused.clone().unwrap_or(e) } else { e };
-                    refused = Some(e.clone()).filter(|e| matches!(e.code, Code::AUTHENTICATION | Code::SSL));
+                    // That the last try was still under way at the end says less than why others
+                    // failed.
+                    let e =
+                        if e.code == Code::TIMED_OUT { refused.clone().unwrap_or(e) } else { e };
+                    refused = Some(e.clone())
+                        .filter(|e| matches!(e.code, Code::AUTHENTICATION | Code::SSL));
                     let pause = self.cfg.retry_backoff.after(failures) as i64;
-                    // A user who was just made may not be known everywhere yet, and a broker that starts may end a handshake. What such an
-                    // error asks for it names.
+                    // A user who was just made may not be known everywhere yet, and a broker that
+                    // starts may end a handshake. What such an error asks for it names.
                     let stranger = match e.code {
                         Code::AUTHENTICATION => failures > 1,
                         _ => failures > 3 && e.message().contains("security.protocol"),
@@ -297,13 +345,19 @@ impl Cluster {
         }
     }
 
-    /// A client without bootstrap.servers fails a question with the code that librdkafka gives for it, so that programs that know this
-    /// code go on as they did there; but at once, and with a text that says why.
+    /// A client without bootstrap.servers fails a question with the code that librdkafka gives for
+    /// it, so that programs that know this code go on as they did there; but at once, and with a
+    /// text that says why.
     pub fn without_bootstrap(&self, e: Error, code: Code) -> Error {
-        if e.code == Code::INVALID_ARG && self.cfg.bootstrap.is_empty() { Error::new(code, e.message()) } else { e }
+        if e.code == Code::INVALID_ARG && self.cfg.bootstrap.is_empty() {
+            Error::new(code, e.message())
+        } else {
+            e
+        }
     }
 
-    /// A question that no broker was reached for in time fails as it does with librdkafka: the way to the brokers is what is wrong.
+    /// A question that no broker was reached for in time fails as it does with librdkafka: the way
+    /// to the brokers is what is wrong.
     pub fn out_of_reach(&self, e: Error) -> Error {
         let reached = e.code != Code::TIMED_OUT || !self.reach.standing().is_empty();
         if reached { e } else { Error::new(Code::TRANSPORT, "no broker has answered in time") }
@@ -314,7 +368,12 @@ impl Cluster {
     }
 
     /// One attempt of `metadata`, in as many requests as the names need.
-    pub async fn metadata_once(&self, topics: Option<&[&str]>, create: bool, timeout: Duration) -> Result<Metadata> {
+    pub async fn metadata_once(
+        &self,
+        topics: Option<&[&str]>,
+        create: bool,
+        timeout: Duration,
+    ) -> Result<Metadata> {
         let Some(names) = topics.filter(|names| names.len() > ELEMENTS_ASKED_MAX) else {
             return self.metadata_portion(topics, create, timeout).await;
         };
@@ -326,8 +385,18 @@ impl Cluster {
         }
         Ok(all)
     }
-    async fn metadata_portion(&self, topics: Option<&[&str]>, create: bool, timeout: Duration) -> Result<Metadata> {
-        let named = |names: &[&str]| names.iter().map(|n| MetadataRequestTopic { name: Some((*n).to_owned()), ..Default::default() }).collect();
+    async fn metadata_portion(
+        &self,
+        topics: Option<&[&str]>,
+        create: bool,
+        timeout: Duration,
+    ) -> Result<Metadata> {
+        let named = |names: &[&str]| {
+            names
+                .iter()
+                .map(|n| MetadataRequestTopic { name: Some((*n).to_owned()), ..Default::default() })
+                .collect()
+        };
         let request = |version| MetadataRequest {
             topics: match topics {
                 Some(names) => Some(named(names)),
@@ -337,9 +406,14 @@ impl Cluster {
             allow_auto_topic_creation: create || version < 4,
             ..Default::default()
         };
-        let (link, response) = self.call_any(timeout.min(self.cfg.request_timeout), request).await?;
+        let (link, response) =
+            self.call_any(timeout.min(self.cfg.request_timeout), request).await?;
         if response.brokers.len() > CLUSTER_BROKERS_MAX {
-            let message = format!("{}: a cluster of {} brokers; at most {CLUSTER_BROKERS_MAX} are believed", link.address, response.brokers.len());
+            let message = format!(
+                "{}: a cluster of {} brokers; at most {CLUSTER_BROKERS_MAX} are believed",
+                link.address,
+                response.brokers.len()
+            );
             return Err(Error::new(Code::BAD_MSG, message));
         }
         let m = self.learn(&link, topics, response);
@@ -348,8 +422,11 @@ impl Cluster {
 
     /// Takes an answer into the cache.
     fn learn(&self, link: &Link, asked: Option<&[&str]>, r: MetadataResponse) -> Metadata {
-        let brokers: Vec<BrokerMetadata> =
-            r.brokers.into_iter().map(|b| BrokerMetadata { id: b.node_id, host: b.host, port: b.port, rack: b.rack }).collect();
+        let brokers: Vec<BrokerMetadata> = r
+            .brokers
+            .into_iter()
+            .map(|b| BrokerMetadata { id: b.node_id, host: b.host, port: b.port, rack: b.rack })
+            .collect();
         let topics: Vec<TopicMetadata> = r
             .topics
             .into_iter()
@@ -367,7 +444,13 @@ impl Cluster {
                     })
                     .collect();
                 partitions.sort_by_key(|p| p.id);
-                Some(TopicMetadata { name: t.name?.into(), id: t.topic_id, internal: t.is_internal, partitions, error: error_of(t.error_code) })
+                Some(TopicMetadata {
+                    name: t.name?.into(),
+                    id: t.topic_id,
+                    internal: t.is_internal,
+                    partitions,
+                    error: error_of(t.error_code),
+                })
             })
             .collect();
         let (changed, new) = {
@@ -375,12 +458,25 @@ impl Cluster {
             let before = cache.addresses();
             cache.learn_brokers(&link.address, &brokers, r.controller_id, r.cluster_id.clone());
             cache.learn_topics(asked, &topics, self.now_ms());
-            (cache.version, cache.addresses().into_iter().filter(|a| !before.contains(a)).collect::<Vec<_>>())
+            (
+                cache.version,
+                cache.addresses().into_iter().filter(|a| !before.contains(a)).collect::<Vec<_>>(),
+            )
         };
         self.reach.named(&new);
         self.changed.send_replace(changed);
-        let me = brokers.iter().find(|b| self.cache.lock().address(b.id).as_ref() == Some(&link.address)).cloned().unwrap_or_default();
-        Metadata { cluster_id: r.cluster_id, controller_id: r.controller_id, brokers, topics, originating_broker: me }
+        let me = brokers
+            .iter()
+            .find(|b| self.cache.lock().address(b.id).as_ref() == Some(&link.address))
+            .cloned()
+            .unwrap_or_default();
+        Metadata {
+            cluster_id: r.cluster_id,
+            controller_id: r.controller_id,
+            brokers,
+            topics,
+            originating_broker: me,
+        }
     }
 
     /// A leader that an answer named; gives whether it was news.
@@ -406,12 +502,17 @@ impl Cluster {
     }
     async fn find_coordinator(&self, group: &str, timeout: Duration) -> Result<i32> {
         if self.cache.lock().addresses().is_empty() {
-            // The brokers are learned first, so that the coordinator has an address whatever way we came.
+            // The brokers are learned first, so that the coordinator has an address whatever way we
+            // came.
             self.metadata_once(Some(&[]), false, timeout).await?;
         }
         let request = |version| {
             if version >= 4 {
-                FindCoordinatorRequest { key_type: 0, coordinator_keys: vec![group.to_owned()], ..Default::default() }
+                FindCoordinatorRequest {
+                    key_type: 0,
+                    coordinator_keys: vec![group.to_owned()],
+                    ..Default::default()
+                }
             } else {
                 FindCoordinatorRequest { key: group.to_owned(), key_type: 0, ..Default::default() }
             }
@@ -431,17 +532,23 @@ impl Cluster {
         self.coordinators.lock().insert(group.to_owned(), node);
         Ok(node)
     }
-    /// An answer of the group's coordinator, waited for as long as it is that: one that stands still or is cut off cannot say that another
-    /// has its place.
-    pub async fn while_coordinates<T>(&self, group: &str, node: i32, answer: impl Future<Output = Result<T>>) -> Result<T> {
+    /// An answer of the group's coordinator, waited for as long as it is that: one that stands
+    /// still or is cut off cannot say that another has its place.
+    pub async fn while_coordinates<T>(
+        &self,
+        group: &str,
+        node: i32,
+        answer: impl Future<Output = Result<T>>,
+    ) -> Result<T> {
         let mut answer = std::pin::pin!(answer);
         loop {
             if let Ok(outcome) = tokio::time::timeout(COORDINATOR_SILENCE, &mut answer).await {
                 return outcome;
             }
+            let timeout = self.cfg.request_timeout;
             tokio::select! {
                 outcome = &mut answer => return outcome,
-                found = self.find_coordinator(group, self.cfg.request_timeout) => if found.is_ok_and(|n| n != node) {
+                found = self.find_coordinator(group, timeout) => if found.is_ok_and(|n| n != node) {
                     tracing::debug!(group, node, "another broker coordinates");
                     return Err(Error::code(Code::NOT_COORDINATOR));
                 }
@@ -463,7 +570,8 @@ pub(crate) fn error_of(code: i16) -> Option<Error> {
     (code != 0).then(|| Error::code(Code(code)))
 }
 
-/// Everything on the way to a broker is TRANSPORT, except what the user can mend: a name that does not resolve, a fork.
+/// Everything on the way to a broker is TRANSPORT, except what the user can mend: a name that does
+/// not resolve, a fork.
 fn transport_code(e: &NetError) -> Code {
     match e {
         NetError::Resolve { .. } => Code::RESOLVE,
@@ -482,7 +590,12 @@ impl Cluster {
         }
     }
     pub fn set_token(&self, token: Token) -> Result<()> {
-        let no = || Error::new(Code::STATE, "sasl.mechanisms of this client is not OAUTHBEARER: it shows no token");
+        let no = || {
+            Error::new(
+                Code::STATE,
+                "sasl.mechanisms of this client is not OAUTHBEARER: it shows no token",
+            )
+        };
         self.cfg.login.as_ref().ok_or_else(no)?.set_token(token)?.then_some(()).ok_or_else(no)
     }
 }

@@ -1,10 +1,11 @@
-//! How a client reaches its brokers: one connection for each address and class of requests, when an address is tried again, who is told
-//! of those that cannot be reached.
+//! How a client reaches its brokers: one connection for each address and class of requests, when an
+//! address is tried again, who is told of those that cannot be reached.
 //!
 //! Invariants:
-//! - An address that could not be reached is tried again only after its pause, whoever asks and whatever for.
-//! - Nobody waits for an address that its broker has left, nor for the pause of one that somebody else has reached meanwhile or that the
-//!   cluster names again.
+//! - An address that could not be reached is tried again only after its pause, whoever asks and
+//!   whatever for.
+//! - Nobody waits for an address that its broker has left, nor for the pause of one that somebody
+//!   else has reached meanwhile or that the cluster names again.
 
 use super::{Class, Cluster, Link, NO_BOOTSTRAP, Target, transport_code};
 use parking_lot::Mutex;
@@ -19,16 +20,18 @@ use tokio::sync::watch;
 use wellhead_base::{Code, Error, Result};
 use wellhead_net::{Address, NetError};
 
-/// While no broker can be reached at all, each address is tried this often at least, whatever reconnect.backoff.max.ms allows: a cluster
-/// that is back is found within a second, also where it came back at another of its addresses.
+/// While no broker can be reached at all, each address is tried this often at least, whatever
+/// reconnect.backoff.max.ms allows: a cluster that is back is found within a second, also where it
+/// came back at another of its addresses.
 const OUTAGE_PAUSE_MAX_MS: u64 = 1000;
 
-/// A broker that says nothing for so long beyond what it was asked to wait may have been replaced, and
-/// cannot say so: it is stopped, or its cable is cut. Others are asked then; it is waited for as before.
+/// A broker that says nothing for so long beyond what it was asked to wait may have been replaced,
+/// and cannot say so: it is stopped, or its cable is cut. Others are asked then; it is waited for
+/// as before.
 pub(crate) const SILENCE: Duration = Duration::from_secs(1);
 
-/// The connection of one broker and class. The lock is asynchronous because connecting happens under it, so that those who ask meanwhile
-/// wait for the one attempt.
+/// The connection of one broker and class. The lock is asynchronous because connecting happens
+/// under it, so that those who ask meanwhile wait for the one attempt.
 #[derive(Default)]
 struct Slot(tokio::sync::Mutex<Option<Arc<Link>>>);
 
@@ -57,7 +60,8 @@ pub(super) struct Reach {
     troubles: Troubles,
 }
 
-/// Who is told of brokers that cannot be reached. Each is told once, until it was reached again; and once that none can be.
+/// Who is told of brokers that cannot be reached. Each is told once, until it was reached again;
+/// and once that none can be.
 #[derive(Default)]
 struct Troubles {
     listener: OnceLock<Listener>,
@@ -83,13 +87,22 @@ impl Reach {
     }
     /// The addresses with a connection.
     pub fn standing(&self) -> HashSet<Address> {
-        self.slots.lock().iter().filter(|(_, slot)| slot.stands()).map(|(key, _)| key.0.clone()).collect()
+        self.slots
+            .lock()
+            .iter()
+            .filter(|(_, slot)| slot.stands())
+            .map(|(key, _)| key.0.clone())
+            .collect()
     }
 
     /// It leaves a question open.
     pub fn keeps_silent(&self, address: &Address) {
         if self.silent.lock().insert(address.clone()) {
-            tracing::debug!(broker = %address, "no answer for {} ms: others are asked first", SILENCE.as_millis());
+            tracing::debug!(
+                broker = %address,
+                "no answer for {} ms: others are asked first",
+                SILENCE.as_millis()
+            );
         }
     }
     pub fn answers(&self, address: &Address) {
@@ -97,7 +110,8 @@ impl Reach {
     }
 
     fn reached(&self, address: &Address) {
-        // After an outage the others are tried at once as well: what their pauses were made from is over.
+        // After an outage the others are tried at once as well: what their pauses were made from is
+        // over.
         let mut pauses = self.pauses.lock();
         if pauses.remove(address).is_some() {
             pauses.clear();
@@ -119,12 +133,21 @@ impl Reach {
             self.made.send_modify(|n| *n += 1);
         }
     }
-    fn failed(&self, address: &Address, why: &NetError, now_ms: i64, after: impl FnOnce(u32) -> u64) {
+    fn failed(
+        &self,
+        address: &Address,
+        why: &NetError,
+        now_ms: i64,
+        after: impl FnOnce(u32) -> u64,
+    ) {
         let outage = self.standing().is_empty();
         let mut pauses = self.pauses.lock();
         let failures = pauses.get(address).map_or(0, |p| p.failures) + 1;
         let pause = if outage { after(failures).min(OUTAGE_PAUSE_MAX_MS) } else { after(failures) };
-        pauses.insert(address.clone(), Pause { failures, until_ms: now_ms + pause as i64, why: why.clone() });
+        pauses.insert(
+            address.clone(),
+            Pause { failures, until_ms: now_ms + pause as i64, why: why.clone() },
+        );
     }
     /// How many milliseconds the address is left alone from now on, and why.
     fn pause(&self, address: &Address, now_ms: i64) -> Option<(u64, NetError)> {
@@ -136,13 +159,17 @@ impl Reach {
 }
 
 impl Cluster {
-    /// Tells `listener`, from a task of the runtime, of each broker that cannot be reached (TRANSPORT, RESOLVE) and that none can be
-    /// (ALL_BROKERS_DOWN). It must not block. The first one stays.
+    /// Tells `listener`, from a task of the runtime, of each broker that cannot be reached
+    /// (TRANSPORT, RESOLVE) and that none can be (ALL_BROKERS_DOWN). It must not block. The first
+    /// one stays.
     pub fn on_trouble(&self, listener: impl Fn(Error) + Send + Sync + 'static) {
         let _ = self.reach.troubles.listener.set(Box::new(listener));
     }
     fn tell(&self, news: impl FnOnce(&mut Told) -> bool, error: impl FnOnce() -> Error) {
-        let Some(listener) = self.reach.troubles.listener.get().filter(|_| !self.is_closed()) else { return };
+        let Some(listener) = self.reach.troubles.listener.get().filter(|_| !self.is_closed())
+        else {
+            return;
+        };
         let news = news(&mut self.reach.troubles.told.lock());
         if news {
             listener(error());
@@ -166,7 +193,10 @@ impl Cluster {
             let mut failures = 0;
             while self.metadata_once(Some(&[]), false, self.cfg.request_timeout).await.is_err() {
                 failures += 1;
-                tokio::time::sleep(Duration::from_millis(self.cfg.reconnect_backoff.after(failures))).await;
+                tokio::time::sleep(Duration::from_millis(
+                    self.cfg.reconnect_backoff.after(failures),
+                ))
+                .await;
             }
             match self.link(Target::Any, Class::Control).await {
                 Ok(link) => {
@@ -180,13 +210,15 @@ impl Cluster {
         }
     }
 
-    /// Ends when no broker could be reached for `long`: who only wants to say goodbye need not wait for one.
+    /// Ends when no broker could be reached for `long`: who only wants to say goodbye need not wait
+    /// for one.
     pub async fn outage(&self, long: Duration) {
         const LOOK: Duration = Duration::from_millis(50);
         let mut missing = Duration::ZERO;
         while missing < long {
             tokio::time::sleep(LOOK).await;
-            missing = if self.reach.standing().is_empty() { missing + LOOK } else { Duration::ZERO };
+            missing =
+                if self.reach.standing().is_empty() { missing + LOOK } else { Duration::ZERO };
         }
     }
 
@@ -213,17 +245,22 @@ impl Cluster {
         }
     }
 
-    /// After a `SILENCE`: a connection to a broker that is none of `asked`, which kept it. None where
-    /// there is no other.
+    /// After a `SILENCE`: a connection to a broker that is none of `asked`, which kept it. None
+    /// where there is no other.
     pub async fn link_beside(&self, asked: &[Address]) -> Option<Arc<Link>> {
         tokio::time::sleep(SILENCE).await;
         asked.iter().for_each(|a| self.reach.keeps_silent(a));
         self.any_link(Class::Control, asked).await.ok()
     }
 
-    /// The connection of a broker, made if need be. An attempt that is not due yet is waited for when `patient`, else it is the
-    /// error of the last attempt.
-    async fn link_to(&self, address: &Address, class: Class, patient: bool) -> Result<Arc<Link>, (Address, NetError)> {
+    /// The connection of a broker, made if need be. An attempt that is not due yet is waited for
+    /// when `patient`, else it is the error of the last attempt.
+    async fn link_to(
+        &self,
+        address: &Address,
+        class: Class,
+        patient: bool,
+    ) -> Result<Arc<Link>, (Address, NetError)> {
         let fail = |e: NetError| Err((address.clone(), e));
         if self.is_closed() {
             return fail(NetError::Closed);
@@ -233,10 +270,18 @@ impl Cluster {
         if let Some(link) = stands.as_ref().filter(|l| !l.conn.is_closed()) {
             match link.stay_known(self).await {
                 Ok(()) => return Ok(link.clone()),
-                Err(e) => tracing::debug!(broker = %address, ?class, error = %e, "logs in on another connection"),
+                Err(e) => {
+                    tracing::debug!(
+                        broker = %address,
+                        ?class,
+                        error = %e,
+                        "logs in on another connection"
+                    );
+                }
             }
         }
-        // One that stood and broke is tried once again at once: a connection that was made has left no pause.
+        // One that stood and broke is tried once again at once: a connection that was made has left
+        // no pause.
         *stands = None;
         let mut made = self.reach.made.subscribe();
         while let Some((left, why)) = self.reach.pause(address, self.now_ms()) {
@@ -257,16 +302,26 @@ impl Cluster {
                 Ok(link)
             }
             Err(e) => {
-                self.reach.failed(address, &e, self.now_ms(), |failures| self.cfg.reconnect_backoff.after(failures));
+                self.reach.failed(address, &e, self.now_ms(), |failures| {
+                    self.cfg.reconnect_backoff.after(failures)
+                });
                 tracing::debug!(broker = %address, error = %e, "cannot connect");
-                self.tell(|t| t.addresses.insert(address.clone()), || Error::new(transport_code(&e), format!("{address}: {e}")));
+                self.tell(
+                    |t| t.addresses.insert(address.clone()),
+                    || Error::new(transport_code(&e), format!("{address}: {e}")),
+                );
                 fail(e)
             }
         }
     }
 
-    /// The connection of node `n`; None when no metadata names it. One that moves to another address meanwhile is followed.
-    async fn link_to_node(&self, n: i32, class: Class) -> Option<Result<Arc<Link>, (Address, NetError)>> {
+    /// The connection of node `n`; None when no metadata names it. One that moves to another
+    /// address meanwhile is followed.
+    async fn link_to_node(
+        &self,
+        n: i32,
+        class: Class,
+    ) -> Option<Result<Arc<Link>, (Address, NetError)>> {
         let mut news = self.watch();
         loop {
             let address = self.with_cache(|c| c.address(n))?;
@@ -287,7 +342,8 @@ impl Cluster {
 
     /// A connection to who is to answer.
     pub async fn link(&self, target: Target, class: Class) -> Result<Arc<Link>> {
-        let said = |(a, e): (Address, NetError)| Error::new(transport_code(&e), format!("{a}: {e}"));
+        let said =
+            |(a, e): (Address, NetError)| Error::new(transport_code(&e), format!("{a}: {e}"));
         let node = match target {
             Target::Any => None,
             Target::Node(n) => Some(n),
@@ -298,7 +354,10 @@ impl Cluster {
                 return link.map_err(said);
             }
             if target != Target::Controller {
-                return Err(Error::new(Code::UNKNOWN_BROKER, format!("broker {n} is not in the cluster's metadata")));
+                return Err(Error::new(
+                    Code::UNKNOWN_BROKER,
+                    format!("broker {n} is not in the cluster's metadata"),
+                ));
             }
         }
         match self.any_link(class, &[]).await {
@@ -307,7 +366,12 @@ impl Cluster {
                 let e = said(e);
                 self.tell(
                     |t| !std::mem::replace(&mut t.all, true),
-                    || Error::new(Code::ALL_BROKERS_DOWN, format!("no broker can be reached: {}", e.message())),
+                    || {
+                        Error::new(
+                            Code::ALL_BROKERS_DOWN,
+                            format!("no broker can be reached: {}", e.message()),
+                        )
+                    },
                 );
                 Err(e)
             }
@@ -315,9 +379,14 @@ impl Cluster {
         }
     }
 
-    /// The first broker that answers and is none of `but`. The next one is tried when one fails, and also when it only takes long: an address that
-    /// swallows packets must not hold up the others.
-    async fn any_link(&self, class: Class, but: &[Address]) -> Result<Arc<Link>, Option<(Address, NetError)>> {
+    /// The first broker that answers and is none of `but`. The next one is tried when one fails,
+    /// and also when it only takes long: an address that swallows packets must not hold up the
+    /// others.
+    async fn any_link(
+        &self,
+        class: Class,
+        but: &[Address],
+    ) -> Result<Arc<Link>, Option<(Address, NetError)>> {
         const HEAD_START: Duration = Duration::from_millis(300);
         let mut candidates = self.candidates();
         candidates.retain(|a| !but.contains(a));
@@ -399,22 +468,38 @@ mod tests {
         reach.named(&[address("c")]);
         assert!(!made.has_changed().unwrap());
         reach.named(std::slice::from_ref(&a));
-        assert!(made.has_changed().unwrap() && reach.pause(&a, 0).is_none() && reach.pause(&b, 0).is_some());
+        assert!(
+            made.has_changed().unwrap()
+                && reach.pause(&a, 0).is_none()
+                && reach.pause(&b, 0).is_some()
+        );
     }
 
     /// Its first address was waited for although metadata had named the new one.
     #[test]
     fn a_broker_that_moves_is_followed() {
-        let (here, there) = (FakeBroker::start("here", 1, Arc::new(|_, _| None)), FakeBroker::start("there", 1, Arc::new(|_, _| None)));
+        let (here, there) = (
+            FakeBroker::start("here", 1, Arc::new(|_, _| None)),
+            FakeBroker::start("there", 1, Arc::new(|_, _| None)),
+        );
         let bootstrap = here.address();
         let hour = HOUR_MS.to_string();
-        let pairs = [("bootstrap.servers", bootstrap.as_str()), ("reconnect.backoff.ms", &hour), ("reconnect.backoff.max.ms", &hour)];
+        let pairs = [
+            ("bootstrap.servers", bootstrap.as_str()),
+            ("reconnect.backoff.ms", &hour),
+            ("reconnect.backoff.max.ms", &hour),
+        ];
         let c = Cluster::new(Config::read(pairs).unwrap().cluster().unwrap()).unwrap();
         let from = Address::Tcp { host: "outside".into(), port: 1 };
         let told = move |c: &Cluster, at: &str| {
             let version = {
                 let mut cache = c.cache.lock();
-                cache.learn_brokers(&from, &[BrokerMetadata { id: 7, host: at.into(), port: 0, rack: None }], 7, None);
+                cache.learn_brokers(
+                    &from,
+                    &[BrokerMetadata { id: 7, host: at.into(), port: 0, rack: None }],
+                    7,
+                    None,
+                );
                 cache.version
             };
             c.changed.send_replace(version);

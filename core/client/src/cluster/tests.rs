@@ -1,4 +1,5 @@
-//! The cache's rules, and negotiation and metadata against a scripted broker over the in-process transport.
+//! The cache's rules, and negotiation and metadata against a scripted broker over the in-process
+//! transport.
 
 use super::*;
 use crate::config::Config;
@@ -7,12 +8,14 @@ use std::sync::atomic::AtomicU64;
 use wellhead_net::{Frame, in_process};
 use wellhead_wire::headers::{decode_response, encode_response};
 use wellhead_wire::messages::api_versions_response::ApiVersion;
-use wellhead_wire::messages::metadata_response::{MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic};
+use wellhead_wire::messages::metadata_response::{
+    MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
+};
 use wellhead_wire::messages::{ApiVersionsResponse, MetadataResponse};
 use wellhead_wire::{APIS, Message, Reader, RequestHeader};
 
-/// A broker whose answers a test writes. Versions and metadata it answers itself; the rest goes to `handler`, which gives the whole
-/// response frame, or None to stay silent.
+/// A broker whose answers a test writes. Versions and metadata it answers itself; the rest goes to
+/// `handler`, which gives the whole response frame, or None to stay silent.
 pub(crate) struct FakeBroker {
     pub name: String,
     task: JoinHandle<()>,
@@ -33,7 +36,16 @@ pub(crate) fn unique_name(what: &str) -> String {
 impl FakeBroker {
     /// `partitions`: of every topic that is asked for.
     pub fn start(what: &str, partitions: i32, handler: Handler) -> FakeBroker {
-        Self::of_several(what, Arc::new(move |h, body| if h.api_key == 3 { Some(metadata(&h, &body, partitions)) } else { handler(h, body) }))
+        Self::of_several(
+            what,
+            Arc::new(move |h, body| {
+                if h.api_key == 3 {
+                    Some(metadata(&h, &body, partitions))
+                } else {
+                    handler(h, body)
+                }
+            }),
+        )
     }
     /// As `start`, and `handler` says who the brokers are, too.
     pub fn of_several(what: &str, handler: Handler) -> FakeBroker {
@@ -74,7 +86,10 @@ pub(crate) fn answer<M: Message>(h: &RequestHeader, m: &M) -> Frame {
 }
 
 pub(crate) fn versions(h: &RequestHeader) -> Frame {
-    let api_keys = APIS.iter().map(|a| ApiVersion { api_key: a.key as i16, min_version: a.min, max_version: a.max }).collect();
+    let api_keys = APIS
+        .iter()
+        .map(|a| ApiVersion { api_key: a.key as i16, min_version: a.min, max_version: a.max })
+        .collect();
     answer(h, &ApiVersionsResponse { api_keys, ..Default::default() })
 }
 
@@ -102,12 +117,31 @@ fn metadata(h: &RequestHeader, body: &Bytes, partitions: i32) -> Frame {
             ..Default::default()
         }
     });
-    let brokers = vec![MetadataResponseBroker { node_id: 1, host: "outside".into(), port: 9, ..Default::default() }];
-    answer(h, &MetadataResponse { brokers, controller_id: 1, cluster_id: Some("c".into()), topics: topics.collect(), ..Default::default() })
+    let brokers = vec![MetadataResponseBroker {
+        node_id: 1,
+        host: "outside".into(),
+        port: 9,
+        ..Default::default()
+    }];
+    answer(
+        h,
+        &MetadataResponse {
+            brokers,
+            controller_id: 1,
+            cluster_id: Some("c".into()),
+            topics: topics.collect(),
+            ..Default::default()
+        },
+    )
 }
 
 pub(crate) fn cluster(bootstrap: &str) -> Arc<Cluster> {
-    let pairs = [("bootstrap.servers", bootstrap), ("reconnect.backoff.ms", "1"), ("reconnect.backoff.max.ms", "10"), ("retry.backoff.ms", "1")];
+    let pairs = [
+        ("bootstrap.servers", bootstrap),
+        ("reconnect.backoff.ms", "1"),
+        ("reconnect.backoff.max.ms", "10"),
+        ("retry.backoff.ms", "1"),
+    ];
     Cluster::new(Config::read(pairs).unwrap().cluster().unwrap()).unwrap()
 }
 
@@ -130,7 +164,11 @@ fn an_embedded_broker_is_reached_the_way_we_came() {
     let broker = FakeBroker::start("meta", 3, Arc::new(|_, _| None));
     let c = cluster(&broker.address());
     let d = c.clone();
-    let m = c.block_on(Duration::from_secs(5), async move { d.metadata(Some(&["a", "missing"]), false, Duration::from_secs(5)).await }).unwrap();
+    let m = c
+        .block_on(Duration::from_secs(5), async move {
+            d.metadata(Some(&["a", "missing"]), false, Duration::from_secs(5)).await
+        })
+        .unwrap();
     assert_eq!(m.brokers[0].host, "outside");
     assert_eq!(m.topics[0].partitions.len(), 3);
     assert_eq!(m.topics[1].error.as_ref().unwrap().code, Code::UNKNOWN_TOPIC_OR_PART);
@@ -149,8 +187,15 @@ fn a_broker_that_only_knows_version_0_is_asked_in_it() {
         while let Some(frame) = end.requests.recv().await {
             let h = RequestHeader::decode(&mut Reader::new(&frame)).unwrap();
             asked.push(h.api_version);
-            let keys = vec![ApiVersion { api_key: 18, min_version: 0, max_version: 2 }, ApiVersion { api_key: 3, min_version: 0, max_version: 1 }];
-            let r = ApiVersionsResponse { error_code: if h.api_version > 2 { 35 } else { 0 }, api_keys: keys, ..Default::default() };
+            let keys = vec![
+                ApiVersion { api_key: 18, min_version: 0, max_version: 2 },
+                ApiVersion { api_key: 3, min_version: 0, max_version: 1 },
+            ];
+            let r = ApiVersionsResponse {
+                error_code: if h.api_version > 2 { 35 } else { 0 },
+                api_keys: keys,
+                ..Default::default()
+            };
             let v = if h.api_version > 2 { 0 } else { h.api_version };
             let bytes = encode_response(&r, v, h.correlation_id).unwrap();
             assert!(decode_response::<ApiVersionsResponse>(&bytes, v).is_ok());
@@ -160,13 +205,16 @@ fn a_broker_that_only_knows_version_0_is_asked_in_it() {
     });
     let c = cluster(&format!("embedded:{name}"));
     let d = c.clone();
-    let link = c.block_on(Duration::from_secs(5), async move { d.link(Target::Any, Class::Control).await }).unwrap();
+    let link = c
+        .block_on(Duration::from_secs(5), async move { d.link(Target::Any, Class::Control).await })
+        .unwrap();
     assert_eq!(link.versions.newest::<MetadataRequest>(i16::MAX).unwrap(), 1);
     let e = link.versions.newest::<FindCoordinatorRequest>(i16::MAX).unwrap_err();
     assert!(e.code == Code::UNSUPPORTED_FEATURE && e.message().contains("FindCoordinator"), "{e}");
 }
 
-/// librdkafka's mock cluster refuses version 4 in a form that is neither version 0 nor what it was asked in.
+/// librdkafka's mock cluster refuses version 4 in a form that is neither version 0 nor what it was
+/// asked in.
 #[test]
 fn a_refusal_that_cannot_be_read_is_followed_by_lower_versions() {
     let name = unique_name("odd");
@@ -187,7 +235,9 @@ fn a_refusal_that_cannot_be_read_is_followed_by_lower_versions() {
     });
     let c = cluster(&format!("embedded:{name}"));
     let d = c.clone();
-    let link = c.block_on(Duration::from_secs(5), async move { d.link(Target::Any, Class::Control).await }).unwrap();
+    let link = c
+        .block_on(Duration::from_secs(5), async move { d.link(Target::Any, Class::Control).await })
+        .unwrap();
     assert!(link.versions.newest::<MetadataRequest>(i16::MAX).is_ok());
 }
 
@@ -195,7 +245,11 @@ fn a_refusal_that_cannot_be_read_is_followed_by_lower_versions() {
 fn nobody_there_is_a_transport_error_that_names_the_address() {
     let c = cluster("embedded:nobody-is-here");
     let d = c.clone();
-    let e = c.block_on(Duration::from_secs(5), async move { d.metadata(None, false, Duration::from_millis(50)).await }).unwrap_err();
+    let e = c
+        .block_on(Duration::from_secs(5), async move {
+            d.metadata(None, false, Duration::from_millis(50)).await
+        })
+        .unwrap_err();
     assert!(e.code == Code::TRANSPORT && e.message().contains("nobody-is-here"), "{e:?}");
 }
 
@@ -207,7 +261,11 @@ fn a_broker_that_stays_silent_does_not_hold_up_the_others() {
     let broker = FakeBroker::start("speaks", 1, Arc::new(|_, _| None));
     let c = cluster(&format!("embedded:{silent},{}", broker.address()));
     let d = c.clone();
-    let m = c.block_on(Duration::from_secs(20), async move { d.metadata_once(Some(&["t"]), false, Duration::from_secs(20)).await }).unwrap();
+    let m = c
+        .block_on(Duration::from_secs(20), async move {
+            d.metadata_once(Some(&["t"]), false, Duration::from_secs(20)).await
+        })
+        .unwrap();
     assert_eq!(m.topics.len(), 1);
     drop(acceptor);
 }
@@ -218,7 +276,14 @@ fn an_older_leader_epoch_does_not_replace_a_newer() {
         name: "t".into(),
         id: wellhead_base::TopicId([1; 16]),
         internal: false,
-        partitions: vec![PartitionMetadata { id: 0, leader, leader_epoch: epoch, replicas: vec![], isr: vec![], error: None }],
+        partitions: vec![PartitionMetadata {
+            id: 0,
+            leader,
+            leader_epoch: epoch,
+            replicas: vec![],
+            isr: vec![],
+            error: None,
+        }],
         error: None,
     };
     let mut k = MetadataCache::default();
@@ -238,9 +303,16 @@ fn versions_that_end_before_they_begin_are_no_answer() {
             let mut end = acceptor.accept().await.unwrap();
             let frame = end.requests.recv().await.unwrap();
             let h = RequestHeader::decode(&mut Reader::new(&frame)).unwrap();
-            let keys = [(18, 0, 4), lie].map(|(api_key, min_version, max_version)| ApiVersion { api_key, min_version, max_version });
+            let keys = [(18, 0, 4), lie].map(|(api_key, min_version, max_version)| ApiVersion {
+                api_key,
+                min_version,
+                max_version,
+            });
             let r = ApiVersionsResponse { api_keys: keys.to_vec(), ..Default::default() };
-            end.responses.send(encode_response(&r, h.api_version, h.correlation_id).unwrap().into()).await.unwrap();
+            end.responses
+                .send(encode_response(&r, h.api_version, h.correlation_id).unwrap().into())
+                .await
+                .unwrap();
             while end.requests.recv().await.is_some() {}
         }
     });
@@ -250,7 +322,10 @@ fn versions_that_end_before_they_begin_are_no_answer() {
     let link = c.block_on(Duration::from_secs(20), async move {
         loop {
             match d.link(Target::Any, Class::Control).await {
-                Err(e) => assert!(e.message().contains("ApiVersions: versions") || e.code == Code::TRANSPORT, "{e}"),
+                Err(e) => assert!(
+                    e.message().contains("ApiVersions: versions") || e.code == Code::TRANSPORT,
+                    "{e}"
+                ),
                 Ok(link) => return Ok(link),
             }
         }

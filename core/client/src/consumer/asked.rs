@@ -61,9 +61,16 @@ pub(super) fn refusals(outcome: &Outcome) -> HashMap<TopicPartition, Error> {
 }
 
 /// The share that one of them has in the outcome.
-pub(super) fn share(outcome: &Outcome, refused: &HashMap<TopicPartition, Error>, offsets: &[TopicPartitionOffset]) -> Outcome {
+pub(super) fn share(
+    outcome: &Outcome,
+    refused: &HashMap<TopicPartition, Error>,
+    offsets: &[TopicPartitionOffset],
+) -> Outcome {
     match outcome {
-        Ok(_) => Ok(offsets.iter().map(|o| TopicPartitionOffset { error: refused.get(&o.tp()).cloned(), ..o.clone() }).collect()),
+        Ok(_) => Ok(offsets
+            .iter()
+            .map(|o| TopicPartitionOffset { error: refused.get(&o.tp()).cloned(), ..o.clone() })
+            .collect()),
         Err(e) => Err(e.clone()),
     }
 }
@@ -98,7 +105,10 @@ mod tests {
             if run.is_empty() {
                 break;
             }
-            turns.push((run.len(), together(&run).iter().map(|o| (o.partition, o.offset)).collect::<Vec<_>>()));
+            turns.push((
+                run.len(),
+                together(&run).iter().map(|o| (o.partition, o.offset)).collect::<Vec<_>>(),
+            ));
         }
         let alone = |offset| (1, vec![(0, offset)]);
         assert_eq!(turns, [(3, vec![(0, 2), (1, 9)]), alone(7), alone(8), alone(9)]);
@@ -118,6 +128,9 @@ mod tests {
         assert_eq!(told(&run[0]), [(0, 5, false)]);
         assert_eq!(told(&run[1]), [(0, 6, false), (1, 9, true)]);
         let failed = Err(Error::code(Code::TIMED_OUT));
-        assert_eq!(share(&failed, &refusals(&failed), &run[0].offsets).expect_err("all failed").code, Code::TIMED_OUT);
+        assert_eq!(
+            share(&failed, &refusals(&failed), &run[0].offsets).expect_err("all failed").code,
+            Code::TIMED_OUT
+        );
     }
 }

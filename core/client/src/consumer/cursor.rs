@@ -68,7 +68,8 @@ pub(crate) struct Cursor {
     /// The leader epoch that a broker did not take: with a newer one it is asked without a pause.
     pub refused: Option<i32>,
     pub near: Option<Near>,
-    /// Until then the leader is not told where this reader is, as the replica it named could not serve.
+    /// Until then the leader is not told where this reader is, as the replica it named could not
+    /// serve.
     pub shuns_until_ms: i64,
     /// The first offset that the application neither got nor passed; OFFSET_INVALID as long as the
     /// place is to be found.
@@ -153,7 +154,8 @@ impl Cursor {
 
     /// Whether what is stored is still to be committed, for all that is known.
     pub fn owes_commit(&self) -> bool {
-        !self.settled && self.stored.as_ref().is_some_and(|s| s.0 != self.committed || self.under_way > 0)
+        !self.settled
+            && self.stored.as_ref().is_some_and(|s| s.0 != self.committed || self.under_way > 0)
     }
 
     /// Whether it is fetched and given out.
@@ -181,7 +183,14 @@ impl Cursor {
 
     /// Waiting does not cure what is at this place. Gives whether that is news; the next attempt is
     /// put off.
-    pub fn halts(&mut self, at: i64, behind: Option<i64>, code: Code, now_ms: i64, backoff_ms: i64) -> bool {
+    pub fn halts(
+        &mut self,
+        at: i64,
+        behind: Option<i64>,
+        code: Code,
+        now_ms: i64,
+        backoff_ms: i64,
+    ) -> bool {
         let attempts = self.halt.filter(|h| h.at == at && h.code == code).map_or(0, |h| h.attempts);
         self.refused = None;
         self.halt = Some(Halt { at, behind, code, attempts: attempts.saturating_add(1) });
@@ -192,8 +201,18 @@ impl Cursor {
 
     /// Begins anew in a topic that was made anew under its name.
     pub fn renew(&mut self, version: u64, topic_id: TopicId) {
-        let Self { given_at, paused, unsubscribed, leaving, given, topic_id: former_id, .. } = *self;
-        *self = Self { given_at, topic_id, former_id, paused, unsubscribed, leaving, given, ..Self::new(version, Place::Find(Start::Earliest)) };
+        let Self { given_at, paused, unsubscribed, leaving, given, topic_id: former_id, .. } =
+            *self;
+        *self = Self {
+            given_at,
+            topic_id,
+            former_id,
+            paused,
+            unsubscribed,
+            leaving,
+            given,
+            ..Self::new(version, Place::Find(Start::Earliest))
+        };
     }
 }
 
@@ -210,7 +229,14 @@ pub(super) fn place_of(offset: i64) -> Place {
 /// Refuses an offset that means nothing.
 pub(crate) fn check_offset(offset: i64) -> Result<()> {
     match offset {
-        0.. | OFFSET_BEGINNING | OFFSET_END | OFFSET_STORED | OFFSET_INVALID | ..=OFFSET_TAIL_BASE => Ok(()),
-        _ => Err(Error::invalid_arg(format!("{offset} is neither an offset nor one of the special offsets"))),
+        0..
+        | OFFSET_BEGINNING
+        | OFFSET_END
+        | OFFSET_STORED
+        | OFFSET_INVALID
+        | ..=OFFSET_TAIL_BASE => Ok(()),
+        _ => Err(Error::invalid_arg(format!(
+            "{offset} is neither an offset nor one of the special offsets"
+        ))),
     }
 }

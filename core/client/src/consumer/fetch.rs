@@ -1,8 +1,9 @@
-//! Sources: one task per broker that assigned partitions are read from. It asks for what the state wants, in a fetch session, and hands
-//! the answers back. While a fetch waits for data, partitions that were added or moved meanwhile are fetched beside it.
+//! Sources: one task per broker that assigned partitions are read from. It asks for what the state
+//! wants, in a fetch session, and hands the answers back. While a fetch waits for data, partitions
+//! that were added or moved meanwhile are fetched beside it.
 //!
-//! A broker that keeps silent may have been replaced without being able to say so: others are asked who leads, and what they name is read
-//! there, while this one is still waited for.
+//! A broker that keeps silent may have been replaced without being able to say so: others are asked
+//! who leads, and what they name is read there, while this one is still waited for.
 
 use super::inner::{Inner, lock};
 use super::records::{Fetched, Open};
@@ -93,9 +94,12 @@ async fn proven(inner: &Inner, node: i32) -> BTreeMap<TopicPartition, Want> {
 }
 
 async fn prove(inner: &Inner, node: i32, doubts: &[(TopicPartition, Doubt)]) {
-    let asked: Vec<_> = doubts.iter().map(|(tp, d)| (tp.clone(), d.epoch, d.leader_epoch)).collect();
+    let asked: Vec<_> =
+        doubts.iter().map(|(tp, d)| (tp.clone(), d.epoch, d.leader_epoch)).collect();
     let ask = offsets::epoch_ends(&inner.cluster, node, &asked, inner.cluster.cfg.request_timeout);
-    let mut told = tokio::time::timeout(SILENCE, ask).await.unwrap_or_else(|_| Err(Error::code(Code::TIMED_OUT)));
+    let mut told = tokio::time::timeout(SILENCE, ask)
+        .await
+        .unwrap_or_else(|_| Err(Error::code(Code::TIMED_OUT)));
     let retry_at_ms = inner.cluster.now_ms() + inner.cluster.retry_backoff().after(1) as i64;
     let (mut wake, mut refresh) = (false, false);
     for (tp, doubt) in doubts {
@@ -107,7 +111,11 @@ async fn prove(inner: &Inner, node: i32, doubts: &[(TopicPartition, Doubt)]) {
         match answer {
             Ok(end) => wake |= state.decided(tp, *doubt, end, &inner.cfg),
             Err(e) if e.retriable() || e.code == Code::TIMED_OUT => {
-                tracing::debug!(%tp, error = %e, "a leader does not say yet whether it has what was read");
+                tracing::debug!(
+                    %tp,
+                    error = %e,
+                    "a leader does not say yet whether it has what was read"
+                );
                 state.undecided(tp, *doubt, retry_at_ms);
                 refresh = true;
             }
@@ -124,9 +132,14 @@ async fn prove(inner: &Inner, node: i32, doubts: &[(TopicPartition, Doubt)]) {
     inner.touch();
 }
 
-/// Waits for a broker that may take `patience` to answer. When it is silent for longer, others are asked who leads: None once nothing is
-/// read from it any more.
-async fn watched<T>(inner: &Inner, node: i32, patience: Duration, work: impl Future<Output = T>) -> Option<T> {
+/// Waits for a broker that may take `patience` to answer. When it is silent for longer, others are
+/// asked who leads: None once nothing is read from it any more.
+async fn watched<T>(
+    inner: &Inner,
+    node: i32,
+    patience: Duration,
+    work: impl Future<Output = T>,
+) -> Option<T> {
     let mut metadata = inner.cluster.watch();
     let (mut silent, mut look) = (false, tokio::time::Instant::now() + patience + SILENCE);
     tokio::pin!(work);
@@ -135,7 +148,8 @@ async fn watched<T>(inner: &Inner, node: i32, patience: Duration, work: impl Fut
             biased;
             done = &mut work => return Some(done),
             r = metadata.changed(), if silent => if r.is_err() || !nodes(inner).contains(&node) {
-                tracing::info!(node, "a broker that does not answer is not waited for: others lead what was read from it");
+                tracing::info!(node, "a broker that does not answer is not waited for: others lead \
+                                      what was read from it");
                 return None;
             },
             () = tokio::time::sleep_until(look) => {
@@ -175,7 +189,14 @@ async fn source(inner: Arc<Inner>, node: i32) {
             }
             continue;
         }
-        let link = match watched(&inner, node, Duration::ZERO, inner.cluster.link(Target::Node(node), Class::Fetch)).await {
+        let link = match watched(
+            &inner,
+            node,
+            Duration::ZERO,
+            inner.cluster.link(Target::Node(node), Class::Fetch),
+        )
+        .await
+        {
             None => continue,
             Some(Ok(l)) => l,
             Some(Err(e)) => {
@@ -242,11 +263,14 @@ async fn rested(inner: &Inner, news: &mut News) -> bool {
     !closed && tokio::time::timeout(pause, news.came()).await.unwrap_or(true)
 }
 
-/// Fetches, without waiting and outside of the session, what is wanted now and was not when the waiting fetch was sent.
+/// Fetches, without waiting and outside of the session, what is wanted now and was not when the
+/// waiting fetch was sent.
 async fn aside(inner: &Arc<Inner>, node: i32, asked: &mut BTreeMap<TopicPartition, Want>) {
     let mut new = proven(inner, node).await;
     // A partition that merely went on is what the waiting fetch will answer for, or already did.
-    new.retain(|tp, w| asked.get(tp).is_none_or(|a| a.offset != w.offset || a.topic_id != w.topic_id));
+    new.retain(|tp, w| {
+        asked.get(tp).is_none_or(|a| a.offset != w.offset || a.topic_id != w.topic_id)
+    });
     if new.is_empty() {
         return;
     }
@@ -288,30 +312,53 @@ struct Frame {
     version: i16,
 }
 
-async fn exchange(inner: &Inner, link: &Link, wants: &BTreeMap<TopicPartition, Want>, mut request: FetchRequest) -> Result<Frame> {
-    let max = if wants.values().any(|w| w.topic_id.is_zero()) { NAMED_VERSION_MAX } else { i16::MAX };
+async fn exchange(
+    inner: &Inner,
+    link: &Link,
+    wants: &BTreeMap<TopicPartition, Want>,
+    mut request: FetchRequest,
+) -> Result<Frame> {
+    let max =
+        if wants.values().any(|w| w.topic_id.is_zero()) { NAMED_VERSION_MAX } else { i16::MAX };
     let version = link.versions.newest::<FetchRequest>(max)?;
     if version < 11 {
         request.rack_id.clear();
     }
     let cluster = &inner.cluster;
-    let frame = headers::encode_request(&request, version, cluster.correlation_id(), Some(&cluster.cfg.client_id))
-        .map_err(|e| Error::new(Code::UNSUPPORTED_FEATURE, format!("Fetch: {e}")))?;
-    let timeout = cluster.cfg.request_timeout + Duration::from_millis(request.max_wait_ms.max(0) as u64);
+    let frame = headers::encode_request(
+        &request,
+        version,
+        cluster.correlation_id(),
+        Some(&cluster.cfg.client_id),
+    )
+    .map_err(|e| Error::new(Code::UNSUPPORTED_FEATURE, format!("Fetch: {e}")))?;
+    let timeout =
+        cluster.cfg.request_timeout + Duration::from_millis(request.max_wait_ms.max(0) as u64);
     link.calm().await;
     let bytes = link.answer(timeout, link.call(vec![frame])).await?;
     let mut start = Reader::new(&bytes);
-    if let Ok(ms) = headers::decode_response_header(&mut start, FetchRequest::API_KEY, version).and_then(|_| start.i32()) {
+    if let Ok(ms) = headers::decode_response_header(&mut start, FetchRequest::API_KEY, version)
+        .and_then(|_| start.i32())
+    {
         link.throttled(FetchRequest::API_KEY, version, ms);
     }
     Ok(Frame { bytes, version })
 }
 
 /// Hands each partition's share to the state.
-fn take(inner: &Inner, node: i32, frame: &Frame, wants: &BTreeMap<TopicPartition, Want>, mut session: Option<&mut FetchSession>) -> Result<()> {
-    let unreadable = |e: wellhead_wire::DecodeError| Error::new(Code::BAD_MSG, format!("unreadable answer to Fetch: {e}"));
+fn take(
+    inner: &Inner,
+    node: i32,
+    frame: &Frame,
+    wants: &BTreeMap<TopicPartition, Want>,
+    mut session: Option<&mut FetchSession>,
+) -> Result<()> {
+    let unreadable = |e: wellhead_wire::DecodeError| {
+        Error::new(Code::BAD_MSG, format!("unreadable answer to Fetch: {e}"))
+    };
     let mut reader = Reader::new(&frame.bytes);
-    headers::decode_response_header(&mut reader, FetchRequest::API_KEY, frame.version).map_err(unreadable)?;
+    headers::decode_response_header(&mut reader, FetchRequest::API_KEY, frame.version)
+        .map_err(unreadable)?;
     let view = FetchResponseView::parse(&mut reader, frame.version).map_err(unreadable)?;
     let code = Code(view.error_code);
     if let Some(s) = session.as_deref_mut()
@@ -326,9 +373,15 @@ fn take(inner: &Inner, node: i32, frame: &Frame, wants: &BTreeMap<TopicPartition
     let (mut wake, mut refresh, mut moved) = (false, false, false);
     let mut named = BTreeSet::new();
     // An answer may tell of thousands of topics by their ids.
-    let names = LazyCell::new(|| wants.iter().map(|(tp, w)| (w.topic_id, tp.topic.clone())).collect::<HashMap<_, _>>());
+    let names = LazyCell::new(|| {
+        wants.iter().map(|(tp, w)| (w.topic_id, tp.topic.clone())).collect::<HashMap<_, _>>()
+    });
     for topic in view.topics() {
-        let name = if topic.name.is_empty() { names.get(&topic.id).cloned() } else { Some(topic.name.into()) };
+        let name = if topic.name.is_empty() {
+            names.get(&topic.id).cloned()
+        } else {
+            Some(topic.name.into())
+        };
         let Some(name) = name else { continue };
         for p in topic.partitions() {
             let tp = TopicPartition::new(name.clone(), p.partition);
@@ -336,12 +389,21 @@ fn take(inner: &Inner, node: i32, frame: &Frame, wants: &BTreeMap<TopicPartition
             if let Some(s) = session.as_deref_mut()
                 && p.error_code == 0
             {
-                s.told(&tp, Ends { high: p.high_watermark, last_stable: p.last_stable_offset, low: p.log_start_offset });
+                s.told(
+                    &tp,
+                    Ends {
+                        high: p.high_watermark,
+                        last_stable: p.last_stable_offset,
+                        low: p.log_start_offset,
+                    },
+                );
             }
             if inner.cfg.eof {
                 named.insert(tp.clone());
             }
-            let leader_named = p.current_leader.is_some_and(|(leader, epoch)| inner.cluster.learn_leader(&tp.topic, tp.partition, leader, epoch));
+            let leader_named = p.current_leader.is_some_and(|(leader, epoch)| {
+                inner.cluster.learn_leader(&tp.topic, tp.partition, leader, epoch)
+            });
             let answer = answer_of(&inner.cfg, node, frame, &tp, want, &p);
             let mut state = lock(inner);
             let todo = state.fetched(&tp, want.offset, answer, &inner.cfg, now);
@@ -354,7 +416,8 @@ fn take(inner: &Inner, node: i32, frame: &Frame, wants: &BTreeMap<TopicPartition
             moved |= todo.moved;
         }
     }
-    // A consumer that goes to the end of a partition which the session knows gets no answer about it; that is the answer.
+    // A consumer that goes to the end of a partition which the session knows gets no answer about
+    // it; that is the answer.
     if let Some(s) = session.filter(|_| inner.cfg.eof) {
         for (tp, offset, ends) in s.unchanged(&named) {
             let leader_epoch = wants.get(tp).map_or(-1, |w| w.leader_epoch);
@@ -375,12 +438,23 @@ fn take(inner: &Inner, node: i32, frame: &Frame, wants: &BTreeMap<TopicPartition
 }
 
 /// One partition's share of a frame; its records stay where they are.
-fn answer_of(cfg: &ConsumerConfig, node: i32, frame: &Frame, tp: &TopicPartition, want: &Want, p: &FetchedPartitionView<'_>) -> Answer {
+fn answer_of(
+    cfg: &ConsumerConfig,
+    node: i32,
+    frame: &Frame,
+    tp: &TopicPartition,
+    want: &Want,
+    p: &FetchedPartitionView<'_>,
+) -> Answer {
     let fetched = Fetched {
         topic: tp.topic.clone(),
         partition: tp.partition,
         offset: want.offset,
-        records: if p.range.is_empty() { bytes::Bytes::new() } else { frame.bytes.slice(p.range.clone()) },
+        records: if p.range.is_empty() {
+            bytes::Bytes::new()
+        } else {
+            frame.bytes.slice(p.range.clone())
+        },
         aborted: if cfg.read_committed { p.aborted().collect() } else { Vec::new() },
         check_crcs: cfg.check_crcs,
         open: Open::default(),
@@ -398,7 +472,13 @@ fn answer_of(cfg: &ConsumerConfig, node: i32, frame: &Frame, tp: &TopicPartition
 }
 
 /// What it means that a session's answer leaves a partition out.
-fn nothing_new(node: i32, tp: &TopicPartition, offset: i64, leader_epoch: i32, ends: Ends) -> Answer {
+fn nothing_new(
+    node: i32,
+    tp: &TopicPartition,
+    offset: i64,
+    leader_epoch: i32,
+    ends: Ends,
+) -> Answer {
     let fetched = Fetched {
         topic: tp.topic.clone(),
         partition: tp.partition,

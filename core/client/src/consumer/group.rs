@@ -1,9 +1,11 @@
-//! The driver of the group membership: finds the coordinator, joins, shares partitions when it leads, keeps the heartbeat, and hands
-//! partitions over to the application. What each answer means is decided in `membership`; what each member gets, in `assignor`.
+//! The driver of the group membership: finds the coordinator, joins, shares partitions when it
+//! leads, keeps the heartbeat, and hands partitions over to the application. What each answer means
+//! is decided in `membership`; what each member gets, in `assignor`.
 //!
-//! Order of a rebalance: commit what is stored and take partitions away (all of them under the eager protocol), join, sync, give the
-//! new ones. Under the cooperative protocol only those that the subscription gave up are taken before, and those that went elsewhere
-//! after the sync; then a second round follows.
+//! Order of a rebalance: commit what is stored and take partitions away (all of them under the
+//! eager protocol), join, sync, give the new ones. Under the cooperative protocol only those that
+//! the subscription gave up are taken before, and those that went elsewhere after the sync; then a
+//! second round follows.
 
 use super::Event;
 use super::inner::{Inner, lock};
@@ -21,7 +23,9 @@ use wellhead_wire::messages::join_group_request::JoinGroupRequestProtocol;
 use wellhead_wire::messages::join_group_response::JoinGroupResponseMember;
 use wellhead_wire::messages::leave_group_request::MemberIdentity;
 use wellhead_wire::messages::sync_group_request::SyncGroupRequestAssignment;
-use wellhead_wire::messages::{HeartbeatRequest, JoinGroupRequest, LeaveGroupRequest, SyncGroupRequest};
+use wellhead_wire::messages::{
+    HeartbeatRequest, JoinGroupRequest, LeaveGroupRequest, SyncGroupRequest,
+};
 
 const PROTOCOL_TYPE: &str = "consumer";
 /// On top of the rebalance timeout, for the answer to travel.
@@ -57,7 +61,11 @@ pub(super) async fn run(inner: Arc<Inner>, group: String) {
         } else {
             if driver.inner.membership().generation >= 0 {
                 // Who has unsubscribed may have assigned others by itself since.
-                let taken = if subscribed { lock(&driver.inner).assignment() } else { lock(&driver.inner).unsubscribed() };
+                let taken = if subscribed {
+                    lock(&driver.inner).assignment()
+                } else {
+                    lock(&driver.inner).unsubscribed()
+                };
                 driver.take(taken, false).await;
                 driver.leave("the consumer unsubscribed").await;
             }
@@ -120,7 +128,8 @@ impl Driver {
             self.take(owned, false).await;
         }
         if self.poll_overdue() {
-            // It did not even answer that its partitions go. Who joined for it would hold a share that nobody reads.
+            // It did not even answer that its partitions go. Who joined for it would hold a share
+            // that nobody reads.
             return self.give_up().await;
         }
         let next = match self.join_and_sync().await {
@@ -183,12 +192,17 @@ impl Driver {
         let (cfg, cluster) = (&inner.cfg, &inner.cluster);
         let mut member = self.inner.membership();
         let owned: Vec<Partition> = match () {
-            () if self.cooperative() => self.claims.iter().map(|tp| (tp.topic.to_string(), tp.partition)).collect(),
+            () if self.cooperative() => {
+                self.claims.iter().map(|tp| (tp.topic.to_string(), tp.partition)).collect()
+            }
             () if cfg.assignors.contains(&Assignor::Copartitioned) => self.had.clone(),
             () => Vec::new(),
         };
         let metadata = assignor::encode_subscription(&self.topics, &owned, member.generation);
-        let protocols = cfg.assignors.iter().map(|a| JoinGroupRequestProtocol { name: a.name().into(), metadata: metadata.clone() });
+        let protocols = cfg.assignors.iter().map(|a| JoinGroupRequestProtocol {
+            name: a.name().into(),
+            metadata: metadata.clone(),
+        });
         let request = JoinGroupRequest {
             group_id: self.group.clone(),
             session_timeout_ms: cfg.session_timeout_ms as i32,
@@ -200,7 +214,11 @@ impl Driver {
             ..JoinGroupRequest::default()
         };
         let timeout = Duration::from_millis(cfg.max_poll_interval_ms as u64) + JOIN_GRACE;
-        let joined = cluster.while_coordinates(&self.group, node, cluster.call(Target::Node(node), Class::Join, timeout, &request));
+        let joined = cluster.while_coordinates(
+            &self.group,
+            node,
+            cluster.call(Target::Node(node), Class::Join, timeout, &request),
+        );
         let r = tokio::select! {
             r = joined => r?,
             () = self.inner.closing() => return Ok(Next::Join),
@@ -214,7 +232,10 @@ impl Driver {
         let Some(strategy) = strategy else {
             return Ok(Next::Report(Error::new(
                 Code::UNKNOWN_PROTOCOL,
-                format!("the group chose the strategy \"{}\", which this member did not offer", member.protocol),
+                format!(
+                    "the group chose the strategy \"{}\", which this member did not offer",
+                    member.protocol
+                ),
             )));
         };
         let mut assignments = Vec::new();
@@ -222,10 +243,14 @@ impl Driver {
             let members: Vec<_> = r.members.into_iter().map(|m| self.member(m)).collect();
             if !members.iter().any(|m| m.id == member.member_id) {
                 // Everything would be shared among others, and this member would wait for ever.
-                return Err(Error::new(Code::BAD_MSG, "the group's leader is not among its members"));
+                return Err(Error::new(
+                    Code::BAD_MSG,
+                    "the group's leader is not among its members",
+                ));
             }
             self.count(&members).await?;
-            // Who leads again after a restart finds the partitions shared, and looks after their number.
+            // Who leads again after a restart finds the partitions shared, and looks after their
+            // number.
             if !r.skip_assignment {
                 assignments = self.share(strategy, &members);
             }
@@ -239,44 +264,89 @@ impl Driver {
             protocol_name: Some(member.protocol.clone()),
             assignments,
         };
-        let r = cluster.while_coordinates(&self.group, node, cluster.call(Target::Node(node), Class::Join, timeout, &request)).await?;
+        let r = cluster
+            .while_coordinates(
+                &self.group,
+                node,
+                cluster.call(Target::Node(node), Class::Join, timeout, &request),
+            )
+            .await?;
         let next = member.synced(Code(r.error_code));
         *self.inner.member.lock() = member;
         if next != Next::Proceed {
             return Ok(next);
         }
         cluster.cfg.identity.rebalanced();
-        let mine =
-            assignor::decode_assignment(&r.assignment).map_err(|e| Error::new(Code::BAD_MSG, format!("the assignment cannot be read: {e}")))?;
+        let mine = assignor::decode_assignment(&r.assignment).map_err(|e| {
+            Error::new(Code::BAD_MSG, format!("the assignment cannot be read: {e}"))
+        })?;
         Ok(self.take_assignment(strategy, mine).await)
     }
 
-    /// As the leader: what another member asks for. One whose subscription cannot be read gets nothing: it is in the group all the
-    /// same, and a leader that gave up on it would keep the others from their partitions for as long as it stays.
+    /// As the leader: what another member asks for. One whose subscription cannot be read gets
+    /// nothing: it is in the group all the same, and a leader that gave up on it would keep the
+    /// others from their partitions for as long as it stays.
     fn member(&self, m: JoinGroupResponseMember) -> assignor::Member {
-        assignor::decode_subscription(m.member_id.clone(), m.group_instance_id.clone(), &m.metadata).unwrap_or_else(|e| {
-            tracing::warn!(group = %self.group, member = %m.member_id, "a member's subscription cannot be read, it gets no partitions: {e}");
-            assignor::Member { id: m.member_id, instance_id: m.group_instance_id, generation: -1, ..assignor::Member::default() }
-        })
+        assignor::decode_subscription(m.member_id.clone(), m.group_instance_id.clone(), &m.metadata)
+            .unwrap_or_else(|e| {
+                tracing::warn!(
+                    group = %self.group,
+                    member = %m.member_id,
+                    "a member's subscription cannot be read, it gets no partitions: {e}"
+                );
+                assignor::Member {
+                    id: m.member_id,
+                    instance_id: m.group_instance_id,
+                    generation: -1,
+                    ..assignor::Member::default()
+                }
+            })
     }
 
     /// As the leader: learns how many partitions everybody's topics have.
     async fn count(&mut self, members: &[assignor::Member]) -> Result<()> {
-        let topics: BTreeSet<&str> = members.iter().flat_map(|m| m.topics.iter().map(String::as_str)).collect();
+        let topics: BTreeSet<&str> =
+            members.iter().flat_map(|m| m.topics.iter().map(String::as_str)).collect();
         let topics: Vec<&str> = topics.into_iter().collect();
-        self.inner.cluster.metadata(Some(&topics), self.inner.cfg.auto_create, self.inner.cluster.cfg.request_timeout).await?;
+        self.inner
+            .cluster
+            .metadata(
+                Some(&topics),
+                self.inner.cfg.auto_create,
+                self.inner.cluster.cfg.request_timeout,
+            )
+            .await?;
         self.counts = self.counts_of(topics.iter().copied());
         Ok(())
     }
     /// As the leader: shares those partitions.
-    fn share(&self, strategy: Assignor, members: &[assignor::Member]) -> Vec<SyncGroupRequestAssignment> {
+    fn share(
+        &self,
+        strategy: Assignor,
+        members: &[assignor::Member],
+    ) -> Vec<SyncGroupRequestAssignment> {
         let shared = strategy.assign(members, &self.counts);
-        tracing::debug!(group = %self.group, strategy = strategy.name(), members = members.len(), "shared the partitions");
-        shared.into_iter().map(|(member_id, ps)| SyncGroupRequestAssignment { member_id, assignment: assignor::encode_assignment(&ps) }).collect()
+        tracing::debug!(
+            group = %self.group,
+            strategy = strategy.name(),
+            members = members.len(),
+            "shared the partitions"
+        );
+        shared
+            .into_iter()
+            .map(|(member_id, ps)| SyncGroupRequestAssignment {
+                member_id,
+                assignment: assignor::encode_assignment(&ps),
+            })
+            .collect()
     }
 
     fn counts_of<'t>(&self, topics: impl Iterator<Item = &'t str>) -> BTreeMap<String, i32> {
-        topics.filter_map(|t| self.inner.cluster.topic(t).map(|i| (t.to_owned(), i.partitions.len() as i32))).collect()
+        topics
+            .filter_map(|t| {
+                self.inner.cluster.topic(t).map(|i| (t.to_owned(), i.partitions.len() as i32))
+            })
+            .collect()
     }
 
     fn owned(&self) -> Vec<Partition> {
@@ -285,7 +355,8 @@ impl Driver {
 
     /// Hands over what this member got.
     async fn take_assignment(&mut self, strategy: Assignor, mine: Vec<Partition>) -> Next {
-        let mine: BTreeSet<TopicPartition> = mine.into_iter().map(|(t, p)| TopicPartition::new(t, p)).collect();
+        let mine: BTreeSet<TopicPartition> =
+            mine.into_iter().map(|(t, p)| TopicPartition::new(t, p)).collect();
         {
             let mut s = lock(&self.inner);
             (s.assignment_lost, s.expelled) = (false, false);
@@ -299,7 +370,8 @@ impl Driver {
             self.inner.want_metadata();
         }
         let has: BTreeSet<TopicPartition> = lock(&self.inner).assignment().into_iter().collect();
-        let gone: BTreeSet<TopicPartition> = has.union(&self.claims).filter(|tp| !mine.contains(tp)).cloned().collect();
+        let gone: BTreeSet<TopicPartition> =
+            has.union(&self.claims).filter(|tp| !mine.contains(tp)).cloned().collect();
         let new: Vec<TopicPartition> = mine.difference(&has).cloned().collect();
         if strategy.cooperative() {
             let revoked = !gone.is_empty();
@@ -322,7 +394,8 @@ impl Driver {
         let mut tick = self.inner.tick.subscribe();
         if asked {
             tick.borrow_and_update();
-            while lock(&self.inner).unanswered(until, self.inner.cluster.now_ms(), &self.inner.cfg) {
+            while lock(&self.inner).unanswered(until, self.inner.cluster.now_ms(), &self.inner.cfg)
+            {
                 self.wait_alive(&mut tick).await;
                 tick.borrow_and_update();
             }
@@ -338,7 +411,12 @@ impl Driver {
     /// Takes partitions away, in the order that the state knows.
     async fn take(&mut self, partitions: Vec<TopicPartition>, lost: bool) {
         let mut tick = self.inner.tick.subscribe();
-        lock(&self.inner).begin_leaving(partitions, lost, self.inner.cluster.now_ms(), &self.inner.cfg);
+        lock(&self.inner).begin_leaving(
+            partitions,
+            lost,
+            self.inner.cluster.now_ms(),
+            &self.inner.cfg,
+        );
         self.inner.wake_application();
         loop {
             tick.borrow_and_update();
@@ -359,7 +437,8 @@ impl Driver {
         self.inner.touch();
     }
 
-    /// Waits for a change, at most until the next heartbeat, which goes out: a group gives up members that it does not hear of.
+    /// Waits for a change, at most until the next heartbeat, which goes out: a group gives up
+    /// members that it does not hear of.
     async fn wait_alive(&mut self, tick: &mut tokio::sync::watch::Receiver<u64>) {
         tokio::select! {
             _ = tick.changed() => {}
@@ -386,7 +465,13 @@ impl Driver {
         };
         let timeout = Duration::from_millis(self.inner.cfg.session_timeout_ms as u64);
         let cluster = &self.inner.cluster;
-        let r = cluster.while_coordinates(&self.group, node, cluster.call(Target::Node(node), Class::Group, timeout, &request)).await?;
+        let r = cluster
+            .while_coordinates(
+                &self.group,
+                node,
+                cluster.call(Target::Node(node), Class::Group, timeout, &request),
+            )
+            .await?;
         let next = member.heartbeat(Code(r.error_code));
         if next == Next::Lost {
             *self.inner.member.lock() = member;
@@ -399,7 +484,9 @@ impl Driver {
         let ms = self.inner.cfg.max_poll_interval_ms;
         self.report(Error::new(
             Code::MAX_POLL_EXCEEDED,
-            format!("the application did not poll for {ms} ms (max.poll.interval.ms): leaving the group"),
+            format!(
+                "the application did not poll for {ms} ms (max.poll.interval.ms): leaving the group"
+            ),
         ));
         // Before the group hears of it, so that no commit comes behind that.
         lock(&self.inner).expelled = true;
@@ -433,7 +520,8 @@ impl Driver {
             if self.topics_changed() {
                 return Next::Join;
             }
-            let patience = lock(&self.inner).patience(self.inner.cluster.now_ms(), self.inner.cfg.max_poll_interval_ms);
+            let patience = lock(&self.inner)
+                .patience(self.inner.cluster.now_ms(), self.inner.cfg.max_poll_interval_ms);
             tokio::select! {
                 _ = tick.changed() => continue,
                 r = metadata.changed() => if r.is_ok() { continue },
@@ -448,26 +536,38 @@ impl Driver {
                 Err(e) => {
                     tracing::debug!(error = %e, "heartbeat failed");
                     self.inner.cluster.forget_coordinator(&self.group);
-                    due = tokio::time::Instant::now() + Duration::from_millis(self.inner.cluster.retry_backoff().after(2));
+                    due = tokio::time::Instant::now()
+                        + Duration::from_millis(self.inner.cluster.retry_backoff().after(2));
                 }
             }
             if self.inner.cluster.now_ms() - answered_ms > self.inner.cfg.session_timeout_ms {
-                self.report(Error::new(Code::TIMED_OUT, "no heartbeat was answered for session.timeout.ms: the group has given this member up"));
+                self.report(Error::new(
+                    Code::TIMED_OUT,
+                    "no heartbeat was answered for session.timeout.ms: the group has given this \
+                     member up",
+                ));
                 return Next::Lost;
             }
         }
     }
 
-    /// Partitions were added (the leader shares anew), or a pattern matches other topics (every member says so).
+    /// Partitions were added (the leader shares anew), or a pattern matches other topics (every
+    /// member says so).
     fn topics_changed(&self) -> bool {
         let leads = self.inner.membership().leader;
-        (leads && self.counts_of(self.counts.keys().map(String::as_str)) != self.counts && !self.counts.is_empty())
+        (leads
+            && self.counts_of(self.counts.keys().map(String::as_str)) != self.counts
+            && !self.counts.is_empty())
             || self.newly_there(leads)
             || self.inner.resolve_now().is_some_and(|t| t != self.topics)
     }
     /// A subscribed topic that was not there when the partitions were shared.
     fn newly_there(&self, leads: bool) -> bool {
-        leads && self.topics.iter().any(|t| !self.counts.contains_key(t) && self.inner.cluster.topic(t).is_some_and(|i| !i.partitions.is_empty()))
+        leads
+            && self.topics.iter().any(|t| {
+                !self.counts.contains_key(t)
+                    && self.inner.cluster.topic(t).is_some_and(|i| !i.partitions.is_empty())
+            })
     }
 
     async fn leave(&mut self, why: &str) {
@@ -475,7 +575,8 @@ impl Driver {
     }
 }
 
-/// Leaves the group, so that the others need not wait for the session to end. A static member stays: it is expected back.
+/// Leaves the group, so that the others need not wait for the session to end. A static member
+/// stays: it is expected back.
 pub(super) async fn leave(inner: &Arc<Inner>, group: &str, why: &str) {
     let member = std::mem::take(&mut *inner.member.lock());
     if member.member_id.is_empty() || inner.cfg.instance_id.is_some() {
@@ -486,13 +587,28 @@ pub(super) async fn leave(inner: &Arc<Inner>, group: &str, why: &str) {
         let make = |version: i16| {
             if version >= 3 {
                 let reason = (version >= 5).then(|| why.to_owned());
-                let identity = MemberIdentity { member_id: member.member_id.clone(), group_instance_id: None, reason };
-                LeaveGroupRequest { group_id: group.to_owned(), members: vec![identity], ..LeaveGroupRequest::default() }
+                let identity = MemberIdentity {
+                    member_id: member.member_id.clone(),
+                    group_instance_id: None,
+                    reason,
+                };
+                LeaveGroupRequest {
+                    group_id: group.to_owned(),
+                    members: vec![identity],
+                    ..LeaveGroupRequest::default()
+                }
             } else {
-                LeaveGroupRequest { group_id: group.to_owned(), member_id: member.member_id.clone(), ..LeaveGroupRequest::default() }
+                LeaveGroupRequest {
+                    group_id: group.to_owned(),
+                    member_id: member.member_id.clone(),
+                    ..LeaveGroupRequest::default()
+                }
             }
         };
-        inner.cluster.call_with(Target::Node(node), Class::Group, LEAVE_TIMEOUT, i16::MAX, make).await
+        inner
+            .cluster
+            .call_with(Target::Node(node), Class::Group, LEAVE_TIMEOUT, i16::MAX, make)
+            .await
     };
     if let Ok(Err(e)) = tokio::time::timeout(LEAVE_TIMEOUT, send).await {
         tracing::debug!(error = %e, "leaving the group");

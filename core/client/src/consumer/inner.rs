@@ -105,7 +105,9 @@ impl Inner {
         if !lock(self).subscription.has_patterns() {
             return None;
         }
-        let names: Vec<Arc<str>> = self.cluster.with_cache(|c| c.topics.values().filter(|t| t.error.is_ok()).map(|t| t.name.clone()).collect());
+        let names: Vec<Arc<str>> = self.cluster.with_cache(|c| {
+            c.topics.values().filter(|t| t.error.is_ok()).map(|t| t.name.clone()).collect()
+        });
         Some(lock(self).subscription.resolve(names.iter().map(|n| &**n)))
     }
     /// The subscribed topics, with patterns resolved by asking for all topics.
@@ -118,8 +120,9 @@ impl Inner {
     }
 
     pub fn committer(&self) -> Result<Committer> {
-        let group =
-            self.cfg.group_id.clone().ok_or_else(|| Error::new(Code::UNKNOWN_GROUP, "group.id is not set: there is no group to commit for"))?;
+        let group = self.cfg.group_id.clone().ok_or_else(|| {
+            Error::new(Code::UNKNOWN_GROUP, "group.id is not set: there is no group to commit for")
+        })?;
         let m = self.membership();
         Ok(Committer {
             group,
@@ -177,12 +180,21 @@ impl Inner {
         self.ask_commit(offsets, soon(self.cluster.cfg.request_timeout), None);
     }
     /// Commits in its turn, following the coordinator, until `timeout`. Outcomes are per partition.
-    pub async fn commit(self: &Arc<Self>, offsets: Vec<TopicPartitionOffset>, timeout: Duration) -> Result<Vec<TopicPartitionOffset>> {
+    pub async fn commit(
+        self: &Arc<Self>,
+        offsets: Vec<TopicPartitionOffset>,
+        timeout: Duration,
+    ) -> Result<Vec<TopicPartitionOffset>> {
         let (reply, outcome) = tokio::sync::oneshot::channel();
         self.ask_commit(offsets, soon(timeout), Some(reply));
         outcome.await.unwrap_or_else(|_| Err(Error::code(Code::DESTROY)))
     }
-    async fn commit_now(&self, offsets: &[TopicPartitionOffset], deadline: tokio::time::Instant, ticket: u64) -> Result<Vec<TopicPartitionOffset>> {
+    async fn commit_now(
+        &self,
+        offsets: &[TopicPartitionOffset],
+        deadline: tokio::time::Instant,
+        ticket: u64,
+    ) -> Result<Vec<TopicPartitionOffset>> {
         let mut failures = 0;
         let shared_by = tokio::time::Instant::now() + SHARING;
         loop {
@@ -190,18 +202,22 @@ impl Inner {
             if !lock(self).may_commit(ticket) {
                 return Err(expelled());
             }
-            let once = offsets::commit(&self.cluster, &who, offsets, self.cluster.cfg.request_timeout);
-            let outcome = tokio::time::timeout_at(deadline, once)
-                .await
-                .unwrap_or_else(|_| Err(Error::new(Code::TIMED_OUT, "the commit was not answered in time")));
+            let once =
+                offsets::commit(&self.cluster, &who, offsets, self.cluster.cfg.request_timeout);
+            let outcome = tokio::time::timeout_at(deadline, once).await.unwrap_or_else(|_| {
+                Err(Error::new(Code::TIMED_OUT, "the commit was not answered in time"))
+            });
             let any = |is: &dyn Fn(Code) -> bool| match &outcome {
                 Ok(rows) => rows.iter().filter_map(|r| r.error.as_ref()).any(|e| is(e.code)),
                 Err(e) => is(e.code),
             };
             let moved = any(&offsets::coordinator_moved);
             // Its partitions are still this member's, and wait for this commit before they go.
-            let sharing =
-                any(&|c| c == Code::REBALANCE_IN_PROGRESS || c == Code::ILLEGAL_GENERATION && self.membership().generation > who.generation);
+            let sharing = any(&|c| {
+                c == Code::REBALANCE_IN_PROGRESS
+                    || c == Code::ILLEGAL_GENERATION
+                        && self.membership().generation > who.generation
+            });
             failures += 1;
             let pause = Duration::from_millis(self.cluster.retry_backoff().after(failures));
             let until = if moved { deadline } else { deadline.min(shared_by) };
@@ -227,7 +243,8 @@ impl Inner {
             let outcome = tokio::select! {
                 outcome = self.commit(offsets.clone(), timeout) => outcome,
                 () = self.cluster.outage(GOODBYE) => {
-                    let why = format!("no broker could be reached for {} s while the consumer closed", GOODBYE.as_secs());
+                    let why = format!("no broker could be reached for {} s while the consumer \
+                                       closed", GOODBYE.as_secs());
                     Err(Error::new(Code::TRANSPORT, why))
                 }
             };
@@ -235,7 +252,9 @@ impl Inner {
                 Ok(rows) => rows.iter().find_map(|r| r.error.as_ref()).map(|e| e.code),
                 Err(e) => Some(e.code),
             };
-            if matches!(code, Some(Code::REBALANCE_IN_PROGRESS | Code::ILLEGAL_GENERATION)) && tokio::time::Instant::now() < deadline {
+            if matches!(code, Some(Code::REBALANCE_IN_PROGRESS | Code::ILLEGAL_GENERATION))
+                && tokio::time::Instant::now() < deadline
+            {
                 tokio::time::sleep(Duration::from_millis(20)).await;
                 continue;
             }
@@ -256,7 +275,11 @@ impl Inner {
         }
     }
     /// Commits these and tells the application how it went.
-    pub async fn commit_and_tell(self: &Arc<Self>, offsets: Vec<TopicPartitionOffset>, timeout: Duration) {
+    pub async fn commit_and_tell(
+        self: &Arc<Self>,
+        offsets: Vec<TopicPartitionOffset>,
+        timeout: Duration,
+    ) {
         let event = committed_event(self.commit(offsets.clone(), timeout).await, offsets);
         self.push(event);
     }
@@ -264,8 +287,9 @@ impl Inner {
 
 /// Why nothing is committed for a member that its group goes on without.
 pub(super) fn expelled() -> Error {
-    let why = "the group goes on without this member, and gave its partitions to others: its session ended, \
-        or it did not poll for max.poll.interval.ms. It joins again when it polls";
+    let why = "the group goes on without this member, and gave its partitions to others: its \
+               session ended, or it did not poll for max.poll.interval.ms. It joins again when it \
+               polls";
     Error::new(Code::UNKNOWN_MEMBER_ID, why)
 }
 
@@ -275,9 +299,14 @@ fn soon(timeout: Duration) -> tokio::time::Instant {
 }
 
 /// The error of a whole commit: its own, or that of the first partition that failed.
-fn committed_event(outcome: Result<Vec<TopicPartitionOffset>>, asked: Vec<TopicPartitionOffset>) -> Event {
+fn committed_event(
+    outcome: Result<Vec<TopicPartitionOffset>>,
+    asked: Vec<TopicPartitionOffset>,
+) -> Event {
     match outcome {
-        Ok(offsets) => Event::Committed { error: offsets.iter().find_map(|o| o.error.clone()), offsets },
+        Ok(offsets) => {
+            Event::Committed { error: offsets.iter().find_map(|o| o.error.clone()), offsets }
+        }
         Err(e) => Event::Committed { error: Some(e), offsets: asked },
     }
 }

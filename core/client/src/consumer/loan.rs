@@ -1,15 +1,18 @@
-//! Records lent to a reader who takes them one by one: taking one is an atomic step on a counter and needs no lock of the consumer.
+//! Records lent to a reader who takes them one by one: taking one is an atomic step on a counter
+//! and needs no lock of the consumer.
 //!
-//! Invariant: each record is either taken by the reader or handed back to the consumer, whoever comes first. The consumer ends the
-//! loan before it looks at a position or changes one, so that a commit has exactly what was taken, and a record that was given to
-//! another member of the group is never taken afterwards.
+//! Invariant: each record is either taken by the reader or handed back to the consumer, whoever
+//! comes first. The consumer ends the loan before it looks at a position or changes one, so that a
+//! commit has exactly what was taken, and a record that was given to another member of the group is
+//! never taken afterwards.
 
 use super::records::RecordSet;
 use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
-/// The loan is over. What is below it counts records: a set has fewer, as each takes some bytes of less than 4 GiB.
+/// The loan is over. What is below it counts records: a set has fewer, as each takes some bytes of
+/// less than 4 GiB.
 const ENDED: u32 = 1 << 31;
 
 /// How many records of a loan were taken.
@@ -26,8 +29,8 @@ impl Taken {
     }
 }
 
-/// Records of one partition to be taken in order. They are the consumer's again when it is asked for more, and when it gives up or moves
-/// the partition.
+/// Records of one partition to be taken in order. They are the consumer's again when it is asked
+/// for more, and when it gives up or moves the partition.
 #[derive(Debug)]
 pub struct Loan {
     records: Arc<RecordSet>,
@@ -41,8 +44,9 @@ impl Loan {
     /// In `counter`: the loan is over, and nothing more may be taken.
     pub const ENDED: u32 = ENDED;
 
-    /// Where it is counted how many were taken, for a reader beyond a border that cannot call `take` for each record: it goes from n to
-    /// n + 1 by compare-and-swap, as long as `ENDED` is not set and there are more than n records.
+    /// Where it is counted how many were taken, for a reader beyond a border that cannot call
+    /// `take` for each record: it goes from n to n + 1 by compare-and-swap, as long as `ENDED` is
+    /// not set and there are more than n records.
     pub fn counter(&self) -> &AtomicU32 {
         &self.taken.0
     }
@@ -50,7 +54,8 @@ impl Loan {
     pub fn records(&self) -> &Arc<RecordSet> {
         &self.records
     }
-    /// Takes the next records, at most `max`: indexes into `records`. An empty range: none is left, or the loan is over.
+    /// Takes the next records, at most `max`: indexes into `records`. An empty range: none is left,
+    /// or the loan is over.
     #[inline]
     pub fn take(&self, max: usize) -> Range<usize> {
         let mut taken = self.taken.0.load(Ordering::Relaxed);
@@ -63,7 +68,12 @@ impl Loan {
             if from == to {
                 return from..to;
             }
-            match self.taken.0.compare_exchange_weak(taken, to as u32, Ordering::AcqRel, Ordering::Relaxed) {
+            match self.taken.0.compare_exchange_weak(
+                taken,
+                to as u32,
+                Ordering::AcqRel,
+                Ordering::Relaxed,
+            ) {
                 Ok(_) => return from..to,
                 Err(now) => taken = now,
             }

@@ -1,7 +1,8 @@
 //! What an answer of the group coordinator means for a member. Pure: codes in, the next step out.
 //!
-//! Legal order: join, sync, then heartbeats until something sends the member back to join. A member id lives until the coordinator
-//! does not know it any more; a generation lives until the next join.
+//! Legal order: join, sync, then heartbeats until something sends the member back to join. A member
+//! id lives until the coordinator does not know it any more; a generation lives until the next
+//! join.
 
 use wellhead_base::{Code, Error};
 use wellhead_wire::messages::JoinGroupResponse;
@@ -41,10 +42,15 @@ pub(crate) enum Next {
 fn common(code: Code, doing: &str) -> Next {
     match code {
         Code::NO_ERROR => Next::Proceed,
-        Code::NOT_COORDINATOR | Code::COORDINATOR_NOT_AVAILABLE | Code::COORDINATOR_LOAD_IN_PROGRESS => Next::FindCoordinator,
+        Code::NOT_COORDINATOR
+        | Code::COORDINATOR_NOT_AVAILABLE
+        | Code::COORDINATOR_LOAD_IN_PROGRESS => Next::FindCoordinator,
         Code::REBALANCE_IN_PROGRESS => Next::Join,
         Code::UNKNOWN_MEMBER_ID | Code::ILLEGAL_GENERATION => Next::Lost,
-        Code::FENCED_INSTANCE_ID => Next::Fatal(Error::fatal(code, format!("{doing}: another member uses this group.instance.id"))),
+        Code::FENCED_INSTANCE_ID => Next::Fatal(Error::fatal(
+            code,
+            format!("{doing}: another member uses this group.instance.id"),
+        )),
         code => Next::Report(Error::new(code, format!("{doing}: {}", code.description()))),
     }
 }
@@ -83,7 +89,8 @@ impl Membership {
         }
         next
     }
-    /// Whether a commit that failed so should be tried again in the next generation, or by another route.
+    /// Whether a commit that failed so should be tried again in the next generation, or by another
+    /// route.
     pub fn outside_generation(&self) -> bool {
         self.generation < 0
     }
@@ -127,9 +134,9 @@ mod tests {
         ] {
             assert_eq!(Membership::default().synced(code), next);
         }
-        assert!(matches!(Membership::default().synced(Code::FENCED_INSTANCE_ID), Next::Fatal(e) if e.fatal));
-        assert!(
-            matches!(Membership::default().synced(Code::GROUP_AUTHORIZATION_FAILED), Next::Report(e) if e.code == Code::GROUP_AUTHORIZATION_FAILED)
-        );
+        let synced = |code| Membership::default().synced(code);
+        assert!(matches!(synced(Code::FENCED_INSTANCE_ID), Next::Fatal(e) if e.fatal));
+        let denied = Code::GROUP_AUTHORIZATION_FAILED;
+        assert!(matches!(synced(denied), Next::Report(e) if e.code == denied));
     }
 }

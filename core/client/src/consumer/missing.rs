@@ -1,7 +1,9 @@
-//! What a consumer waits for that is not there, and what it is told of that. Pure: the driver shows it each answer about topics.
+//! What a consumer waits for that is not there, and what it is told of that. Pure: the driver shows
+//! it each answer about topics.
 //!
-//! Invariant: each thing that is missing is told once, until it was there again. A partition that the application assigned is told
-//! when a second answer lacks it: a topic that is just being made is there by then.
+//! Invariant: each thing that is missing is told once, until it was there again. A partition that
+//! the application assigned is told when a second answer lacks it: a topic that is just being made
+//! is there by then.
 
 use crate::types::{OFFSET_INVALID, PARTITION_ANY, TopicPartition};
 use std::collections::{BTreeMap, BTreeSet};
@@ -26,21 +28,37 @@ const LOOKS: u32 = 2;
 
 impl Missing {
     /// Takes an answer in; what the application is to be told.
-    pub fn look(&mut self, subscribed: &[String], assigned: &[TopicPartition], shown: impl Fn(&str) -> Option<Shown>) -> Vec<Error> {
+    pub fn look(
+        &mut self,
+        subscribed: &[String],
+        assigned: &[TopicPartition],
+        shown: impl Fn(&str) -> Option<Shown>,
+    ) -> Vec<Error> {
         let mut out = Vec::new();
         self.topics.retain(|t| subscribed.contains(t));
         for topic in subscribed {
             let Some(Shown { code, .. }) = shown(topic) else { continue };
-            let gone = matches!(code, Code::UNKNOWN_TOPIC_OR_PART | Code::TOPIC_EXCEPTION | Code::TOPIC_AUTHORIZATION_FAILED);
+            let gone = matches!(
+                code,
+                Code::UNKNOWN_TOPIC_OR_PART
+                    | Code::TOPIC_EXCEPTION
+                    | Code::TOPIC_AUTHORIZATION_FAILED
+            );
             if gone && self.topics.insert(topic.clone()) {
-                let e = Error::new(code, format!("Subscribed topic not available: {topic}: {}", code.description()));
+                let e = Error::new(
+                    code,
+                    format!("Subscribed topic not available: {topic}: {}", code.description()),
+                );
                 out.push(e.at(topic.as_str(), PARTITION_ANY, OFFSET_INVALID));
             } else if code.is_ok() {
                 self.topics.remove(topic);
             }
         }
         // A group gives partitions of topics that were subscribed, which are told above.
-        let alone = |tp: &&TopicPartition| subscribed.is_empty() && shown(&tp.topic).is_none_or(|s| tp.partition as usize >= s.partitions);
+        let alone = |tp: &&TopicPartition| {
+            subscribed.is_empty()
+                && shown(&tp.topic).is_none_or(|s| tp.partition as usize >= s.partitions)
+        };
         let missing: BTreeSet<&TopicPartition> = assigned.iter().filter(alone).collect();
         self.partitions.retain(|tp, _| missing.contains(tp));
         for tp in missing {
@@ -49,7 +67,13 @@ impl Missing {
             if *looks == LOOKS {
                 let code = shown(&tp.topic).map_or(Code::NO_ERROR, |s| s.code);
                 let code = if code.is_ok() { Code::UNKNOWN_TOPIC_OR_PART } else { code };
-                let e = Error::new(code, format!("Assigned partition not available: {tp}: {}; it is read once it is there", code.description()));
+                let e = Error::new(
+                    code,
+                    format!(
+                        "Assigned partition not available: {tp}: {}; it is read once it is there",
+                        code.description()
+                    ),
+                );
                 out.push(e.at(tp.topic.clone(), tp.partition, OFFSET_INVALID));
             }
         }
@@ -62,13 +86,23 @@ mod tests {
     use super::*;
 
     /// Shows the answers one after the other; what is told after each.
-    fn told(subscribed: &[&str], assigned: &[i32], answers: &[Option<(Code, usize)>]) -> Vec<usize> {
+    fn told(
+        subscribed: &[&str],
+        assigned: &[i32],
+        answers: &[Option<(Code, usize)>],
+    ) -> Vec<usize> {
         let subscribed: Vec<String> = subscribed.iter().map(|t| (*t).to_owned()).collect();
-        let assigned: Vec<TopicPartition> = assigned.iter().map(|p| TopicPartition::new("t", *p)).collect();
+        let assigned: Vec<TopicPartition> =
+            assigned.iter().map(|p| TopicPartition::new("t", *p)).collect();
         let mut m = Missing::default();
         let mut look = |a: &Option<(Code, usize)>| {
-            let told = m.look(&subscribed, &assigned, |_| a.map(|(code, partitions)| Shown { code, partitions }));
-            assert!(told.iter().all(|e| e.message().contains('t') && e.code != Code::NO_ERROR), "{told:?}");
+            let told = m.look(&subscribed, &assigned, |_| {
+                a.map(|(code, partitions)| Shown { code, partitions })
+            });
+            assert!(
+                told.iter().all(|e| e.message().contains('t') && e.code != Code::NO_ERROR),
+                "{told:?}"
+            );
             told.len()
         };
         answers.iter().map(&mut look).collect()
@@ -76,12 +110,28 @@ mod tests {
 
     #[test]
     fn each_is_told_once_until_it_was_there() {
-        let (gone, made, there) = (Some((Code::UNKNOWN_TOPIC_OR_PART, 0)), Some((Code::LEADER_NOT_AVAILABLE, 0)), Some((Code::NO_ERROR, 2)));
+        let (gone, made, there) = (
+            Some((Code::UNKNOWN_TOPIC_OR_PART, 0)),
+            Some((Code::LEADER_NOT_AVAILABLE, 0)),
+            Some((Code::NO_ERROR, 2)),
+        );
         assert_eq!(told(&["t"], &[], &[gone, gone, there, there, gone]), [1, 0, 0, 0, 1]);
-        assert_eq!(told(&["t"], &[0], &[gone, gone, gone]), [1, 0, 0], "a member's partition is its topic's");
+        assert_eq!(
+            told(&["t"], &[0], &[gone, gone, gone]),
+            [1, 0, 0],
+            "a member's partition is its topic's"
+        );
         assert_eq!(told(&[], &[0], &[gone, gone, gone, there, gone, gone]), [0, 1, 0, 0, 0, 1]);
-        assert_eq!(told(&[], &[0], &[made, there, made, there]), [0, 0, 0, 0], "it was just being made");
-        assert_eq!(told(&[], &[0, 1, 2, 3], &[there, there, there]), [0, 2, 0], "partitions that were not added yet");
+        assert_eq!(
+            told(&[], &[0], &[made, there, made, there]),
+            [0, 0, 0, 0],
+            "it was just being made"
+        );
+        assert_eq!(
+            told(&[], &[0, 1, 2, 3], &[there, there, there]),
+            [0, 2, 0],
+            "partitions that were not added yet"
+        );
         assert_eq!(told(&[], &[0], &[None, None, None]), [0, 1, 0]);
     }
 }

@@ -13,13 +13,21 @@ use wellhead_base::{Code, Error, Result};
 impl Consumer {
     /// Commits `offsets` (None: the stored ones) and waits. `NO_OFFSET` when there is nothing to
     /// commit. Each partition's outcome is in its `error`.
-    pub fn commit(&self, offsets: Option<&[TopicPartitionOffset]>, timeout: Duration) -> Result<Vec<TopicPartitionOffset>> {
+    pub fn commit(
+        &self,
+        offsets: Option<&[TopicPartitionOffset]>,
+        timeout: Duration,
+    ) -> Result<Vec<TopicPartitionOffset>> {
         let offsets = self.to_commit(offsets)?;
         let inner = self.inner().clone();
         self.inner().cluster.block_on(timeout, async move { inner.commit(offsets, timeout).await })
     }
     /// As `commit`, and fails when any partition's commit does: then nobody has to look.
-    pub fn commit_all(&self, offsets: Option<&[TopicPartitionOffset]>, timeout: Duration) -> Result<Vec<TopicPartitionOffset>> {
+    pub fn commit_all(
+        &self,
+        offsets: Option<&[TopicPartitionOffset]>,
+        timeout: Duration,
+    ) -> Result<Vec<TopicPartitionOffset>> {
         let rows = self.commit(offsets, timeout)?;
         match rows.iter().find_map(|r| r.error.as_ref().map(|e| (r.tp(), e))) {
             Some((tp, e)) => Err(Error::new(e.code, format!("{tp}: {}", e.message()))),
@@ -38,7 +46,8 @@ impl Consumer {
     pub fn commit_async_told(&self, offsets: Option<&[TopicPartitionOffset]>) -> Result<()> {
         match self.commit_async(offsets) {
             Err(e) if e.code == Code::NO_OFFSET || e.code == Code::UNKNOWN_MEMBER_ID => {
-                let assigned = || self.assignment().iter().map(|tp| tp.at(OFFSET_INVALID)).collect();
+                let assigned =
+                    || self.assignment().iter().map(|tp| tp.at(OFFSET_INVALID)).collect();
                 let offsets = offsets.map_or_else(assigned, <[_]>::to_vec);
                 self.inner().push(Event::Committed { error: Some(e), offsets });
                 Ok(())
@@ -46,7 +55,10 @@ impl Consumer {
             outcome => outcome,
         }
     }
-    fn to_commit(&self, offsets: Option<&[TopicPartitionOffset]>) -> Result<Vec<TopicPartitionOffset>> {
+    fn to_commit(
+        &self,
+        offsets: Option<&[TopicPartitionOffset]>,
+    ) -> Result<Vec<TopicPartitionOffset>> {
         self.inner().committer()?;
         let mut s = self.member()?;
         let offsets: Vec<_> = match offsets {
@@ -68,11 +80,15 @@ impl Consumer {
     /// assigned: those that are not are left out, and the call fails when that is all of them.
     pub fn store_offsets(&self, offsets: &[TopicPartitionOffset]) -> Result<()> {
         let mut s = self.open()?;
-        let known = |o: &TopicPartitionOffset| self.inner().cluster.with_cache(|c| c.leader(&o.topic, o.partition)).is_some();
+        let known = |o: &TopicPartitionOffset| {
+            self.inner().cluster.with_cache(|c| c.leader(&o.topic, o.partition)).is_some()
+        };
         let mut stored = |o: &TopicPartitionOffset| match s.store(o) {
             // librdkafka's distinction: one that was never heard of, and one that is (or was)
             // somebody else's.
-            Err(e) if e.code == Code::STATE && !known(o) => Err(Error::new(Code::UNKNOWN_PARTITION, e.message())),
+            Err(e) if e.code == Code::STATE && !known(o) => {
+                Err(Error::new(Code::UNKNOWN_PARTITION, e.message()))
+            }
             r => r,
         };
         let (mut some, mut last) = (false, Ok(()));
@@ -85,7 +101,11 @@ impl Consumer {
         if some { Ok(()) } else { last }
     }
     /// What the group committed; OFFSET_INVALID where nothing.
-    pub fn committed(&self, partitions: &[TopicPartition], timeout: Duration) -> Result<Vec<TopicPartitionOffset>> {
+    pub fn committed(
+        &self,
+        partitions: &[TopicPartition],
+        timeout: Duration,
+    ) -> Result<Vec<TopicPartitionOffset>> {
         let group = self.inner().committer()?.group;
         drop(self.open()?);
         let (cluster, asked) = (self.inner().cluster.clone(), Arc::new(partitions.to_vec()));
@@ -98,14 +118,20 @@ impl Consumer {
                         let again = offsets::coordinator_moved(e.code) || e.retriable();
                         (e, again)
                     };
-                    offsets::fetch_committed(&cluster, &group, Some(&asked), true, left).await.map_err(moved)
+                    offsets::fetch_committed(&cluster, &group, Some(&asked), true, left)
+                        .await
+                        .map_err(moved)
                 }
             })
             .await
             .map_err(|e| cluster.without_bootstrap(e, Code::TIMED_OUT))
         })?;
-        let rows: HashMap<TopicPartition, TopicPartitionOffset> = rows.into_iter().map(|r| (r.tp(), r)).collect();
-        Ok(partitions.iter().map(|tp| rows.get(tp).cloned().unwrap_or_else(|| tp.at(OFFSET_INVALID))).collect())
+        let rows: HashMap<TopicPartition, TopicPartitionOffset> =
+            rows.into_iter().map(|r| (r.tp(), r)).collect();
+        Ok(partitions
+            .iter()
+            .map(|tp| rows.get(tp).cloned().unwrap_or_else(|| tp.at(OFFSET_INVALID)))
+            .collect())
     }
     /// One past the last record that `poll` returned; OFFSET_INVALID before the first.
     pub fn position(&self, partitions: &[TopicPartition]) -> Vec<TopicPartitionOffset> {
@@ -113,15 +139,26 @@ impl Consumer {
         partitions.iter().map(|tp| tp.at(s.position(tp))).collect()
     }
     /// The offsets of timestamps, asked until they are all known or the time is over.
-    fn list(&self, asked: Vec<(TopicPartition, i64)>, timeout: Duration) -> Result<Vec<(TopicPartition, Result<offsets::Listed>)>> {
+    fn list(
+        &self,
+        asked: Vec<(TopicPartition, i64)>,
+        timeout: Duration,
+    ) -> Result<Vec<(TopicPartition, Result<offsets::Listed>)>> {
         drop(self.open()?);
-        let (cluster, read_committed, asked) = (self.inner().cluster.clone(), self.inner().cfg.read_committed, Arc::new(asked));
+        let (cluster, read_committed, asked) =
+            (self.inner().cluster.clone(), self.inner().cfg.read_committed, Arc::new(asked));
         self.inner().cluster.block_on(timeout, async move {
             upkeep::patiently(&cluster, timeout, |left| {
                 let (cluster, asked) = (cluster.clone(), asked.clone());
                 async move {
-                    let rows = offsets::list(&cluster, &asked, read_committed, left).await.map_err(|e| (e.clone(), e.retriable()))?;
-                    match rows.iter().find_map(|(_, r)| r.as_ref().err().filter(|e| e.retriable() && e.code != Code::UNKNOWN_TOPIC_OR_PART)) {
+                    let rows = offsets::list(&cluster, &asked, read_committed, left)
+                        .await
+                        .map_err(|e| (e.clone(), e.retriable()))?;
+                    match rows.iter().find_map(|(_, r)| {
+                        r.as_ref()
+                            .err()
+                            .filter(|e| e.retriable() && e.code != Code::UNKNOWN_TOPIC_OR_PART)
+                    }) {
                         Some(e) => Err((e.clone(), true)),
                         None => Ok(rows),
                     }
@@ -132,24 +169,42 @@ impl Consumer {
         })
     }
     /// (first offset, next offset) as the broker says now.
-    pub fn query_watermarks(&self, partition: &TopicPartition, timeout: Duration) -> Result<(i64, i64)> {
+    pub fn query_watermarks(
+        &self,
+        partition: &TopicPartition,
+        timeout: Duration,
+    ) -> Result<(i64, i64)> {
         let mut ends = [0; 2];
         for (end, timestamp) in ends.iter_mut().zip([offsets::EARLIEST, offsets::LATEST]) {
-            *end = self.list(vec![(partition.clone(), timestamp)], timeout)?.pop().ok_or(Code::BAD_MSG)?.1.map_err(unknown)?.offset;
+            *end = self
+                .list(vec![(partition.clone(), timestamp)], timeout)?
+                .pop()
+                .ok_or(Code::BAD_MSG)?
+                .1
+                .map_err(unknown)?
+                .offset;
         }
         Ok((ends[0], ends[1]))
     }
     /// As the last fetch said; OFFSET_INVALID where not known.
     pub fn cached_watermarks(&self, partition: &TopicPartition) -> (i64, i64) {
-        lock(self.inner()).cursors.get(partition).map_or((OFFSET_INVALID, OFFSET_INVALID), |c| (c.low, c.high))
+        lock(self.inner())
+            .cursors
+            .get(partition)
+            .map_or((OFFSET_INVALID, OFFSET_INVALID), |c| (c.low, c.high))
     }
     /// For each partition the first offset whose timestamp is at or after the given `offset`
     /// (milliseconds); OFFSET_END when there is none. UNKNOWN_PARTITION when none of them is there;
     /// else each one's error is in its row.
-    pub fn offsets_for_times(&self, times: &[TopicPartitionOffset], timeout: Duration) -> Result<Vec<TopicPartitionOffset>> {
+    pub fn offsets_for_times(
+        &self,
+        times: &[TopicPartitionOffset],
+        timeout: Duration,
+    ) -> Result<Vec<TopicPartitionOffset>> {
         let rows = self.list(times.iter().map(|t| (t.tp(), t.offset)).collect(), timeout)?;
         let is_unknown = |e: &Error| e.code == Code::UNKNOWN_PARTITION;
-        let mut answers: HashMap<TopicPartition, VecDeque<Result<offsets::Listed>>> = HashMap::with_capacity(rows.len());
+        let mut answers: HashMap<TopicPartition, VecDeque<Result<offsets::Listed>>> =
+            HashMap::with_capacity(rows.len());
         for (tp, r) in rows {
             answers.entry(tp).or_default().push_back(r.map_err(unknown));
         }
@@ -158,8 +213,14 @@ impl Consumer {
         {
             return Err(e);
         }
-        let answer = |t: &TopicPartitionOffset| match answers.get_mut(&t.tp()).and_then(VecDeque::pop_front) {
-            Some(Ok(l)) => TopicPartitionOffset { leader_epoch: l.leader_epoch, ..t.tp().at(if l.offset < 0 { OFFSET_END } else { l.offset }) },
+        let answer = |t: &TopicPartitionOffset| match answers
+            .get_mut(&t.tp())
+            .and_then(VecDeque::pop_front)
+        {
+            Some(Ok(l)) => TopicPartitionOffset {
+                leader_epoch: l.leader_epoch,
+                ..t.tp().at(if l.offset < 0 { OFFSET_END } else { l.offset })
+            },
             Some(Err(e)) => TopicPartitionOffset { error: Some(e), ..t.tp().at(OFFSET_INVALID) },
             None => t.tp().at(OFFSET_INVALID),
         };
@@ -168,10 +229,14 @@ impl Consumer {
     /// Asks the cluster: one topic, or all of them. Blocks up to `timeout`.
     pub fn metadata(&self, topic: Option<&str>, timeout: Duration) -> Result<Metadata> {
         drop(self.open()?);
-        let (cluster, topic, create) = (self.inner().cluster.clone(), topic.map(str::to_owned), self.inner().cfg.auto_create);
+        let (cluster, topic, create) =
+            (self.inner().cluster.clone(), topic.map(str::to_owned), self.inner().cfg.auto_create);
         let asked = self.inner().cluster.block_on(timeout, async move {
             let names: Option<Vec<&str>> = topic.as_deref().map(|t| vec![t]);
-            cluster.metadata(names.as_deref(), create, timeout).await.map_err(|e| cluster.without_bootstrap(e, Code::TRANSPORT))
+            cluster
+                .metadata(names.as_deref(), create, timeout)
+                .await
+                .map_err(|e| cluster.without_bootstrap(e, Code::TRANSPORT))
         });
         asked.map_err(|e| self.inner().cluster.out_of_reach(e))
     }
@@ -179,5 +244,9 @@ impl Consumer {
 
 /// librdkafka's code for a partition that is not there, whether its topic is or not.
 fn unknown(e: Error) -> Error {
-    if e.code == Code::UNKNOWN_TOPIC_OR_PART { Error::new(Code::UNKNOWN_PARTITION, e.message()) } else { e }
+    if e.code == Code::UNKNOWN_TOPIC_OR_PART {
+        Error::new(Code::UNKNOWN_PARTITION, e.message())
+    } else {
+        e
+    }
 }

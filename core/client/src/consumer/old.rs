@@ -1,7 +1,8 @@
 //! Fetched messages of before Kafka 0.11 as records: what `records` does for the batches of today.
 //!
-//! Invariants: all that one message of the log opens to, through however many wrappers, is bounded as one batch is; a wrapper within a
-//! wrapper, as the oldest brokers took them, is opened, but not without end.
+//! Invariants: all that one message of the log opens to, through however many wrappers, is bounded
+//! as one batch is; a wrapper within a wrapper, as the oldest brokers took them, is opened, but not
+//! without end.
 
 use super::records::{Decoder, HeaderSpan, Rows, Span, whose};
 use crate::types::TimestampType;
@@ -66,7 +67,9 @@ impl Decoder<'_> {
             }
             opened.records += 1;
             if opened.records > RECORDS_PER_BATCH_MAX {
-                return Err(BatchError::BadHeader("it has more records than a client takes in one batch"));
+                return Err(BatchError::BadHeader(
+                    "it has more records than a client takes in one batch",
+                ));
             }
             add(&m, &plain, &mut rows);
         }
@@ -85,9 +88,16 @@ impl Decoder<'_> {
 /// Adds a message that lies in `base`.
 fn add(m: &OldMessage<'_>, base: &[u8], rows: &mut Rows) {
     let start = base.as_ptr() as usize;
-    let part = |p: Option<&[u8]>| p.map_or((0, -1), |p| ((p.as_ptr() as usize - start) as u32, p.len() as i32));
+    let part = |p: Option<&[u8]>| {
+        p.map_or((0, -1), |p| ((p.as_ptr() as usize - start) as u32, p.len() as i32))
+    };
     let ((key_at, key_len), (value_at, value_len)) = (part(m.key), part(m.value));
-    rows.push(m.offset, m.timestamp, Span { key_at, key_len, value_at, value_len }, HeaderSpan::default());
+    rows.push(
+        m.offset,
+        m.timestamp,
+        Span { key_at, key_len, value_at, value_len },
+        HeaderSpan::default(),
+    );
 }
 
 #[cfg(test)]

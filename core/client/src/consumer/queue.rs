@@ -34,7 +34,17 @@ pub(crate) struct Load {
 impl Load {
     pub fn new(tp: TopicPartition, version: u64, extent: Extent, fetched: Fetched) -> Self {
         let (records, bytes) = (extent.records, fetched.records.len() + STRUCTURE_BYTES);
-        Self { tp, version, extent, fetched: Some(fetched), sets: VecDeque::new(), damage: None, opened: 0, records, bytes }
+        Self {
+            tp,
+            version,
+            extent,
+            fetched: Some(fetched),
+            sets: VecDeque::new(),
+            damage: None,
+            opened: 0,
+            records,
+            bytes,
+        }
     }
     /// Takes up to `max` records of the first set.
     pub fn cut(&mut self, max: usize) -> Option<RecordSet> {

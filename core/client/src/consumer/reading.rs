@@ -44,7 +44,14 @@ impl Consumer {
                         open(s, &mut load);
                         if load.sets.is_empty() {
                             // Nothing for the application, or an error.
-                            s.give(load, 0, Done::Given, &inner.cfg, || inner.cluster.now_ms(), &mut Vec::new());
+                            s.give(
+                                load,
+                                0,
+                                Done::Given,
+                                &inner.cfg,
+                                || inner.cluster.now_ms(),
+                                &mut Vec::new(),
+                            );
                         } else if let Some(loan) = s.lend(load, &inner.cfg) {
                             return Some((Vec::new(), Some(loan)));
                         }
@@ -102,7 +109,8 @@ impl Consumer {
         self.wait_for(Duration::ZERO, |s| s.next_event())
     }
 
-    /// The next event of those that come before all records. What is lent stays lent. Does not block.
+    /// The next event of those that come before all records. What is lent stays lent. Does not
+    /// block.
     pub fn next_urgent(&self) -> Result<Option<Event>> {
         self.wait_for(Duration::ZERO, |s| s.next_urgent())
     }
@@ -136,7 +144,14 @@ impl Consumer {
                         s.put_in(0, load);
                         break;
                     }
-                    s.give(load, 0, Done::Given, &inner.cfg, || inner.cluster.now_ms(), &mut Vec::new());
+                    s.give(
+                        load,
+                        0,
+                        Done::Given,
+                        &inner.cfg,
+                        || inner.cluster.now_ms(),
+                        &mut Vec::new(),
+                    );
                     continue;
                 }
                 let more = s.lend_more(load, max - records, &inner.cfg);
@@ -168,7 +183,14 @@ impl Consumer {
 
     /// Takes records until there are `max`, or their batches have opened to what one call may hold.
     /// `errors`: those at a place, too.
-    fn gather(&self, s: &mut MutexGuard<'_, State>, max: usize, done: Done, errors: bool, out: &mut Vec<Event>) {
+    fn gather(
+        &self,
+        s: &mut MutexGuard<'_, State>,
+        max: usize,
+        done: Done,
+        errors: bool,
+        out: &mut Vec<Event>,
+    ) {
         let inner = self.inner();
         let (mut given, mut opened) = (0, 0);
         while given < max && opened < FETCH_DECOMPRESSED_BYTES {
@@ -180,7 +202,8 @@ impl Consumer {
                 Some(Item::Load(mut load)) => {
                     open(s, &mut load);
                     opened += load.opened;
-                    given += s.give(load, max - given, done, &inner.cfg, || inner.cluster.now_ms(), out);
+                    given +=
+                        s.give(load, max - given, done, &inner.cfg, || inner.cluster.now_ms(), out);
                 }
                 Some(other) => {
                     given += usize::from(!errors);
@@ -192,7 +215,11 @@ impl Consumer {
 
     /// Tries until something is found, the time is over or the consumer closes. Whoever asks for
     /// more is done with what it held.
-    fn wait_for<T>(&self, timeout: Duration, mut attempt: impl FnMut(&mut MutexGuard<'_, State>) -> Option<T>) -> Result<Option<T>> {
+    fn wait_for<T>(
+        &self,
+        timeout: Duration,
+        mut attempt: impl FnMut(&mut MutexGuard<'_, State>) -> Option<T>,
+    ) -> Result<Option<T>> {
         let inner = self.inner();
         let mut s = self.open()?;
         s.came_back();

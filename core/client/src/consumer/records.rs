@@ -1,13 +1,16 @@
 //! Fetched records: what a partition's share of a fetch response becomes for the application.
 //!
-//! Owns: finding records in batches, lazily, when the application polls. Records are never copied: a set of records shares the
-//! fetched buffer, or the buffer that one compressed batch was decompressed into. Does not own: positions and queues.
+//! Owns: finding records in batches, lazily, when the application polls. Records are never copied:
+//! a set of records shares the fetched buffer, or the buffer that one compressed batch was
+//! decompressed into. Does not own: positions and queues.
 
 use crate::types::TimestampType;
 use bytes::Bytes;
 use std::collections::HashSet;
 use std::sync::Arc;
-use wellhead_base::limits::{DECOMPRESSED_BATCH_BYTES_MAX, FETCH_DECOMPRESSED_BYTES, RECORDS_PER_BATCH_MAX};
+use wellhead_base::limits::{
+    DECOMPRESSED_BATCH_BYTES_MAX, FETCH_DECOMPRESSED_BYTES, RECORDS_PER_BATCH_MAX,
+};
 use wellhead_base::{Code, Error, Result};
 use wellhead_record::{BatchError, BatchRef, Codec, EndTxnMarker, Stored, StoredBatches};
 
@@ -55,7 +58,10 @@ impl Rows {
     }
     /// What they take in memory.
     pub fn bytes(&self) -> usize {
-        size_of_val(&self.offsets[..]) + size_of_val(&self.timestamps[..]) + size_of_val(&self.spans[..]) + size_of_val(&self.headers[..])
+        size_of_val(&self.offsets[..])
+            + size_of_val(&self.timestamps[..])
+            + size_of_val(&self.spans[..])
+            + size_of_val(&self.headers[..])
     }
 }
 
@@ -93,7 +99,8 @@ pub struct RecordRef<'a> {
 impl<'a> RecordRef<'a> {
     /// Name and value, in order. A name that is not UTF-8 (no client writes one) comes as U+FFFD.
     pub fn headers(&self) -> impl Iterator<Item = (&'a str, Option<&'a [u8]>)> + use<'a> {
-        wellhead_record::Headers::new(self.header_count, self.header_bytes).map(|(k, v)| (std::str::from_utf8(k).unwrap_or("\u{fffd}"), v))
+        wellhead_record::Headers::new(self.header_count, self.header_bytes)
+            .map(|(k, v)| (std::str::from_utf8(k).unwrap_or("\u{fffd}"), v))
     }
     pub fn header_count(&self) -> usize {
         self.header_count as usize
@@ -101,9 +108,14 @@ impl<'a> RecordRef<'a> {
 }
 
 impl RecordSet {
-    /// The records of whole batches (or of messages of before Kafka 0.11) as they lie in a log, for who has them from elsewhere than a fetch: a file, a test. Marks of
-    /// transactions are passed over, and a last batch that is cut off. BAD_MSG where one is damaged.
-    pub fn from_batches(topic: impl Into<Arc<str>>, partition: i32, batches: Bytes) -> Result<Vec<RecordSet>> {
+    /// The records of whole batches (or of messages of before Kafka 0.11) as they lie in a log, for
+    /// who has them from elsewhere than a fetch: a file, a test. Marks of transactions are passed
+    /// over, and a last batch that is cut off. BAD_MSG where one is damaged.
+    pub fn from_batches(
+        topic: impl Into<Arc<str>>,
+        partition: i32,
+        batches: Bytes,
+    ) -> Result<Vec<RecordSet>> {
         let mut left = Some(Fetched {
             topic: topic.into(),
             partition,
@@ -218,7 +230,8 @@ pub(crate) struct Fetched {
     /// Records before it are not wanted: they only share a batch with the first that is.
     pub offset: i64,
     pub records: Bytes,
-    /// Aborted transactions (producer id, first offset) by first offset, for readers of committed records.
+    /// Aborted transactions (producer id, first offset) by first offset, for readers of committed
+    /// records.
     pub aborted: Vec<(i64, i64)>,
     pub check_crcs: bool,
     /// Of the part that was read already.
@@ -258,15 +271,24 @@ pub(crate) struct Damage {
 }
 
 impl Damage {
-    pub fn new(topic: &str, partition: i32, at: i64, behind: Option<i64>, why: impl std::fmt::Display) -> Damage {
+    pub fn new(
+        topic: &str,
+        partition: i32,
+        at: i64,
+        behind: Option<i64>,
+        why: impl std::fmt::Display,
+    ) -> Damage {
         let place = match behind {
-            Some(next) if next > at + 1 => format!("the records at the offsets {at} to {} of {topic} [{partition}]", next - 1),
+            Some(next) if next > at + 1 => {
+                format!("the records at the offsets {at} to {} of {topic} [{partition}]", next - 1)
+            }
             _ => format!("the record at offset {at} of {topic} [{partition}]"),
         };
-        let past = behind.map_or_else(|| "an offset behind it".to_owned(), |next| format!("offset {next}"));
+        let past = behind
+            .map_or_else(|| "an offset behind it".to_owned(), |next| format!("offset {next}"));
         let message = format!(
-            "{place} cannot be read: {why}; a seek to {past}, or a reset of the group to it, goes past it, and `wellhead doctor` looks at the \
-             broker's data directory"
+            "{place} cannot be read: {why}; a seek to {past}, or a reset of the group to it, goes \
+             past it, and `wellhead doctor` looks at the broker's data directory"
         );
         Damage { at, behind, error: Error::new(Code::BAD_MSG, message) }
     }
@@ -284,7 +306,8 @@ pub(crate) struct Extent {
 }
 
 impl Fetched {
-    /// Walks the batches' headers, up to one that cannot be read unless it is the first. None when not even one whole batch is there.
+    /// Walks the batches' headers, up to one that cannot be read unless it is the first. None when
+    /// not even one whole batch is there.
     pub fn extent(&self) -> Result<Option<Extent>, Damage> {
         let mut out: Option<Extent> = None;
         for batch in StoredBatches::new(&self.records) {
@@ -294,12 +317,22 @@ impl Fetched {
                 Err(e) => return Err(self.damage(self.offset, None, e)),
             };
             if out.is_some_and(|o| b.base_offset() < o.offset_next) {
-                return Err(self.damage(self.offset, None, BatchError::BadHeader("its offsets go back")));
+                return Err(self.damage(
+                    self.offset,
+                    None,
+                    BatchError::BadHeader("its offsets go back"),
+                ));
             }
             let records = out.map_or(0, |o| o.records) + b.record_count().max(0) as usize;
             let (leader_epoch, begins) = (b.leader_epoch(), b.base_offset());
-            let epoch_from = out.filter(|o| o.leader_epoch == leader_epoch).map_or(begins, |o| o.epoch_from);
-            out = Some(Extent { offset_next: b.last_offset() + 1, records, leader_epoch, epoch_from });
+            let epoch_from =
+                out.filter(|o| o.leader_epoch == leader_epoch).map_or(begins, |o| o.epoch_from);
+            out = Some(Extent {
+                offset_next: b.last_offset() + 1,
+                records,
+                leader_epoch,
+                epoch_from,
+            });
         }
         Ok(out)
     }
@@ -308,17 +341,27 @@ impl Fetched {
         Damage::new(&self.topic, self.partition, at.max(self.offset), behind, why)
     }
 
-    /// Finds the records of as many batches as decompress to `FETCH_DECOMPRESSED_BYTES`, one at least: a share of a megabyte may
-    /// hold batches of many gigabytes. What stands before a damaged batch is given.
+    /// Finds the records of as many batches as decompress to `FETCH_DECOMPRESSED_BYTES`, one at
+    /// least: a share of a megabyte may hold batches of many gigabytes. What stands before a
+    /// damaged batch is given.
     pub fn decode(mut self) -> Decoded {
         let mut open = std::mem::take(&mut self.open);
-        let mut out = Decoder { fetched: &self, sets: Vec::new(), run: None, scratch: Vec::new(), open: &mut open, decompressed: 0 };
+        let mut out = Decoder {
+            fetched: &self,
+            sets: Vec::new(),
+            run: None,
+            scratch: Vec::new(),
+            open: &mut open,
+            decompressed: 0,
+        };
         let (mut broken, mut read) = (None, None);
         let mut batches = StoredBatches::new(&self.records);
         // Where the next batch begins, by the one before.
         let mut next = self.offset;
         while let Some(batch) = batches.next() {
-            let (at, behind) = batch.as_ref().map_or((next, None), |b| (b.base_offset(), Some(b.last_offset() + 1)));
+            let (at, behind) = batch
+                .as_ref()
+                .map_or((next, None), |b| (b.base_offset(), Some(b.last_offset() + 1)));
             let outcome = batch.and_then(|b| match b {
                 Stored::Batch(b) => out.batch(&b),
                 Stored::Message(m) => out.message(&m),
@@ -338,7 +381,11 @@ impl Fetched {
         // Of a batch that is not compressed the records before the broken one are given.
         let given = sets.last().map_or(0, |s| s.last_offset() + 1);
         let damage = broken.map(|(at, behind, e)| self.damage(at.max(given), behind, e));
-        let rest = read.filter(|n| *n < self.records.len()).map(|n| Fetched { records: self.records.slice(n..), open, ..self });
+        let rest = read.filter(|n| *n < self.records.len()).map(|n| Fetched {
+            records: self.records.slice(n..),
+            open,
+            ..self
+        });
         Decoded { sets, damage, rest, opened }
     }
 }
@@ -365,7 +412,13 @@ impl Decoder<'_> {
         if self.fetched.check_crcs {
             b.verify_crc()?;
         }
-        while let Some((producer, first)) = self.fetched.aborted.get(self.open.begun).copied().filter(|(_, first)| *first <= b.last_offset()) {
+        while let Some((producer, first)) = self
+            .fetched
+            .aborted
+            .get(self.open.begun)
+            .copied()
+            .filter(|(_, first)| *first <= b.last_offset())
+        {
             let _ = first;
             self.open.aborted.insert(producer);
             self.open.begun += 1;
@@ -380,12 +433,20 @@ impl Decoder<'_> {
             }
             return Ok(());
         }
-        if b.last_offset() < self.fetched.offset || (b.is_transactional() && self.open.aborted.contains(&b.producer_id())) {
+        if b.last_offset() < self.fetched.offset
+            || (b.is_transactional() && self.open.aborted.contains(&b.producer_id()))
+        {
             return Ok(());
         }
         if b.codec() == Codec::None {
             let (records, from) = (&self.fetched.records, self.fetched.offset);
-            collect(b, b.body(), records, from, self.rows(whose(Some(b.timestamp_type())), b.leader_epoch()))
+            collect(
+                b,
+                b.body(),
+                records,
+                from,
+                self.rows(whose(Some(b.timestamp_type())), b.leader_epoch()),
+            )
         } else {
             self.end_run();
             let mut plain = std::mem::take(&mut self.scratch);
@@ -400,10 +461,17 @@ impl Decoder<'_> {
 
     /// Where uncompressed records go that share these two.
     pub fn rows(&mut self, timestamp_type: TimestampType, leader_epoch: i32) -> &mut Rows {
-        if self.run.as_ref().is_some_and(|r| r.timestamp_type != timestamp_type || r.leader_epoch != leader_epoch) {
+        if self
+            .run
+            .as_ref()
+            .is_some_and(|r| r.timestamp_type != timestamp_type || r.leader_epoch != leader_epoch)
+        {
             self.end_run();
         }
-        &mut self.run.get_or_insert_with(|| Run { rows: Rows::default(), timestamp_type, leader_epoch }).rows
+        &mut self
+            .run
+            .get_or_insert_with(|| Run { rows: Rows::default(), timestamp_type, leader_epoch })
+            .rows
     }
 
     pub fn end_run(&mut self) {
@@ -412,13 +480,26 @@ impl Decoder<'_> {
         }
     }
 
-    pub fn push(&mut self, bytes: Bytes, rows: Rows, timestamp_type: TimestampType, leader_epoch: i32) {
+    pub fn push(
+        &mut self,
+        bytes: Bytes,
+        rows: Rows,
+        timestamp_type: TimestampType,
+        leader_epoch: i32,
+    ) {
         if rows.offsets.is_empty() {
             return;
         }
         let end = rows.offsets.len();
         let buffer = Arc::new(Buffer { bytes, rows, timestamp_type });
-        self.sets.push(RecordSet { topic: self.fetched.topic.clone(), partition: self.fetched.partition, leader_epoch, buffer, first: 0, end });
+        self.sets.push(RecordSet {
+            topic: self.fetched.topic.clone(),
+            partition: self.fetched.partition,
+            leader_epoch,
+            buffer,
+            first: 0,
+            end,
+        });
     }
 }
 
@@ -431,8 +512,15 @@ pub(super) fn whose(t: Option<wellhead_record::TimestampType>) -> TimestampType 
     }
 }
 
-/// Adds the records of a batch whose plain body lies in `base`. About 15 ns a record, without an allocation but the vector's growth.
-fn collect(b: &BatchRef<'_>, body: &[u8], base: &[u8], from: i64, rows: &mut Rows) -> Result<(), BatchError> {
+/// Adds the records of a batch whose plain body lies in `base`. About 15 ns a record, without an
+/// allocation but the vector's growth.
+fn collect(
+    b: &BatchRef<'_>,
+    body: &[u8],
+    base: &[u8],
+    from: i64,
+    rows: &mut Rows,
+) -> Result<(), BatchError> {
     let start = base.as_ptr() as usize;
     let at = |part: &[u8]| (part.as_ptr() as usize - start) as u32;
     let part = |p: Option<&[u8]>| p.map_or((0, -1), |p| (at(p), p.len() as i32));
@@ -466,20 +554,41 @@ mod tests {
     use wellhead_record::{BatchBuilder, BuilderOptions};
 
     fn batch(base_offset: i64, codec: Codec, values: &[&str]) -> Vec<u8> {
-        let mut b = BatchBuilder::new(BuilderOptions { codec, base_offset, ..BuilderOptions::default() });
+        let mut b =
+            BatchBuilder::new(BuilderOptions { codec, base_offset, ..BuilderOptions::default() });
         for (i, v) in values.iter().enumerate() {
             let headers: [(&[u8], Option<&[u8]>); 2] = [(b"h", Some(b"1")), (b"h", None)];
-            b.append(1000 + i as i64, (i % 2 == 0).then_some(b"key".as_slice()), Some(v.as_bytes()), headers.into_iter()).expect("a small record");
+            b.append(
+                1000 + i as i64,
+                (i % 2 == 0).then_some(b"key".as_slice()),
+                Some(v.as_bytes()),
+                headers.into_iter(),
+            )
+            .expect("a small record");
         }
         b.finish().expect("a batch")
     }
 
     fn fetched(offset: i64, records: Vec<u8>) -> Fetched {
-        Fetched { topic: "t".into(), partition: 3, offset, records: records.into(), aborted: Vec::new(), check_crcs: true, open: Open::default() }
+        Fetched {
+            topic: "t".into(),
+            partition: 3,
+            offset,
+            records: records.into(),
+            aborted: Vec::new(),
+            check_crcs: true,
+            open: Open::default(),
+        }
     }
 
     fn values(sets: &[RecordSet]) -> Vec<(i64, String)> {
-        sets.iter().flat_map(|s| s.iter().map(|r| (r.offset, String::from_utf8(r.value.expect("a value").to_vec()).expect("text")))).collect()
+        sets.iter()
+            .flat_map(|s| {
+                s.iter().map(|r| {
+                    (r.offset, String::from_utf8(r.value.expect("a value").to_vec()).expect("text"))
+                })
+            })
+            .collect()
     }
 
     #[test]
@@ -493,12 +602,20 @@ mod tests {
         let (whole, f) = (all.len(), fetched(11, all));
         assert_eq!(
             f.extent().expect("whole batches"),
-            Some(Extent { offset_next: 16, records: 6, leader_epoch: f.extent().unwrap().unwrap().leader_epoch, epoch_from: 10 })
+            Some(Extent {
+                offset_next: 16,
+                records: 6,
+                leader_epoch: f.extent().unwrap().unwrap().leader_epoch,
+                epoch_from: 10
+            })
         );
         let Decoded { sets, damage, .. } = f.decode();
         assert!(damage.is_none() && cut < whole, "{damage:?}");
         assert_eq!(sets.iter().map(RecordSet::len).collect::<Vec<_>>(), [2, 2, 1]);
-        assert_eq!(values(&sets), [(11, "b"), (12, "c"), (13, "d"), (14, "e"), (15, "f")].map(|(o, v)| (o, v.to_owned())));
+        assert_eq!(
+            values(&sets),
+            [(11, "b"), (12, "c"), (13, "d"), (14, "e"), (15, "f")].map(|(o, v)| (o, v.to_owned()))
+        );
         let r = sets[1].get(0).expect("a record");
         assert_eq!((r.key, r.timestamp, r.header_count()), (Some(b"key".as_slice()), 1000, 2));
         assert_eq!(r.headers().collect::<Vec<_>>(), [("h", Some(b"1".as_slice())), ("h", None)]);
@@ -518,7 +635,12 @@ mod tests {
         let d = damage.expect("the CRC differs");
         let said = d.error.message();
         assert_eq!((d.at, d.behind, d.error.code), (1, Some(2), Code::BAD_MSG));
-        assert!(said.contains("offset 1 of t [3]") && said.contains("a seek to offset 2") && said.contains("wellhead doctor"), "{said}");
+        assert!(
+            said.contains("offset 1 of t [3]")
+                && said.contains("a seek to offset 2")
+                && said.contains("wellhead doctor"),
+            "{said}"
+        );
     }
 
     /// Whatever is wrong, and wherever: what stands before it is given, and the place is named.
@@ -557,14 +679,24 @@ mod tests {
         for (kind, codec, harm, at, behind) in kinds {
             let mut damaged = batch(2, codec, &["c", "d", "e"]);
             harm(&mut damaged);
-            let all = [batch(0, Codec::None, &["a", "b"]), damaged.clone(), batch(5, Codec::None, &["f"])].concat();
+            let all = [
+                batch(0, Codec::None, &["a", "b"]),
+                damaged.clone(),
+                batch(5, Codec::None, &["f"]),
+            ]
+            .concat();
             let f = fetched(0, all);
             assert!(f.extent().is_ok_and(|e| e.is_some_and(|e| e.offset_next >= 2)), "{kind}");
             let Decoded { sets, damage, rest, .. } = f.decode();
             let given: Vec<i64> = values(&sets).into_iter().map(|(o, _)| o).collect();
             assert_eq!(given, (0..at).collect::<Vec<_>>(), "{kind}");
             let d = damage.unwrap_or_else(|| panic!("{kind}"));
-            assert_eq!((d.at, d.behind, d.error.code, rest.is_none()), (at, behind, Code::BAD_MSG, true), "{kind}: {:?}", d.error);
+            assert_eq!(
+                (d.at, d.behind, d.error.code, rest.is_none()),
+                (at, behind, Code::BAD_MSG, true),
+                "{kind}: {:?}",
+                d.error
+            );
             // The same place when it is fetched from there, which is what happens next.
             let again = fetched(at, damaged);
             let d = match again.extent() {
@@ -586,7 +718,8 @@ mod tests {
                 transactional: true,
                 ..BuilderOptions::default()
             });
-            b.append(0, None, Some(v.as_bytes()), wellhead_record::NO_HEADERS).expect("a small record");
+            b.append(0, None, Some(v.as_bytes()), wellhead_record::NO_HEADERS)
+                .expect("a small record");
             b.finish().expect("a batch")
         };
         let mut abort = EndTxnMarker { commit: false, coordinator_epoch: 0 }.to_batch(7, 0, 0);
@@ -608,19 +741,29 @@ mod tests {
         all.extend(batch(12, Codec::None, &["c"]));
         let cut = all.len() + 30;
         all.extend(batch(13, Codec::None, &["d"]));
-        let sets = RecordSet::from_batches("t", 1, Bytes::copy_from_slice(&all[..cut])).expect("whole batches and a part");
-        assert_eq!(values(&sets), [(10, "a".to_owned()), (11, "b".to_owned()), (12, "c".to_owned())]);
+        let sets = RecordSet::from_batches("t", 1, Bytes::copy_from_slice(&all[..cut]))
+            .expect("whole batches and a part");
+        assert_eq!(
+            values(&sets),
+            [(10, "a".to_owned()), (11, "b".to_owned()), (12, "c".to_owned())]
+        );
         assert_eq!((&*sets[0].topic, sets[0].partition), ("t", 1));
         let last = all.len() - 1;
         all[last] ^= 1;
-        assert_eq!(RecordSet::from_batches("t", 1, all.into()).map(|s| s.len()).map_err(|e| e.code), Err(Code::BAD_MSG));
+        assert_eq!(
+            RecordSet::from_batches("t", 1, all.into()).map(|s| s.len()).map_err(|e| e.code),
+            Err(Code::BAD_MSG)
+        );
     }
 
     #[test]
     fn a_set_is_cut_without_copying() {
         let Decoded { mut sets, .. } = fetched(0, batch(0, Codec::None, &["a", "b", "c"])).decode();
         let head = sets[0].split_to(2);
-        assert_eq!((head.len(), sets[0].len(), head.last_offset(), sets[0].first_offset()), (2, 1, 1, 2));
+        assert_eq!(
+            (head.len(), sets[0].len(), head.last_offset(), sets[0].first_offset()),
+            (2, 1, 1, 2)
+        );
         assert_eq!(sets[0].split_to(5).len(), 1);
         assert!(sets[0].is_empty() && sets[0].first_offset() == -1);
     }

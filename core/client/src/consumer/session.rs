@@ -1,6 +1,8 @@
-//! A fetch session with one broker (KIP-227): after a first full request only what changed is sent. Pure.
+//! A fetch session with one broker (KIP-227): after a first full request only what changed is sent.
+//! Pure.
 //!
-//! Invariant: what the broker remembers is `sent` as long as `epoch` is above 0; any doubt starts a new session.
+//! Invariant: what the broker remembers is `sent` as long as `epoch` is above 0; any doubt starts a
+//! new session.
 
 use crate::types::TopicPartition;
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,7 +25,8 @@ pub(crate) struct FetchSession {
     id: i32,
     epoch: i32,
     sent: BTreeMap<TopicPartition, Want>,
-    /// What the broker last told of each partition; it says nothing of one in which nothing changed.
+    /// What the broker last told of each partition; it says nothing of one in which nothing
+    /// changed.
     told: BTreeMap<TopicPartition, Ends>,
     /// Where the next request begins when the last one could not name all that there was to say.
     from: Option<TopicPartition>,
@@ -38,11 +41,14 @@ pub(crate) struct Ends {
 }
 
 impl FetchSession {
-    /// Fills in session and partitions of the next request, which asks for exactly `wants`; or for as many of them as a broker takes in one
-    /// request. Then the broker waits for records for a part of the time, and the next request has the others.
+    /// Fills in session and partitions of the next request, which asks for exactly `wants`; or for
+    /// as many of them as a broker takes in one request. Then the broker waits for records for a
+    /// part of the time, and the next request has the others.
     pub fn next(&mut self, wants: &BTreeMap<TopicPartition, Want>, request: &mut FetchRequest) {
-        // A topic made anew under its name has another id: the session holds the old one, which must go first.
-        let renamed = wants.iter().any(|(tp, w)| self.sent.get(tp).is_some_and(|s| s.topic_id != w.topic_id));
+        // A topic made anew under its name has another id: the session holds the old one, which
+        // must go first.
+        let renamed =
+            wants.iter().any(|(tp, w)| self.sent.get(tp).is_some_and(|s| s.topic_id != w.topic_id));
         if renamed {
             self.reset();
         }
@@ -74,7 +80,11 @@ impl FetchSession {
             };
             match request.topics.last_mut().filter(|t| *t.topic == *tp.topic) {
                 Some(t) => t.partitions.push(partition),
-                None => request.topics.push(FetchTopic { topic: tp.topic.to_string(), topic_id: w.topic_id, partitions: vec![partition] }),
+                None => request.topics.push(FetchTopic {
+                    topic: tp.topic.to_string(),
+                    topic_id: w.topic_id,
+                    partitions: vec![partition],
+                }),
             }
         }
         for (tp, s) in self.sent.iter().filter(|(tp, _)| !full && !wants.contains_key(tp)) {
@@ -95,7 +105,8 @@ impl FetchSession {
         }
     }
 
-    /// Takes the response's session. False when the session is over and the request is to be sent again, full.
+    /// Takes the response's session. False when the session is over and the request is to be sent
+    /// again, full.
     pub fn answered(&mut self, error: Code, session_id: i32) -> bool {
         match error {
             Code::FETCH_SESSION_ID_NOT_FOUND | Code::INVALID_FETCH_SESSION_EPOCH | Code(106) => {
@@ -119,8 +130,12 @@ impl FetchSession {
     pub fn told(&mut self, tp: &TopicPartition, ends: Ends) {
         self.told.insert(tp.clone(), ends);
     }
-    /// Partitions that were asked for and that an answer left out because nothing changed since the broker told these ends.
-    pub fn unchanged<'a>(&'a self, named: &'a BTreeSet<TopicPartition>) -> impl Iterator<Item = (&'a TopicPartition, i64, Ends)> {
+    /// Partitions that were asked for and that an answer left out because nothing changed since the
+    /// broker told these ends.
+    pub fn unchanged<'a>(
+        &'a self,
+        named: &'a BTreeSet<TopicPartition>,
+    ) -> impl Iterator<Item = (&'a TopicPartition, i64, Ends)> {
         let left_out = self.sent.iter().filter(|(tp, _)| self.epoch > 0 && !named.contains(tp));
         left_out.filter_map(|(tp, w)| self.told.get(tp).map(|e| (tp, w.offset, *e)))
     }
@@ -139,7 +154,15 @@ mod tests {
     fn wants(rows: &[(&str, i32, i64)]) -> BTreeMap<TopicPartition, Want> {
         rows.iter()
             .map(|(t, p, offset)| {
-                (TopicPartition::new(*t, *p), Want { topic_id: TopicId([t.as_bytes()[0]; 16]), offset: *offset, leader_epoch: -1, bytes_max: 9 })
+                (
+                    TopicPartition::new(*t, *p),
+                    Want {
+                        topic_id: TopicId([t.as_bytes()[0]; 16]),
+                        offset: *offset,
+                        leader_epoch: -1,
+                        bytes_max: 9,
+                    },
+                )
             })
             .collect()
     }
@@ -148,7 +171,8 @@ mod tests {
         let mut out = format!("{}/{}", r.session_id, r.session_epoch);
         for t in &r.topics {
             for p in &t.partitions {
-                write!(out, " {}{}@{}", t.topic, p.partition, p.fetch_offset).expect("a string takes all");
+                write!(out, " {}{}@{}", t.topic, p.partition, p.fetch_offset)
+                    .expect("a string takes all");
             }
         }
         for t in &r.forgotten_topics_data {
@@ -171,12 +195,16 @@ mod tests {
         assert_eq!(step(&[("t", 0, 5), ("t", 1, 5)], ok, 77), ("0/0 t0@5 t1@5".into(), true));
         assert_eq!(step(&[("t", 0, 8), ("t", 1, 5)], ok, 77), ("77/1 t0@8".into(), true));
         assert_eq!(step(&[("t", 0, 8), ("u", 0, 0)], ok, 77), ("77/2 u0@0 -t1".into(), true));
-        assert_eq!(step(&[("t", 0, 8), ("u", 0, 0)], Code::FETCH_SESSION_ID_NOT_FOUND, 0), ("77/3".into(), false));
+        assert_eq!(
+            step(&[("t", 0, 8), ("u", 0, 0)], Code::FETCH_SESSION_ID_NOT_FOUND, 0),
+            ("77/3".into(), false)
+        );
         assert_eq!(step(&[("t", 0, 8), ("u", 0, 0)], ok, 0), ("0/0 t0@8 u0@0".into(), true));
         assert_eq!(step(&[("t", 0, 8)], ok, 0), ("0/0 t0@8".into(), true));
     }
 
-    /// Each is asked for sooner or later, whether the broker keeps sessions or not, and no request is larger than a broker takes.
+    /// Each is asked for sooner or later, whether the broker keeps sessions or not, and no request
+    /// is larger than a broker takes.
     #[test]
     fn many_partitions_are_asked_for_in_turns() {
         let rows: Vec<_> = (0..2 * ELEMENTS_ASKED_MAX as i32 + 3).map(|p| ("t", p, 5)).collect();
@@ -186,7 +214,11 @@ mod tests {
             for turn in 0..3 {
                 let mut r = FetchRequest { max_wait_ms: 500, ..FetchRequest::default() };
                 s.next(&wants, &mut r);
-                let named: Vec<i32> = r.topics.iter().flat_map(|t| t.partitions.iter().map(|p| p.partition)).collect();
+                let named: Vec<i32> = r
+                    .topics
+                    .iter()
+                    .flat_map(|t| t.partitions.iter().map(|p| p.partition))
+                    .collect();
                 assert!(named.len() <= ELEMENTS_ASKED_MAX && !named.is_empty(), "turn {turn}");
                 assert!(r.forgotten_topics_data.is_empty());
                 asked.extend(named);
@@ -196,7 +228,10 @@ mod tests {
             let mut r = FetchRequest { max_wait_ms: 500, ..FetchRequest::default() };
             s.next(&wants, &mut r);
             // With a session there is nothing left to say, and the broker may wait for records.
-            assert_eq!((r.topics.is_empty(), r.max_wait_ms), if session == 7 { (true, 500) } else { (false, 500 / 3) });
+            assert_eq!(
+                (r.topics.is_empty(), r.max_wait_ms),
+                if session == 7 { (true, 500) } else { (false, 500 / 3) }
+            );
         }
     }
 
@@ -213,7 +248,8 @@ mod tests {
         assert_eq!(text(&r), "0/0 t0@0");
     }
 
-    /// A consumer that sought to the end of a known partition never heard that it is there: the broker says nothing of it.
+    /// A consumer that sought to the end of a known partition never heard that it is there: the
+    /// broker says nothing of it.
     #[test]
     fn what_an_answer_leaves_out_is_as_it_was() {
         let mut s = FetchSession::default();
@@ -224,7 +260,11 @@ mod tests {
         s.told(&first, ends);
         assert_eq!(s.unchanged(&BTreeSet::new()).count(), 0, "there is no session yet");
         assert!(s.answered(Code::NO_ERROR, 7));
-        assert_eq!(s.unchanged(&BTreeSet::new()).collect::<Vec<_>>(), [(&first, 5, ends)], "of the other nothing was told");
+        assert_eq!(
+            s.unchanged(&BTreeSet::new()).collect::<Vec<_>>(),
+            [(&first, 5, ends)],
+            "of the other nothing was told"
+        );
         assert_eq!(s.unchanged(&BTreeSet::from([first.clone()])).count(), 0);
         s.reset();
         assert_eq!(s.unchanged(&BTreeSet::new()).count(), 0);

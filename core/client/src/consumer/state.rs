@@ -2,8 +2,9 @@
 //! application, what may be committed, and how far a rebalance is. Pure: the driver brings time and
 //! answers in, and the bindings ask it and keep nothing.
 //!
-//! This file has the assignment and places. `leaders` knows whom to ask, `fetched` takes answers in,
-//! `give` hands records out, `commits` knows what is done, `leave` takes partitions away in order.
+//! This file has the assignment and places. `leaders` knows whom to ask, `fetched` takes answers
+//! in, `give` hands records out, `commits` knows what is done, `leave` takes partitions away in
+//! order.
 //!
 //! Invariants:
 //! - What is queued of a partition begins at its cursor's `next` and has no gap of ours; a cursor's
@@ -85,8 +86,8 @@ pub(crate) struct State {
     leaving: Option<leave::Leaving>,
     /// What the application was given and did not answer yet.
     offered: BTreeSet<TopicPartition>,
-    /// What it was told of and did not answer in time: others have it. Its answer, if it still comes
-    /// before the next rebalance is told, means nothing.
+    /// What it was told of and did not answer in time: others have it. Its answer, if it still
+    /// comes before the next rebalance is told, means nothing.
     withdrawn: BTreeSet<TopicPartition>,
     /// The same of partitions that the group took.
     gone: BTreeSet<TopicPartition>,
@@ -134,11 +135,13 @@ impl State {
         // The group is taking these, whatever the application says of them meanwhile; but who has
         // unsubscribed assigns by itself.
         let grouped = !self.subscription.topics.is_empty();
-        let leaving: BTreeSet<TopicPartition> = old.iter().filter(|(_, c)| c.leaving && grouped).map(|(tp, _)| tp.clone()).collect();
+        let leaving: BTreeSet<TopicPartition> =
+            old.iter().filter(|(_, c)| c.leaving && grouped).map(|(tp, _)| tp.clone()).collect();
         let kept: Vec<_> = partitions
             .iter()
             .map(|p| {
-                let anew = self.grouped && !self.has(Fault::AssignmentKeepsPlace) || p.offset != OFFSET_INVALID;
+                let anew = self.grouped && !self.has(Fault::AssignmentKeepsPlace)
+                    || p.offset != OFFSET_INVALID;
                 if anew { None } else { old.remove(&p.tp()) }
             })
             .collect();
@@ -161,14 +164,15 @@ impl State {
         if let Some(p) = partitions.iter().find(|p| self.cursors.contains_key(&p.tp())) {
             return Err(Error::new(Code::CONFLICT, format!("{} is assigned already", p.tp())));
         }
-        for p in partitions.iter().filter(|p| !self.withdrawn.contains(&p.tp())).collect::<Vec<_>>() {
+        for p in partitions.iter().filter(|p| !self.withdrawn.contains(&p.tp())).collect::<Vec<_>>()
+        {
             let cursor = self.begin(p);
             self.cursors.insert(p.tp(), cursor);
         }
         Ok(())
     }
-    /// Refuses to give back what is not assigned, unless the group took it while the application was
-    /// thinking about it.
+    /// Refuses to give back what is not assigned, unless the group took it while the application
+    /// was thinking about it.
     pub fn check_assigned(&self, partitions: &[TopicPartition]) -> Result<()> {
         match partitions.iter().find(|p| !self.cursors.contains_key(p) && !self.gone.contains(p)) {
             Some(p) => Err(Error::invalid_arg(format!("{p} is not assigned"))),
@@ -209,12 +213,13 @@ impl State {
 
     /// The application reads other topics from now on: what was fetched of the former ones is void,
     /// and of all under the eager protocol. The group takes these in its turn, also when they are
-    /// wanted again before it does: whoever subscribes anew goes on where the group is to go on, and
-    /// not behind what was read and never committed.
+    /// wanted again before it does: whoever subscribes anew goes on where the group is to go on,
+    /// and not behind what was read and never committed.
     pub fn subscribe(&mut self, topics: &[&str]) -> Result<()> {
         // What a program assigned by itself, without a subscription, stays its own until the group
         // gives it others.
-        let grouped = !self.subscription.topics.is_empty() || self.cursors.values().any(|c| c.unsubscribed);
+        let grouped =
+            !self.subscription.topics.is_empty() || self.cursors.values().any(|c| c.unsubscribed);
         self.subscription.set(topics)?;
         self.ends_in_order();
         if grouped && !self.has(Fault::FormerTopics) {
@@ -239,14 +244,21 @@ impl State {
     }
 
     /// Which of their topics the subscription means.
-    fn meant<'a>(&self, partitions: impl Iterator<Item = &'a TopicPartition>) -> BTreeSet<Arc<str>> {
+    fn meant<'a>(
+        &self,
+        partitions: impl Iterator<Item = &'a TopicPartition>,
+    ) -> BTreeSet<Arc<str>> {
         let topics: BTreeSet<&Arc<str>> = partitions.map(|tp| &tp.topic).collect();
         topics.into_iter().filter(|t| self.subscription.means(t)).cloned().collect()
     }
 
     /// Changes what holds partitions back. Those that stop have nothing waiting any more, and go on
     /// behind what the application got.
-    fn stop_or_go(&mut self, partitions: &[TopicPartition], change: impl Fn(&TopicPartition, &mut Cursor)) {
+    fn stop_or_go(
+        &mut self,
+        partitions: &[TopicPartition],
+        change: impl Fn(&TopicPartition, &mut Cursor),
+    ) {
         self.recall();
         let (mut waited, skips) = (false, self.has(Fault::PauseSkips));
         for tp in partitions {
@@ -297,7 +309,9 @@ impl State {
     }
 
     fn cursor(&mut self, tp: &TopicPartition) -> Result<&mut Cursor> {
-        self.cursors.get_mut(tp).ok_or_else(|| Error::new(Code::STATE, format!("{tp} is not assigned")))
+        self.cursors
+            .get_mut(tp)
+            .ok_or_else(|| Error::new(Code::STATE, format!("{tp} is not assigned")))
     }
 
     pub fn seek(&mut self, tp: &TopicPartition, offset: i64) -> Result<()> {
@@ -312,7 +326,8 @@ impl State {
         let waits = c.queued_bytes > 0;
         // Who goes elsewhere has not finished what it held.
         self.held.remove(tp);
-        if waits || self.queue.items.iter().any(|i| matches!(i, Item::Eof { tp: t, .. } if t == tp)) {
+        if waits || self.queue.items.iter().any(|i| matches!(i, Item::Eof { tp: t, .. } if t == tp))
+        {
             self.purge_orphans();
         }
         Ok(())
@@ -338,11 +353,20 @@ impl State {
     /// Partitions whose place must be found, and are due.
     pub fn lookups(&self, now_ms: i64) -> Vec<(TopicPartition, u64, Start)> {
         let due = self.cursors.iter().filter(|(_, c)| c.retry_at_ms <= now_ms && !c.leaving);
-        due.filter_map(|(tp, c)| if let Place::Find(s) = c.place { Some((tp.clone(), c.version, s)) } else { None }).collect()
+        due.filter_map(|(tp, c)| {
+            if let Place::Find(s) = c.place { Some((tp.clone(), c.version, s)) } else { None }
+        })
+        .collect()
     }
     /// The answer to a lookup: a place, another lookup (no commit: the reset policy), or nowhere.
     /// `committed`: with the leader epoch of the record before it.
-    pub fn found(&mut self, tp: &TopicPartition, version: u64, place: Place, committed: Option<(i64, i32)>) {
+    pub fn found(
+        &mut self,
+        tp: &TopicPartition,
+        version: u64,
+        place: Place,
+        committed: Option<(i64, i32)>,
+    ) {
         if let Some(c) = self.cursors.get_mut(tp).filter(|c| c.version == version) {
             c.go_to(place);
             if let Some((offset, epoch)) = committed {
@@ -353,8 +377,17 @@ impl State {
     }
     /// A lookup failed and is tried again, ever more seldom. What waiting does not cure is told
     /// once.
-    pub fn not_found(&mut self, tp: &TopicPartition, version: u64, e: Error, now_ms: i64, backoff_ms: i64) -> bool {
-        let Some(c) = self.cursors.get_mut(tp).filter(|c| c.version == version) else { return false };
+    pub fn not_found(
+        &mut self,
+        tp: &TopicPartition,
+        version: u64,
+        e: Error,
+        now_ms: i64,
+        backoff_ms: i64,
+    ) -> bool {
+        let Some(c) = self.cursors.get_mut(tp).filter(|c| c.version == version) else {
+            return false;
+        };
         if e.retriable() || e.code == Code::UNKNOWN_PARTITION {
             c.retry_at_ms = now_ms + backoff_ms;
             return false;
@@ -367,7 +400,13 @@ impl State {
     }
 
     /// What to ask of `node`, by the leaders that the cache knows.
-    pub fn wants(&mut self, node: i32, cache: &MetadataCache, cfg: &ConsumerConfig, now_ms: i64) -> BTreeMap<TopicPartition, Want> {
+    pub fn wants(
+        &mut self,
+        node: i32,
+        cache: &MetadataCache,
+        cfg: &ConsumerConfig,
+        now_ms: i64,
+    ) -> BTreeMap<TopicPartition, Want> {
         if self.queue.bytes >= cfg.queued_bytes_max || self.closed {
             self.resumes_below = (cfg.queued_bytes_max / 2).max(1);
             return BTreeMap::new();
@@ -391,7 +430,10 @@ impl State {
                 }
             }
             let Place::At(offset) = c.place else { continue };
-            let Some(p) = usize::try_from(tp.partition).ok().and_then(|i| topic.partitions.get(i)) else { continue };
+            let Some(p) = usize::try_from(tp.partition).ok().and_then(|i| topic.partitions.get(i))
+            else {
+                continue;
+            };
             if !c.flows() || c.waits(*p, now_ms) {
                 continue;
             }
@@ -402,7 +444,15 @@ impl State {
             if c.asks(*p, cache, now_ms) != node || c.doubt(offset, *p).is_some() {
                 continue;
             }
-            out.insert(tp.clone(), Want { topic_id: topic.id, offset, leader_epoch: p.leader_epoch, bytes_max: cfg.partition_bytes });
+            out.insert(
+                tp.clone(),
+                Want {
+                    topic_id: topic.id,
+                    offset,
+                    leader_epoch: p.leader_epoch,
+                    bytes_max: cfg.partition_bytes,
+                },
+            );
         }
         if renewed {
             // What is queued of the old ones belongs to no position any more.

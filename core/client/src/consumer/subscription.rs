@@ -23,9 +23,13 @@ impl Subscription {
         let mut patterns = Vec::new();
         for t in topics {
             if t.starts_with('^') {
-                patterns.push(Regex::new(t).map_err(|e| Error::invalid_arg(format!("the topic pattern {t} cannot be read: {e}")))?);
+                patterns.push(Regex::new(t).map_err(|e| {
+                    Error::invalid_arg(format!("the topic pattern {t} cannot be read: {e}"))
+                })?);
             } else if !wellhead_base::ids::topic_name_valid(t) {
-                return Err(Error::invalid_arg(format!("\"{t}\" is not a topic name: 1 to 249 of a-z, A-Z, 0-9, '.', '_' and '-'")));
+                return Err(Error::invalid_arg(format!(
+                    "\"{t}\" is not a topic name: 1 to 249 of a-z, A-Z, 0-9, '.', '_' and '-'"
+                )));
             } else if self.excludes(t) {
                 tracing::warn!("the subscribed topic {t} is not read: topic.blacklist matches it");
             }
@@ -42,19 +46,29 @@ impl Subscription {
     }
     /// The topics that are named, without those that are excluded.
     pub fn named(&self) -> Vec<String> {
-        let mut out: Vec<String> = self.topics.iter().filter(|t| !t.starts_with('^') && !self.excludes(t)).cloned().collect();
+        let mut out: Vec<String> = self
+            .topics
+            .iter()
+            .filter(|t| !t.starts_with('^') && !self.excludes(t))
+            .cloned()
+            .collect();
         out.sort();
         out.dedup();
         out
     }
     /// Whether records of this topic are wanted.
     pub fn means(&self, topic: &str) -> bool {
-        (self.topics.iter().any(|t| t == topic) || self.patterns.iter().any(|p| p.is_match(topic))) && !self.excludes(topic)
+        (self.topics.iter().any(|t| t == topic) || self.patterns.iter().any(|p| p.is_match(topic)))
+            && !self.excludes(topic)
     }
     /// The topics that are meant, of those that are there.
     pub fn resolve<'t>(&self, there: impl Iterator<Item = &'t str>) -> Vec<String> {
         let mut out = self.named();
-        out.extend(there.filter(|t| self.patterns.iter().any(|p| p.is_match(t)) && !self.excludes(t)).map(str::to_owned));
+        out.extend(
+            there
+                .filter(|t| self.patterns.iter().any(|p| p.is_match(t)) && !self.excludes(t))
+                .map(str::to_owned),
+        );
         out.sort();
         out.dedup();
         out
@@ -67,11 +81,24 @@ mod tests {
 
     #[test]
     fn what_is_excluded_is_read_neither_by_pattern_nor_by_name() {
-        let mut s = Subscription::new(vec![Regex::new("-private$").unwrap(), Regex::new("^tmp").unwrap()]);
+        let mut s =
+            Subscription::new(vec![Regex::new("-private$").unwrap(), Regex::new("^tmp").unwrap()]);
         s.set(&["^orders.*", "tmp-1", "b", "a", "a"]).unwrap();
-        assert_eq!(s.resolve(["orders", "orders-private", "orders-private-2", "x"].into_iter()), ["a", "b", "orders", "orders-private-2"]);
-        assert!(s.means("orders") && s.means("a") && !s.means("orders-private") && !s.means("tmp-1") && !s.means("x"));
-        assert_eq!((s.named(), s.has_patterns(), s.version), (vec!["a".to_owned(), "b".to_owned()], true, 1));
+        assert_eq!(
+            s.resolve(["orders", "orders-private", "orders-private-2", "x"].into_iter()),
+            ["a", "b", "orders", "orders-private-2"]
+        );
+        assert!(
+            s.means("orders")
+                && s.means("a")
+                && !s.means("orders-private")
+                && !s.means("tmp-1")
+                && !s.means("x")
+        );
+        assert_eq!(
+            (s.named(), s.has_patterns(), s.version),
+            (vec!["a".to_owned(), "b".to_owned()], true, 1)
+        );
     }
 
     #[test]

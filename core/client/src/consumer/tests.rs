@@ -11,19 +11,24 @@ use std::time::Instant;
 use wellhead_wire::Reader;
 use wellhead_wire::messages::find_coordinator_response::Coordinator;
 use wellhead_wire::messages::leave_group_response::MemberResponse;
-use wellhead_wire::messages::list_offsets_response::{ListOffsetsPartitionResponse, ListOffsetsTopicResponse};
+use wellhead_wire::messages::list_offsets_response::{
+    ListOffsetsPartitionResponse, ListOffsetsTopicResponse,
+};
 use wellhead_wire::messages::offset_commit_request::OffsetCommitRequestPartition;
-use wellhead_wire::messages::offset_commit_response::{OffsetCommitResponsePartition, OffsetCommitResponseTopic};
+use wellhead_wire::messages::offset_commit_response::{
+    OffsetCommitResponsePartition, OffsetCommitResponseTopic,
+};
 use wellhead_wire::messages::{
-    FetchRequest, FindCoordinatorResponse, HeartbeatResponse, JoinGroupResponse, LeaveGroupResponse, ListOffsetsRequest, ListOffsetsResponse,
-    OffsetCommitRequest, OffsetCommitResponse, OffsetFetchResponse, SyncGroupResponse,
+    FetchRequest, FindCoordinatorResponse, HeartbeatResponse, JoinGroupResponse,
+    LeaveGroupResponse, ListOffsetsRequest, ListOffsetsResponse, OffsetCommitRequest,
+    OffsetCommitResponse, OffsetFetchResponse, SyncGroupResponse,
 };
 
 pub(super) const LONG: Duration = Duration::from_secs(30);
 
-/// A broker answers the requests of one connection one after the other, and a join waits for the other members. The goodbye of a
-/// consumer that closed meanwhile waited behind it: `close` took the five seconds that a leave may take, and the group did not
-/// hear of it at all.
+/// A broker answers the requests of one connection one after the other, and a join waits for the
+/// other members. The goodbye of a consumer that closed meanwhile waited behind it: `close` took
+/// the five seconds that a leave may take, and the group did not hear of it at all.
 #[test]
 fn the_goodbye_does_not_wait_behind_a_join() {
     let left = Arc::new((Mutex::new(false), Condvar::new()));
@@ -34,12 +39,26 @@ fn the_goodbye_does_not_wait_behind_a_join() {
         1,
         Arc::new(move |h, _| match h.api_key {
             10 => {
-                let c = Coordinator { key: "g".into(), node_id: 1, host: "h".into(), port: 9, ..Default::default() };
-                Some(answer(&h, &FindCoordinatorResponse { coordinators: vec![c], ..Default::default() }))
+                let c = Coordinator {
+                    key: "g".into(),
+                    node_id: 1,
+                    host: "h".into(),
+                    port: 9,
+                    ..Default::default()
+                };
+                Some(answer(
+                    &h,
+                    &FindCoordinatorResponse { coordinators: vec![c], ..Default::default() },
+                ))
             }
-            11 if counted.fetch_add(1, Ordering::SeqCst) == 0 => {
-                Some(answer(&h, &JoinGroupResponse { error_code: Code::MEMBER_ID_REQUIRED.get(), member_id: "m-1".into(), ..Default::default() }))
-            }
+            11 if counted.fetch_add(1, Ordering::SeqCst) == 0 => Some(answer(
+                &h,
+                &JoinGroupResponse {
+                    error_code: Code::MEMBER_ID_REQUIRED.get(),
+                    member_id: "m-1".into(),
+                    ..Default::default()
+                },
+            )),
             11 => {
                 // This holds the connection: nothing more is read of it before the member has left.
                 let mut left = seen.0.lock();
@@ -55,7 +74,12 @@ fn the_goodbye_does_not_wait_behind_a_join() {
             _ => None,
         }),
     );
-    let c = Consumer::new([("bootstrap.servers", broker.address().as_str()), ("group.id", "g"), ("enable.auto.commit", "false")]).unwrap();
+    let c = Consumer::new([
+        ("bootstrap.servers", broker.address().as_str()),
+        ("group.id", "g"),
+        ("enable.auto.commit", "false"),
+    ])
+    .unwrap();
     c.subscribe(&["t"]).unwrap();
     let until = Instant::now() + LONG;
     while joins.load(Ordering::SeqCst) < 2 {
@@ -87,7 +111,10 @@ fn an_address_where_nobody_is_is_told_of_once() {
     for _ in 0..10 {
         told.extend(c.poll(10, Duration::from_millis(10)).unwrap());
     }
-    let mut codes: Vec<Code> = told.iter().map(|e| if let Event::Error(e) = e { e.code } else { panic!("{e:?}") }).collect();
+    let mut codes: Vec<Code> = told
+        .iter()
+        .map(|e| if let Event::Error(e) = e { e.code } else { panic!("{e:?}") })
+        .collect();
     codes.sort_by_key(|c| c.get());
     assert_eq!(codes, [Code::TRANSPORT, Code::TRANSPORT, Code::ALL_BROKERS_DOWN], "{told:?}");
 }
@@ -95,7 +122,8 @@ fn an_address_where_nobody_is_is_told_of_once() {
 /// A thread that asks the cluster without a bound is let go when another one closes the consumer.
 #[test]
 fn closing_ends_the_questions_of_other_threads() {
-    let c = Consumer::new([("bootstrap.servers", "embedded:nobody-to-ask"), ("group.id", "g")]).unwrap();
+    let c = Consumer::new([("bootstrap.servers", "embedded:nobody-to-ask"), ("group.id", "g")])
+        .unwrap();
     let tp = TopicPartition::new("t", 0);
     let questions: [&(dyn Fn() -> Option<Error> + Sync); 5] = [
         &|| c.commit(Some(&[tp.at(1)]), Duration::MAX).err(),
@@ -106,7 +134,8 @@ fn closing_ends_the_questions_of_other_threads() {
     ];
     let asking = std::sync::Barrier::new(questions.len() + 1);
     std::thread::scope(|s| {
-        let threads: Vec<_> = questions.iter().map(|q| s.spawn(|| (asking.wait(), q()).1)).collect();
+        let threads: Vec<_> =
+            questions.iter().map(|q| s.spawn(|| (asking.wait(), q()).1)).collect();
         asking.wait();
         let _ = c.close(Duration::ZERO);
         for (i, t) in threads.into_iter().enumerate() {
@@ -116,7 +145,8 @@ fn closing_ends_the_questions_of_other_threads() {
     });
 }
 
-/// A consumer that is nobody's, with what a fetch brought: `batches` of two records of half of what one call may open.
+/// A consumer that is nobody's, with what a fetch brought: `batches` of two records of half of what
+/// one call may open.
 fn with_large_batches(name: &str, batches: i64) -> (FakeBroker, Consumer) {
     let broker = FakeBroker::start(name, 1, Arc::new(|_, _| None));
     let c = Consumer::new([("bootstrap.servers", broker.address().as_str())]).unwrap();
@@ -126,7 +156,11 @@ fn with_large_batches(name: &str, batches: i64) -> (FakeBroker, Consumer) {
     let mut bytes = Vec::new();
     for base_offset in (0..batches).map(|i| 2 * i) {
         let codec = wellhead_record::Codec::Zstd;
-        let mut b = wellhead_record::BatchBuilder::new(wellhead_record::BuilderOptions { base_offset, codec, ..Default::default() });
+        let mut b = wellhead_record::BatchBuilder::new(wellhead_record::BuilderOptions {
+            base_offset,
+            codec,
+            ..Default::default()
+        });
         for _ in 0..2 {
             b.append(0, None, Some(&value), wellhead_record::NO_HEADERS).unwrap();
         }
@@ -142,7 +176,16 @@ fn with_large_batches(name: &str, batches: i64) -> (FakeBroker, Consumer) {
         open: records::Open::default(),
     };
     let end = 2 * batches;
-    let answer = state::Answer { code: Code::NO_ERROR, high: end, last_stable: end, low: 0, node: 1, leader_epoch: 0, nearer: -1, fetched };
+    let answer = state::Answer {
+        code: Code::NO_ERROR,
+        high: end,
+        last_stable: end,
+        low: 0,
+        node: 1,
+        leader_epoch: 0,
+        nearer: -1,
+        fetched,
+    };
     lock(c.inner()).fetched(&tp, 0, answer, &c.inner().cfg, 0);
     (broker, c)
 }
@@ -165,7 +208,11 @@ fn one_call_opens_no_more_than_it_may() {
     ];
     for (what, call) in calls {
         let (_broker, c) = with_large_batches(what, 6);
-        assert_eq!([(); 4].map(|()| if lock(c.inner()).idle() { 0 } else { call(&c) }), [4, 4, 4, 0], "{what}");
+        assert_eq!(
+            [(); 4].map(|()| if lock(c.inner()).idle() { 0 } else { call(&c) }),
+            [4, 4, 4, 0],
+            "{what}"
+        );
     }
 }
 
@@ -190,8 +237,16 @@ fn questions_about_partitions_that_are_not_there_fail() {
     let broker = FakeBroker::start("unknown", 1, Arc::new(|_, _| None));
     let c = Consumer::new([("bootstrap.servers", broker.address().as_str())]).unwrap();
     for tp in [TopicPartition::new("missing", 0), TopicPartition::new("t", 7)] {
-        assert_eq!(c.offsets_for_times(&[tp.at(0)], LONG).unwrap_err().code, Code::UNKNOWN_PARTITION, "{tp}");
-        assert_eq!(c.query_watermarks(&tp, LONG).unwrap_err().code, Code::UNKNOWN_PARTITION, "{tp}");
+        assert_eq!(
+            c.offsets_for_times(&[tp.at(0)], LONG).unwrap_err().code,
+            Code::UNKNOWN_PARTITION,
+            "{tp}"
+        );
+        assert_eq!(
+            c.query_watermarks(&tp, LONG).unwrap_err().code,
+            Code::UNKNOWN_PARTITION,
+            "{tp}"
+        );
     }
     assert!(c.offsets_for_times(&[], LONG).unwrap().is_empty());
 }
@@ -204,7 +259,10 @@ fn an_assignment_that_contradicts_itself_is_refused() {
     c.incremental_assign(&[tp.at(0)]).unwrap();
     assert_eq!(c.incremental_assign(&[tp.at(0)]).unwrap_err().code, Code::CONFLICT);
     c.incremental_unassign(std::slice::from_ref(&tp)).unwrap();
-    assert_eq!(c.incremental_unassign(std::slice::from_ref(&tp)).unwrap_err().code, Code::INVALID_ARG);
+    assert_eq!(
+        c.incremental_unassign(std::slice::from_ref(&tp)).unwrap_err().code,
+        Code::INVALID_ARG
+    );
     assert_eq!(c.assign(&[tp.at(0), tp.at(5)]).unwrap_err().code, Code::INVALID_ARG);
     assert_eq!(c.assign(&[tp.at(-7)]).unwrap_err().code, Code::INVALID_ARG);
 }
@@ -212,7 +270,12 @@ fn an_assignment_that_contradicts_itself_is_refused() {
 /// A program stores what it worked on, of which some went elsewhere meanwhile: the rest counts.
 #[test]
 fn storing_fails_when_nothing_could_be_stored() {
-    let c = Consumer::new([("bootstrap.servers", "127.0.0.1:1"), ("group.id", "g"), ("enable.auto.offset.store", "false")]).unwrap();
+    let c = Consumer::new([
+        ("bootstrap.servers", "127.0.0.1:1"),
+        ("group.id", "g"),
+        ("enable.auto.offset.store", "false"),
+    ])
+    .unwrap();
     let at = |partition| TopicPartition::new("t", partition).at(5);
     c.assign(&[TopicPartitionOffset::new("t", 0, 0)]).unwrap();
     for offsets in [&[at(0), at(1)][..], &[at(1), at(0)], &[]] {
@@ -221,7 +284,8 @@ fn storing_fails_when_nothing_could_be_stored() {
     assert_eq!(c.store_offsets(&[at(1), at(2)]).unwrap_err().code, Code::UNKNOWN_PARTITION);
 }
 
-/// A member that did not even answer that its partitions go joined again by itself, and held a share that nobody read.
+/// A member that did not even answer that its partitions go joined again by itself, and held a
+/// share that nobody read.
 #[test]
 fn a_stuck_member_does_not_join_again_by_itself() {
     let left = Arc::new((Mutex::new(false), Condvar::new()));
@@ -234,16 +298,37 @@ fn a_stuck_member_does_not_join_again_by_itself() {
             8 => coordinates(&h, &body),
             9 => Some(answer(&h, &OffsetFetchResponse::default())),
             10 => {
-                let c = Coordinator { key: "g".into(), node_id: 1, host: "h".into(), port: 9, ..Default::default() };
-                Some(answer(&h, &FindCoordinatorResponse { coordinators: vec![c], ..Default::default() }))
+                let c = Coordinator {
+                    key: "g".into(),
+                    node_id: 1,
+                    host: "h".into(),
+                    port: 9,
+                    ..Default::default()
+                };
+                Some(answer(
+                    &h,
+                    &FindCoordinatorResponse { coordinators: vec![c], ..Default::default() },
+                ))
             }
             11 => {
                 counted.fetch_add(1, Ordering::SeqCst);
                 let protocol_name = Some("range".into());
-                let r = JoinGroupResponse { member_id: "m-1".into(), leader: "other".into(), generation_id: 1, protocol_name, ..Default::default() };
+                let r = JoinGroupResponse {
+                    member_id: "m-1".into(),
+                    leader: "other".into(),
+                    generation_id: 1,
+                    protocol_name,
+                    ..Default::default()
+                };
                 Some(answer(&h, &r))
             }
-            12 => Some(answer(&h, &HeartbeatResponse { error_code: Code::REBALANCE_IN_PROGRESS.get(), ..Default::default() })),
+            12 => Some(answer(
+                &h,
+                &HeartbeatResponse {
+                    error_code: Code::REBALANCE_IN_PROGRESS.get(),
+                    ..Default::default()
+                },
+            )),
             13 => {
                 *seen.0.lock() = true;
                 seen.1.notify_all();
@@ -268,7 +353,9 @@ fn a_stuck_member_does_not_join_again_by_itself() {
     let c = Consumer::new(pairs).unwrap();
     c.set_rebalance_events(true);
     c.subscribe(&["t"]).unwrap();
-    let Some(Event::Assign(given)) = c.poll(1, LONG).unwrap().pop() else { panic!("it is given a partition") };
+    let Some(Event::Assign(given)) = c.poll(1, LONG).unwrap().pop() else {
+        panic!("it is given a partition")
+    };
     c.assign(&given).unwrap();
     {
         // From here on it does nothing.
@@ -285,7 +372,10 @@ fn a_stuck_member_does_not_join_again_by_itself() {
     }
     let told = [c.next_event().unwrap(), c.next_event().unwrap()];
     assert!(matches!(&told[0], Some(Event::Revoke { lost: false, .. })), "{told:?}");
-    assert!(matches!(&told[1], Some(Event::Error(e)) if e.code == Code::MAX_POLL_EXCEEDED), "{told:?}");
+    assert!(
+        matches!(&told[1], Some(Event::Error(e)) if e.code == Code::MAX_POLL_EXCEEDED),
+        "{told:?}"
+    );
     let until = Instant::now() + LONG;
     while joins.load(Ordering::SeqCst) < 2 {
         assert!(Instant::now() < until, "who comes back joins again");
@@ -294,33 +384,58 @@ fn a_stuck_member_does_not_join_again_by_itself() {
 }
 
 /// What a group coordinator and a leader answer in the tests below.
-pub(super) fn coordinates(h: &wellhead_wire::RequestHeader, body: &bytes::Bytes) -> Option<wellhead_net::Frame> {
+pub(super) fn coordinates(
+    h: &wellhead_wire::RequestHeader,
+    body: &bytes::Bytes,
+) -> Option<wellhead_net::Frame> {
     let mut r = Reader::new(body);
     match h.api_key {
         2 => {
             let r = ListOffsetsRequest::decode(&mut r, h.api_version).unwrap();
             let topics = r.topics.into_iter().map(|t| {
                 // One answer for a partition, as a broker gives it.
-                let rows: BTreeMap<i32, i64> = t.partitions.iter().map(|p| (p.partition_index, p.timestamp)).collect();
-                let row =
-                    |(partition_index, time): (i32, i64)| ListOffsetsPartitionResponse { partition_index, offset: time / 1000, ..Default::default() };
-                ListOffsetsTopicResponse { name: t.name, partitions: rows.into_iter().map(row).collect() }
+                let rows: BTreeMap<i32, i64> =
+                    t.partitions.iter().map(|p| (p.partition_index, p.timestamp)).collect();
+                let row = |(partition_index, time): (i32, i64)| ListOffsetsPartitionResponse {
+                    partition_index,
+                    offset: time / 1000,
+                    ..Default::default()
+                };
+                ListOffsetsTopicResponse {
+                    name: t.name,
+                    partitions: rows.into_iter().map(row).collect(),
+                }
             });
             Some(answer(h, &ListOffsetsResponse { topics: topics.collect(), ..Default::default() }))
         }
         8 => {
             let r = OffsetCommitRequest::decode(&mut r, h.api_version).unwrap();
-            let row = |p: &OffsetCommitRequestPartition| OffsetCommitResponsePartition { partition_index: p.partition_index, error_code: 0 };
+            let row = |p: &OffsetCommitRequestPartition| OffsetCommitResponsePartition {
+                partition_index: p.partition_index,
+                error_code: 0,
+            };
             let topics = r.topics.iter().map(|t| OffsetCommitResponseTopic {
                 name: t.name.clone(),
                 partitions: t.partitions.iter().map(row).collect(),
                 ..Default::default()
             });
-            Some(answer(h, &OffsetCommitResponse { topics: topics.collect(), ..Default::default() }))
+            Some(answer(
+                h,
+                &OffsetCommitResponse { topics: topics.collect(), ..Default::default() },
+            ))
         }
         10 => {
-            let c = Coordinator { key: "g".into(), node_id: 1, host: "h".into(), port: 9, ..Default::default() };
-            Some(answer(h, &FindCoordinatorResponse { coordinators: vec![c], ..Default::default() }))
+            let c = Coordinator {
+                key: "g".into(),
+                node_id: 1,
+                host: "h".into(),
+                port: 9,
+                ..Default::default()
+            };
+            Some(answer(
+                h,
+                &FindCoordinatorResponse { coordinators: vec![c], ..Default::default() },
+            ))
         }
         _ => None,
     }
@@ -332,8 +447,11 @@ fn a_partition_may_be_asked_for_several_times_at_once() {
     let broker = FakeBroker::start("times", 2, Arc::new(|h, body| coordinates(&h, &body)));
     let c = Consumer::new([("bootstrap.servers", broker.address().as_str())]).unwrap();
     let at = |partition, time| TopicPartitionOffset::new("t", partition, time);
-    let rows = c.offsets_for_times(&[at(0, 2000), at(1, 3000), at(0, 7000), at(9, 1), at(0, 4000)], LONG).unwrap();
-    let told: Vec<_> = rows.iter().map(|r| (r.partition, r.offset, r.error.as_ref().map(|e| e.code))).collect();
+    let rows = c
+        .offsets_for_times(&[at(0, 2000), at(1, 3000), at(0, 7000), at(9, 1), at(0, 4000)], LONG)
+        .unwrap();
+    let told: Vec<_> =
+        rows.iter().map(|r| (r.partition, r.offset, r.error.as_ref().map(|e| e.code))).collect();
     let missing = (9, OFFSET_INVALID, Some(Code::UNKNOWN_PARTITION));
     assert_eq!(told, [(0, 2, None), (1, 3, None), (0, 7, None), missing, (0, 4, None)]);
 }
@@ -341,7 +459,8 @@ fn a_partition_may_be_asked_for_several_times_at_once() {
 #[test]
 fn each_asynchronous_commit_has_an_outcome_and_a_synchronous_one_wakes_nobody() {
     let broker = FakeBroker::start("outcomes", 1, Arc::new(|h, body| coordinates(&h, &body)));
-    let c = Consumer::new([("bootstrap.servers", broker.address().as_str()), ("group.id", "g")]).unwrap();
+    let c = Consumer::new([("bootstrap.servers", broker.address().as_str()), ("group.id", "g")])
+        .unwrap();
     let readable = || {
         let mut fds = [PollFd::new(&c.inner().fd, PollFlags::IN)];
         rustix::event::poll(&mut fds, Some(&Timespec::default())).unwrap() == 1
@@ -370,14 +489,25 @@ fn a_commit_waits_until_the_group_has_shared() {
         1,
         Arc::new(move |h, body| {
             if h.api_key == 8 && counted.fetch_add(1, Ordering::SeqCst) < 2 {
-                let partitions = vec![OffsetCommitResponsePartition { partition_index: 0, error_code: Code::REBALANCE_IN_PROGRESS.get() }];
-                let topics = vec![OffsetCommitResponseTopic { name: "t".into(), partitions, ..Default::default() }];
+                let partitions = vec![OffsetCommitResponsePartition {
+                    partition_index: 0,
+                    error_code: Code::REBALANCE_IN_PROGRESS.get(),
+                }];
+                let topics = vec![OffsetCommitResponseTopic {
+                    name: "t".into(),
+                    partitions,
+                    ..Default::default()
+                }];
                 return Some(answer(&h, &OffsetCommitResponse { topics, ..Default::default() }));
             }
             coordinates(&h, &body)
         }),
     );
-    let pairs = [("bootstrap.servers", broker.address()), ("group.id", "g".to_owned()), ("retry.backoff.ms", "1".to_owned())];
+    let pairs = [
+        ("bootstrap.servers", broker.address()),
+        ("group.id", "g".to_owned()),
+        ("retry.backoff.ms", "1".to_owned()),
+    ];
     let c = Consumer::new(pairs).unwrap();
     assert!(c.commit(Some(&[TopicPartition::new("t", 0).at(1)]), LONG).unwrap()[0].error.is_none());
     assert_eq!(asked.load(Ordering::SeqCst), 3);
@@ -395,7 +525,8 @@ fn commits_that_nobody_waits_for_share_a_request() {
         1,
         Arc::new(move |h, body| {
             if h.api_key == 8 {
-                let r = OffsetCommitRequest::decode(&mut Reader::new(&body), h.api_version).unwrap();
+                let r =
+                    OffsetCommitRequest::decode(&mut Reader::new(&body), h.api_version).unwrap();
                 seen.lock().push(r.topics[0].partitions[0].committed_offset);
                 let mut all = go.0.lock();
                 while !*all && !go.1.wait_for(&mut all, LONG).timed_out() {}
@@ -403,7 +534,8 @@ fn commits_that_nobody_waits_for_share_a_request() {
             coordinates(&h, &body)
         }),
     );
-    let c = Consumer::new([("bootstrap.servers", broker.address().as_str()), ("group.id", "g")]).unwrap();
+    let c = Consumer::new([("bootstrap.servers", broker.address().as_str()), ("group.id", "g")])
+        .unwrap();
     for offset in 1..=COMMITS {
         c.commit_async(Some(&[TopicPartitionOffset::new("t", 0, offset)])).unwrap();
     }
@@ -430,12 +562,18 @@ fn a_fetch_asks_for_a_part_of_what_may_wait() {
         1,
         Arc::new(move |h, body| {
             if h.api_key == 1 {
-                seen.lock().get_or_insert(FetchRequest::decode(&mut Reader::new(&body), h.api_version).unwrap().max_bytes);
+                seen.lock().get_or_insert(
+                    FetchRequest::decode(&mut Reader::new(&body), h.api_version).unwrap().max_bytes,
+                );
             }
             None
         }),
     );
-    let c = Consumer::new([("bootstrap.servers", broker.address().as_str()), ("queued.max.messages.kbytes", "8192")]).unwrap();
+    let c = Consumer::new([
+        ("bootstrap.servers", broker.address().as_str()),
+        ("queued.max.messages.kbytes", "8192"),
+    ])
+    .unwrap();
     c.assign(&[TopicPartitionOffset::new("t", 0, 0)]).unwrap();
     let until = Instant::now() + LONG;
     while asked.lock().is_none() && Instant::now() < until {

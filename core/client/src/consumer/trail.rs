@@ -1,7 +1,8 @@
 //! Which leader epochs the records before a position were written in, as far as this reader saw
 //! them: the proof that a new leader's log still has what was read (KIP-320). Pure.
 //!
-//! Invariant: epochs and offsets both rise, and no entry lies behind the place that is fetched next.
+//! Invariant: epochs and offsets both rise, and no entry lies behind the place that is fetched
+//! next.
 
 /// Epochs that are remembered; with fewer the place where logs part is only found later.
 const EPOCHS_MAX: usize = 16;
@@ -54,9 +55,16 @@ mod tests {
         for (epoch, from) in [(-1, 0), (1, 3), (1, 5), (2, 10), (4, 30)] {
             t.passed(epoch, from);
         }
-        assert_eq!([0, 3, 4, 10, 11, 30, 31, 99].map(|at| t.epoch_before(at)), [-1, -1, 1, 1, 2, 2, 4, 4]);
-        // The leader's word: the last epoch that it has of those up to the one asked for, and its end.
-        assert_eq!([(4, 35), (3, 40), (2, 20), (1, 15), (1, 8), (0, 2)].map(|(e, end)| t.parts(e, end)), [35, 30, 20, 10, 8, 2]);
+        assert_eq!(
+            [0, 3, 4, 10, 11, 30, 31, 99].map(|at| t.epoch_before(at)),
+            [-1, -1, 1, 1, 2, 2, 4, 4]
+        );
+        // The leader's word: the last epoch that it has of those up to the one asked for, and its
+        // end.
+        assert_eq!(
+            [(4, 35), (3, 40), (2, 20), (1, 15), (1, 8), (0, 2)].map(|(e, end)| t.parts(e, end)),
+            [35, 30, 20, 10, 8, 2]
+        );
         t.back_to(10);
         assert_eq!((t.epoch_before(50), t.parts(0, 7)), (1, 3));
         t.passed(3, 10);
@@ -65,7 +73,10 @@ mod tests {
 
     #[test]
     fn a_noted_position_knows_the_record_before_it_and_old_epochs_are_forgotten() {
-        assert_eq!([(5, 2), (5, -1), (0, 2)].map(|(at, e)| Trail::noted(at, e).epoch_before(5)), [2, -1, -1]);
+        assert_eq!(
+            [(5, 2), (5, -1), (0, 2)].map(|(at, e)| Trail::noted(at, e).epoch_before(5)),
+            [2, -1, -1]
+        );
         let mut t = Trail::default();
         (0..100).for_each(|epoch| t.passed(epoch, i64::from(epoch) * 10));
         assert_eq!((t.0.len(), t.epoch_before(1_000), t.epoch_before(1)), (EPOCHS_MAX, 99, -1));

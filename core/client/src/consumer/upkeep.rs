@@ -1,5 +1,5 @@
-//! What a consumer does beside fetching and its group: keeps its metadata fresh, finds the places of new partitions, commits in
-//! intervals.
+//! What a consumer does beside fetching and its group: keeps its metadata fresh, finds the places
+//! of new partitions, commits in intervals.
 
 use super::Event;
 use super::cursor::{Place, Start};
@@ -16,7 +16,8 @@ use wellhead_base::{Code, Error, Result};
 
 /// A topic or partition that is read and not there is asked for this often, at least.
 const MISSING: Duration = Duration::from_secs(1);
-/// The member that shares a group's partitions looks this often, at least, whether there are more of them.
+/// The member that shares a group's partitions looks this often, at least, whether there are more
+/// of them.
 const SHARED: Duration = Duration::from_secs(5);
 /// Metadata is not asked for more often than this, however many ask.
 /// While something that is read has no leader: nobody tells when it has one.
@@ -25,7 +26,8 @@ const METADATA_PAUSE: Duration = Duration::from_millis(20);
 /// How long one automatic commit may take before the next is due anyway.
 const AUTO_COMMIT_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Tries until it succeeds, fails for good, or `timeout` is over; then the last error is given. The pauses grow.
+/// Tries until it succeeds, fails for good, or `timeout` is over; then the last error is given. The
+/// pauses grow.
 pub(super) async fn patiently<T, F: Future<Output = Result<T, (Error, bool)>>>(
     cluster: &Cluster,
     timeout: Duration,
@@ -34,7 +36,9 @@ pub(super) async fn patiently<T, F: Future<Output = Result<T, (Error, bool)>>>(
     let deadline = tokio::time::Instant::now() + timeout.min(Duration::from_secs(86_400));
     let mut failures = 0;
     loop {
-        let left = deadline.saturating_duration_since(tokio::time::Instant::now()).max(Duration::from_millis(1));
+        let left = deadline
+            .saturating_duration_since(tokio::time::Instant::now())
+            .max(Duration::from_millis(1));
         match once(left).await {
             Ok(v) => return Ok(v),
             Err((e, again)) => {
@@ -53,8 +57,8 @@ pub(super) async fn patiently<T, F: Future<Output = Result<T, (Error, bool)>>>(
 pub(super) async fn run(inner: Arc<Inner>) {
     if let Some(method) = &inner.cfg.stores_elsewhere {
         tracing::warn!(
-            "offset.store.method={method} changes nothing: offsets are committed to the group, \
-             and no file is read or written"
+            "offset.store.method={method} changes nothing: offsets are committed to the group, and \
+             no file is read or written"
         );
     }
     tokio::join!(metadata(&inner), places(&inner), commits(&inner));
@@ -78,12 +82,28 @@ fn interests(inner: &Inner) -> Interests {
         let s = lock(inner);
         (s.assignment(), s.subscription.named())
     };
-    let there = |topic: &str, partition: i32| inner.cluster.with_cache(|c| c.leader(topic, partition)).is_some();
-    let missing = subscribed.iter().any(|t| !there(t, 0)) || assigned.iter().any(|tp| !there(&tp.topic, tp.partition));
-    let led = |tp: &TopicPartition| inner.cluster.with_cache(|c| c.leader(&tp.topic, tp.partition)).is_none_or(|p| p.leader >= 0);
+    let there = |topic: &str, partition: i32| {
+        inner.cluster.with_cache(|c| c.leader(topic, partition)).is_some()
+    };
+    let missing = subscribed.iter().any(|t| !there(t, 0))
+        || assigned.iter().any(|tp| !there(&tp.topic, tp.partition));
+    let led = |tp: &TopicPartition| {
+        inner
+            .cluster
+            .with_cache(|c| c.leader(&tp.topic, tp.partition))
+            .is_none_or(|p| p.leader >= 0)
+    };
     let leaderless = !assigned.iter().all(led);
-    let topics: BTreeSet<String> = assigned.iter().map(|tp| tp.topic.to_string()).chain(subscribed.iter().cloned()).collect();
-    Interests { topics: topics.into_iter().collect(), subscribed, assigned, patterns: lock(inner).subscription.has_patterns(), missing, leaderless }
+    let topics: BTreeSet<String> =
+        assigned.iter().map(|tp| tp.topic.to_string()).chain(subscribed.iter().cloned()).collect();
+    Interests {
+        topics: topics.into_iter().collect(),
+        subscribed,
+        assigned,
+        patterns: lock(inner).subscription.has_patterns(),
+        missing,
+        leaderless,
+    }
 }
 
 /// How long metadata may be left as it is, when nobody asks for news.
@@ -121,17 +141,30 @@ async fn metadata(inner: &Arc<Inner>) {
         }
         let names: Vec<&str> = now.topics.iter().map(String::as_str).collect();
         let topics = if now.patterns { None } else { Some(names.as_slice()) };
-        match inner.cluster.metadata_once(topics, inner.cfg.auto_create, inner.cluster.cfg.request_timeout).await {
+        match inner
+            .cluster
+            .metadata_once(topics, inner.cfg.auto_create, inner.cluster.cfg.request_timeout)
+            .await
+        {
             Ok(m) => {
                 failures = 0;
                 let shown: HashMap<&str, Shown> = m
                     .topics
                     .iter()
-                    .map(|t| (&*t.name, Shown { code: t.error.as_ref().map_or(Code::NO_ERROR, |e| e.code), partitions: t.partitions.len() }))
+                    .map(|t| {
+                        (
+                            &*t.name,
+                            Shown {
+                                code: t.error.as_ref().map_or(Code::NO_ERROR, |e| e.code),
+                                partitions: t.partitions.len(),
+                            },
+                        )
+                    })
                     .collect();
                 // What a pattern matches comes and goes.
                 let assigned = if now.patterns { &[][..] } else { &now.assigned };
-                for e in missing.look(&now.subscribed, assigned, |topic| shown.get(topic).copied()) {
+                for e in missing.look(&now.subscribed, assigned, |topic| shown.get(topic).copied())
+                {
                     inner.push(Event::Error(e));
                 }
                 tokio::time::sleep(METADATA_PAUSE).await;
@@ -139,7 +172,10 @@ async fn metadata(inner: &Arc<Inner>) {
             Err(e) => {
                 failures += 1;
                 tracing::debug!(error = %e, "metadata");
-                tokio::time::sleep(Duration::from_millis(inner.cluster.retry_backoff().after(failures))).await;
+                tokio::time::sleep(Duration::from_millis(
+                    inner.cluster.retry_backoff().after(failures),
+                ))
+                .await;
                 inner.want_metadata();
             }
         }
@@ -160,7 +196,8 @@ async fn places(inner: &Arc<Inner>) {
             (s.lookups(now), s.next_retry(now))
         };
         if lookups.is_empty() {
-            let pause = retry.map_or(Duration::from_secs(3600), |t| Duration::from_millis((t - now) as u64));
+            let pause = retry
+                .map_or(Duration::from_secs(3600), |t| Duration::from_millis((t - now) as u64));
             tokio::select! {
                 r = tick.changed() => if r.is_err() { return },
                 () = tokio::time::sleep(pause) => {}
@@ -173,7 +210,8 @@ async fn places(inner: &Arc<Inner>) {
 }
 
 async fn find(inner: &Arc<Inner>, lookups: Vec<(TopicPartition, u64, Start)>) {
-    let (committed, listed): (Vec<_>, Vec<_>) = lookups.into_iter().partition(|(_, _, s)| *s == Start::Committed);
+    let (committed, listed): (Vec<_>, Vec<_>) =
+        lookups.into_iter().partition(|(_, _, s)| *s == Start::Committed);
     if !committed.is_empty() {
         find_committed(inner, &committed).await;
     }
@@ -193,7 +231,15 @@ fn again(inner: &Inner, tp: &TopicPartition, version: u64, e: Error) {
 async fn find_committed(inner: &Arc<Inner>, lookups: &[(TopicPartition, u64, Start)]) {
     let tps: Vec<_> = lookups.iter().map(|(tp, _, _)| tp.clone()).collect();
     let rows = match &inner.cfg.group_id {
-        Some(group) => offsets::fetch_committed(&inner.cluster, group, Some(&tps), true, inner.cluster.cfg.request_timeout).await.inspect_err(|e| {
+        Some(group) => offsets::fetch_committed(
+            &inner.cluster,
+            group,
+            Some(&tps),
+            true,
+            inner.cluster.cfg.request_timeout,
+        )
+        .await
+        .inspect_err(|e| {
             if offsets::coordinator_moved(e.code) {
                 inner.cluster.forget_coordinator(group);
             }
@@ -205,7 +251,11 @@ async fn find_committed(inner: &Arc<Inner>, lookups: &[(TopicPartition, u64, Sta
         Err(e) => {
             let moved = offsets::coordinator_moved(e.code);
             for (tp, version, _) in lookups {
-                let e = if moved { Error::code(Code::COORDINATOR_NOT_AVAILABLE) } else { Error::new(e.code, format!("committed offsets: {e}")) };
+                let e = if moved {
+                    Error::code(Code::COORDINATOR_NOT_AVAILABLE)
+                } else {
+                    Error::new(e.code, format!("committed offsets: {e}"))
+                };
                 again(inner, tp, *version, e);
             }
             return;
@@ -213,12 +263,22 @@ async fn find_committed(inner: &Arc<Inner>, lookups: &[(TopicPartition, u64, Sta
     };
     for (tp, version, _) in lookups {
         match rows.remove(tp) {
-            Some(r) if r.error.is_some() => again(inner, tp, *version, r.error.unwrap_or(Error::code(Code::UNKNOWN))),
-            Some(r) if r.offset >= 0 => lock(inner).found(tp, *version, Place::At(r.offset), Some((r.offset, r.leader_epoch))),
+            Some(r) if r.error.is_some() => {
+                again(inner, tp, *version, r.error.unwrap_or(Error::code(Code::UNKNOWN)));
+            }
+            Some(r) if r.offset >= 0 => lock(inner).found(
+                tp,
+                *version,
+                Place::At(r.offset),
+                Some((r.offset, r.leader_epoch)),
+            ),
             _ => {
                 let place = reset(&inner.cfg);
                 if place == Place::Nowhere {
-                    let e = Error::new(Code::AUTO_OFFSET_RESET, format!("{tp}: no offset is committed and auto.offset.reset is error"));
+                    let e = Error::new(
+                        Code::AUTO_OFFSET_RESET,
+                        format!("{tp}: no offset is committed and auto.offset.reset is error"),
+                    );
                     inner.push(Event::Error(e.at(tp.topic.clone(), tp.partition, OFFSET_INVALID)));
                 }
                 lock(inner).found(tp, *version, place, None);
@@ -238,13 +298,26 @@ fn reset(cfg: &ConsumerConfig) -> Place {
 
 async fn find_listed(inner: &Arc<Inner>, lookups: &[(TopicPartition, u64, Start)]) {
     let timeout = inner.cluster.cfg.request_timeout;
-    let timestamp = |s: Start| if s == Start::Earliest { offsets::EARLIEST } else { offsets::LATEST };
+    let timestamp =
+        |s: Start| if s == Start::Earliest { offsets::EARLIEST } else { offsets::LATEST };
     let asked: Vec<_> = lookups.iter().map(|(tp, _, s)| (tp.clone(), timestamp(*s))).collect();
     // A tail is counted from the end, and never begins before the first record.
-    let tails: Vec<_> = lookups.iter().filter(|(_, _, s)| matches!(s, Start::Tail(_))).map(|(tp, _, _)| (tp.clone(), offsets::EARLIEST)).collect();
-    let firsts = if tails.is_empty() { Ok(Vec::new()) } else { offsets::list(&inner.cluster, &tails, inner.cfg.read_committed, timeout).await };
+    let tails: Vec<_> = lookups
+        .iter()
+        .filter(|(_, _, s)| matches!(s, Start::Tail(_)))
+        .map(|(tp, _, _)| (tp.clone(), offsets::EARLIEST))
+        .collect();
+    let firsts = if tails.is_empty() {
+        Ok(Vec::new())
+    } else {
+        offsets::list(&inner.cluster, &tails, inner.cfg.read_committed, timeout).await
+    };
     let rows = offsets::list(&inner.cluster, &asked, inner.cfg.read_committed, timeout).await;
-    let firsts: HashMap<_, _> = firsts.unwrap_or_default().into_iter().filter_map(|(tp, r)| Some((tp, r.ok()?.offset))).collect();
+    let firsts: HashMap<_, _> = firsts
+        .unwrap_or_default()
+        .into_iter()
+        .filter_map(|(tp, r)| Some((tp, r.ok()?.offset)))
+        .collect();
     let mut rows: HashMap<_, _> = match rows {
         Ok(rows) => rows.into_iter().collect(),
         Err(e) => {
@@ -256,7 +329,9 @@ async fn find_listed(inner: &Arc<Inner>, lookups: &[(TopicPartition, u64, Start)
     let not_now = || Error::code(Code::LEADER_NOT_AVAILABLE);
     for (tp, version, start) in lookups {
         let found = match (rows.remove(tp).unwrap_or_else(|| Err(not_now())), start) {
-            (Ok(l), Start::Tail(n)) => firsts.get(tp).map(|first| (l.offset - n).max(*first)).ok_or_else(not_now),
+            (Ok(l), Start::Tail(n)) => {
+                firsts.get(tp).map(|first| (l.offset - n).max(*first)).ok_or_else(not_now)
+            }
             (Ok(l), _) => Ok(l.offset.max(0)),
             (Err(e), _) => Err(e),
         };

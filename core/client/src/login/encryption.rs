@@ -16,7 +16,10 @@ pub(crate) fn encryption(props: &impl Texts) -> Result<Option<tls::Client>> {
     }
     for name in ["ssl.engine.location", "ssl.providers", "ssl.curves.list", "ssl.sigalgs.list"] {
         if props.given(name).is_some() {
-            return Err(Error::new(Code::UNSUPPORTED_FEATURE, format!("{name} is OpenSSL's, and TLS is not OpenSSL's here: leave it out")));
+            return Err(Error::new(
+                Code::UNSUPPORTED_FEATURE,
+                format!("{name} is OpenSSL's, and TLS is not OpenSSL's here: leave it out"),
+            ));
         }
     }
     let bad = |name: &str, why: String| Error::new(Code::SSL, format!("{name}: {why}"));
@@ -27,7 +30,12 @@ pub(crate) fn encryption(props: &impl Texts) -> Result<Option<tls::Client>> {
         choice: Choice {
             versions: Vec::new(),
             // OpenSSL's lists have colons.
-            ciphers: props.text("ssl.cipher.suites").split([',', ':', ' ']).filter(|c| !c.is_empty()).map(str::to_owned).collect(),
+            ciphers: props
+                .text("ssl.cipher.suites")
+                .split([',', ':', ' '])
+                .filter(|c| !c.is_empty())
+                .map(str::to_owned)
+                .collect(),
         },
         ..ClientSettings::default()
     };
@@ -40,16 +48,23 @@ pub(crate) fn encryption(props: &impl Texts) -> Result<Option<tls::Client>> {
     } else if let Some(path) = props.given("ssl.truststore.location") {
         let name = "ssl.truststore.location";
         let password = props.given("ssl.truststore.password");
-        Some(tls::authorities(&file(name, &path)?, password.as_deref()).map_err(|e| bad(name, format!("{path}: {e}")))?)
+        Some(
+            tls::authorities(&file(name, &path)?, password.as_deref())
+                .map_err(|e| bad(name, format!("{path}: {e}")))?,
+        )
     } else {
         None
     };
     if let Some(path) = props.given("ssl.crl.location") {
-        settings.revoked = tls::revoked(&file("ssl.crl.location", &path)?).map_err(|e| bad("ssl.crl.location", e))?;
+        settings.revoked = tls::revoked(&file("ssl.crl.location", &path)?)
+            .map_err(|e| bad("ssl.crl.location", e))?;
     }
-    let chain = match (props.given("ssl.certificate.pem"), props.given("ssl.certificate.location")) {
+    let chain = match (props.given("ssl.certificate.pem"), props.given("ssl.certificate.location"))
+    {
         (Some(pem), _) => Some(("ssl.certificate.pem", pem.into_bytes())),
-        (None, Some(path)) => Some(("ssl.certificate.location", file("ssl.certificate.location", &path)?)),
+        (None, Some(path)) => {
+            Some(("ssl.certificate.location", file("ssl.certificate.location", &path)?))
+        }
         (None, None) => None,
     };
     let key = match (props.given("ssl.key.pem"), props.given("ssl.key.location")) {
@@ -58,9 +73,14 @@ pub(crate) fn encryption(props: &impl Texts) -> Result<Option<tls::Client>> {
         (None, None) => None,
     };
     if let Some((name, chain)) = chain {
-        settings.identity = Some(tls::identity(&chain, key.as_deref(), key_password.as_deref()).map_err(|e| bad(name, e))?);
+        settings.identity = Some(
+            tls::identity(&chain, key.as_deref(), key_password.as_deref())
+                .map_err(|e| bad(name, e))?,
+        );
     } else if key.is_some() {
-        return Err(Error::invalid_arg("ssl.key.location needs the certificate that goes with it: ssl.certificate.location"));
+        return Err(Error::invalid_arg(
+            "ssl.key.location needs the certificate that goes with it: ssl.certificate.location",
+        ));
     } else if let Some(path) = props.given("ssl.keystore.location") {
         let name = "ssl.keystore.location";
         let password = props.given("ssl.keystore.password").or(key_password);
@@ -76,9 +96,17 @@ pub(super) fn read_trusted(path: &str) -> std::result::Result<Vec<tls::Certifica
     if !Path::new(path).is_dir() {
         return tls::authorities(&read(Path::new(path))?, None).map_err(|e| format!("{path}: {e}"));
     }
-    let mut files: Vec<PathBuf> = std::fs::read_dir(path).map_err(|e| format!("{path}: {e}"))?.filter_map(|f| Some(f.ok()?.path())).collect();
+    let mut files: Vec<PathBuf> = std::fs::read_dir(path)
+        .map_err(|e| format!("{path}: {e}"))?
+        .filter_map(|f| Some(f.ok()?.path()))
+        .collect();
     files.sort();
     // Other files may lie there, too.
-    let all: Vec<_> = files.iter().filter(|f| f.is_file()).filter_map(|f| tls::authorities(&read(f).ok()?, None).ok()).flatten().collect();
+    let all: Vec<_> = files
+        .iter()
+        .filter(|f| f.is_file())
+        .filter_map(|f| tls::authorities(&read(f).ok()?, None).ok())
+        .flatten()
+        .collect();
     if all.is_empty() { Err(format!("no file in {path} has a certificate")) } else { Ok(all) }
 }

@@ -45,32 +45,53 @@ impl Source {
                 return Ok(None);
             }
             return match props.text("sasl.oauthbearer.metadata.authentication.type").as_str() {
-                "none" => Err(Error::invalid_arg(format!("sasl.oauthbearer.method=oidc needs {URL}"))),
-                kind => Err(unsupported(format!("sasl.oauthbearer.metadata.authentication.type={kind}"), "set tokens with oauth_cb")),
+                "none" => {
+                    Err(Error::invalid_arg(format!("sasl.oauthbearer.method=oidc needs {URL}")))
+                }
+                kind => Err(unsupported(
+                    format!("sasl.oauthbearer.metadata.authentication.type={kind}"),
+                    "set tokens with oauth_cb",
+                )),
             };
         };
-        let place = Place::parse(&url).map_err(|why| Error::invalid_arg(format!("{URL}: {why}")))?;
-        let of = |name: &str, option: &str| props.given(name).or_else(|| line?.get(option).map(str::to_owned));
+        let place =
+            Place::parse(&url).map_err(|why| Error::invalid_arg(format!("{URL}: {why}")))?;
+        let of = |name: &str, option: &str| {
+            props.given(name).or_else(|| line?.get(option).map(str::to_owned))
+        };
         let assertion = if props.text("sasl.oauthbearer.grant.type") == "client_credentials" {
             None
         } else {
             let file = props.given("sasl.oauthbearer.assertion.file").map(PathBuf::from);
-            Some(
-                file.ok_or_else(|| unsupported("signing a statement".into(), "sign it elsewhere, and name it with sasl.oauthbearer.assertion.file"))?,
-            )
+            Some(file.ok_or_else(|| {
+                unsupported(
+                    "signing a statement".into(),
+                    "sign it elsewhere, and name it with sasl.oauthbearer.assertion.file",
+                )
+            })?)
         };
         let id = of("sasl.oauthbearer.client.id", "clientId");
         let secret = of("sasl.oauthbearer.client.secret", "clientSecret").unwrap_or_default();
         if id.is_none() && assertion.is_none() {
-            return Err(Error::invalid_arg(format!("{URL} needs sasl.oauthbearer.client.id and sasl.oauthbearer.client.secret")));
+            return Err(Error::invalid_arg(format!(
+                "{URL} needs sasl.oauthbearer.client.id and sasl.oauthbearer.client.secret"
+            )));
         }
         let given = props.text("sasl.oauthbearer.extensions");
-        let pair = |p: &str| p.trim().split_once('=').map(|(k, v)| (k.trim().to_owned(), v.trim().to_owned()));
+        let pair = |p: &str| {
+            p.trim().split_once('=').map(|(k, v)| (k.trim().to_owned(), v.trim().to_owned()))
+        };
         let mut extensions = Vec::new();
         for one in given.split(',').filter(|p| !p.trim().is_empty()) {
-            extensions.push(pair(one).ok_or_else(|| Error::invalid_arg("sasl.oauthbearer.extensions are NAME=VALUE, with commas between them"))?);
+            extensions.push(pair(one).ok_or_else(|| {
+                Error::invalid_arg(
+                    "sasl.oauthbearer.extensions are NAME=VALUE, with commas between them",
+                )
+            })?);
         }
-        extensions.extend(line.iter().flat_map(|l| l.extensions()).map(|(k, v)| (k.to_owned(), v.to_owned())));
+        extensions.extend(
+            line.iter().flat_map(|l| l.extensions()).map(|(k, v)| (k.to_owned(), v.to_owned())),
+        );
         let asked = Asked {
             place,
             shown: http::shown(&url),
@@ -92,7 +113,10 @@ impl Source {
             return Ok(token.clone());
         }
         let asked = self.asked.clone();
-        let answer = tokio::task::spawn_blocking(move || asked.ask(now_ms).map_err(|e| format!("no token from {}: {e}", asked.shown))).await;
+        let answer = tokio::task::spawn_blocking(move || {
+            asked.ask(now_ms).map_err(|e| format!("no token from {}: {e}", asked.shown))
+        })
+        .await;
         let token = answer.map_err(|e| e.to_string())??;
         // As librdkafka does: a fifth of its life is left for the next one to come.
         *kept = Some((token.clone(), now_ms + (token.expires_ms - now_ms) / 5 * 4));
@@ -123,7 +147,8 @@ impl Asked {
         let mut form = match &self.assertion {
             None => "grant_type=client_credentials".to_owned(),
             Some(path) => {
-                let statement = std::fs::read_to_string(path).map_err(|e| format!("{}: {e}", path.display()))?;
+                let statement = std::fs::read_to_string(path)
+                    .map_err(|e| format!("{}: {e}", path.display()))?;
                 let kind = encoded("urn:ietf:params:oauth:grant-type:jwt-bearer");
                 format!("grant_type={kind}&assertion={}", encoded(statement.trim()))
             }
@@ -131,30 +156,56 @@ impl Asked {
         if !self.scope.is_empty() {
             form.extend(["&scope=", &encoded(&self.scope)]);
         }
-        let mut headers = vec![("Accept", "application/json"), ("Content-Type", "application/x-www-form-urlencoded")];
+        let mut headers = vec![
+            ("Accept", "application/json"),
+            ("Content-Type", "application/x-www-form-urlencoded"),
+        ];
         headers.extend(self.login.as_ref().map(|l| ("Authorization", l.0.as_str())));
-        let said = self.place.ask(&Question { method: "POST", path: "", headers: &headers, body: &form }, self.trusted.as_ref())?;
+        let said = self.place.ask(
+            &Question { method: "POST", path: "", headers: &headers, body: &form },
+            self.trusted.as_ref(),
+        )?;
         read(&said, now_ms, &self.extensions)
     }
 }
 
 /// The token in an answer. The error has the provider's words, and no token.
-fn read(said: &http::Said, now_ms: i64, extensions: &[(String, String)]) -> std::result::Result<Token, String> {
+fn read(
+    said: &http::Said,
+    now_ms: i64,
+    extensions: &[(String, String)],
+) -> std::result::Result<Token, String> {
     let answer: serde_json::Value = serde_json::from_slice(&said.body).unwrap_or_default();
     let text = |name: &str| answer.get(name).and_then(serde_json::Value::as_str);
     if said.status / 100 != 2 {
-        let why = [text("error"), text("error_description")].into_iter().flatten().collect::<Vec<_>>().join(": ");
+        let why = [text("error"), text("error_description")]
+            .into_iter()
+            .flatten()
+            .collect::<Vec<_>>()
+            .join(": ");
         let why: String = why.chars().filter(|c| !c.is_control()).take(300).collect();
         return Err(format!("HTTP {} {why}", said.status).trim_end().to_owned());
     }
-    let value = text("access_token").or_else(|| text("id_token")).filter(|t| !t.is_empty()).ok_or("its answer has no access_token")?;
-    let claims: serde_json::Value = bearer::claims(value).and_then(|c| serde_json::from_slice(&c).ok()).unwrap_or_default();
-    let ms = |v: Option<&serde_json::Value>| v?.as_f64().filter(|s| s.is_finite()).map(|s| (s * 1000.0) as i64);
-    let life_ms = ms(answer.get("expires_in")).or_else(|| ms(claims.get("exp")).map(|at| at - now_ms)).unwrap_or(LIFE_MS);
+    let value = text("access_token")
+        .or_else(|| text("id_token"))
+        .filter(|t| !t.is_empty())
+        .ok_or("its answer has no access_token")?;
+    let claims: serde_json::Value =
+        bearer::claims(value).and_then(|c| serde_json::from_slice(&c).ok()).unwrap_or_default();
+    let ms = |v: Option<&serde_json::Value>| {
+        v?.as_f64().filter(|s| s.is_finite()).map(|s| (s * 1000.0) as i64)
+    };
+    let life_ms = ms(answer.get("expires_in"))
+        .or_else(|| ms(claims.get("exp")).map(|at| at - now_ms))
+        .unwrap_or(LIFE_MS);
     if life_ms <= 0 {
         return Err("the token that it gave has expired: compare the clocks".into());
     }
-    Ok(Token { value: value.to_owned(), expires_ms: now_ms.saturating_add(life_ms), extensions: extensions.to_vec() })
+    Ok(Token {
+        value: value.to_owned(),
+        expires_ms: now_ms.saturating_add(life_ms),
+        extensions: extensions.to_vec(),
+    })
 }
 
 #[cfg(test)]
@@ -163,16 +214,33 @@ mod tests {
 
     #[test]
     fn answers_of_providers() {
-        let said = |status, body: &str| read(&http::Said { status, body: body.into() }, 1_000_000, &[]).map(|t| (t.value, t.expires_ms));
-        assert_eq!(said(200, r#"{"access_token":"a","expires_in":60}"#), Ok(("a".into(), 1_060_000)));
+        let said = |status, body: &str| {
+            read(&http::Said { status, body: body.into() }, 1_000_000, &[])
+                .map(|t| (t.value, t.expires_ms))
+        };
+        assert_eq!(
+            said(200, r#"{"access_token":"a","expires_in":60}"#),
+            Ok(("a".into(), 1_060_000))
+        );
         // The token says it itself: {"exp":2000}.
-        assert_eq!(said(200, r#"{"access_token":"e30.eyJleHAiOjIwMDB9.x"}"#).map(|t| t.1), Ok(2_000_000));
+        assert_eq!(
+            said(200, r#"{"access_token":"e30.eyJleHAiOjIwMDB9.x"}"#).map(|t| t.1),
+            Ok(2_000_000)
+        );
         assert_eq!(said(200, r#"{"access_token":"opaque"}"#).map(|t| t.1), Ok(1_300_000));
         for (status, body, says) in [
-            (401, r#"{"error":"invalid_client","error_description":"no such client"}"#, "HTTP 401 invalid_client: no such client"),
+            (
+                401,
+                r#"{"error":"invalid_client","error_description":"no such client"}"#,
+                "HTTP 401 invalid_client: no such client",
+            ),
             (502, "<html>", "HTTP 502"),
             (200, "<html>", "its answer has no access_token"),
-            (200, r#"{"access_token":"a","expires_in":0}"#, "the token that it gave has expired: compare the clocks"),
+            (
+                200,
+                r#"{"access_token":"a","expires_in":0}"#,
+                "the token that it gave has expired: compare the clocks",
+            ),
         ] {
             assert_eq!(said(status, body), Err(says.into()), "{body}");
         }

@@ -21,8 +21,13 @@ pub(super) fn now_s() -> i64 {
 
 /// A token without a signature, from librdkafka's `principal=NAME scope=... lifeSeconds=...`.
 pub(super) fn unsigned(config: &str) -> Result<Token> {
-    let get = |name: &str| config.split([' ', ',']).find_map(|p| p.trim().strip_prefix(name)?.strip_prefix('=').map(str::to_owned));
-    let principal = get("principal").ok_or_else(|| Error::invalid_arg("sasl.oauthbearer.config needs principal=NAME"))?;
+    let get = |name: &str| {
+        config
+            .split([' ', ','])
+            .find_map(|p| p.trim().strip_prefix(name)?.strip_prefix('=').map(str::to_owned))
+    };
+    let principal = get("principal")
+        .ok_or_else(|| Error::invalid_arg("sasl.oauthbearer.config needs principal=NAME"))?;
     let now_s = now_s();
     let expires_s = now_s + get("lifeSeconds").and_then(|s| s.parse().ok()).unwrap_or(3600);
     let claim = get("principalClaimName").unwrap_or_else(|| "sub".into());

@@ -1,5 +1,5 @@
-//! The accumulator: batches of one partition from the first record to the sink. `send` encodes a record straight into the open
-//! batch; nothing is kept per record but its token and timestamp.
+//! The accumulator: batches of one partition from the first record to the sink. `send` encodes a
+//! record straight into the open batch; nothing is kept per record but its token and timestamp.
 
 use super::{Persisted, ProducerRecord};
 use bytes::Bytes;
@@ -8,7 +8,9 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use wellhead_base::{Code, Error, Result};
-use wellhead_record::{BatchBuilder, BatchError, BatchRef, BuilderOptions, Codec, patch, record_size_max};
+use wellhead_record::{
+    BatchBuilder, BatchError, BatchRef, BuilderOptions, Codec, patch, record_size_max,
+};
 
 /// What bounds a batch.
 #[derive(Clone, Debug)]
@@ -30,7 +32,10 @@ pub(crate) struct Sequence {
 impl Sequence {
     /// The place behind so many records. Numbers begin again at 0 behind the largest.
     pub fn after(self, records: usize) -> Sequence {
-        Sequence { base: ((i64::from(self.base) + records as i64) & i64::from(i32::MAX)) as i32, ..self }
+        Sequence {
+            base: ((i64::from(self.base) + records as i64) & i64::from(i32::MAX)) as i32,
+            ..self
+        }
     }
 }
 
@@ -46,13 +51,15 @@ pub(crate) struct Batch {
     /// Bytes as counted against the queue's bound.
     pub queued_bytes: usize,
     pub created_us: i64,
-    /// Set when it is first sent and kept through every retry, until a new producer id renumbers it.
+    /// Set when it is first sent and kept through every retry, until a new producer id renumbers
+    /// it.
     pub sequence: Option<Sequence>,
     pub attempts: u32,
     pub renewals: u32,
     /// An attempt ended without an answer: the batch may be in the log.
     pub ambiguous: bool,
-    /// It is a part of a batch that may be in the log, whole: the broker would not know it for a duplicate.
+    /// It is a part of a batch that may be in the log, whole: the broker would not know it for a
+    /// duplicate.
     pub part_of_ambiguous: bool,
 }
 
@@ -61,7 +68,11 @@ const RECORD_REST: usize = 10;
 
 impl Batch {
     fn open(limits: &BatchLimits, now_us: i64, like_bytes: usize, like_records: usize) -> Batch {
-        let mut builder = BatchBuilder::new(BuilderOptions { codec: limits.codec, level: limits.level, ..Default::default() });
+        let mut builder = BatchBuilder::new(BuilderOptions {
+            codec: limits.codec,
+            level: limits.level,
+            ..Default::default()
+        });
         builder.reserve(like_bytes);
         Batch {
             content: Content::Filling(builder),
@@ -90,11 +101,13 @@ impl Batch {
             Content::Encoded(b) => b.len(),
         }
     }
-    /// The bytes to send under its sequence; compressed and summed the first time. The bytes given out before are not changed:
-    /// a new sequence goes into a copy unless nobody else holds them.
+    /// The bytes to send under its sequence; compressed and summed the first time. The bytes given
+    /// out before are not changed: a new sequence goes into a copy unless nobody else holds them.
     pub fn encode(&mut self, sequence: Option<Sequence>) -> Result<Bytes> {
         let s = sequence.unwrap_or(Sequence { producer_id: -1, producer_epoch: -1, base: -1 });
-        let failed = |e: BatchError| Error::new(Code::BAD_COMPRESSION, format!("a batch cannot be encoded: {e}"));
+        let failed = |e: BatchError| {
+            Error::new(Code::BAD_COMPRESSION, format!("a batch cannot be encoded: {e}"))
+        };
         let bytes = match &mut self.content {
             Content::Filling(builder) => {
                 builder.set_producer(s.producer_id, s.producer_epoch, s.base);
@@ -102,7 +115,9 @@ impl Batch {
             }
             Content::Encoded(bytes) if self.sequence == sequence => bytes.clone(),
             Content::Encoded(bytes) => {
-                let mut own = std::mem::take(bytes).try_into_mut().unwrap_or_else(|shared| bytes::BytesMut::from(&shared[..]));
+                let mut own = std::mem::take(bytes)
+                    .try_into_mut()
+                    .unwrap_or_else(|shared| bytes::BytesMut::from(&shared[..]));
                 patch::set_producer(&mut own, s.producer_id, s.producer_epoch, s.base);
                 own.freeze()
             }
@@ -112,25 +127,42 @@ impl Batch {
         Ok(bytes)
     }
 
-    /// Cuts a batch that was sent and refused into smaller ones, which take its place in the order: none
-    /// has more than `bytes_max` before compression, nor more than half of what the batch has, unless it
-    /// is a single record. Also gives the bound that was used.
-    pub fn split(&self, codec: Codec, level: i32, bytes_max: usize) -> Result<(Vec<Batch>, usize), BatchError> {
+    /// Cuts a batch that was sent and refused into smaller ones, which take its place in the order:
+    /// none has more than `bytes_max` before compression, nor more than half of what the batch has,
+    /// unless it is a single record. Also gives the bound that was used.
+    pub fn split(
+        &self,
+        codec: Codec,
+        level: i32,
+        bytes_max: usize,
+    ) -> Result<(Vec<Batch>, usize), BatchError> {
         let Content::Encoded(encoded) = &self.content else { return Err(BatchError::Empty) };
         let whole = BatchRef::parse(encoded)?;
         let mut scratch = Vec::new();
         // It was made here, where no batch becomes larger.
         let body = whole.plain_body(&mut scratch, i32::MAX as usize)?;
         let bytes_max = bytes_max.min(body.len() / 2).max(1);
-        let limits = BatchLimits { bytes: bytes_max, records: usize::MAX, record_bytes: usize::MAX, codec, level };
+        let limits = BatchLimits {
+            bytes: bytes_max,
+            records: usize::MAX,
+            record_bytes: usize::MAX,
+            codec,
+            level,
+        };
         let mut parts: Vec<Batch> = Vec::new();
         let mut filled = 0;
         for (i, record) in wellhead_record::Records::new(&whole.meta(), body)?.enumerate() {
             let r = record?;
             let (key, value, headers) = (r.key, r.value, r.headers());
-            let bytes = key.map_or(0, <[u8]>::len) + value.map_or(0, <[u8]>::len) + headers.as_bytes().len() + RECORD_REST;
+            let bytes = key.map_or(0, <[u8]>::len)
+                + value.map_or(0, <[u8]>::len)
+                + headers.as_bytes().len()
+                + RECORD_REST;
             // Whatever the sizes add up to, there are two parts at least.
-            if parts.is_empty() || filled + bytes > bytes_max || (parts.len() == 1 && i == self.records().div_ceil(2)) {
+            if parts.is_empty()
+                || filled + bytes > bytes_max
+                || (parts.len() == 1 && i == self.records().div_ceil(2))
+            {
                 let mut part = Batch::open(&limits, self.created_us, 0, 0);
                 part.sequence = self.sequence.map(|s| s.after(i));
                 part.renewals = self.renewals;
@@ -139,7 +171,11 @@ impl Batch {
                 filled = 0;
             }
             filled += bytes;
-            let Some(Batch { content: Content::Filling(builder), tokens, timestamps, .. }) = parts.last_mut() else { continue };
+            let Some(Batch { content: Content::Filling(builder), tokens, timestamps, .. }) =
+                parts.last_mut()
+            else {
+                continue;
+            };
             builder.append(r.timestamp, key, value, headers)?;
             tokens.push(self.tokens[i]);
             timestamps.push(self.timestamps[i]);
@@ -173,7 +209,8 @@ pub(crate) struct Queue {
     last_records: usize,
     /// The broker refused a batch above this as too large: no further one becomes so large.
     bytes_max: Option<usize>,
-    /// What the sender has of the partition: records sent or to be sent again, and the number that the next one gets. For the figures.
+    /// What the sender has of the partition: records sent or to be sent again, and the number that
+    /// the next one gets. For the figures.
     pub beyond: Beyond,
 }
 #[derive(Clone, Copy, Debug, Default)]
@@ -185,12 +222,17 @@ pub(crate) struct Beyond {
 /// A record's measure, taken before anything is changed.
 pub(crate) fn record_bytes(r: &ProducerRecord<'_>) -> usize {
     let headers: usize = r.headers.iter().map(|(k, v)| k.len() + v.map_or(0, <[u8]>::len)).sum();
-    record_size_max(r.key.map_or(0, <[u8]>::len), r.value.map_or(0, <[u8]>::len), r.headers.len(), headers)
+    record_size_max(
+        r.key.map_or(0, <[u8]>::len),
+        r.value.map_or(0, <[u8]>::len),
+        r.headers.len(),
+        headers,
+    )
 }
 
 impl Queue {
-    /// Adds a record of `size` bytes. Gives whether the driver must look: the first record of a batch, which begins its linger.
-    /// `now_us` is asked only then.
+    /// Adds a record of `size` bytes. Gives whether the driver must look: the first record of a
+    /// batch, which begins its linger. `now_us` is asked only then.
     pub fn append(
         &mut self,
         limits: &BatchLimits,
@@ -207,9 +249,18 @@ impl Queue {
         }
         let begun = self.open.is_none();
         let (like_bytes, like_records) = (self.last_bytes, self.last_records);
-        let batch = self.open.get_or_insert_with(|| Batch::open(limits, now_us(), like_bytes, like_records));
-        let Content::Filling(builder) = &mut batch.content else { unreachable!("an open batch is filling") };
-        let added = builder.append(timestamp_ms, r.key, r.value, r.headers.iter().map(|(k, v)| (k.as_bytes(), *v)));
+        let batch = self
+            .open
+            .get_or_insert_with(|| Batch::open(limits, now_us(), like_bytes, like_records));
+        let Content::Filling(builder) = &mut batch.content else {
+            unreachable!("an open batch is filling")
+        };
+        let added = builder.append(
+            timestamp_ms,
+            r.key,
+            r.value,
+            r.headers.iter().map(|(k, v)| (k.as_bytes(), *v)),
+        );
         if let Err(e) = added {
             if batch.tokens.is_empty() {
                 self.open = None;
@@ -224,7 +275,8 @@ impl Queue {
 
     fn seal(&mut self) {
         if let Some(b) = self.open.take() {
-            // The next batch allocates as much at once, so that a busy partition does not grow its buffer step by step.
+            // The next batch allocates as much at once, so that a busy partition does not grow its
+            // buffer step by step.
             (self.last_bytes, self.last_records) = (b.size(), b.records());
             self.sealed.push_back(b);
         }
@@ -255,7 +307,10 @@ impl Queue {
     }
     /// Records that were never sent, and their bytes as counted against the queue's bound.
     pub fn waiting(&self) -> (usize, usize) {
-        self.sealed.iter().chain(&self.open).fold((0, 0), |(n, bytes), b| (n + b.records(), bytes + b.queued_bytes))
+        self.sealed
+            .iter()
+            .chain(&self.open)
+            .fold((0, 0), |(n, bytes), b| (n + b.records(), bytes + b.queued_bytes))
     }
     pub fn is_empty(&self) -> bool {
         self.open.is_none() && self.sealed.is_empty()
@@ -273,7 +328,8 @@ impl Queue {
     }
 }
 
-/// One partition's accumulator, shared by the sending threads and the driver. Locked for one record's encoding, or to move a batch.
+/// One partition's accumulator, shared by the sending threads and the driver. Locked for one
+/// record's encoding, or to move a batch.
 pub(crate) struct Accumulator {
     pub topic: Arc<str>,
     pub partition: i32,

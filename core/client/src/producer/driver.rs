@@ -25,7 +25,8 @@ use wellhead_wire::messages::{DescribeConfigsRequest, InitProducerIdRequest};
 const REQUEST_MAX: &str = "socket.request.max.bytes";
 /// What DescribeConfigs calls a broker.
 const BROKER_RESOURCE: i8 = 4;
-/// How often a driver that ends looks, a millisecond apart, for records whose sender it met in the middle.
+/// How often a driver that ends looks, a millisecond apart, for records whose sender it met in the
+/// middle.
 const LATE_RECORDS_TURNS: usize = 1000;
 
 /// Something that was waited for.
@@ -45,8 +46,9 @@ pub(crate) struct Driver {
     sender: Sender,
     tasks: JoinSet<Done>,
     links: HashMap<i32, Arc<Link>>,
-    /// Per node its requests in the order in which they went out, with the outcomes that came before an older one's: tasks end in
-    /// any order, and reports must come in the order of the records.
+    /// Per node its requests in the order in which they went out, with the outcomes that came
+    /// before an older one's: tasks end in any order, and reports must come in the order of the
+    /// records.
     under_way: HashMap<i32, UnderWay>,
     topics: HashMap<Arc<str>, Tracked>,
     /// Topics without partitions: their records wait.
@@ -108,7 +110,9 @@ impl Driver {
                 (a, b) => a.or(b),
             };
             let core = self.core.clone();
-            let pause = next.map_or(Duration::from_secs(3600), |at| Duration::from_micros((at - now).max(0) as u64));
+            let pause = next.map_or(Duration::from_secs(3600), |at| {
+                Duration::from_micros((at - now).max(0) as u64)
+            });
             tokio::select! {
                 () = core.notify.notified() => {}
                 Some(done) = self.tasks.join_next() => if let Ok(d) = done {
@@ -120,8 +124,8 @@ impl Driver {
                 () = tokio::time::sleep(pause) => {}
             }
         }
-        // What is queued fails now. A thread that was admitted just before may still be writing its record, which is waited for: a
-        // record that `send` took always gets its report.
+        // What is queued fails now. A thread that was admitted just before may still be writing its
+        // record, which is waited for: a record that `send` took always gets its report.
         let gone = |code| Error::new(code, "the producer was closed");
         self.core.reports.close();
         for _ in 0..LATE_RECORDS_TURNS {
@@ -150,11 +154,24 @@ impl Driver {
             self.sender.on_wake(now, i);
         }
         for (queued, in_flight) in mail.purges {
-            self.purge(now, queued, in_flight, &Error::code(Code::PURGE_QUEUE), &Error::code(Code::PURGE_INFLIGHT));
+            self.purge(
+                now,
+                queued,
+                in_flight,
+                &Error::code(Code::PURGE_QUEUE),
+                &Error::code(Code::PURGE_INFLIGHT),
+            );
         }
     }
 
-    fn purge(&mut self, now: i64, queued: bool, in_flight: bool, why_queued: &Error, why_in_flight: &Error) {
+    fn purge(
+        &mut self,
+        now: i64,
+        queued: bool,
+        in_flight: bool,
+        why_queued: &Error,
+        why_in_flight: &Error,
+    ) {
         let mut out = Vec::new();
         if in_flight {
             self.sender.fail_in_flight(now, why_in_flight, &mut out);
@@ -184,10 +201,17 @@ impl Driver {
         let mut acted = false;
         for e in effects {
             match e {
-                Effect::Report { report, queued_bytes } => self.reports.push((report, queued_bytes)),
+                Effect::Report { report, queued_bytes } => {
+                    self.reports.push((report, queued_bytes));
+                }
                 Effect::Connect(node) => {
                     let cluster = self.core.cluster.clone();
-                    self.tasks.spawn(async move { Done::Connected(node, cluster.link(Target::Node(node), Class::Produce).await) });
+                    self.tasks.spawn(async move {
+                        Done::Connected(
+                            node,
+                            cluster.link(Target::Node(node), Class::Produce).await,
+                        )
+                    });
                 }
                 Effect::WantIds => self.want_ids(0),
                 Effect::WantRequestMax(node) => self.want_request_max(node),
@@ -196,7 +220,9 @@ impl Driver {
                     self.core.cluster.keeps_silent(node);
                     acted = true; // There are topics to ask about.
                 }
-                Effect::Send { node, request, batches } => acted |= self.send(now, node, request, batches),
+                Effect::Send { node, request, batches } => {
+                    acted |= self.send(now, node, request, batches);
+                }
             }
         }
         acted
@@ -216,9 +242,13 @@ impl Driver {
                 ..Default::default()
             };
             let r = cluster.call_any(cluster.cfg.request_timeout, request).await;
-            Done::Ids(
-                r.and_then(|(_, r)| if r.error_code == 0 { Ok((r.producer_id, r.producer_epoch)) } else { Err(Error::code(Code(r.error_code))) }),
-            )
+            Done::Ids(r.and_then(|(_, r)| {
+                if r.error_code == 0 {
+                    Ok((r.producer_id, r.producer_epoch))
+                } else {
+                    Err(Error::code(Code(r.error_code)))
+                }
+            }))
         });
     }
 
@@ -230,9 +260,13 @@ impl Driver {
                 resource_name: node.to_string(),
                 configuration_keys: Some(vec![REQUEST_MAX.into()]),
             };
-            let request = DescribeConfigsRequest { resources: vec![resource], ..Default::default() };
-            let answer = cluster.call(Target::Node(node), Class::Control, cluster.cfg.request_timeout, &request).await;
-            let rows = answer.map(|r| r.results.into_iter().flat_map(|r| r.configs)).into_iter().flatten();
+            let request =
+                DescribeConfigsRequest { resources: vec![resource], ..Default::default() };
+            let answer = cluster
+                .call(Target::Node(node), Class::Control, cluster.cfg.request_timeout, &request)
+                .await;
+            let rows =
+                answer.map(|r| r.results.into_iter().flat_map(|r| r.configs)).into_iter().flatten();
             let max = rows.filter(|c| c.name == REQUEST_MAX).find_map(|c| c.value?.parse().ok());
             Done::RequestMax(node, max)
         });
@@ -254,20 +288,36 @@ impl Driver {
                 self.core.figures.sent(&self.sender.accumulator(*i).topic, bytes.len(), records);
             }
         }
-        let (version, parts, places) = match produce::encode(&self.core, &self.sender, &link, timeout_ms, batches) {
-            Ok(x) => x,
-            Err(e) => {
-                self.sender.fatal.get_or_insert(e.clone());
-                let effects = self.sender.on_broken(now, node, request, &e);
-                self.perform(now, effects);
-                return true;
-            }
-        };
+        let (version, parts, places) =
+            match produce::encode(&self.core, &self.sender, &link, timeout_ms, batches) {
+                Ok(x) => x,
+                Err(e) => {
+                    self.sender.fatal.get_or_insert(e.clone());
+                    let effects = self.sender.on_broken(now, node, request, &e);
+                    self.perform(now, effects);
+                    return true;
+                }
+            };
         if self.core.cfg.acks == 0 {
             let effects = match link.cast(parts) {
                 Ok(()) => {
-                    let ok = |i| (i, Answer { code: Code::NO_ERROR, message: None, base_offset: -1, log_append_time_ms: -1 });
-                    self.sender.on_answers(now, node, request, places.into_values().map(ok).collect())
+                    let ok = |i| {
+                        (
+                            i,
+                            Answer {
+                                code: Code::NO_ERROR,
+                                message: None,
+                                base_offset: -1,
+                                log_append_time_ms: -1,
+                            },
+                        )
+                    };
+                    self.sender.on_answers(
+                        now,
+                        node,
+                        request,
+                        places.into_values().map(ok).collect(),
+                    )
                 }
                 Err(e) => {
                     self.sink_down(now, node, false);
@@ -277,7 +327,8 @@ impl Driver {
             self.perform(now, effects);
             return true;
         }
-        // The call is queued here and now, so that requests go out in the order of the sender's effects.
+        // The call is queued here and now, so that requests go out in the order of the sender's
+        // effects.
         let answer = link.call(parts);
         self.under_way.entry(node).or_default().push_back((request, None));
         let wait = Duration::from_millis(timeout_ms as u64 + 500);
@@ -314,7 +365,12 @@ impl Driver {
             }
             // It is asked for again when there is something to send, and has logged in then.
             Done::LoginDue(node) => {
-                if self.links.get(&node).and_then(|l| l.login_due()).is_some_and(|left| left.is_zero()) {
+                if self
+                    .links
+                    .get(&node)
+                    .and_then(|l| l.login_due())
+                    .is_some_and(|left| left.is_zero())
+                {
                     self.sink_down(now, node, false);
                 }
             }
@@ -344,7 +400,8 @@ impl Driver {
                 let pause = self.core.cluster.retry_backoff().first_ms;
                 self.want_ids(pause);
             }
-            // A producer without an address takes records as others do whose brokers are away: they wait, and end with their time.
+            // A producer without an address takes records as others do whose brokers are away: they
+            // wait, and end with their time.
             Done::Ids(Err(_)) if self.core.cluster.cfg.bootstrap.is_empty() => {}
             Done::Ids(Err(e)) => {
                 let fatal = Error::fatal(e.code, format!("no producer id: {}", e.message()));
@@ -370,7 +427,8 @@ impl Driver {
                     self.sender.on_muted(node, now + muted.as_micros() as i64);
                 }
                 let effects = self.sender.on_answers(now, node, request, o.answers);
-                // Behind the answers: what is to be sent again need not pause when it is known where to.
+                // Behind the answers: what is to be sent again need not pause when it is known
+                // where to.
                 for (i, leader, epoch) in o.leaders {
                     let acc = self.sender.accumulator(i).clone();
                     if self.core.cluster.learn_leader(&acc.topic, acc.partition, leader, epoch) {

@@ -14,8 +14,8 @@ use wellhead_net::WakeFd;
 /// Records and bytes by topic and partition.
 type Sums = BTreeMap<(Arc<str>, i32), (u64, u64)>;
 
-/// The queue of reports, and the bounds of what may wait. The queue itself is bounded by them: a record counts until its report was
-/// polled.
+/// The queue of reports, and the bounds of what may wait. The queue itself is bounded by them: a
+/// record counts until its report was polled.
 pub(crate) struct Reports {
     queue: Mutex<VecDeque<DeliveryReport>>,
     arrived: Condvar,
@@ -31,10 +31,12 @@ pub(crate) struct Reports {
     bytes_max: usize,
     /// Records queued or in flight.
     outstanding: AtomicUsize,
-    /// Records whose reports wait to be polled. Counted here before they leave `outstanding`, so that no record is missed.
+    /// Records whose reports wait to be polled. Counted here before they leave `outstanding`, so
+    /// that no record is missed.
     waiting: AtomicUsize,
     bytes: AtomicUsize,
-    /// Every record that was sent before this time (monotonic microseconds) has its report. Kept while somebody waits for it.
+    /// Every record that was sent before this time (monotonic microseconds) has its report. Kept
+    /// while somebody waits for it.
     settled_us: AtomicI64,
     /// For those who wait for `outstanding` to be 0, or for `settled_us`.
     idle_lock: Mutex<()>,
@@ -43,13 +45,15 @@ pub(crate) struct Reports {
     closed: AtomicBool,
     /// It has ended: nobody waits for what cannot come any more.
     ended: AtomicBool,
-    /// Troubles that belong to no record, for who asked for them; the oldest go when nobody takes them.
+    /// Troubles that belong to no record, for who asked for them; the oldest go when nobody takes
+    /// them.
     troubles: Mutex<VecDeque<Error>>,
     /// Who is told of each report as it comes; then none of them is queued.
     listener: OnceLock<Listener>,
     /// Told whenever records have left `outstanding`.
     room: Notify,
-    /// Records and bytes that were acknowledged, by partition. One entry for each that was ever written to.
+    /// Records and bytes that were acknowledged, by partition. One entry for each that was ever
+    /// written to.
     acknowledged: Mutex<Sums>,
 }
 
@@ -60,7 +64,8 @@ const TROUBLES_MAX: usize = 32;
 
 impl Reports {
     pub fn new(records_max: usize, bytes_max: usize, only_errors: bool) -> Result<Reports> {
-        let wake = WakeFd::new().map_err(|e| Error::new(Code::CRIT_SYS_RESOURCE, format!("eventfd: {e}")))?;
+        let wake = WakeFd::new()
+            .map_err(|e| Error::new(Code::CRIT_SYS_RESOURCE, format!("eventfd: {e}")))?;
         Ok(Reports {
             queue: Mutex::default(),
             arrived: Condvar::new(),
@@ -87,11 +92,14 @@ impl Reports {
         })
     }
 
-    /// Counts a record in, if there is room. A record larger than all the room still fits into an empty queue.
+    /// Counts a record in, if there is room. A record larger than all the room still fits into an
+    /// empty queue.
     pub fn admit(&self, bytes: usize) -> Result<()> {
-        // Counted before it is looked whether the driver ends, and the driver, once it has said so, fails what is counted
-        // (`Driver::run`): so a record that a closing producer took is reported, or refused here, and never forgotten.
-        let records = self.outstanding.fetch_add(1, Ordering::SeqCst) + self.waiting.load(Ordering::Relaxed);
+        // Counted before it is looked whether the driver ends, and the driver, once it has said so,
+        // fails what is counted (`Driver::run`): so a record that a closing producer took is
+        // reported, or refused here, and never forgotten.
+        let records =
+            self.outstanding.fetch_add(1, Ordering::SeqCst) + self.waiting.load(Ordering::Relaxed);
         let before = self.bytes.fetch_add(bytes, Ordering::Relaxed);
         if records >= self.records_max || (before > 0 && before + bytes > self.bytes_max) {
             self.refuse(bytes);
@@ -116,11 +124,13 @@ impl Reports {
         if waiting == 0 || self.asked.load(Ordering::SeqCst) {
             return Error::code(Code::QUEUE_FULL);
         }
-        let text = format!("the queue is full: {waiting} delivery reports wait to be polled, or dropped by a flush");
+        let text = format!(
+            "the queue is full: {waiting} delivery reports wait to be polled, or dropped by a flush"
+        );
         Error::new(Code::QUEUE_FULL, text)
     }
-    /// A program that never polls reports would stay at a full queue for ever. When it answers a refusal by a flush, they make room;
-    /// failures among them go to the log.
+    /// A program that never polls reports would stay at a full queue for ever. When it answers a
+    /// refusal by a flush, they make room; failures among them go to the log.
     #[cold]
     fn makes_room(&self) -> bool {
         if self.asked.load(Ordering::SeqCst) || !self.flushed.swap(false, Ordering::SeqCst) {
@@ -130,7 +140,9 @@ impl Reports {
         let gone = self.take(usize::MAX, &mut self.queue.lock());
         let failed: usize = gone.iter().filter(|r| r.error.is_some()).map(|r| r.tokens.len()).sum();
         if let Some(e) = gone.iter().find_map(|r| r.error.as_ref()) {
-            tracing::warn!("{failed} records were not delivered, and nobody asked for their reports: {e}");
+            tracing::warn!(
+                "{failed} records were not delivered, and nobody asked for their reports: {e}"
+            );
         }
         !gone.is_empty()
     }
@@ -181,7 +193,8 @@ impl Reports {
                     queue.push_back(r);
                 }
             }
-            // Under the lock: whoever takes these reports finds the room that they make. Nothing would wake it again.
+            // Under the lock: whoever takes these reports finds the room that they make. Nothing
+            // would wake it again.
             self.settle(ended, bytes);
             if was_empty && !queue.is_empty() {
                 self.wake.raise();
@@ -219,7 +232,10 @@ impl Reports {
         let mut queue = self.queue.lock();
         if queue.is_empty() && !timeout.is_zero() {
             let until = Instant::now() + timeout.min(Duration::from_secs(86_400));
-            while queue.is_empty() && self.troubles.lock().is_empty() && !self.ended.load(Ordering::SeqCst) {
+            while queue.is_empty()
+                && self.troubles.lock().is_empty()
+                && !self.ended.load(Ordering::SeqCst)
+            {
                 if self.arrived.wait_until(&mut queue, until).timed_out() {
                     break;
                 }
@@ -252,8 +268,9 @@ impl Reports {
         self.asks();
         self.wake.raw()
     }
-    /// Blocks until nothing is outstanding that was sent up to `sent_us`, or the time is over. Gives what is outstanding then; what others
-    /// have sent since is not waited for and does not count.
+    /// Blocks until nothing is outstanding that was sent up to `sent_us`, or the time is over.
+    /// Gives what is outstanding then; what others have sent since is not waited for and does not
+    /// count.
     pub fn wait_settled(&self, sent_us: i64, timeout: Duration) -> usize {
         let until = Instant::now() + timeout.min(Duration::from_secs(86_400));
         let settled = || self.settled_us.load(Ordering::SeqCst) > sent_us;

@@ -1,24 +1,31 @@
-//! The producer's decisions: what goes to which broker when, what an answer means, what is sent again. A plain machine: events and
-//! the time in, effects out; no clock, no sockets.
+//! The producer's decisions: what goes to which broker when, what an answer means, what is sent
+//! again. A plain machine: events and the time in, effects out; no clock, no sockets.
 //!
-//! Owns: per partition the batches that were sent or are to be sent again, their sequence numbers, the producer id; per broker (the
-//! sink) the requests under way. Does not own: the records of batches never sent (`accumulator`), connections (`driver`).
+//! Owns: per partition the batches that were sent or are to be sent again, their sequence numbers,
+//! the producer id; per broker (the sink) the requests under way. Does not own: the records of
+//! batches never sent (`accumulator`), connections (`driver`).
 //!
 //! Invariants:
-//! - A partition's batches are sent in order. After one failed in a way that allows a retry nothing newer of the partition goes out
-//!   until the answers to all its batches under way are in; then it is sent again from the failed one on, in the old order.
-//! - With idempotence what is sent again goes one batch at a time: a broker remembers the last five batches of a producer, so that a
-//!   batch whose answer was lost may have at most four younger ones behind it, or its duplicate would not be recognised.
-//! - The first batch under a producer id goes to a partition alone. A broker that does not know the producer takes whatever sequence
-//!   it sees first (since KIP-360), so a second batch would be taken in front of a first one that is refused and sent again: on a
-//!   topic that was just made, the broker learns that it leads a partition while the batches come in.
-//! - A batch keeps its sequence number through its retries. Only OUT_OF_ORDER_SEQUENCE_NUMBER at the head of the partition (the
-//!   broker then has neither it nor anything after it) or UNKNOWN_PRODUCER_ID for a batch that no earlier attempt may have written
-//!   lead to a new producer id and new numbers, beginning with 0, for this partition alone.
-//! - A batch that is refused as too large is cut into smaller ones, which take its place and its sequence
-//!   numbers (KIP-126); a record that is too large alone fails alone. A request that breaks its connection
-//!   may have been larger than the broker reads: that limit is asked for, and then judged by here.
-//! - A batch is reported exactly once. While it is in flight it is not expired: its outcome is open.
+//! - A partition's batches are sent in order. After one failed in a way that allows a retry nothing
+//!   newer of the partition goes out until the answers to all its batches under way are in; then it
+//!   is sent again from the failed one on, in the old order.
+//! - With idempotence what is sent again goes one batch at a time: a broker remembers the last five
+//!   batches of a producer, so that a batch whose answer was lost may have at most four younger
+//!   ones behind it, or its duplicate would not be recognised.
+//! - The first batch under a producer id goes to a partition alone. A broker that does not know the
+//!   producer takes whatever sequence it sees first (since KIP-360), so a second batch would be
+//!   taken in front of a first one that is refused and sent again: on a topic that was just made,
+//!   the broker learns that it leads a partition while the batches come in.
+//! - A batch keeps its sequence number through its retries. Only OUT_OF_ORDER_SEQUENCE_NUMBER at
+//!   the head of the partition (the broker then has neither it nor anything after it) or
+//!   UNKNOWN_PRODUCER_ID for a batch that no earlier attempt may have written lead to a new
+//!   producer id and new numbers, beginning with 0, for this partition alone.
+//! - A batch that is refused as too large is cut into smaller ones, which take its place and its
+//!   sequence numbers (KIP-126); a record that is too large alone fails alone. A request that
+//!   breaks its connection may have been larger than the broker reads: that limit is asked for, and
+//!   then judged by here.
+//! - A batch is reported exactly once. While it is in flight it is not expired: its outcome is
+//!   open.
 //! - One request holds at most one batch of a partition.
 //!
 //! Here is what goes out when; `answers` has what an answer means, `silence` what its absence does,
@@ -41,7 +48,8 @@ use wellhead_base::{Code, Error};
 
 /// One produce request takes about as much; a single larger batch goes alone.
 const REQUEST_BYTES: usize = 8 * 1024 * 1024;
-/// What a produce request has beside its batches, at most: names of topics, numbers, the client's name.
+/// What a produce request has beside its batches, at most: names of topics, numbers, the client's
+/// name.
 const REQUEST_REST: usize = 4 * 1024;
 
 /// A producer id from the cluster. `generation` counts them, so that a partition knows a newer one.
@@ -120,12 +128,14 @@ impl Partition {
     }
     /// Something that was sent before is in flight again, or is to be.
     fn again(&self) -> bool {
-        !self.retry.is_empty() || self.in_flight.iter().any(|f| f.batch.as_ref().is_some_and(|b| b.attempts > 1))
+        !self.retry.is_empty()
+            || self.in_flight.iter().any(|f| f.batch.as_ref().is_some_and(|b| b.attempts > 1))
     }
     /// Tells the accumulator what of its records is here.
     fn tell(&self) {
         let here = self.in_flight.iter().filter_map(|f| f.batch.as_ref()).chain(&self.retry);
-        let beyond = Beyond { records: here.map(Batch::records).sum(), next_sequence: self.next_sequence };
+        let beyond =
+            Beyond { records: here.map(Batch::records).sum(), next_sequence: self.next_sequence };
         self.acc.queue.lock().beyond = beyond;
     }
     fn idle(&self) -> bool {
@@ -165,8 +175,8 @@ struct Request {
     sent_us: i64,
 }
 
-/// The largest request that a broker reads (socket.request.max.bytes). It closes the connection that
-/// brings a larger one, without a word.
+/// The largest request that a broker reads (socket.request.max.bytes). It closes the connection
+/// that brings a larger one, without a word.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 enum RequestMax {
     #[default]
@@ -188,8 +198,9 @@ pub(crate) struct Sender {
     next_request: u64,
     /// Where the last round ended, so that no partition is always last.
     cursor: usize,
-    /// The last `poll` found nothing more to do: whether nothing lingered then, and when there is something by the clock alone. What may
-    /// change that clears it, so that a record to a partition among thousands does not look at all of them.
+    /// The last `poll` found nothing more to do: whether nothing lingered then, and when there is
+    /// something by the clock alone. What may change that clears it, so that a record to a
+    /// partition among thousands does not look at all of them.
     quiet: Option<(bool, Option<i64>)>,
     pub fatal: Option<Error>,
 }
@@ -252,7 +263,10 @@ impl Sender {
         match ready {
             Ready::Empty => {}
             // It may linger for longer than it may live; `poll` knows which comes first.
-            Ready::At(at) if self.cfg.message_timeout_ms == 0 || linger < self.cfg.message_timeout_ms * 1000 => {
+            Ready::At(at)
+                if self.cfg.message_timeout_ms == 0
+                    || linger < self.cfg.message_timeout_ms * 1000 =>
+            {
                 *next = Some(next.map_or(at, |n| n.min(at)));
             }
             Ready::At(_) | Ready::Now => self.quiet = None,
@@ -285,8 +299,13 @@ impl Sender {
         if failed_to_connect {
             s.not_before_us = now_us + self.backoff.first_ms as i64 * 1000;
         }
-        let mut topics: Vec<Arc<str>> =
-            self.active.iter().map(|&i| &self.parts[i]).filter(|p| p.leader == node).map(|p| p.acc.topic.clone()).collect();
+        let mut topics: Vec<Arc<str>> = self
+            .active
+            .iter()
+            .map(|&i| &self.parts[i])
+            .filter(|p| p.leader == node)
+            .map(|p| p.acc.topic.clone())
+            .collect();
         topics.dedup();
         topics.into_iter().map(Effect::Refresh).collect()
     }
@@ -300,14 +319,21 @@ impl Sender {
     /// When the first record was sent of those that are queued or under way.
     pub fn oldest_us(&self) -> Option<i64> {
         let oldest = |p: &Partition| {
-            let sent = p.in_flight.iter().filter_map(|f| f.batch.as_ref()).chain(&p.retry).map(|b| b.created_us).min();
+            let sent = p
+                .in_flight
+                .iter()
+                .filter_map(|f| f.batch.as_ref())
+                .chain(&p.retry)
+                .map(|b| b.created_us)
+                .min();
             let queued = p.acc.queue.lock().oldest_us();
             sent.into_iter().chain(queued).min()
         };
         self.active.iter().filter_map(|&i| oldest(&self.parts[i])).min()
     }
 
-    /// Everything that is due. Also gives when to come again at the latest, in microseconds. `flushing`: nothing lingers.
+    /// Everything that is due. Also gives when to come again at the latest, in microseconds.
+    /// `flushing`: nothing lingers.
     pub fn poll(&mut self, now_us: i64, flushing: bool) -> (Vec<Effect>, Option<i64>) {
         let mut out = Vec::new();
         let mut next: Option<i64> = None;
@@ -327,11 +353,17 @@ impl Sender {
         // Rounds: each gives every sink with room one request, until nothing is ready.
         loop {
             let mut picked: BTreeMap<i32, (Vec<usize>, usize)> = BTreeMap::new();
-            let order: Vec<usize> = self.active.range(self.cursor..).chain(self.active.range(..self.cursor)).copied().collect();
+            let order: Vec<usize> = self
+                .active
+                .range(self.cursor..)
+                .chain(self.active.range(..self.cursor))
+                .copied()
+                .collect();
             for i in order {
                 if let Some(size) = self.due(i, now_us, linger, &mut out, &mut next) {
                     let node = self.parts[i].leader;
-                    let bytes_max = self.sinks.get(&node).map_or(REQUEST_BYTES, Sink::request_bytes);
+                    let bytes_max =
+                        self.sinks.get(&node).map_or(REQUEST_BYTES, Sink::request_bytes);
                     let (list, bytes) = picked.entry(node).or_default();
                     if list.is_empty() || *bytes + size <= bytes_max {
                         *bytes += size;
@@ -355,7 +387,14 @@ impl Sender {
     }
 
     /// Whether a batch of the partition may go out now, and its size.
-    fn due(&mut self, i: usize, now_us: i64, linger: i64, out: &mut Vec<Effect>, next: &mut Option<i64>) -> Option<usize> {
+    fn due(
+        &mut self,
+        i: usize,
+        now_us: i64,
+        linger: i64,
+        out: &mut Vec<Effect>,
+        next: &mut Option<i64>,
+    ) -> Option<usize> {
         let idempotent = self.idempotent;
         let p = &mut self.parts[i];
         let mut later = |at: i64| *next = Some(next.map_or(at, |n: i64| n.min(at)));
@@ -374,7 +413,12 @@ impl Sender {
             }
             Ready::Now => {}
         }
-        if p.stalled() || (!p.in_flight.is_empty() && (p.in_flight_node != p.leader || p.renew || (idempotent && (p.again() || !p.known)))) {
+        if p.stalled()
+            || (!p.in_flight.is_empty()
+                && (p.in_flight_node != p.leader
+                    || p.renew
+                    || (idempotent && (p.again() || !p.known))))
+        {
             return None;
         }
         if p.not_before_us > now_us {
@@ -426,15 +470,19 @@ impl Sender {
         let bytes_max = self.sinks.entry(node).or_default().request_bytes();
         let mut bytes_so_far = 0;
         for &i in list {
-            // An open batch may have grown since it was measured: then the rest goes with the next request.
+            // An open batch may have grown since it was measured: then the rest goes with the next
+            // request.
             if bytes_so_far > bytes_max {
                 break;
             }
             let p = &mut self.parts[i];
-            let Some(mut batch) = p.retry.pop_front().or_else(|| p.acc.queue.lock().take()) else { continue };
+            let Some(mut batch) = p.retry.pop_front().or_else(|| p.acc.queue.lock().take()) else {
+                continue;
+            };
             let sequence = if self.idempotent {
                 if p.renew || p.ids.is_none() {
-                    // Nothing of the partition is in flight, so that its order begins anew with this batch.
+                    // Nothing of the partition is in flight, so that its order begins anew with
+                    // this batch.
                     p.ids = self.ids;
                     (p.renew, p.known, p.next_sequence) = (false, false, 0);
                     batch.sequence = None;
@@ -444,7 +492,11 @@ impl Sender {
                 match batch.sequence {
                     Some(s) => Some(s),
                     None => {
-                        let s = Sequence { producer_id: ids.producer_id, producer_epoch: ids.producer_epoch, base: p.next_sequence };
+                        let s = Sequence {
+                            producer_id: ids.producer_id,
+                            producer_epoch: ids.producer_epoch,
+                            base: p.next_sequence,
+                        };
                         p.next_sequence = s.after(batch.records()).base;
                         Some(s)
                     }
@@ -457,7 +509,13 @@ impl Sender {
                     bytes_so_far += bytes.len();
                     batch.attempts += 1;
                     p.in_flight_node = node;
-                    p.in_flight.push_back(InFlight { request, batch: Some(batch), retry: false, sent_us: now_us, leader_epoch: p.leader_epoch });
+                    p.in_flight.push_back(InFlight {
+                        request,
+                        batch: Some(batch),
+                        retry: false,
+                        sent_us: now_us,
+                        leader_epoch: p.leader_epoch,
+                    });
                     p.tell();
                     batches.push((i, bytes));
                 }
@@ -472,7 +530,14 @@ impl Sender {
         }
         self.next_request += 1;
         let sink = self.sinks.entry(node).or_default();
-        sink.requests.insert(request, Request { parts: batches.iter().map(|b| b.0).collect(), bytes: bytes_so_far, sent_us: now_us });
+        sink.requests.insert(
+            request,
+            Request {
+                parts: batches.iter().map(|b| b.0).collect(),
+                bytes: bytes_so_far,
+                sent_us: now_us,
+            },
+        );
         out.push(Effect::Send { node, request, batches });
     }
 
@@ -481,14 +546,20 @@ impl Sender {
         self.quiet = None;
         self.sinks.entry(node).or_default().muted_until_us = until_us;
     }
-    /// Since when the newest batch of the partition that is under way existed, whether it was sent before, and how many records it has.
+    /// Since when the newest batch of the partition that is under way existed, whether it was sent
+    /// before, and how many records it has.
     pub fn newest(&self, index: usize) -> Option<(i64, bool, usize)> {
-        self.parts[index].in_flight.back().and_then(|f| f.batch.as_ref()).map(|b| (b.created_us, b.attempts > 1, b.records()))
+        self.parts[index]
+            .in_flight
+            .back()
+            .and_then(|f| f.batch.as_ref())
+            .map(|b| (b.created_us, b.attempts > 1, b.records()))
     }
     /// How large a request this broker reads; None: it did not say.
     pub fn on_request_max(&mut self, node: i32, max: Option<usize>) {
         self.quiet = None;
-        self.sinks.entry(node).or_default().request_max = max.map_or(RequestMax::Unknown, RequestMax::Known);
+        self.sinks.entry(node).or_default().request_max =
+            max.map_or(RequestMax::Unknown, RequestMax::Known);
     }
 
     /// The partition's log was made anew: whatever sequence it sees first, it takes.
@@ -498,7 +569,12 @@ impl Sender {
     }
 }
 
-fn report(acc: &Accumulator, batch: Batch, now_us: i64, outcome: Result<&Answer, (Error, Persisted)>) -> Effect {
+fn report(
+    acc: &Accumulator,
+    batch: Batch,
+    now_us: i64,
+    outcome: Result<&Answer, (Error, Persisted)>,
+) -> Effect {
     let (error, persisted, base_offset, append_time) = match outcome {
         Ok(a) => (None, Persisted::Yes, a.base_offset, a.log_append_time_ms),
         Err((e, p)) => (Some(e), p, -1, -1),

@@ -1,4 +1,5 @@
-//! What the sending threads and the driver share, and what a producer can tell about itself from it.
+//! What the sending threads and the driver share, and what a producer can tell about itself from
+//! it.
 
 use super::accumulator::{Accumulator, BatchLimits};
 use super::figures::Figures;
@@ -35,7 +36,11 @@ impl Core {
         self.notify.notify_one();
     }
     pub fn placing(&self) -> Placing<'_> {
-        Placing { partitioner: self.cfg.partitioner, sticky_ms: self.cfg.sticky_ms, limits: &self.limits }
+        Placing {
+            partitioner: self.cfg.partitioner,
+            sticky_ms: self.cfg.sticky_ms,
+            limits: &self.limits,
+        }
     }
 
     pub fn stats(&self) -> Stats {
@@ -63,7 +68,11 @@ impl Core {
         }
         // Of topics that have fewer partitions than before.
         for ((topic, partition), (n, bytes)) in acknowledged {
-            partitions.push(PartitionStats { records: n, record_bytes: bytes, ..PartitionStats::new(topic, partition, -1) });
+            partitions.push(PartitionStats {
+                records: n,
+                record_bytes: bytes,
+                ..PartitionStats::new(topic, partition, -1)
+            });
         }
         for p in &partitions {
             records += p.records;
@@ -105,6 +114,8 @@ fn rows(topic: &Topic) -> (Vec<PartitionStats>, (u64, u64)) {
             };
             (parts.iter().map(row).collect(), (0, 0))
         }
-        State::Unknown { waiting, .. } => (Vec::new(), (waiting.len() as u64, waiting.iter().map(|w| w.size as u64).sum())),
+        State::Unknown { waiting, .. } => {
+            (Vec::new(), (waiting.len() as u64, waiting.iter().map(|w| w.size as u64).sum()))
+        }
     }
 }

@@ -6,12 +6,15 @@ use bytes::Bytes;
 use std::collections::HashMap;
 use wellhead_record::{Batches, Codec};
 use wellhead_wire::messages::produce_response::{PartitionProduceResponse, TopicProduceResponse};
-use wellhead_wire::messages::{InitProducerIdRequest, InitProducerIdResponse, ProduceRequest, ProduceResponse};
+use wellhead_wire::messages::{
+    InitProducerIdRequest, InitProducerIdResponse, ProduceRequest, ProduceResponse,
+};
 use wellhead_wire::{Reader, RequestHeader};
 
 pub(super) type Log = Arc<Mutex<HashMap<i32, Vec<(Option<Vec<u8>>, Vec<u8>)>>>>;
 
-/// Appends what is produced to `log`; every `fail_every`-th produce request of the run gets `code` and appends nothing.
+/// Appends what is produced to `log`; every `fail_every`-th produce request of the run gets `code`
+/// and appends nothing.
 pub(super) fn broker(partitions: i32, fail_every: usize, code: Code) -> (FakeBroker, Log) {
     let log: Log = Log::default();
     let (to, seen) = (log.clone(), AtomicUsize::new(0));
@@ -19,20 +22,33 @@ pub(super) fn broker(partitions: i32, fail_every: usize, code: Code) -> (FakeBro
     let expected: Mutex<HashMap<i32, i32>> = Mutex::default();
     let handler = move |h: RequestHeader, body: Bytes| match h.api_key {
         // An empty transactional id is not null: Kafka refuses it.
-        22 if InitProducerIdRequest::decode(&mut Reader::new(&body), h.api_version).unwrap().transactional_id.is_some() => {
+        22 if InitProducerIdRequest::decode(&mut Reader::new(&body), h.api_version)
+            .unwrap()
+            .transactional_id
+            .is_some() =>
+        {
             Some(answer(&h, &InitProducerIdResponse { error_code: 42, ..Default::default() }))
         }
-        22 => Some(answer(&h, &InitProducerIdResponse { producer_id: 5, producer_epoch: 0, ..Default::default() })),
+        22 => Some(answer(
+            &h,
+            &InitProducerIdResponse { producer_id: 5, producer_epoch: 0, ..Default::default() },
+        )),
         0 => {
             let req = ProduceRequest::decode(&mut Reader::new(&body), h.api_version).unwrap();
-            let failing = fail_every > 0 && (seen.fetch_add(1, Ordering::Relaxed) + 1).is_multiple_of(fail_every);
+            let failing = fail_every > 0
+                && (seen.fetch_add(1, Ordering::Relaxed) + 1).is_multiple_of(fail_every);
             let mut log = to.lock();
             let topics = req.topic_data.into_iter().map(|t| {
                 let parts = t.partition_data.into_iter().map(|p| {
                     let list = log.entry(p.index).or_default();
                     let base = list.len() as i64;
                     if failing {
-                        return PartitionProduceResponse { index: p.index, error_code: code.get(), base_offset: -1, ..Default::default() };
+                        return PartitionProduceResponse {
+                            index: p.index,
+                            error_code: code.get(),
+                            base_offset: -1,
+                            ..Default::default()
+                        };
                     }
                     for b in Batches::new(&p.records.unwrap()) {
                         let b = b.unwrap();
@@ -40,20 +56,38 @@ pub(super) fn broker(partitions: i32, fail_every: usize, code: Code) -> (FakeBro
                         let mut expected = expected.lock();
                         let next = expected.entry(p.index).or_default();
                         if b.producer_id() >= 0 && b.base_sequence() != *next {
-                            return PartitionProduceResponse { index: p.index, error_code: 45, base_offset: -1, ..Default::default() };
+                            return PartitionProduceResponse {
+                                index: p.index,
+                                error_code: 45,
+                                base_offset: -1,
+                                ..Default::default()
+                            };
                         }
                         *next += b.record_count();
                         let mut scratch = Vec::new();
                         list.extend(
-                            b.records(&mut scratch, 1 << 24)
-                                .unwrap()
-                                .map(|r| r.unwrap())
-                                .map(|r| (r.key.map(<[u8]>::to_vec), r.value.unwrap_or_default().to_vec())),
+                            b.records(&mut scratch, 1 << 24).unwrap().map(|r| r.unwrap()).map(
+                                |r| {
+                                    (
+                                        r.key.map(<[u8]>::to_vec),
+                                        r.value.unwrap_or_default().to_vec(),
+                                    )
+                                },
+                            ),
                         );
                     }
-                    PartitionProduceResponse { index: p.index, base_offset: base, log_append_time_ms: -1, ..Default::default() }
+                    PartitionProduceResponse {
+                        index: p.index,
+                        base_offset: base,
+                        log_append_time_ms: -1,
+                        ..Default::default()
+                    }
                 });
-                TopicProduceResponse { partition_responses: parts.collect(), name: t.name, topic_id: t.topic_id }
+                TopicProduceResponse {
+                    partition_responses: parts.collect(),
+                    name: t.name,
+                    topic_id: t.topic_id,
+                }
             });
             let r = ProduceResponse { responses: topics.collect(), ..Default::default() };
             (req.acks != 0).then(|| answer(&h, &r))
@@ -65,7 +99,11 @@ pub(super) fn broker(partitions: i32, fail_every: usize, code: Code) -> (FakeBro
 
 pub(super) fn producer(b: &FakeBroker, more: &[(&str, &str)]) -> Producer {
     let address = b.address();
-    let mut pairs = vec![("bootstrap.servers", address.as_str()), ("retry.backoff.ms", "1"), ("topic.metadata.refresh.fast.interval.ms", "1")];
+    let mut pairs = vec![
+        ("bootstrap.servers", address.as_str()),
+        ("retry.backoff.ms", "1"),
+        ("topic.metadata.refresh.fast.interval.ms", "1"),
+    ];
     pairs.extend_from_slice(more);
     Producer::new(pairs).unwrap()
 }
@@ -78,10 +116,17 @@ fn records_sent_before_the_metadata_came_arrive_in_order_with_their_offsets() {
         let p = producer(&b, &[("compression.type", codec.name()), ("batch.num.messages", "100")]);
         for i in 0..1000u64 {
             let v = i.to_string();
-            p.send(&ProducerRecord { headers: &[("h", Some(b"1"))], ..ProducerRecord::to("t").key(b"k").value(v.as_bytes()).token(i) }).unwrap();
+            p.send(&ProducerRecord {
+                headers: &[("h", Some(b"1"))],
+                ..ProducerRecord::to("t").key(b"k").value(v.as_bytes()).token(i)
+            })
+            .unwrap();
         }
         assert_eq!(p.flush(LONG), 0);
-        let values: Vec<u64> = log.lock()[&0].iter().map(|r| std::str::from_utf8(&r.1).unwrap().parse().unwrap()).collect();
+        let values: Vec<u64> = log.lock()[&0]
+            .iter()
+            .map(|r| std::str::from_utf8(&r.1).unwrap().parse().unwrap())
+            .collect();
         assert_eq!(values, (0..1000).collect::<Vec<_>>());
         let mut seen = 0u64;
         while seen < 1000 {
@@ -108,7 +153,8 @@ fn injected_errors_keep_the_order() {
     }
     assert_eq!(p.flush(LONG), 0);
     for (partition, list) in &*log.lock() {
-        let values: Vec<u64> = list.iter().map(|r| std::str::from_utf8(&r.1).unwrap().parse().unwrap()).collect();
+        let values: Vec<u64> =
+            list.iter().map(|r| std::str::from_utf8(&r.1).unwrap().parse().unwrap()).collect();
         assert_eq!(values, (0..1000).map(|i| i * 3 + *partition as u64).collect::<Vec<_>>());
     }
 }
@@ -126,7 +172,11 @@ fn keys_choose_the_partition_and_those_without_stick() {
     // crc32("kafka") % 4, as confluent_kafka.consistent gives it.
     let keyed = &log[&(i32::try_from(crate::partitioner::crc32(b"kafka") % 4).unwrap())];
     assert_eq!(keyed.iter().filter(|r| r.0.is_some()).count(), 50);
-    assert_eq!(log.values().filter(|l| l.iter().any(|r| r.0.is_none())).count(), 1, "one partition took all without a key");
+    assert_eq!(
+        log.values().filter(|l| l.iter().any(|r| r.0.is_none())).count(),
+        1,
+        "one partition took all without a key"
+    );
 }
 
 #[test]
@@ -139,7 +189,11 @@ fn a_full_queue_refuses_until_reports_are_polled() {
     }
     assert_eq!(p.send(&ProducerRecord::to("t").value(b"x")).unwrap_err().code, Code::QUEUE_FULL);
     assert_eq!(p.flush(LONG), 0);
-    assert_eq!(p.send(&ProducerRecord::to("t")).unwrap_err().code, Code::QUEUE_FULL, "reports were not polled yet");
+    assert_eq!(
+        p.send(&ProducerRecord::to("t")).unwrap_err().code,
+        Code::QUEUE_FULL,
+        "reports were not polled yet"
+    );
     let mut seen = 0;
     while seen < 10 {
         seen += p.poll_reports(100, LONG).iter().map(|r| r.tokens.len()).sum::<usize>();
@@ -147,7 +201,8 @@ fn a_full_queue_refuses_until_reports_are_polled() {
     p.send(&ProducerRecord::to("t")).unwrap();
 }
 
-/// A program that was refused for a moment after the last report waited for the next one, which never came.
+/// A program that was refused for a moment after the last report waited for the next one, which
+/// never came.
 #[test]
 fn whoever_has_the_report_has_the_room() {
     let (b, _log) = broker(1, 0, Code::NO_ERROR);
@@ -175,8 +230,15 @@ fn a_flush_makes_room_where_nobody_polls_reports() {
         assert!(e.code == Code::QUEUE_FULL && e.message().contains("10 delivery reports"), "{e}");
         assert_eq!(p.flush(LONG), 0);
     }
-    assert_eq!((log.lock()[&0].len(), p.reports_waiting()), (30, 10), "the last ones may still be asked for");
-    assert_eq!(p.poll_reports(100, Duration::ZERO).iter().map(|r| r.tokens.len()).sum::<usize>(), 10);
+    assert_eq!(
+        (log.lock()[&0].len(), p.reports_waiting()),
+        (30, 10),
+        "the last ones may still be asked for"
+    );
+    assert_eq!(
+        p.poll_reports(100, Duration::ZERO).iter().map(|r| r.tokens.len()).sum::<usize>(),
+        10
+    );
     // Whoever polls them loses none.
     for _ in 0..10 {
         p.send(&ProducerRecord::to("t").value(b"x")).unwrap();
@@ -190,7 +252,8 @@ fn a_flush_makes_room_where_nobody_polls_reports() {
 #[test]
 fn what_cannot_be_sent_says_why() {
     let (b, _log) = broker(2, 0, Code::NO_ERROR);
-    let p = producer(&b, &[("message.max.bytes", "1000"), ("topic.metadata.propagation.max.ms", "20")]);
+    let p =
+        producer(&b, &[("message.max.bytes", "1000"), ("topic.metadata.propagation.max.ms", "20")]);
     let code = |r: &ProducerRecord<'_>| p.send(r).unwrap_err().code;
     assert_eq!(code(&ProducerRecord::to("t").value(&[0; 2000])), Code::MSG_SIZE_TOO_LARGE);
     assert_eq!(code(&ProducerRecord::to("no such/name")), Code::INVALID_ARG);
@@ -209,14 +272,19 @@ fn what_cannot_be_sent_says_why() {
     assert_eq!(code(&ProducerRecord::to("t").partition(9)), Code::UNKNOWN_PARTITION);
     // Given up once, asked for again by the next record.
     p.send(&ProducerRecord::to("missing").token(3)).unwrap();
-    assert_eq!(p.poll_reports(10, LONG)[0].error.as_ref().unwrap().code, Code::UNKNOWN_TOPIC_OR_PART);
+    assert_eq!(
+        p.poll_reports(10, LONG)[0].error.as_ref().unwrap().code,
+        Code::UNKNOWN_TOPIC_OR_PART
+    );
     p.close(Duration::ZERO);
     assert_eq!(code(&ProducerRecord::to("t")), Code::STATE);
 }
 
 #[test]
 fn without_a_broker_records_time_out() {
-    let p = Producer::new([("bootstrap.servers", "embedded:not-there"), ("message.timeout.ms", "30")]).unwrap();
+    let p =
+        Producer::new([("bootstrap.servers", "embedded:not-there"), ("message.timeout.ms", "30")])
+            .unwrap();
     p.send(&ProducerRecord::to("t").value(b"x")).unwrap();
     let r = p.poll_reports(1, LONG);
     assert_eq!(r[0].error.as_ref().unwrap().code, Code::MSG_TIMED_OUT);
@@ -245,7 +313,8 @@ fn closing_with_records_left_reports_them() {
     assert_eq!(p.poll_reports(1, LONG)[0].error.as_ref().unwrap().code, Code::PURGE_QUEUE);
 }
 
-/// A thread that waited for reports, or for everything to be delivered, when another one closed the producer waited for ever.
+/// A thread that waited for reports, or for everything to be delivered, when another one closed the
+/// producer waited for ever.
 #[test]
 fn closing_ends_the_waits_of_other_threads() {
     let p = Producer::new([("bootstrap.servers", "embedded:nobody-waits")]).unwrap();
@@ -265,8 +334,8 @@ fn closing_ends_the_waits_of_other_threads() {
     });
 }
 
-/// What `send` took while another thread closed the producer gets its report; it could be appended after the driver had failed
-/// everything and gone.
+/// What `send` took while another thread closed the producer gets its report; it could be appended
+/// after the driver had failed everything and gone.
 #[test]
 fn whatever_was_taken_is_reported_also_while_closing() {
     for round in 0..40 {
@@ -290,7 +359,11 @@ fn whatever_was_taken_is_reported_also_while_closing() {
         });
         let mut reported = 0;
         while p.outstanding() > 0 || p.reports_waiting() > 0 {
-            reported += p.poll_reports(100, Duration::from_millis(10)).iter().map(|r| r.tokens.len()).sum::<usize>();
+            reported += p
+                .poll_reports(100, Duration::from_millis(10))
+                .iter()
+                .map(|r| r.tokens.len())
+                .sum::<usize>();
         }
         assert_eq!(reported, taken, "round {round}");
     }
@@ -298,14 +371,21 @@ fn whatever_was_taken_is_reported_also_while_closing() {
 
 #[test]
 fn troubles_wake_who_waits_for_reports() {
-    let p = Producer::new([("bootstrap.servers", "embedded:nobody-to-probe"), ("reconnect.backoff.ms", "1")]).unwrap();
+    let p = Producer::new([
+        ("bootstrap.servers", "embedded:nobody-to-probe"),
+        ("reconnect.backoff.ms", "1"),
+    ])
+    .unwrap();
     p.watch_troubles(true);
     let (mut told, until) = (Vec::new(), Instant::now() + LONG);
     while told.len() < 2 && Instant::now() < until {
         assert!(p.poll_reports(1, LONG).is_empty());
         told.extend(p.take_troubles());
     }
-    assert_eq!(told.iter().map(|e| e.code).collect::<Vec<_>>(), [Code::TRANSPORT, Code::ALL_BROKERS_DOWN]);
+    assert_eq!(
+        told.iter().map(|e| e.code).collect::<Vec<_>>(),
+        [Code::TRANSPORT, Code::ALL_BROKERS_DOWN]
+    );
     p.close(Duration::ZERO);
 }
 
@@ -313,7 +393,11 @@ fn troubles_wake_who_waits_for_reports() {
 #[test]
 fn an_idle_producer_hears_that_its_broker_is_gone() {
     let broker = FakeBroker::start("gone", 1, Arc::new(|_, _| None));
-    let p = Producer::new([("bootstrap.servers", broker.address().as_str()), ("reconnect.backoff.ms", "1")]).unwrap();
+    let p = Producer::new([
+        ("bootstrap.servers", broker.address().as_str()),
+        ("reconnect.backoff.ms", "1"),
+    ])
+    .unwrap();
     p.watch_troubles(true);
     while p.stats().brokers.iter().all(|b| !b.connected) {
         std::thread::yield_now();
@@ -324,6 +408,9 @@ fn an_idle_producer_hears_that_its_broker_is_gone() {
         assert!(p.poll_reports(1, LONG).is_empty());
         told.extend(p.take_troubles());
     }
-    assert_eq!(told.iter().map(|e| e.code).collect::<Vec<_>>(), [Code::TRANSPORT, Code::ALL_BROKERS_DOWN]);
+    assert_eq!(
+        told.iter().map(|e| e.code).collect::<Vec<_>>(),
+        [Code::TRANSPORT, Code::ALL_BROKERS_DOWN]
+    );
     p.close(Duration::ZERO);
 }

@@ -1,4 +1,5 @@
-//! One topic of a producer: its accumulators once the metadata is there, and until then the records that wait for it.
+//! One topic of a producer: its accumulators once the metadata is there, and until then the records
+//! that wait for it.
 
 use super::ProducerRecord;
 use super::accumulator::{Accumulator, BatchLimits};
@@ -41,7 +42,8 @@ impl Waiting {
         }
     }
     fn with<T>(&self, topic: &str, f: impl FnOnce(&ProducerRecord<'_>) -> T) -> T {
-        let headers: Vec<(&str, Option<&[u8]>)> = self.headers.iter().map(|(k, v)| (&**k, v.as_deref())).collect();
+        let headers: Vec<(&str, Option<&[u8]>)> =
+            self.headers.iter().map(|(k, v)| (&**k, v.as_deref())).collect();
         f(&ProducerRecord {
             topic,
             partition: self.partition,
@@ -56,8 +58,8 @@ impl Waiting {
 
 /// What of a topic's metadata is there.
 pub(crate) enum State {
-    /// Records wait; `since_us` is when the cluster first said that it does not know the topic. Dormant: the driver is not asking,
-    /// and is to be told of the next record.
+    /// Records wait; `since_us` is when the cluster first said that it does not know the topic.
+    /// Dormant: the driver is not asking, and is to be told of the next record.
     Unknown {
         waiting: Vec<Waiting>,
         since_us: Option<i64>,
@@ -69,8 +71,8 @@ pub(crate) enum State {
 pub(crate) struct Topic {
     pub name: Arc<str>,
     pub state: RwLock<State>,
-    /// The partitions as they were first known, for as long as they are so: a send that finds them takes no lock of the topic. It is two
-    /// atomic steps of the eight that a record had.
+    /// The partitions as they were first known, for as long as they are so: a send that finds them
+    /// takes no lock of the topic. It is two atomic steps of the eight that a record had.
     first: OnceLock<Vec<Arc<Accumulator>>>,
     changed: AtomicBool,
     sticky: AtomicI32,
@@ -112,7 +114,11 @@ impl Topic {
     pub fn new(name: &str) -> Topic {
         Topic {
             name: name.into(),
-            state: RwLock::new(State::Unknown { waiting: Vec::new(), since_us: None, dormant: true }),
+            state: RwLock::new(State::Unknown {
+                waiting: Vec::new(),
+                since_us: None,
+                dormant: true,
+            }),
             first: OnceLock::new(),
             changed: AtomicBool::new(false),
             sticky: AtomicI32::new(-1),
@@ -143,7 +149,9 @@ impl Topic {
         }
         let mut state = self.state.write();
         match &mut *state {
-            State::Known(parts) => self.append(parts, placing, r, size, timestamp_ms, wall_ms, now_us),
+            State::Known(parts) => {
+                self.append(parts, placing, r, size, timestamp_ms, wall_ms, now_us)
+            }
             State::Unknown { waiting, dormant, .. } => {
                 waiting.push(Waiting::new(r, size, timestamp_ms, now_us()));
                 Ok(if std::mem::take(dormant) { Sent::Ask } else { Sent::Waits })
@@ -167,24 +175,35 @@ impl Topic {
         let partition = if r.partition == PARTITION_ANY {
             let chosen = RNG.with_borrow_mut(|rng| {
                 let keyless = matches!(placing.partitioner, Partitioner::Random) && r.key.is_none();
-                if keyless && placing.sticky_ms > 0 { None } else { placing.partitioner.choose(r.key, n as u32, rng) }
+                if keyless && placing.sticky_ms > 0 {
+                    None
+                } else {
+                    placing.partitioner.choose(r.key, n as u32, rng)
+                }
             });
             chosen.unwrap_or_else(|| self.sticky(parts, wall_ms(), placing.sticky_ms))
         } else {
             r.partition
         };
         let Some(acc) = parts.get(partition as usize) else {
-            return Err(Error::new(Code::UNKNOWN_PARTITION, format!("{} has {n} partitions and no partition {partition}", self.name)));
+            return Err(Error::new(
+                Code::UNKNOWN_PARTITION,
+                format!("{} has {n} partitions and no partition {partition}", self.name),
+            ));
         };
         let begun = acc.queue.lock().append(placing.limits, r, size, timestamp_ms, now_us)?;
         Ok(if begun { Sent::Begun(acc.index) } else { Sent::Quietly })
     }
 
-    /// The partition that records without a key stick to for now; the next in turn with a leader, when its time is over.
+    /// The partition that records without a key stick to for now; the next in turn with a leader,
+    /// when its time is over.
     fn sticky(&self, parts: &[Arc<Accumulator>], wall_ms: i64, sticky_ms: i64) -> i32 {
         let n = parts.len() as i32;
-        // A wall clock set back must not hold the choice for much longer than its time; another thread's may be a little ahead.
-        let holds = |now: i32, until: i64| (0..n).contains(&now) && wall_ms < until && until - wall_ms <= 2 * sticky_ms;
+        // A wall clock set back must not hold the choice for much longer than its time; another
+        // thread's may be a little ahead.
+        let holds = |now: i32, until: i64| {
+            (0..n).contains(&now) && wall_ms < until && until - wall_ms <= 2 * sticky_ms
+        };
         let now = self.sticky.load(Ordering::Acquire);
         if holds(now, self.sticky_until_ms.load(Ordering::Relaxed)) {
             return now;
@@ -195,8 +214,14 @@ impl Topic {
         if holds(now, self.sticky_until_ms.load(Ordering::Relaxed)) {
             return now;
         }
-        let first = if now < 0 { RNG.with_borrow_mut(|rng| rng.below(n as u64) as i32) } else { (now + 1) % n };
-        let led = (0..n).map(|i| (first + i) % n).find(|&p| parts[p as usize].has_leader.load(Ordering::Relaxed));
+        let first = if now < 0 {
+            RNG.with_borrow_mut(|rng| rng.below(n as u64) as i32)
+        } else {
+            (now + 1) % n
+        };
+        let led = (0..n)
+            .map(|i| (first + i) % n)
+            .find(|&p| parts[p as usize].has_leader.load(Ordering::Relaxed));
         let next = led.unwrap_or(first);
         self.sticky_until_ms.store(wall_ms + sticky_ms, Ordering::Relaxed);
         self.sticky.store(next, Ordering::Release);
@@ -210,9 +235,14 @@ impl Topic {
         *state = State::Unknown { waiting: Vec::new(), since_us: None, dormant: true };
     }
 
-    /// Takes in the accumulators (all of them, in order) and appends what waited. Gives the indexes that began a batch, and the
-    /// records that cannot be placed.
-    pub fn learn(&self, parts: Vec<Arc<Accumulator>>, placing: &Placing<'_>, wall_ms: i64) -> (Vec<usize>, Vec<(Waiting, Error)>) {
+    /// Takes in the accumulators (all of them, in order) and appends what waited. Gives the indexes
+    /// that began a batch, and the records that cannot be placed.
+    pub fn learn(
+        &self,
+        parts: Vec<Arc<Accumulator>>,
+        placing: &Placing<'_>,
+        wall_ms: i64,
+    ) -> (Vec<usize>, Vec<(Waiting, Error)>) {
         let mut state = self.state.write();
         let waiting = match &mut *state {
             State::Unknown { waiting, .. } => std::mem::take(waiting),
@@ -220,7 +250,9 @@ impl Topic {
         };
         let (mut begun, mut lost) = (Vec::new(), Vec::new());
         for w in waiting {
-            match w.with(&self.name, |r| self.append(&parts, placing, r, w.size, w.timestamp_ms, || wall_ms, || w.since_us)) {
+            match w.with(&self.name, |r| {
+                self.append(&parts, placing, r, w.size, w.timestamp_ms, || wall_ms, || w.since_us)
+            }) {
                 Ok(Sent::Begun(i)) => begun.push(i),
                 Ok(_) => {}
                 Err(e) => lost.push((w, e)),
@@ -235,7 +267,8 @@ impl Topic {
     }
 }
 
-/// The topics of a producer, by name: looked up for every record. The first few, which most programs write to, are found without a lock.
+/// The topics of a producer, by name: looked up for every record. The first few, which most
+/// programs write to, are found without a lock.
 #[derive(Default)]
 pub(crate) struct Topics {
     few: [OnceLock<Arc<Topic>>; 4],
@@ -244,7 +277,8 @@ pub(crate) struct Topics {
 }
 
 impl Topics {
-    /// What `with` makes of the topic, if it is there. It is lent and not cloned: a clone would be two atomic steps on one line for all threads.
+    /// What `with` makes of the topic, if it is there. It is lent and not cloned: a clone would be
+    /// two atomic steps on one line for all threads.
     pub fn with<T>(&self, name: &str, with: impl FnOnce(&Arc<Topic>) -> T) -> Option<T> {
         if let Some(topic) = self.few.iter().map_while(OnceLock::get).find(|t| *t.name == *name) {
             return Some(with(topic));
@@ -293,11 +327,18 @@ mod tests {
         (0..n).map(|p| Arc::new(acc(p))).collect()
     }
 
-    /// The first partitions are found without a lock; a topic that was made anew with others must not be taken for what it was.
+    /// The first partitions are found without a lock; a topic that was made anew with others must
+    /// not be taken for what it was.
     #[test]
     fn partitions_may_become_more_and_fewer() {
         let (topic, parts) = (Topic::new("t"), partitions(4));
-        let limits = BatchLimits { bytes: 1000, records: 10, record_bytes: 1000, codec: wellhead_record::Codec::None, level: 0 };
+        let limits = BatchLimits {
+            bytes: 1000,
+            records: 10,
+            record_bytes: 1000,
+            codec: wellhead_record::Codec::None,
+            level: 0,
+        };
         let placing = Placing { partitioner: Partitioner::Random, sticky_ms: 10, limits: &limits };
         let send = |partition| {
             let r = ProducerRecord::to("t").value(b"x").partition(partition);
@@ -305,16 +346,30 @@ mod tests {
         };
         assert!(matches!(send(2), Ok(Sent::Ask)));
         let (begun, lost) = topic.learn(parts[..2].to_vec(), &placing, 1);
-        assert!(begun.is_empty() && lost.len() == 1, "the record for a partition that is not there");
+        assert!(
+            begun.is_empty() && lost.len() == 1,
+            "the record for a partition that is not there"
+        );
         for n in [2, 4, 3, 2] {
             topic.learn(parts[..n].to_vec(), &placing, 1);
             assert!(send(n as i32 - 1).is_ok());
             // Below zero -1 alone means any.
-            assert!([n as i32, -2, i32::MIN].iter().all(|&p| matches!(send(p), Err(Code::UNKNOWN_PARTITION))) && send(-1).is_ok());
+            assert!(
+                [n as i32, -2, i32::MIN]
+                    .iter()
+                    .all(|&p| matches!(send(p), Err(Code::UNKNOWN_PARTITION)))
+                    && send(-1).is_ok()
+            );
         }
         topic.forget();
-        assert!(matches!((send(0), send(0)), (Ok(Sent::Ask), Ok(Sent::Waits))), "a deleted topic is asked for again");
-        assert!(topic.learn(parts[..2].to_vec(), &placing, 1).1.is_empty() && matches!(send(0), Ok(Sent::Quietly)));
+        assert!(
+            matches!((send(0), send(0)), (Ok(Sent::Ask), Ok(Sent::Waits))),
+            "a deleted topic is asked for again"
+        );
+        assert!(
+            topic.learn(parts[..2].to_vec(), &placing, 1).1.is_empty()
+                && matches!(send(0), Ok(Sent::Quietly))
+        );
     }
 
     #[test]
@@ -328,8 +383,8 @@ mod tests {
         assert!(names.iter().all(|name| topics.with(name, |t| *t.name == **name) == Some(true)));
     }
 
-    /// A sender and the driver, which places what waited for metadata, chose two partitions: one thread's time was a millisecond
-    /// behind the other's, and that looked like a clock set back.
+    /// A sender and the driver, which places what waited for metadata, chose two partitions: one
+    /// thread's time was a millisecond behind the other's, and that looked like a clock set back.
     #[test]
     fn threads_share_the_sticky_choice() {
         let (topic, parts) = (Topic::new("t"), partitions(100));

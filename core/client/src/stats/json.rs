@@ -1,5 +1,6 @@
-//! The figures as librdkafka's JSON (its STATISTICS.md names the keys), which exporters and dashboards read. Owns names and units; what is
-//! true is `stats`' business. A key that has no meaning here is there with the value of a client in which it never happens.
+//! The figures as librdkafka's JSON (its STATISTICS.md names the keys), which exporters and
+//! dashboards read. Owns names and units; what is true is `stats`' business. A key that has no
+//! meaning here is there with the value of a client in which it never happens.
 
 use super::{BrokerStats, GroupStats, PartitionStats, ProducerIdStats, Stats, TopicStats};
 use std::collections::{BTreeMap, HashMap};
@@ -49,7 +50,8 @@ impl Stats {
         );
         let _ = write!(
             out,
-            ",\"replyq\":{},\"msg_cnt\":{},\"msg_size\":{},\"msg_max\":{},\"msg_size_max\":{},\"simple_cnt\":0,\"metadata_cache_cnt\":{}",
+            ",\"replyq\":{},\"msg_cnt\":{},\"msg_size\":{},\"msg_max\":{},\"msg_size_max\":{},\
+             \"simple_cnt\":0,\"metadata_cache_cnt\":{}",
             self.events_waiting,
             if producer { self.waiting_records } else { 0 },
             if producer { self.waiting_bytes } else { 0 },
@@ -76,23 +78,36 @@ impl Stats {
             producer_id(&mut out, id, self.age);
         }
         if let Some(e) = &self.fatal {
-            let _ = write!(out, ",\"fatal\":{{\"error\":{},\"reason\":{},\"cnt\":1}}", Text(e.code.description()), Text(e.message()));
+            let _ = write!(
+                out,
+                ",\"fatal\":{{\"error\":{},\"reason\":{},\"cnt\":1}}",
+                Text(e.code.description()),
+                Text(e.message())
+            );
         }
         self.sums(&mut out, producer);
         out
     }
 
     fn topics_json(&self, out: &mut String, producer: bool) {
-        let mut topics: BTreeMap<&str, Vec<&PartitionStats>> = self.topics.iter().map(|t| (&*t.topic, Vec::new())).collect();
+        let mut topics: BTreeMap<&str, Vec<&PartitionStats>> =
+            self.topics.iter().map(|t| (&*t.topic, Vec::new())).collect();
         for p in &self.partitions {
             topics.entry(&p.topic).or_default().push(p);
         }
-        let known: HashMap<&str, &TopicStats> = self.topics.iter().map(|t| (&*t.topic, t)).collect();
+        let known: HashMap<&str, &TopicStats> =
+            self.topics.iter().map(|t| (&*t.topic, t)).collect();
         for (i, (name, partitions)) in topics.iter().enumerate() {
             comma(out, i);
             let none = TopicStats::default();
             let t = known.get(name).copied().unwrap_or(&none);
-            let _ = write!(out, "{0}:{{\"topic\":{0},\"age\":{1},\"metadata_age\":{2},", Text(name), t.age.as_millis(), t.metadata_age.as_millis());
+            let _ = write!(
+                out,
+                "{0}:{{\"topic\":{0},\"age\":{1},\"metadata_age\":{2},",
+                Text(name),
+                t.age.as_millis(),
+                t.metadata_age.as_millis()
+            );
             t.batch_bytes.json("batchsize", out);
             out.push(',');
             t.batch_records.json("batchcnt", out);
@@ -119,10 +134,12 @@ impl Stats {
     fn sums(&self, out: &mut String, producer: bool) {
         let sum = |f: fn(&BrokerStats) -> u64| self.brokers.iter().map(f).sum::<u64>();
         let (sent, got) = if producer { (self.records, 0) } else { (0, self.records) };
-        let (sent_bytes, got_bytes) = if producer { (self.record_bytes, 0) } else { (0, self.record_bytes) };
+        let (sent_bytes, got_bytes) =
+            if producer { (self.record_bytes, 0) } else { (0, self.record_bytes) };
         let _ = write!(
             out,
-            ",\"tx\":{},\"tx_bytes\":{},\"rx\":{},\"rx_bytes\":{},\"txmsgs\":{sent},\"txmsg_bytes\":{sent_bytes},\"rxmsgs\":{got},\"rxmsg_bytes\":{got_bytes}}}",
+            ",\"tx\":{},\"tx_bytes\":{},\"rx\":{},\"rx_bytes\":{},\"txmsgs\":{sent},\
+             \"txmsg_bytes\":{sent_bytes},\"rxmsgs\":{got},\"rxmsg_bytes\":{got_bytes}}}",
             sum(|b| b.tx),
             sum(|b| b.tx_bytes),
             sum(|b| b.rx),
@@ -132,16 +149,23 @@ impl Stats {
 
     fn partition(&self, out: &mut String, p: &PartitionStats, producer: bool) {
         let end = if self.read_committed && p.last_stable >= 0 { p.last_stable } else { p.high };
-        let (queued, fetched) =
-            if producer { ((p.waiting_records, p.waiting_bytes), (0, 0)) } else { ((0, 0), (p.waiting_records, p.waiting_bytes)) };
+        let (queued, fetched) = if producer {
+            ((p.waiting_records, p.waiting_bytes), (0, 0))
+        } else {
+            ((0, 0), (p.waiting_records, p.waiting_bytes))
+        };
         let _ = write!(
             out,
-            "\"{0}\":{{\"partition\":{0},\"broker\":{1},\"leader\":{1},\"desired\":{2},\"unknown\":false,\"msgq_cnt\":{3},\"msgq_bytes\":{4},\"xmit_msgq_cnt\":0,\"xmit_msgq_bytes\":0,\"fetchq_cnt\":{5},\"fetchq_size\":{6}",
+            "\"{0}\":{{\"partition\":{0},\"broker\":{1},\"leader\":{1},\"desired\":{2},\
+             \"unknown\":false,\"msgq_cnt\":{3},\"msgq_bytes\":{4},\"xmit_msgq_cnt\":0,\
+             \"xmit_msgq_bytes\":0,\"fetchq_cnt\":{5},\"fetchq_size\":{6}",
             p.partition, p.leader, !producer, queued.0, queued.1, fetched.0, fetched.1
         );
         let _ = write!(
             out,
-            ",\"fetch_state\":\"{}\",\"query_offset\":{},\"next_offset\":{},\"app_offset\":{},\"stored_offset\":{},\"stored_leader_epoch\":{},\"commited_offset\":{},\"committed_offset\":{},\"committed_leader_epoch\":{}",
+            ",\"fetch_state\":\"{}\",\"query_offset\":{},\"next_offset\":{},\"app_offset\":{},\
+             \"stored_offset\":{},\"stored_leader_epoch\":{},\"commited_offset\":{},\
+             \"committed_offset\":{},\"committed_leader_epoch\":{}",
             if producer { "none" } else { p.fetching },
             crate::OFFSET_INVALID,
             p.next,
@@ -154,7 +178,8 @@ impl Stats {
         );
         let _ = write!(
             out,
-            ",\"eof_offset\":{},\"lo_offset\":{},\"hi_offset\":{},\"ls_offset\":{},\"consumer_lag\":{},\"consumer_lag_stored\":{},\"leader_epoch\":{}",
+            ",\"eof_offset\":{},\"lo_offset\":{},\"hi_offset\":{},\"ls_offset\":{},\
+             \"consumer_lag\":{},\"consumer_lag_stored\":{},\"leader_epoch\":{}",
             if p.next >= 0 && p.next == p.high { p.next } else { crate::OFFSET_INVALID },
             p.low,
             p.high,
@@ -163,10 +188,16 @@ impl Stats {
             lag(end, p.stored),
             p.leader_epoch
         );
-        let (sent, got) = if producer { ((p.records, p.record_bytes), (0, 0)) } else { ((0, 0), (p.records, p.record_bytes)) };
+        let (sent, got) = if producer {
+            ((p.records, p.record_bytes), (0, 0))
+        } else {
+            ((0, 0), (p.records, p.record_bytes))
+        };
         let _ = write!(
             out,
-            ",\"txmsgs\":{},\"txbytes\":{},\"rxmsgs\":{},\"rxbytes\":{},\"msgs\":{},\"rx_ver_drops\":0,\"msgs_inflight\":{},\"next_ack_seq\":{},\"next_err_seq\":{},\"acked_msgid\":{}}}",
+            ",\"txmsgs\":{},\"txbytes\":{},\"rxmsgs\":{},\"rxbytes\":{},\"msgs\":{},\
+             \"rx_ver_drops\":0,\"msgs_inflight\":{},\"next_ack_seq\":{},\"next_err_seq\":{},\
+             \"acked_msgid\":{}}}",
             sent.0,
             sent.1,
             got.0,
@@ -193,10 +224,15 @@ fn request(key: i16) -> &'static str {
 }
 
 fn broker(out: &mut String, b: &BrokerStats, led: &[&PartitionStats], producer: bool) {
-    let name = if b.node < 0 { format!("{}/bootstrap", b.address) } else { format!("{}/{}", b.address, b.node) };
+    let name = if b.node < 0 {
+        format!("{}/bootstrap", b.address)
+    } else {
+        format!("{}/{}", b.address, b.node)
+    };
     let _ = write!(
         out,
-        "{0}:{{\"name\":{0},\"nodeid\":{1},\"nodename\":{2},\"source\":\"{3}\",\"state\":\"{4}\",\"stateage\":{5}",
+        "{0}:{{\"name\":{0},\"nodeid\":{1},\"nodename\":{2},\"source\":\"{3}\",\"state\":\"{4}\",\
+         \"stateage\":{5}",
         Text(&name),
         b.node,
         Text(&b.address),
@@ -213,7 +249,8 @@ fn broker(out: &mut String, b: &BrokerStats, led: &[&PartitionStats], producer: 
     );
     let _ = write!(
         out,
-        ",\"tx\":{},\"txbytes\":{},\"txerrs\":{},\"txretries\":{},\"txidle\":{},\"req_timeouts\":{}",
+        ",\"tx\":{},\"txbytes\":{},\"txerrs\":{},\"txretries\":{},\"txidle\":{},\
+         \"req_timeouts\":{}",
         b.tx,
         b.tx_bytes,
         b.tx_errors,
@@ -223,7 +260,8 @@ fn broker(out: &mut String, b: &BrokerStats, led: &[&PartitionStats], producer: 
     );
     let _ = write!(
         out,
-        ",\"rx\":{},\"rxbytes\":{},\"rxerrs\":{},\"rxcorriderrs\":0,\"rxpartial\":0,\"rxidle\":{},\"zbuf_grow\":0,\"buf_grow\":0,\"wakeups\":0,\"connects\":{},\"disconnects\":{},",
+        ",\"rx\":{},\"rxbytes\":{},\"rxerrs\":{},\"rxcorriderrs\":0,\"rxpartial\":0,\"rxidle\":{},\
+         \"zbuf_grow\":0,\"buf_grow\":0,\"wakeups\":0,\"connects\":{},\"disconnects\":{},",
         b.rx,
         b.rx_bytes,
         b.rx_errors,
@@ -240,7 +278,8 @@ fn broker(out: &mut String, b: &BrokerStats, led: &[&PartitionStats], producer: 
     b.throttled.json("throttle", out);
     out.push_str(",\"req\":{");
     let usual = if producer { OF_PRODUCERS } else { OF_CONSUMERS };
-    let requests: BTreeMap<i16, u64> = usual.iter().map(|key| (*key, 0)).chain(b.requests.iter().copied()).collect();
+    let requests: BTreeMap<i16, u64> =
+        usual.iter().map(|key| (*key, 0)).chain(b.requests.iter().copied()).collect();
     for (i, (key, n)) in requests.iter().enumerate() {
         comma(out, i);
         let _ = write!(out, "{}:{n}", Text(request(*key)));
@@ -248,7 +287,13 @@ fn broker(out: &mut String, b: &BrokerStats, led: &[&PartitionStats], producer: 
     out.push_str("},\"toppars\":{");
     for (i, p) in led.iter().enumerate() {
         comma(out, i);
-        let _ = write!(out, "{}:{{\"topic\":{},\"partition\":{}}}", Text(&format!("{}-{}", p.topic, p.partition)), Text(&p.topic), p.partition);
+        let _ = write!(
+            out,
+            "{}:{{\"topic\":{},\"partition\":{}}}",
+            Text(&format!("{}-{}", p.topic, p.partition)),
+            Text(&p.topic),
+            p.partition
+        );
     }
     out.push_str("}}");
 }
@@ -256,7 +301,8 @@ fn broker(out: &mut String, b: &BrokerStats, led: &[&PartitionStats], producer: 
 fn group(out: &mut String, g: &GroupStats) {
     let _ = write!(
         out,
-        ",\"cgrp\":{{\"state\":{},\"stateage\":{},\"join_state\":{},\"rebalance_age\":{},\"rebalance_cnt\":{},\"rebalance_reason\":{},\"assignment_size\":{}}}",
+        ",\"cgrp\":{{\"state\":{},\"stateage\":{},\"join_state\":{},\"rebalance_age\":{},\
+         \"rebalance_cnt\":{},\"rebalance_reason\":{},\"assignment_size\":{}}}",
         Text(g.state),
         g.state_age.as_millis(),
         Text(g.join_state),
@@ -271,7 +317,9 @@ fn group(out: &mut String, g: &GroupStats) {
 fn producer_id(out: &mut String, id: &ProducerIdStats, age: Duration) {
     let _ = write!(
         out,
-        ",\"eos\":{{\"idemp_state\":\"{}\",\"idemp_stateage\":{},\"txn_state\":\"Init\",\"txn_stateage\":{},\"txn_may_enq\":false,\"producer_id\":{},\"producer_epoch\":{},\"epoch_cnt\":{}}}",
+        ",\"eos\":{{\"idemp_state\":\"{}\",\"idemp_stateage\":{},\"txn_state\":\"Init\",\
+         \"txn_stateage\":{},\"txn_may_enq\":false,\"producer_id\":{},\"producer_epoch\":{},\
+         \"epoch_cnt\":{}}}",
         if id.id < 0 { "RequestPID" } else { "Assigned" },
         id.age.as_millis(),
         age.as_millis(),

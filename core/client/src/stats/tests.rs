@@ -36,7 +36,9 @@ fn a_wait_for_a_quota_is_told_and_so_is_its_end() {
 fn paths(v: &Value, path: &str, out: &mut std::collections::BTreeSet<String>) {
     let Value::Object(map) = v else { return };
     for (key, inner) in map {
-        let named = matches!(path, ".brokers" | ".topics") || path.ends_with(".partitions") || path.ends_with(".toppars");
+        let named = matches!(path, ".brokers" | ".topics")
+            || path.ends_with(".partitions")
+            || path.ends_with(".toppars");
         let here = format!("{path}.{}", if named { "*" } else { key });
         out.insert(here.clone());
         if key != "req" {
@@ -53,30 +55,59 @@ fn each_documented_key_is_there() {
         client_id: "it's \"mine\"".into(),
         number: 7,
         brokers: vec![broker.look("h:1".into(), 1, true)],
-        partitions: vec![PartitionStats { high: 10, committed: 4, stored: 6, last_stable: 9, ..PartitionStats::new("t".into(), 0, 1) }],
+        partitions: vec![PartitionStats {
+            high: 10,
+            committed: 4,
+            stored: 6,
+            last_stable: 9,
+            ..PartitionStats::new("t".into(), 0, 1)
+        }],
         group: Some(GroupStats { state: "up", join_state: "steady", ..GroupStats::default() }),
         producer_id: Some(ProducerIdStats { id: 5, epoch: 0, age: Duration::ZERO, count: 1 }),
         fatal: Some(Error::code(wellhead_base::Code::GAPLESS_GUARANTEE)),
         read_committed: true,
         ..Stats::default()
     };
-    let window = ["min", "max", "avg", "sum", "stddev", "p50", "p75", "p90", "p95", "p99", "p99_99", "outofrange", "hdrsize", "cnt"];
+    let window = [
+        "min",
+        "max",
+        "avg",
+        "sum",
+        "stddev",
+        "p50",
+        "p75",
+        "p90",
+        "p95",
+        "p99",
+        "p99_99",
+        "outofrange",
+        "hdrsize",
+        "cnt",
+    ];
     let documented = include_str!("documented.txt");
     for kind in ["producer", "consumer"] {
         let v: Value = serde_json::from_str(&stats.json(kind, 1_700_000_000_500)).expect("JSON");
         let mut there = std::collections::BTreeSet::new();
         paths(&v, "", &mut there);
         for key in documented.split_whitespace() {
-            let windows = key.strip_suffix(".{}").map(|k| window.map(|w| format!("{k}.{w}")).to_vec());
+            let windows =
+                key.strip_suffix(".{}").map(|k| window.map(|w| format!("{k}.{w}")).to_vec());
             for key in windows.unwrap_or_else(|| vec![key.to_owned()]) {
                 assert!(there.contains(&key), "{kind}: {key} is missing");
             }
         }
         assert_eq!(v["name"], format!("it's \"mine\"#{kind}-7"));
         let asked = &v["brokers"]["h:1/1"]["req"];
-        assert_eq!((&v["time"], &asked["Produce"], &asked["ApiVersion"]), (&Value::from(1_700_000_000), &Value::from(1), &Value::from(0)));
+        assert_eq!(
+            (&v["time"], &asked["Produce"], &asked["ApiVersion"]),
+            (&Value::from(1_700_000_000), &Value::from(1), &Value::from(0))
+        );
     }
     let v: Value = serde_json::from_str(&stats.json("consumer", 0)).expect("JSON");
     let p = &v["topics"]["t"]["partitions"]["0"];
-    assert_eq!((&p["consumer_lag"], &p["consumer_lag_stored"]), (&Value::from(5), &Value::from(3)), "behind what is decided");
+    assert_eq!(
+        (&p["consumer_lag"], &p["consumer_lag_stored"]),
+        (&Value::from(5), &Value::from(3)),
+        "behind what is decided"
+    );
 }

@@ -1,4 +1,5 @@
-//! How values were distributed between two looks: sums, and quantiles that are off by a thirtieth at most.
+//! How values were distributed between two looks: sums, and quantiles that are off by a thirtieth
+//! at most.
 
 use std::fmt::Write as _;
 
@@ -6,7 +7,8 @@ use std::fmt::Write as _;
 const STEPS: u64 = 32;
 const STEPS_BITS: u32 = STEPS.trailing_zeros();
 
-/// Takes no memory before the first value, and what the largest value needs afterwards: some kilobytes for microseconds.
+/// Takes no memory before the first value, and what the largest value needs afterwards: some
+/// kilobytes for microseconds.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Window {
     pub count: u64,
@@ -79,10 +81,22 @@ impl Window {
             self.sum,
             self.deviation()
         );
-        for (key, share) in [("p50", 0.5), ("p75", 0.75), ("p90", 0.9), ("p95", 0.95), ("p99", 0.99), ("p99_99", 0.9999)] {
+        for (key, share) in [
+            ("p50", 0.5),
+            ("p75", 0.75),
+            ("p90", 0.9),
+            ("p95", 0.95),
+            ("p99", 0.99),
+            ("p99_99", 0.9999),
+        ] {
             let _ = write!(out, ",\"{key}\":{}", self.quantile(share));
         }
-        let _ = write!(out, ",\"outofrange\":0,\"hdrsize\":{},\"cnt\":{}}}", size_of_val(&self.buckets[..]), self.count);
+        let _ = write!(
+            out,
+            ",\"outofrange\":0,\"hdrsize\":{},\"cnt\":{}}}",
+            size_of_val(&self.buckets[..]),
+            self.count
+        );
     }
 }
 
@@ -92,7 +106,9 @@ mod tests {
 
     #[test]
     fn each_value_is_in_a_bucket_that_ends_soon_behind_it() {
-        let values = (0..64).flat_map(|e| [(1u64 << e) - 1, 1 << e, (1 << e) + 1, (1 << e) | (1 << (e / 2))]).chain([u64::MAX, 1000, 999_999]);
+        let values = (0..64)
+            .flat_map(|e| [(1u64 << e) - 1, 1 << e, (1 << e) + 1, (1 << e) | (1 << (e / 2))])
+            .chain([u64::MAX, 1000, 999_999]);
         for v in values {
             let end = upper(bucket(v));
             assert!(end >= v && end - v <= v / 16, "{v} ends at {end}");

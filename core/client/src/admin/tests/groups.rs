@@ -21,10 +21,21 @@ fn groups_are_listed_by_all_brokers_and_one_that_fails_is_told() {
     });
     let (groups, errors) = s.admin.list_groups(&["Stable"], &["classic"], LONG).unwrap();
     assert_eq!(groups.iter().map(|g| g.group_id.as_str()).collect::<Vec<_>>(), ["a", "twice", "z"]);
-    assert_eq!((groups[0].state.as_str(), groups[0].group_type.as_str(), groups[0].protocol_type.as_str()), ("Stable", "classic", "consumer"));
+    assert_eq!(
+        (groups[0].state.as_str(), groups[0].group_type.as_str(), groups[0].protocol_type.as_str()),
+        ("Stable", "classic", "consumer")
+    );
     assert_eq!(errors.len(), 1);
-    assert!(errors[0].code == Code::CLUSTER_AUTHORIZATION_FAILED && errors[0].message().starts_with("broker 2: "), "{errors:?}");
-    assert!(s.asked().iter().all(|(_, r)| r.states_filter == ["Stable"] && r.types_filter == ["classic"]));
+    assert!(
+        errors[0].code == Code::CLUSTER_AUTHORIZATION_FAILED
+            && errors[0].message().starts_with("broker 2: "),
+        "{errors:?}"
+    );
+    assert!(
+        s.asked()
+            .iter()
+            .all(|(_, r)| r.states_filter == ["Stable"] && r.types_filter == ["classic"])
+    );
 }
 
 #[test]
@@ -41,30 +52,79 @@ fn a_group_is_described_by_its_coordinator_wherever_it_moved() {
             ..Default::default()
         };
         let group = |id: &String| {
-            let g = DescribedGroup { group_id: id.clone(), group_state: "Stable".into(), protocol_data: "range".into(), ..Default::default() };
+            let g = DescribedGroup {
+                group_id: id.clone(),
+                group_state: "Stable".into(),
+                protocol_data: "range".into(),
+                ..Default::default()
+            };
             match id.as_str() {
                 _ if node == 1 => DescribedGroup { error_code: Code::NOT_COORDINATOR.get(), ..g },
-                "gone" => DescribedGroup { error_code: Code::GROUP_ID_NOT_FOUND.get(), error_message: text("Group gone not found."), ..g },
-                "secret" => DescribedGroup { error_code: Code::GROUP_AUTHORIZATION_FAILED.get(), ..g },
-                "connect" => DescribedGroup { protocol_type: "connect".into(), members: vec![member("m", &assigned)], ..g },
+                "gone" => DescribedGroup {
+                    error_code: Code::GROUP_ID_NOT_FOUND.get(),
+                    error_message: text("Group gone not found."),
+                    ..g
+                },
+                "secret" => {
+                    DescribedGroup { error_code: Code::GROUP_AUTHORIZATION_FAILED.get(), ..g }
+                }
+                "connect" => DescribedGroup {
+                    protocol_type: "connect".into(),
+                    members: vec![member("m", &assigned)],
+                    ..g
+                },
                 _ => {
-                    let members = vec![member("m", &assigned), member("n", &Bytes::from_static(b"\x00\x01\x7f")), member("o", &Bytes::new())];
-                    DescribedGroup { protocol_type: "consumer".into(), members, authorized_operations: 5, ..g }
+                    let members = vec![
+                        member("m", &assigned),
+                        member("n", &Bytes::from_static(b"\x00\x01\x7f")),
+                        member("o", &Bytes::new()),
+                    ];
+                    DescribedGroup {
+                        protocol_type: "consumer".into(),
+                        members,
+                        authorized_operations: 5,
+                        ..g
+                    }
                 }
             }
         };
-        Some(DescribeGroupsResponse { groups: r.groups.iter().map(group).collect(), ..Default::default() })
+        Some(DescribeGroupsResponse {
+            groups: r.groups.iter().map(group).collect(),
+            ..Default::default()
+        })
     });
     let rows = s.admin.describe_groups(&["g", "gone", "secret", "connect"], LONG).unwrap();
-    assert_eq!(told(&rows), ["g: ok", "gone: ok", "secret: GROUP_AUTHORIZATION_FAILED Broker: Group authorization failed", "connect: ok"]);
+    assert_eq!(
+        told(&rows),
+        [
+            "g: ok",
+            "gone: ok",
+            "secret: GROUP_AUTHORIZATION_FAILED Broker: Group authorization failed",
+            "connect: ok"
+        ]
+    );
     let group = |i: usize| rows[i].1.as_ref().unwrap();
     let g = group(0);
     assert_eq!(
-        (g.group_id.as_str(), g.state.as_str(), g.protocol.as_str(), g.coordinator.id, g.authorized_operations),
+        (
+            g.group_id.as_str(),
+            g.state.as_str(),
+            g.protocol.as_str(),
+            g.coordinator.id,
+            g.authorized_operations
+        ),
         ("g", "Stable", "range", 2, 5)
     );
     let m = &g.members[0];
-    assert_eq!((m.member_id.as_str(), m.group_instance_id.as_deref(), m.client_id.as_str(), m.client_host.as_str()), ("m", Some("i"), "c", "/h"));
+    assert_eq!(
+        (
+            m.member_id.as_str(),
+            m.group_instance_id.as_deref(),
+            m.client_id.as_str(),
+            m.client_host.as_str()
+        ),
+        ("m", Some("i"), "c", "/h")
+    );
     let mut assigned = m.assignment.clone();
     assigned.sort();
     assert_eq!(assigned, [tp("t", 0), tp("t", 1)]);
@@ -86,10 +146,16 @@ fn deleted_groups_have_their_own_outcomes() {
             };
             DeletableGroupResult { group_id: id.clone(), error_code: code.get() }
         };
-        Some(DeleteGroupsResponse { results: r.groups_names.iter().map(row).collect(), ..Default::default() })
+        Some(DeleteGroupsResponse {
+            results: r.groups_names.iter().map(row).collect(),
+            ..Default::default()
+        })
     });
     let rows = s.admin.delete_groups(&["loading", "busy", "a"], LONG).unwrap();
-    assert_eq!(told(&rows), ["loading: ok", "busy: NON_EMPTY_GROUP Broker: The group is not empty", "a: ok"]);
+    assert_eq!(
+        told(&rows),
+        ["loading: ok", "busy: NON_EMPTY_GROUP Broker: The group is not empty", "a: ok"]
+    );
     assert_eq!(s.asked().iter().map(|a| a.1.groups_names.len()).collect::<Vec<_>>(), [3, 1]);
 }
 
@@ -105,17 +171,29 @@ fn a_groups_offsets_are_listed_once_they_are_stable() {
         };
         let asked = &r.groups[0];
         let partitions = asked.topics.as_ref().map_or(vec![0], |t| t[0].partition_indexes.clone());
-        let topics =
-            vec![OffsetFetchResponseTopics { name: "t".into(), partitions: partitions.into_iter().map(row).collect(), ..Default::default() }];
-        let group = OffsetFetchResponseGroup { group_id: asked.group_id.clone(), topics, ..Default::default() };
+        let topics = vec![OffsetFetchResponseTopics {
+            name: "t".into(),
+            partitions: partitions.into_iter().map(row).collect(),
+            ..Default::default()
+        }];
+        let group = OffsetFetchResponseGroup {
+            group_id: asked.group_id.clone(),
+            topics,
+            ..Default::default()
+        };
         Some(OffsetFetchResponse { groups: vec![group], ..Default::default() })
     });
-    let rows = s.admin.list_group_offsets("g", Some(&[tp("t", 2), tp("t", 0)]), true, LONG).unwrap();
+    let rows =
+        s.admin.list_group_offsets("g", Some(&[tp("t", 2), tp("t", 0)]), true, LONG).unwrap();
     assert_eq!(told_offsets(&rows), [(2, OFFSET_INVALID, Code::NO_ERROR), (0, 9, Code::NO_ERROR)]);
-    assert_eq!((rows[1].metadata.as_deref(), rows[1].leader_epoch, rows[0].metadata.as_deref()), (Some("note"), 4, None));
+    assert_eq!(
+        (rows[1].metadata.as_deref(), rows[1].leader_epoch, rows[0].metadata.as_deref()),
+        (Some("note"), 4, None)
+    );
     let rows = s.admin.list_group_offsets("g", None, false, LONG).unwrap();
     assert_eq!(told_offsets(&rows), [(0, 9, Code::NO_ERROR)]);
-    let stable: Vec<_> = s.asked().iter().map(|(_, r)| (r.require_stable, r.groups[0].topics.is_some())).collect();
+    let stable: Vec<_> =
+        s.asked().iter().map(|(_, r)| (r.require_stable, r.groups[0].topics.is_some())).collect();
     assert_eq!(stable, [(true, true), (true, true), (false, false)]);
 }
 
@@ -128,7 +206,10 @@ fn a_groups_offsets_are_committed_and_deleted_per_partition() {
             (_, 1) => Code::UNKNOWN_TOPIC_OR_PART,
             _ => Code::NO_ERROR,
         };
-        let row = |p: i32| OffsetCommitResponsePartition { partition_index: p, error_code: code(p).get() };
+        let row = |p: i32| OffsetCommitResponsePartition {
+            partition_index: p,
+            error_code: code(p).get(),
+        };
         let topics = r.topics.iter().map(|t| OffsetCommitResponseTopic {
             name: t.name.clone(),
             partitions: t.partitions.iter().map(|p| row(p.partition_index)).collect(),
@@ -142,30 +223,61 @@ fn a_groups_offsets_are_committed_and_deleted_per_partition() {
     let rows = s.admin.alter_group_offsets("g", &[first, tp("t", 1).at(6)], LONG).unwrap();
     assert_eq!(told_offsets(&rows), [(0, 5, Code::NO_ERROR), (1, 6, Code::UNKNOWN_TOPIC_OR_PART)]);
     let asked = s.asked();
-    assert_eq!(asked.iter().map(|a| (a.0, a.1.topics[0].partitions.len())).collect::<Vec<_>>(), [(1, 2), (2, 1)]);
+    assert_eq!(
+        asked.iter().map(|a| (a.0, a.1.topics[0].partitions.len())).collect::<Vec<_>>(),
+        [(1, 2), (2, 1)]
+    );
     let (_, r) = &asked[1];
     let p = &r.topics[0].partitions[0];
-    assert_eq!((r.group_id.as_str(), r.generation_id_or_member_epoch, r.member_id.as_str()), ("g", -1, ""));
-    assert_eq!((p.committed_offset, p.committed_leader_epoch, p.committed_metadata.as_deref()), (5, 3, Some("note")));
-    assert_eq!(s.admin.alter_group_offsets("g", &[tp("t", 0).at(OFFSET_END)], LONG).unwrap_err().code, Code::INVALID_ARG);
+    assert_eq!(
+        (r.group_id.as_str(), r.generation_id_or_member_epoch, r.member_id.as_str()),
+        ("g", -1, "")
+    );
+    assert_eq!(
+        (p.committed_offset, p.committed_leader_epoch, p.committed_metadata.as_deref()),
+        (5, 3, Some("note"))
+    );
+    assert_eq!(
+        s.admin.alter_group_offsets("g", &[tp("t", 0).at(OFFSET_END)], LONG).unwrap_err().code,
+        Code::INVALID_ARG
+    );
 
     let s = script::<OffsetDeleteRequest>(1, |_, n, _, r| {
         if n == 0 {
-            return Some(OffsetDeleteResponse { error_code: Code::NOT_COORDINATOR.get(), ..Default::default() });
+            return Some(OffsetDeleteResponse {
+                error_code: Code::NOT_COORDINATOR.get(),
+                ..Default::default()
+            });
         }
         if r.group_id == "gone" {
-            return Some(OffsetDeleteResponse { error_code: Code::GROUP_ID_NOT_FOUND.get(), ..Default::default() });
+            return Some(OffsetDeleteResponse {
+                error_code: Code::GROUP_ID_NOT_FOUND.get(),
+                ..Default::default()
+            });
         }
         let code = |p: i32| if p == 1 { Code::GROUP_SUBSCRIBED_TO_TOPIC } else { Code::NO_ERROR };
-        let row = |p: i32| OffsetDeleteResponsePartition { partition_index: p, error_code: code(p).get() };
-        let topics = r
-            .topics
-            .iter()
-            .map(|t| OffsetDeleteResponseTopic { name: t.name.clone(), partitions: t.partitions.iter().map(|p| row(p.partition_index)).collect() });
+        let row = |p: i32| OffsetDeleteResponsePartition {
+            partition_index: p,
+            error_code: code(p).get(),
+        };
+        let topics = r.topics.iter().map(|t| OffsetDeleteResponseTopic {
+            name: t.name.clone(),
+            partitions: t.partitions.iter().map(|p| row(p.partition_index)).collect(),
+        });
         Some(OffsetDeleteResponse { topics: topics.collect(), ..Default::default() })
     });
     let rows = s.admin.delete_group_offsets("g", &[tp("t", 1), tp("t", 0)], LONG).unwrap();
-    assert_eq!(told_offsets(&rows), [(1, OFFSET_INVALID, Code::GROUP_SUBSCRIBED_TO_TOPIC), (0, OFFSET_INVALID, Code::NO_ERROR)]);
-    assert_eq!(s.fleet.map.lock().coordinator_asks, 2, "the coordinator is asked for anew after NOT_COORDINATOR");
-    assert_eq!(s.admin.delete_group_offsets("gone", &[tp("t", 0)], LONG).unwrap_err().code, Code::GROUP_ID_NOT_FOUND);
+    assert_eq!(
+        told_offsets(&rows),
+        [(1, OFFSET_INVALID, Code::GROUP_SUBSCRIBED_TO_TOPIC), (0, OFFSET_INVALID, Code::NO_ERROR)]
+    );
+    assert_eq!(
+        s.fleet.map.lock().coordinator_asks,
+        2,
+        "the coordinator is asked for anew after NOT_COORDINATOR"
+    );
+    assert_eq!(
+        s.admin.delete_group_offsets("gone", &[tp("t", 0)], LONG).unwrap_err().code,
+        Code::GROUP_ID_NOT_FOUND
+    );
 }

@@ -1,25 +1,37 @@
 //! Whatever is asked for at once goes in requests that a broker takes.
 
 use super::*;
-use wellhead_base::limits::{ELEMENTS_ASKED_MAX, METADATA_RECORDS_PER_REQUEST_MAX, REQUEST_ELEMENTS_MAX};
+use wellhead_base::limits::{
+    ELEMENTS_ASKED_MAX, METADATA_RECORDS_PER_REQUEST_MAX, REQUEST_ELEMENTS_MAX,
+};
 
 const MANY: usize = 2 * ELEMENTS_ASKED_MAX + 5;
 
 #[test]
 fn offsets_of_many_partitions_are_asked_for_in_several_requests() {
     let s = script::<ListOffsetsRequest>(1, |_, _, _, r| {
-        let row = |p: i32| ListOffsetsPartitionResponse { partition_index: p, offset: i64::from(p), ..Default::default() };
-        let topics = r
-            .topics
-            .iter()
-            .map(|t| ListOffsetsTopicResponse { name: t.name.clone(), partitions: t.partitions.iter().map(|p| row(p.partition_index)).collect() });
+        let row = |p: i32| ListOffsetsPartitionResponse {
+            partition_index: p,
+            offset: i64::from(p),
+            ..Default::default()
+        };
+        let topics = r.topics.iter().map(|t| ListOffsetsTopicResponse {
+            name: t.name.clone(),
+            partitions: t.partitions.iter().map(|p| row(p.partition_index)).collect(),
+        });
         Some(ListOffsetsResponse { topics: topics.collect(), ..Default::default() })
     });
     s.fleet.map.lock().leaders = vec![1; MANY];
     let specs: Vec<_> = (0..MANY as i32).rev().map(|p| (tp("t", p), OffsetSpec::Latest)).collect();
     let rows = s.admin.list_offsets(&specs, false, LONG).unwrap();
-    assert!(rows.iter().zip(&specs).all(|(r, s)| r.0 == s.0 && r.1.as_ref().is_ok_and(|l| l.offset == i64::from(s.0.partition))));
-    let sizes: Vec<usize> = s.asked().iter().map(|(_, r)| r.topics.iter().map(|t| 1 + t.partitions.len()).sum()).collect();
+    assert!(rows.iter().zip(&specs).all(
+        |(r, s)| r.0 == s.0 && r.1.as_ref().is_ok_and(|l| l.offset == i64::from(s.0.partition))
+    ));
+    let sizes: Vec<usize> = s
+        .asked()
+        .iter()
+        .map(|(_, r)| r.topics.iter().map(|t| 1 + t.partitions.len()).sum())
+        .collect();
     assert!(sizes.len() == 3 && sizes.iter().all(|n| *n < REQUEST_ELEMENTS_MAX), "{sizes:?}");
 }
 
@@ -38,16 +50,27 @@ fn offsets_of_a_group_are_committed_and_fetched_in_several_requests() {
         Some(OffsetCommitResponse { topics: topics.collect(), ..Default::default() })
     });
     let rows = s.admin.alter_group_offsets("g", &offsets, LONG).unwrap();
-    assert_eq!((s.asked().len(), rows.iter().filter(|r| r.error.is_some()).count()), (3, ELEMENTS_ASKED_MAX));
+    assert_eq!(
+        (s.asked().len(), rows.iter().filter(|r| r.error.is_some()).count()),
+        (3, ELEMENTS_ASKED_MAX)
+    );
 
     let s = script::<OffsetFetchRequest>(1, |_, _, _, r| {
-        let row = |p: &i32| OffsetFetchResponsePartitions { partition_index: *p, committed_offset: 7, ..Default::default() };
+        let row = |p: &i32| OffsetFetchResponsePartitions {
+            partition_index: *p,
+            committed_offset: 7,
+            ..Default::default()
+        };
         let topics = r.groups[0].topics.iter().flatten().map(|t| OffsetFetchResponseTopics {
             name: t.name.clone(),
             partitions: t.partition_indexes.iter().map(row).collect(),
             ..Default::default()
         });
-        let group = OffsetFetchResponseGroup { group_id: "g".into(), topics: topics.collect(), ..Default::default() };
+        let group = OffsetFetchResponseGroup {
+            group_id: "g".into(),
+            topics: topics.collect(),
+            ..Default::default()
+        };
         Some(OffsetFetchResponse { groups: vec![group], ..Default::default() })
     });
     let asked: Vec<_> = offsets.iter().map(TopicPartitionOffset::tp).collect();
@@ -55,7 +78,8 @@ fn offsets_of_a_group_are_committed_and_fetched_in_several_requests() {
     assert!(s.asked().len() == 3 && rows.len() == MANY && rows.iter().all(|r| r.offset == 7));
 }
 
-/// A controller makes so many records for one request; the largest topic begins with as many partitions as that and gets the others.
+/// A controller makes so many records for one request; the largest topic begins with as many
+/// partitions as that and gets the others.
 #[test]
 fn a_topic_of_many_partitions_is_made_in_steps() {
     const MAX: usize = METADATA_RECORDS_PER_REQUEST_MAX;
@@ -66,11 +90,15 @@ fn a_topic_of_many_partitions_is_made_in_steps() {
         match h.api_key {
             CreateTopicsRequest::API_KEY => {
                 let r = CreateTopicsRequest::decode(&mut r, h.api_version).unwrap();
-                let size: usize = r.topics.iter().map(|t| 1 + t.configs.len() + t.num_partitions as usize).sum();
+                let size: usize =
+                    r.topics.iter().map(|t| 1 + t.configs.len() + t.num_partitions as usize).sum();
                 assert!(size <= MAX, "{size}");
                 seen.lock().push(r.topics[0].num_partitions);
                 map.leaders = vec![1; r.topics[0].num_partitions as usize];
-                Some(answer(h, &created(r.topics.into_iter().map(|t| (t.name, Code::NO_ERROR, None)))))
+                Some(answer(
+                    h,
+                    &created(r.topics.into_iter().map(|t| (t.name, Code::NO_ERROR, None))),
+                ))
             }
             CreatePartitionsRequest::API_KEY => {
                 let r = CreatePartitionsRequest::decode(&mut r, h.api_version).unwrap();
@@ -78,21 +106,39 @@ fn a_topic_of_many_partitions_is_made_in_steps() {
                 assert!(t.count as usize - map.leaders.len() <= MAX);
                 seen.lock().push(t.count);
                 map.leaders = vec![1; t.count as usize];
-                let row = CreatePartitionsTopicResult { name: t.name.clone(), ..Default::default() };
-                Some(answer(h, &CreatePartitionsResponse { results: vec![row], ..Default::default() }))
+                let row =
+                    CreatePartitionsTopicResult { name: t.name.clone(), ..Default::default() };
+                Some(answer(
+                    h,
+                    &CreatePartitionsResponse { results: vec![row], ..Default::default() },
+                ))
             }
             _ => None,
         }
     });
     let admin = Admin::over(cluster(&fleet.first), "tests");
-    let large = NewTopic { name: "large".into(), partitions: 25_000, replication: 1, ..Default::default() };
-    assert_eq!(told(&admin.create_topics(std::slice::from_ref(&large), LONG, false).unwrap()), ["large: ok"]);
+    let large =
+        NewTopic { name: "large".into(), partitions: 25_000, replication: 1, ..Default::default() };
+    assert_eq!(
+        told(&admin.create_topics(std::slice::from_ref(&large), LONG, false).unwrap()),
+        ["large: ok"]
+    );
     assert_eq!(*made.lock(), [MAX as i32 - 1, 2 * MAX as i32 - 1, 25_000]);
-    assert_eq!(told(&admin.create_partitions(&[("large", 36_000, vec![])], LONG, false).unwrap()), ["large: ok"]);
+    assert_eq!(
+        told(&admin.create_partitions(&[("large", 36_000, vec![])], LONG, false).unwrap()),
+        ["large: ok"]
+    );
     assert_eq!(made.lock()[3..], [25_000 + MAX as i32, 36_000]);
     // Small ones share requests.
     made.lock().clear();
-    let small: Vec<_> = (0..MAX).map(|i| NewTopic { name: format!("t{i}"), partitions: 1, replication: 1, ..Default::default() }).collect();
+    let small: Vec<_> = (0..MAX)
+        .map(|i| NewTopic {
+            name: format!("t{i}"),
+            partitions: 1,
+            replication: 1,
+            ..Default::default()
+        })
+        .collect();
     assert!(admin.create_topics(&small, LONG, false).unwrap().iter().all(|(_, r)| r.is_ok()));
     assert_eq!(made.lock().len(), 2);
 }

@@ -1,4 +1,5 @@
-//! A broker that says how long a quota makes the client wait is left alone for so long, and the program can hear of it.
+//! A broker that says how long a quota makes the client wait is left alone for so long, and the
+//! program can hear of it.
 
 use super::*;
 use crate::stats::Throttled;
@@ -9,7 +10,11 @@ fn a_throttled_client_waits_and_tells() {
     let times = at.clone();
     let s = script::<DescribeClusterRequest>(1, move |_, n, _, _| {
         times.lock().push(Instant::now());
-        Some(DescribeClusterResponse { throttle_time_ms: if n == 0 { 150 } else { 0 }, cluster_id: "c".into(), ..Default::default() })
+        Some(DescribeClusterResponse {
+            throttle_time_ms: if n == 0 { 150 } else { 0 },
+            cluster_id: "c".into(),
+            ..Default::default()
+        })
     });
     // The brokers' numbers are known from here on.
     s.admin.metadata(None, LONG).unwrap();
@@ -21,6 +26,12 @@ fn a_throttled_client_waits_and_tells() {
     assert!(at[1] - at[0] >= Duration::from_millis(150));
     let broker = s.fleet.first.clone();
     let told = s.admin.inner.cluster.take_throttled();
-    assert_eq!(told, [Throttled { broker: broker.clone(), node: 1, ms: 150 }, Throttled { broker, node: 1, ms: 0 }]);
+    assert_eq!(
+        told,
+        [
+            Throttled { broker: broker.clone(), node: 1, ms: 150 },
+            Throttled { broker, node: 1, ms: 0 }
+        ]
+    );
     assert!(s.admin.inner.cluster.take_throttled().is_empty());
 }

@@ -1,4 +1,5 @@
-//! Old messages that Kafka's own classes wrote (tests/interop/java/src/OldMessages.java), and what is wrong with others.
+//! Old messages that Kafka's own classes wrote (tests/interop/java/src/OldMessages.java), and what
+//! is wrong with others.
 
 use crate::consumer::RecordSet;
 use crate::types::TimestampType;
@@ -12,7 +13,12 @@ type Row = (i64, i64, &'static str, Option<Vec<u8>>, Option<Vec<u8>>);
 
 fn bytes(v: &Value) -> Option<Vec<u8>> {
     let hex = v.as_str()?;
-    Some((0..hex.len()).step_by(2).map(|i| u8::from_str_radix(&hex[i..i + 2], 16).expect("hex digits")).collect())
+    Some(
+        (0..hex.len())
+            .step_by(2)
+            .map(|i| u8::from_str_radix(&hex[i..i + 2], 16).expect("hex digits"))
+            .collect(),
+    )
 }
 fn vectors() -> Vec<(String, Vec<u8>, Vec<Row>)> {
     let row = |r: &Value| {
@@ -21,7 +27,13 @@ fn vectors() -> Vec<(String, Vec<u8>, Vec<Row>)> {
             Some("LogAppendTime") => "LogAppendTime",
             _ => "NotAvailable",
         };
-        (r["offset"].as_i64().expect("an offset"), r["timestamp"].as_i64().expect("a time"), kind, bytes(&r["key"]), bytes(&r["value"]))
+        (
+            r["offset"].as_i64().expect("an offset"),
+            r["timestamp"].as_i64().expect("a time"),
+            kind,
+            bytes(&r["key"]),
+            bytes(&r["value"]),
+        )
     };
     let line = |l: &str| {
         let v: Value = serde_json::from_str(l).expect("a JSON line");
@@ -37,7 +49,16 @@ fn rows(sets: &[RecordSet]) -> Vec<Row> {
         TimestampType::NotAvailable => "NotAvailable",
     };
     let all = sets.iter().flat_map(RecordSet::iter);
-    all.map(|r| (r.offset, r.timestamp, kind(r.timestamp_type), r.key.map(<[u8]>::to_vec), r.value.map(<[u8]>::to_vec))).collect()
+    all.map(|r| {
+        (
+            r.offset,
+            r.timestamp,
+            kind(r.timestamp_type),
+            r.key.map(<[u8]>::to_vec),
+            r.value.map(<[u8]>::to_vec),
+        )
+    })
+    .collect()
 }
 fn read(set: Vec<u8>) -> Result<Vec<Row>, Code> {
     RecordSet::from_batches("t", 0, Bytes::from(set)).map(|sets| rows(&sets)).map_err(|e| e.code)
@@ -91,7 +112,13 @@ fn message(codec: Codec, offset: i64, value: Option<&[u8]>) -> Vec<u8> {
     rest.extend(value.unwrap_or_default());
     let mut sum = flate2::Crc::new();
     sum.update(&rest);
-    [&offset.to_be_bytes()[..], &(rest.len() as i32 + 4).to_be_bytes(), &sum.sum().to_be_bytes(), &rest].concat()
+    [
+        &offset.to_be_bytes()[..],
+        &(rest.len() as i32 + 4).to_be_bytes(),
+        &sum.sum().to_be_bytes(),
+        &rest,
+    ]
+    .concat()
 }
 fn wrapper(offset: i64, set: &[u8]) -> Vec<u8> {
     let mut out = Vec::new();

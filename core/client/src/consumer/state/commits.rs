@@ -48,7 +48,10 @@ impl State {
             c.stored = Some((c.position, c.leader_epoch, None));
             self.held.remove(tp);
         } else {
-            self.held.insert(tp.clone(), Held { offset: c.position, leader_epoch: c.leader_epoch, done });
+            self.held.insert(
+                tp.clone(),
+                Held { offset: c.position, leader_epoch: c.leader_epoch, done },
+            );
         }
     }
 
@@ -84,8 +87,14 @@ impl State {
 
     /// The application gave this partition back, or reads it anew.
     pub(super) fn leave(&mut self, tp: TopicPartition, cursor: Cursor) {
-        let held = self.held.remove(&tp).filter(|h| h.done == Done::Back).map(|h| (h.offset, h.leader_epoch, None));
-        let owes = self.commits && !self.has(Fault::UnassignForgets) && (held.is_some() || cursor.owes_commit());
+        let held = self
+            .held
+            .remove(&tp)
+            .filter(|h| h.done == Done::Back)
+            .map(|h| (h.offset, h.leader_epoch, None));
+        let owes = self.commits
+            && !self.has(Fault::UnassignForgets)
+            && (held.is_some() || cursor.owes_commit());
         if let Some(stored) = held.or(cursor.stored).filter(|_| owes) {
             // A second commit of the same could reach the group when the partition is another's.
             let asked = cursor.under_way > 0 && cursor.asked == stored.0;
@@ -138,7 +147,11 @@ impl State {
     /// Stored offsets that were not committed yet.
     pub fn uncommitted(&mut self) -> Vec<TopicPartitionOffset> {
         self.recall();
-        let changed = self.cursors.iter().filter(|(_, c)| c.owes_commit()).filter_map(|(tp, c)| Some((tp, c.stored.as_ref()?)));
+        let changed = self
+            .cursors
+            .iter()
+            .filter(|(_, c)| c.owes_commit())
+            .filter_map(|(tp, c)| Some((tp, c.stored.as_ref()?)));
         changed
             .chain(
                 self.left
@@ -189,6 +202,9 @@ impl State {
 }
 
 /// What a commit says of a partition.
-pub(super) fn offset_of(tp: &TopicPartition, (offset, epoch, metadata): &Stored) -> TopicPartitionOffset {
+pub(super) fn offset_of(
+    tp: &TopicPartition,
+    (offset, epoch, metadata): &Stored,
+) -> TopicPartitionOffset {
     TopicPartitionOffset { leader_epoch: *epoch, metadata: metadata.clone(), ..tp.at(*offset) }
 }

@@ -50,16 +50,30 @@ impl State {
     }
 
     /// Takes one partition's share of a fetch that asked for `asked`.
-    pub fn fetched(&mut self, tp: &TopicPartition, asked: i64, answer: Answer, cfg: &ConsumerConfig, now_ms: i64) -> Todo {
+    pub fn fetched(
+        &mut self,
+        tp: &TopicPartition,
+        asked: i64,
+        answer: Answer,
+        cfg: &ConsumerConfig,
+        now_ms: i64,
+    ) -> Todo {
         let mut todo = Todo::default();
         let stores = self.has(Fault::StoresWhatIsQueued);
-        let Some(c) = self.cursors.get_mut(tp).filter(|c| c.place == Place::At(asked) && c.flows()) else { return todo };
+        let Some(c) = self.cursors.get_mut(tp).filter(|c| c.place == Place::At(asked) && c.flows())
+        else {
+            return todo;
+        };
         if answer.leader_epoch < c.proven {
             // Of a leader that another one has followed, whose log may have other records there.
             return todo;
         }
         if !answer.code.is_ok() && Self::leaves_near(c, answer.node, cfg, now_ms) {
-            return Todo { moved: true, refresh_metadata: answer.code != Code::OFFSET_NOT_AVAILABLE, ..todo };
+            return Todo {
+                moved: true,
+                refresh_metadata: answer.code != Code::OFFSET_NOT_AVAILABLE,
+                ..todo
+            };
         }
         if answer.code.is_ok() && answer.nearer >= 0 && answer.nearer != answer.node {
             Self::moves_near(c, answer.nearer, cfg, now_ms);
@@ -105,9 +119,12 @@ impl State {
             }
             code => {
                 c.retry_at_ms = now_ms + cfg.fetch_error_backoff_ms;
-                let replaced = matches!(code, Code::NOT_LEADER_FOR_PARTITION | Code::FENCED_LEADER_EPOCH);
+                let replaced =
+                    matches!(code, Code::NOT_LEADER_FOR_PARTITION | Code::FENCED_LEADER_EPOCH);
                 c.refused = replaced.then_some(answer.leader_epoch);
-                todo.refresh_metadata = code.retriable() || code == Code::UNKNOWN_TOPIC_OR_PART || code == Code::UNKNOWN_TOPIC_ID;
+                todo.refresh_metadata = code.retriable()
+                    || code == Code::UNKNOWN_TOPIC_OR_PART
+                    || code == Code::UNKNOWN_TOPIC_ID;
                 told = refusal(tp, code, asked, todo.refresh_metadata);
             }
         }
@@ -122,16 +139,26 @@ impl State {
 }
 
 /// What is wrong with an answer that has nothing from `asked` on, unless it is simply empty.
-fn useless(tp: &TopicPartition, asked: i64, extent: Option<Extent>, fetched: &Fetched) -> Option<Told> {
+fn useless(
+    tp: &TopicPartition,
+    asked: i64,
+    extent: Option<Extent>,
+    fetched: &Fetched,
+) -> Option<Told> {
     let error = match extent {
         // Asking again at once would get the same answer.
         Some(extent) => {
-            let why = format!("{tp}: the broker gave records up to offset {} where {asked} was asked for", extent.offset_next);
+            let why = format!(
+                "{tp}: the broker gave records up to offset {} where {asked} was asked for",
+                extent.offset_next
+            );
             Error::new(Code::BAD_MSG, why)
         }
         None if fetched.records.is_empty() => return None,
         None => {
-            let why = format!("{tp}: the batch at offset {asked} came cut off; raise fetch.message.max.bytes");
+            let why = format!(
+                "{tp}: the batch at offset {asked} came cut off; raise fetch.message.max.bytes"
+            );
             Error::new(Code::MSG_SIZE_TOO_LARGE, why)
         }
     };
@@ -158,7 +185,8 @@ fn out_of_range(tp: &TopicPartition, asked: i64, reset: Reset, queue: &mut Queue
         Reset::Earliest => Place::Find(Start::Earliest),
         Reset::Latest => Place::Find(Start::Latest),
         Reset::Error => {
-            let why = format!("{tp}: offset {asked} is out of range and auto.offset.reset is error");
+            let why =
+                format!("{tp}: offset {asked} is out of range and auto.offset.reset is error");
             let e = Error::new(Code::AUTO_OFFSET_RESET, why);
             queue.push(Item::Error(e.at(tp.topic.clone(), tp.partition, asked)));
             Place::Nowhere

@@ -37,7 +37,8 @@ impl State {
     /// Whether `records` are there, or something wants the application before.
     pub fn look(&mut self, records: usize, cfg: &ConsumerConfig) -> Look {
         self.recall();
-        if !self.queue.events.is_empty() || matches!(self.queue.items.front(), Some(Item::Error(_))) {
+        if !self.queue.events.is_empty() || matches!(self.queue.items.front(), Some(Item::Error(_)))
+        {
             return Look::Told(Ready::Event);
         }
         let held_back = self.queue.errors > 0 || self.holds_back(cfg);
@@ -75,12 +76,17 @@ impl State {
     fn holds_back(&self, cfg: &ConsumerConfig) -> bool {
         let full = self.resumes_below > 0 || self.queue.bytes >= cfg.queued_bytes_max;
         full || self.queue.records >= cfg.queued_records_min / 2
-            && self.cursors.values().any(|c| c.resumes_below > 0 || c.queued_records >= cfg.queued_records_min)
+            && self
+                .cursors
+                .values()
+                .any(|c| c.resumes_below > 0 || c.queued_records >= cfg.queued_records_min)
     }
 
     /// Puts a load back that was opened.
     pub fn put_in(&mut self, at: usize, load: Load) {
-        let Some(c) = self.cursors.get_mut(&load.tp).filter(|c| c.version == load.version) else { return };
+        let Some(c) = self.cursors.get_mut(&load.tp).filter(|c| c.version == load.version) else {
+            return;
+        };
         c.queued_records += load.records;
         c.queued_bytes += load.bytes;
         self.queue.put(at, Item::Load(load));
@@ -112,7 +118,9 @@ impl State {
     /// What is first, taken off, where that is records. Loans go on.
     pub fn pop_load(&mut self) -> Option<Load> {
         match self.queue.items.front()? {
-            Item::Load(_) => self.take_out(0).and_then(|i| if let Item::Load(l) = i { Some(l) } else { None }),
+            Item::Load(_) => {
+                self.take_out(0).and_then(|i| if let Item::Load(l) = i { Some(l) } else { None })
+            }
             _ => None,
         }
     }
@@ -175,7 +183,13 @@ impl State {
         }
         let (first, set) = (Arc::new(Taken::default()), load.sets.front()?.clone());
         self.look_for_room(&load.tp);
-        self.lent.push(Lent { load, first: first.clone(), more: Vec::new(), seen: 1, auto_store: cfg.auto_store });
+        self.lent.push(Lent {
+            load,
+            first: first.clone(),
+            more: Vec::new(),
+            seen: 1,
+            auto_store: cfg.auto_store,
+        });
         Some(Loan::new(set, first))
     }
     /// Lends sets of a load that was read beside what is lent already: at most `max` records.
@@ -200,7 +214,13 @@ impl State {
             None => self.put_in(0, load),
             Some(first) => {
                 self.look_for_room(&load.tp);
-                self.lent.push(Lent { load, first, more: counters.collect(), seen: 1, auto_store: cfg.auto_store });
+                self.lent.push(Lent {
+                    load,
+                    first,
+                    more: counters.collect(),
+                    seen: 1,
+                    auto_store: cfg.auto_store,
+                });
             }
         }
         loans
@@ -298,7 +318,12 @@ impl State {
 
     /// Queues what is left of a load, before all others. `store`: the offset behind the last record
     /// that was given of it is done with.
-    fn put_back(&mut self, mut load: Load, store: Option<Done>, clock: Option<(impl FnOnce() -> i64, i64)>) {
+    fn put_back(
+        &mut self,
+        mut load: Load,
+        store: Option<Done>,
+        clock: Option<(impl FnOnce() -> i64, i64)>,
+    ) {
         if self.cursors.get(&load.tp).is_none_or(|c| c.version != load.version) {
             return;
         }
@@ -313,7 +338,8 @@ impl State {
                 // Offsets without a record for the application (compacted, markers of transactions)
                 // are behind it, too.
                 if load.extent.offset_next >= c.position {
-                    (c.position, c.leader_epoch) = (load.extent.offset_next, load.extent.leader_epoch);
+                    (c.position, c.leader_epoch) =
+                        (load.extent.offset_next, load.extent.leader_epoch);
                 }
                 c.next = c.position;
                 if let Some(done) = store {
@@ -338,7 +364,10 @@ impl State {
         });
         self.purge_orphans();
         if news {
-            self.queue.put(0, Item::Error(damage.error.at(load.tp.topic.clone(), load.tp.partition, damage.at)));
+            self.queue.put(
+                0,
+                Item::Error(damage.error.at(load.tp.topic.clone(), load.tp.partition, damage.at)),
+            );
         }
     }
 }
@@ -347,7 +376,9 @@ impl State {
 pub(crate) fn event_of(item: Item) -> Option<Event> {
     match item {
         Item::Load(_) => None,
-        Item::Eof { tp, offset, .. } => Some(Event::PartitionEof { topic: tp.topic, partition: tp.partition, offset }),
+        Item::Eof { tp, offset, .. } => {
+            Some(Event::PartitionEof { topic: tp.topic, partition: tp.partition, offset })
+        }
         Item::Error(e) => Some(Event::Error(e)),
     }
 }

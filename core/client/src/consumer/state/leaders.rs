@@ -2,9 +2,9 @@
 //! (KIP-392). And whether a new leader's log still has what was read of the one before (KIP-320).
 //! Pure.
 //!
-//! A position is proven once for each leader epoch, before anything is fetched from it. Where the log
-//! was cut below it, reading goes on at the first offset that is another record than was read, or as
-//! `auto.offset.reset` says where that is not to be decided without the program.
+//! A position is proven once for each leader epoch, before anything is fetched from it. Where the
+//! log was cut below it, reading goes on at the first offset that is another record than was read,
+//! or as `auto.offset.reset` says where that is not to be decided without the program.
 
 use super::State;
 use crate::cluster::{MetadataCache, PartitionInfo};
@@ -35,7 +35,9 @@ impl Cursor {
     }
     /// Who is asked for its records.
     pub(super) fn asks(&self, leader: PartitionInfo, cache: &MetadataCache, now_ms: i64) -> i32 {
-        let near = self.near.filter(|n| n.until_ms > now_ms && leader.leader >= 0 && cache.address(n.node).is_some());
+        let near = self.near.filter(|n| {
+            n.until_ms > now_ms && leader.leader >= 0 && cache.address(n.node).is_some()
+        });
         near.map_or(leader.leader, |n| n.node)
     }
     /// What the leader must prove before it is asked for records from `offset` on.
@@ -60,19 +62,29 @@ impl Cursor {
 impl State {
     /// The brokers that are asked for something assigned.
     pub fn sources(&self, cache: &MetadataCache, now_ms: i64) -> BTreeSet<i32> {
-        let asked = self.cursors.iter().filter_map(|(tp, c)| Some(c.asks(cache.leader(&tp.topic, tp.partition)?, cache, now_ms)));
+        let asked = self.cursors.iter().filter_map(|(tp, c)| {
+            Some(c.asks(cache.leader(&tp.topic, tp.partition)?, cache, now_ms))
+        });
         asked.filter(|node| *node >= 0).collect()
     }
 
     /// What `node` must prove, as the leader that it is now.
-    pub fn doubts(&mut self, node: i32, cache: &MetadataCache, now_ms: i64) -> Vec<(TopicPartition, Doubt)> {
+    pub fn doubts(
+        &mut self,
+        node: i32,
+        cache: &MetadataCache,
+        now_ms: i64,
+    ) -> Vec<(TopicPartition, Doubt)> {
         let doubt = |(tp, c): (&TopicPartition, &mut Cursor)| {
             let Place::At(offset) = c.place else { return None };
             if !c.flows() {
                 return None;
             }
             let topic = cache.topics.get(&tp.topic)?;
-            let leader = topic.partitions.get(usize::try_from(tp.partition).ok()?).filter(|p| p.leader == node)?;
+            let leader = topic
+                .partitions
+                .get(usize::try_from(tp.partition).ok()?)
+                .filter(|p| p.leader == node)?;
             // One that was made anew under its name is another log altogether.
             let same = c.topic_id.is_zero() || topic.id.is_zero() || topic.id == c.topic_id;
             if !same || c.waits(*leader, now_ms) {
@@ -96,13 +108,20 @@ impl State {
         }
     }
 
-    /// The leader's word: the last epoch of its log up to the one of the doubt, and where that ends;
-    /// -1 where it knows none. Gives whether the application is to be woken.
-    pub fn decided(&mut self, tp: &TopicPartition, doubt: Doubt, (epoch, end): (i32, i64), cfg: &ConsumerConfig) -> bool {
+    /// The leader's word: the last epoch of its log up to the one of the doubt, and where that
+    /// ends; -1 where it knows none. Gives whether the application is to be woken.
+    pub fn decided(
+        &mut self,
+        tp: &TopicPartition,
+        doubt: Doubt,
+        (epoch, end): (i32, i64),
+        cfg: &ConsumerConfig,
+    ) -> bool {
         self.recall();
         let version = self.next_version();
-        let Some(c) = self.cursors.get_mut(tp).filter(|c| c.place == Place::At(doubt.offset) && c.trail.epoch_before(doubt.offset) == doubt.epoch)
-        else {
+        let Some(c) = self.cursors.get_mut(tp).filter(|c| {
+            c.place == Place::At(doubt.offset) && c.trail.epoch_before(doubt.offset) == doubt.epoch
+        }) else {
             return false;
         };
         let known = epoch >= 0 && end >= 0;
@@ -126,7 +145,8 @@ impl State {
             |at| {
                 let (last, count) = (read - 1, read - at);
                 format!(
-                    "{tp}: the log was cut when its leader changed: of what was read, up to {count} records are gone, at the offsets {at} to {last}"
+                    "{tp}: the log was cut when its leader changed: of what was read, up to \
+                     {count} records are gone, at the offsets {at} to {last}"
                 )
             },
         );
@@ -135,8 +155,13 @@ impl State {
             (_, Reset::Error) => {
                 c.go_to(Place::Nowhere);
                 c.halts(read, parts, Code::LOG_TRUNCATION, 0, 0);
-                let past = parts.map_or_else(String::new, |at| format!("; a seek to {at} goes on where the logs part"));
-                let e = Error::new(Code::LOG_TRUNCATION, format!("{gone}, and auto.offset.reset is error{past}"));
+                let past = parts.map_or_else(String::new, |at| {
+                    format!("; a seek to {at} goes on where the logs part")
+                });
+                let e = Error::new(
+                    Code::LOG_TRUNCATION,
+                    format!("{gone}, and auto.offset.reset is error{past}"),
+                );
                 told = Some(e.at(tp.topic.clone(), tp.partition, parts.unwrap_or(OFFSET_INVALID)));
             }
             (Some(at), _) => {
@@ -152,7 +177,11 @@ impl State {
             }
             (None, reset) => {
                 tracing::warn!("{gone}; reading goes on as auto.offset.reset says");
-                c.go_to(Place::Find(if reset == Reset::Earliest { Start::Earliest } else { Start::Latest }));
+                c.go_to(Place::Find(if reset == Reset::Earliest {
+                    Start::Earliest
+                } else {
+                    Start::Latest
+                }));
                 c.stored = None;
             }
         }
@@ -171,7 +200,12 @@ impl State {
     }
     /// What a nearer replica cannot serve is asked of the leader, who names none for a while. False
     /// when it was the leader that was asked.
-    pub(super) fn leaves_near(c: &mut Cursor, node: i32, cfg: &ConsumerConfig, now_ms: i64) -> bool {
+    pub(super) fn leaves_near(
+        c: &mut Cursor,
+        node: i32,
+        cfg: &ConsumerConfig,
+        now_ms: i64,
+    ) -> bool {
         let was_near = c.near.is_some_and(|n| n.node == node);
         if was_near {
             c.shun(cfg, now_ms);
@@ -188,7 +222,11 @@ impl State {
         any
     }
     /// Whether a request for these is to hide where this reader is.
-    pub fn hides<'a>(&self, mut partitions: impl Iterator<Item = &'a TopicPartition>, now_ms: i64) -> bool {
+    pub fn hides<'a>(
+        &self,
+        mut partitions: impl Iterator<Item = &'a TopicPartition>,
+        now_ms: i64,
+    ) -> bool {
         partitions.any(|tp| self.cursors.get(tp).is_some_and(|c| c.shuns_until_ms > now_ms))
     }
 }

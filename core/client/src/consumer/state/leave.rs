@@ -47,7 +47,13 @@ pub(crate) enum Step {
 
 impl State {
     /// The group wants these back, or (`lost`) has given them to others.
-    pub fn begin_leaving(&mut self, partitions: Vec<TopicPartition>, lost: bool, now_ms: i64, cfg: &ConsumerConfig) {
+    pub fn begin_leaving(
+        &mut self,
+        partitions: Vec<TopicPartition>,
+        lost: bool,
+        now_ms: i64,
+        cfg: &ConsumerConfig,
+    ) {
         self.withdraw();
         // What the application did not get yet is the next owner's.
         if !self.has(Fault::GivesWhatWent) {
@@ -108,10 +114,17 @@ impl State {
             return Step::Wait;
         }
         if let Stage::Commits(_) = l.stage {
-            let nothing = l.lost || !self.commits || l.partitions.is_empty() && self.left.is_empty();
+            let nothing =
+                l.lost || !self.commits || l.partitions.is_empty() && self.left.is_empty();
             let last = if nothing { Vec::new() } else { self.uncommitted() };
             if !last.is_empty() {
-                for p in l.partitions.iter().filter(|p| !self.assigned_since(p)).cloned().collect::<Vec<_>>() {
+                for p in l
+                    .partitions
+                    .iter()
+                    .filter(|p| !self.assigned_since(p))
+                    .cloned()
+                    .collect::<Vec<_>>()
+                {
                     if let Some(c) = self.cursors.get_mut(&p) {
                         c.settled = true;
                     }
@@ -130,7 +143,11 @@ impl State {
     pub fn offer(&mut self, partitions: &[TopicPartition], incremental: bool) -> bool {
         // The application may have subscribed to others meanwhile; then the group shares anew.
         let meant = self.meant(partitions.iter());
-        let mut offers: Vec<_> = partitions.iter().filter(|p| meant.contains(&p.topic)).map(|p| p.at(OFFSET_INVALID)).collect();
+        let mut offers: Vec<_> = partitions
+            .iter()
+            .filter(|p| meant.contains(&p.topic))
+            .map(|p| p.at(OFFSET_INVALID))
+            .collect();
         self.rebalance_pending = self.rebalance_events;
         if self.rebalance_events {
             self.offered = offers.iter().map(TopicPartitionOffset::tp).collect();
@@ -156,14 +173,17 @@ impl State {
             self.rebalance_pending = false;
             self.offered.clear();
         }
-        let new = |(tp, l): (&TopicPartition, &mut Left)| (!std::mem::replace(&mut l.asked, true)).then(|| offset_of(tp, &l.stored));
+        let new = |(tp, l): (&TopicPartition, &mut Left)| {
+            (!std::mem::replace(&mut l.asked, true)).then(|| offset_of(tp, &l.stored))
+        };
         self.left.iter_mut().filter_map(new).collect()
     }
 
     /// Whether the application has still to answer a rebalance: at most as long as it may go
     /// without polling.
     pub fn unanswered(&mut self, until_ms: i64, now_ms: i64, cfg: &ConsumerConfig) -> bool {
-        self.rebalance_pending &= !self.closed && now_ms < until_ms && !self.overdue(now_ms, cfg.max_poll_interval_ms);
+        self.rebalance_pending &=
+            !self.closed && now_ms < until_ms && !self.overdue(now_ms, cfg.max_poll_interval_ms);
         self.rebalance_pending
     }
 

@@ -62,7 +62,11 @@ fn tell(seed: u64) -> String {
     broker.story = Some(Vec::new());
     let broken = run_with(seed, None, &mut broker).err();
     let story = broker.story.unwrap_or_default();
-    format!("{}\n{}", story[story.len().saturating_sub(60)..].join("\n"), broken.unwrap_or_default())
+    format!(
+        "{}\n{}",
+        story[story.len().saturating_sub(60)..].join("\n"),
+        broken.unwrap_or_default()
+    )
 }
 
 fn run_with(seed: u64, fault: Option<Fault>, broker: &mut Broker) -> Result<(), String> {
@@ -81,7 +85,9 @@ fn run_with(seed: u64, fault: Option<Fault>, broker: &mut Broker) -> Result<(), 
         broker.passes(&mut dice, calm);
         let at = dice.below(members.len());
         let m = &mut members[at];
-        let outcome = m.drive(broker, &mut dice).and_then(|()| if dice.one_in(2) { m.live(broker, &mut dice, calm) } else { Ok(()) });
+        let outcome = m
+            .drive(broker, &mut dice)
+            .and_then(|()| if dice.one_in(2) { m.live(broker, &mut dice, calm) } else { Ok(()) });
         outcome.map_err(|e| format!("seed {seed}, step {step}: {e}\n{m:?}"))?;
         if m.is_gone() {
             members.remove(at);

@@ -35,7 +35,16 @@ fn answer(code: Code, base_offset: i64, n: usize) -> Answer {
         open: Open::default(),
     };
     let end = base_offset + n as i64;
-    Answer { code, high: end, last_stable: end, low: 0, node: 1, leader_epoch: 0, nearer: -1, fetched }
+    Answer {
+        code,
+        high: end,
+        last_stable: end,
+        low: 0,
+        node: 1,
+        leader_epoch: 0,
+        nearer: -1,
+        fetched,
+    }
 }
 fn poll(s: &mut State, max: usize, cfg: &ConsumerConfig) -> Vec<(i64, usize)> {
     poll_until(s, max, Done::Given, cfg)
@@ -45,7 +54,11 @@ fn poll_until(s: &mut State, max: usize, done: Done, cfg: &ConsumerConfig) -> Ve
     let Some(Item::Load(mut l)) = s.pop() else { return Vec::new() };
     l.read();
     s.give(l, max, done, cfg, || 0, &mut out);
-    out.iter().filter_map(|e| if let Event::Records(r) = e { Some((r.first_offset(), r.len())) } else { None }).collect()
+    out.iter()
+        .filter_map(|e| {
+            if let Event::Records(r) = e { Some((r.first_offset(), r.len())) } else { None }
+        })
+        .collect()
 }
 
 #[test]
@@ -69,7 +82,10 @@ fn what_was_fetched_before_a_seek_or_a_new_assignment_is_dropped() {
     s.fetched(&tp(), 0, answer(Code::NO_ERROR, 0, 3), &cfg, 0);
     s.seek(&tp(), 1).expect("assigned");
     assert!(s.queue.is_empty() && s.queue.bytes == 0);
-    assert!(!s.fetched(&tp(), 3, answer(Code::NO_ERROR, 3, 3), &cfg, 0).wake, "an answer to the request of before the seek");
+    assert!(
+        !s.fetched(&tp(), 3, answer(Code::NO_ERROR, 3, 3), &cfg, 0).wake,
+        "an answer to the request of before the seek"
+    );
     s.fetched(&tp(), 1, answer(Code::NO_ERROR, 1, 3), &cfg, 0);
     s.assign(&[]);
     assert!(s.pop().is_none());
@@ -105,11 +121,19 @@ fn a_paused_partition_gives_nothing_and_goes_on_where_it_was() {
 
 #[test]
 fn out_of_range_follows_the_reset_policy() {
-    for (policy, place) in [("earliest", Place::Find(Start::Earliest)), ("latest", Place::Find(Start::Latest)), ("error", Place::Nowhere)] {
+    for (policy, place) in [
+        ("earliest", Place::Find(Start::Earliest)),
+        ("latest", Place::Find(Start::Latest)),
+        ("error", Place::Nowhere),
+    ] {
         let (mut s, cfg) = (State::default(), cfg(&[("auto.offset.reset", policy)]));
         s.assign(&[tp().at(50)]);
         s.fetched(&tp(), 50, answer(Code::OFFSET_OUT_OF_RANGE, 50, 0), &cfg, 0);
-        assert_eq!((s.cursors[&tp()].place, s.queue.items.len()), (place, usize::from(policy == "error")), "{policy}");
+        assert_eq!(
+            (s.cursors[&tp()].place, s.queue.items.len()),
+            (place, usize::from(policy == "error")),
+            "{policy}"
+        );
     }
 }
 
@@ -138,7 +162,10 @@ fn the_end_is_told_with_the_last_records() {
 fn errors_wait_and_ask_for_new_metadata() {
     let (mut s, cfg) = (State::default(), cfg(&[("fetch.error.backoff.ms", "300")]));
     s.assign(&[tp().at(5)]);
-    assert_eq!(s.fetched(&tp(), 5, answer(Code::NOT_LEADER_FOR_PARTITION, 5, 0), &cfg, 1000), Todo { refresh_metadata: true, ..Todo::default() });
+    assert_eq!(
+        s.fetched(&tp(), 5, answer(Code::NOT_LEADER_FOR_PARTITION, 5, 0), &cfg, 1000),
+        Todo { refresh_metadata: true, ..Todo::default() }
+    );
     assert_eq!(s.next_retry(1000), Some(1300));
     s.seek(&tp(), 5).expect("assigned");
     assert!(s.fetched(&tp(), 5, answer(Code::TOPIC_AUTHORIZATION_FAILED, 5, 0), &cfg, 1000).wake);
@@ -154,7 +181,10 @@ fn a_damaged_batch_is_an_error_and_asked_for_again() {
     a.fetched.records = bytes.into();
     s.fetched(&tp(), 0, a, &cfg, 0);
     assert_eq!(poll(&mut s, 9, &cfg), []);
-    assert_eq!((s.cursors[&tp()].place, s.next_retry(0)), (Place::At(0), Some(cfg.fetch_error_backoff_ms)));
+    assert_eq!(
+        (s.cursors[&tp()].place, s.next_retry(0)),
+        (Place::At(0), Some(cfg.fetch_error_backoff_ms))
+    );
 }
 
 /// Once the error went with the poll that met it, and when that poll had room for a part of the
@@ -171,7 +201,10 @@ fn damage_behind_records_that_are_given_one_by_one_is_told_and_not_passed_over()
     assert_eq!(poll(&mut s, 1, &cfg), [(0, 1)]);
     assert_eq!(poll(&mut s, 1, &cfg), [(1, 1)]);
     assert_eq!(s.cursors[&tp()].position, 2);
-    assert_eq!((s.cursors[&tp()].place, s.next_retry(0)), (Place::At(2), Some(cfg.fetch_error_backoff_ms)));
+    assert_eq!(
+        (s.cursors[&tp()].place, s.next_retry(0)),
+        (Place::At(2), Some(cfg.fetch_error_backoff_ms))
+    );
     assert_eq!(s.uncommitted()[0].offset, 2);
 }
 
@@ -183,12 +216,16 @@ fn offsets_that_go_back_are_an_error_and_asked_for_after_a_pause() {
     a.fetched.offset = 50;
     assert!(s.fetched(&tp(), 50, a, &cfg, 0).wake);
     assert!(matches!(s.pop(), Some(Item::Error(e)) if e.code == Code::BAD_MSG));
-    assert_eq!((s.cursors[&tp()].place, s.next_retry(0)), (Place::At(50), Some(cfg.fetch_error_backoff_ms)));
+    assert_eq!(
+        (s.cursors[&tp()].place, s.next_retry(0)),
+        (Place::At(50), Some(cfg.fetch_error_backoff_ms))
+    );
     assert_eq!(s.halted(), [tp().at(OFFSET_INVALID)]);
     // Within one answer too.
     s.assign(&[tp().at(0)]);
     let mut a = answer(Code::NO_ERROR, 10, 4);
-    a.fetched.records = [&a.fetched.records[..], &answer(Code::NO_ERROR, 0, 4).fetched.records].concat().into();
+    a.fetched.records =
+        [&a.fetched.records[..], &answer(Code::NO_ERROR, 0, 4).fetched.records].concat().into();
     assert!(s.fetched(&tp(), 0, a, &cfg, 0).wake);
     assert!(matches!(s.pop(), Some(Item::Error(_))));
     assert_eq!(s.cursors[&tp()].place, Place::At(0));
@@ -208,7 +245,8 @@ fn damage_on_the_brokers_disk_is_told_once_and_asked_for_ever_more_seldom() {
         now = next;
     }
     assert_eq!(pauses, [500, 1_000, 2_000, 4_000, 8_000, 16_000, 30_000, 30_000, 30_000]);
-    assert!(matches!(s.pop(), Some(Item::Error(e)) if e.code == Code::BAD_MSG && e.message().contains("offset 5 of t [0]")));
+    let Some(Item::Error(e)) = s.pop() else { panic!("no error waits") };
+    assert!(e.code == Code::BAD_MSG && e.message().contains("offset 5 of t [0]"));
     assert!(s.pop().is_none());
     assert_eq!(s.halted(), [tp().at(OFFSET_INVALID)]);
     // The disk was repaired.
@@ -259,7 +297,13 @@ fn damaged_records_are_told_once_and_a_seek_goes_past_them() {
 
 fn cache_of(id: u8) -> MetadataCache {
     let partitions = vec![PartitionInfo { leader: 1, leader_epoch: 0 }];
-    let topic = TopicInfo { name: "t".into(), id: TopicId([id; 16]), error: Code::NO_ERROR, partitions, told_ms: 0 };
+    let topic = TopicInfo {
+        name: "t".into(),
+        id: TopicId([id; 16]),
+        error: Code::NO_ERROR,
+        partitions,
+        told_ms: 0,
+    };
     let mut cache = MetadataCache::default();
     cache.topics.insert("t".into(), Arc::new(topic));
     cache
@@ -275,7 +319,10 @@ fn a_topic_made_anew_is_read_from_its_beginning() {
     assert_eq!(poll(&mut s, 2, &cfg), [(5, 2)]);
     assert!(s.wants(1, &cache_of(2), &cfg, 0).is_empty());
     assert_eq!((s.lookups(0).len(), s.lookups(0)[0].2), (1, Start::Earliest));
-    assert!(s.uncommitted().is_empty() && s.queue.is_empty(), "what was read of the old one is no place in the new one");
+    assert!(
+        s.uncommitted().is_empty() && s.queue.is_empty(),
+        "what was read of the old one is no place in the new one"
+    );
     let version = s.cursors[&tp()].version;
     s.found(&tp(), version, Place::At(0), None);
     // A broker that is behind still tells the old one: nothing is asked of it, and nothing begins
@@ -309,7 +356,8 @@ fn compressed_batches_are_opened_some_at_a_time() {
     let mut records = Vec::new();
     for base_offset in (0..20).step_by(2) {
         let codec = wellhead_record::Codec::Zstd;
-        let mut b = BatchBuilder::new(BuilderOptions { base_offset, codec, ..BuilderOptions::default() });
+        let mut b =
+            BatchBuilder::new(BuilderOptions { base_offset, codec, ..BuilderOptions::default() });
         for _ in 0..2 {
             b.append(0, None, Some(&value), wellhead_record::NO_HEADERS).expect("room");
         }
@@ -321,7 +369,10 @@ fn compressed_batches_are_opened_some_at_a_time() {
     for offset in 0..20 {
         assert_eq!(poll(&mut s, 1, &cfg), [(offset, 1)]);
         if let Some(Item::Load(l)) = s.queue.items.front() {
-            assert!(l.sets.iter().map(RecordSet::len).sum::<usize>() <= 2, "more than one batch is open at offset {offset}");
+            assert!(
+                l.sets.iter().map(RecordSet::len).sum::<usize>() <= 2,
+                "more than one batch is open at offset {offset}"
+            );
         }
         assert_eq!(s.cursors[&tp()].position, if offset == 19 { 20 } else { offset + 1 });
     }
@@ -388,7 +439,11 @@ fn a_loan_ends_with_what_it_was_of() {
         let loan = lend(&mut s, &cfg).expect("records");
         assert_eq!(loan.take(2), 0..2);
         change(&mut s);
-        assert_eq!((loan.take(1), s.position(&tp()), s.queue.items.len(), s.queue.bytes), (0..0, position, 0, 0), "{what}");
+        assert_eq!(
+            (loan.take(1), s.position(&tp()), s.queue.items.len(), s.queue.bytes),
+            (0..0, position, 0, 0),
+            "{what}"
+        );
     }
 }
 
@@ -417,7 +472,9 @@ fn no_record_is_lost_between_a_reader_and_a_commit() {
         let reader = scope.spawn(|| {
             let mut next = 0;
             while next < RECORDS {
-                let Some(loan) = lend(&mut state.lock(), &cfg) else { panic!("{next} of {RECORDS} came") };
+                let Some(loan) = lend(&mut state.lock(), &cfg) else {
+                    panic!("{next} of {RECORDS} came")
+                };
                 for at in std::iter::from_fn(|| Some(loan.take(1)).filter(|r| !r.is_empty())) {
                     assert_eq!(loan.records().get(at.start).expect("taken").offset, next);
                     next += 1;
@@ -566,7 +623,10 @@ fn a_pause_belongs_to_the_partition() {
             }
         }
         assert_eq!(s.paused(), [tp()], "{way}");
-        assert!(!s.wants(1, &cache_of(0), &cfg, 0).contains_key(&tp()) && !s.fetched(&tp(), 0, answer(Code::NO_ERROR, 0, 3), &cfg, 0).wake);
+        assert!(
+            !s.wants(1, &cache_of(0), &cfg, 0).contains_key(&tp())
+                && !s.fetched(&tp(), 0, answer(Code::NO_ERROR, 0, 3), &cfg, 0).wake
+        );
     }
     s.resume(&[tp()]);
     s.fetched(&tp(), 0, answer(Code::NO_ERROR, 0, 3), &cfg, 0);
@@ -584,7 +644,10 @@ fn a_pause_goes_back_behind_what_was_given_whoever_has_the_rest() {
     let Some(Item::Load(load)) = s.pop() else { panic!("six are left") };
     s.pause(&[tp()]);
     s.resume(&[tp()]);
-    assert_eq!((s.give(load, 9, Done::Given, &cfg, || 0, &mut Vec::new()), s.cursors[&tp()].place), (0, Place::At(4)));
+    assert_eq!(
+        (s.give(load, 9, Done::Given, &cfg, || 0, &mut Vec::new()), s.cursors[&tp()].place),
+        (0, Place::At(4))
+    );
 }
 
 #[test]
@@ -624,8 +687,8 @@ fn what_is_subscribed_to_anew_goes_to_the_group_first() {
     assert_eq!(s.unsubscribed(), [tp(), other]);
 }
 
-/// `unsubscribe()` and `assign()` at once: the group took what the program had just assigned, and it
-/// read nothing, without a word.
+/// `unsubscribe()` and `assign()` at once: the group took what the program had just assigned, and
+/// it read nothing, without a word.
 #[test]
 fn what_is_assigned_after_unsubscribing_stays() {
     for taken_before in [false, true] {
@@ -644,7 +707,10 @@ fn what_is_assigned_after_unsubscribing_stays() {
             s.begin_leaving(Vec::new(), false, 0, &cfg);
         }
         assert_eq!(s.next_step(0, &cfg), Step::Done);
-        assert!(s.cursors[&tp()].flows() && s.cursors[&tp()].place == Place::At(20), "{taken_before}");
+        assert!(
+            s.cursors[&tp()].flows() && s.cursors[&tp()].place == Place::At(20),
+            "{taken_before}"
+        );
     }
 }
 
@@ -673,7 +739,10 @@ fn as_many_as_were_asked_for_are_ready_or_as_many_as_come() {
     a.fetched.offset = 3;
     s.seek(&other, 3).expect("assigned");
     s.fetched(&other, 3, a, &cfg, 0);
-    assert_eq!((s.queue.records, ready(&mut s, 13, &cfg), s.queue.records, ready(&mut s, 12, &cfg)), (15, Ready::No, 12, Ready::Records));
+    assert_eq!(
+        (s.queue.records, ready(&mut s, 13, &cfg), s.queue.records, ready(&mut s, 12, &cfg)),
+        (15, Ready::No, 12, Ready::Records)
+    );
     // No more is fetched of a partition of which this much is there.
     s.fetched(&tp(), 10, answer(Code::NO_ERROR, 10, 10), &cfg, 0);
     assert_eq!(ready(&mut s, 1000, &cfg), Ready::Records);
@@ -704,7 +773,10 @@ fn what_was_not_taken_of_several_loans_comes_again_in_order() {
         loans.extend(s.lend_more(l, 5, &cfg));
     }
     let mut l = s.pop_load();
-    assert!(l.is_none() && loans.iter().map(|l| l.records().first_offset()).eq([0, 10, 20]), "{l:?}");
+    assert!(
+        l.is_none() && loans.iter().map(|l| l.records().first_offset()).eq([0, 10, 20]),
+        "{l:?}"
+    );
     assert_eq!((loans[0].take(9), loans[1].take(0)), (0..5, 0..0));
     s.recall();
     assert_eq!((offsets(&mut s), loans[1].take(1)), (vec![5], 0..0));
@@ -731,7 +803,11 @@ fn a_partition_goes_when_everything_about_it_is_finished() {
     s.commit_begins(&[tp().at(2)]); // By the callback.
     s.give_back(&[tp()]);
     s.rebalance_pending = false;
-    assert_eq!((s.next_step(0, &cfg), s.cursors.len()), (Step::Wait, 1), "its commit has no outcome");
+    assert_eq!(
+        (s.next_step(0, &cfg), s.cursors.len()),
+        (Step::Wait, 1),
+        "its commit has no outcome"
+    );
     s.commit_ends(&[tp().at(2)]);
     assert!(matches!(s.next_step(0, &cfg), Step::Commit(o) if o[0].offset == 3));
     s.committed(&[tp().at(3)]);

@@ -35,7 +35,13 @@ pub(super) struct Outcome {
 }
 
 /// The request's version and frame, and what `decode` needs to read its answer.
-pub(super) fn encode(core: &Core, sender: &Sender, link: &Link, timeout_ms: i32, batches: Vec<(usize, Bytes)>) -> Result<(i16, Vec<Bytes>, Places)> {
+pub(super) fn encode(
+    core: &Core,
+    sender: &Sender,
+    link: &Link,
+    timeout_ms: i32,
+    batches: Vec<(usize, Bytes)>,
+) -> Result<(i16, Vec<Bytes>, Places)> {
     let mut topics: Vec<(Arc<str>, TopicId, Vec<Share>)> = Vec::new();
     for (i, bytes) in batches {
         let acc = sender.accumulator(i);
@@ -52,14 +58,23 @@ pub(super) fn encode(core: &Core, sender: &Sender, link: &Link, timeout_ms: i32,
     let refused = |e: wellhead_wire::EncodeError| Error::new(Code::INVALID_ARG, e.to_string());
     let cluster = &core.cluster;
     let acks = core.cfg.acks;
-    let mut w = ProduceRequestWriter::new(version, cluster.correlation_id(), Some(&cluster.cfg.client_id), None, acks, timeout_ms, topics.len())
-        .map_err(refused)?;
+    let mut w = ProduceRequestWriter::new(
+        version,
+        cluster.correlation_id(),
+        Some(&cluster.cfg.client_id),
+        None,
+        acks,
+        timeout_ms,
+        topics.len(),
+    )
+    .map_err(refused)?;
     let mut places = HashMap::new();
     for (name, id, partitions) in topics {
         w.topic(&name, id, partitions.len()).map_err(refused)?;
         let key = if version >= 13 { Key::Id(id) } else { Key::Name(name) };
         for (i, partition, bytes) in partitions {
-            w.partition(partition, if version < ZSTD_SINCE { without_zstd(bytes)? } else { bytes }).map_err(refused)?;
+            w.partition(partition, if version < ZSTD_SINCE { without_zstd(bytes)? } else { bytes })
+                .map_err(refused)?;
             places.insert((key.clone(), partition), i);
         }
     }
@@ -68,28 +83,42 @@ pub(super) fn encode(core: &Core, sender: &Sender, link: &Link, timeout_ms: i32,
 
 /// Brokers before Kafka 2.1 do not know zstd: what is compressed with it goes to them as lz4.
 fn without_zstd(bytes: Bytes) -> Result<Bytes> {
-    let unreadable = |e: BatchError| Error::new(Code::BAD_COMPRESSION, format!("a batch cannot be encoded for an old broker: {e}"));
+    let unreadable = |e: BatchError| {
+        Error::new(
+            Code::BAD_COMPRESSION,
+            format!("a batch cannot be encoded for an old broker: {e}"),
+        )
+    };
     let batch = BatchRef::parse(&bytes).map_err(unreadable)?;
     if batch.codec() != Codec::Zstd {
         return Ok(bytes);
     }
     // It was made here, where no batch becomes larger.
-    batch.rewritten(Codec::Lz4, wellhead_record::LEVEL_DEFAULT, i32::MAX as usize).map(Bytes::from).map_err(unreadable)
+    batch
+        .rewritten(Codec::Lz4, wellhead_record::LEVEL_DEFAULT, i32::MAX as usize)
+        .map(Bytes::from)
+        .map_err(unreadable)
 }
 
 pub(super) fn decode(link: &Link, bytes: &Bytes, version: i16, places: Places) -> Result<Outcome> {
-    let (_, r) = wellhead_wire::headers::decode_response::<ProduceResponse>(bytes, version).map_err(|e| link.broken("Produce", &e))?;
+    let (_, r) = wellhead_wire::headers::decode_response::<ProduceResponse>(bytes, version)
+        .map_err(|e| link.broken("Produce", &e))?;
     link.throttled(ProduceRequest::API_KEY, version, r.throttle_ms());
     let mut out = Outcome::default();
     for t in r.responses {
-        let key = if version >= 13 { Key::Id(t.topic_id) } else { Key::Name(t.name.as_str().into()) };
+        let key =
+            if version >= 13 { Key::Id(t.topic_id) } else { Key::Name(t.name.as_str().into()) };
         for p in t.partition_responses {
             let Some(&i) = places.get(&(key.clone(), p.index)) else { continue };
             if p.current_leader.leader_id >= 0 {
                 out.leaders.push((i, p.current_leader.leader_id, p.current_leader.leader_epoch));
             }
-            let answer =
-                Answer { code: Code(p.error_code), message: p.error_message, base_offset: p.base_offset, log_append_time_ms: p.log_append_time_ms };
+            let answer = Answer {
+                code: Code(p.error_code),
+                message: p.error_message,
+                base_offset: p.base_offset,
+                log_append_time_ms: p.log_append_time_ms,
+            };
             out.answers.insert(i, answer);
         }
     }
@@ -104,17 +133,33 @@ mod tests {
     #[test]
     fn an_old_broker_gets_no_zstd() {
         let encode = |codec| {
-            let mut b = BatchBuilder::new(BuilderOptions { codec, producer_id: 5, producer_epoch: 1, base_sequence: 9, ..Default::default() });
+            let mut b = BatchBuilder::new(BuilderOptions {
+                codec,
+                producer_id: 5,
+                producer_epoch: 1,
+                base_sequence: 9,
+                ..Default::default()
+            });
             for ms in 0..3 {
                 b.append(ms, None, Some(b"value"), NO_HEADERS).expect("a small record");
             }
             Bytes::from(b.finish().expect("a batch"))
         };
-        let (gzip, new) = (encode(Codec::Gzip), without_zstd(encode(Codec::Zstd)).expect("a batch"));
+        let (gzip, new) =
+            (encode(Codec::Gzip), without_zstd(encode(Codec::Zstd)).expect("a batch"));
         assert_eq!(without_zstd(gzip.clone()).expect("a batch"), gzip);
         let b = BatchRef::parse(&new).expect("a batch");
         b.verify_crc().expect("its own sum");
-        assert_eq!((b.codec(), b.producer_id(), b.producer_epoch(), b.base_sequence(), b.record_count()), (Codec::Lz4, 5, 1, 9, 3));
-        assert_eq!(b.records(&mut Vec::new(), 1000).expect("records").map(|r| r.expect("a record").timestamp).collect::<Vec<_>>(), [0, 1, 2]);
+        assert_eq!(
+            (b.codec(), b.producer_id(), b.producer_epoch(), b.base_sequence(), b.record_count()),
+            (Codec::Lz4, 5, 1, 9, 3)
+        );
+        assert_eq!(
+            b.records(&mut Vec::new(), 1000)
+                .expect("records")
+                .map(|r| r.expect("a record").timestamp)
+                .collect::<Vec<_>>(),
+            [0, 1, 2]
+        );
     }
 }

@@ -12,7 +12,8 @@ use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 use wellhead_base::{Code, Error, Result, TopicId};
 
-/// How often a producer that has no address looks for its topics, for whom nothing changes any more.
+/// How often a producer that has no address looks for its topics, for whom nothing changes any
+/// more.
 const WITHOUT_ADDRESS_US: i64 = 3_600_000_000;
 /// Topics in one metadata request.
 const METADATA_TOPICS_MAX: usize = 1000;
@@ -36,15 +37,23 @@ impl Driver {
         self.stale.insert(name.clone());
         self.ask_not_before_us = self.ask_not_before_us.min(now);
         // One that was deleted keeps its accumulators, which its next records go to.
-        let tracked = || Tracked { topic, id: TopicId::ZERO, accumulators: Vec::new(), gone_since_us: None, given_up: false };
+        let tracked = || Tracked {
+            topic,
+            id: TopicId::ZERO,
+            accumulators: Vec::new(),
+            gone_since_us: None,
+            given_up: false,
+        };
         self.topics.entry(name).or_insert_with(tracked);
     }
 
     /// When the first record was sent of those without a report.
     pub(super) fn oldest_us(&self) -> Option<i64> {
-        let waiting = self.unknown.iter().filter_map(|name| match &*self.topics.get(name)?.topic.state.read() {
-            State::Unknown { waiting, .. } => waiting.first().map(|w| w.since_us),
-            State::Known(_) => None,
+        let waiting = self.unknown.iter().filter_map(|name| {
+            match &*self.topics.get(name)?.topic.state.read() {
+                State::Unknown { waiting, .. } => waiting.first().map(|w| w.since_us),
+                State::Known(_) => None,
+            }
         });
         waiting.chain(self.sender.oldest_us()).min()
     }
@@ -109,7 +118,8 @@ impl Driver {
         }
         if !self.stale.is_empty() && !self.asking {
             if now >= self.ask_not_before_us {
-                let names: Vec<Arc<str>> = self.stale.iter().take(METADATA_TOPICS_MAX).cloned().collect();
+                let names: Vec<Arc<str>> =
+                    self.stale.iter().take(METADATA_TOPICS_MAX).cloned().collect();
                 for n in &names {
                     self.stale.remove(n);
                 }
@@ -117,7 +127,14 @@ impl Driver {
                 let cluster = self.core.cluster.clone();
                 self.tasks.spawn(async move {
                     let list: Vec<&str> = names.iter().map(|n| &**n).collect();
-                    let r = cluster.metadata_once(Some(&list), cluster.cfg.questions_create, cluster.cfg.request_timeout).await.map(drop);
+                    let r = cluster
+                        .metadata_once(
+                            Some(&list),
+                            cluster.cfg.questions_create,
+                            cluster.cfg.request_timeout,
+                        )
+                        .await
+                        .map(drop);
                     Done::Metadata(names, r)
                 });
             } else {
@@ -130,7 +147,8 @@ impl Driver {
     pub(super) fn on_metadata(&mut self, now: i64, asked: &[Arc<str>], outcome: Result<()>) {
         self.asking = false;
         let fast = self.core.cluster.cfg.metadata_fast.as_micros() as i64;
-        self.ask_not_before_us = now + if self.core.cluster.cfg.bootstrap.is_empty() { WITHOUT_ADDRESS_US } else { fast };
+        self.ask_not_before_us = now
+            + if self.core.cluster.cfg.bootstrap.is_empty() { WITHOUT_ADDRESS_US } else { fast };
         if let Err(e) = outcome {
             self.ask_failures += 1;
             if self.ask_failures == 1 {
@@ -178,7 +196,8 @@ impl Driver {
         let shrunk = info.partitions.len() < before;
         if tracked.accumulators.len() != before || shrunk || self.unknown.contains(name) {
             let parts = tracked.accumulators[..info.partitions.len()].to_vec();
-            let (begun, lost) = tracked.topic.learn(parts, &self.core.placing(), self.core.cluster.clock.wall_ms());
+            let (begun, lost) =
+                tracked.topic.learn(parts, &self.core.placing(), self.core.cluster.clock.wall_ms());
             for i in begun {
                 self.sender.on_wake(now, i);
             }
@@ -200,7 +219,10 @@ impl Driver {
                 None
             } else if code == Code::UNKNOWN_TOPIC_OR_PART || passing {
                 // The broker's own word: programs compare with it.
-                Some(Error::new(Code::UNKNOWN_TOPIC_OR_PART, format!("topic \"{name}\" does not exist")))
+                Some(Error::new(
+                    Code::UNKNOWN_TOPIC_OR_PART,
+                    format!("topic \"{name}\" does not exist"),
+                ))
             } else {
                 Some(Error::new(code, format!("topic \"{name}\": {}", code.description())))
             }
@@ -229,7 +251,8 @@ impl Driver {
         }
         self.lose(name, lost, now);
         if given_up {
-            // The next record for it asks again: under the lock above its sender sees that nobody does.
+            // The next record for it asks again: under the lock above its sender sees that nobody
+            // does.
             self.unknown.remove(name);
         } else {
             self.stale.insert(name.clone());
@@ -257,7 +280,8 @@ mod tests {
 
     #[test]
     fn a_topic_that_was_given_up_is_not_waited_for_as_long_again() {
-        let all = [(30_000_000, false), (30_000_000, true), (5, true), (0, true)].map(|(us, given_up)| patience(us, given_up));
+        let all = [(30_000_000, false), (30_000_000, true), (5, true), (0, true)]
+            .map(|(us, given_up)| patience(us, given_up));
         assert_eq!(all, [30_000_000, 1_000_000, 5, 0]);
     }
 }

@@ -1,4 +1,5 @@
-//! What an answer means for a batch: it is written, cut, sent again, numbered anew, or refused. Pure.
+//! What an answer means for a batch: it is written, cut, sent again, numbered anew, or refused.
+//! Pure.
 
 use super::{Answer, Effect, InFlight, Partition, Request, RequestMax, Sender, report};
 use crate::producer::Persisted;
@@ -13,7 +14,13 @@ const RENEWALS_MAX: u32 = 3;
 
 impl Sender {
     /// The answers to a request; a partition that is missing is taken for one without an answer.
-    pub fn on_answers(&mut self, now_us: i64, node: i32, request: u64, mut answers: HashMap<usize, Answer>) -> Vec<Effect> {
+    pub fn on_answers(
+        &mut self,
+        now_us: i64,
+        node: i32,
+        request: u64,
+        mut answers: HashMap<usize, Answer>,
+    ) -> Vec<Effect> {
         let mut out = Vec::new();
         for i in self.end_request(node, request).parts {
             let answer = answers.remove(&i).unwrap_or(Answer {
@@ -27,13 +34,22 @@ impl Sender {
         out
     }
     /// The request ended without an answer; whether it was served is not known.
-    pub fn on_broken(&mut self, now_us: i64, node: i32, request: u64, error: &Error) -> Vec<Effect> {
+    pub fn on_broken(
+        &mut self,
+        now_us: i64,
+        node: i32,
+        request: u64,
+        error: &Error,
+    ) -> Vec<Effect> {
         let mut out = Vec::new();
         // Only the codes that leave doubt do: whatever ended it, the request was on its way.
         let code = if leaves_doubt(error.code) { error.code } else { Code::TRANSPORT };
         let ended = self.end_request(node, request);
         let request_max = &mut self.sinks.entry(node).or_default().request_max;
-        if *request_max == RequestMax::Unknown && ended.bytes >= SUSPECT_BYTES && code != Code::TIMED_OUT {
+        if *request_max == RequestMax::Unknown
+            && ended.bytes >= SUSPECT_BYTES
+            && code != Code::TIMED_OUT
+        {
             *request_max = RequestMax::Asked;
             out.push(Effect::WantRequestMax(node));
         }
@@ -42,13 +58,20 @@ impl Sender {
             _ => None,
         };
         for i in ended.parts {
-            let answer = |code, message| Answer { code, message: Some(message), base_offset: -1, log_append_time_ms: -1 };
+            let answer = |code, message| Answer {
+                code,
+                message: Some(message),
+                base_offset: -1,
+                log_append_time_ms: -1,
+            };
             let f = self.parts[i].in_flight.iter_mut().find(|f| f.request == request);
             let answer = match (too_large, f.and_then(|f| f.batch.as_mut())) {
                 (Some(max), Some(batch)) if batch.size() > max => {
                     // The broker has read no attempt of it.
                     batch.ambiguous = false;
-                    let why = format!("the broker reads no request larger than its socket.request.max.bytes={max}");
+                    let why = format!(
+                        "the broker reads no request larger than its socket.request.max.bytes={max}"
+                    );
                     answer(Code::MSG_SIZE_TOO_LARGE, why)
                 }
                 _ => answer(code, error.message().to_owned()),
@@ -62,7 +85,14 @@ impl Sender {
         self.sinks.get_mut(&node).and_then(|s| s.requests.remove(&request)).unwrap_or_default()
     }
 
-    pub(super) fn on_answer(&mut self, now_us: i64, i: usize, request: u64, answer: Answer, out: &mut Vec<Effect>) {
+    pub(super) fn on_answer(
+        &mut self,
+        now_us: i64,
+        i: usize,
+        request: u64,
+        answer: Answer,
+        out: &mut Vec<Effect>,
+    ) {
         let idempotent = self.idempotent;
         let p = &mut self.parts[i];
         let Some(at) = p.in_flight.iter().position(|f| f.request == request) else { return };
@@ -82,8 +112,13 @@ impl Sender {
             }
             _ => None,
         };
-        let sequence_lost =
-            idempotent && matches!(code, Code::OUT_OF_ORDER_SEQUENCE_NUMBER | Code::UNKNOWN_PRODUCER_ID | Code::INVALID_PRODUCER_EPOCH);
+        let sequence_lost = idempotent
+            && matches!(
+                code,
+                Code::OUT_OF_ORDER_SEQUENCE_NUMBER
+                    | Code::UNKNOWN_PRODUCER_ID
+                    | Code::INVALID_PRODUCER_EPOCH
+            );
         if code.is_ok() || (idempotent && code == Code::DUPLICATE_SEQUENCE_NUMBER) {
             let batch = p.take_in_flight(at);
             p.failures = 0;
@@ -100,15 +135,25 @@ impl Sender {
             && (code == Code::OUT_OF_ORDER_SEQUENCE_NUMBER || !batch.ambiguous)
             && batch.renewals < RENEWALS_MAX
         {
-            tracing::debug!(topic = %p.acc.topic, partition = p.acc.partition, %code, "beginning anew under another producer id");
+            tracing::debug!(
+                topic = %p.acc.topic,
+                partition = p.acc.partition,
+                %code,
+                "beginning anew under another producer id"
+            );
             batch.renewals += 1;
             batch.ambiguous = false;
             p.in_flight[at].retry = true;
             p.renew = true;
-        } else if (code.retriable() || leaves_doubt(code)) && !sequence_lost && batch.attempts <= self.cfg.retries {
+        } else if (code.retriable() || leaves_doubt(code))
+            && !sequence_lost
+            && batch.attempts <= self.cfg.retries
+        {
             batch.ambiguous |= leaves_doubt(code);
-            // What else was under way fails for the same reason, and who refuses it is perhaps known to have been replaced.
-            let told = p.in_flight.iter().any(|f| f.retry) || p.in_flight[at].leader_epoch < p.leader_epoch;
+            // What else was under way fails for the same reason, and who refuses it is perhaps
+            // known to have been replaced.
+            let told = p.in_flight.iter().any(|f| f.retry)
+                || p.in_flight[at].leader_epoch < p.leader_epoch;
             p.in_flight[at].retry = true;
             if !told {
                 p.failures += 1;
@@ -118,9 +163,13 @@ impl Sender {
         } else {
             let batch = p.take_in_flight(at);
             let error = refusal(&answer, &p.acc.topic, bytes);
-            let persisted = if leaves_doubt(code) { Persisted::Possibly } else { batch.persisted() };
+            let persisted =
+                if leaves_doubt(code) { Persisted::Possibly } else { batch.persisted() };
             if self.cfg.gapless && idempotent {
-                let why = format!("{}: a record failed and its successors would leave a gap", error.message());
+                let why = format!(
+                    "{}: a record failed and its successors would leave a gap",
+                    error.message()
+                );
                 self.fatal = Some(Error::fatal(Code::GAPLESS_GUARANTEE, why));
             }
             out.push(report(&p.acc, batch, now_us, Err((error, persisted))));
@@ -128,7 +177,8 @@ impl Sender {
         self.settle(i);
     }
 
-    /// Once all answers of a stalled partition are in, what is to be sent again goes to the front, in its old order.
+    /// Once all answers of a stalled partition are in, what is to be sent again goes to the front,
+    /// in its old order.
     fn settle(&mut self, i: usize) {
         let p = &mut self.parts[i];
         if p.stalled() && p.in_flight.iter().all(|f| f.retry || f.batch.is_none()) {
@@ -151,7 +201,10 @@ impl Partition {
         let InFlight { request, sent_us, leader_epoch, .. } = self.in_flight[at];
         self.in_flight.remove(at);
         for (k, part) in parts.into_iter().enumerate() {
-            self.in_flight.insert(at + k, InFlight { request, batch: Some(part), retry: true, sent_us, leader_epoch });
+            self.in_flight.insert(
+                at + k,
+                InFlight { request, batch: Some(part), retry: true, sent_us, leader_epoch },
+            );
         }
     }
 }
@@ -160,8 +213,13 @@ impl Partition {
 fn refusal(answer: &Answer, topic: &str, bytes: usize) -> Error {
     let code = answer.code;
     match (limit_of_size(code), answer.message.as_deref().filter(|m| !m.is_empty())) {
-        (Some(_), Some(said)) => Error::new(code, format!("a record of {bytes} bytes is too large for {topic}: {said}")),
-        (Some(limit), None) => Error::new(code, format!("a record of {bytes} bytes is larger than {limit} of {topic} allows")),
+        (Some(_), Some(said)) => {
+            Error::new(code, format!("a record of {bytes} bytes is too large for {topic}: {said}"))
+        }
+        (Some(limit), None) => Error::new(
+            code,
+            format!("a record of {bytes} bytes is larger than {limit} of {topic} allows"),
+        ),
         (None, Some(said)) => Error::new(code, said),
         (None, None) => Error::code(code),
     }

@@ -31,9 +31,17 @@ impl Sender {
                 let Some(batch) = batch else { break };
                 let persisted = batch.persisted();
                 if self.cfg.gapless && self.idempotent && batch.sequence.is_some() {
-                    self.fatal = Some(Error::fatal(Code::GAPLESS_GUARANTEE, "a record timed out and its successors would leave a gap"));
+                    self.fatal = Some(Error::fatal(
+                        Code::GAPLESS_GUARANTEE,
+                        "a record timed out and its successors would leave a gap",
+                    ));
                 }
-                out.push(report(&p.acc, batch, now_us, Err((Error::code(Code::MSG_TIMED_OUT), persisted))));
+                out.push(report(
+                    &p.acc,
+                    batch,
+                    now_us,
+                    Err((Error::code(Code::MSG_TIMED_OUT), persisted)),
+                ));
                 p.tell();
             }
         }
@@ -46,7 +54,13 @@ impl Sender {
         }
     }
     /// Fails what is not in flight of one partition.
-    pub fn fail_partition(&mut self, now_us: i64, index: usize, error: &Error, out: &mut Vec<Effect>) {
+    pub fn fail_partition(
+        &mut self,
+        now_us: i64,
+        index: usize,
+        error: &Error,
+        out: &mut Vec<Effect>,
+    ) {
         self.quiet = None;
         let p = &mut self.parts[index];
         while let Some(batch) = p.retry.pop_front().or_else(|| p.acc.queue.lock().take()) {
@@ -63,7 +77,12 @@ impl Sender {
                 if let Some(batch) = f.batch.take() {
                     // Its number may or may not be taken: those after it begin anew.
                     p.renew |= self.idempotent;
-                    out.push(report(&p.acc, batch, now_us, Err((error.clone(), Persisted::Possibly))));
+                    out.push(report(
+                        &p.acc,
+                        batch,
+                        now_us,
+                        Err((error.clone(), Persisted::Possibly)),
+                    ));
                 }
             }
             // Those whose answer already came will get no other.

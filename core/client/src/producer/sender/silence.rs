@@ -2,9 +2,9 @@
 //! sent to it stays open until `request.timeout.ms`, while another broker may lead its partitions
 //! long since. Pure.
 //!
-//! After a silence others are asked who leads. Only where they name a newer leader is the old one not
-//! waited for any more; its batches count as those of a lost connection then, and go to the new one.
-//! Who is merely slow keeps its partitions, and is waited for as long as before.
+//! After a silence others are asked who leads. Only where they name a newer leader is the old one
+//! not waited for any more; its batches count as those of a lost connection then, and go to the new
+//! one. Who is merely slow keeps its partitions, and is waited for as long as before.
 
 use super::{Answer, Effect, Sender, Sink};
 use crate::cluster::SILENCE;
@@ -23,7 +23,8 @@ impl Sink {
 }
 
 impl Sender {
-    /// When to look for silence again: there are requests without an answer, or a connection is being made.
+    /// When to look for silence again: there are requests without an answer, or a connection is
+    /// being made.
     pub(super) fn next_look(&self) -> Option<i64> {
         self.sinks.values().filter_map(Sink::silent_at).min()
     }
@@ -39,8 +40,10 @@ impl Sender {
             sink.looked_us = now_us;
             out.push(Effect::Silent(*node));
             let open = sink.requests.values().filter(|r| late(r.sent_us)).flat_map(|r| &r.parts);
-            let waiting = self.active.iter().filter(|i| connecting && self.parts[**i].leader == *node);
-            let mut topics: Vec<&Arc<str>> = open.chain(waiting).map(|i| &self.parts[*i].acc.topic).collect();
+            let waiting =
+                self.active.iter().filter(|i| connecting && self.parts[**i].leader == *node);
+            let mut topics: Vec<&Arc<str>> =
+                open.chain(waiting).map(|i| &self.parts[*i].acc.topic).collect();
             topics.sort_unstable();
             topics.dedup();
             out.extend(topics.into_iter().cloned().map(Effect::Refresh));
@@ -48,7 +51,10 @@ impl Sender {
         let replaced = |i: &usize| {
             let p = &self.parts[*i];
             let elsewhere = p.leader >= 0 && p.leader != p.in_flight_node;
-            elsewhere && p.in_flight.front().is_some_and(|f| late(f.sent_us) && f.leader_epoch < p.leader_epoch)
+            elsewhere
+                && p.in_flight
+                    .front()
+                    .is_some_and(|f| late(f.sent_us) && f.leader_epoch < p.leader_epoch)
         };
         let given_up: Vec<usize> = self.active.iter().copied().filter(replaced).collect();
         for i in given_up {
@@ -60,13 +66,21 @@ impl Sender {
     fn give_up(&mut self, now_us: i64, i: usize, out: &mut Vec<Effect>) {
         let p = &self.parts[i];
         tracing::info!(
-            topic = %p.acc.topic, partition = p.acc.partition, silent = p.in_flight_node, leader = p.leader, batches = p.in_flight.len(),
-            "another broker leads the partition, and the one before does not answer: its batches are sent again"
+            topic = %p.acc.topic, partition = p.acc.partition, silent = p.in_flight_node,
+            leader = p.leader, batches = p.in_flight.len(),
+            "another broker leads the partition, and the one before does not answer: its batches \
+             are sent again"
         );
         let open: Vec<u64> = p.in_flight.iter().filter(|f| !f.retry).map(|f| f.request).collect();
         for request in open {
-            let message = Some("the broker did not answer, and another one leads the partition".into());
-            let answer = Answer { code: Code::NETWORK_EXCEPTION, message, base_offset: -1, log_append_time_ms: -1 };
+            let message =
+                Some("the broker did not answer, and another one leads the partition".into());
+            let answer = Answer {
+                code: Code::NETWORK_EXCEPTION,
+                message,
+                base_offset: -1,
+                log_append_time_ms: -1,
+            };
             self.on_answer(now_us, i, request, answer, out);
         }
         // It is known where to.

@@ -1,4 +1,5 @@
-//! The sender by script: batches in, errors injected, the order and the numbers of what goes out. No runtime.
+//! The sender by script: batches in, errors injected, the order and the numbers of what goes out.
+//! No runtime.
 
 use super::*;
 use crate::config::Config;
@@ -15,7 +16,8 @@ struct Rig {
     now: i64,
     next_token: u64,
     reports: Vec<DeliveryReport>,
-    /// Requests not yet answered: number, node and per batch (partition, producer id, base sequence, first token by value).
+    /// Requests not yet answered: number, node and per batch (partition, producer id, base
+    /// sequence, first token by value).
     out: VecDeque<(u64, i32, Vec<Sent>)>,
     others: Vec<String>,
 }
@@ -29,7 +31,12 @@ struct Sent {
 
 impl Rig {
     fn new(pairs: &[(&str, &str)], partitions: usize) -> Rig {
-        let mut all = vec![("batch.num.messages", "1"), ("linger.ms", "0"), ("retry.backoff.ms", "10"), ("message.timeout.ms", "1000")];
+        let mut all = vec![
+            ("batch.num.messages", "1"),
+            ("linger.ms", "0"),
+            ("retry.backoff.ms", "10"),
+            ("message.timeout.ms", "1000"),
+        ];
         all.extend_from_slice(pairs);
         let cfg = Config::read(all.iter().copied()).unwrap().producer().unwrap();
         let limits = BatchLimits {
@@ -55,12 +62,21 @@ impl Rig {
         sender.on_up(2);
         if sender.idempotent {
             sender.on_ids(100, 0);
-            // The brokers have had records of this producer; `a_first_batch_goes_alone` is about the time before.
+            // The brokers have had records of this producer; `a_first_batch_goes_alone` is about
+            // the time before.
             for p in &mut sender.parts {
                 (p.ids, p.known) = (sender.ids, true);
             }
         }
-        Rig { sender, limits, now: 0, next_token: 0, reports: Vec::new(), out: VecDeque::new(), others: Vec::new() }
+        Rig {
+            sender,
+            limits,
+            now: 0,
+            next_token: 0,
+            reports: Vec::new(),
+            out: VecDeque::new(),
+            others: Vec::new(),
+        }
     }
     fn append(&mut self, partition: usize, n: usize) {
         for _ in 0..n {
@@ -69,7 +85,14 @@ impl Rig {
             let value = token.to_be_bytes();
             let r = ProducerRecord { token, ..ProducerRecord::to("t").value(&value) };
             let now = self.now;
-            if self.sender.accumulator(partition).queue.lock().append(&self.limits, &r, 50, 1, || now).unwrap() {
+            if self
+                .sender
+                .accumulator(partition)
+                .queue
+                .lock()
+                .append(&self.limits, &r, 50, 1, || now)
+                .unwrap()
+            {
                 self.sender.on_wake(now, partition);
             }
         }
@@ -82,9 +105,15 @@ impl Rig {
                         let b = BatchRef::parse(&bytes).unwrap();
                         b.verify_crc().unwrap();
                         let mut scratch = Vec::new();
-                        let values =
-                            b.records(&mut scratch, 1 << 20).unwrap().map(|r| u64::from_be_bytes(r.unwrap().value.unwrap().try_into().unwrap()));
-                        Sent { partition, producer_id: b.producer_id(), sequence: b.base_sequence(), values: values.collect() }
+                        let values = b.records(&mut scratch, 1 << 20).unwrap().map(|r| {
+                            u64::from_be_bytes(r.unwrap().value.unwrap().try_into().unwrap())
+                        });
+                        Sent {
+                            partition,
+                            producer_id: b.producer_id(),
+                            sequence: b.base_sequence(),
+                            values: values.collect(),
+                        }
                     });
                     self.out.push_back((request, node, sent.collect()));
                 }
@@ -101,7 +130,9 @@ impl Rig {
     /// Answers the oldest request, the same for all its partitions.
     fn answer(&mut self, code: Code) -> Vec<Sent> {
         let (request, node, sent) = self.out.pop_front().expect("a request is under way");
-        let a = |s: &Sent| (s.partition, Answer { code, message: None, base_offset: 7, log_append_time_ms: -1 });
+        let a = |s: &Sent| {
+            (s.partition, Answer { code, message: None, base_offset: 7, log_append_time_ms: -1 })
+        };
         let effects = self.sender.on_answers(self.now, node, request, sent.iter().map(a).collect());
         self.take(effects);
         sent
@@ -147,7 +178,8 @@ fn five_are_in_flight_and_a_failed_one_is_sent_again_with_all_after_it() {
     assert!(r.reports.iter().all(|x| x.error.is_none()));
 }
 
-/// A leader that stopped in order refused five requests, and the producer paused as for five failures: 0.8 s.
+/// A leader that stopped in order refused five requests, and the producer paused as for five
+/// failures: 0.8 s.
 #[test]
 fn what_an_earlier_leader_refuses_goes_to_the_new_one_at_once() {
     let mut r = Rig::new(&[], 1);
@@ -174,8 +206,9 @@ fn what_an_earlier_leader_refuses_goes_to_the_new_one_at_once() {
     assert_eq!(r.sequences(), [0; 0]);
 }
 
-/// Apache Kafka refused the first batch of a topic that was just made (it did not lead the partition yet), took the second, which was
-/// on its way, as the producer's first, and the first came behind it: 20,000 records out of order.
+/// Apache Kafka refused the first batch of a topic that was just made (it did not lead the
+/// partition yet), took the second, which was on its way, as the producer's first, and the first
+/// came behind it: 20,000 records out of order.
 #[test]
 fn a_first_batch_goes_alone() {
     let mut r = Rig::new(&[], 1);
@@ -199,7 +232,11 @@ fn a_first_batch_goes_alone() {
     assert_eq!(r.sequences(), [0]);
     r.answer(Code::NO_ERROR);
     r.poll();
-    assert_eq!((r.sequences(), r.out[0].2[0].producer_id), (vec![1], 200), "what was sent before goes one by one");
+    assert_eq!(
+        (r.sequences(), r.out[0].2[0].producer_id),
+        (vec![1], 200),
+        "what was sent before goes one by one"
+    );
 }
 
 #[test]
@@ -212,7 +249,9 @@ fn a_broken_connection_resends_everything_in_order_and_a_duplicate_is_a_success(
     }
     r.now += 10_000;
     r.poll();
-    for (i, code) in [Code::DUPLICATE_SEQUENCE_NUMBER, Code::NO_ERROR, Code::NO_ERROR].into_iter().enumerate() {
+    for (i, code) in
+        [Code::DUPLICATE_SEQUENCE_NUMBER, Code::NO_ERROR, Code::NO_ERROR].into_iter().enumerate()
+    {
         assert_eq!(r.sequences(), [i as i32]);
         r.answer(code);
         r.poll();
@@ -238,7 +277,11 @@ fn a_lost_place_at_the_head_begins_anew_under_a_new_id_for_this_partition_alone(
     r.sender.on_ids(200, 0);
     r.append(1, 1);
     r.poll();
-    let sent: Vec<(usize, i64, i32)> = r.out.iter().flat_map(|q| q.2.iter().map(|s| (s.partition, s.producer_id, s.sequence))).collect();
+    let sent: Vec<(usize, i64, i32)> = r
+        .out
+        .iter()
+        .flat_map(|q| q.2.iter().map(|s| (s.partition, s.producer_id, s.sequence)))
+        .collect();
     assert_eq!(sent, [(0, 200, 0), (1, 100, 1)]);
     r.answer(Code::NO_ERROR);
     r.poll();
@@ -255,7 +298,10 @@ fn an_id_unknown_after_an_attempt_without_an_answer_is_not_written_twice() {
     r.poll();
     r.answer(Code::UNKNOWN_PRODUCER_ID);
     let e = &r.reports[0];
-    assert_eq!((e.error.as_ref().unwrap().code, e.persisted), (Code::UNKNOWN_PRODUCER_ID, Persisted::Possibly));
+    assert_eq!(
+        (e.error.as_ref().unwrap().code, e.persisted),
+        (Code::UNKNOWN_PRODUCER_ID, Persisted::Possibly)
+    );
     assert!(r.out.is_empty());
 }
 
@@ -296,7 +342,8 @@ fn a_refused_batch_fails_alone_and_its_successors_are_delivered() {
     r.poll();
     assert_eq!(r.sequences(), [1]);
     r.answer(Code::NO_ERROR);
-    let codes: Vec<Code> = r.reports.iter().map(|x| x.error.as_ref().map_or(Code::NO_ERROR, |e| e.code)).collect();
+    let codes: Vec<Code> =
+        r.reports.iter().map(|x| x.error.as_ref().map_or(Code::NO_ERROR, |e| e.code)).collect();
     assert_eq!(codes, [Code::MSG_SIZE_TOO_LARGE, Code::NO_ERROR, Code::NO_ERROR]);
 }
 
@@ -322,7 +369,10 @@ fn linger_is_kept_unless_flushing_and_one_request_takes_one_batch_of_each_partit
     }
     assert_eq!(r.poll(), Some(20_000), "the second batches linger");
     assert_eq!(r.out.len(), 1);
-    assert_eq!(r.out[0].2.iter().map(|s| (s.partition, s.values.len())).collect::<Vec<_>>(), [(0, 10), (1, 10), (2, 10)]);
+    assert_eq!(
+        r.out[0].2.iter().map(|s| (s.partition, s.values.len())).collect::<Vec<_>>(),
+        [(0, 10), (1, 10), (2, 10)]
+    );
     let (effects, _) = r.sender.poll(r.now, true);
     r.take(effects);
     assert_eq!(r.out[1].2.iter().map(|s| s.values.len()).collect::<Vec<_>>(), [5, 5, 5]);
@@ -348,8 +398,8 @@ fn purged_in_flight_is_reported_once_and_its_answer_finds_nobody() {
     assert_eq!(r.sequences(), [0]);
 }
 
-/// A broker's partition: appends in sequence, knows the last five, sometimes fails. Whatever it does, every record ends up in the log
-/// once and in order, or is reported as failed.
+/// A broker's partition: appends in sequence, knows the last five, sometimes fails. Whatever it
+/// does, every record ends up in the log once and in order, or is reported as failed.
 #[test]
 fn random_faults_never_reorder_or_duplicate() {
     for seed in 0..400 {
@@ -381,7 +431,8 @@ fn random_faults_never_reorder_or_duplicate() {
                 continue;
             }
             if rng.below(12) == 0 {
-                // The connection breaks: what is under way may or may not have been appended, in order.
+                // The connection breaks: what is under way may or may not have been appended, in
+                // order.
                 let reach = rng.below(r.out.len() as u64 + 1) as usize;
                 for q in r.out.iter().take(reach).cloned().collect::<Vec<_>>() {
                     apply(&mut log, &mut known, &q.2[0], &mut rng, records_max, true);
@@ -400,7 +451,14 @@ fn random_faults_never_reorder_or_duplicate() {
         assert!(r.reports.iter().all(|x| x.error.is_none()), "seed {seed}");
     }
 
-    fn apply(log: &mut Vec<u64>, known: &mut HashMap<i64, VecDeque<(i32, usize)>>, s: &Sent, rng: &mut Rng, records_max: usize, quiet: bool) -> Code {
+    fn apply(
+        log: &mut Vec<u64>,
+        known: &mut HashMap<i64, VecDeque<(i32, usize)>>,
+        s: &Sent,
+        rng: &mut Rng,
+        records_max: usize,
+        quiet: bool,
+    ) -> Code {
         if s.values.len() > records_max {
             return Code::MSG_SIZE_TOO_LARGE;
         }
@@ -441,11 +499,25 @@ fn small_batches_of_many_partitions_share_a_request() {
 /// A request has its bound all the same: batches of 1 MB share it by eight.
 #[test]
 fn large_batches_fill_a_request() {
-    let mut r = Rig::new(&[("batch.num.messages", "100000"), ("batch.size", "1000000"), ("message.max.bytes", "2000000")], 20);
+    let mut r = Rig::new(
+        &[
+            ("batch.num.messages", "100000"),
+            ("batch.size", "1000000"),
+            ("message.max.bytes", "2000000"),
+        ],
+        20,
+    );
     let value = vec![b'x'; 990_000];
     for i in 0..20 {
         let record = ProducerRecord { token: 0, ..ProducerRecord::to("t").value(&value) };
-        assert!(r.sender.accumulator(i).queue.lock().append(&r.limits, &record, 990_050, 1, || 0).unwrap());
+        assert!(
+            r.sender
+                .accumulator(i)
+                .queue
+                .lock()
+                .append(&r.limits, &record, 990_050, 1, || 0)
+                .unwrap()
+        );
         r.sender.on_wake(0, i);
     }
     let (effects, _) = r.sender.poll(0, false);
@@ -460,12 +532,22 @@ fn large_batches_fill_a_request() {
     assert!(sizes.iter().all(|s| *s <= REQUEST_BYTES) && sizes.len() == 3, "{sizes:?}");
 }
 
-/// What comes between two polls is known to the next one, which then need not look at every partition.
+/// What comes between two polls is known to the next one, which then need not look at every
+/// partition.
 #[test]
 fn a_batch_begun_later_neither_hides_nor_hurries_the_others() {
     let mut r = Rig::new(&[("linger.ms", "5")], 3);
     let sent = |effects: &[Effect]| -> Vec<usize> {
-        effects.iter().flat_map(|e| if let Effect::Send { batches, .. } = e { batches.iter().map(|b| b.0).collect() } else { vec![] }).collect()
+        effects
+            .iter()
+            .flat_map(|e| {
+                if let Effect::Send { batches, .. } = e {
+                    batches.iter().map(|b| b.0).collect()
+                } else {
+                    vec![]
+                }
+            })
+            .collect()
     };
     r.append(0, 1);
     assert_eq!(r.sender.poll(0, false).1, Some(5_000));
@@ -488,7 +570,8 @@ fn a_batch_begun_later_neither_hides_nor_hurries_the_others() {
     assert_eq!(sent(&r.sender.poll(0, false).0), [0]);
 }
 
-/// A hundred lines of 1 kB for a topic that takes 10 kB at a time: none arrived, as they were sent as one.
+/// A hundred lines of 1 kB for a topic that takes 10 kB at a time: none arrived, as they were sent
+/// as one.
 #[test]
 fn a_batch_that_is_too_large_is_cut_and_keeps_its_numbers() {
     for codec in ["none", "lz4"] {
@@ -513,7 +596,9 @@ fn a_batch_that_is_too_large_is_cut_and_keeps_its_numbers() {
         assert_eq!(log, (0..200).collect::<Vec<_>>(), "{codec}");
         let tokens: Vec<u64> = r.reports.iter().flat_map(|x| x.tokens.clone()).collect();
         assert_eq!(tokens, log);
-        assert!(r.reports.iter().all(|x| x.error.is_none() && x.tokens.len() == x.timestamps.len()));
+        assert!(
+            r.reports.iter().all(|x| x.error.is_none() && x.tokens.len() == x.timestamps.len())
+        );
         assert!(!r.others.contains(&"WantIds".to_owned()), "nothing begins anew");
         // Nor does a further batch become so large.
         r.append(0, 100);
@@ -534,14 +619,21 @@ fn parts_of_a_batch_without_an_answer_may_be_in_the_log_when_they_time_out() {
     r.answer(Code::MSG_SIZE_TOO_LARGE);
     r.now += 1_000_000;
     r.poll();
-    let told: Vec<_> = r.reports.iter().map(|x| (x.error.as_ref().unwrap().code, x.persisted)).collect();
+    let told: Vec<_> =
+        r.reports.iter().map(|x| (x.error.as_ref().unwrap().code, x.persisted)).collect();
     assert_eq!(told, [(Code::MSG_TIMED_OUT, Persisted::Possibly); 2]);
 }
 
 /// The queue's bound gets back what its records were counted with.
 #[test]
 fn parts_give_back_what_the_whole_was_counted_with() {
-    let limits = BatchLimits { bytes: 1 << 20, records: 100, record_bytes: 1 << 20, codec: wellhead_record::Codec::None, level: 0 };
+    let limits = BatchLimits {
+        bytes: 1 << 20,
+        records: 100,
+        record_bytes: 1 << 20,
+        codec: wellhead_record::Codec::None,
+        level: 0,
+    };
     let mut q = Queue::default();
     for n in 0..7 {
         let value = vec![b'x'; 10 * n];
@@ -551,7 +643,10 @@ fn parts_give_back_what_the_whole_was_counted_with() {
     whole.encode(Some(Sequence { producer_id: 1, producer_epoch: 0, base: i32::MAX - 1 })).unwrap();
     let (parts, bytes_max) = whole.split(limits.codec, limits.level, 60).unwrap();
     assert_eq!(bytes_max, 60);
-    assert_eq!(parts.iter().map(|p| p.queued_bytes).sum::<usize>(), (0..7).map(|n| 100 + n).sum::<usize>());
+    assert_eq!(
+        parts.iter().map(|p| p.queued_bytes).sum::<usize>(),
+        (0..7).map(|n| 100 + n).sum::<usize>()
+    );
     assert_eq!(parts.iter().map(Batch::records).collect::<Vec<_>>(), [3, 1, 1, 1, 1]);
     let numbers: Vec<i32> = parts.iter().map(|p| p.sequence.unwrap().base).collect();
     assert_eq!(numbers, [i32::MAX - 1, 1, 2, 3, 4], "numbers begin again behind the largest");
@@ -559,32 +654,50 @@ fn parts_give_back_what_the_whole_was_counted_with() {
 
 #[test]
 fn a_record_that_is_too_large_alone_is_told_with_its_limit() {
-    for (code, limit) in [(Code::MSG_SIZE_TOO_LARGE, "max.message.bytes"), (Code::RECORD_LIST_TOO_LARGE, "segment.bytes")] {
+    for (code, limit) in [
+        (Code::MSG_SIZE_TOO_LARGE, "max.message.bytes"),
+        (Code::RECORD_LIST_TOO_LARGE, "segment.bytes"),
+    ] {
         let mut r = Rig::new(&[], 1);
         r.append(0, 1);
         r.poll();
         r.answer(code);
         let e = r.reports[0].error.clone().unwrap();
-        assert!(e.code == code && e.message().contains(limit) && e.message().contains("bytes is larger"), "{e:?}");
+        assert!(
+            e.code == code
+                && e.message().contains(limit)
+                && e.message().contains("bytes is larger"),
+            "{e:?}"
+        );
     }
 }
 
-/// A broker closes the connection that brings more than it reads, and says nothing: a record of 120 MB was
-/// sent again each second for five minutes.
+/// A broker closes the connection that brings more than it reads, and says nothing: a record of 120
+/// MB was sent again each second for five minutes.
 #[test]
 fn what_no_request_can_carry_is_told_once_the_broker_said_how_much_it_reads() {
     let large = |r: &mut Rig, bytes: usize| {
         let value = vec![b'x'; bytes];
-        let record = ProducerRecord { token: r.next_token, ..ProducerRecord::to("t").value(&value) };
+        let record =
+            ProducerRecord { token: r.next_token, ..ProducerRecord::to("t").value(&value) };
         r.next_token += 1;
         r.sender.accumulator(0).queue.lock().append(&r.limits, &record, bytes, 1, || 0).unwrap();
         r.sender.on_wake(0, 0);
     };
     let sizes = |effects: &[Effect]| -> Vec<(u64, usize)> {
-        let size = |e: &Effect| if let Effect::Send { request, batches, .. } = e { Some((*request, batches[0].1.len())) } else { None };
+        let size = |e: &Effect| {
+            if let Effect::Send { request, batches, .. } = e {
+                Some((*request, batches[0].1.len()))
+            } else {
+                None
+            }
+        };
         effects.iter().filter_map(size).collect()
     };
-    let mut r = Rig::new(&[("batch.num.messages", "2"), ("message.max.bytes", "1000000"), ("batch.size", "1000000")], 1);
+    let mut r = Rig::new(
+        &[("batch.num.messages", "2"), ("message.max.bytes", "1000000"), ("batch.size", "1000000")],
+        1,
+    );
     large(&mut r, 60_000);
     large(&mut r, 60_000);
     large(&mut r, 200_000);
@@ -597,7 +710,12 @@ fn what_no_request_can_carry_is_told_once_the_broker_said_how_much_it_reads() {
             let ends = if bytes > 100_000 {
                 r.sender.on_broken(r.now, 1, request, &Error::code(Code::TRANSPORT))
             } else {
-                let ok = Answer { code: Code::NO_ERROR, message: None, base_offset: 0, log_append_time_ms: -1 };
+                let ok = Answer {
+                    code: Code::NO_ERROR,
+                    message: None,
+                    base_offset: 0,
+                    log_append_time_ms: -1,
+                };
                 delivered.push(bytes);
                 r.sender.on_answers(r.now, 1, request, HashMap::from([(0, ok)]))
             };
@@ -610,15 +728,24 @@ fn what_no_request_can_carry_is_told_once_the_broker_said_how_much_it_reads() {
         effects.retain(|e| !matches!(e, Effect::Send { .. }));
         r.take(effects);
     }
-    assert_eq!((asked, delivered.len()), (1, 2), "the two that are too large together go one by one");
-    let failed: Vec<_> = r.reports.iter().filter_map(|x| x.error.as_ref().map(|e| (x.tokens.clone(), e.clone()))).collect();
+    assert_eq!(
+        (asked, delivered.len()),
+        (1, 2),
+        "the two that are too large together go one by one"
+    );
+    let failed: Vec<_> = r
+        .reports
+        .iter()
+        .filter_map(|x| x.error.as_ref().map(|e| (x.tokens.clone(), e.clone())))
+        .collect();
     assert_eq!(failed.len(), 1, "{failed:?}");
     let (tokens, e) = &failed[0];
     assert_eq!((tokens.as_slice(), e.code), (&[2][..], Code::MSG_SIZE_TOO_LARGE));
     assert!(e.message().contains("socket.request.max.bytes=100000"), "{e:?}");
 }
 
-/// A quota was exceeded: the broker reads nothing before its time is over, and another one is not kept waiting.
+/// A quota was exceeded: the broker reads nothing before its time is over, and another one is not
+/// kept waiting.
 #[test]
 fn a_muted_broker_gets_no_request_until_its_time_is_over() {
     let mut r = Rig::new(&[], 2);
@@ -669,15 +796,29 @@ fn a_silent_leader_is_left_when_another_one_is_named_and_order_is_kept() {
     r.poll();
     let mut again = Vec::new();
     while let Some((_, node, _)) = r.out.front() {
-        assert_eq!((*node, r.out.len() == 1 || again.len() > 4), (2, true), "one at a time: the new leader may have any of them");
+        assert_eq!(
+            (*node, r.out.len() == 1 || again.len() > 4),
+            (2, true),
+            "one at a time: the new leader may have any of them"
+        );
         again.extend(r.answer(Code::NO_ERROR).iter().map(|s| s.sequence));
         r.poll();
     }
     assert_eq!(again, [0, 1, 2, 3, 4, 5, 6]);
     // It was only stopped, and says what it would have said.
     for (request, node, sent) in lost {
-        let answer = Answer { code: Code::NOT_LEADER_FOR_PARTITION, message: None, base_offset: -1, log_append_time_ms: -1 };
-        let effects = r.sender.on_answers(r.now, node, request, sent.iter().map(|s| (s.partition, answer.clone())).collect());
+        let answer = Answer {
+            code: Code::NOT_LEADER_FOR_PARTITION,
+            message: None,
+            base_offset: -1,
+            log_append_time_ms: -1,
+        };
+        let effects = r.sender.on_answers(
+            r.now,
+            node,
+            request,
+            sent.iter().map(|s| (s.partition, answer.clone())).collect(),
+        );
         r.take(effects);
     }
     r.poll();

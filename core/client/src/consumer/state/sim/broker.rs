@@ -39,7 +39,13 @@ impl Broker {
         let mut cache = MetadataCache::default();
         for (name, n) in [("t", 2), ("u", 1)] {
             let partitions = (0..n).map(|_| PartitionInfo { leader: 1, leader_epoch: 0 }).collect();
-            let topic = TopicInfo { name: name.into(), id: TopicId([n; 16]), error: Code::NO_ERROR, partitions, told_ms: 0 };
+            let topic = TopicInfo {
+                name: name.into(),
+                id: TopicId([n; 16]),
+                error: Code::NO_ERROR,
+                partitions,
+                told_ms: 0,
+            };
             cache.topics.insert(name.into(), Arc::new(topic));
         }
         Self {
@@ -67,7 +73,12 @@ impl Broker {
             let tp = dice.below(3);
             self.log.values_mut().nth(tp).expect("three").extend([false, false]);
         }
-        let dead: Vec<usize> = self.seats.iter().filter(|(_, s)| self.now_ms - s.heard_ms > SESSION_MS).map(|(id, _)| *id).collect();
+        let dead: Vec<usize> = self
+            .seats
+            .iter()
+            .filter(|(_, s)| self.now_ms - s.heard_ms > SESSION_MS)
+            .map(|(id, _)| *id)
+            .collect();
         for id in dead {
             self.leave(id);
         }
@@ -80,7 +91,10 @@ impl Broker {
         self.log.values().all(|l| l.iter().all(|d| *d))
     }
     pub fn missing(&self) -> Vec<(TopicPartition, usize)> {
-        self.log.iter().filter_map(|(tp, l)| l.iter().position(|d| !d).map(|at| (tp.clone(), at))).collect()
+        self.log
+            .iter()
+            .filter_map(|(tp, l)| l.iter().position(|d| !d).map(|at| (tp.clone(), at)))
+            .collect()
     }
     /// A program is done with the records up to `end`, from `first` on.
     pub fn is_done(&mut self, tp: &TopicPartition, first: i64, end: i64) {
@@ -96,7 +110,10 @@ impl Broker {
     }
     pub fn join(&mut self, id: usize, topics: Vec<&'static str>, owns: BTreeSet<TopicPartition>) {
         self.unsettle();
-        self.seats.insert(id, Seat { topics, joined: true, owns, gets: BTreeSet::new(), heard_ms: self.now_ms });
+        self.seats.insert(
+            id,
+            Seat { topics, joined: true, owns, gets: BTreeSet::new(), heard_ms: self.now_ms },
+        );
         self.settle();
     }
     pub fn leave(&mut self, id: usize) {
@@ -120,13 +137,20 @@ impl Broker {
         self.settled = true;
         let mut shares: BTreeMap<usize, BTreeSet<TopicPartition>> = BTreeMap::new();
         for (i, tp) in partitions().into_iter().enumerate() {
-            let wanted: Vec<usize> = self.seats.iter().filter(|(_, s)| s.topics.contains(&&*tp.topic)).map(|(id, _)| *id).collect();
+            let wanted: Vec<usize> = self
+                .seats
+                .iter()
+                .filter(|(_, s)| s.topics.contains(&&*tp.topic))
+                .map(|(id, _)| *id)
+                .collect();
             if wanted.is_empty() {
                 continue;
             }
             let to = wanted[i % wanted.len()];
             // Who has it must give it back before another gets it.
-            if !self.cooperative || self.seats.iter().all(|(id, s)| *id == to || !s.owns.contains(&tp)) {
+            if !self.cooperative
+                || self.seats.iter().all(|(id, s)| *id == to || !s.owns.contains(&tp))
+            {
                 shares.entry(to).or_default().insert(tp);
             }
         }
@@ -137,13 +161,20 @@ impl Broker {
 
     /// Whether the commit is taken. It is wrong if nobody has done what it passes, or if another
     /// member reads there.
-    pub fn commit(&mut self, id: usize, generation: i32, offsets: &[TopicPartitionOffset]) -> Result<bool, String> {
+    pub fn commit(
+        &mut self,
+        id: usize,
+        generation: i32,
+        offsets: &[TopicPartitionOffset],
+    ) -> Result<bool, String> {
         if generation != self.generation || !self.seats.contains_key(&id) {
             return Ok(false);
         }
         for o in offsets {
             let (tp, end) = (o.tp(), o.offset);
-            if self.settled && self.seats.iter().any(|(other, s)| *other != id && s.gets.contains(&tp)) {
+            if self.settled
+                && self.seats.iter().any(|(other, s)| *other != id && s.gets.contains(&tp))
+            {
                 return Err(format!("{id} commits {end} of {tp}, which another member reads"));
             }
             let from = self.committed.get(&tp).copied().unwrap_or(0);

@@ -109,16 +109,39 @@ pub struct Member {
 
 impl fmt::Debug for Member {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "member {}: {:?}, {:?}, {:?}, {:?}, ", self.id, self.reads, self.commits, self.on_revoke, self.phase)?;
-        write!(f, "topics {:?}, owns {:?}, paused {:?}, hand {:?}, due {:?}, ", self.topics, self.owns, self.paused, self.hand, self.due)?;
-        self.s.cursors.iter().try_for_each(|(tp, c)| write!(f, "\n    {tp} {:?} next {} stored {:?} flows {}", c.place, c.next, c.stored, c.flows()))
+        write!(
+            f,
+            "member {}: {:?}, {:?}, {:?}, {:?}, ",
+            self.id, self.reads, self.commits, self.on_revoke, self.phase
+        )?;
+        write!(
+            f,
+            "topics {:?}, owns {:?}, paused {:?}, hand {:?}, due {:?}, ",
+            self.topics, self.owns, self.paused, self.hand, self.due
+        )?;
+        self.s.cursors.iter().try_for_each(|(tp, c)| {
+            write!(
+                f,
+                "\n    {tp} {:?} next {} stored {:?} flows {}",
+                c.place,
+                c.next,
+                c.stored,
+                c.flows()
+            )
+        })
     }
 }
 
 impl Member {
     pub fn new(id: usize, fault: Option<Fault>, broker: &Broker, dice: &mut Dice) -> Self {
         let reads = dice.pick(&[Reads::Poll, Reads::Loan, Reads::Consume, Reads::Batches]);
-        let commits = dice.pick(&[Commits::Auto, Commits::Auto, Commits::Store, Commits::Sync, Commits::Each]);
+        let commits = dice.pick(&[
+            Commits::Auto,
+            Commits::Auto,
+            Commits::Store,
+            Commits::Sync,
+            Commits::Each,
+        ]);
         let on_revoke = dice.pick(&[OnRevoke::Silent, OnRevoke::Default, OnRevoke::GivesBack]);
         let cfg = config(commits);
         let mut s = State::new(&cfg, broker.now_ms);
@@ -180,8 +203,11 @@ impl Member {
     }
 
     pub(super) fn deliver(&mut self, broker: &mut Broker) -> Outcome {
-        let Some(Commit { mut offsets, ticket, .. }) = self.outbox.pop_front() else { return Ok(()) };
-        let taken = self.s.may_commit(ticket) && broker.commit(self.id, self.generation, &offsets)?;
+        let Some(Commit { mut offsets, ticket, .. }) = self.outbox.pop_front() else {
+            return Ok(());
+        };
+        let taken =
+            self.s.may_commit(ticket) && broker.commit(self.id, self.generation, &offsets)?;
         broker.note(|| format!("{} commits {:?}: {taken}", self.id, ends(&offsets)));
         if !taken {
             for o in &mut offsets {
@@ -200,8 +226,12 @@ impl Member {
         for (tp, version, start) in self.s.lookups(broker.now_ms) {
             let committed = broker.committed.get(&tp).copied();
             match (start, committed) {
-                (Start::Committed, Some(o)) => self.s.found(&tp, version, Place::At(o), Some((o, -1))),
-                (Start::Committed, None) => self.s.found(&tp, version, Place::Find(Start::Earliest), None),
+                (Start::Committed, Some(o)) => {
+                    self.s.found(&tp, version, Place::At(o), Some((o, -1)));
+                }
+                (Start::Committed, None) => {
+                    self.s.found(&tp, version, Place::Find(Start::Earliest), None);
+                }
                 _ => self.s.found(&tp, version, Place::At(0), None),
             }
         }
@@ -213,7 +243,10 @@ impl Member {
             if first + n <= want.offset {
                 continue;
             }
-            let mut b = BatchBuilder::new(BuilderOptions { base_offset: first, ..BuilderOptions::default() });
+            let mut b = BatchBuilder::new(BuilderOptions {
+                base_offset: first,
+                ..BuilderOptions::default()
+            });
             for _ in 0..n {
                 b.append(0, None, None, wellhead_record::NO_HEADERS).expect("a small record");
             }
@@ -226,8 +259,16 @@ impl Member {
                 check_crcs: false,
                 open: Open::default(),
             };
-            let answer =
-                Answer { code: Code::NO_ERROR, high: end, last_stable: end, low: 0, node: 1, leader_epoch: want.leader_epoch, nearer: -1, fetched };
+            let answer = Answer {
+                code: Code::NO_ERROR,
+                high: end,
+                last_stable: end,
+                low: 0,
+                node: 1,
+                leader_epoch: want.leader_epoch,
+                nearer: -1,
+                fetched,
+            };
             self.s.fetched(&tp, want.offset, answer, &self.cfg, broker.now_ms);
         }
     }
@@ -247,8 +288,12 @@ impl Member {
                     self.takes_all(false, After::Stop, broker);
                 }
             }
-            Phase::Out if !seated && !self.s.cursors.is_empty() => self.takes_all(true, After::Join, broker),
-            Phase::Out if broker.cooperative => self.takes(self.s.unsubscribed(), false, After::Join, broker),
+            Phase::Out if !seated && !self.s.cursors.is_empty() => {
+                self.takes_all(true, After::Join, broker);
+            }
+            Phase::Out if broker.cooperative => {
+                self.takes(self.s.unsubscribed(), false, After::Join, broker);
+            }
             Phase::Out => self.takes_all(false, After::Join, broker),
             Phase::Leaving(after) => {
                 if !seated {
@@ -281,12 +326,18 @@ impl Member {
                 self.generation = broker.generation;
                 let gets = broker.hears(self.id).expect("seated").gets.clone();
                 let has: BTreeSet<TopicPartition> = self.s.assignment().into_iter().collect();
-                let gone: BTreeSet<_> = has.union(&self.claims).filter(|tp| !gets.contains(tp)).cloned().collect();
+                let gone: BTreeSet<_> =
+                    has.union(&self.claims).filter(|tp| !gets.contains(tp)).cloned().collect();
                 let new: Vec<_> = gets.difference(&has).cloned().collect();
                 if gone.is_empty() {
                     self.is_given(&new, false, broker);
                 } else {
-                    self.takes(gone.intersection(&has).cloned().collect(), false, After::Give(new), broker);
+                    self.takes(
+                        gone.intersection(&has).cloned().collect(),
+                        false,
+                        After::Give(new),
+                        broker,
+                    );
                 }
             }
             Phase::Given { until_ms, again } => {
@@ -302,7 +353,11 @@ impl Member {
                 self.takes_all(true, After::Stop, broker);
             }
             Phase::Stable if self.topics.is_empty() => self.takes_all(false, After::Stop, broker),
-            Phase::Stable if broker.settled && self.generation == broker.generation && self.version == self.s.subscription.version => {
+            Phase::Stable
+                if broker.settled
+                    && self.generation == broker.generation
+                    && self.version == self.s.subscription.version =>
+            {
                 self.phase = Phase::Stable;
             }
             Phase::Stable => {}
@@ -311,10 +366,20 @@ impl Member {
     }
 
     fn takes_all(&mut self, lost: bool, after: After, broker: &mut Broker) {
-        let all = if self.topics.is_empty() && !lost { self.s.unsubscribed() } else { self.s.assignment() };
+        let all = if self.topics.is_empty() && !lost {
+            self.s.unsubscribed()
+        } else {
+            self.s.assignment()
+        };
         self.takes(all, lost, after, broker);
     }
-    fn takes(&mut self, partitions: Vec<TopicPartition>, lost: bool, after: After, broker: &mut Broker) {
+    fn takes(
+        &mut self,
+        partitions: Vec<TopicPartition>,
+        lost: bool,
+        after: After,
+        broker: &mut Broker,
+    ) {
         if !lost && self.on_revoke == OnRevoke::Silent && self.reads == Reads::Consume {
             // Nobody asks the program: what it has counts as done, as in librdkafka.
             for (tp, first, end) in self.hand.iter().filter(|(tp, ..)| partitions.contains(tp)) {
@@ -322,7 +387,9 @@ impl Member {
             }
         }
         // It works on, and owes no commit of these.
-        let (void, hand) = std::mem::take(&mut self.hand).into_iter().partition(|(tp, ..)| partitions.contains(tp));
+        let (void, hand) = std::mem::take(&mut self.hand)
+            .into_iter()
+            .partition(|(tp, ..)| partitions.contains(tp));
         self.hand = hand;
         self.void.extend::<Vec<_>>(void);
         for tp in &partitions {
@@ -332,7 +399,9 @@ impl Member {
                 self.due.remove(tp);
             }
         }
-        broker.note(|| format!("{} is to give back {partitions:?}, lost {lost}, then {after:?}", self.id));
+        broker.note(|| {
+            format!("{} is to give back {partitions:?}, lost {lost}, then {after:?}", self.id)
+        });
         self.s.begin_leaving(partitions, lost, broker.now_ms, &self.cfg);
         self.phase = Phase::Leaving(after);
     }
@@ -352,7 +421,9 @@ impl Member {
     }
     pub(super) fn keeps_word(&mut self, broker: &Broker, still: &[TopicPartition]) -> Outcome {
         for (tp, due) in std::mem::take(&mut self.due) {
-            if still.contains(&tp) || self.outbox.iter().any(|c| c.offsets.iter().any(|o| o.tp() == tp)) {
+            if still.contains(&tp)
+                || self.outbox.iter().any(|c| c.offsets.iter().any(|o| o.tp() == tp))
+            {
                 self.due.insert(tp, due);
             } else if broker.committed.get(&tp).copied().unwrap_or(0) < due {
                 return Err(format!("{tp} went in order, and its commit of {due} is lost"));
@@ -362,11 +433,15 @@ impl Member {
     }
 
     fn is_given(&mut self, partitions: &[TopicPartition], again: bool, broker: &mut Broker) {
-        broker.note(|| format!("{} is given {partitions:?} in generation {}", self.id, self.generation));
+        broker.note(|| {
+            format!("{} is given {partitions:?} in generation {}", self.id, self.generation)
+        });
         if self.s.offer(partitions, broker.cooperative) {
-            self.phase = Phase::Given { until_ms: broker.now_ms + self.cfg.max_poll_interval_ms, again };
+            self.phase =
+                Phase::Given { until_ms: broker.now_ms + self.cfg.max_poll_interval_ms, again };
         } else {
-            self.owns.extend(partitions.iter().filter(|tp| self.s.cursors.contains_key(*tp)).cloned());
+            self.owns
+                .extend(partitions.iter().filter(|tp| self.s.cursors.contains_key(*tp)).cloned());
             self.phase = if again { Phase::Out } else { Phase::Stable };
         }
     }

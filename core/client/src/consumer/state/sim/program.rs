@@ -132,7 +132,8 @@ impl Member {
                 if self.sends() || !self.owns.iter().all(|tp| self.topics.contains(&&*tp.topic)) {
                     return Ok(());
                 }
-                let all: Vec<_> = self.s.assignment().iter().map(|tp| tp.at(OFFSET_INVALID)).collect();
+                let all: Vec<_> =
+                    self.s.assignment().iter().map(|tp| tp.at(OFFSET_INVALID)).collect();
                 self.s.assign(&all);
                 let left = self.s.answered();
                 self.send(left, false);
@@ -160,7 +161,12 @@ impl Member {
         if let Some(loan) = &self.loan {
             let (records, at) = (loan.records().clone(), loan.take(1));
             if let Some(r) = records.get(at.start).filter(|_| !at.is_empty()) {
-                return self.gets(broker, &TopicPartition::new(records.topic.clone(), records.partition), r.offset, r.offset + 1);
+                return self.gets(
+                    broker,
+                    &TopicPartition::new(records.topic.clone(), records.partition),
+                    r.offset,
+                    r.offset + 1,
+                );
             }
             self.loan = None;
         }
@@ -215,14 +221,20 @@ impl Member {
                 None => break,
                 Some(Item::Load(mut load)) => {
                     load.read();
-                    given += self.s.give(load, max - given, done, &self.cfg, || broker.now_ms, &mut out);
+                    given +=
+                        self.s.give(load, max - given, done, &self.cfg, || broker.now_ms, &mut out);
                 }
                 Some(other) => return Err(format!("{:?} is news", event_of(other))),
             }
         }
         for e in out {
             let Event::Records(r) = e else { return Err(format!("{e:?} among records")) };
-            self.gets(broker, &TopicPartition::new(r.topic.clone(), r.partition), r.first_offset(), r.last_offset() + 1)?;
+            self.gets(
+                broker,
+                &TopicPartition::new(r.topic.clone(), r.partition),
+                r.first_offset(),
+                r.last_offset() + 1,
+            )?;
         }
         Ok(())
     }
@@ -238,7 +250,11 @@ impl Member {
             () => "",
         };
         if !wrong.is_empty() {
-            return Err(format!("{} gets {first} of {tp} though {wrong} ({:?})", self.id, self.next.get(tp)));
+            return Err(format!(
+                "{} gets {first} of {tp} though {wrong} ({:?})",
+                self.id,
+                self.next.get(tp)
+            ));
         }
         self.next.insert(tp.clone(), end);
         self.hand.push((tp.clone(), first, end));
@@ -256,17 +272,24 @@ impl Member {
         match e {
             Event::Assign(offers) => {
                 if broker.cooperative {
-                    let new: Vec<_> = offers.iter().filter(|o| !self.s.cursors.contains_key(&o.tp())).cloned().collect();
+                    let new: Vec<_> = offers
+                        .iter()
+                        .filter(|o| !self.s.cursors.contains_key(&o.tp()))
+                        .cloned()
+                        .collect();
                     self.s.add(&new).map_err(|e| e.to_string())?;
                 } else {
                     self.s.assign(&offers);
                 }
                 let has = self.s.assignment();
-                self.owns.extend(offers.iter().map(TopicPartitionOffset::tp).filter(|tp| has.contains(tp)));
+                self.owns.extend(
+                    offers.iter().map(TopicPartitionOffset::tp).filter(|tp| has.contains(tp)),
+                );
             }
             Event::Revoke { partitions, .. } => {
                 if self.on_revoke == OnRevoke::GivesBack {
-                    let partitions: Vec<_> = partitions.iter().map(TopicPartitionOffset::tp).collect();
+                    let partitions: Vec<_> =
+                        partitions.iter().map(TopicPartitionOffset::tp).collect();
                     self.s.check_assigned(&partitions).map_err(|e| e.to_string())?;
                     self.s.give_back(&partitions);
                 }

@@ -6,7 +6,8 @@ use crate::consumer::state::Doubt;
 /// A cache in which broker `leader` leads, of two brokers that have an address.
 fn led_by(leader: i32, leader_epoch: i32) -> MetadataCache {
     let mut cache = cache_of(1);
-    let broker = |id| crate::types::BrokerMetadata { id, host: format!("h{id}"), port: 9, rack: None };
+    let broker =
+        |id| crate::types::BrokerMetadata { id, host: format!("h{id}"), port: 9, rack: None };
     let from = wellhead_net::Address::Tcp { host: "h1".into(), port: 9 };
     cache.learn_brokers(&from, &[broker(1), broker(2)], 1, None);
     let partitions = vec![PartitionInfo { leader, leader_epoch }];
@@ -53,7 +54,9 @@ fn a_new_leader_proves_that_it_has_what_was_read_before_anything_is_asked_of_it(
     assert_eq!(doubts, [(tp(), Doubt { offset: 20, epoch: 2, leader_epoch: 3 })]);
     // It does not know yet that it leads.
     s.undecided(&tp(), doubts[0].1, 100);
-    assert!(s.doubts(2, &led_by(2, 3), 99).is_empty() && s.wants(2, &led_by(2, 3), &cfg, 99).is_empty());
+    assert!(
+        s.doubts(2, &led_by(2, 3), 99).is_empty() && s.wants(2, &led_by(2, 3), &cfg, 99).is_empty()
+    );
     assert_eq!(s.doubts(1, &led_by(1, 4), 99).len(), 1, "another one is asked at once");
     assert!(!s.decided(&tp(), doubts[0].1, (2, 25), &cfg));
     let want = s.wants(2, &led_by(2, 3), &cfg, 100)[&tp()];
@@ -67,14 +70,21 @@ fn a_new_leader_proves_that_it_has_what_was_read_before_anything_is_asked_of_it(
 #[test]
 fn where_the_log_was_cut_reading_goes_on_where_the_logs_part() {
     // The leader has epoch 1 up to 15, where epoch 3 begins: what was read from 10 on is not there.
-    for (given, answer, next, stored) in
-        [(20, (1, 15), 10, Some(10)), (20, (2, 17), 17, Some(17)), (12, (2, 17), 12, Some(12)), (5, (1, 15), 5, Some(5))]
-    {
+    for (given, answer, next, stored) in [
+        (20, (1, 15), 10, Some(10)),
+        (20, (2, 17), 17, Some(17)),
+        (12, (2, 17), 12, Some(12)),
+        (5, (1, 15), 5, Some(5)),
+    ] {
         let (mut s, cfg) = reader(&[("group.id", "g")], given);
         let (tp, doubt) = s.doubts(2, &led_by(2, 3), 0).remove(0);
         assert!(!s.decided(&tp, doubt, answer, &cfg));
         let c = &s.cursors[&tp];
-        assert_eq!((c.place, c.next, c.position), (Place::At(next), next, next), "{given} {answer:?}");
+        assert_eq!(
+            (c.place, c.next, c.position),
+            (Place::At(next), next, next),
+            "{given} {answer:?}"
+        );
         assert_eq!(s.uncommitted().first().map(|o| o.offset), stored, "{given} {answer:?}");
         assert!(s.queue.is_empty() && s.queue.bytes == 0);
         assert_eq!(s.wants(2, &led_by(2, 3), &cfg, 0)[&tp].offset, next, "it is proven with that");
@@ -89,9 +99,19 @@ fn without_a_reset_policy_a_cut_is_an_error_that_says_where_to_go_on() {
     let (tp, doubt) = s.doubts(2, &led_by(2, 3), 0).remove(0);
     assert!(s.decided(&tp, doubt, (2, 17), &cfg));
     let Some(Item::Error(e)) = s.pop() else { panic!("it is told") };
-    assert!(e.code == Code::LOG_TRUNCATION && ["t [0]", "17 to 19", "3 records", "seek to 17"].iter().all(|w| e.message().contains(w)), "{e}");
+    assert!(
+        e.code == Code::LOG_TRUNCATION
+            && ["t [0]", "17 to 19", "3 records", "seek to 17"]
+                .iter()
+                .all(|w| e.message().contains(w)),
+        "{e}"
+    );
     assert_eq!(s.halted(), [tp.at(17)]);
-    assert!(s.doubts(2, &led_by(2, 3), 0).is_empty() && s.wants(2, &led_by(2, 3), &cfg, 0).is_empty() && s.pop().is_none());
+    assert!(
+        s.doubts(2, &led_by(2, 3), 0).is_empty()
+            && s.wants(2, &led_by(2, 3), &cfg, 0).is_empty()
+            && s.pop().is_none()
+    );
     s.seek(&tp, 17).expect("assigned");
     assert_eq!((s.wants(2, &led_by(2, 3), &cfg, 0)[&tp].offset, s.halted().len()), (17, 0));
 }
@@ -111,29 +131,49 @@ fn a_committed_position_is_proven_by_the_epoch_that_was_committed_with_it() {
         s.assign(&[tp().at(OFFSET_STORED)]);
         let version = s.cursors[&tp()].version;
         s.found(&tp(), version, Place::At(20), Some((20, epoch)));
-        assert_eq!((s.doubts(1, &led_by(1, 3), 0).len(), s.wants(1, &led_by(1, 3), &cfg, 0).len()), (doubts, 1 - doubts), "{epoch}");
+        assert_eq!(
+            (s.doubts(1, &led_by(1, 3), 0).len(), s.wants(1, &led_by(1, 3), &cfg, 0).len()),
+            (doubts, 1 - doubts),
+            "{epoch}"
+        );
     }
 }
 
 #[test]
 fn a_nearer_replica_is_read_until_it_fails_or_the_leader_is_asked_again() {
-    let (mut s, cfg) = (State::default(), cfg(&[("metadata.max.age.ms", "1000"), ("fetch.error.backoff.ms", "10")]));
+    let (mut s, cfg) = (
+        State::default(),
+        cfg(&[("metadata.max.age.ms", "1000"), ("fetch.error.backoff.ms", "10")]),
+    );
     s.assign(&[tp().at(5)]);
-    let asked = |s: &mut State, now| [1, 2].map(|node| s.wants(node, &led_by(1, 0), &cfg, now).len());
+    let asked =
+        |s: &mut State, now| [1, 2].map(|node| s.wants(node, &led_by(1, 0), &cfg, now).len());
     let named = |s: &mut State, now| {
-        let todo = s.fetched(&tp(), 5, Answer { nearer: 2, ..answer(Code::NO_ERROR, 5, 0) }, &cfg, now);
+        let todo =
+            s.fetched(&tp(), 5, Answer { nearer: 2, ..answer(Code::NO_ERROR, 5, 0) }, &cfg, now);
         assert!(todo.moved && !todo.wake);
     };
     assert_eq!(asked(&mut s, 0), [1, 0]);
     named(&mut s, 0);
-    assert_eq!((asked(&mut s, 0), s.sources(&led_by(1, 0), 0), s.next_retry(0)), ([0, 1], [2].into(), Some(1000)));
+    assert_eq!(
+        (asked(&mut s, 0), s.sources(&led_by(1, 0), 0), s.next_retry(0)),
+        ([0, 1], [2].into(), Some(1000))
+    );
     assert_eq!(asked(&mut s, 1000), [1, 0], "its time is over");
-    for code in [Code::OFFSET_OUT_OF_RANGE, Code::OFFSET_NOT_AVAILABLE, Code::NOT_LEADER_FOR_PARTITION, Code::INVALID_MSG] {
+    for code in [
+        Code::OFFSET_OUT_OF_RANGE,
+        Code::OFFSET_NOT_AVAILABLE,
+        Code::NOT_LEADER_FOR_PARTITION,
+        Code::INVALID_MSG,
+    ] {
         named(&mut s, 1000);
         let todo = s.fetched(&tp(), 5, Answer { node: 2, ..answer(code, 5, 0) }, &cfg, 1000);
         assert!(todo.moved && s.queue.is_empty(), "{code}: the leader may have it");
         assert_eq!((asked(&mut s, 1000), s.cursors[&tp()].place), ([1, 0], Place::At(5)), "{code}");
-        assert!(s.hides([tp()].iter(), 1099) && !s.hides([tp()].iter(), 1100), "it would be named again");
+        assert!(
+            s.hides([tp()].iter(), 1099) && !s.hides([tp()].iter(), 1100),
+            "it would be named again"
+        );
     }
     named(&mut s, 1100);
     assert!(s.out_of_reach(2, &cfg, 1100) && !s.out_of_reach(2, &cfg, 1100));
