@@ -19,7 +19,8 @@ pub enum Address {
     Embedded(String),
 }
 
-/// What would end an entry of a list, or be trimmed from it, is written as %2C, %25 and %20, so that any directory can be named.
+/// What would end an entry of a list, or be trimmed from it, is written as %2C, %25 and %20, so
+/// that any directory can be named.
 fn escaped(name: &str) -> String {
     let edge = |i: usize, c: char| c == ' ' && (i == 0 || i + 1 == name.len());
     let mut out = String::with_capacity(name.len());
@@ -34,7 +35,8 @@ fn escaped(name: &str) -> String {
     out
 }
 
-/// The name as it was before `escaped`; a percent sign that begins none of its three forms stands for itself.
+/// The name as it was before `escaped`; a percent sign that begins none of its three forms stands
+/// for itself.
 fn unescaped(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     let mut rest = text;
@@ -56,18 +58,28 @@ fn unescaped(text: &str) -> String {
 pub const DEFAULT_PORT: u16 = 9092;
 
 impl Address {
-    /// Reads `host:port`, `host`, `[v6]:port`, `embedded:NAME`, and a protocol of Kafka's before them: `SASL_SSL://host:port`.
+    /// Reads `host:port`, `host`, `[v6]:port`, `embedded:NAME`, and a protocol of Kafka's before
+    /// them: `SASL_SSL://host:port`.
     pub fn parse(text: &str) -> Result<Address> {
         let bad = |why: &str| Err(Error::invalid_arg(format!("bad address \"{text}\": {why}")));
         let t = text.trim();
         if let Some(name) = t.strip_prefix("embedded:") {
-            return if name.is_empty() { bad("no name after embedded:") } else { Ok(Address::Embedded(unescaped(name))) };
+            return if name.is_empty() {
+                bad("no name after embedded:")
+            } else {
+                Ok(Address::Embedded(unescaped(name)))
+            };
         }
         let (t, tls) = match t.split_once("://") {
             Some((scheme, rest)) => match scheme.to_ascii_uppercase().as_str() {
                 "PLAINTEXT" | "SASL_PLAINTEXT" => (rest, false),
                 "SSL" | "SASL_SSL" => (rest, true),
-                _ => return bad(&format!("there is no security protocol {scheme}: PLAINTEXT, SSL, SASL_PLAINTEXT and SASL_SSL are known")),
+                _ => {
+                    return bad(&format!(
+                        "there is no security protocol {scheme}: PLAINTEXT, SSL, SASL_PLAINTEXT \
+                         and SASL_SSL are known"
+                    ));
+                }
             },
             None => (t, false),
         };
@@ -137,13 +149,25 @@ mod tests {
         ] {
             assert_eq!(Address::parse(text).unwrap(), want, "{text}");
         }
-        for bad in ["", ":9092", "h:0", "h:99999", "h:x", "TLS://h:1", "[::1", "[::1]x", "embedded:", "a b:1"] {
+        for bad in [
+            "",
+            ":9092",
+            "h:0",
+            "h:99999",
+            "h:x",
+            "TLS://h:1",
+            "[::1",
+            "[::1]x",
+            "embedded:",
+            "a b:1",
+        ] {
             assert!(Address::parse(bad).is_err(), "{bad}");
         }
         assert_eq!(Address::parse_list("a:1, b:2,,").unwrap().len(), 2);
     }
 
-    /// A directory with a comma in its name could be opened as a broker and not be reached: its address was two.
+    /// A directory with a comma in its name could be opened as a broker and not be reached: its
+    /// address was two.
     #[test]
     fn any_name_survives_a_list() {
         for name in ["/a,b", "/100%", "/%2C", " /x ", "/ä,%,ö", ",", " ", "%25,%"] {
@@ -151,6 +175,9 @@ mod tests {
             let list = Address::parse_list(&format!("{address}, h:1")).unwrap();
             assert_eq!(list, [address, Address::Tcp { host: "h".into(), port: 1 }], "{name:?}");
         }
-        assert_eq!(Address::parse("embedded:/100%/x").unwrap(), Address::Embedded("/100%/x".into()));
+        assert_eq!(
+            Address::parse("embedded:/100%/x").unwrap(),
+            Address::Embedded("/100%/x".into())
+        );
     }
 }

@@ -1,10 +1,14 @@
-//! The client's end of a connection: pipelined calls, matched by correlation id. One task writes, one reads.
+//! The client's end of a connection: pipelined calls, matched by correlation id. One task writes,
+//! one reads.
 //!
 //! Invariants:
-//! - Requests go out in the order of the calls; an answer goes to the call with its correlation id, whatever the order.
-//! - When the connection ends every call under way gets `Closed`, once, and no bytes of it are used any more.
+//! - Requests go out in the order of the calls; an answer goes to the call with its correlation id,
+//!   whatever the order.
+//! - When the connection ends every call under way gets `Closed`, once, and no bytes of it are used
+//!   any more.
 //! - A response that was begun comes on or ends the connection.
-//! - A read buffer grows with what arrives; a declared length is believed only up to twice the largest frame that came whole.
+//! - A read buffer grows with what arrives; a declared length is believed only up to twice the
+//!   largest frame that came whole.
 
 #[cfg(feature = "tls")]
 use crate::guarded::Guarded;
@@ -31,7 +35,8 @@ use wellhead_base::process::{Mark, PerProcess};
 const QUEUE_MAX: usize = 4096;
 /// A buffer that answers are read into is used up to here, and what is left is given away.
 const SHARED_ROOM_MIN: usize = READ_AHEAD_BYTES / 8;
-/// Attempts to other addresses of a name that is not this machine begin this much later, one after the other (RFC 8305).
+/// Attempts to other addresses of a name that is not this machine begin this much later, one after
+/// the other (RFC 8305).
 const ATTEMPT_DELAY: Duration = Duration::from_millis(250);
 
 /// How a broker answers plain text where it speaks TLS.
@@ -57,7 +62,8 @@ pub struct ConnectOptions {
     pub stall: Duration,
     pub nagle_disable: bool,
     pub keepalive: bool,
-    /// The connection ends when the other machine is not there for so long, however long an answer may take.
+    /// The connection ends when the other machine is not there for so long, however long an answer
+    /// may take.
     pub absence: Option<Duration>,
     pub family: Family,
     /// The connection is encrypted.
@@ -95,8 +101,10 @@ impl Shared {
     fn fail(&self, why: &NetError) {
         self.closed.store(true, Ordering::Release);
         self.ended.notify_waiters();
-        let mut calls: Vec<(i32, Reply)> = std::mem::take(&mut *self.pending.lock()).into_iter().collect();
-        // In the order in which they were made, as who asks again does that in the order in which he hears of it.
+        let mut calls: Vec<(i32, Reply)> =
+            std::mem::take(&mut *self.pending.lock()).into_iter().collect();
+        // In the order in which they were made, as who asks again does that in the order in which
+        // he hears of it.
         calls.sort_unstable_by_key(|(id, _)| *id);
         for (_, reply) in calls {
             let _ = reply.send(Err(why.clone()));
@@ -104,12 +112,18 @@ impl Shared {
     }
     /// Hands a response to its call; the first four bytes are the correlation id.
     fn deliver(&self, frame: Bytes) -> Result<(), NetError> {
-        let Some(head) = frame.first_chunk::<4>() else { return Err(NetError::BadFrame("shorter than a header".into())) };
+        let Some(head) = frame.first_chunk::<4>() else {
+            return Err(NetError::BadFrame("shorter than a header".into()));
+        };
         let id = i32::from_be_bytes(*head);
         match self.pending.lock().remove(&id) {
             // The caller may have given up meanwhile; then the answer is dropped.
             Some(reply) => drop(reply.send(Ok(frame))),
-            None => return Err(NetError::BadFrame(format!("answers request {id}, which was not asked"))),
+            None => {
+                return Err(NetError::BadFrame(format!(
+                    "answers request {id}, which was not asked"
+                )));
+            }
         }
         Ok(())
     }
@@ -140,12 +154,18 @@ pub struct Connection(Arc<Inner>);
 #[derive(Debug)]
 pub struct Response(Result<oneshot::Receiver<Result<Bytes, NetError>>, Option<NetError>>);
 
-/// Has the kernel look whether the other machine is there: it answers probes while its process is busy.
+/// Has the kernel look whether the other machine is there: it answers probes while its process is
+/// busy.
 fn miss(stream: &TcpStream, absence: Duration) -> io::Result<()> {
     const PROBES: u32 = 3;
     let socket = socket2::SockRef::from(stream);
     let between = (absence / PROBES).max(Duration::from_secs(1));
-    socket.set_tcp_keepalive(&socket2::TcpKeepalive::new().with_time(between).with_interval(between).with_retries(PROBES - 1))?;
+    socket.set_tcp_keepalive(
+        &socket2::TcpKeepalive::new()
+            .with_time(between)
+            .with_interval(between)
+            .with_retries(PROBES - 1),
+    )?;
     // Probes are for a silent connection; this is for what was sent and not received.
     #[cfg(target_os = "linux")]
     socket.set_tcp_user_timeout(Some(absence))?;
@@ -154,46 +174,68 @@ fn miss(stream: &TcpStream, absence: Duration) -> io::Result<()> {
 
 impl Connection {
     /// Connects, within `options.setup_timeout`. Must be called on the runtime.
-    pub async fn connect(address: &Address, options: &ConnectOptions) -> Result<Connection, NetError> {
+    pub async fn connect(
+        address: &Address,
+        options: &ConnectOptions,
+    ) -> Result<Connection, NetError> {
         match address {
-            Address::Embedded(name) => Ok(Self::in_process(in_process::connect(name)?, &format!("embedded:{name}"))),
-            Address::Tls { .. } if options.tls.is_none() => {
-                Err(NetError::Tls(format!("{address} speaks TLS, and this connection was to be plain text")))
+            Address::Embedded(name) => {
+                Ok(Self::in_process(in_process::connect(name)?, &format!("embedded:{name}")))
             }
+            Address::Tls { .. } if options.tls.is_none() => Err(NetError::Tls(format!(
+                "{address} speaks TLS, and this connection was to be plain text"
+            ))),
             Address::Tcp { host, port } | Address::Tls { host, port } => {
                 let until = tokio::time::Instant::now() + options.setup_timeout;
-                let stream = tokio::time::timeout_at(until, dial(host, *port, options.family)).await.map_err(|_| NetError::Timeout)??;
+                let stream = tokio::time::timeout_at(until, dial(host, *port, options.family))
+                    .await
+                    .map_err(|_| NetError::Timeout)??;
                 stream.set_nodelay(options.nagle_disable).map_err(|e| NetError::io(&e))?;
                 if options.keepalive {
-                    socket2::SockRef::from(&stream).set_keepalive(true).map_err(|e| NetError::io(&e))?;
+                    socket2::SockRef::from(&stream)
+                        .set_keepalive(true)
+                        .map_err(|e| NetError::io(&e))?;
                 }
                 if let Some(absence) = options.absence {
                     miss(&stream, absence).map_err(|e| NetError::io(&e))?;
                 }
-                let Some(tls) = &options.tls else { return Ok(Self::tcp(stream, options, address.to_string())) };
+                let Some(tls) = &options.tls else {
+                    return Ok(Self::tcp(stream, options, address.to_string()));
+                };
                 #[cfg(not(feature = "tls"))]
                 match tls.0 {}
                 #[cfg(feature = "tls")]
                 match tokio::time::timeout_at(until, encrypt(tls, host, stream)).await {
                     Ok(stream) => Ok(Self::tls(stream?, options, address.to_string())),
-                    Err(_) => Err(NetError::Tls("TLS: nobody answers the handshake: that listener may speak plain text".into())),
+                    Err(_) => Err(NetError::Tls(
+                        "TLS: nobody answers the handshake: that listener may speak plain text"
+                            .into(),
+                    )),
                 }
             }
         }
     }
 
     fn tcp(stream: TcpStream, options: &ConnectOptions, peer: String) -> Connection {
-        // Each task holds the mark before its half, so that it is gone when the second half closes the socket.
+        // Each task holds the mark before its half, so that it is gone when the second half closes
+        // the socket.
         let mark = Arc::new((Mark::new(&stream), Own::new(&stream)));
         let (read, write) = stream.into_split();
-        let (read, write) = (Half { _mark: mark.clone(), io: read }, Half { _mark: mark, io: write });
+        let (read, write) =
+            (Half { _mark: mark.clone(), io: read }, Half { _mark: mark, io: write });
         Self::over(read, write, options, peer, false)
     }
 
     #[cfg(feature = "tls")]
     fn tls(stream: TlsStream<Socket>, options: &ConnectOptions, peer: String) -> Connection {
         let (read, write) = tokio::io::split(stream);
-        Self::over(Half { _mark: Arc::new(()), io: read }, Half { _mark: Arc::new(()), io: write }, options, peer, true)
+        Self::over(
+            Half { _mark: Arc::new(()), io: read },
+            Half { _mark: Arc::new(()), io: write },
+            options,
+            peer,
+            true,
+        )
     }
 
     /// `whole`: what is written goes out in few large pieces, as each one costs.
@@ -219,7 +261,12 @@ impl Connection {
                 t.fail(&NetError::io(&e));
             }
         });
-        Connection(Arc::new(Inner { shared, outbox, tasks: [reader.abort_handle(), writer.abort_handle()], peer }))
+        Connection(Arc::new(Inner {
+            shared,
+            outbox,
+            tasks: [reader.abort_handle(), writer.abort_handle()],
+            peer,
+        }))
     }
 
     /// A connection over an in-process pair.
@@ -231,7 +278,10 @@ impl Connection {
         let reader = tokio::spawn(async move {
             let e = loop {
                 let Some(frame) = responses.recv().await else { break NetError::Closed };
-                match Frame::into_bytes(frame).map_err(|e| NetError::io(&e)).and_then(|b| s.deliver(b)) {
+                match Frame::into_bytes(frame)
+                    .map_err(|e| NetError::io(&e))
+                    .and_then(|b| s.deliver(b))
+                {
                     Ok(()) => {}
                     Err(e) => break e,
                 }
@@ -252,13 +302,20 @@ impl Connection {
                 }
             }
         });
-        Connection(Arc::new(Inner { shared, outbox, tasks: [reader.abort_handle(), writer.abort_handle()], peer: peer.to_owned() }))
+        Connection(Arc::new(Inner {
+            shared,
+            outbox,
+            tasks: [reader.abort_handle(), writer.abort_handle()],
+            peer: peer.to_owned(),
+        }))
     }
 
-    /// Queues a request, given as parts without the length field; bytes 4..8 of the first part are the correlation id, which must
-    /// not be in use. Requests go out in the order of the calls. Never blocks.
+    /// Queues a request, given as parts without the length field; bytes 4..8 of the first part are
+    /// the correlation id, which must not be in use. Requests go out in the order of the calls.
+    /// Never blocks.
     pub fn call(&self, parts: Vec<Bytes>) -> Response {
-        let Some(id) = parts.first().and_then(|p| p.get(4..8)).and_then(|b| b.first_chunk::<4>()) else {
+        let Some(id) = parts.first().and_then(|p| p.get(4..8)).and_then(|b| b.first_chunk::<4>())
+        else {
             return Response(Err(Some(NetError::BadFrame("a request without a header".into()))));
         };
         let id = i32::from_be_bytes(*id);
@@ -268,11 +325,16 @@ impl Connection {
             if self.0.shared.closed.load(Ordering::Acquire) {
                 return Response(Err(Some(NetError::Closed)));
             }
-            // Queued under the lock, so that the reader cannot see an answer before its call is known and `fail` misses none.
+            // Queued under the lock, so that the reader cannot see an answer before its call is
+            // known and `fail` misses none.
             match self.0.outbox.try_send(parts) {
                 Ok(()) => drop(pending.insert(id, tx)),
-                Err(mpsc::error::TrySendError::Full(_)) => return Response(Err(Some(NetError::Busy))),
-                Err(mpsc::error::TrySendError::Closed(_)) => return Response(Err(Some(NetError::Closed))),
+                Err(mpsc::error::TrySendError::Full(_)) => {
+                    return Response(Err(Some(NetError::Busy)));
+                }
+                Err(mpsc::error::TrySendError::Closed(_)) => {
+                    return Response(Err(Some(NetError::Closed)));
+                }
             }
         }
         Response(Ok(rx))
@@ -329,8 +391,9 @@ impl Future for Response {
     }
 }
 
-/// Connects to any address of `host`: all at once when the name means this machine, since one of `::1` and `127.0.0.1` is often
-/// not listened on; otherwise one after the other, each with a head start.
+/// Connects to any address of `host`: all at once when the name means this machine, since one of
+/// `::1` and `127.0.0.1` is often not listened on; otherwise one after the other, each with a head
+/// start.
 async fn dial(host: &str, port: u16, family: Family) -> Result<TcpStream, NetError> {
     let resolve = |reason: String| NetError::Resolve { host: host.to_owned(), reason };
     let found = tokio::net::lookup_host((host, port)).await.map_err(|e| resolve(e.to_string()))?;
@@ -366,7 +429,11 @@ async fn dial(host: &str, port: u16, family: Family) -> Result<TcpStream, NetErr
     while let Some(done) = attempts.join_next().await {
         match done {
             Ok(Ok(stream)) => return Ok(stream),
-            Ok(Err(e)) if why.as_ref().is_none_or(|w| w.kind() == io::ErrorKind::ConnectionRefused) => why = Some(e),
+            Ok(Err(e))
+                if why.as_ref().is_none_or(|w| w.kind() == io::ErrorKind::ConnectionRefused) =>
+            {
+                why = Some(e);
+            }
             Ok(Err(_)) | Err(_) => {}
         }
     }
@@ -390,7 +457,8 @@ struct Own(Option<SocketAddr>);
 
 impl Own {
     fn new(stream: &TcpStream) -> Own {
-        let local = stream.local_addr().ok().map(|a| SocketAddr::new(a.ip().to_canonical(), a.port()));
+        let local =
+            stream.local_addr().ok().map(|a| SocketAddr::new(a.ip().to_canonical(), a.port()));
         clients().lock().extend(local);
         Own(local)
     }
@@ -416,29 +484,51 @@ type TlsStream<S> = tokio_rustls::client::TlsStream<S>;
 
 /// The handshake, with the broker named as in its address.
 #[cfg(feature = "tls")]
-async fn encrypt(tls: &tls::Client, host: &str, stream: TcpStream) -> Result<TlsStream<Socket>, NetError> {
-    let name = tokio_rustls::rustls::pki_types::ServerName::try_from(tls.name.unwrap_or(host).to_owned());
-    let name = name.map_err(|_| NetError::Tls(format!("TLS: no certificate could be for the name {host}")))?;
+async fn encrypt(
+    tls: &tls::Client,
+    host: &str,
+    stream: TcpStream,
+) -> Result<TlsStream<Socket>, NetError> {
+    let name =
+        tokio_rustls::rustls::pki_types::ServerName::try_from(tls.name.unwrap_or(host).to_owned());
+    let name = name
+        .map_err(|_| NetError::Tls(format!("TLS: no certificate could be for the name {host}")))?;
     let socket = Guarded::new((Mark::new(&stream), Own::new(&stream)), stream);
-    tokio_rustls::TlsConnector::from(tls.config.clone()).connect(name, socket).await.map_err(|e| NetError::Tls(tls::failed_at_client(&e)))
+    tokio_rustls::TlsConnector::from(tls.config.clone())
+        .connect(name, socket)
+        .await
+        .map_err(|e| NetError::Tls(tls::failed_at_client(&e)))
 }
 
-async fn read_loop(read: &mut (impl AsyncRead + Unpin), max: usize, stall: Duration, shared: &Shared) -> NetError {
+async fn read_loop(
+    read: &mut (impl AsyncRead + Unpin),
+    max: usize,
+    stall: Duration,
+    shared: &Shared,
+) -> NetError {
     let mut buf = BytesMut::with_capacity(READ_AHEAD_BYTES);
     let mut believed = READ_AHEAD_BYTES;
     let mut answered = false;
     loop {
-        // Whole frames first, then read more: a large frame into a buffer of its own size, as far as it is believed.
+        // Whole frames first, then read more: a large frame into a buffer of its own size, as far
+        // as it is believed.
         let want = loop {
             let Some(head) = buf.first_chunk::<4>() else { break 4 };
             let declared = i32::from_be_bytes(*head);
             let len = match usize::try_from(declared) {
                 // No first answer has 350 MB.
                 _ if !answered && head.starts_with(&TLS_ALERT) => {
-                    return NetError::Tls("the broker speaks TLS there: set security.protocol=ssl or sasl_ssl".into());
+                    return NetError::Tls(
+                        "the broker speaks TLS there: set security.protocol=ssl or sasl_ssl".into(),
+                    );
                 }
                 Ok(n) if n >= 4 && n <= max => n,
-                _ => return NetError::BadFrame(format!("a response of {declared} bytes; the limit is {max} (receive.message.max.bytes)")),
+                _ => {
+                    return NetError::BadFrame(format!(
+                        "a response of {declared} bytes; the limit is {max} \
+                         (receive.message.max.bytes)"
+                    ));
+                }
             };
             if buf.len() < 4 + len {
                 break 4 + len;
@@ -451,17 +541,24 @@ async fn read_loop(read: &mut (impl AsyncRead + Unpin), max: usize, stall: Durat
             }
         };
         let missing = want - buf.len();
-        // Who keeps an answer keeps the buffer it came in. Small ones share it: a new one is begun when too little is left of it.
+        // Who keeps an answer keeps the buffer it came in. Small ones share it: a new one is begun
+        // when too little is left of it.
         if buf.capacity() - buf.len() < missing.max(SHARED_ROOM_MIN) {
             buf.reserve(missing.min(believed.max(buf.len())).max(READ_AHEAD_BYTES));
         }
-        // Between responses it may be quiet for as long as it likes: a request may wait for minutes.
+        // Between responses it may be quiet for as long as it likes: a request may wait for
+        // minutes.
         let come = if buf.is_empty() {
             read.read_buf(&mut buf).await
         } else {
             match tokio::time::timeout(stall, read.read_buf(&mut buf)).await {
                 Ok(come) => come,
-                Err(_) => return NetError::BadFrame(format!("a response was begun and stopped: {} of {want} bytes came", buf.len())),
+                Err(_) => {
+                    return NetError::BadFrame(format!(
+                        "a response was begun and stopped: {} of {want} bytes came",
+                        buf.len()
+                    ));
+                }
             }
         };
         match come {
@@ -471,13 +568,19 @@ async fn read_loop(read: &mut (impl AsyncRead + Unpin), max: usize, stall: Durat
             Err(e) if e.kind() == io::ErrorKind::UnexpectedEof => return NetError::Closed,
             #[cfg(feature = "tls")]
             // Of a certificate that the broker does not accept TLS 1.3 hears only now.
-            Err(e) if e.kind() == io::ErrorKind::InvalidData => return NetError::Tls(tls::failed_at_client(&e)),
+            Err(e) if e.kind() == io::ErrorKind::InvalidData => {
+                return NetError::Tls(tls::failed_at_client(&e));
+            }
             Err(e) => return NetError::io(&e),
         }
     }
 }
 
-async fn write_loop(write: &mut (impl AsyncWrite + Unpin), mut inbox: mpsc::Receiver<Vec<Bytes>>, whole: bool) -> io::Result<()> {
+async fn write_loop(
+    write: &mut (impl AsyncWrite + Unpin),
+    mut inbox: mpsc::Receiver<Vec<Bytes>>,
+    whole: bool,
+) -> io::Result<()> {
     /// Requests that are ready together go out in one call.
     const GATHER_MAX: usize = 32;
     let mut batch = Vec::with_capacity(GATHER_MAX);

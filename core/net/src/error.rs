@@ -4,7 +4,8 @@ use std::fmt;
 use std::io;
 use wellhead_base::{Code, Error};
 
-/// Why a connection could not be made, or a call was not answered. After anything but `Timeout` of a call the connection is dead.
+/// Why a connection could not be made, or a call was not answered. After anything but `Timeout` of
+/// a call the connection is dead.
 #[derive(Debug, Clone)]
 pub enum NetError {
     /// The name could not be resolved.
@@ -13,9 +14,11 @@ pub enum NetError {
     Io { kind: io::ErrorKind, reason: String },
     /// Nothing was answered in time.
     Timeout,
-    /// The connection was closed, by the peer or on this side; a request under way may or may not have been served.
+    /// The connection was closed, by the peer or on this side; a request under way may or may not
+    /// have been served.
     Closed,
-    /// The peer's frame is larger than allowed or shorter than a header, or answers nothing that was asked.
+    /// The peer's frame is larger than allowed or shorter than a header, or answers nothing that
+    /// was asked.
     BadFrame(String),
     /// What speaks against an encrypted connection.
     Tls(String),
@@ -41,7 +44,9 @@ impl NetError {
             NetError::BadFrame(_) => Code::BAD_MSG,
             NetError::Tls(_) => Code::SSL,
             NetError::Login(_) => Code::AUTHENTICATION,
-            NetError::Io { .. } | NetError::Closed | NetError::NoSuchBroker(_) | NetError::Busy => Code::TRANSPORT,
+            NetError::Io { .. } | NetError::Closed | NetError::NoSuchBroker(_) | NetError::Busy => {
+                Code::TRANSPORT
+            }
         }
     }
 }
@@ -50,15 +55,22 @@ impl fmt::Display for NetError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             NetError::Resolve { host, reason } => write!(f, "cannot resolve {host}: {reason}"),
-            NetError::Io { kind: io::ErrorKind::ConnectionRefused, .. } => f.write_str("connection refused: is a broker listening there?"),
+            NetError::Io { kind: io::ErrorKind::ConnectionRefused, .. } => {
+                f.write_str("connection refused: is a broker listening there?")
+            }
             NetError::Io { reason, .. } => f.write_str(reason),
             NetError::Timeout => f.write_str("timed out"),
             NetError::Tls(why) | NetError::Login(why) => f.write_str(why),
             NetError::Closed => f.write_str("connection closed"),
             NetError::BadFrame(why) => write!(f, "unreadable frame: {why}"),
-            NetError::NoSuchBroker(name) => write!(f, "no embedded broker \"{name}\" is open in this process"),
+            NetError::NoSuchBroker(name) => {
+                write!(f, "no embedded broker \"{name}\" is open in this process")
+            }
             NetError::Busy => f.write_str("too many requests wait on this connection"),
-            NetError::Forked => f.write_str("it was made before a fork and works only in the parent process; make a new one in this process"),
+            NetError::Forked => f.write_str(
+                "it was made before a fork and works only in the parent process; make a new one in \
+                 this process",
+            ),
         }
     }
 }

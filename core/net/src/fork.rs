@@ -1,10 +1,12 @@
-//! What a child of a fork does before anything else: it learns that it is one, and lets go of the descriptors that belong to its parent.
-//! (Every record that a producer takes asks which process this is, and the process id is a system call, which was a quarter of what a
-//! record cost in Python; so the child is told.)
+//! What a child of a fork does before anything else: it learns that it is one, and lets go of the
+//! descriptors that belong to its parent. (Every record that a producer takes asks which process
+//! this is, and the process id is a system call, which was a quarter of what a record cost in
+//! Python; so the child is told.)
 //!
-//! A lock of a data directory, a port and a connection live for as long as any process holds their descriptor. A worker that was forked
-//! and lives on would keep them from whoever comes after its parent. What the child cannot free are the locks that other threads of the
-//! parent held at that moment; so it uses nothing of the parent's (`wellhead_base::process`).
+//! A lock of a data directory, a port and a connection live for as long as any process holds their
+//! descriptor. A worker that was forked and lives on would keep them from whoever comes after its
+//! parent. What the child cannot free are the locks that other threads of the parent held at that
+//! moment; so it uses nothing of the parent's (`wellhead_base::process`).
 #![allow(unsafe_code)]
 
 use std::io;
@@ -27,33 +29,37 @@ extern "C" fn begins() {
 }
 
 fn open_nothing() -> RawFd {
-    // SAFETY: a constant path that ends with a zero; `open` may be called where only async-signal-safe functions may (tested:
-    // a_child_keeps_nothing_of_its_parent).
+    // SAFETY: a constant path that ends with a zero; `open` may be called where only
+    // async-signal-safe functions may (tested: a_child_keeps_nothing_of_its_parent).
     unsafe { libc::open(c"/dev/null".as_ptr(), libc::O_RDWR | libc::O_CLOEXEC) }
 }
 
-/// The number stays taken: what the parent made of it lies in this memory, too, and may be closed by its owner's end. Where nothing could
-/// be opened, as no number is left, it is closed nevertheless: a lock that stays would be worse.
+/// The number stays taken: what the parent made of it lies in this memory, too, and may be closed
+/// by its owner's end. Where nothing could be opened, as no number is left, it is closed
+/// nevertheless: a lock that stays would be worse.
 fn put_over(source: RawFd, fd: RawFd) {
-    // SAFETY: `fd` was marked as one of this program's own by who has it open, and nobody uses it in this process (tested:
-    // a_child_keeps_nothing_of_its_parent).
+    // SAFETY: `fd` was marked as one of this program's own by who has it open, and nobody uses it
+    // in this process (tested: a_child_keeps_nothing_of_its_parent).
     if unsafe { libc::dup3(source, fd, libc::O_CLOEXEC) } < 0 {
         close(fd);
     }
 }
 
 fn close(fd: RawFd) {
-    // SAFETY: either opened above, or as in `put_over` (tested: a_child_keeps_nothing_of_its_parent).
+    // SAFETY: either opened above, or as in `put_over` (tested:
+    // a_child_keeps_nothing_of_its_parent).
     unsafe { libc::close(fd) };
 }
 
-/// Children that are forked from now on know it, and theirs too. (One that a program makes by a bare `clone` does not.)
+/// Children that are forked from now on know it, and theirs too. (One that a program makes by a
+/// bare `clone` does not.)
 pub(crate) fn watch() -> io::Result<()> {
     if WATCHED.swap(true, Ordering::SeqCst) {
         return Ok(());
     }
-    // SAFETY: the C library keeps the function, which lives as long as the code, and calls it in the child alone, before anything else
-    // runs there; it stores to atomics and makes three system calls that are async-signal-safe (tested: the_abi_holds_in_c).
+    // SAFETY: the C library keeps the function, which lives as long as the code, and calls it in
+    // the child alone, before anything else runs there; it stores to atomics and makes three system
+    // calls that are async-signal-safe (tested: the_abi_holds_in_c).
     match unsafe { libc::pthread_atfork(None, None, Some(begins)) } {
         0 => Ok(()),
         code => {
@@ -73,20 +79,34 @@ mod tests {
     #[test]
     fn a_child_keeps_nothing_of_its_parent() {
         runtime().unwrap();
-        let (ours, others) = (Ours::new(TcpListener::bind("127.0.0.1:0").unwrap()), TcpListener::bind("127.0.0.1:0").unwrap());
-        let leads_to = |fd: i32| std::fs::read_link(format!("/proc/self/fd/{fd}")).unwrap_or_default();
+        let (ours, others) = (
+            Ours::new(TcpListener::bind("127.0.0.1:0").unwrap()),
+            TcpListener::bind("127.0.0.1:0").unwrap(),
+        );
+        let leads_to =
+            |fd: i32| std::fs::read_link(format!("/proc/self/fd/{fd}")).unwrap_or_default();
         let (before, birth) = (leads_to(others.as_raw_fd()), Birth::now());
-        // SAFETY: the child ends below, without coming back to what the parent was doing (tested: a_child_keeps_nothing_of_its_parent).
+        // SAFETY: the child ends below, without coming back to what the parent was doing (tested:
+        // a_child_keeps_nothing_of_its_parent).
         let child = unsafe { libc::fork() };
         if child == 0 {
             let gone = leads_to(ours.io.as_raw_fd()).as_os_str() == "/dev/null";
             let kept = leads_to(others.as_raw_fd()) == before;
-            let code = i32::from(!gone) | i32::from(!kept) << 1 | i32::from(birth.here()) << 2 | i32::from(runtime().is_err()) << 3;
+            let code = i32::from(!gone)
+                | i32::from(!kept) << 1
+                | i32::from(birth.here()) << 2
+                | i32::from(runtime().is_err()) << 3;
             // SAFETY: ends this process at once (tested: a_child_keeps_nothing_of_its_parent).
             unsafe { libc::_exit(code) }
         }
-        let ended = rustix::process::waitpid(rustix::process::Pid::from_raw(child), rustix::process::WaitOptions::empty()).unwrap();
+        let ended = rustix::process::waitpid(
+            rustix::process::Pid::from_raw(child),
+            rustix::process::WaitOptions::empty(),
+        )
+        .unwrap();
         assert_eq!(ended.and_then(|(_, status)| status.exit_status()), Some(0));
-        assert!(birth.here() && leads_to(ours.io.as_raw_fd()).to_string_lossy().starts_with("socket:"));
+        assert!(
+            birth.here() && leads_to(ours.io.as_raw_fd()).to_string_lossy().starts_with("socket:")
+        );
     }
 }

@@ -1,4 +1,5 @@
-//! A message as a list of parts, so that a fetch response can name file ranges which never pass through user space.
+//! A message as a list of parts, so that a fetch response can name file ranges which never pass
+//! through user space.
 
 use bytes::{Bytes, BytesMut};
 use std::io;
@@ -9,7 +10,8 @@ use wellhead_base::env::DiskFile;
 #[derive(Debug, Clone)]
 pub enum Part {
     Bytes(Bytes),
-    /// `len` bytes of `file` from `offset`. They must be there and not change until the frame was written.
+    /// `len` bytes of `file` from `offset`. They must be there and not change until the frame was
+    /// written.
     File {
         file: Arc<dyn DiskFile>,
         offset: u64,
@@ -42,7 +44,8 @@ impl Frame {
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
-    /// The whole frame as one buffer; file parts are read (blocking, page cache speed). A frame of one `Bytes` is not copied.
+    /// The whole frame as one buffer; file parts are read (blocking, page cache speed). A frame of
+    /// one `Bytes` is not copied.
     pub fn into_bytes(self) -> io::Result<Bytes> {
         let len = self.len() as usize;
         let mut parts = self.0;

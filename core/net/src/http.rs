@@ -63,7 +63,9 @@ impl Place {
             None => (None, authority),
         };
         let (host, port) = match place.rsplit_once(':') {
-            Some((host, port)) if !port.contains(']') => (host, port.parse().map_err(|_| "its port is no number up to 65535")?),
+            Some((host, port)) if !port.contains(']') => {
+                (host, port.parse().map_err(|_| "its port is no number up to 65535")?)
+            }
             _ => (place, if encrypted { 443 } else { 80 }),
         };
         let host = host.trim_start_matches('[').trim_end_matches(']');
@@ -71,7 +73,13 @@ impl Place {
         if host.is_empty() || host.contains(odd) || path.contains(odd) || path.contains('#') {
             return Err(FORM);
         }
-        Ok(Place { encrypted, host: host.to_owned(), port, prefix: path.trim_end_matches('/').to_owned(), login })
+        Ok(Place {
+            encrypted,
+            host: host.to_owned(),
+            port,
+            prefix: path.trim_end_matches('/').to_owned(),
+            login,
+        })
     }
 
     /// Whether others on the way can read what is sent.
@@ -84,12 +92,21 @@ impl Place {
 
     /// The answer, or why there is none. Waits. `trusted` says whose certificates are believed; by
     /// default whom this machine trusts.
-    pub fn ask(&self, question: &Question<'_>, trusted: Option<&tls::Client>) -> Result<Said, String> {
-        let host = if self.host.contains(':') { format!("[{}]", self.host) } else { self.host.clone() };
+    pub fn ask(
+        &self,
+        question: &Question<'_>,
+        trusted: Option<&tls::Client>,
+    ) -> Result<Said, String> {
+        let host =
+            if self.host.contains(':') { format!("[{}]", self.host) } else { self.host.clone() };
         let Question { method, path, body, .. } = question;
         let path = format!("{}{path}", self.prefix);
         let slash = if path.starts_with('/') { "" } else { "/" };
-        let mut request = format!("{method} {slash}{path} HTTP/1.1\r\nHost: {host}:{}\r\nConnection: close\r\nUser-Agent: wellhead\r\n", self.port);
+        let mut request = format!(
+            "{method} {slash}{path} HTTP/1.1\r\nHost: {host}:{}\r\nConnection: \
+             close\r\nUser-Agent: wellhead\r\n",
+            self.port
+        );
         let own = self.login.as_deref().map(|l| ("Authorization", l));
         for (name, value) in question.headers.iter().copied().chain(own) {
             if value.contains(['\r', '\n']) {
@@ -108,7 +125,9 @@ impl Place {
         }
     }
     fn connect(&self) -> Result<TcpStream, String> {
-        let all = (self.host.as_str(), self.port).to_socket_addrs().map_err(|e| format!("its name cannot be resolved ({e})"))?;
+        let all = (self.host.as_str(), self.port)
+            .to_socket_addrs()
+            .map_err(|e| format!("its name cannot be resolved ({e})"))?;
         let mut why = "its name has no address".to_owned();
         for at in all {
             let ready = TcpStream::connect_timeout(&at, PATIENCE).and_then(|s| {
@@ -138,7 +157,8 @@ fn decoded(text: &str) -> Vec<u8> {
     let mut out = Vec::with_capacity(text.len());
     let mut rest = text.as_bytes();
     while let [first, after @ ..] = rest {
-        let digits = after.get(..2).filter(|_| *first == b'%').and_then(|d| std::str::from_utf8(d).ok());
+        let digits =
+            after.get(..2).filter(|_| *first == b'%').and_then(|d| std::str::from_utf8(d).ok());
         if let Some(byte) = digits.and_then(|d| u8::from_str_radix(d, 16).ok()) {
             out.push(byte);
             rest = &after[2..];
@@ -152,7 +172,13 @@ fn decoded(text: &str) -> Vec<u8> {
 
 /// A part of a path, or a value of a form.
 pub fn encoded(text: &str) -> String {
-    let one = |b: u8| if b.is_ascii_alphanumeric() || b"-._~".contains(&b) { char::from(b).to_string() } else { format!("%{b:02X}") };
+    let one = |b: u8| {
+        if b.is_ascii_alphanumeric() || b"-._~".contains(&b) {
+            char::from(b).to_string()
+        } else {
+            format!("%{b:02X}")
+        }
+    };
     text.bytes().map(one).collect()
 }
 
@@ -168,7 +194,10 @@ fn answer(mut from: impl BufRead) -> std::io::Result<Said> {
         return Err(bad("it speaks TLS: write https://"));
     }
     let first = line(&mut from)?;
-    let status = first.strip_prefix("HTTP/1.").and_then(|r| r.split(' ').nth(1)).and_then(|s| s.parse().ok());
+    let status = first
+        .strip_prefix("HTTP/1.")
+        .and_then(|r| r.split(' ').nth(1))
+        .and_then(|s| s.parse().ok());
     let status: u16 = status.ok_or_else(|| bad("what answers there does not speak HTTP"))?;
     let (mut length, mut chunked) = (None, false);
     for n in 0.. {
@@ -191,7 +220,8 @@ fn answer(mut from: impl BufRead) -> std::io::Result<Said> {
         loop {
             let size = line(&mut from)?;
             let size = size.split(';').next().unwrap_or_default().trim();
-            let size = u64::from_str_radix(size, 16).map_err(|_| bad("its answer is broken off"))?;
+            let size =
+                u64::from_str_radix(size, 16).map_err(|_| bad("its answer is broken off"))?;
             if size == 0 {
                 break;
             }
@@ -212,7 +242,11 @@ fn bad(why: impl Into<String>) -> std::io::Error {
 
 fn exactly(from: &mut impl BufRead, length: u64, to: &mut Vec<u8>) -> std::io::Result<()> {
     let got = from.by_ref().take(length).read_to_end(to)?;
-    if got as u64 == length { Ok(()) } else { Err(bad(format!("its answer is broken off, or longer than {BYTES_MAX} bytes"))) }
+    if got as u64 == length {
+        Ok(())
+    } else {
+        Err(bad(format!("its answer is broken off, or longer than {BYTES_MAX} bytes")))
+    }
 }
 
 fn line(from: &mut impl BufRead) -> std::io::Result<String> {
@@ -231,12 +265,20 @@ mod tests {
     #[test]
     fn addresses() {
         let a = Place::parse("http://me:p%40ss@registry:8081/api/").expect("an address");
-        assert_eq!((a.host.as_str(), a.port, a.prefix.as_str(), a.encrypted), ("registry", 8081, "/api", false));
+        assert_eq!(
+            (a.host.as_str(), a.port, a.prefix.as_str(), a.encrypted),
+            ("registry", 8081, "/api", false)
+        );
         assert_eq!(a.login.as_deref(), Some("Basic bWU6cEBzcw=="));
         assert!(!format!("{a:?}").contains("bWU6"));
         let a = Place::parse("HTTPS://[::1]").expect("an address");
         assert_eq!((a.host.as_str(), a.port, a.encrypted), ("::1", 443, true));
-        for (url, says) in [("registry:8081", "http://HOST"), ("http://r:port", "port"), ("http://", "http://HOST"), ("ftp://a", "http://HOST")] {
+        for (url, says) in [
+            ("registry:8081", "http://HOST"),
+            ("http://r:port", "port"),
+            ("http://", "http://HOST"),
+            ("ftp://a", "http://HOST"),
+        ] {
             assert!(Place::parse(url).expect_err(url).contains(says), "{url}");
         }
         assert_eq!(shown("http://a:b@c:1/x"), "http://c:1/x");
@@ -245,11 +287,14 @@ mod tests {
 
     #[test]
     fn answers_as_servers_give_them() {
-        let said = |text: &str| answer(text.as_bytes()).map(|s| (s.status, String::from_utf8(s.body).expect("text")));
+        let said = |text: &str| {
+            answer(text.as_bytes()).map(|s| (s.status, String::from_utf8(s.body).expect("text")))
+        };
         let all = (200, "{\"a\": 1}".to_owned());
         for text in [
             "HTTP/1.1 200 OK\r\ncontent-length: 8\r\n\r\n{\"a\": 1}more",
-            "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n3;x\r\n{\"a\r\n5\r\n\": 1}\r\n0\r\n\r\n",
+            "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n3;x\r\n{\"a\r\n5\r\n\": \
+             1}\r\n0\r\n\r\n",
             "HTTP/1.0 200 OK\n\n{\"a\": 1}",
         ] {
             assert_eq!(said(text).expect(text), all);

@@ -1,5 +1,6 @@
-//! Who hangs up must not end the program. A write to a connection that the other side has closed raises SIGPIPE, which ends a process
-//! that does not say otherwise: Rust and Python programs do, Go and C programs do not. So it is blocked on the threads that write.
+//! Who hangs up must not end the program. A write to a connection that the other side has closed
+//! raises SIGPIPE, which ends a process that does not say otherwise: Rust and Python programs do,
+//! Go and C programs do not. So it is blocked on the threads that write.
 #![allow(unsafe_code)]
 
 use std::mem::MaybeUninit;
@@ -8,8 +9,9 @@ use std::ptr;
 /// From now on a write to a closed connection is an error on this thread, and nothing else.
 pub(crate) fn is_an_error() {
     let mut set = MaybeUninit::uninit();
-    // SAFETY: the first call makes the set, the others read it, and it lives until the end of this function; nothing is written back
-    // where the last pointer is null (tested: a_write_to_who_hung_up_is_an_error).
+    // SAFETY: the first call makes the set, the others read it, and it lives until the end of this
+    // function; nothing is written back where the last pointer is null (tested:
+    // a_write_to_who_hung_up_is_an_error).
     unsafe {
         libc::sigemptyset(set.as_mut_ptr());
         libc::sigaddset(set.as_mut_ptr(), libc::SIGPIPE);
@@ -23,9 +25,14 @@ mod tests {
     #[test]
     fn a_write_to_who_hung_up_is_an_error() {
         let (done, wait) = std::sync::mpsc::channel();
-        crate::runtime().unwrap().spawn(async move { done.send(std::fs::read_to_string("/proc/thread-self/status")) });
+        crate::runtime()
+            .unwrap()
+            .spawn(async move { done.send(std::fs::read_to_string("/proc/thread-self/status")) });
         let status = wait.recv().unwrap().unwrap();
-        let blocked = status.lines().find_map(|l| l.strip_prefix("SigBlk:")).expect("the signals that are blocked");
+        let blocked = status
+            .lines()
+            .find_map(|l| l.strip_prefix("SigBlk:"))
+            .expect("the signals that are blocked");
         let blocked = u64::from_str_radix(blocked.trim(), 16).unwrap();
         assert_ne!(blocked & 1 << (libc::SIGPIPE - 1), 0, "{status}");
     }

@@ -1,5 +1,5 @@
-//! The transport within one process: bounded channels of request bytes one way and response frames the other. No socket, no
-//! copy; file parts of a response are read by the receiver.
+//! The transport within one process: bounded channels of request bytes one way and response frames
+//! the other. No socket, no copy; file parts of a response are read by the receiver.
 
 use crate::{Frame, NetError};
 use bytes::Bytes;
@@ -15,22 +15,24 @@ const BACKLOG_MAX: usize = 128;
 
 type Registry = Mutex<HashMap<String, mpsc::Sender<ServerEnd>>>;
 
-/// A child of a fork has no broker until it opens one: its parent's threads are not there to answer.
+/// A child of a fork has no broker until it opens one: its parent's threads are not there to
+/// answer.
 static REGISTRY: PerProcess<Registry> = PerProcess::new();
 
 fn registry() -> &'static Registry {
     REGISTRY.get_or_init(Registry::default)
 }
 
-/// Takes connections to one registered name; dropping it frees the name and refuses further connections.
+/// Takes connections to one registered name; dropping it frees the name and refuses further
+/// connections.
 #[derive(Debug)]
 pub struct Acceptor {
     name: String,
     incoming: mpsc::Receiver<ServerEnd>,
 }
 
-/// The server's end of a connection. Requests arrive without their length field and in order; answers must be sent in the order
-/// of their requests.
+/// The server's end of a connection. Requests arrive without their length field and in order;
+/// answers must be sent in the order of their requests.
 #[derive(Debug)]
 pub struct ServerEnd {
     pub requests: mpsc::Receiver<Bytes>,
@@ -48,7 +50,10 @@ pub struct ClientEnd {
 pub fn listen(name: &str) -> Result<Acceptor, NetError> {
     let mut map = registry().lock();
     if map.get(name).is_some_and(|tx| !tx.is_closed()) {
-        return Err(NetError::Io { kind: std::io::ErrorKind::AddrInUse, reason: format!("embedded:{name} is taken") });
+        return Err(NetError::Io {
+            kind: std::io::ErrorKind::AddrInUse,
+            reason: format!("embedded:{name} is taken"),
+        });
     }
     let (tx, incoming) = mpsc::channel(BACKLOG_MAX);
     map.insert(name.to_owned(), tx);
@@ -57,7 +62,11 @@ pub fn listen(name: &str) -> Result<Acceptor, NetError> {
 
 /// Connects to a registered name. Never blocks.
 pub fn connect(name: &str) -> Result<ClientEnd, NetError> {
-    let acceptor = registry().lock().get(name).cloned().ok_or_else(|| NetError::NoSuchBroker(name.to_owned()))?;
+    let acceptor = registry()
+        .lock()
+        .get(name)
+        .cloned()
+        .ok_or_else(|| NetError::NoSuchBroker(name.to_owned()))?;
     let (req_tx, req_rx) = mpsc::channel(QUEUE_MAX);
     let (resp_tx, resp_rx) = mpsc::channel(QUEUE_MAX);
     match acceptor.try_send(ServerEnd { requests: req_rx, responses: resp_tx }) {

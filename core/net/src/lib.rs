@@ -1,5 +1,6 @@
-//! Framed Kafka connections. Owns: the process-wide runtime, addresses, the client's pipelined connection, the in-process
-//! transport and its registry, the server's accept loop and connections, pollable wake-ups. Does not own: what the frames say (`wire`), retries or leaders (`client`).
+//! Framed Kafka connections. Owns: the process-wide runtime, addresses, the client's pipelined
+//! connection, the in-process transport and its registry, the server's accept loop and connections,
+//! pollable wake-ups. Does not own: what the frames say (`wire`), retries or leaders (`client`).
 
 pub mod address;
 pub mod connection;

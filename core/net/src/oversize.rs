@@ -1,6 +1,7 @@
-//! A produce request that is larger than any that is read (`socket.request.max.bytes`). Kafka closes the connection, and a producer sends
-//! the same again until its time is over, with nobody told why. Here its beginning is kept, which names what the records are for, the
-//! rest is read and thrown away, and the service answers.
+//! A produce request that is larger than any that is read (`socket.request.max.bytes`). Kafka
+//! closes the connection, and a producer sends the same again until its time is over, with nobody
+//! told why. Here its beginning is kept, which names what the records are for, the rest is read and
+//! thrown away, and the service answers.
 //!
 //! Does not own the clock of a half-sent frame: it runs on.
 
@@ -20,7 +21,8 @@ pub(crate) struct Oversize {
 }
 
 impl Oversize {
-    /// `buf` begins with the length of a frame that is too large. `Err`: it is not for us; `Ok(None)`: more of it has to come first.
+    /// `buf` begins with the length of a frame that is too large. `Err`: it is not for us;
+    /// `Ok(None)`: more of it has to come first.
     pub(crate) fn begin(buf: &mut BytesMut, bytes: usize) -> Result<Option<Self>, ()> {
         let about = buf.get(4..6);
         if !(HEAD_BYTES..BYTES_MAX).contains(&bytes) || about.is_some_and(|key| key != PRODUCE) {

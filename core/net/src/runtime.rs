@@ -1,6 +1,7 @@
-//! The one runtime of a process: made when the first broker or client needs it, shared by all, never shut down (its idle threads cost
-//! nothing). A fork copies the memory but not the threads, so a child gets one of its own, and what was made before the fork is refused
-//! there instead of hanging.
+//! The one runtime of a process: made when the first broker or client needs it, shared by all,
+//! never shut down (its idle threads cost nothing). A fork copies the memory but not the threads,
+//! so a child gets one of its own, and what was made before the fork is refused there instead of
+//! hanging.
 
 use crate::{NetError, fork, hung_up};
 use parking_lot::Mutex;
@@ -16,7 +17,8 @@ struct Shared {
 
 static SHARED: PerProcess<Shared> = PerProcess::new();
 
-/// The handle of the process's runtime, which is started on the first call. Fails when threads cannot be started.
+/// The handle of the process's runtime, which is started on the first call. Fails when threads
+/// cannot be started.
 pub fn runtime() -> Result<Handle, NetError> {
     // First: whoever forks from here on has a child that knows it.
     fork::watch().map_err(|e| NetError::io(&e))?;
@@ -40,13 +42,15 @@ pub fn runtime() -> Result<Handle, NetError> {
     shared.runtime.get().map(|r| r.handle().clone()).ok_or(NetError::Closed)
 }
 
-/// Fails in a child of a fork that has not started a runtime of its own yet: whatever the program has open is its parent's.
+/// Fails in a child of a fork that has not started a runtime of its own yet: whatever the program
+/// has open is its parent's.
 pub fn pid_check() -> Result<(), NetError> {
     let started = || SHARED.get().is_some_and(|s| s.runtime.get().is_some());
     if Birth::now().forks() == 0 || started() { Ok(()) } else { Err(NetError::Forked) }
 }
 
-/// Fails when something that was made at `birth` belongs to a parent of this process. Costs next to nothing.
+/// Fails when something that was made at `birth` belongs to a parent of this process. Costs next to
+/// nothing.
 pub fn born_here(birth: Birth) -> Result<(), NetError> {
     if birth.here() { Ok(()) } else { Err(NetError::Forked) }
 }

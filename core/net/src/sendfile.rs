@@ -1,9 +1,11 @@
-//! Writes the parts of frames to a socket: buffers gathered into one call, file ranges by `sendfile` where the kernel and the
-//! process allow it, by pread and send elsewhere (a simulated disk, a file system without it, a process that dies of SIGPIPE).
+//! Writes the parts of frames to a socket: buffers gathered into one call, file ranges by
+//! `sendfile` where the kernel and the process allow it, by pread and send elsewhere (a simulated
+//! disk, a file system without it, a process that dies of SIGPIPE).
 //!
-//! Invariants: no call here can raise SIGPIPE. Buffers go out with MSG_NOSIGNAL. `sendfile` has no such flag, so it is used only
-//! where the process ignores or handles the signal (Rust, Python and Go programs do; a bare C program does not). A file range
-//! shorter than its frame said is an error after which the connection must be closed, since the frame cannot be completed.
+//! Invariants: no call here can raise SIGPIPE. Buffers go out with MSG_NOSIGNAL. `sendfile` has no
+//! such flag, so it is used only where the process ignores or handles the signal (Rust, Python and
+//! Go programs do; a bare C program does not). A file range shorter than its frame said is an error
+//! after which the connection must be closed, since the frame cannot be completed.
 
 use crate::Part;
 use bytes::{Buf, BufMut, BytesMut};
@@ -22,7 +24,8 @@ const SENDFILE_BYTES_MAX: u64 = 1 << 20;
 /// The buffer of the pread path.
 const PREAD_BYTES: usize = 128 * 1024;
 
-/// Frames up to this size are copied into one buffer, which costs less than a slice or two for each.
+/// Frames up to this size are copied into one buffer, which costs less than a slice or two for
+/// each.
 const SMALL_BYTES_MAX: u64 = 1024;
 
 /// Parts that wait to be written, oldest first.
@@ -38,9 +41,12 @@ impl Outgoing {
         self.parts.is_empty() && self.small.is_empty()
     }
 
-    /// Appends a frame with its 4-byte length. Fails when it is longer than the length field can say.
+    /// Appends a frame with its 4-byte length. Fails when it is longer than the length field can
+    /// say.
     pub(crate) fn push(&mut self, frame: crate::Frame) -> io::Result<()> {
-        let len = i32::try_from(frame.len()).map_err(|_| io::Error::new(io::ErrorKind::InvalidData, "a response of more than 2 GiB"))?;
+        let len = i32::try_from(frame.len()).map_err(|_| {
+            io::Error::new(io::ErrorKind::InvalidData, "a response of more than 2 GiB")
+        })?;
         self.small.put_i32(len);
         let copied = frame.len() <= SMALL_BYTES_MAX;
         for part in frame.0 {
@@ -68,7 +74,9 @@ impl Outgoing {
         while !self.parts.is_empty() {
             let sent = match self.write_some(stream) {
                 Err(e) if e.kind() == io::ErrorKind::WouldBlock => {
-                    tokio::time::timeout(stall, stream.writable()).await.map_err(|_| stalled())??;
+                    tokio::time::timeout(stall, stream.writable())
+                        .await
+                        .map_err(|_| stalled())??;
                     continue;
                 }
                 Err(e) if e.kind() == io::ErrorKind::Interrupted => continue,
@@ -82,13 +90,18 @@ impl Outgoing {
 
     /// The same through what takes bytes alone: files are read.
     #[cfg(feature = "tls")]
-    pub(crate) async fn write_by_copy(&mut self, to: &mut (impl tokio::io::AsyncWrite + Unpin), stall: Duration) -> io::Result<()> {
+    pub(crate) async fn write_by_copy(
+        &mut self,
+        to: &mut (impl tokio::io::AsyncWrite + Unpin),
+        stall: Duration,
+    ) -> io::Result<()> {
         use tokio::io::AsyncWriteExt;
         self.seal();
         while !self.parts.is_empty() {
             self.read_front()?;
             let Some(Part::Bytes(front)) = self.parts.front() else { break };
-            let sent = tokio::time::timeout(stall, to.write(front)).await.map_err(|_| stalled())??;
+            let sent =
+                tokio::time::timeout(stall, to.write(front)).await.map_err(|_| stalled())??;
             self.advance(sent as u64);
             tokio::task::coop::consume_budget().await;
         }
@@ -122,7 +135,9 @@ impl Outgoing {
             {
                 let mut at = *offset;
                 let want = (*len).min(SENDFILE_BYTES_MAX) as usize;
-                match stream.try_io(Interest::WRITABLE, || Ok(rustix::fs::sendfile(stream, f, Some(&mut at), want)?)) {
+                match stream.try_io(Interest::WRITABLE, || {
+                    Ok(rustix::fs::sendfile(stream, f, Some(&mut at), want)?)
+                }) {
                     Ok(0) => return Err(truncated()),
                     Ok(n) => return Ok(n as u64),
                     // This file system cannot: read it instead.
@@ -144,8 +159,19 @@ impl Outgoing {
             n += 1;
         }
         // What follows at once shares the packet.
-        let flags = if n < self.parts.len() { SendFlags::NOSIGNAL | SendFlags::MORE } else { SendFlags::NOSIGNAL };
-        stream.try_io(Interest::WRITABLE, || Ok(rustix::net::sendmsg(stream, &slices[..n], &mut SendAncillaryBuffer::default(), flags)? as u64))
+        let flags = if n < self.parts.len() {
+            SendFlags::NOSIGNAL | SendFlags::MORE
+        } else {
+            SendFlags::NOSIGNAL
+        };
+        stream.try_io(Interest::WRITABLE, || {
+            Ok(rustix::net::sendmsg(
+                stream,
+                &slices[..n],
+                &mut SendAncillaryBuffer::default(),
+                flags,
+            )? as u64)
+        })
     }
 
     fn advance(&mut self, mut sent: u64) {
@@ -172,13 +198,19 @@ fn stalled() -> io::Error {
 }
 
 fn truncated() -> io::Error {
-    io::Error::new(io::ErrorKind::UnexpectedEof, "a log file is shorter than the response that refers to it")
+    io::Error::new(
+        io::ErrorKind::UnexpectedEof,
+        "a log file is shorter than the response that refers to it",
+    )
 }
 
-/// Whether SIGPIPE would not end this process. Asked once: a program decides this before it opens a broker.
+/// Whether SIGPIPE would not end this process. Asked once: a program decides this before it opens a
+/// broker.
 fn sendfile_allowed() -> bool {
     static ALLOWED: OnceLock<bool> = OnceLock::new();
-    *ALLOWED.get_or_init(|| std::fs::read_to_string("/proc/self/status").is_ok_and(|s| sigpipe_handled(&s)))
+    *ALLOWED.get_or_init(|| {
+        std::fs::read_to_string("/proc/self/status").is_ok_and(|s| sigpipe_handled(&s))
+    })
 }
 
 /// Reads the signal masks of `/proc/self/status`: SIGPIPE is signal 13, bit 12.
@@ -195,9 +227,13 @@ mod tests {
 
     #[test]
     fn sigpipe_is_read_from_the_masks() {
-        assert!(sigpipe_handled("SigBlk:\t0000000000000000\nSigIgn:\t0000000000001000\nSigCgt:\t0000000000000000\n"));
+        assert!(sigpipe_handled(
+            "SigBlk:\t0000000000000000\nSigIgn:\t0000000000001000\nSigCgt:\t0000000000000000\n"
+        ));
         assert!(sigpipe_handled("SigIgn:\t0000000000000000\nSigCgt:\t0000000000001000\n"));
-        assert!(!sigpipe_handled("SigBlk:\t0000000000001000\nSigIgn:\t0000000000000000\nSigCgt:\t0000000000000440\n"));
+        assert!(!sigpipe_handled(
+            "SigBlk:\t0000000000001000\nSigIgn:\t0000000000000000\nSigCgt:\t0000000000000440\n"
+        ));
         assert!(!sigpipe_handled(""));
     }
 }

@@ -1,7 +1,7 @@
-//! The server's side of framed connections: listeners, draining at the end, and what its connections
-//! share. `service` says what the frames are for, `limits` has the bounds, `places` who may connect,
-//! `input` half-sent frames, `tcp` and `in_process` the connections. Does not own: what a frame says
-//! or how it is answered (`Service`).
+//! The server's side of framed connections: listeners, draining at the end, and what its
+//! connections share. `service` says what the frames are for, `limits` has the bounds, `places` who
+//! may connect, `input` half-sent frames, `tcp` and `in_process` the connections. Does not own:
+//! what a frame says or how it is answered (`Service`).
 //!
 //! Invariants:
 //! - Requests of a connection are handed to the service in their order and answered in their order;
@@ -46,8 +46,8 @@ enum Stage {
     Ended,
 }
 
-/// The stage, and who waits for a later one. They are woken in the order in which they came, which tokio's watch channel does not do: a
-/// simulated node stops in the same way each time.
+/// The stage, and who waits for a later one. They are woken in the order in which they came, which
+/// tokio's watch channel does not do: a simulated node stops in the same way each time.
 struct Stages {
     now: Mutex<Stage>,
     changed: Notify,
@@ -118,7 +118,8 @@ impl Server {
         Server { shared: Arc::new(shared), runtime }
     }
 
-    /// Binds `address` and accepts on it from now on; the address bound, with its port. Does not block.
+    /// Binds `address` and accepts on it from now on; the address bound, with its port. Does not
+    /// block.
     pub fn listen_tcp(&self, address: SocketAddr) -> io::Result<SocketAddr> {
         self.listen_tcp_as(0, address)
     }
@@ -165,8 +166,8 @@ impl Server {
         *self.shared.open.borrow()
     }
 
-    /// Stops accepting and reading, lets requests under way be answered for at most `grace`, then ends every connection. The ports
-    /// and names that it listened on are free when it returns.
+    /// Stops accepting and reading, lets requests under way be answered for at most `grace`, then
+    /// ends every connection. The ports and names that it listened on are free when it returns.
     pub async fn stop(&self, grace: Duration) {
         self.shared.stage.enter(Stage::Draining);
         // Accept loops wait for nothing else, so this is as long as it takes to wake them.
@@ -231,7 +232,9 @@ impl From<io::Error> for End {
     fn from(e: io::Error) -> End {
         use io::ErrorKind as K;
         match e.kind() {
-            K::ConnectionReset | K::BrokenPipe | K::ConnectionAborted | K::NotConnected => End::Quiet,
+            K::ConnectionReset | K::BrokenPipe | K::ConnectionAborted | K::NotConnected => {
+                End::Quiet
+            }
             _ => End::Complaint(e.to_string().into()),
         }
     }

@@ -1,4 +1,5 @@
-//! A file descriptor that is readable while something waits: the bridge to event loops of other languages.
+//! A file descriptor that is readable while something waits: the bridge to event loops of other
+//! languages.
 
 use rustix::event::{EventfdFlags, eventfd};
 use std::io;

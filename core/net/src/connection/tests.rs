@@ -42,7 +42,8 @@ async fn answers_find_their_calls_in_any_order_and_large_ones_come_whole() {
     assert!(c.is_closed());
 }
 
-/// Each had 64 KiB of its own: what a slow consumer kept was hundreds of times what its limit counted.
+/// Each had 64 KiB of its own: what a slow consumer kept was hundreds of times what its limit
+/// counted.
 #[tokio::test]
 async fn small_answers_that_are_kept_share_their_memory() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -51,8 +52,11 @@ async fn small_answers_that_are_kept_share_their_memory() {
         let (mut s, _) = listener.accept().await.unwrap();
         for _ in 0..1000 {
             let request = read_request(&mut s).await;
-            // In one piece: the second of two small writes would wait for the first one's acknowledgement.
-            s.write_all(&[&200i32.to_be_bytes()[..], &request[4..8], &[7; 196]].concat()).await.unwrap();
+            // In one piece: the second of two small writes would wait for the first one's
+            // acknowledgement.
+            s.write_all(&[&200i32.to_be_bytes()[..], &request[4..8], &[7; 196]].concat())
+                .await
+                .unwrap();
         }
         s
     });
@@ -61,14 +65,25 @@ async fn small_answers_that_are_kept_share_their_memory() {
     for id in 0..1000 {
         kept.push(c.call(request(id, b"x")).await.unwrap());
     }
-    let own = kept.windows(2).filter(|two| two[1].as_ptr().addr().abs_diff(two[0].as_ptr().addr()) > 1000).count();
-    assert!(own < 1000 * 204 / (READ_AHEAD_BYTES - SHARED_ROOM_MIN) + 2, "{own} of 1000 answers begin a buffer");
+    let own = kept
+        .windows(2)
+        .filter(|two| two[1].as_ptr().addr().abs_diff(two[0].as_ptr().addr()) > 1000)
+        .count();
+    assert!(
+        own < 1000 * 204 / (READ_AHEAD_BYTES - SHARED_ROOM_MIN) + 2,
+        "{own} of 1000 answers begin a buffer"
+    );
     drop(server.await.unwrap());
 }
 
 #[tokio::test]
 async fn a_hostile_length_or_an_unasked_answer_ends_the_connection() {
-    for frame in [&0x7fff_ffffi32.to_be_bytes()[..], &[0xff; 4], &[0, 0, 0, 3, 1, 2, 3], &[0, 0, 0, 4, 0, 0, 0, 99]] {
+    for frame in [
+        &0x7fff_ffffi32.to_be_bytes()[..],
+        &[0xff; 4],
+        &[0, 0, 0, 3, 1, 2, 3],
+        &[0, 0, 0, 4, 0, 0, 0, 99],
+    ] {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let port = listener.local_addr().unwrap().port();
         let bytes = frame.to_vec();
@@ -79,7 +94,12 @@ async fn a_hostile_length_or_an_unasked_answer_ends_the_connection() {
             s
         });
         let at = Address::Tcp { host: "127.0.0.1".into(), port };
-        let c = Connection::connect(&at, &ConnectOptions { response_bytes_max: 1 << 20, ..Default::default() }).await.unwrap();
+        let c = Connection::connect(
+            &at,
+            &ConnectOptions { response_bytes_max: 1 << 20, ..Default::default() },
+        )
+        .await
+        .unwrap();
         let answer = c.call(request(1, b"")).await;
         assert!(matches!(answer, Err(NetError::BadFrame(_))), "{frame:?}: {answer:?}");
         drop(server.await.unwrap());
@@ -91,9 +111,16 @@ async fn nobody_listening_and_nobody_registered_are_said() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let port = listener.local_addr().unwrap().port();
     drop(listener);
-    let e = Connection::connect(&Address::Tcp { host: "127.0.0.1".into(), port }, &ConnectOptions::default()).await.unwrap_err();
+    let e = Connection::connect(
+        &Address::Tcp { host: "127.0.0.1".into(), port },
+        &ConnectOptions::default(),
+    )
+    .await
+    .unwrap_err();
     assert!(e.to_string().contains("refused"), "{e}");
-    let e = Connection::connect(&Address::Embedded("nobody".into()), &ConnectOptions::default()).await.unwrap_err();
+    let e = Connection::connect(&Address::Embedded("nobody".into()), &ConnectOptions::default())
+        .await
+        .unwrap_err();
     assert!(matches!(e, NetError::NoSuchBroker(_)));
 }
 
@@ -101,12 +128,23 @@ async fn nobody_listening_and_nobody_registered_are_said() {
 async fn in_process_calls_are_answered_and_end_with_their_server() {
     let mut acceptor = in_process::listen("connection-test").unwrap();
     assert!(in_process::listen("connection-test").is_err());
-    let c = Connection::connect(&Address::Embedded("connection-test".into()), &ConnectOptions::default()).await.unwrap();
+    let c = Connection::connect(
+        &Address::Embedded("connection-test".into()),
+        &ConnectOptions::default(),
+    )
+    .await
+    .unwrap();
     let mut end = acceptor.accept().await.unwrap();
     let answer = c.call(request(5, b"abc"));
     let got = end.requests.recv().await.unwrap();
     assert_eq!(&got[8..], b"abc");
-    end.responses.send(Frame(vec![crate::Part::Bytes(got.slice(4..8)), crate::Part::Bytes(Bytes::from_static(b"xyz"))])).await.unwrap();
+    end.responses
+        .send(Frame(vec![
+            crate::Part::Bytes(got.slice(4..8)),
+            crate::Part::Bytes(Bytes::from_static(b"xyz")),
+        ]))
+        .await
+        .unwrap();
     assert_eq!(&answer.await.unwrap()[4..], b"xyz");
     let left = c.call(request(6, b""));
     drop(end);

@@ -1,5 +1,5 @@
-//! Peers that mean no good, over real sockets and on a clock that only moves when everybody waits: slow ones, greedy ones, many of
-//! one address. What each test holds is that the others are served.
+//! Peers that mean no good, over real sockets and on a clock that only moves when everybody waits:
+//! slow ones, greedy ones, many of one address. What each test holds is that the others are served.
 
 use super::places::Place;
 use super::tests::{Echo, framed, receive, start};
@@ -63,7 +63,11 @@ async fn a_healthy_client_goes_on_under_a_thousand_slow_ones_and_they_are_closed
         let asked = Instant::now();
         healthy.write_all(&framed(b"00000001x")).await.unwrap();
         assert_eq!(receive(&mut healthy).await.unwrap(), b"00000001x");
-        assert!(asked.elapsed() < Duration::from_secs(1), "the healthy client waited {:?}", asked.elapsed());
+        assert!(
+            asked.elapsed() < Duration::from_secs(1),
+            "the healthy client waited {:?}",
+            asked.elapsed()
+        );
         served += 1;
         tokio::time::sleep(Duration::from_secs(1)).await;
         while let Some(done) = slow.try_join_next() {
@@ -72,16 +76,21 @@ async fn a_healthy_client_goes_on_under_a_thousand_slow_ones_and_they_are_closed
         assert!(served < 100, "{} of {count} slow clients are closed after 100 s", lived.len());
     }
     let (first, last) = (lived.iter().min().unwrap(), lived.iter().max().unwrap());
-    assert!(*first >= HALF_FRAME && *last < 2 * HALF_FRAME + Duration::from_secs(5), "they lived {first:?} to {last:?}");
+    assert!(
+        *first >= HALF_FRAME && *last < 2 * HALF_FRAME + Duration::from_secs(5),
+        "they lived {first:?} to {last:?}"
+    );
     open.wait_for(|n| *n == 1).await.unwrap();
     assert!(served >= 30, "{served}");
 }
 
-/// Before, each byte that had come bought its time for good: 1 MiB kept its memory for 94 seconds of silence.
+/// Before, each byte that had come bought its time for good: 1 MiB kept its memory for 94 seconds
+/// of silence.
 #[tokio::test(start_paused = true)]
 async fn bytes_that_came_fast_do_not_buy_a_long_silence() {
     let half_frame = Duration::from_secs(5);
-    let (_server, mut client) = start(Arc::default(), ServerOptions { half_frame, ..Default::default() }).await;
+    let (_server, mut client) =
+        start(Arc::default(), ServerOptions { half_frame, ..Default::default() }).await;
     client.write_all(&[&2_000_000i32.to_be_bytes()[..], &vec![0; 1 << 20]].concat()).await.unwrap();
     let lived = closed_after(&mut client).await;
     assert!(lived >= half_frame && lived < 3 * half_frame, "{lived:?}");
@@ -90,7 +99,8 @@ async fn bytes_that_came_fast_do_not_buy_a_long_silence() {
 #[tokio::test(start_paused = true)]
 async fn a_large_request_over_a_slow_line_is_served() {
     let half_frame = Duration::from_secs(5);
-    let (_server, mut client) = start(Arc::default(), ServerOptions { half_frame, ..Default::default() }).await;
+    let (_server, mut client) =
+        start(Arc::default(), ServerOptions { half_frame, ..Default::default() }).await;
     let began = Instant::now();
     let frame = framed(&vec![b'x'; 600_000]);
     for piece in frame.chunks(20_000) {
@@ -103,12 +113,17 @@ async fn a_large_request_over_a_slow_line_is_served() {
     assert!(began.elapsed() > 4 * half_frame);
 }
 
-/// The next request waits in the socket because the server has enough to do: that is not the peer's fault.
+/// The next request waits in the socket because the server has enough to do: that is not the peer's
+/// fault.
 #[tokio::test(start_paused = true)]
 async fn the_clock_stands_while_the_server_does_not_read() {
     let half_frame = Duration::from_secs(5);
     let service = Arc::new(Echo::default());
-    let (_server, mut client) = start(service.clone(), ServerOptions { half_frame, in_flight_max: 1, ..Default::default() }).await;
+    let (_server, mut client) = start(
+        service.clone(),
+        ServerOptions { half_frame, in_flight_max: 1, ..Default::default() },
+    )
+    .await;
     let second = framed(b"00000002x");
     client.write_all(&[&framed(b"00000001l")[..], &second[..7]].concat()).await.unwrap();
     tokio::time::sleep(10 * half_frame).await;
@@ -118,10 +133,15 @@ async fn the_clock_stands_while_the_server_does_not_read() {
     assert_eq!(receive(&mut client).await.unwrap(), b"00000002x");
 }
 
-/// Four halves that are all larger than what is left of the budget: before, each waited for the others until all were closed.
+/// Four halves that are all larger than what is left of the budget: before, each waited for the
+/// others until all were closed.
 #[tokio::test(start_paused = true)]
 async fn half_requests_that_wait_for_each_others_memory_are_completed() {
-    let options = ServerOptions { buffered_bytes_max: 512 * 1024, request_bytes_max: 4 << 20, ..Default::default() };
+    let options = ServerOptions {
+        buffered_bytes_max: 512 * 1024,
+        request_bytes_max: 4 << 20,
+        ..Default::default()
+    };
     let (server, first) = start(Arc::default(), options).await;
     let frame = framed(&vec![b'x'; 3 << 20]);
     let mut clients = tokio::task::JoinSet::new();
@@ -154,16 +174,22 @@ async fn half_requests_that_wait_for_each_others_memory_are_completed() {
     assert_eq!(server.shared.budget.available_permits(), 512);
 }
 
-/// A peer holds the lane and all the budget it got before, and sends just fast enough to be left alone: it is closed when somebody
-/// else waits, and only then.
+/// A peer holds the lane and all the budget it got before, and sends just fast enough to be left
+/// alone: it is closed when somebody else waits, and only then.
 #[tokio::test(start_paused = true)]
 async fn memory_that_others_wait_for_is_not_held_for_long() {
     let half_frame = Duration::from_secs(5);
-    let options = ServerOptions { half_frame, buffered_bytes_max: 256 * 1024, request_bytes_max: 100 << 20, ..Default::default() };
+    let options = ServerOptions {
+        half_frame,
+        buffered_bytes_max: 256 * 1024,
+        request_bytes_max: 100 << 20,
+        ..Default::default()
+    };
     let (server, mut healthy) = start(Arc::default(), options).await;
     let mut c = connect(&healthy).await;
     let greedy = tokio::spawn(async move {
-        let _ = c.write_all(&[&(90i32 << 20).to_be_bytes()[..], &vec![0; 300 * 1024]].concat()).await;
+        let _ =
+            c.write_all(&[&(90i32 << 20).to_be_bytes()[..], &vec![0; 300 * 1024]].concat()).await;
         let began = Instant::now();
         loop {
             tokio::time::sleep(Duration::from_secs(1)).await;
@@ -174,7 +200,10 @@ async fn memory_that_others_wait_for_is_not_held_for_long() {
     });
     tokio::time::sleep(10 * half_frame).await;
     assert!(!greedy.is_finished(), "nobody waited, and it came fast enough");
-    assert_eq!((server.shared.lane.available_permits(), server.shared.starving.load(Ordering::SeqCst)), (0, 0));
+    assert_eq!(
+        (server.shared.lane.available_permits(), server.shared.starving.load(Ordering::SeqCst)),
+        (0, 0)
+    );
     let asked = Instant::now();
     let (mut r, mut w) = healthy.split();
     let frame = framed(&vec![b'x'; 2 << 20]);
@@ -191,11 +220,17 @@ async fn memory_that_others_wait_for_is_not_held_for_long() {
 
 #[tokio::test]
 async fn what_a_peer_has_of_ipv6_counts_as_one_address() {
-    let options =
-        ServerOptions { admission: Arc::new(Admission { per_ip_max: 2, ..Admission::default() }), connections_max: 5, ..Default::default() };
+    let options = ServerOptions {
+        admission: Arc::new(Admission { per_ip_max: 2, ..Admission::default() }),
+        connections_max: 5,
+        ..Default::default()
+    };
     let server = Server::new(Arc::new(Echo::default()), options, Handle::current());
-    let take = |ip: &str| Place::take(&server.shared, Some(ip.parse::<IpAddr>().expect("an address").to_canonical()));
-    let mut places = vec![take("2001:db8:1:2::1").unwrap(), take("2001:db8:1:2:ffff:ffff:ffff:ffff").unwrap()];
+    let take = |ip: &str| {
+        Place::take(&server.shared, Some(ip.parse::<IpAddr>().expect("an address").to_canonical()))
+    };
+    let mut places =
+        vec![take("2001:db8:1:2::1").unwrap(), take("2001:db8:1:2:ffff:ffff:ffff:ffff").unwrap()];
     assert_eq!(take("2001:db8:1:2:3::9").err(), Some("max.connections.per.ip is reached"));
     places.push(take("2001:db8:1:3::1").unwrap());
     places.push(take("10.0.0.1").unwrap());
@@ -203,7 +238,8 @@ async fn what_a_peer_has_of_ipv6_counts_as_one_address() {
     assert_eq!(take("10.0.0.2").err(), Some("max.connections is reached"));
     drop(places);
     assert!(server.shared.per_ip.lock().is_empty());
-    // An IPv4 address written as an IPv6 one is that address and not one of a network of all of them.
+    // An IPv4 address written as an IPv6 one is that address and not one of a network of all of
+    // them.
     places = vec![take("::ffff:10.0.0.1").unwrap(), take("10.0.0.1").unwrap()];
     assert!(take("::ffff:10.0.0.1").is_err() && take("::ffff:10.0.0.2").is_ok());
     drop(places);
@@ -224,7 +260,8 @@ fn logged(f: impl FnOnce()) -> String {
     }
     let buffer = Buffer::default();
     let writer = buffer.clone();
-    let subscriber = tracing_subscriber::fmt().with_ansi(false).with_writer(move || writer.clone()).finish();
+    let subscriber =
+        tracing_subscriber::fmt().with_ansi(false).with_writer(move || writer.clone()).finish();
     tracing::subscriber::with_default(subscriber, f);
     String::from_utf8(std::mem::take(&mut *buffer.0.lock())).expect("text")
 }
@@ -232,10 +269,19 @@ fn logged(f: impl FnOnce()) -> String {
 #[test]
 fn the_log_lines_about_peers_are_few_and_name_them() {
     let complaints = Complaints::default();
-    let peers: Vec<SocketAddr> = (1..=100).map(|port| SocketAddr::from(([192, 0, 2, 7], port))).collect();
-    let said = logged(|| peers.iter().for_each(|p| complaints.say(p, "max.connections is reached")));
+    let peers: Vec<SocketAddr> =
+        (1..=100).map(|port| SocketAddr::from(([192, 0, 2, 7], port))).collect();
+    let said =
+        logged(|| peers.iter().for_each(|p| complaints.say(p, "max.connections is reached")));
     let lines: Vec<&str> = said.lines().collect();
     assert_eq!(lines.len(), Complaints::PER_SECOND as usize, "{said}");
-    assert!(lines[3].contains("192.0.2.7:4") && lines[3].contains("max.connections is reached"), "{said}");
-    assert_eq!(complaints.state.lock().2, 100 - u64::from(Complaints::PER_SECOND), "the others are counted");
+    assert!(
+        lines[3].contains("192.0.2.7:4") && lines[3].contains("max.connections is reached"),
+        "{said}"
+    );
+    assert_eq!(
+        complaints.state.lock().2,
+        100 - u64::from(Complaints::PER_SECOND),
+        "the others are counted"
+    );
 }

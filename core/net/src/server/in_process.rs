@@ -30,9 +30,15 @@ pub(super) async fn accept_in_process(shared: Arc<Shared>, mut acceptor: in_proc
     }
 }
 
-async fn serve_in_process(shared: Arc<Shared>, mut end: in_process::ServerEnd, name: Arc<str>, place: Place) {
+async fn serve_in_process(
+    shared: Arc<Shared>,
+    mut end: in_process::ServerEnd,
+    name: Arc<str>,
+    place: Place,
+) {
     let id = shared.next_id.fetch_add(1, Ordering::Relaxed);
-    let peer = Arc::new(Peer::new(id, Endpoint::Embedded(name.clone()), Endpoint::Embedded(name), 0));
+    let peer =
+        Arc::new(Peer::new(id, Endpoint::Embedded(name.clone()), Endpoint::Embedded(name), 0));
     shared.service.connected(&peer);
     if let End::Complaint(why) = answer_in_process(&shared, &peer, &mut end).await {
         shared.complaints.say(&*peer, &why);
@@ -41,7 +47,11 @@ async fn serve_in_process(shared: Arc<Shared>, mut end: in_process::ServerEnd, n
     drop(place);
 }
 
-async fn answer_in_process(shared: &Arc<Shared>, peer: &Arc<Peer>, end: &mut in_process::ServerEnd) -> End {
+async fn answer_in_process(
+    shared: &Arc<Shared>,
+    peer: &Arc<Peer>,
+    end: &mut in_process::ServerEnd,
+) -> End {
     let mut draining = pin!(reached(shared, Stage::Draining));
     let mut ended = pin!(reached(shared, Stage::Ended));
     let mut queue: VecDeque<Answer> = VecDeque::new();
@@ -84,11 +94,13 @@ async fn answer_in_process(shared: &Arc<Shared>, peer: &Arc<Peer>, end: &mut in_
                 if request.len() < 8 {
                     return End::Complaint(format!("a request of {} bytes", request.len()).into());
                 }
-                if request.len() > shared.options.request_bytes_max {
-                    queue.push_back(shared.service.refuse_large(peer, &request, request.len(), shared.options.request_bytes_max));
+                let (bytes, max) = (request.len(), shared.options.request_bytes_max);
+                if bytes > max {
+                    queue.push_back(shared.service.refuse_large(peer, &request, bytes, max));
                     continue;
                 }
-                // A request that the client still holds (it may send it again) is copied, since handlers write into it.
+                // A request that the client still holds (it may send it again) is copied, since
+                // handlers write into it.
                 let request = request.try_into_mut().unwrap_or_else(|b| BytesMut::from(&b[..]));
                 queue.push_back(shared.service.call(peer, request));
             }

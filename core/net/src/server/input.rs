@@ -6,8 +6,8 @@
 //!   stay below `buffered_bytes_max`, plus one request of the largest size: when the budget is
 //!   spent, one connection at a time may go on without it (the lane), so that half requests that
 //!   wait for each other are completed one by one.
-//! - The clock of a half-sent frame runs only while the peer is who is waited for. It is a bucket of
-//!   `half_frame` that drains with time and is filled by bytes; while somebody waits for budget,
+//! - The clock of a half-sent frame runs only while the peer is who is waited for. It is a bucket
+//!   of `half_frame` that drains with time and is filled by bytes; while somebody waits for budget,
 //!   bytes do not fill it.
 
 use super::service::too_large;
@@ -47,7 +47,8 @@ pub(super) enum Came {
 /// How long a half-sent frame may still take. Stands while we are not reading.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct FrameClock {
-    /// When the frame must be complete, as long as somebody else waits for the memory that it holds.
+    /// When the frame must be complete, as long as somebody else waits for the memory that it
+    /// holds.
     whole_by: Instant,
     /// When it must be complete or have come on.
     next_by: Instant,
@@ -68,7 +69,9 @@ impl FrameClock {
         }
     }
     fn received(&mut self, bytes: usize, now: Instant, half_frame: Duration) {
-        let earned = Duration::from_micros((bytes as u64).saturating_mul(1_000_000) / FRAME_BYTES_PER_SECOND_MIN);
+        let earned = Duration::from_micros(
+            (bytes as u64).saturating_mul(1_000_000) / FRAME_BYTES_PER_SECOND_MIN,
+        );
         self.next_by = (self.next_by + earned).min(now + half_frame);
     }
     /// The instant at which the connection is closed; None while the clock stands.
@@ -100,7 +103,11 @@ impl Input {
     }
 
     /// The next whole frame, if it is there; `request_bytes_max` is what this peer may send.
-    pub(super) fn take_frame(&mut self, options: &ServerOptions, request_bytes_max: usize) -> Result<Option<Came>, End> {
+    pub(super) fn take_frame(
+        &mut self,
+        options: &ServerOptions,
+        request_bytes_max: usize,
+    ) -> Result<Option<Came>, End> {
         if let Some(oversize) = self.oversize.take() {
             return Ok(match oversize.skip(&mut self.buf) {
                 Ok((head, bytes)) => {
@@ -126,7 +133,9 @@ impl Input {
             Ok(n) if (8..=request_bytes_max).contains(&n) => n,
             Ok(n) if n >> 16 == TLS_HELLO => {
                 return Err(End::Complaint(
-                    "it speaks TLS, and this listener plain text: the client needs security.protocol=PLAINTEXT or another port".into(),
+                    "it speaks TLS, and this listener plain text: the client needs \
+                     security.protocol=PLAINTEXT or another port"
+                        .into(),
                 ));
             }
             Ok(n) if n >= 8 => match Oversize::begin(&mut self.buf, n) {
@@ -170,9 +179,11 @@ impl Input {
     pub(super) async fn read(&mut self, shared: &Shared, wire: &mut Wire) -> io::Result<usize> {
         loop {
             wire.readable().await?;
-            // The declared length was checked by take_frame. Grow by what has come already, so that a large frame needs few steps
-            // and a large claim costs nothing.
-            let missing = self.declared().map_or(4096, |n| (4 + n.max(0) as usize).saturating_sub(self.buf.len()));
+            // The declared length was checked by take_frame. Grow by what has come already, so that
+            // a large frame needs few steps and a large claim costs nothing.
+            let missing = self
+                .declared()
+                .map_or(4096, |n| (4 + n.max(0) as usize).saturating_sub(self.buf.len()));
             let step = missing.min(READ_AHEAD_BYTES.max(self.buf.len())).max(4096);
             let over = (self.buf.len() + step).saturating_sub(READ_AHEAD_BYTES).div_ceil(1024);
             let have = self.held.as_ref().map_or(0, OwnedSemaphorePermit::num_permits);
@@ -181,7 +192,11 @@ impl Input {
             }
             self.buf.reserve(step);
             match wire.try_read_buf(&mut self.buf) {
-                Err(e) if matches!(e.kind(), io::ErrorKind::WouldBlock | io::ErrorKind::Interrupted) => {}
+                Err(e)
+                    if matches!(
+                        e.kind(),
+                        io::ErrorKind::WouldBlock | io::ErrorKind::Interrupted
+                    ) => {}
                 other => {
                     if let (Ok(n), Some(clock)) = (&other, &mut self.clock) {
                         clock.received(*n, Instant::now(), shared.options.half_frame);
@@ -192,7 +207,8 @@ impl Input {
         }
     }
 
-    /// Waits for `kib` more of the budget, or for the lane when there is none. Cancelling it loses nothing.
+    /// Waits for `kib` more of the budget, or for the lane when there is none. Cancelling it loses
+    /// nothing.
     async fn take_budget(&mut self, shared: &Shared, kib: u32) -> io::Result<()> {
         let more = match shared.budget.clone().try_acquire_many_owned(kib) {
             Ok(more) => more,

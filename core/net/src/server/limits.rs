@@ -3,7 +3,10 @@
 use super::Admission;
 use std::sync::Arc;
 use std::time::Duration;
-use wellhead_base::limits::{CONNECTIONS_MAX, HALF_FRAME, IN_FLIGHT_PER_CONNECTION_MAX, QUEUED_REQUEST_BYTES_MAX, REQUEST_BYTES_MAX};
+use wellhead_base::limits::{
+    CONNECTIONS_MAX, HALF_FRAME, IN_FLIGHT_PER_CONNECTION_MAX, QUEUED_REQUEST_BYTES_MAX,
+    REQUEST_BYTES_MAX,
+};
 
 /// The bounds of a server.
 #[derive(Debug, Clone)]
@@ -14,10 +17,12 @@ pub struct ServerOptions {
     pub in_flight_max: usize,
     /// Bytes of half-received requests, over all connections (`queued.max.request.bytes`).
     pub buffered_bytes_max: usize,
-    /// A connection without a request is closed after this long (`connections.max.idle.ms`); None keeps it.
+    /// A connection without a request is closed after this long (`connections.max.idle.ms`); None
+    /// keeps it.
     pub idle: Option<Duration>,
-    /// A half-sent frame may rest this long, and longer than this it must come at `FRAME_BYTES_PER_SECOND_MIN` at least. While other
-    /// connections wait for `buffered_bytes_max` the whole frame must come within it (`wellhead.partial.request.ms`).
+    /// A half-sent frame may rest this long, and longer than this it must come at
+    /// `FRAME_BYTES_PER_SECOND_MIN` at least. While other connections wait for `buffered_bytes_max`
+    /// the whole frame must come within it (`wellhead.partial.request.ms`).
     pub half_frame: Duration,
     /// Connections over all listeners, whatever the admission says.
     pub connections_max: usize,

@@ -26,7 +26,12 @@ pub struct Admission {
 
 impl Default for Admission {
     fn default() -> Self {
-        Self { connections_max: CONNECTIONS_MAX, per_ip_max: CONNECTIONS_PER_IP_MAX, per_ip_overrides: Vec::new(), per_second: u32::MAX }
+        Self {
+            connections_max: CONNECTIONS_MAX,
+            per_ip_max: CONNECTIONS_PER_IP_MAX,
+            per_ip_overrides: Vec::new(),
+            per_second: u32::MAX,
+        }
     }
 }
 
@@ -103,7 +108,10 @@ impl Arrivals {
         if !wait.is_zero() {
             if self.said.is_none_or(|t| now >= t + SAY_AGAIN) {
                 self.said = Some(now);
-                tracing::warn!(per_second, "max.connection.creation.rate is reached: new connections wait");
+                tracing::warn!(
+                    per_second,
+                    "max.connection.creation.rate is reached: new connections wait"
+                );
             }
             return Err(wait);
         }
@@ -124,7 +132,10 @@ pub(super) async fn turn(shared: &Shared) {
         match taken {
             Ok(()) => return,
             // A new rate holds soon.
-            Err(wait) => tokio::time::sleep(wait.clamp(Duration::from_millis(1), Duration::from_secs(1))).await,
+            Err(wait) => {
+                tokio::time::sleep(wait.clamp(Duration::from_millis(1), Duration::from_secs(1)))
+                    .await;
+            }
         }
     }
 }
@@ -137,10 +148,15 @@ mod tests {
     fn a_rate_lets_a_second_through_at_once_and_then_one_by_one() {
         let (mut arrivals, start) = (Arrivals::default(), Instant::now());
         let at = |ms: u64| start + Duration::from_millis(ms);
-        let count = |arrivals: &mut Arrivals, ms: u64| (0..100).take_while(|_| arrivals.take(at(ms), 10).is_ok()).count();
+        let count = |arrivals: &mut Arrivals, ms: u64| {
+            (0..100).take_while(|_| arrivals.take(at(ms), 10).is_ok()).count()
+        };
         assert_eq!(count(&mut arrivals, 0), 11);
         assert_eq!(arrivals.take(at(0), 10), Err(Duration::from_millis(100)));
-        assert_eq!((count(&mut arrivals, 99), count(&mut arrivals, 100), count(&mut arrivals, 400)), (0, 1, 3));
+        assert_eq!(
+            (count(&mut arrivals, 99), count(&mut arrivals, 100), count(&mut arrivals, 400)),
+            (0, 1, 3)
+        );
         // Who was away for long has no more than that second.
         assert_eq!(count(&mut arrivals, 60_000), 11);
     }

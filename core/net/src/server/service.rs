@@ -42,15 +42,18 @@ pub trait Service: Send + Sync + 'static {
 
 /// Why a connection with such a request is closed.
 pub(super) fn too_large(bytes: usize, max: usize) -> Cow<'static, str> {
-    format!("a request of {bytes} bytes (from 8 to {max} are accepted: socket.request.max.bytes)").into()
+    format!("a request of {bytes} bytes (from 8 to {max} are accepted: socket.request.max.bytes)")
+        .into()
 }
 
 /// How a request is answered.
 pub enum Answer {
     Now(Frame),
-    /// Polled once the answers before it are there. What must happen at once belongs before the future is returned.
+    /// Polled once the answers before it are there. What must happen at once belongs before the
+    /// future is returned.
     Later(Pin<Box<dyn Future<Output = Answer> + Send>>),
-    /// As `Later`, and no request behind it on the connection is begun before it is answered: it changes what they may ask for.
+    /// As `Later`, and no request behind it on the connection is begun before it is answered: it
+    /// changes what they may ask for.
     Alone(Pin<Box<dyn Future<Output = Answer> + Send>>),
     /// No answer is sent (a produce request with acks=0).
     Silent,

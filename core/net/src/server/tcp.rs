@@ -43,8 +43,14 @@ pub(super) async fn accept_tcp(shared: Arc<Shared>, accepting: Ours<TcpListener>
                 }
             }
             Err(e) => {
-                // Out of descriptors or memory: connections that end give some back, so wait instead of spinning.
-                if !matches!(e.kind(), io::ErrorKind::ConnectionAborted | io::ErrorKind::ConnectionReset | io::ErrorKind::Interrupted) {
+                // Out of descriptors or memory: connections that end give some back, so wait
+                // instead of spinning.
+                if !matches!(
+                    e.kind(),
+                    io::ErrorKind::ConnectionAborted
+                        | io::ErrorKind::ConnectionReset
+                        | io::ErrorKind::Interrupted
+                ) {
                     tracing::warn!("cannot accept a connection: {e}");
                     tokio::time::sleep(Duration::from_millis(50)).await;
                 }
@@ -53,7 +59,13 @@ pub(super) async fn accept_tcp(shared: Arc<Shared>, accepting: Ours<TcpListener>
     }
 }
 
-async fn serve_tcp(shared: Arc<Shared>, stream: TcpStream, remote: SocketAddr, listener: usize, place: Place) {
+async fn serve_tcp(
+    shared: Arc<Shared>,
+    stream: TcpStream,
+    remote: SocketAddr,
+    listener: usize,
+    place: Place,
+) {
     let Ok(local) = stream.local_addr() else { return };
     let _ = stream.set_nodelay(true);
     let local = SocketAddr::new(local.ip().to_canonical(), local.port());
@@ -94,7 +106,15 @@ struct TcpConnection<'a> {
 
 impl<'a> TcpConnection<'a> {
     fn new(shared: &'a Arc<Shared>, peer: &'a Arc<Peer>, wire: &'a mut Wire) -> Self {
-        Self { shared, peer, wire, input: Input::new(), queue: VecDeque::new(), out: Outgoing::default(), last_frame: Instant::now() }
+        Self {
+            shared,
+            peer,
+            wire,
+            input: Input::new(),
+            queue: VecDeque::new(),
+            out: Outgoing::default(),
+            last_frame: Instant::now(),
+        }
     }
 
     async fn run(mut self) -> End {
@@ -125,7 +145,9 @@ impl<'a> TcpConnection<'a> {
                 continue;
             }
             if matches!(self.queue.front(), Some(Answer::Close(_))) {
-                let Some(Answer::Close(why)) = self.queue.pop_front() else { unreachable!("the front is Close") };
+                let Some(Answer::Close(why)) = self.queue.pop_front() else {
+                    unreachable!("the front is Close")
+                };
                 return Err(End::Complaint(why));
             }
             if stopping && self.queue.is_empty() {
@@ -147,7 +169,10 @@ impl<'a> TcpConnection<'a> {
                     }
                 }
                 read = self.input.read(self.shared, self.wire), if room => if read? == 0 {
-                    return if self.input.buf.is_empty() { Ok(End::Quiet) } else { Err(End::Complaint("the peer left in the middle of a request".into())) };
+                    if self.input.buf.is_empty() {
+                        return Ok(End::Quiet);
+                    }
+                    return Err(End::Complaint("the peer left in the middle of a request".into()));
                 },
                 () = &mut draining, if !stopping => stopping = true,
                 () = &mut ended => return Ok(End::Quiet),
@@ -162,13 +187,22 @@ impl<'a> TcpConnection<'a> {
     /// Hands whole frames to the service while there is room for their answers.
     fn call_whole_frames(&mut self) -> Result<(), End> {
         while has_room(&self.queue, &self.shared.options) {
-            let Some(frame) = self.input.take_frame(&self.shared.options, self.peer.bytes_max(self.shared.options.request_bytes_max))? else {
+            let Some(frame) = self.input.take_frame(
+                &self.shared.options,
+                self.peer.bytes_max(self.shared.options.request_bytes_max),
+            )?
+            else {
                 return Ok(());
             };
             self.last_frame = Instant::now();
             let answer = match frame {
                 Came::Whole(frame) => self.shared.service.call(self.peer, frame),
-                Came::TooLarge(head, bytes) => self.shared.service.refuse_large(self.peer, &head, bytes, self.shared.options.request_bytes_max),
+                Came::TooLarge(head, bytes) => self.shared.service.refuse_large(
+                    self.peer,
+                    &head,
+                    bytes,
+                    self.shared.options.request_bytes_max,
+                ),
             };
             (self.input.held, self.input.lane) = (None, None);
             let close = matches!(answer, Answer::Close(_));
@@ -180,8 +214,9 @@ impl<'a> TcpConnection<'a> {
         Ok(())
     }
 
-    /// Moves the answers that are ready, in order, to what is written next. When there is one, those behind it that were not ready before
-    /// are asked again: what a group commit made durable together is written with one call.
+    /// Moves the answers that are ready, in order, to what is written next. When there is one,
+    /// those behind it that were not ready before are asked again: what a group commit made durable
+    /// together is written with one call.
     async fn gather_answers(&mut self) -> Result<(), End> {
         while let Some(front) = self.queue.pop_front() {
             match front {
@@ -192,13 +227,15 @@ impl<'a> TcpConnection<'a> {
                     self.queue.push_front(Answer::Close(why));
                     break;
                 }
-                Answer::Later(mut future) if !self.out.is_empty() => match poll_fn(|context| Poll::Ready(future.as_mut().poll(context))).await {
-                    Poll::Ready(answer) => self.queue.push_front(answer),
-                    Poll::Pending => {
-                        self.queue.push_front(Answer::Later(future));
-                        break;
+                Answer::Later(mut future) if !self.out.is_empty() => {
+                    match poll_fn(|context| Poll::Ready(future.as_mut().poll(context))).await {
+                        Poll::Ready(answer) => self.queue.push_front(answer),
+                        Poll::Pending => {
+                            self.queue.push_front(Answer::Later(future));
+                            break;
+                        }
                     }
-                },
+                }
                 Answer::Later(_) | Answer::Alone(_) | Answer::Close(_) => {
                     self.queue.push_front(front);
                     break;
@@ -219,8 +256,12 @@ impl<'a> TcpConnection<'a> {
         if let Some(clock) = &self.input.clock {
             let limit = clock.limit(self.shared.starving.load(Ordering::Relaxed) > 0);
             if limit.is_some_and(|t| now >= t) {
-                let (have, want) = (self.input.buf.len(), self.input.declared().map_or(4, |n| 4 + i64::from(n)));
-                return Err(End::Complaint(format!("a request was begun and not completed, {have} of {want} bytes came").into()));
+                let (have, want) =
+                    (self.input.buf.len(), self.input.declared().map_or(4, |n| 4 + i64::from(n)));
+                return Err(End::Complaint(
+                    format!("a request was begun and not completed, {have} of {want} bytes came")
+                        .into(),
+                ));
             }
             // Whether somebody starves may change at any time.
             let soon = now + Duration::from_secs(1);
@@ -228,7 +269,8 @@ impl<'a> TcpConnection<'a> {
         }
         match options.idle {
             Some(idle) if !waiting && now >= self.last_frame + idle => Err(End::Quiet),
-            Some(idle) => Ok((self.last_frame + idle).clamp(now + Duration::from_millis(100), now + options.half_frame)),
+            Some(idle) => Ok((self.last_frame + idle)
+                .clamp(now + Duration::from_millis(100), now + options.half_frame)),
             None => Ok(now + options.half_frame),
         }
     }

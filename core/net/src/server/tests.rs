@@ -37,7 +37,10 @@ impl Service for Echo {
                     Answer::Now(frame)
                 }))
             }
-            Some(b'?') => Answer::Now(Frame::from(Bytes::from(format!("changed: {}", self.changed.load(Ordering::SeqCst))))),
+            Some(b'?') => Answer::Now(Frame::from(Bytes::from(format!(
+                "changed: {}",
+                self.changed.load(Ordering::SeqCst)
+            )))),
             Some(b's') => Answer::Silent,
             Some(b'c') => Answer::Close("asked for".into()),
             Some(b'f') => {
@@ -125,7 +128,8 @@ async fn who_asks_behind_a_change_without_waiting_hears_of_it() {
 #[tokio::test]
 async fn no_more_than_the_bound_is_under_way_and_the_rest_is_served_afterwards() {
     let service = Arc::new(Echo::default());
-    let (_server, mut client) = start(service.clone(), ServerOptions { in_flight_max: 3, ..Default::default() }).await;
+    let (_server, mut client) =
+        start(service.clone(), ServerOptions { in_flight_max: 3, ..Default::default() }).await;
     for i in 0..10 {
         client.write_all(&framed(format!("0000000{i}l").as_bytes())).await.unwrap();
     }
@@ -159,7 +163,8 @@ async fn a_frame_may_come_byte_by_byte_and_be_large() {
 #[tokio::test]
 async fn wrong_sizes_and_protocol_errors_close_only_their_connection() {
     let service = Arc::new(Echo::default());
-    let (server, mut healthy) = start(service, ServerOptions { request_bytes_max: 1000, ..Default::default() }).await;
+    let (server, mut healthy) =
+        start(service, ServerOptions { request_bytes_max: 1000, ..Default::default() }).await;
     let address = healthy.peer_addr().unwrap();
     for bad in [i32::MAX, -1, 0, 7, 1001] {
         let mut client = TcpStream::connect(address).await.unwrap();
@@ -169,7 +174,10 @@ async fn wrong_sizes_and_protocol_errors_close_only_their_connection() {
         assert!(rest.is_empty(), "size {bad}");
     }
     let mut client = TcpStream::connect(address).await.unwrap();
-    client.write_all(&[framed(b"00000001x"), framed(b"00000002c"), framed(b"00000003x")].concat()).await.unwrap();
+    client
+        .write_all(&[framed(b"00000001x"), framed(b"00000002c"), framed(b"00000003x")].concat())
+        .await
+        .unwrap();
     assert_eq!(receive(&mut client).await.unwrap(), b"00000001x", "what came before is answered");
     assert!(receive(&mut client).await.is_err());
     healthy.write_all(&framed(b"00000004x")).await.unwrap();
@@ -185,34 +193,60 @@ async fn file_parts_are_sent_by_both_paths() {
         let path = dir.path().join("f");
         let content: Vec<u8> = (0..700_000u32).map(|i| ((i * 31) >> 3) as u8).collect();
         std::fs::write(&path, &content).unwrap();
-        let file: Arc<dyn wellhead_base::env::DiskFile> = Arc::new(PlainFile(std::fs::File::open(&path).unwrap(), by_descriptor));
-        let (_server, mut client) = start(Arc::new(Echo { file: Some(file), ..Default::default() }), ServerOptions::default()).await;
+        let file: Arc<dyn wellhead_base::env::DiskFile> =
+            Arc::new(PlainFile(std::fs::File::open(&path).unwrap(), by_descriptor));
+        let (_server, mut client) = start(
+            Arc::new(Echo { file: Some(file), ..Default::default() }),
+            ServerOptions::default(),
+        )
+        .await;
         client.write_all(&framed(b"00000001f")).await.unwrap();
         let got = receive(&mut client).await.unwrap();
         let want = [&b"head"[..], &content[3..], b"tail"].concat();
-        assert!(got == want, "{} of {} bytes, by descriptor: {by_descriptor}", got.len(), want.len());
+        assert!(
+            got == want,
+            "{} of {} bytes, by descriptor: {by_descriptor}",
+            got.len(),
+            want.len()
+        );
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn idle_and_half_sent_connections_are_closed() {
-    let options = ServerOptions { idle: Some(Duration::from_secs(60)), half_frame: Duration::from_secs(5), ..Default::default() };
+    let options = ServerOptions {
+        idle: Some(Duration::from_secs(60)),
+        half_frame: Duration::from_secs(5),
+        ..Default::default()
+    };
     let (_server, mut half) = start(Arc::default(), options).await;
     let mut idle = TcpStream::connect(half.peer_addr().unwrap()).await.unwrap();
     let began = Instant::now();
     half.write_all(&[0, 0, 0, 50, 1, 2]).await.unwrap();
     assert_eq!(half.read(&mut [0; 8]).await.unwrap_or(0), 0);
     let took = began.elapsed();
-    assert!(took >= Duration::from_secs(5) && took < Duration::from_secs(12), "half a frame lived {took:?}");
+    assert!(
+        took >= Duration::from_secs(5) && took < Duration::from_secs(12),
+        "half a frame lived {took:?}"
+    );
     assert_eq!(idle.read(&mut [0; 8]).await.unwrap_or(0), 0);
     let took = began.elapsed();
-    assert!(took >= Duration::from_secs(60) && took < Duration::from_secs(70), "an idle connection lived {took:?}");
+    assert!(
+        took >= Duration::from_secs(60) && took < Duration::from_secs(70),
+        "an idle connection lived {took:?}"
+    );
 }
 
 #[tokio::test]
 async fn connection_limits_hold_and_places_come_back() {
-    let (server, mut first) =
-        start(Arc::default(), ServerOptions { admission: Arc::new(Admission { per_ip_max: 1, ..Admission::default() }), ..Default::default() }).await;
+    let (server, mut first) = start(
+        Arc::default(),
+        ServerOptions {
+            admission: Arc::new(Admission { per_ip_max: 1, ..Admission::default() }),
+            ..Default::default()
+        },
+    )
+    .await;
     first.write_all(&framed(b"00000001x")).await.unwrap();
     receive(&mut first).await.unwrap();
     let address = first.peer_addr().unwrap();
@@ -231,8 +265,11 @@ async fn connection_limits_hold_and_places_come_back() {
 async fn connection_limits_may_differ_by_address() {
     for (others, own, expected) in [(1, 3, 3), (5, 2, 2), (2, 0, 0)] {
         let other = "203.0.113.9".parse().unwrap();
-        let admission =
-            Admission { per_ip_max: others, per_ip_overrides: vec![(other, 9), (IpAddr::from([127, 0, 0, 1]), own)], ..Admission::default() };
+        let admission = Admission {
+            per_ip_max: others,
+            per_ip_overrides: vec![(other, 9), (IpAddr::from([127, 0, 0, 1]), own)],
+            ..Admission::default()
+        };
         let options = ServerOptions { admission: Arc::new(admission), ..Default::default() };
         let server = Server::new(Arc::new(Echo::default()), options, Handle::current());
         let address = server.listen_tcp("127.0.0.1:0".parse().unwrap()).unwrap();
@@ -241,7 +278,8 @@ async fn connection_limits_may_differ_by_address() {
         while !refused {
             let mut c = TcpStream::connect(address).await.unwrap();
             // A connection that was closed may tell so at the write already.
-            refused = c.write_all(&framed(b"00000001x")).await.is_err() || receive(&mut c).await.is_err();
+            refused =
+                c.write_all(&framed(b"00000001x")).await.is_err() || receive(&mut c).await.is_err();
             open.push(c);
         }
         assert_eq!(open.len() - 1, expected);
@@ -289,12 +327,14 @@ async fn the_in_process_transport_is_served_alike() {
     assert!(in_process::connect("server-tests").is_err());
 }
 
-/// A broker that was closed could not be opened again at once: the accept loop gave up its name (and its port) some time after
-/// `stop` had returned. A runtime of one thread, in which `stop` need not wait for anything else, shows it every time.
+/// A broker that was closed could not be opened again at once: the accept loop gave up its name
+/// (and its port) some time after `stop` had returned. A runtime of one thread, in which `stop`
+/// need not wait for anything else, shows it every time.
 #[tokio::test]
 async fn names_and_ports_are_free_once_it_stopped() {
     let listen = |address: SocketAddr| {
-        let server = Server::new(Arc::new(Echo::default()), ServerOptions::default(), Handle::current());
+        let server =
+            Server::new(Arc::new(Echo::default()), ServerOptions::default(), Handle::current());
         server.listen_in_process(in_process::listen("listened-on-again").unwrap());
         let address = server.listen_tcp(address).unwrap();
         (server, address)

@@ -1,5 +1,5 @@
-//! A connection's bytes, as they are or encrypted: what `input` reads from and `tcp` writes to. Owns:
-//! the TLS handshake, and how long a peer may take for it.
+//! A connection's bytes, as they are or encrypted: what `input` reads from and `tcp` writes to.
+//! Owns: the TLS handshake, and how long a peer may take for it.
 
 use super::Shared;
 use crate::guarded::Guarded;
@@ -49,9 +49,14 @@ pub(super) struct Shown {
 }
 
 impl Wire {
-    /// Encrypted, where the listener says so. The error is for the log, where there is something to say.
+    /// Encrypted, where the listener says so. The error is for the log, where there is something to
+    /// say.
     #[cfg_attr(not(feature = "tls"), allow(clippy::unused_async))]
-    pub async fn open(shared: &Shared, listener: usize, stream: TcpStream) -> Result<(Wire, Shown), Option<String>> {
+    pub async fn open(
+        shared: &Shared,
+        listener: usize,
+        stream: TcpStream,
+    ) -> Result<(Wire, Shown), Option<String>> {
         let socket = Guarded::new(Mark::new(&stream), stream);
         match shared.service.tls(listener) {
             None => Ok((Wire::Plain(socket), Shown::default())),
@@ -60,7 +65,10 @@ impl Wire {
             #[cfg(feature = "tls")]
             Some(tls) => match timeout(HANDSHAKE, shake(&*shared.service, tls, socket)).await {
                 Ok(done) => done.map_err(|e| tls::failed_at_server(&e)),
-                Err(_) => Err(Some(format!("the TLS handshake was not completed within {} s", HANDSHAKE.as_secs()))),
+                Err(_) => Err(Some(format!(
+                    "the TLS handshake was not completed within {} s",
+                    HANDSHAKE.as_secs()
+                ))),
             },
         }
     }
@@ -110,18 +118,23 @@ impl Wire {
     }
 }
 
-/// Who spoke plain text still sends, and a socket that is closed over it takes our alert along, by which
-/// he learns what is wrong.
+/// Who spoke plain text still sends, and a socket that is closed over it takes our alert along, by
+/// which he learns what is wrong.
 #[cfg(feature = "tls")]
 async fn part(mut socket: Socket) {
     let _ = socket.shutdown().await;
     let mut rest = [0; 4096];
-    let _ = timeout(PARTING, async { while matches!(socket.read(&mut rest).await, Ok(1..)) {} }).await;
+    let _ =
+        timeout(PARTING, async { while matches!(socket.read(&mut rest).await, Ok(1..)) {} }).await;
 }
 
 #[cfg(feature = "tls")]
 /// The client says first whom it wants to reach: nodes of the cluster ask for a name of their own.
-async fn shake(service: &dyn Service, tls: tls::Server, socket: Socket) -> io::Result<(Wire, Shown)> {
+async fn shake(
+    service: &dyn Service,
+    tls: tls::Server,
+    socket: Socket,
+) -> io::Result<(Wire, Shown)> {
     let mut acceptor = LazyConfigAcceptor::new(Acceptor::default(), socket);
     let start = match (&mut acceptor).await {
         Ok(start) => start,

@@ -1,11 +1,12 @@
-//! What a program has that was compiled without the feature `tls`: no key can be read, so that there
-//! is no side of a connection, and whoever asks for one is told.
+//! What a program has that was compiled without the feature `tls`: no key can be read, so that
+//! there is no side of a connection, and whoever asks for one is told.
 
 use super::{ClientSettings, ServerSettings};
 use std::convert::Infallible;
 use std::net::TcpStream;
 
-const WHY: &str = "this program was compiled without TLS: the feature `tls` of the crate wellhead has it";
+const WHY: &str =
+    "this program was compiled without TLS: the feature `tls` of the crate wellhead has it";
 
 pub type Certificate = Infallible;
 pub type Revocations = Infallible;
@@ -41,7 +42,10 @@ impl Nodes {
     }
 }
 #[allow(clippy::unused_async)]
-pub async fn accept(server: &Server, _: tokio::net::TcpStream) -> Result<tokio::net::TcpStream, String> {
+pub async fn accept(
+    server: &Server,
+    _: tokio::net::TcpStream,
+) -> Result<tokio::net::TcpStream, String> {
     match server.0 {}
 }
 pub(crate) fn over(_: TcpStream, _: &str, _: Option<&Client>) -> Result<TcpStream, String> {

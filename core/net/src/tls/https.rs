@@ -8,19 +8,28 @@ use tokio_rustls::rustls::pki_types::ServerName;
 use tokio_rustls::rustls::{ClientConnection, StreamOwned};
 
 /// `trusted` says whose certificates are believed; by default whom this machine trusts.
-pub(crate) fn over(stream: TcpStream, host: &str, trusted: Option<&Client>) -> Result<StreamOwned<ClientConnection, TcpStream>, String> {
-    let name = ServerName::try_from(host.to_owned()).map_err(|_| format!("TLS: no certificate could be for the name {host}"))?;
-    let client = trusted.map_or_else(|| Client::new(&ClientSettings::default()), |c| Ok(c.clone()))?;
+pub(crate) fn over(
+    stream: TcpStream,
+    host: &str,
+    trusted: Option<&Client>,
+) -> Result<StreamOwned<ClientConnection, TcpStream>, String> {
+    let name = ServerName::try_from(host.to_owned())
+        .map_err(|_| format!("TLS: no certificate could be for the name {host}"))?;
+    let client =
+        trusted.map_or_else(|| Client::new(&ClientSettings::default()), |c| Ok(c.clone()))?;
     let connection = ClientConnection::new(client.config, name).map_err(|e| format!("TLS: {e}"))?;
     Ok(StreamOwned::new(connection, stream))
 }
 
 /// The server's side. The error is for the log.
-pub async fn accept(server: &Server, stream: tokio::net::TcpStream) -> Result<tokio_rustls::server::TlsStream<tokio::net::TcpStream>, String> {
-    tokio_rustls::TlsAcceptor::from(server.0.clone())
-        .accept(stream)
-        .await
-        .map_err(|e| words::failed_at_server(&e).unwrap_or_else(|| "the connection ended before the TLS handshake did".to_owned()))
+pub async fn accept(
+    server: &Server,
+    stream: tokio::net::TcpStream,
+) -> Result<tokio_rustls::server::TlsStream<tokio::net::TcpStream>, String> {
+    tokio_rustls::TlsAcceptor::from(server.0.clone()).accept(stream).await.map_err(|e| {
+        words::failed_at_server(&e)
+            .unwrap_or_else(|| "the connection ended before the TLS handshake did".to_owned())
+    })
 }
 
 /// Why the exchange failed.

@@ -1,5 +1,5 @@
-//! Keys and certificates as people have them: PEM in one file or several, with or without a password,
-//! and PKCS#12. A keystore of Java's own kind (JKS) is recognized and not read.
+//! Keys and certificates as people have them: PEM in one file or several, with or without a
+//! password, and PKCS#12. A keystore of Java's own kind (JKS) is recognized and not read.
 
 use super::provider;
 use p12_keystore::Pkcs12Archive;
@@ -7,7 +7,9 @@ use pkcs8::EncryptedPrivateKeyInfoRef;
 use std::fmt::{self, Write};
 use std::time::{SystemTime, UNIX_EPOCH};
 use tokio_rustls::rustls::pki_types::pem::{PemObject, SectionKind};
-use tokio_rustls::rustls::pki_types::{CertificateDer, CertificateRevocationListDer, PrivateKeyDer, PrivatePkcs8KeyDer};
+use tokio_rustls::rustls::pki_types::{
+    CertificateDer, CertificateRevocationListDer, PrivateKeyDer, PrivatePkcs8KeyDer,
+};
 
 /// A private key with the certificates that go with it, its own first.
 pub struct Identity {
@@ -40,23 +42,32 @@ fn is_pem(bytes: &[u8]) -> bool {
 
 fn read(bytes: &[u8], password: Option<&str>) -> Result<Found, String> {
     if bytes.starts_with(&[0xfe, 0xed, 0xfe, 0xed]) {
-        return Err("it is a keystore of Java's own kind (JKS). Convert it: keytool -importkeystore -srckeystore OLD.jks -destkeystore NEW.p12 \
-             -deststoretype PKCS12"
-            .into());
+        return Err(
+            "it is a keystore of Java's own kind (JKS). Convert it: keytool -importkeystore \
+             -srckeystore OLD.jks -destkeystore NEW.p12 -deststoretype PKCS12"
+                .into(),
+        );
     }
     if is_pem(bytes) { pem(bytes, password) } else { binary(bytes, password) }
 }
 
-/// The sections of a text that came by way of an editor, a variable of the environment or a file of properties: a mark may stand before the
-/// first one, and line ends may be written as `\n` or be spaces. Each section gets its lines back.
+/// The sections of a text that came by way of an editor, a variable of the environment or a file of
+/// properties: a mark may stand before the first one, and line ends may be written as `\n` or be
+/// spaces. Each section gets its lines back.
 fn sections(bytes: &[u8]) -> Result<String, String> {
     let text = String::from_utf8_lossy(bytes).replace("\\r", "").replace("\\n", "\n");
     let (mut out, mut rest) = (String::new(), &text[..]);
     while let Some((_, from)) = rest.split_once("-----BEGIN ") {
-        let (label, from) = from.split_once("-----").ok_or("it is no whole PEM: it ends in its first line")?;
+        let (label, from) =
+            from.split_once("-----").ok_or("it is no whole PEM: it ends in its first line")?;
         let cut_off = || format!("it is no whole PEM: its {} has no end", label.to_lowercase());
-        let (body, behind) = from.split_once(&format!("-----END {label}-----")).ok_or_else(cut_off)?;
-        let body = if body.contains(':') { body.trim().to_owned() } else { body.split_whitespace().collect::<Vec<_>>().concat() };
+        let (body, behind) =
+            from.split_once(&format!("-----END {label}-----")).ok_or_else(cut_off)?;
+        let body = if body.contains(':') {
+            body.trim().to_owned()
+        } else {
+            body.split_whitespace().collect::<Vec<_>>().concat()
+        };
         let _ = write!(out, "-----BEGIN {label}-----\n{body}\n-----END {label}-----\n");
         rest = behind;
     }
@@ -70,16 +81,28 @@ fn pem(bytes: &[u8], password: Option<&str>) -> Result<Found, String> {
     let mut found = Found::default();
     let text = sections(bytes)?;
     if text.contains("Proc-Type: 4,ENCRYPTED") {
-        return Err("its key is encrypted as OpenSSL did it long ago. Convert it, and put the certificates of the old file behind it: \
-             openssl pkcs8 -topk8 -in OLD.pem -out NEW.pem; sed -n '/BEGIN CERT/,/END CERT/p' OLD.pem >> NEW.pem"
+        return Err("its key is encrypted as OpenSSL did it long ago. Convert it, and put the \
+                    certificates of the old file behind it: openssl pkcs8 -topk8 -in OLD.pem -out \
+                    NEW.pem; sed -n '/BEGIN CERT/,/END CERT/p' OLD.pem >> NEW.pem"
             .into());
     }
     if let Some(begin) = text.find(&format!("-----BEGIN {ENCRYPTED}-----")) {
-        let body = text[begin..].lines().skip(1).take_while(|l| !l.starts_with("-----")).flat_map(|l| l.trim().bytes()).collect::<Vec<_>>();
-        let der = data_encoding::BASE64.decode(&body).map_err(|_| "its encrypted key is no base64")?;
-        let password = password.filter(|p| !p.is_empty()).ok_or("its key is encrypted, and no password was given (ssl.key.password)")?;
-        let info = EncryptedPrivateKeyInfoRef::try_from(&der[..]).map_err(|e| format!("its encrypted key cannot be read: {e}"))?;
-        let key = info.decrypt(password).map_err(|_| "its key cannot be decrypted: the password is wrong (ssl.key.password)")?;
+        let body = text[begin..]
+            .lines()
+            .skip(1)
+            .take_while(|l| !l.starts_with("-----"))
+            .flat_map(|l| l.trim().bytes())
+            .collect::<Vec<_>>();
+        let der =
+            data_encoding::BASE64.decode(&body).map_err(|_| "its encrypted key is no base64")?;
+        let password = password
+            .filter(|p| !p.is_empty())
+            .ok_or("its key is encrypted, and no password was given (ssl.key.password)")?;
+        let info = EncryptedPrivateKeyInfoRef::try_from(&der[..])
+            .map_err(|e| format!("its encrypted key cannot be read: {e}"))?;
+        let key = info
+            .decrypt(password)
+            .map_err(|_| "its key cannot be decrypted: the password is wrong (ssl.key.password)")?;
         found.key = Some(PrivatePkcs8KeyDer::from(key.as_bytes().to_vec()).into());
     }
     for section in <(SectionKind, Vec<u8>)>::pem_slice_iter(text.as_bytes()) {
@@ -101,7 +124,8 @@ fn binary(bytes: &[u8], password: Option<&str>) -> Result<Found, String> {
         return Ok(Found { certificates: vec![bytes.to_vec().into()], key: None });
     }
     let archive = Pkcs12Archive::from_pkcs12(bytes, password.unwrap_or_default()).map_err(|e| {
-        let asked = if password.is_some() { "the password may be wrong" } else { "it may need a password" };
+        let asked =
+            if password.is_some() { "the password may be wrong" } else { "it may need a password" };
         format!("it is neither PEM nor a PKCS#12 keystore that can be opened ({asked}): {e}")
     })?;
     let key = archive.keys.first();
@@ -116,7 +140,11 @@ fn binary(bytes: &[u8], password: Option<&str>) -> Result<Found, String> {
 }
 
 /// Who somebody is, from a file that has key and certificates, or from a second one with the key.
-pub fn identity(certificates: &[u8], key: Option<&[u8]>, password: Option<&str>) -> Result<Identity, String> {
+pub fn identity(
+    certificates: &[u8],
+    key: Option<&[u8]>,
+    password: Option<&str>,
+) -> Result<Identity, String> {
     let mut found = read(certificates, password)?;
     if let Some(key) = key {
         found.key = read(key, password)?.key;
@@ -129,17 +157,28 @@ pub fn identity(certificates: &[u8], key: Option<&[u8]>, password: Option<&str>)
 }
 
 /// The key's own certificate first, then whoever has signed the one before; the rest as it came.
-fn chained(mut left: Vec<CertificateDer<'static>>, key: &PrivateKeyDer<'static>) -> Vec<CertificateDer<'static>> {
-    let public = provider().key_provider.load_private_key(key.clone_key()).ok().and_then(|k| k.public_key().map(|p| p.as_ref().to_vec()));
-    let is_own = |c: &CertificateDer<'_>| x509_parser::parse_x509_certificate(c).is_ok_and(|(_, c)| Some(c.public_key().raw) == public.as_deref());
+fn chained(
+    mut left: Vec<CertificateDer<'static>>,
+    key: &PrivateKeyDer<'static>,
+) -> Vec<CertificateDer<'static>> {
+    let public = provider()
+        .key_provider
+        .load_private_key(key.clone_key())
+        .ok()
+        .and_then(|k| k.public_key().map(|p| p.as_ref().to_vec()));
+    let is_own = |c: &CertificateDer<'_>| {
+        x509_parser::parse_x509_certificate(c)
+            .is_ok_and(|(_, c)| Some(c.public_key().raw) == public.as_deref())
+    };
     let Some(own) = left.iter().position(is_own) else { return left };
     let mut chain = vec![left.remove(own)];
-    let signs =
-        |c: &CertificateDer<'_>, last: &CertificateDer<'_>| match (x509_parser::parse_x509_certificate(c), x509_parser::parse_x509_certificate(last))
-        {
-            (Ok((_, c)), Ok((_, last))) => c.subject().as_raw() == last.issuer().as_raw(),
-            _ => false,
-        };
+    let signs = |c: &CertificateDer<'_>, last: &CertificateDer<'_>| match (
+        x509_parser::parse_x509_certificate(c),
+        x509_parser::parse_x509_certificate(last),
+    ) {
+        (Ok((_, c)), Ok((_, last))) => c.subject().as_raw() == last.issuer().as_raw(),
+        _ => false,
+    };
     while let Some(next) = chain.last().and_then(|last| left.iter().position(|c| signs(c, last))) {
         chain.push(left.remove(next));
     }
@@ -159,13 +198,21 @@ pub fn out_of_time(identity: &Identity) -> Option<String> {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |d| d.as_secs() as i64);
     let valid = own.validity();
     if now > valid.not_after.timestamp() {
-        return Some(format!("its certificate has expired on {}, and clients refuse it", valid.not_after));
+        return Some(format!(
+            "its certificate has expired on {}, and clients refuse it",
+            valid.not_after
+        ));
     }
-    (now < valid.not_before.timestamp()).then(|| format!("its certificate is not valid before {}, and clients refuse it", valid.not_before))
+    (now < valid.not_before.timestamp()).then(|| {
+        format!("its certificate is not valid before {}, and clients refuse it", valid.not_before)
+    })
 }
 
 /// Whom to trust: every certificate in the file.
-pub fn authorities(bytes: &[u8], password: Option<&str>) -> Result<Vec<CertificateDer<'static>>, String> {
+pub fn authorities(
+    bytes: &[u8],
+    password: Option<&str>,
+) -> Result<Vec<CertificateDer<'static>>, String> {
     let found = read(bytes, password)?.certificates;
     if found.is_empty() { Err("there is no certificate in it".into()) } else { Ok(found) }
 }
@@ -175,5 +222,7 @@ pub fn revoked(bytes: &[u8]) -> Result<Vec<CertificateRevocationListDer<'static>
     if !is_pem(bytes) {
         return Ok(vec![bytes.to_vec().into()]);
     }
-    CertificateRevocationListDer::pem_slice_iter(sections(bytes)?.as_bytes()).collect::<Result<_, _>>().map_err(|_| NO_BASE64.to_owned())
+    CertificateRevocationListDer::pem_slice_iter(sections(bytes)?.as_bytes())
+        .collect::<Result<_, _>>()
+        .map_err(|_| NO_BASE64.to_owned())
 }

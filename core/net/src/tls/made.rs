@@ -1,8 +1,9 @@
-//! Certificates for those who have none: an authority of the broker's own, which clients are told to
-//! trust, and one that it has signed.
+//! Certificates for those who have none: an authority of the broker's own, which clients are told
+//! to trust, and one that it has signed.
 
 use rcgen::{
-    BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair, KeyUsagePurpose, PublicKeyData, date_time_ymd,
+    BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
+    KeyUsagePurpose, PublicKeyData, date_time_ymd,
 };
 use std::time::{SystemTime, UNIX_EPOCH};
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer};
@@ -25,7 +26,8 @@ pub fn make(names: &[String]) -> Result<Made, String> {
     let year = 1970 + (now_s / 31_556_952) as i32;
     let params = |names: Vec<String>, called: &str| {
         let mut p = CertificateParams::new(names).map_err(said)?;
-        (p.not_before, p.not_after) = (date_time_ymd(year - 1, 1, 1), date_time_ymd(year + YEARS, 1, 1));
+        (p.not_before, p.not_after) =
+            (date_time_ymd(year - 1, 1, 1), date_time_ymd(year + YEARS, 1, 1));
         p.distinguished_name = rcgen::DistinguishedName::new();
         p.distinguished_name.push(DnType::CommonName, called);
         Ok::<_, String>(p)
@@ -40,7 +42,8 @@ pub fn make(names: &[String]) -> Result<Made, String> {
     let mut own = params(names.to_vec(), names.first().map_or("localhost", String::as_str))?;
     own.is_ca = IsCa::ExplicitNoCa;
     own.key_usages = vec![KeyUsagePurpose::DigitalSignature];
-    own.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
+    own.extended_key_usages =
+        vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
     own.use_authority_key_identifier_extension = true;
     let key = KeyPair::generate().map_err(said)?;
     let certificate = own.signed_by(&key, &Issuer::new(authority, signs)).map_err(said)?;
@@ -48,9 +51,14 @@ pub fn make(names: &[String]) -> Result<Made, String> {
 }
 
 /// The certificate that somebody with this key gives himself, and the public key in it.
-pub(super) fn of_key(key: &PrivatePkcs8KeyDer<'_>, name: &str) -> Result<(CertificateDer<'static>, Vec<u8>), String> {
+pub(super) fn of_key(
+    key: &PrivatePkcs8KeyDer<'_>,
+    name: &str,
+) -> Result<(CertificateDer<'static>, Vec<u8>), String> {
     let said = |e: rcgen::Error| format!("a certificate cannot be made: {e}");
     let key = KeyPair::try_from(key).map_err(said)?;
-    let certificate = CertificateParams::new(vec![name.to_owned()]).and_then(|p| p.self_signed(&key)).map_err(said)?;
+    let certificate = CertificateParams::new(vec![name.to_owned()])
+        .and_then(|p| p.self_signed(&key))
+        .map_err(said)?;
     Ok((certificate.into(), key.der_bytes().to_vec()))
 }

@@ -1,10 +1,10 @@
 //! TLS by rustls: what a listener shows and whom it believes, what a client believes and shows.
 //!
 //! Owns: reading keys and certificates as people have them (`keys`), the checks of a certificate
-//! (`verify`), the connections between nodes, who need none of their own (`nodes`), certificates for
-//! those who have none yet (`made`), and the sentence for whoever fails (`words`). A program that is
-//! compiled without the feature `tls` has `absent` in the place of them all. Does not own: the
-//! properties that say where keys are, when they are read again (`broker`, `client`).
+//! (`verify`), the connections between nodes, who need none of their own (`nodes`), certificates
+//! for those who have none yet (`made`), and the sentence for whoever fails (`words`). A program
+//! that is compiled without the feature `tls` has `absent` in the place of them all. Does not own:
+//! the properties that say where keys are, when they are read again (`broker`, `client`).
 
 #[cfg(not(feature = "tls"))]
 mod absent;

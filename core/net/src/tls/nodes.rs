@@ -1,6 +1,6 @@
-//! TLS between the nodes of one cluster. Their key follows from the cluster's secret, so that each has
-//! it and nobody hands certificates round: who can use it knows the secret. The listener is the one
-//! that clients use, and the name that is asked for tells nodes from them.
+//! TLS between the nodes of one cluster. Their key follows from the cluster's secret, so that each
+//! has it and nobody hands certificates round: who can use it knows the secret. The listener is the
+//! one that clients use, and the name that is asked for tells nodes from them.
 
 use super::made::of_key;
 use super::verify::Anybody;
@@ -8,14 +8,21 @@ use super::{Client, Server, provider};
 use hmac::{Hmac, Mac};
 use sha2::Sha256;
 use std::sync::Arc;
-use tokio_rustls::rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use tokio_rustls::rustls::client::danger::{
+    HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier,
+};
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer, ServerName, UnixTime};
-use tokio_rustls::rustls::{CertificateError, ClientConfig, DigitallySignedStruct, Error, ServerConfig, SignatureScheme, version};
+use tokio_rustls::rustls::{
+    CertificateError, ClientConfig, DigitallySignedStruct, Error, ServerConfig, SignatureScheme,
+    version,
+};
 
 /// The name that nodes ask for. Nobody owns names below `internal`.
 pub const NODES: &str = "nodes.wellhead.internal";
 /// PKCS#8 of an Ed25519 key, up to its 32 bytes.
-const ED25519: [u8; 16] = [0x30, 0x2e, 0x02, 0x01, 0x00, 0x30, 0x05, 0x06, 0x03, 0x2b, 0x65, 0x70, 0x04, 0x22, 0x04, 0x20];
+const ED25519: [u8; 16] = [
+    0x30, 0x2e, 0x02, 0x01, 0x00, 0x30, 0x05, 0x06, 0x03, 0x2b, 0x65, 0x70, 0x04, 0x22, 0x04, 0x20,
+];
 
 /// Both sides of a node.
 #[derive(Debug, Clone)]
@@ -26,16 +33,30 @@ pub struct Nodes {
 
 impl Nodes {
     pub fn of(secret: &[u8]) -> Result<Nodes, String> {
-        let seed = Hmac::<Sha256>::new_from_slice(secret).expect("a key of any length will do").chain_update(b"wellhead tls 1").finalize();
+        let seed = Hmac::<Sha256>::new_from_slice(secret)
+            .expect("a key of any length will do")
+            .chain_update(b"wellhead tls 1")
+            .finalize();
         let key = PrivatePkcs8KeyDer::from([&ED25519[..], &seed.into_bytes()].concat());
         let (certificate, public) = of_key(&key, NODES)?;
         let said = |e: Error| format!("TLS between nodes: {e}");
-        let server = ServerConfig::builder_with_provider(provider()).with_protocol_versions(&[&version::TLS13]).map_err(said)?;
-        let server = server.with_no_client_auth().with_single_cert(vec![certificate], key.into()).map_err(said)?;
-        let client = ClientConfig::builder_with_provider(provider()).with_protocol_versions(&[&version::TLS13]).map_err(said)?;
+        let server = ServerConfig::builder_with_provider(provider())
+            .with_protocol_versions(&[&version::TLS13])
+            .map_err(said)?;
+        let server = server
+            .with_no_client_auth()
+            .with_single_cert(vec![certificate], key.into())
+            .map_err(said)?;
+        let client = ClientConfig::builder_with_provider(provider())
+            .with_protocol_versions(&[&version::TLS13])
+            .map_err(said)?;
         let verifier = Arc::new(OfNode { public, signatures: Anybody(provider()) });
-        let client = client.dangerous().with_custom_certificate_verifier(verifier).with_no_client_auth();
-        Ok(Nodes { server: Server(Arc::new(server)), client: Client { config: Arc::new(client), name: Some(NODES) } })
+        let client =
+            client.dangerous().with_custom_certificate_verifier(verifier).with_no_client_auth();
+        Ok(Nodes {
+            server: Server(Arc::new(server)),
+            client: Client { config: Arc::new(client), name: Some(NODES) },
+        })
     }
 }
 
@@ -55,16 +76,27 @@ impl ServerCertVerifier for OfNode {
         _: &[u8],
         _: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        let (_, read) = x509_parser::parse_x509_certificate(end_entity).map_err(|_| CertificateError::BadEncoding)?;
+        let (_, read) = x509_parser::parse_x509_certificate(end_entity)
+            .map_err(|_| CertificateError::BadEncoding)?;
         if *read.public_key().subject_public_key.data != *self.public {
             return Err(CertificateError::ApplicationVerificationFailure.into());
         }
         Ok(ServerCertVerified::assertion())
     }
-    fn verify_tls12_signature(&self, m: &[u8], c: &CertificateDer<'_>, s: &DigitallySignedStruct) -> Result<HandshakeSignatureValid, Error> {
+    fn verify_tls12_signature(
+        &self,
+        m: &[u8],
+        c: &CertificateDer<'_>,
+        s: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
         self.signatures.verify_tls12_signature(m, c, s)
     }
-    fn verify_tls13_signature(&self, m: &[u8], c: &CertificateDer<'_>, s: &DigitallySignedStruct) -> Result<HandshakeSignatureValid, Error> {
+    fn verify_tls13_signature(
+        &self,
+        m: &[u8],
+        c: &CertificateDer<'_>,
+        s: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
         self.signatures.verify_tls13_signature(m, c, s)
     }
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {

@@ -1,6 +1,7 @@
-//! Certificates as Kafka's own instructions make them, by `openssl x509 -req` without extensions: they
-//! are of version 1, which rustls does not read, and a broker's name is the common name. OpenSSL and
-//! Java take them. Here such a certificate must be signed by an authority that is itself trusted.
+//! Certificates as Kafka's own instructions make them, by `openssl x509 -req` without extensions:
+//! they are of version 1, which rustls does not read, and a broker's name is the common name.
+//! OpenSSL and Java take them. Here such a certificate must be signed by an authority that is
+//! itself trusted.
 
 use tokio_rustls::rustls::client::danger::HandshakeSignatureValid;
 use tokio_rustls::rustls::crypto::WebPkiSupportedAlgorithms;
@@ -22,7 +23,9 @@ fn old<'a>(certificate: &'a CertificateDer<'_>) -> Option<X509Certificate<'a>> {
 /// Whether one of these authorities has signed it.
 pub fn issued(certificate: &CertificateDer<'_>, authorities: &[CertificateDer<'_>]) -> bool {
     let Some(own) = old(certificate) else { return false };
-    let by = |a: X509Certificate<'_>| a.subject() == own.issuer() && own.verify_signature(Some(a.public_key())).is_ok();
+    let by = |a: X509Certificate<'_>| {
+        a.subject() == own.issuer() && own.verify_signature(Some(a.public_key())).is_ok()
+    };
     authorities.iter().any(|a| read(a).is_some_and(by))
 }
 
@@ -34,20 +37,30 @@ pub fn named(certificate: &CertificateDer<'_>, name: &ServerName<'_>) -> bool {
     }
     let name = name.as_ref();
     let is = |known: &str| match known.strip_prefix("*.") {
-        Some(domain) => name.split_once('.').is_some_and(|(_, rest)| rest.eq_ignore_ascii_case(domain)),
+        Some(domain) => {
+            name.split_once('.').is_some_and(|(_, rest)| rest.eq_ignore_ascii_case(domain))
+        }
         None => known.eq_ignore_ascii_case(name),
     };
     own.subject().iter_common_name().any(|n| n.as_str().is_ok_and(is))
 }
 
-/// rustls's check of what the certificate's owner has signed, or the same with the key of an old one.
-pub fn signed(checked: Checked, m: &[u8], c: &CertificateDer<'_>, s: &DigitallySignedStruct, known: WebPkiSupportedAlgorithms) -> Checked {
+/// rustls's check of what the certificate's owner has signed, or the same with the key of an old
+/// one.
+pub fn signed(
+    checked: Checked,
+    m: &[u8],
+    c: &CertificateDer<'_>,
+    s: &DigitallySignedStruct,
+    known: WebPkiSupportedAlgorithms,
+) -> Checked {
     if !matches!(checked, Err(Error::InvalidCertificate(CertificateError::Other(_)))) {
         return checked;
     }
     let Some(own) = old(c) else { return checked };
     let key = &own.public_key().subject_public_key.data;
-    let mut algorithms = known.mapping.iter().filter(|(scheme, _)| *scheme == s.scheme).flat_map(|(_, all)| *all);
+    let mut algorithms =
+        known.mapping.iter().filter(|(scheme, _)| *scheme == s.scheme).flat_map(|(_, all)| *all);
     if algorithms.any(|a| a.verify_signature(key, m, s.signature()).is_ok()) {
         return Ok(HandshakeSignatureValid::assertion());
     }

@@ -9,7 +9,10 @@ use tokio_rustls::rustls::crypto::CryptoProvider;
 use tokio_rustls::rustls::pki_types::{CertificateDer, CertificateRevocationListDer};
 use tokio_rustls::rustls::server::WebPkiClientVerifier;
 use tokio_rustls::rustls::sign::{CertifiedKey, SingleCertAndKey};
-use tokio_rustls::rustls::{ClientConfig, ConfigBuilder, Error, InconsistentKeys, ServerConfig, SupportedProtocolVersion, version};
+use tokio_rustls::rustls::{
+    ClientConfig, ConfigBuilder, Error, InconsistentKeys, ServerConfig, SupportedProtocolVersion,
+    version,
+};
 
 pub type Certificate = CertificateDer<'static>;
 /// What authorities have taken back.
@@ -57,8 +60,16 @@ impl Choice {
             wanted.iter().any(|w| name == *w || name.strip_suffix("SHA256") == Some(w))
         });
         if own.cipher_suites.is_empty() {
-            let known: Vec<String> = all.cipher_suites.iter().map(|s| format!("{:?}", s.suite()).replace("TLS13_", "TLS_")).collect();
-            return Err(format!("none of these ciphers is served: {}; there are {}", self.ciphers.join(", "), known.join(", ")));
+            let known: Vec<String> = all
+                .cipher_suites
+                .iter()
+                .map(|s| format!("{:?}", s.suite()).replace("TLS13_", "TLS_"))
+                .collect();
+            return Err(format!(
+                "none of these ciphers is served: {}; there are {}",
+                self.ciphers.join(", "),
+                known.join(", ")
+            ));
         }
         Ok(Arc::new(own))
     }
@@ -70,11 +81,16 @@ impl Choice {
                 "TLSV1.2" => all.push(&version::TLS12),
                 // Files of Kafka's still name them beside the others.
                 "TLSV1.1" | "TLSV1" | "SSLV3" | "SSL" => {}
-                _ => return Err(format!("{v} is no version of TLS: there are TLSv1.3 and TLSv1.2")),
+                _ => {
+                    return Err(format!("{v} is no version of TLS: there are TLSv1.3 and TLSv1.2"));
+                }
             }
         }
         match (all.is_empty(), self.versions.is_empty()) {
-            (true, false) => Err(format!("{} is not safe any more: there are TLSv1.3 and TLSv1.2", self.versions.join(", "))),
+            (true, false) => Err(format!(
+                "{} is not safe any more: there are TLSv1.3 and TLSv1.2",
+                self.versions.join(", ")
+            )),
             (true, true) => Ok(vec![&version::TLS13, &version::TLS12]),
             _ => Ok(all),
         }
@@ -92,20 +108,29 @@ fn of_this_machine() -> Result<Vec<CertificateDer<'static>>, String> {
         found.certs
     });
     if found.is_empty() {
-        return Err("this machine has no certificates of authorities (package ca-certificates): name the broker's with ssl.ca.location".into());
+        return Err("this machine has no certificates of authorities (package ca-certificates): \
+                    name the broker's with ssl.ca.location"
+            .into());
     }
     Ok(found.clone())
 }
 
 /// A certificate with the key that it is for.
 fn shown(Identity { chain, key }: &Identity) -> Result<Arc<SingleCertAndKey>, String> {
-    let key = provider().key_provider.load_private_key(key.clone_key()).map_err(|e| format!("the private key is of no use here: {e}"))?;
+    let key = provider()
+        .key_provider
+        .load_private_key(key.clone_key())
+        .map_err(|e| format!("the private key is of no use here: {e}"))?;
     let own = CertifiedKey::new(chain.clone(), key);
     match own.keys_match() {
         Ok(()) | Err(Error::InconsistentKeys(InconsistentKeys::Unknown)) => {}
         Err(Error::InvalidCertificate(_)) if old::keyed(&own) => {}
         Err(Error::InconsistentKeys(_)) => {
-            return Err("this key and this certificate do not go together: none of the certificates is for the key".into());
+            return Err(
+                "this key and this certificate do not go together: none of the certificates is for \
+                 the key"
+                    .into(),
+            );
         }
         Err(e) => return Err(format!("this key and this certificate do not go together: {e}")),
     }
@@ -121,10 +146,21 @@ impl Server {
         let builder = match settings.client_auth {
             ClientAuth::None => builder.with_no_client_auth(),
             asked => {
-                let verifier = WebPkiClientVerifier::builder_with_provider(verify::store(&settings.authorities)?, provider.clone());
-                let verifier = if asked == ClientAuth::Requested { verifier.allow_unauthenticated() } else { verifier };
+                let verifier = WebPkiClientVerifier::builder_with_provider(
+                    verify::store(&settings.authorities)?,
+                    provider.clone(),
+                );
+                let verifier = if asked == ClientAuth::Requested {
+                    verifier.allow_unauthenticated()
+                } else {
+                    verifier
+                };
                 let verifier = verifier.build().map_err(|e| e.to_string())?;
-                builder.with_client_cert_verifier(Arc::new(Asked { verifier, known: Known(settings.authorities.clone()), provider }))
+                builder.with_client_cert_verifier(Arc::new(Asked {
+                    verifier,
+                    known: Known(settings.authorities.clone()),
+                    provider,
+                }))
             }
         };
         Ok(Server(Arc::new(builder.with_cert_resolver(shown(&settings.identity)?))))

@@ -1,4 +1,5 @@
-//! The subject of a certificate as Java writes it (RFC 2253), since Kafka's principals are that text.
+//! The subject of a certificate as Java writes it (RFC 2253), since Kafka's principals are that
+//! text.
 
 use std::fmt::Write;
 use x509_parser::x509::AttributeTypeAndValue;
@@ -20,7 +21,8 @@ const NAMES: [(&str, &str); 9] = [
 pub fn subject(certificate: &[u8]) -> Option<String> {
     let (_, certificate) = x509_parser::parse_x509_certificate(certificate).ok()?;
     let relative: Vec<_> = certificate.subject().iter_rdn().collect();
-    let parts = relative.iter().rev().map(|rdn| rdn.iter().map(attribute).collect::<Vec<_>>().join("+"));
+    let parts =
+        relative.iter().rev().map(|rdn| rdn.iter().map(attribute).collect::<Vec<_>>().join("+"));
     Some(parts.collect::<Vec<_>>().join(","))
 }
 
@@ -31,7 +33,8 @@ fn attribute(a: &AttributeTypeAndValue<'_>) -> String {
         _ => {
             // As hexadecimal DER.
             let data = a.attr_value().data;
-            let mut out = format!("{number}=#{:02x}{:02x}", a.attr_value().tag().0, data.len().min(0x7f));
+            let mut out =
+                format!("{number}=#{:02x}{:02x}", a.attr_value().tag().0, data.len().min(0x7f));
             for b in data {
                 let _ = write!(out, "{b:02x}");
             }

@@ -1,7 +1,10 @@
 //! Both sides against each other over real sockets: who is let in, and what the others are told.
 
 use super::*;
-use crate::{Address, Answer, ConnectOptions, Connection, NetError, Peer, Server as Listener, ServerOptions, Service};
+use crate::{
+    Address, Answer, ConnectOptions, Connection, NetError, Peer, Server as Listener, ServerOptions,
+    Service,
+};
 use bytes::{Bytes, BytesMut};
 use parking_lot::Mutex;
 use std::future::ready;
@@ -10,7 +13,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-/// Answers each request with its own bytes from the correlation id on, and notes whose certificate came.
+/// Answers each request with its own bytes from the correlation id on, and notes whose certificate
+/// came.
 #[derive(Default)]
 struct Echo {
     tls: Option<Server>,
@@ -35,7 +39,8 @@ impl Service for Echo {
 
 fn listen(echo: Echo) -> (Arc<Echo>, Listener, u16) {
     let echo = Arc::new(echo);
-    let server = Listener::new(echo.clone(), ServerOptions::default(), tokio::runtime::Handle::current());
+    let server =
+        Listener::new(echo.clone(), ServerOptions::default(), tokio::runtime::Handle::current());
     let port = server.listen_tcp("127.0.0.1:0".parse().unwrap()).unwrap().port();
     (echo, server, port)
 }
@@ -45,22 +50,38 @@ fn own() -> Made {
 }
 fn server(made: &Made, client_auth: ClientAuth, authorities: &[&Made]) -> Option<Server> {
     let identity = identity(made.identity.as_bytes(), None, None).unwrap();
-    let all = authorities.iter().flat_map(|m| super::authorities(m.authority.as_bytes(), None).unwrap()).collect();
-    Some(Server::new(&ServerSettings { identity, client_auth, authorities: all, choice: Choice::default() }).unwrap())
+    let all = authorities
+        .iter()
+        .flat_map(|m| super::authorities(m.authority.as_bytes(), None).unwrap())
+        .collect();
+    Some(
+        Server::new(&ServerSettings {
+            identity,
+            client_auth,
+            authorities: all,
+            choice: Choice::default(),
+        })
+        .unwrap(),
+    )
 }
 fn trusting(made: &Made) -> ClientSettings {
-    ClientSettings { authorities: Some(authorities(made.authority.as_bytes(), None).unwrap()), ..ClientSettings::default() }
+    ClientSettings {
+        authorities: Some(authorities(made.authority.as_bytes(), None).unwrap()),
+        ..ClientSettings::default()
+    }
 }
 
 /// Sends a large request and reads it back; the error as a client is told.
 async fn talk(port: u16, host: &str, tls: Option<Client>) -> Result<(), String> {
     let at = Address::Tcp { host: host.into(), port };
-    let options = ConnectOptions { tls, setup_timeout: Duration::from_secs(20), ..ConnectOptions::default() };
+    let options =
+        ConnectOptions { tls, setup_timeout: Duration::from_secs(20), ..ConnectOptions::default() };
     let connection = Connection::connect(&at, &options).await.map_err(|e| e.to_string())?;
     let body = Bytes::from(vec![7; 300_000]);
     for id in 0..3i32 {
         let head = [&[0, 18, 0, 0][..], &id.to_be_bytes()].concat();
-        let answer = connection.call(vec![head.into(), body.clone()]).await.map_err(|e| e.to_string())?;
+        let answer =
+            connection.call(vec![head.into(), body.clone()]).await.map_err(|e| e.to_string())?;
         assert_eq!((&answer[..4], answer.len()), (&id.to_be_bytes()[..], 4 + body.len()));
     }
     Ok(())
@@ -69,7 +90,8 @@ async fn talk(port: u16, host: &str, tls: Option<Client>) -> Result<(), String> 
 #[tokio::test]
 async fn whoever_trusts_the_authority_gets_in_and_the_others_are_told_why_not() {
     let made = make(&["localhost".into()]).unwrap();
-    let (_, _server, port) = listen(Echo { tls: server(&made, ClientAuth::None, &[]), ..Echo::default() });
+    let (_, _server, port) =
+        listen(Echo { tls: server(&made, ClientAuth::None, &[]), ..Echo::default() });
     let with = |s: ClientSettings| Some(Client::new(&s).unwrap());
     talk(port, "localhost", with(trusting(&made))).await.unwrap();
     let named = |s: Result<(), String>, part: &str| {
@@ -79,11 +101,37 @@ async fn whoever_trusts_the_authority_gets_in_and_the_others_are_told_why_not() 
     named(talk(port, "localhost", with(trusting(&own()))).await, "ssl.ca.location");
 
     named(talk(port, "127.0.0.1", with(trusting(&made))).await, "other names");
-    talk(port, "127.0.0.1", with(ClientSettings { any_name: true, ..trusting(&made) })).await.unwrap();
-    talk(port, "127.0.0.1", with(ClientSettings { believes_anybody: true, ..ClientSettings::default() })).await.unwrap();
+    talk(port, "127.0.0.1", with(ClientSettings { any_name: true, ..trusting(&made) }))
+        .await
+        .unwrap();
+    talk(
+        port,
+        "127.0.0.1",
+        with(ClientSettings { believes_anybody: true, ..ClientSettings::default() }),
+    )
+    .await
+    .unwrap();
     let choice = |v: &str, c: &str| Choice { versions: vec![v.into()], ciphers: vec![c.into()] };
-    talk(port, "localhost", with(ClientSettings { choice: choice("TLSv1.2", "ECDHE-ECDSA-AES128-GCM-SHA256"), ..trusting(&made) })).await.unwrap();
-    talk(port, "localhost", with(ClientSettings { choice: choice("TLSv1.3", "TLS_CHACHA20_POLY1305_SHA256"), ..trusting(&made) })).await.unwrap();
+    talk(
+        port,
+        "localhost",
+        with(ClientSettings {
+            choice: choice("TLSv1.2", "ECDHE-ECDSA-AES128-GCM-SHA256"),
+            ..trusting(&made)
+        }),
+    )
+    .await
+    .unwrap();
+    talk(
+        port,
+        "localhost",
+        with(ClientSettings {
+            choice: choice("TLSv1.3", "TLS_CHACHA20_POLY1305_SHA256"),
+            ..trusting(&made)
+        }),
+    )
+    .await
+    .unwrap();
     // Plain text where TLS is spoken.
     named(talk(port, "localhost", None).await, "security.protocol=ssl");
 }
@@ -91,15 +139,18 @@ async fn whoever_trusts_the_authority_gets_in_and_the_others_are_told_why_not() 
 #[tokio::test]
 async fn tls_where_plain_text_is_spoken_is_told_on_both_sides() {
     let (_, _server, port) = listen(Echo::default());
-    let said = talk(port, "localhost", Some(Client::new(&trusting(&own())).unwrap())).await.unwrap_err();
+    let said =
+        talk(port, "localhost", Some(Client::new(&trusting(&own())).unwrap())).await.unwrap_err();
     assert!(said.contains("plain text"), "{said}");
 }
 
 #[tokio::test]
 async fn clients_show_who_they_are() {
     let (made, ann) = (own(), make(&["ann".into()]).unwrap());
-    let (echo, _server, port) = listen(Echo { tls: server(&made, ClientAuth::Required, &[&ann]), ..Echo::default() });
-    let said = talk(port, "localhost", Some(Client::new(&trusting(&made)).unwrap())).await.unwrap_err();
+    let (echo, _server, port) =
+        listen(Echo { tls: server(&made, ClientAuth::Required, &[&ann]), ..Echo::default() });
+    let said =
+        talk(port, "localhost", Some(Client::new(&trusting(&made)).unwrap())).await.unwrap_err();
     assert!(said.contains("ssl.certificate.location"), "{said}");
     let with = |m: &Made| {
         let identity = Some(identity(m.identity.as_bytes(), None, None).unwrap());
@@ -111,8 +162,8 @@ async fn clients_show_who_they_are() {
     assert_eq!(*echo.subjects.lock(), [Some("CN=ann".to_owned())]);
 }
 
-/// By OpenSSL 3.0: `openssl req -x509 ... -subj /CN=authority -days 36500`, and `openssl x509 -req -CA ca.pem ...` of a
-/// request for /CN=localhost.
+/// By OpenSSL 3.0: `openssl req -x509 ... -subj /CN=authority -days 36500`, and `openssl x509 -req
+/// -CA ca.pem ...` of a request for /CN=localhost.
 const AUTHORITY: &str = "-----BEGIN CERTIFICATE-----
 MIIBfjCCASWgAwIBAgIUEzkeG+My4D16Wuwd0w1HMOTc/aswCgYIKoZIzj0EAwIw
 FDESMBAGA1UEAwwJYXV0aG9yaXR5MCAXDTI2MTIyMTExMDYxOFoYDzIxMjYxMTI3
@@ -142,7 +193,8 @@ WPZ2M0MbT33b
 #[tokio::test]
 async fn certificates_without_extensions_are_taken_from_both_sides() {
     let made = Made { authority: AUTHORITY.into(), identity: VERSION_1.into() };
-    let (echo, _server, port) = listen(Echo { tls: server(&made, ClientAuth::Required, &[&made]), ..Echo::default() });
+    let (echo, _server, port) =
+        listen(Echo { tls: server(&made, ClientAuth::Required, &[&made]), ..Echo::default() });
     let with = |trusted: &Made, version: &str| {
         let choice = Choice { versions: vec![version.into()], ..Choice::default() };
         let identity = Some(identity(VERSION_1.as_bytes(), None, None).unwrap());
@@ -164,7 +216,8 @@ async fn nodes_know_each_other_by_the_clusters_secret() {
     let (_, _server, port) = listen(Echo { tls, nodes: Some(nodes.server), ..Echo::default() });
     // Another process has made its own from the same secret.
     talk(port, "127.0.0.1", Some(Nodes::of(b"secret").unwrap().client)).await.unwrap();
-    let said = talk(port, "127.0.0.1", Some(Nodes::of(b"other").unwrap().client)).await.unwrap_err();
+    let said =
+        talk(port, "127.0.0.1", Some(Nodes::of(b"other").unwrap().client)).await.unwrap_err();
     assert!(said.contains("secret"), "{said}");
 }
 
@@ -172,7 +225,8 @@ async fn nodes_know_each_other_by_the_clusters_secret() {
 #[tokio::test]
 async fn an_unfinished_handshake_holds_up_nobody() {
     let made = own();
-    let (echo, _server, port) = listen(Echo { tls: server(&made, ClientAuth::None, &[]), ..Echo::default() });
+    let (echo, _server, port) =
+        listen(Echo { tls: server(&made, ClientAuth::None, &[]), ..Echo::default() });
     let mut half = tokio::net::TcpStream::connect(("127.0.0.1", port)).await.unwrap();
     half.write_all(&[0x16, 0x03, 0x01]).await.unwrap();
     talk(port, "localhost", Some(Client::new(&trusting(&made)).unwrap())).await.unwrap();
@@ -211,8 +265,15 @@ zmmPtlxp5ej0OnzfhkYSLxwyCJdGP+UtQjZKWEsXQkPBV7DrKBmRQ0S+zHCjgftQ
 fn keys_are_read_as_openssl_encrypts_them() {
     let made = own();
     for key in ENCRYPTED {
-        assert!(identity(made.identity.as_bytes(), Some(key.as_bytes()), Some("pw")).is_ok(), "{key}");
-        assert!(identity(made.identity.as_bytes(), Some(key.as_bytes()), Some("x")).unwrap_err().contains("ssl.key.password"));
+        assert!(
+            identity(made.identity.as_bytes(), Some(key.as_bytes()), Some("pw")).is_ok(),
+            "{key}"
+        );
+        assert!(
+            identity(made.identity.as_bytes(), Some(key.as_bytes()), Some("x"))
+                .unwrap_err()
+                .contains("ssl.key.password")
+        );
     }
 }
 
@@ -222,24 +283,37 @@ fn keys_are_read_whatever_became_of_their_lines() {
     let made = own();
     let ends = |end: &str| made.identity.replace('\n', end);
     let whole = identity(made.identity.as_bytes(), None, None).unwrap();
-    for text in
-        [ends("\r\n"), ends("\\n"), ends(" "), ends("\\r\\n"), format!("\u{feff}{}", made.identity), format!("Subject: x\n{}\n\n", made.identity)]
-    {
+    for text in [
+        ends("\r\n"),
+        ends("\\n"),
+        ends(" "),
+        ends("\\r\\n"),
+        format!("\u{feff}{}", made.identity),
+        format!("Subject: x\n{}\n\n", made.identity),
+    ] {
         let read = identity(text.as_bytes(), None, None).unwrap();
         assert!(read.chain == whole.chain && read.key == whole.key, "{text}");
         assert!(authorities(text.as_bytes(), None).is_ok());
     }
     // The key's own certificate goes first, wherever it stands.
-    let turned = identity(format!("{}\n{}", made.authority, made.identity).as_bytes(), None, None).unwrap();
+    let turned =
+        identity(format!("{}\n{}", made.authority, made.identity).as_bytes(), None, None).unwrap();
     assert!(
         turned.chain[0] == whole.chain[0]
-            && Server::new(&ServerSettings { identity: turned, client_auth: ClientAuth::None, authorities: vec![], choice: Choice::default() })
-                .is_ok()
+            && Server::new(&ServerSettings {
+                identity: turned,
+                client_auth: ClientAuth::None,
+                authorities: vec![],
+                choice: Choice::default()
+            })
+            .is_ok()
     );
     // What is wrong with it is told without it.
-    for broken in
-        [made.identity.replace("-----END", "----END"), made.identity.replacen("MI", "M?", 1), made.identity[..made.identity.len() / 3].to_owned()]
-    {
+    for broken in [
+        made.identity.replace("-----END", "----END"),
+        made.identity.replacen("MI", "M?", 1),
+        made.identity[..made.identity.len() / 3].to_owned(),
+    ] {
         let said = identity(broken.as_bytes(), None, None).unwrap_err();
         assert!(said.contains("no whole PEM") && said.len() < 100, "{said}");
     }
@@ -251,7 +325,10 @@ fn keys_that_cannot_be_read_say_what_to_do() {
     let both = made.identity.as_bytes();
     let said = |r: Result<Identity, String>| r.unwrap_err();
     assert!(said(identity(made.authority.as_bytes(), None, None)).contains("no private key"));
-    assert!(said(identity(&[0xfe, 0xed, 0xfe, 0xed, 0, 0, 0, 2], None, None)).contains("keytool -importkeystore"));
+    assert!(
+        said(identity(&[0xfe, 0xed, 0xfe, 0xed, 0, 0, 0, 2], None, None))
+            .contains("keytool -importkeystore")
+    );
     assert!(said(identity(b"nonsense", None, Some("x"))).contains("PKCS#12"));
     assert!(said(identity(b"", None, None)).contains("PKCS#12"));
     for n in (0..both.len()).step_by(50) {
@@ -260,11 +337,19 @@ fn keys_that_cannot_be_read_say_what_to_do() {
     // A certificate of somebody else.
     let other = own();
     let mixed = identity(both, Some(other.identity.as_bytes()), None).unwrap();
-    let settings = ServerSettings { identity: mixed, client_auth: ClientAuth::None, authorities: vec![], choice: Choice::default() };
+    let settings = ServerSettings {
+        identity: mixed,
+        client_auth: ClientAuth::None,
+        authorities: vec![],
+        choice: Choice::default(),
+    };
     assert!(Server::new(&settings).unwrap_err().contains("do not go together"));
     let choice = |v: &[&str], c: &[&str]| {
         let text = |l: &[&str]| l.iter().map(|s| (*s).to_owned()).collect();
-        let client = ClientSettings { choice: Choice { versions: text(v), ciphers: text(c) }, ..trusting(&made) };
+        let client = ClientSettings {
+            choice: Choice { versions: text(v), ciphers: text(c) },
+            ..trusting(&made)
+        };
         Client::new(&client).map(|_| ()).unwrap_err()
     };
     assert!(choice(&["TLSv1.1"], &[]).contains("not safe"));

@@ -10,8 +10,12 @@ fn inner(e: &io::Error) -> Option<&Error> {
 /// What is wrong with the certificate of whoever was asked.
 fn certificate(bad: &Bad) -> String {
     match bad {
-        Bad::Expired | Bad::ExpiredContext { .. } => "has expired, or this machine's clock is wrong".into(),
-        Bad::NotValidYet | Bad::NotValidYetContext { .. } => "is not valid yet, or this machine's clock is wrong".into(),
+        Bad::Expired | Bad::ExpiredContext { .. } => {
+            "has expired, or this machine's clock is wrong".into()
+        }
+        Bad::NotValidYet | Bad::NotValidYetContext { .. } => {
+            "is not valid yet, or this machine's clock is wrong".into()
+        }
         Bad::Revoked => "was revoked".into(),
         bad => format!("is not accepted: {bad}"),
     }
@@ -21,11 +25,17 @@ fn certificate(bad: &Bad) -> String {
 pub(super) fn failed_by_https(e: &io::Error) -> String {
     match inner(e) {
         Some(Error::InvalidCertificate(Bad::UnknownIssuer | Bad::BadSignature)) => {
-            "its certificate is signed by nobody who is trusted here: SSL_CERT_FILE names the file of an authority (where tokens are fetched, https.ca.location does, too)".into()
+            "its certificate is signed by nobody who is trusted here: SSL_CERT_FILE names the file \
+             of an authority (where tokens are fetched, https.ca.location does, too)"
+                .into()
         }
-        Some(Error::InvalidCertificate(Bad::NotValidForName | Bad::NotValidForNameContext { .. })) => "its certificate is for another name".into(),
+        Some(Error::InvalidCertificate(
+            Bad::NotValidForName | Bad::NotValidForNameContext { .. },
+        )) => "its certificate is for another name".into(),
         Some(Error::InvalidCertificate(bad)) => format!("its certificate {}", certificate(bad)),
-        Some(Error::InvalidMessage(_)) => "what answers there does not speak TLS: write http://".into(),
+        Some(Error::InvalidMessage(_)) => {
+            "what answers there does not speak TLS: write http://".into()
+        }
         Some(e) => format!("TLS: {e}"),
         None => e.to_string(),
     }
@@ -37,30 +47,55 @@ pub(crate) fn failed_at_client(e: &io::Error) -> String {
     match inner(e) {
         Some(Error::InvalidCertificate(bad)) => match bad {
             // An authority of the same name has another key.
-            Bad::UnknownIssuer | Bad::BadSignature => broker("is signed by nobody whom this client trusts: name the authority with ssl.ca.location"),
-            Bad::NotValidForName | Bad::NotValidForNameContext { .. } => broker(
-                "is for other names than the one in bootstrap.servers or advertised.listeners (ssl.endpoint.identification.algorithm=none allows that)",
+            Bad::UnknownIssuer | Bad::BadSignature => broker(
+                "is signed by nobody whom this client trusts: name the authority with \
+                 ssl.ca.location",
             ),
-            Bad::ApplicationVerificationFailure => "TLS: it does not know the cluster's secret: somebody else may listen there".into(),
+            Bad::NotValidForName | Bad::NotValidForNameContext { .. } => broker(
+                "is for other names than the one in bootstrap.servers or advertised.listeners \
+                 (ssl.endpoint.identification.algorithm=none allows that)",
+            ),
+            Bad::ApplicationVerificationFailure => "TLS: it does not know the cluster's secret: \
+                                                    somebody else may listen there"
+                .into(),
             bad => broker(&certificate(bad)),
         },
         Some(Error::AlertReceived(alert)) => match alert {
-            Alert::CertificateRequired => "TLS: the broker wants a certificate of this client (ssl.certificate.location and ssl.key.location)".into(),
-            Alert::CertificateExpired => "TLS: the broker refuses this client's certificate: it has expired".into(),
-            Alert::UnknownCA | Alert::BadCertificate | Alert::CertificateUnknown | Alert::CertificateRevoked | Alert::UnsupportedCertificate => {
+            Alert::CertificateRequired => "TLS: the broker wants a certificate of this client \
+                                           (ssl.certificate.location and ssl.key.location)"
+                .into(),
+            Alert::CertificateExpired => "TLS: the broker refuses this client's certificate: it \
+                                          has expired"
+                .into(),
+            Alert::UnknownCA
+            | Alert::BadCertificate
+            | Alert::CertificateUnknown
+            | Alert::CertificateRevoked
+            | Alert::UnsupportedCertificate => {
                 format!("TLS: the broker does not accept this client's certificate ({alert:?})")
             }
             Alert::HandshakeFailure | Alert::ProtocolVersion | Alert::InsufficientSecurity => {
-                format!("TLS: the broker and this client have no version or cipher in common ({alert:?})")
+                format!(
+                    "TLS: the broker and this client have no version or cipher in common \
+                     ({alert:?})"
+                )
             }
             alert => format!("TLS: the broker refuses the handshake ({alert:?})"),
         },
-        Some(Error::InvalidMessage(_)) => {
-            "TLS: what answers there speaks plain text: set security.protocol=plaintext, or use the TLS listener".into()
-        }
+        Some(Error::InvalidMessage(_)) => "TLS: what answers there speaks plain text: set \
+                                           security.protocol=plaintext, or use the TLS listener"
+            .into(),
         Some(e) => format!("TLS: {e}"),
-        None if matches!(e.kind(), io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset | io::ErrorKind::BrokenPipe) => {
-            "TLS: the connection ended in the handshake: that listener may speak plain text (security.protocol=plaintext)".into()
+        None if matches!(
+            e.kind(),
+            io::ErrorKind::UnexpectedEof
+                | io::ErrorKind::ConnectionReset
+                | io::ErrorKind::BrokenPipe
+        ) =>
+        {
+            "TLS: the connection ended in the handshake: that listener may speak plain text \
+             (security.protocol=plaintext)"
+                .into()
         }
         None => format!("TLS: {e}"),
     }
@@ -68,21 +103,30 @@ pub(crate) fn failed_at_client(e: &io::Error) -> String {
 
 /// At the server, of a client. None: it has only looked whether somebody listens.
 pub(crate) fn failed_at_server(e: &io::Error) -> Option<String> {
-    let gone = inner(e).is_none() && matches!(e.kind(), io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset);
+    let gone = inner(e).is_none()
+        && matches!(e.kind(), io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset);
     (!gone).then(|| refused(e))
 }
 fn refused(e: &io::Error) -> String {
     match inner(e) {
-        Some(Error::InvalidMessage(_)) => "it does not speak TLS, and this listener does: the client needs security.protocol=SSL or SASL_SSL".into(),
-        Some(Error::NoCertificatesPresented) => "it shows no certificate, and ssl.client.auth=required".into(),
+        Some(Error::InvalidMessage(_)) => "it does not speak TLS, and this listener does: the \
+                                           client needs security.protocol=SSL or SASL_SSL"
+            .into(),
+        Some(Error::NoCertificatesPresented) => "it shows no certificate, and \
+                                                 ssl.client.auth=required"
+            .into(),
         Some(Error::InvalidCertificate(bad)) => match bad {
             Bad::Expired | Bad::ExpiredContext { .. } => "its certificate has expired".into(),
-            Bad::UnknownIssuer | Bad::BadSignature => "its certificate is signed by nobody whom ssl.truststore.location names".into(),
+            Bad::UnknownIssuer | Bad::BadSignature => "its certificate is signed by nobody whom \
+                                                       ssl.truststore.location names"
+                .into(),
             bad => format!("its certificate is not accepted: {bad}"),
         },
-        Some(Error::AlertReceived(Alert::UnknownCA | Alert::BadCertificate | Alert::CertificateUnknown)) => {
-            "it does not trust this broker's certificate: it needs the authority's (ssl.ca.location, or a truststore)".into()
-        }
+        Some(Error::AlertReceived(
+            Alert::UnknownCA | Alert::BadCertificate | Alert::CertificateUnknown,
+        )) => "it does not trust this broker's certificate: it needs the authority's \
+               (ssl.ca.location, or a truststore)"
+            .into(),
         Some(Error::AlertReceived(alert)) => format!("it refuses the TLS handshake ({alert:?})"),
         Some(e) => format!("the TLS handshake failed: {e}"),
         None => format!("the TLS handshake was not completed: {e}"),
