@@ -1,4 +1,5 @@
-//! The shared library is installed as libwellhead.so, so that is the name a program that links it asks the loader for.
+//! The shared library is installed as libwellhead.so, so that is the name a program that links it
+//! asks the loader for.
 
 fn main() {
     println!("cargo:rerun-if-changed=build.rs");

@@ -472,7 +472,8 @@ enum wh_code {
 // The end of a partition was reached at `offset`.
 #define WH_EVENT_EOF 2
 
-// Partitions were given: `first` and `count` are rows of the partitions table. Answer with wh_consumer_assign.
+// Partitions were given: `first` and `count` are rows of the partitions table. Answer with
+// wh_consumer_assign.
 #define WH_EVENT_ASSIGN 3
 
 // Partitions are to be given back, or were lost (WH_FLAG_LOST). Answer with wh_consumer_assign.
@@ -508,16 +509,19 @@ enum wh_code {
 // wh_consumer_offsets: what the group committed; WH_OFFSET_INVALID where nothing.
 #define WH_OFFSETS_COMMITTED 0
 
-// wh_consumer_offsets: one past the last record polled; WH_OFFSET_INVALID before the first. Does not block.
+// wh_consumer_offsets: one past the last record polled; WH_OFFSET_INVALID before the first. Does
+// not block.
 #define WH_OFFSETS_POSITION 1
 
-// wh_consumer_offsets: the first offset at or after each entry's `offset`, which is a time in milliseconds; -1 when there is none.
+// wh_consumer_offsets: the first offset at or after each entry's `offset`, which is a time in
+// milliseconds; -1 when there is none.
 #define WH_OFFSETS_FOR_TIMES 2
 
 // wh_process_call: rows of the input.
 #define WH_PROCESS_ROWS 0
 
-// wh_process_call: keys whose timers on event time are due, and in `_timestamp` what each was set for.
+// wh_process_call: keys whose timers on event time are due, and in `_timestamp` what each was set
+// for.
 #define WH_PROCESS_EVENT_TIMERS 1
 
 // wh_process_call: the same of timers on the wall clock.
@@ -574,9 +578,9 @@ typedef struct wh_property {
   size_t value_len;
 } wh_property;
 
-// What went wrong, for the caller: every function takes a pointer to one, which may be null. It is written only on failure.
-// `code` is also what the function returns: 0 is success, codes from -1 up are the broker's, below -100 this side's (they are
-// librdkafka's numbers).
+// What went wrong, for the caller: every function takes a pointer to one, which may be null. It is
+// written only on failure. `code` is also what the function returns: 0 is success, codes from -1
+// up are the broker's, below -100 this side's (they are librdkafka's numbers).
 typedef struct wh_error {
   int32_t code;
   // WH_FLAG_FATAL, WH_FLAG_RETRIABLE.
@@ -602,7 +606,8 @@ typedef struct wh_event {
   uint32_t topic_len;
   // RECORDS: of the leader that wrote them; -1 where not known.
   int32_t leader_epoch;
-  // RECORDS: of the first record; EOF: of the end; ERROR: of what cannot be read, WH_OFFSET_INVALID where that is none.
+  // RECORDS: of the first record; EOF: of the end; ERROR: of what cannot be read,
+  // WH_OFFSET_INVALID where that is none.
   int64_t offset;
   uint32_t first;
   uint32_t count;
@@ -612,8 +617,9 @@ typedef struct wh_event {
   uint32_t reserved;
 } wh_event;
 
-// One record. Its bytes lie together at `data_offset`: key, value, headers. A length of -1 means null and takes no bytes.
-// A header is: u32 length of the name, i32 length of the value (-1: null), name, value. 48 bytes.
+// One record. Its bytes lie together at `data_offset`: key, value, headers. A length of -1 means
+// null and takes no bytes. A header is: u32 length of the name, i32 length of the value (-1:
+// null), name, value. 48 bytes.
 typedef struct wh_record {
   int64_t offset;
   // Milliseconds since the Unix epoch; -1 where there is none.
@@ -651,7 +657,8 @@ typedef struct wh_partition {
   uint32_t reserved;
 } wh_partition;
 
-// What became of one batch of sent records: `first` and `count` are rows of the tokens and of the timestamps. 80 bytes.
+// What became of one batch of sent records: `first` and `count` are rows of the tokens and of the
+// timestamps. 80 bytes.
 typedef struct wh_report {
   uint64_t topic_offset;
   uint32_t topic_len;
@@ -702,14 +709,16 @@ typedef struct wh_partition_count {
   uint32_t reserved;
 } wh_partition_count;
 
-// A user's function over a batch of rows: gets the key and value columns and, last, `_timestamp`, as one struct array, and gives its
-// columns in the same way. A plan's "foreach" gives nothing: `out_array` and `out_schema` are null there.
+// A user's function over a batch of rows: gets the key and value columns and, last, `_timestamp`,
+// as one struct array, and gives its columns in the same way. A plan's "foreach" gives nothing:
+// `out_array` and `out_schema` are null there.
 //
-// Ownership is Arrow's: what comes in may be read until the function returns, or be moved away (then its `release` is set to null);
-// what goes out belongs to the library, which calls its `release`. Returns 0, or a code; that ends the program with the text in
-// `error->message`, which ends with a zero (`message_len` may stay 0). It is called by one thread at a time for one program, which is
-// not the thread that started it; by a test driver on the thread that is in a call of the driver. It must not unwind. Its own program
-// refuses its calls (STATE, -172).
+// Ownership is Arrow's: what comes in may be read until the function returns, or be moved away
+// (then its `release` is set to null); what goes out belongs to the library, which calls its
+// `release`. Returns 0, or a code; that ends the program with the text in `error->message`, which
+// ends with a zero (`message_len` may stay 0). It is called by one thread at a time for one
+// program, which is not the thread that started it; by a test driver on the thread that is in a
+// call of the driver. It must not unwind. Its own program refuses its calls (STATE, -172).
 typedef int32_t (*wh_function_call)(void *context,
                                     struct ArrowArray *in_array,
                                     struct ArrowSchema *in_schema,
@@ -720,12 +729,14 @@ typedef int32_t (*wh_function_call)(void *context,
 // Told once when a function's context is not used any more; from any thread. May be null.
 typedef void (*wh_function_release)(void *context);
 
-// A user's function with state for each key and timers, of a plan's "process". The rows are those that wh_function_call gets, with two
-// columns more: `_key`, an integer that is the same for rows of one key and counts from 0 in the order of their first rows; and `_state`,
-// the bytes that the key has, in its first row (null: nothing; null in its other rows too). It gives rows as there, and changes of state in
-// their order as a struct of `_key` (int64), `what` (int64, WH_CHANGE_...), `value` (binary) and `time` (int64, milliseconds); either may be
-// left released: nothing. `why` is WH_PROCESS_..., `event_time` the greatest time of a row so far, INT64_MIN before the first. What is said
-// of wh_function_call holds here.
+// A user's function with state for each key and timers, of a plan's "process". The rows are those
+// that wh_function_call gets, with two columns more: `_key`, an integer that is the same for rows
+// of one key and counts from 0 in the order of their first rows; and `_state`, the bytes that the
+// key has, in its first row (null: nothing; null in its other rows too). It gives rows as there,
+// and changes of state in their order as a struct of `_key` (int64), `what` (int64,
+// WH_CHANGE_...), `value` (binary) and `time` (int64, milliseconds); either may be left released:
+// nothing. `why` is WH_PROCESS_..., `event_time` the greatest time of a row so far, INT64_MIN
+// before the first. What is said of wh_function_call holds here.
 typedef int32_t (*wh_process_call)(void *context,
                                    int32_t why,
                                    int64_t event_time,
@@ -737,9 +748,9 @@ typedef int32_t (*wh_process_call)(void *context,
                                    struct ArrowSchema *changes_schema,
                                    struct wh_error *error);
 
-// A user's function by the name that the plan has for it: `call` for "map" and "foreach", or `process` for "process", and the other null.
-// `release` is called for functions of a call that succeeded; on failure the
-// caller keeps the contexts.
+// A user's function by the name that the plan has for it: `call` for "map" and "foreach", or
+// `process` for "process", and the other null. `release` is called for functions of a call that
+// succeeded; on failure the caller keeps the contexts.
 typedef struct wh_function {
   const uint8_t *name;
   size_t name_len;
@@ -749,8 +760,8 @@ typedef struct wh_function {
   wh_process_call process;
 } wh_function;
 
-// One record to send. Its bytes lie together at `data_offset` of the arena: key, value, headers (as in wh_record); a length of -1
-// means null and takes no bytes. 64 bytes.
+// One record to send. Its bytes lie together at `data_offset` of the arena: key, value, headers
+// (as in wh_record); a length of -1 means null and takes no bytes. 64 bytes.
 typedef struct wh_send {
   // Comes back in the report.
   uint64_t token;
@@ -776,7 +787,8 @@ extern "C" {
 // Opens an admin. Properties have librdkafka's names.
 //
 // # Safety
-// Pointers are valid for their lengths; `admin` points to a uint64_t; `err` is null or points to a wh_error.
+// Pointers are valid for their lengths; `admin` points to a uint64_t; `err` is null or points to a
+// wh_error.
 int32_t wh_admin_new(const struct wh_property *properties_ptr, size_t property_count, uint64_t *admin, struct wh_error *err);
 
 // Opens an admin with the configuration of a producer or a consumer. It is closed on its own.
@@ -785,12 +797,13 @@ int32_t wh_admin_new(const struct wh_property *properties_ptr, size_t property_c
 // `admin` points to a uint64_t; `err` is null or points to a wh_error.
 int32_t wh_admin_of(uint64_t client, uint64_t *admin, struct wh_error *err);
 
-// Runs the operation named `op` with the request `json`, waiting up to `timeout_ms`; the batch's arena is the answer's JSON.
-// Operations and shapes are in docs/format.md, "The C border". A failure of one item is in the item.
+// Runs the operation named `op` with the request `json`, waiting up to `timeout_ms`; the batch's
+// arena is the answer's JSON. Operations and shapes are in docs/format.md, "The C border". A
+// failure of one item is in the item.
 //
 // # Safety
-// Pointers are valid for their lengths; `batch` points to a uint64_t, `view` is null or points to a wh_view; `err` is null or
-// points to a wh_error.
+// Pointers are valid for their lengths; `batch` points to a uint64_t, `view` is null or points to
+// a wh_view; `err` is null or points to a wh_error.
 int32_t wh_admin_call(uint64_t admin,
                       const uint8_t *op,
                       size_t op_len,
@@ -801,8 +814,8 @@ int32_t wh_admin_call(uint64_t admin,
                       struct wh_view *view,
                       struct wh_error *err);
 
-// Asks the cluster about one topic, or (`topic` null) all of them, through a producer, a consumer or an admin; the batch's arena
-// is JSON, as of the admin's operation "metadata".
+// Asks the cluster about one topic, or (`topic` null) all of them, through a producer, a consumer
+// or an admin; the batch's arena is JSON, as of the admin's operation "metadata".
 //
 // # Safety
 // As wh_admin_call.
@@ -823,11 +836,13 @@ int32_t wh_admin_close(uint64_t admin, struct wh_error *err);
 // The library's version, as text that lives for ever.
 const char *wh_version(void);
 
-// Opens the broker of a data directory, which is made when it is not there, and starts it. Properties have Kafka's broker names;
-// without `listeners` it takes no port and is reached in this process alone. Blocks until it serves.
+// Opens the broker of a data directory, which is made when it is not there, and starts it.
+// Properties have Kafka's broker names; without `listeners` it takes no port and is reached in
+// this process alone. Blocks until it serves.
 //
 // # Safety
-// Pointers are valid for their lengths; `broker` points to a uint64_t; `err` is null or points to a wh_error.
+// Pointers are valid for their lengths; `broker` points to a uint64_t; `err` is null or points to
+// a wh_error.
 int32_t wh_broker_open(const uint8_t *dir,
                        size_t dir_len,
                        const struct wh_property *properties_ptr,
@@ -838,14 +853,16 @@ int32_t wh_broker_open(const uint8_t *dir,
 // What a client's bootstrap.servers takes to reach this broker: the batch's arena is the text.
 //
 // # Safety
-// `batch` points to a uint64_t, `view` is null or points to a wh_view; `err` is null or points to a wh_error.
+// `batch` points to a uint64_t, `view` is null or points to a wh_view; `err` is null or points to
+// a wh_error.
 int32_t wh_broker_bootstrap_servers(uint64_t broker, uint64_t *batch, struct wh_view *view, struct wh_error *err);
 
-// Where the broker's schema registry answers, as http://127.0.0.1:8081, if the property registry.listeners names an address; else a text
-// of length 0. The batch's arena is the text.
+// Where the broker's schema registry answers, as http://127.0.0.1:8081, if the property
+// registry.listeners names an address; else a text of length 0. The batch's arena is the text.
 //
 // # Safety
-// `batch` points to a uint64_t, `view` is null or points to a wh_view; `err` is null or points to a wh_error.
+// `batch` points to a uint64_t, `view` is null or points to a wh_view; `err` is null or points to
+// a wh_error.
 int32_t wh_broker_registry_url(uint64_t broker, uint64_t *batch, struct wh_view *view, struct wh_error *err);
 
 // Stops the broker cleanly and closes the handle. Blocks until everything is on disk.
@@ -854,14 +871,16 @@ int32_t wh_broker_registry_url(uint64_t broker, uint64_t *batch, struct wh_view 
 // `err` is null or points to a wh_error.
 int32_t wh_broker_close(uint64_t broker, struct wh_error *err);
 
-// Opens a consumer. Properties have librdkafka's names. Does not wait for a broker. Without group.id it can assign, but neither
-// subscribe nor commit.
+// Opens a consumer. Properties have librdkafka's names. Does not wait for a broker. Without
+// group.id it can assign, but neither subscribe nor commit.
 //
 // # Safety
-// Pointers are valid for their lengths; `consumer` points to a uint64_t; `err` is null or points to a wh_error.
+// Pointers are valid for their lengths; `consumer` points to a uint64_t; `err` is null or points
+// to a wh_error.
 int32_t wh_consumer_new(const struct wh_property *properties_ptr, size_t property_count, uint64_t *consumer, struct wh_error *err);
 
-// Joins the group for the topics of the list (their names alone count; ^ begins a regular expression). An empty list leaves it.
+// Joins the group for the topics of the list (their names alone count; ^ begins a regular
+// expression). An empty list leaves it.
 //
 // # Safety
 // Pointers are valid for their lengths; `err` is null or points to a wh_error.
@@ -875,11 +894,12 @@ int32_t wh_consumer_subscribe(uint64_t consumer,
 // The topics subscribed to, as partitions of which only the topic counts.
 //
 // # Safety
-// `batch` points to a uint64_t, `view` is null or points to a wh_view; `err` is null or points to a wh_error.
+// `batch` points to a uint64_t, `view` is null or points to a wh_view; `err` is null or points to
+// a wh_error.
 int32_t wh_consumer_subscription(uint64_t consumer, uint64_t *batch, struct wh_view *view, struct wh_error *err);
 
-// Changes the assignment: `how` is WH_ASSIGN_... The offset of an entry may be special; WH_OFFSET_INVALID means the committed one, else
-// auto.offset.reset.
+// Changes the assignment: `how` is WH_ASSIGN_... The offset of an entry may be special;
+// WH_OFFSET_INVALID means the committed one, else auto.offset.reset.
 //
 // # Safety
 // Pointers are valid for their lengths; `err` is null or points to a wh_error.
@@ -894,27 +914,32 @@ int32_t wh_consumer_assign(uint64_t consumer,
 // The assignment, with the offsets that it was given to begin at.
 //
 // # Safety
-// `batch` points to a uint64_t, `view` is null or points to a wh_view; `err` is null or points to a wh_error.
+// `batch` points to a uint64_t, `view` is null or points to a wh_view; `err` is null or points to
+// a wh_error.
 int32_t wh_consumer_assignment(uint64_t consumer, uint64_t *batch, struct wh_view *view, struct wh_error *err);
 
-// `lost`: 1 when the assignment was taken away without a chance to commit. `protocol`: 0 none yet, 1 eager, 2 cooperative.
+// `lost`: 1 when the assignment was taken away without a chance to commit. `protocol`: 0 none yet,
+// 1 eager, 2 cooperative.
 //
 // # Safety
 // `lost` and `protocol` point to an int32_t each; `err` is null or points to a wh_error.
 int32_t wh_consumer_membership(uint64_t consumer, int32_t *lost, int32_t *protocol, struct wh_error *err);
 
-// With 1, WH_EVENT_ASSIGN and WH_EVENT_REVOKE come and wait for wh_consumer_assign; with 0 they are handled inside.
+// With 1, WH_EVENT_ASSIGN and WH_EVENT_REVOKE come and wait for wh_consumer_assign; with 0 they
+// are handled inside.
 //
 // # Safety
 // `err` is null or points to a wh_error.
 int32_t wh_consumer_set_rebalance_events(uint64_t consumer, int32_t wanted, struct wh_error *err);
 
-// Waits up to `timeout_ms` (negative: for ever) for events and returns them in order: at most `max_records` records, and no
-// further ones once they take `max_bytes`. `max_records` 0 asks for the events that are neither records nor ends of partitions, also
-// those that wait behind records, and does not block. Nothing happened: the handle is 0.
+// Waits up to `timeout_ms` (negative: for ever) for events and returns them in order: at most
+// `max_records` records, and no further ones once they take `max_bytes`. `max_records` 0 asks for
+// the events that are neither records nor ends of partitions, also those that wait behind records,
+// and does not block. Nothing happened: the handle is 0.
 //
 // # Safety
-// `batch` points to a uint64_t, `view` is null or points to a wh_view; `err` is null or points to a wh_error.
+// `batch` points to a uint64_t, `view` is null or points to a wh_view; `err` is null or points to
+// a wh_error.
 int32_t wh_consumer_poll(uint64_t consumer,
                          size_t max_records,
                          size_t max_bytes,
@@ -923,13 +948,14 @@ int32_t wh_consumer_poll(uint64_t consumer,
                          struct wh_view *view,
                          struct wh_error *err);
 
-// Commits the list (`list` null: what is stored). With `wait` 1 it blocks up to `timeout_ms` and the batch tells each partition's
-// outcome; with 2 it fails instead when that of any partition is an error. With 0 the outcome comes as WH_EVENT_COMMITTED and
-// the batch handle is 0. NO_OFFSET (-168): nothing to commit.
+// Commits the list (`list` null: what is stored). With `wait` 1 it blocks up to `timeout_ms` and
+// the batch tells each partition's outcome; with 2 it fails instead when that of any partition is
+// an error. With 0 the outcome comes as WH_EVENT_COMMITTED and the batch handle is 0. NO_OFFSET
+// (-168): nothing to commit.
 //
 // # Safety
-// Pointers are valid for their lengths; `batch` points to a uint64_t, `view` is null or points to a wh_view; `err` is null or
-// points to a wh_error.
+// Pointers are valid for their lengths; `batch` points to a uint64_t, `view` is null or points to
+// a wh_view; `err` is null or points to a wh_error.
 int32_t wh_consumer_commit(uint64_t consumer,
                            const struct wh_partition *list,
                            size_t count,
@@ -941,7 +967,8 @@ int32_t wh_consumer_commit(uint64_t consumer,
                            struct wh_view *view,
                            struct wh_error *err);
 
-// Sets what the next commit without a list commits: each offset is that of the next record to read.
+// Sets what the next commit without a list commits: each offset is that of the next record to
+// read.
 //
 // # Safety
 // Pointers are valid for their lengths; `err` is null or points to a wh_error.
@@ -955,8 +982,8 @@ int32_t wh_consumer_store_offsets(uint64_t consumer,
 // Offsets of the list's partitions; `which` is WH_OFFSETS_...
 //
 // # Safety
-// Pointers are valid for their lengths; `batch` points to a uint64_t, `view` is null or points to a wh_view; `err` is null or
-// points to a wh_error.
+// Pointers are valid for their lengths; `batch` points to a uint64_t, `view` is null or points to
+// a wh_view; `err` is null or points to a wh_error.
 int32_t wh_consumer_offsets(uint64_t consumer,
                             uint32_t which,
                             const struct wh_partition *list,
@@ -968,12 +995,12 @@ int32_t wh_consumer_offsets(uint64_t consumer,
                             struct wh_view *view,
                             struct wh_error *err);
 
-// Goes on from each entry's offset, which may be special. Records of before do not come any more once this returns. The batch
-// tells each partition's outcome.
+// Goes on from each entry's offset, which may be special. Records of before do not come any more
+// once this returns. The batch tells each partition's outcome.
 //
 // # Safety
-// Pointers are valid for their lengths; `batch` points to a uint64_t, `view` is null or points to a wh_view; `err` is null or
-// points to a wh_error.
+// Pointers are valid for their lengths; `batch` points to a uint64_t, `view` is null or points to
+// a wh_view; `err` is null or points to a wh_error.
 int32_t wh_consumer_seek(uint64_t consumer,
                          const struct wh_partition *list,
                          size_t count,
@@ -996,10 +1023,12 @@ int32_t wh_consumer_pause(uint64_t consumer,
                           size_t arena_len,
                           struct wh_error *err);
 
-// The first offset and the next one of the list's one partition: asked of the broker (`cached` 0), or as the last fetch said (1).
+// The first offset and the next one of the list's one partition: asked of the broker (`cached` 0),
+// or as the last fetch said (1).
 //
 // # Safety
-// Pointers are valid for their lengths; `low` and `high` point to an int64_t each; `err` is null or points to a wh_error.
+// Pointers are valid for their lengths; `low` and `high` point to an int64_t each; `err` is null
+// or points to a wh_error.
 int32_t wh_consumer_watermarks(uint64_t consumer,
                                int32_t cached,
                                const struct wh_partition *partition,
@@ -1010,26 +1039,27 @@ int32_t wh_consumer_watermarks(uint64_t consumer,
                                int64_t *high,
                                struct wh_error *err);
 
-// Which membership this consumer has: the batch's arena is JSON {"group_id", "generation_id", "member_id", "group_instance_id"}.
-// STATE (-172) when it has no group.
+// Which membership this consumer has: the batch's arena is JSON {"group_id", "generation_id",
+// "member_id", "group_instance_id"}. STATE (-172) when it has no group.
 //
 // # Safety
-// `batch` points to a uint64_t, `view` is null or points to a wh_view; `err` is null or points to a wh_error.
+// `batch` points to a uint64_t, `view` is null or points to a wh_view; `err` is null or points to
+// a wh_error.
 int32_t wh_consumer_group_metadata(uint64_t consumer, uint64_t *batch, struct wh_view *view, struct wh_error *err);
 
-// Commits what is stored (enable.auto.commit), leaves the group, stops the consumer and closes the handle. Waits up to
-// `timeout_ms`. The handle is closed also when it returns an error.
+// Commits what is stored (enable.auto.commit), leaves the group, stops the consumer and closes the
+// handle. Waits up to `timeout_ms`. The handle is closed also when it returns an error.
 //
 // # Safety
 // `err` is null or points to a wh_error.
 int32_t wh_consumer_close(uint64_t consumer, int32_t timeout_ms, struct wh_error *err);
 
-// Opens a driver for a plan (JSON). Every topic has one partition but for those of `partitions`, a list of topics with their counts.
-// The wall clock begins at 0.
+// Opens a driver for a plan (JSON). Every topic has one partition but for those of `partitions`, a
+// list of topics with their counts. The wall clock begins at 0.
 //
 // # Safety
-// Pointers are valid for their lengths; `driver` points to a uint64_t; `err` is null or points to a wh_error. The functions keep the
-// promises of wh_function_call.
+// Pointers are valid for their lengths; `driver` points to a uint64_t; `err` is null or points to
+// a wh_error. The functions keep the promises of wh_function_call.
 int32_t wh_driver_new(const uint8_t *plan,
                       size_t plan_len,
                       const struct wh_partition_count *partitions,
@@ -1039,7 +1069,8 @@ int32_t wh_driver_new(const uint8_t *plan,
                       uint64_t *driver,
                       struct wh_error *err);
 
-// One record into a partition of a topic that the plan reads, and everything that comes of it. A length of -1 means null.
+// One record into a partition of a topic that the plan reads, and everything that comes of it. A
+// length of -1 means null.
 //
 // # Safety
 // Pointers are valid for their lengths; `err` is null or points to a wh_error.
@@ -1054,7 +1085,8 @@ int32_t wh_driver_pipe(uint64_t driver,
                        int64_t timestamp,
                        struct wh_error *err);
 
-// Event time is at least `timestamp`, as if a later record had come: windows that are closed by then go out.
+// Event time is at least `timestamp`, as if a later record had come: windows that are closed by
+// then go out.
 //
 // # Safety
 // `err` is null or points to a wh_error.
@@ -1066,13 +1098,14 @@ int32_t wh_driver_advance_time(uint64_t driver, int64_t timestamp, struct wh_err
 // `err` is null or points to a wh_error.
 int32_t wh_driver_advance_wall(uint64_t driver, int64_t duration_ms, struct wh_error *err);
 
-// The next records that were written to a topic, at most `max_records`, in the order of writing: rows of the records table, without
-// headers, their offset -1. Nothing: the handle is 0. UNKNOWN_TOPIC_OR_PART (3) for a topic that the plan does not write, so that a
-// misspelt name is no proof that nothing was written.
+// The next records that were written to a topic, at most `max_records`, in the order of writing:
+// rows of the records table, without headers, their offset -1. Nothing: the handle is 0.
+// UNKNOWN_TOPIC_OR_PART (3) for a topic that the plan does not write, so that a misspelt name is
+// no proof that nothing was written.
 //
 // # Safety
-// Pointers are valid for their lengths; `batch` points to a uint64_t, `view` is null or points to a wh_view; `err` is null or points to a
-// wh_error.
+// Pointers are valid for their lengths; `batch` points to a uint64_t, `view` is null or points to
+// a wh_view; `err` is null or points to a wh_error.
 int32_t wh_driver_read(uint64_t driver,
                        const uint8_t *topic,
                        size_t topic_len,
@@ -1128,17 +1161,21 @@ int32_t wh_driver_restart(uint64_t driver, struct wh_error *err);
 // `err` is null or points to a wh_error.
 int32_t wh_driver_close(uint64_t driver, struct wh_error *err);
 
-// Lends records that are there, at most `max_records` and no further ones once they take `max_bytes`; else returns the next other event.
-// With `max_records` 0 that is one of those that come before all records (rebalances, commits), and what is lent stays lent. Does not block:
+// Lends records that are there, at most `max_records` and no further ones once they take
+// `max_bytes`; else returns the next other event. With `max_records` 0 that is one of those that
+// come before all records (rebalances, commits), and what is lent stays lent. Does not block:
 // wh_event_fd tells when to ask again. Nothing of either: the handle is 0.
 //
-// A WH_EVENT_RECORDS that is lent has in `message_offset` the address of a uint32_t: its counter. Whoever takes the record n of the event,
-// in the order of the batch, moves it from n to n + 1 by an atomic compare-and-swap; where that fails, the loan is over (WH_LOAN_ENDED), as its
-// partition was revoked, sought or paused, and nothing more of this event may be taken. Only what was taken counts as read. The next call
-// that lends ends what is lent; it also frees the batch `back`, that of before (0: none), whose counters nobody reads any more.
+// A WH_EVENT_RECORDS that is lent has in `message_offset` the address of a uint32_t: its counter.
+// Whoever takes the record n of the event, in the order of the batch, moves it from n to n + 1 by
+// an atomic compare-and-swap; where that fails, the loan is over (WH_LOAN_ENDED), as its partition
+// was revoked, sought or paused, and nothing more of this event may be taken. Only what was taken
+// counts as read. The next call that lends ends what is lent; it also frees the batch `back`, that
+// of before (0: none), whose counters nobody reads any more.
 //
 // # Safety
-// `batch` points to a uint64_t, `view` is null or points to a wh_view; `err` is null or points to a wh_error.
+// `batch` points to a uint64_t, `view` is null or points to a wh_view; `err` is null or points to
+// a wh_error.
 int32_t wh_consumer_lend(uint64_t consumer,
                          size_t max_records,
                          size_t max_bytes,
@@ -1165,29 +1202,32 @@ int32_t wh_batch_free(uint64_t batch, struct wh_error *err);
 // `err` is null or points to a wh_error.
 int32_t wh_log_level(uint32_t level, struct wh_error *err);
 
-// Gives a producer, a consumer or an admin other credentials for connections that are made from now on: `sasl.username` with
-// `sasl.password`, or a token of OAUTHBEARER as `token`, its end as `expires.ms` (since 1970) and what goes with it as
-// `extension.NAME`; an empty token leaves the last one. Credentials of a client that logs in by no password change nothing; a token then is STATE (-172).
+// Gives a producer, a consumer or an admin other credentials for connections that are made from
+// now on: `sasl.username` with `sasl.password`, or a token of OAUTHBEARER as `token`, its end as
+// `expires.ms` (since 1970) and what goes with it as `extension.NAME`; an empty token leaves the
+// last one. Credentials of a client that logs in by no password change nothing; a token then is
+// STATE (-172).
 //
 // # Safety
 // `properties_ptr` points to `property_count` properties; `err` is null or points to a wh_error.
-int32_t wh_set_login(uint64_t client,
-                     const struct wh_property *properties_ptr,
-                     size_t property_count,
-                     struct wh_error *err);
+int32_t wh_set_login(uint64_t client, const struct wh_property *properties_ptr, size_t property_count, struct wh_error *err);
 
-// What a code is called: NO_OFFSET for -168, which the header has as WH_ERR_NO_OFFSET. UNKNOWN_CODE for what is none. Never freed.
+// What a code is called: NO_OFFSET for -168, which the header has as WH_ERR_NO_OFFSET.
+// UNKNOWN_CODE for what is none. Never freed.
 const char *wh_error_name(int32_t code);
 
-// What a code means, for a person, where there is no message: results of wh_producer_send_batch, codes of events. Never freed.
+// What a code means, for a person, where there is no message: results of wh_producer_send_batch,
+// codes of events. Never freed.
 const char *wh_error_text(int32_t code);
 
-// Queues one record without headers, for now, to the partition that the partitioner chooses; never blocks. Key and value are bytes: a length
-// of -1 is that of a text, and a null pointer a null. `token` comes back in the report. All is copied before it returns. QUEUE_FULL (-184):
-// wait for reports, or flush. Who sends many is faster with wh_producer_send_batch.
+// Queues one record without headers, for now, to the partition that the partitioner chooses; never
+// blocks. Key and value are bytes: a length of -1 is that of a text, and a null pointer a null.
+// `token` comes back in the report. All is copied before it returns. QUEUE_FULL (-184): wait for
+// reports, or flush. Who sends many is faster with wh_producer_send_batch.
 //
 // # Safety
-// `topic` ends with a zero; `key` and `value` are valid for their lengths, or end with a zero; `err` is null or points to a wh_error.
+// `topic` ends with a zero; `key` and `value` are valid for their lengths, or end with a zero;
+// `err` is null or points to a wh_error.
 int32_t wh_producer_send(uint64_t producer,
                          const char *topic,
                          const void *key,
@@ -1200,18 +1240,21 @@ int32_t wh_producer_send(uint64_t producer,
 // Joins the group for these topics, instead of those of before; ^ begins a regular expression.
 //
 // # Safety
-// `topics` is valid for `topic_count` texts, each of which ends with a zero; `err` is null or points to a wh_error.
+// `topics` is valid for `topic_count` texts, each of which ends with a zero; `err` is null or
+// points to a wh_error.
 int32_t wh_consumer_subscribe_to(uint64_t consumer, const char *const *topics, size_t topic_count, struct wh_error *err);
 
 // Opens a producer. Properties have librdkafka's names. Does not wait for a broker.
 //
 // # Safety
-// Pointers are valid for their lengths; `producer` points to a uint64_t; `err` is null or points to a wh_error.
+// Pointers are valid for their lengths; `producer` points to a uint64_t; `err` is null or points
+// to a wh_error.
 int32_t wh_producer_new(const struct wh_property *properties_ptr, size_t property_count, uint64_t *producer, struct wh_error *err);
 
-// Queues a batch of records in order; never blocks. `results` gets one code per record, 0 for a queued one. Returns 0 when all
-// are queued and PARTIAL (-158) when some were refused; on any other code nothing was queued and `results` is not written.
-// From the first QUEUE_FULL (-184) on, every record is refused with it, so that order holds. All is copied before it returns.
+// Queues a batch of records in order; never blocks. `results` gets one code per record, 0 for a
+// queued one. Returns 0 when all are queued and PARTIAL (-158) when some were refused; on any
+// other code nothing was queued and `results` is not written. From the first QUEUE_FULL (-184) on,
+// every record is refused with it, so that order holds. All is copied before it returns.
 //
 // # Safety
 // Pointers are valid for their lengths; `err` is null or points to a wh_error.
@@ -1223,12 +1266,14 @@ int32_t wh_producer_send_batch(uint64_t producer,
                                int16_t *results,
                                struct wh_error *err);
 
-// Waits up to `timeout_ms` (negative: for ever) for delivery reports and returns up to `max_reports` of them (one per batch of
-// records); and, as WH_EVENT_ERROR, what went wrong and belongs to no record: a broker that cannot be reached, or none of them.
-// Nothing of either: the handle is 0. Ends early when another thread closes the producer.
+// Waits up to `timeout_ms` (negative: for ever) for delivery reports and returns up to
+// `max_reports` of them (one per batch of records); and, as WH_EVENT_ERROR, what went wrong and
+// belongs to no record: a broker that cannot be reached, or none of them. Nothing of either: the
+// handle is 0. Ends early when another thread closes the producer.
 //
 // # Safety
-// `batch` points to a uint64_t, `view` is null or points to a wh_view; `err` is null or points to a wh_error.
+// `batch` points to a uint64_t, `view` is null or points to a wh_view; `err` is null or points to
+// a wh_error.
 int32_t wh_producer_reports(uint64_t producer,
                             size_t max_reports,
                             int32_t timeout_ms,
@@ -1236,25 +1281,30 @@ int32_t wh_producer_reports(uint64_t producer,
                             struct wh_view *view,
                             struct wh_error *err);
 
-// With 0, reports are dropped as they come; then only wh_producer_outstanding and wh_producer_flush tell of delivery.
+// With 0, reports are dropped as they come; then only wh_producer_outstanding and
+// wh_producer_flush tell of delivery.
 //
 // # Safety
 // `err` is null or points to a wh_error.
 int32_t wh_producer_set_reports(uint64_t producer, int32_t wanted, struct wh_error *err);
 
-// Sends what lingers and waits up to `timeout_ms` until all is delivered or failed; `remaining` gets what is still under way.
+// Sends what lingers and waits up to `timeout_ms` until all is delivered or failed; `remaining`
+// gets what is still under way.
 //
 // # Safety
 // `remaining` points to a uint64_t; `err` is null or points to a wh_error.
 int32_t wh_producer_flush(uint64_t producer, int32_t timeout_ms, uint64_t *remaining, struct wh_error *err);
 
-// Records queued or in flight; `waiting` (may be null) gets the records whose reports wait to be polled.
+// Records queued or in flight; `waiting` (may be null) gets the records whose reports wait to be
+// polled.
 //
 // # Safety
-// `outstanding` points to a uint64_t; `waiting` is null or does; `err` is null or points to a wh_error.
+// `outstanding` points to a uint64_t; `waiting` is null or does; `err` is null or points to a
+// wh_error.
 int32_t wh_producer_outstanding(uint64_t producer, uint64_t *outstanding, uint64_t *waiting, struct wh_error *err);
 
-// Fails what is queued (PURGE_QUEUE, -152) and, when asked, what is in flight (PURGE_INFLIGHT, -151).
+// Fails what is queued (PURGE_QUEUE, -152) and, when asked, what is in flight (PURGE_INFLIGHT,
+// -151).
 //
 // # Safety
 // `err` is null or points to a wh_error.
@@ -1272,30 +1322,33 @@ int32_t wh_fatal_error(uint64_t client, struct wh_error *err);
 // `err` is null or points to a wh_error.
 int32_t wh_producer_close(uint64_t producer, int32_t timeout_ms, struct wh_error *err);
 
-// The descriptor that is readable while a producer's reports or a consumer's events wait. Poll it; do not read or close it. It
-// lives as long as the handle.
+// The descriptor that is readable while a producer's reports or a consumer's events wait. Poll it;
+// do not read or close it. It lives as long as the handle.
 //
 // # Safety
 // `fd` points to an int32_t; `err` is null or points to a wh_error.
 int32_t wh_event_fd(uint64_t client, int32_t *fd, struct wh_error *err);
 
-// The statistics of a producer or a consumer, as statistics.interval.ms has them: the batch's arena is their JSON, whose "name" is the
-// client's. Round trips are those since the call before. Does not block.
+// The statistics of a producer or a consumer, as statistics.interval.ms has them: the batch's
+// arena is their JSON, whose "name" is the client's. Round trips are those since the call before.
+// Does not block.
 //
 // # Safety
-// `batch` points to a uint64_t, `view` is null or points to a wh_view; `err` is null or points to a wh_error.
+// `batch` points to a uint64_t, `view` is null or points to a wh_view; `err` is null or points to
+// a wh_error.
 int32_t wh_stats(uint64_t client, uint64_t *batch, struct wh_view *view, struct wh_error *err);
 
-// Checks a plan (JSON; docs/streams.md) and describes what would run: subtopologies, nodes with their columns, stores, topics. The
-// batch's arena is the text. A mistake is INVALID_ARG, and its message names what is meant.
+// Checks a plan (JSON; docs/streams.md) and describes what would run: subtopologies, nodes with
+// their columns, stores, topics. The batch's arena is the text. A mistake is INVALID_ARG, and its
+// message names what is meant.
 //
 // # Safety
-// Pointers are valid for their lengths; `batch` points to a uint64_t, `view` is null or points to a wh_view; `err` is null or points to a
-// wh_error.
+// Pointers are valid for their lengths; `batch` points to a uint64_t, `view` is null or points to
+// a wh_view; `err` is null or points to a wh_error.
 int32_t wh_streams_check(const uint8_t *plan, size_t plan_len, uint64_t *batch, struct wh_view *view, struct wh_error *err);
 
-// What a program that ran `old_plan` finds when it goes on with `plan`: the arena is JSON with the lists "kept", "added", "orphaned" and
-// "changed" of stores and internal topics.
+// What a program that ran `old_plan` finds when it goes on with `plan`: the arena is JSON with the
+// lists "kept", "added", "orphaned" and "changed" of stores and internal topics.
 //
 // # Safety
 // As wh_streams_check.
@@ -1313,11 +1366,13 @@ int32_t wh_streams_diff(const uint8_t *plan,
 // As wh_streams_check.
 int32_t wh_expr_parse(const uint8_t *expr, size_t expr_len, uint64_t *batch, struct wh_view *view, struct wh_error *err);
 
-// Runs SQL statements (docs/streams.md) over a plan and the names of its streams and tables. `catalog` is a JSON list of entries, as an earlier
-// call gave it; `{"name":"orders","node":3}` is enough to name a node of the plan, and a text of length 0 is an empty one. The arena is
-// JSON: "plan", the plan with what the statements made; "catalog"; and "answers", one a statement: {"query":node,"kind":...} of SELECT,
-// {"made":{"name":...,"node":...},"kind":...} of CREATE ... AS, {"rows":[[...]]} of SHOW and DESCRIBE, {"text":...} of EXPLAIN, else
-// {"done":...}. A mistake is INVALID_ARG, names its line and column, and gives nothing.
+// Runs SQL statements (docs/streams.md) over a plan and the names of its streams and tables.
+// `catalog` is a JSON list of entries, as an earlier call gave it; `{"name":"orders","node":3}` is
+// enough to name a node of the plan, and a text of length 0 is an empty one. The arena is JSON:
+// "plan", the plan with what the statements made; "catalog"; and "answers", one a statement:
+// {"query":node,"kind":...} of SELECT, {"made":{"name":...,"node":...},"kind":...} of CREATE ...
+// AS, {"rows":[[...]]} of SHOW and DESCRIBE, {"text":...} of EXPLAIN, else {"done":...}. A mistake
+// is INVALID_ARG, names its line and column, and gives nothing.
 //
 // # Safety
 // As wh_streams_check.
@@ -1331,12 +1386,13 @@ int32_t wh_streams_sql(const uint8_t *plan,
                        struct wh_view *view,
                        struct wh_error *err);
 
-// Starts a program: checks the plan and starts its thread. Properties are the program's (application.id, commit.interval.ms, state.dir, ...)
-// and its clients'. Does not wait for a broker: wh_streams_wait_running does.
+// Starts a program: checks the plan and starts its thread. Properties are the program's
+// (application.id, commit.interval.ms, state.dir, ...) and its clients'. Does not wait for a
+// broker: wh_streams_wait_running does.
 //
 // # Safety
-// Pointers are valid for their lengths; `program` points to a uint64_t; `err` is null or points to a wh_error. The functions keep the
-// promises of wh_function_call.
+// Pointers are valid for their lengths; `program` points to a uint64_t; `err` is null or points to
+// a wh_error. The functions keep the promises of wh_function_call.
 int32_t wh_streams_start(const uint8_t *plan,
                          size_t plan_len,
                          const struct wh_property *properties_ptr,
@@ -1352,14 +1408,15 @@ int32_t wh_streams_start(const uint8_t *plan,
 // `state` points to an int32_t; `err` is null or points to a wh_error.
 int32_t wh_streams_state(uint64_t program, int32_t *state, struct wh_error *err);
 
-// Waits up to `timeout_ms` (negative: for ever) until the program runs. The error by which it failed; STATE (-172) when it was stopped;
-// TIMED_OUT (-185).
+// Waits up to `timeout_ms` (negative: for ever) until the program runs. The error by which it
+// failed; STATE (-172) when it was stopped; TIMED_OUT (-185).
 //
 // # Safety
 // `err` is null or points to a wh_error.
 int32_t wh_streams_wait_running(uint64_t program, int32_t timeout_ms, struct wh_error *err);
 
-// Waits up to `timeout_ms` until the program ended. 0 when it was stopped, the error by which it failed, or TIMED_OUT (-185).
+// Waits up to `timeout_ms` until the program ended. 0 when it was stopped, the error by which it
+// failed, or TIMED_OUT (-185).
 //
 // # Safety
 // `err` is null or points to a wh_error.
@@ -1368,21 +1425,20 @@ int32_t wh_streams_wait_ended(uint64_t program, int32_t timeout_ms, struct wh_er
 // The program's figures: the arena is a JSON object of numbers.
 //
 // # Safety
-// `batch` points to a uint64_t, `view` is null or points to a wh_view; `err` is null or points to a wh_error.
+// `batch` points to a uint64_t, `view` is null or points to a wh_view; `err` is null or points to
+// a wh_error.
 int32_t wh_streams_metrics(uint64_t program, int32_t timeout_ms, uint64_t *batch, struct wh_view *view, struct wh_error *err);
 
-// Rows that are in no answer since the program began, also of one that has ended: the arena is a JSON list, empty where there are none,
-// with an object for each kind: "fate" (unreadable, late, partly_late or skipped; dead_letter and aside are those that the plan reads as dead letters
-// and late rows), "source" (the topic, or the operator that had them), "count", "first" (one of them: "reason", and "partition" and
-// "offset" where it is a record), and "text", all of it as a sentence.
+// Rows that are in no answer since the program began, also of one that has ended: the arena is a
+// JSON list, empty where there are none, with an object for each kind: "fate" (unreadable, late,
+// partly_late or skipped; dead_letter and aside are those that the plan reads as dead letters and
+// late rows), "source" (the topic, or the operator that had them), "count", "first" (one of them:
+// "reason", and "partition" and "offset" where it is a record), and "text", all of it as a
+// sentence.
 //
 // # Safety
 // As wh_streams_metrics.
-int32_t wh_streams_told(uint64_t program,
-                        int32_t timeout_ms,
-                        uint64_t *batch,
-                        struct wh_view *view,
-                        struct wh_error *err);
+int32_t wh_streams_told(uint64_t program, int32_t timeout_ms, uint64_t *batch, struct wh_view *view, struct wh_error *err);
 
 // Commits now and waits for it, up to `timeout_ms`.
 //
@@ -1390,17 +1446,21 @@ int32_t wh_streams_told(uint64_t program,
 // `err` is null or points to a wh_error.
 int32_t wh_streams_commit(uint64_t program, int32_t timeout_ms, struct wh_error *err);
 
-// What the table of the plan's node `node` holds in this process, sorted by key, with a last column `_timestamp`. `stream` is overwritten
-// with a stream of one batch, which belongs to the caller: it lives until its `release` is called, whatever becomes of the program.
+// What the table of the plan's node `node` holds in this process, sorted by key, with a last
+// column `_timestamp`. `stream` is overwritten with a stream of one batch, which belongs to the
+// caller: it lives until its `release` is called, whatever becomes of the program.
 //
 // # Safety
-// `stream` points to room for a struct ArrowArrayStream, which is not read; `err` is null or points to a wh_error.
+// `stream` points to room for a struct ArrowArrayStream, which is not read; `err` is null or
+// points to a wh_error.
 int32_t wh_streams_table(uint64_t program, size_t node, int32_t timeout_ms, struct ArrowArrayStream *stream, struct wh_error *err);
 
-// Some rows of a table, as wh_streams_table gives all. `keys` is JSON: {"from":[...],"to":[...],"after":[...],"limit":n}, each of which may
-// be left out; a text of length 0 is all rows. Bounds are values of the key's columns in their order, or of the first of them, and both are
-// included (a key alone is from and to at once); `after` is the whole key that the page before ended with. Timestamps are milliseconds,
-// bytes base64. A table that is made of others (a filter, a join of two tables) is made of their rows when it is asked. What is read is
+// Some rows of a table, as wh_streams_table gives all. `keys` is JSON:
+// {"from":[...],"to":[...],"after":[...],"limit":n}, each of which may be left out; a text of
+// length 0 is all rows. Bounds are values of the key's columns in their order, or of the first of
+// them, and both are included (a key alone is from and to at once); `after` is the whole key that
+// the page before ended with. Timestamps are milliseconds, bytes base64. A table that is made of
+// others (a filter, a join of two tables) is made of their rows when it is asked. What is read is
 // what the program has processed, of one moment.
 //
 // # Safety
@@ -1413,7 +1473,8 @@ int32_t wh_streams_find(uint64_t program,
                         struct ArrowArrayStream *stream,
                         struct wh_error *err);
 
-// What wh_streams_table gives as text: the arena has a line for each row, a JSON object. For tables that are small.
+// What wh_streams_table gives as text: the arena has a line for each row, a JSON object. For
+// tables that are small.
 //
 // # Safety
 // As wh_streams_metrics.
@@ -1424,16 +1485,18 @@ int32_t wh_streams_table_json(uint64_t program,
                               struct wh_view *view,
                               struct wh_error *err);
 
-// Commits, leaves the group and ends the program; waits up to `timeout_ms`. The handle stays open: state and error can still be asked.
-// Returns the error by which the program failed, or TIMED_OUT (-185) while it still stops.
+// Commits, leaves the group and ends the program; waits up to `timeout_ms`. The handle stays open:
+// state and error can still be asked. Returns the error by which the program failed, or TIMED_OUT
+// (-185) while it still stops.
 //
 // # Safety
 // `err` is null or points to a wh_error.
 int32_t wh_streams_stop(uint64_t program, int32_t timeout_ms, struct wh_error *err);
 
-// Stops the program and closes its handle. Returns what wh_streams_stop does, and the handle is closed whatever that is. After
-// TIMED_OUT (-185) a function may still be at work: its context is in use until its `release` is called. From a function of the
-// program it is refused (STATE, -172), and the handle stays open.
+// Stops the program and closes its handle. Returns what wh_streams_stop does, and the handle is
+// closed whatever that is. After TIMED_OUT (-185) a function may still be at work: its context is
+// in use until its `release` is called. From a function of the program it is refused (STATE,
+// -172), and the handle stays open.
 //
 // # Safety
 // `err` is null or points to a wh_error.

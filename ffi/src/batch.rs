@@ -1,13 +1,18 @@
-//! What comes back over the border: one batch of records, events, reports or partitions, as tables over one arena of bytes.
+//! What comes back over the border: one batch of records, events, reports or partitions, as tables
+//! over one arena of bytes.
 //!
-//! Owns the layout of answers and the copy of records into the arena (the one copy on this side; the bytes of a record lie
-//! together: key, value, headers). A batch owns all that its view points to.
+//! Owns the layout of answers and the copy of records into the arena (the one copy on this side;
+//! the bytes of a record lie together: key, value, headers). A batch owns all that its view points
+//! to.
 //!
-//! Every integer is in the host's byte order. Every `*_offset` counts from the first byte of the arena.
+//! Every integer is in the host's byte order. Every `*_offset` counts from the first byte of the
+//! arena.
 
 use crate::border::flags;
 use std::ptr;
-use wellhead::{DeliveryReport, Event, Loan, Persisted, RecordSet, TopicPartition, TopicPartitionOffset};
+use wellhead::{
+    DeliveryReport, Event, Loan, Persisted, RecordSet, TopicPartition, TopicPartitionOffset,
+};
 use wellhead_base::Error;
 
 /// An offset: the first record that a partition has.
@@ -36,7 +41,8 @@ const _: () = {
 pub const WH_EVENT_RECORDS: u32 = 1;
 /// The end of a partition was reached at `offset`.
 pub const WH_EVENT_EOF: u32 = 2;
-/// Partitions were given: `first` and `count` are rows of the partitions table. Answer with wh_consumer_assign.
+/// Partitions were given: `first` and `count` are rows of the partitions table. Answer with
+/// wh_consumer_assign.
 pub const WH_EVENT_ASSIGN: u32 = 3;
 /// Partitions are to be given back, or were lost (WH_FLAG_LOST). Answer with wh_consumer_assign.
 pub const WH_EVENT_REVOKE: u32 = 4;
@@ -63,7 +69,8 @@ pub struct wh_event {
     pub topic_len: u32,
     /// RECORDS: of the leader that wrote them; -1 where not known.
     pub leader_epoch: i32,
-    /// RECORDS: of the first record; EOF: of the end; ERROR: of what cannot be read, WH_OFFSET_INVALID where that is none.
+    /// RECORDS: of the first record; EOF: of the end; ERROR: of what cannot be read,
+    /// WH_OFFSET_INVALID where that is none.
     pub offset: i64,
     pub first: u32,
     pub count: u32,
@@ -73,8 +80,9 @@ pub struct wh_event {
     pub reserved: u32,
 }
 
-/// One record. Its bytes lie together at `data_offset`: key, value, headers. A length of -1 means null and takes no bytes.
-/// A header is: u32 length of the name, i32 length of the value (-1: null), name, value. 48 bytes.
+/// One record. Its bytes lie together at `data_offset`: key, value, headers. A length of -1 means
+/// null and takes no bytes. A header is: u32 length of the name, i32 length of the value (-1:
+/// null), name, value. 48 bytes.
 #[repr(C)]
 #[derive(Clone, Copy, Default, Debug)]
 #[allow(non_camel_case_types)]
@@ -137,7 +145,8 @@ impl Default for wh_partition {
     }
 }
 
-/// What became of one batch of sent records: `first` and `count` are rows of the tokens and of the timestamps. 80 bytes.
+/// What became of one batch of sent records: `first` and `count` are rows of the tokens and of the
+/// timestamps. 80 bytes.
 #[repr(C)]
 #[derive(Clone, Copy, Default, Debug)]
 #[allow(non_camel_case_types)]
@@ -164,7 +173,12 @@ pub struct wh_report {
     pub reserved: u64,
 }
 
-const _: () = assert!(size_of::<wh_event>() == 64 && size_of::<wh_record>() == 48 && size_of::<wh_partition>() == 64 && size_of::<wh_report>() == 80);
+const _: () = assert!(
+    size_of::<wh_event>() == 64
+        && size_of::<wh_record>() == 48
+        && size_of::<wh_partition>() == 64
+        && size_of::<wh_report>() == 80
+);
 
 /// The tables of a batch, borrowed until wh_batch_free.
 #[repr(C)]
@@ -293,7 +307,12 @@ impl Batch {
 
     /// Appends one event, copying what it holds.
     pub fn push_event(&mut self, event: &Event) {
-        let mut row = wh_event { partition: -1, leader_epoch: -1, offset: WH_OFFSET_INVALID, ..wh_event::default() };
+        let mut row = wh_event {
+            partition: -1,
+            leader_epoch: -1,
+            offset: WH_OFFSET_INVALID,
+            ..wh_event::default()
+        };
         match event {
             Event::Records(set) => return self.push_records(set, usize::MAX),
             Event::PartitionEof { topic, partition, offset } => {
@@ -313,7 +332,8 @@ impl Batch {
             Event::Committed { error, offsets } => {
                 row.kind = WH_EVENT_COMMITTED;
                 (row.first, row.count) = self.push_list(offsets);
-                (row.code, row.flags, row.message_offset, row.message_len) = self.push_message(error.as_ref());
+                (row.code, row.flags, row.message_offset, row.message_len) =
+                    self.push_message(error.as_ref());
             }
             Event::Error(e) => {
                 row.kind = WH_EVENT_ERROR;
@@ -321,7 +341,8 @@ impl Batch {
                     (row.topic_offset, row.topic_len) = self.push_text(&place.topic);
                     (row.partition, row.offset) = (place.partition, place.offset);
                 }
-                (row.code, row.flags, row.message_offset, row.message_len) = self.push_message(Some(e));
+                (row.code, row.flags, row.message_offset, row.message_len) =
+                    self.push_message(Some(e));
             }
         }
         self.events.push(row);
@@ -335,7 +356,8 @@ impl Batch {
         (first, list.len() as u32)
     }
 
-    /// Appends a loan's records, until the arena has `max_bytes`, and the place where it is counted what was taken.
+    /// Appends a loan's records, until the arena has `max_bytes`, and the place where it is counted
+    /// what was taken.
     pub fn push_loan(&mut self, loan: Loan, max_bytes: usize) {
         self.push_records(loan.records(), max_bytes);
         if let Some(event) = self.events.last_mut() {
@@ -362,7 +384,8 @@ impl Batch {
                 for (name, value) in r.headers() {
                     header_count += 1;
                     self.arena.extend_from_slice(&(name.len() as u32).to_ne_bytes());
-                    self.arena.extend_from_slice(&value.map_or(-1, |v| v.len() as i32).to_ne_bytes());
+                    self.arena
+                        .extend_from_slice(&value.map_or(-1, |v| v.len() as i32).to_ne_bytes());
                     self.arena.extend_from_slice(name.as_bytes());
                     self.arena.extend_from_slice(value.unwrap_or_default());
                 }
@@ -399,7 +422,9 @@ impl Batch {
         let (code, flags, message_offset, message_len) = self.push_message(r.error.as_ref());
         let first = self.tokens.len() as u32;
         self.tokens.extend_from_slice(&r.tokens);
-        self.timestamps.extend(r.tokens.iter().enumerate().map(|(i, _)| r.timestamps.get(i).copied().unwrap_or(-1)));
+        self.timestamps.extend(
+            r.tokens.iter().enumerate().map(|(i, _)| r.timestamps.get(i).copied().unwrap_or(-1)),
+        );
         self.reports.push(wh_report {
             topic_offset,
             topic_len,

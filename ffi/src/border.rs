@@ -1,8 +1,9 @@
 //! What every call passes: the wall that panics stop at, and the reading of the caller's pointers.
 //!
-//! Every `extern "C"` body is one call of `border`. Raw pointers are read here and nowhere else in this crate but through these
-//! helpers, each of which checks null, alignment and length first. What cannot be checked (that the pointer is really valid for
-//! its length) is the caller's promise, written at each function in the header.
+//! Every `extern "C"` body is one call of `border`. Raw pointers are read here and nowhere else in
+//! this crate but through these helpers, each of which checks null, alignment and length first.
+//! What cannot be checked (that the pointer is really valid for its length) is the caller's
+//! promise, written at each function in the header.
 #![allow(unsafe_code)]
 
 use std::any::Any;
@@ -11,9 +12,9 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 use wellhead_base::{Code, Error, Result};
 
-/// What went wrong, for the caller: every function takes a pointer to one, which may be null. It is written only on failure.
-/// `code` is also what the function returns: 0 is success, codes from -1 up are the broker's, below -100 this side's (they are
-/// librdkafka's numbers).
+/// What went wrong, for the caller: every function takes a pointer to one, which may be null. It is
+/// written only on failure. `code` is also what the function returns: 0 is success, codes from -1
+/// up are the broker's, below -100 this side's (they are librdkafka's numbers).
 #[repr(C)]
 #[allow(non_camel_case_types)]
 pub struct wh_error {
@@ -60,7 +61,8 @@ pub(crate) fn border(err: *mut wh_error, body: impl FnOnce() -> Result<()>) -> i
             // What a caller gave may have a zero in it, and C would read no further.
             *to = if *from == 0 { b'?' } else { *from } as c_char;
         }
-        // SAFETY: not null and aligned; the caller promises that a non-null `err` points to a wh_error (tested: table.c).
+        // SAFETY: not null and aligned; the caller promises that a non-null `err` points to a
+        // wh_error (tested: table.c).
         unsafe { err.write(wh_error { code, flags: flags(&e), message_len: n as u32, message }) };
     }
     // An error whose code says success would be taken for one.
@@ -68,13 +70,18 @@ pub(crate) fn border(err: *mut wh_error, body: impl FnOnce() -> Result<()>) -> i
 }
 
 fn panic_text(panic: &Box<dyn Any + Send>) -> &str {
-    panic.downcast_ref::<&str>().copied().or_else(|| panic.downcast_ref::<String>().map(String::as_str)).unwrap_or("a panic without a message")
+    panic
+        .downcast_ref::<&str>()
+        .copied()
+        .or_else(|| panic.downcast_ref::<String>().map(String::as_str))
+        .unwrap_or("a panic without a message")
 }
 
 /// The caller's array.
 ///
 /// # Safety
-/// A pointer that is not null is valid for `len` reads of `T` during `'a`, and any bytes there are a valid `T`.
+/// A pointer that is not null is valid for `len` reads of `T` during `'a`, and any bytes there are
+/// a valid `T`.
 pub unsafe fn array<'a, T: Copy>(ptr: *const T, len: usize, what: &str) -> Result<&'a [T]> {
     if len == 0 {
         return Ok(&[]);
@@ -88,8 +95,8 @@ pub unsafe fn array<'a, T: Copy>(ptr: *const T, len: usize, what: &str) -> Resul
     if len > isize::MAX as usize / size_of::<T>().max(1) {
         return Err(Error::invalid_arg(format!("the length of {what} cannot be")));
     }
-    // SAFETY: not null, aligned, not larger than an object can be; validity is the caller's promise (tested:
-    // pointers_that_cannot_be_are_refused, table.c).
+    // SAFETY: not null, aligned, not larger than an object can be; validity is the caller's promise
+    // (tested: pointers_that_cannot_be_are_refused, table.c).
     Ok(unsafe { std::slice::from_raw_parts(ptr, len) })
 }
 
@@ -117,7 +124,8 @@ pub unsafe fn text<'a>(ptr: *const u8, len: usize, what: &str) -> Result<&'a str
     std::str::from_utf8(bytes).map_err(|_| Error::invalid_arg(format!("{what} is not UTF-8")))
 }
 
-/// Where a result goes. Checked before the work is done, so that nothing is made that nobody can have.
+/// Where a result goes. Checked before the work is done, so that nothing is made that nobody can
+/// have.
 pub struct Out<T>(*mut T);
 
 impl<T> Out<T> {
@@ -144,21 +152,27 @@ pub fn timeout(ms: i32) -> Duration {
 mod tests {
     use super::*;
 
-    /// The fuzz target c_abi_sequence gave a property's name with a zero in it, and the message was shorter than it said.
+    /// The fuzz target c_abi_sequence gave a property's name with a zero in it, and the message was
+    /// shorter than it said.
     #[test]
     fn a_message_has_no_zero_but_its_last() {
         let mut err = wh_error { code: 0, flags: 0, message_len: 0, message: [1; 500] };
         let code = border(&raw mut err, || Err(Error::invalid_arg("no property a\0b")));
         assert_eq!((code, err.code), (i32::from(Code::INVALID_ARG.get()), code));
         let bytes = err.message.map(|c| c as u8);
-        assert_eq!(std::ffi::CStr::from_bytes_until_nul(&bytes).expect("it ends").to_str(), Ok("no property a?b"));
+        assert_eq!(
+            std::ffi::CStr::from_bytes_until_nul(&bytes).expect("it ends").to_str(),
+            Ok("no property a?b")
+        );
         assert_eq!(err.message_len, 15);
     }
 
     #[test]
     fn a_panic_stops_here_and_a_long_message_is_cut_between_characters() {
         let mut e = wh_error { code: 0, flags: 0, message_len: 0, message: [1; 500] };
-        let said = |e: &wh_error| e.message[..e.message_len as usize].iter().map(|c| *c as u8).collect::<Vec<u8>>();
+        let said = |e: &wh_error| {
+            e.message[..e.message_len as usize].iter().map(|c| *c as u8).collect::<Vec<u8>>()
+        };
         assert_eq!(border(&raw mut e, || panic!("boom {}", 7)), -196);
         assert_eq!(said(&e), b"internal error: boom 7");
         let long = "é".repeat(400);
@@ -173,7 +187,8 @@ mod tests {
     fn pointers_that_cannot_be_are_refused() {
         let word = [0u64; 2];
         let odd = std::ptr::without_provenance::<u64>(word.as_ptr().addr() + 1);
-        // SAFETY: refused before anything is read, or valid (tested: pointers_that_cannot_be_are_refused).
+        // SAFETY: refused before anything is read, or valid (tested:
+        // pointers_that_cannot_be_are_refused).
         unsafe {
             assert!(array::<u8>(std::ptr::null(), 3, "x").is_err());
             assert!(array::<u8>(std::ptr::null(), 0, "x").is_ok());

@@ -17,11 +17,13 @@ pub extern "C" fn wh_version() -> *const c_char {
     concat!(env!("CARGO_PKG_VERSION"), "\0").as_ptr().cast()
 }
 
-/// Opens the broker of a data directory, which is made when it is not there, and starts it. Properties have Kafka's broker names;
-/// without `listeners` it takes no port and is reached in this process alone. Blocks until it serves.
+/// Opens the broker of a data directory, which is made when it is not there, and starts it.
+/// Properties have Kafka's broker names; without `listeners` it takes no port and is reached in
+/// this process alone. Blocks until it serves.
 ///
 /// # Safety
-/// Pointers are valid for their lengths; `broker` points to a uint64_t; `err` is null or points to a wh_error.
+/// Pointers are valid for their lengths; `broker` points to a uint64_t; `err` is null or points to
+/// a wh_error.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn wh_broker_open(
     dir: *const u8,
@@ -33,8 +35,13 @@ pub unsafe extern "C" fn wh_broker_open(
 ) -> i32 {
     border(err, || {
         // SAFETY: the caller's promise (tested: table.c).
-        let (dir, props, out) =
-            unsafe { (text(dir, dir_len, "the directory")?, properties(properties_ptr, property_count)?, Out::new(broker, "the broker")?) };
+        let (dir, props, out) = unsafe {
+            (
+                text(dir, dir_len, "the directory")?,
+                properties(properties_ptr, property_count)?,
+                Out::new(broker, "the broker")?,
+            )
+        };
         log::listen();
         let opened = Broker::open(Path::new(dir), &props)?;
         out.put(handle::insert(Object::Broker(Arc::new(opened)))?);
@@ -45,9 +52,15 @@ pub unsafe extern "C" fn wh_broker_open(
 /// What a client's bootstrap.servers takes to reach this broker: the batch's arena is the text.
 ///
 /// # Safety
-/// `batch` points to a uint64_t, `view` is null or points to a wh_view; `err` is null or points to a wh_error.
+/// `batch` points to a uint64_t, `view` is null or points to a wh_view; `err` is null or points to
+/// a wh_error.
 #[unsafe(no_mangle)]
-pub unsafe extern "C" fn wh_broker_bootstrap_servers(broker: u64, batch: *mut u64, view: *mut wh_view, err: *mut wh_error) -> i32 {
+pub unsafe extern "C" fn wh_broker_bootstrap_servers(
+    broker: u64,
+    batch: *mut u64,
+    view: *mut wh_view,
+    err: *mut wh_error,
+) -> i32 {
     border(err, || {
         // SAFETY: the caller's promise (tested: table.c).
         let answer = unsafe { Answer::new(batch, view)? };
@@ -55,13 +68,19 @@ pub unsafe extern "C" fn wh_broker_bootstrap_servers(broker: u64, batch: *mut u6
     })
 }
 
-/// Where the broker's schema registry answers, as http://127.0.0.1:8081, if the property registry.listeners names an address; else a text
-/// of length 0. The batch's arena is the text.
+/// Where the broker's schema registry answers, as http://127.0.0.1:8081, if the property
+/// registry.listeners names an address; else a text of length 0. The batch's arena is the text.
 ///
 /// # Safety
-/// `batch` points to a uint64_t, `view` is null or points to a wh_view; `err` is null or points to a wh_error.
+/// `batch` points to a uint64_t, `view` is null or points to a wh_view; `err` is null or points to
+/// a wh_error.
 #[unsafe(no_mangle)]
-pub unsafe extern "C" fn wh_broker_registry_url(broker: u64, batch: *mut u64, view: *mut wh_view, err: *mut wh_error) -> i32 {
+pub unsafe extern "C" fn wh_broker_registry_url(
+    broker: u64,
+    batch: *mut u64,
+    view: *mut wh_view,
+    err: *mut wh_error,
+) -> i32 {
     border(err, || {
         // SAFETY: the caller's promise (tested: table.c).
         let answer = unsafe { Answer::new(batch, view)? };

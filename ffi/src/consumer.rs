@@ -10,7 +10,8 @@ use std::time::Duration;
 use wellhead::{Consumer, Event, OFFSET_INVALID, TopicPartition};
 use wellhead_base::{Code, Error};
 
-/// Records taken from the core at first, to learn how large they are; so that a batch ends soon after `max_bytes`.
+/// Records taken from the core at first, to learn how large they are; so that a batch ends soon
+/// after `max_bytes`.
 const RECORDS_FIRST: usize = 128;
 
 /// wh_consumer_assign: the list replaces the assignment.
@@ -22,23 +23,32 @@ pub const WH_ASSIGN_REMOVE: u32 = 2;
 /// wh_consumer_assign: nothing is assigned any more; the list is not read.
 pub const WH_ASSIGN_NONE: u32 = 3;
 
-/// Opens a consumer. Properties have librdkafka's names. Does not wait for a broker. Without group.id it can assign, but neither
-/// subscribe nor commit.
+/// Opens a consumer. Properties have librdkafka's names. Does not wait for a broker. Without
+/// group.id it can assign, but neither subscribe nor commit.
 ///
 /// # Safety
-/// Pointers are valid for their lengths; `consumer` points to a uint64_t; `err` is null or points to a wh_error.
+/// Pointers are valid for their lengths; `consumer` points to a uint64_t; `err` is null or points
+/// to a wh_error.
 #[unsafe(no_mangle)]
-pub unsafe extern "C" fn wh_consumer_new(properties_ptr: *const wh_property, property_count: usize, consumer: *mut u64, err: *mut wh_error) -> i32 {
+pub unsafe extern "C" fn wh_consumer_new(
+    properties_ptr: *const wh_property,
+    property_count: usize,
+    consumer: *mut u64,
+    err: *mut wh_error,
+) -> i32 {
     border(err, || {
         // SAFETY: the caller's promise (tested: table.c).
-        let (props, out) = unsafe { (properties(properties_ptr, property_count)?, Out::new(consumer, "the consumer")?) };
+        let (props, out) = unsafe {
+            (properties(properties_ptr, property_count)?, Out::new(consumer, "the consumer")?)
+        };
         log::listen();
         out.put(handle::insert(Object::Consumer(Consumer::new(props)?))?);
         Ok(())
     })
 }
 
-/// Joins the group for the topics of the list (their names alone count; ^ begins a regular expression). An empty list leaves it.
+/// Joins the group for the topics of the list (their names alone count; ^ begins a regular
+/// expression). An empty list leaves it.
 ///
 /// # Safety
 /// Pointers are valid for their lengths; `err` is null or points to a wh_error.
@@ -65,9 +75,15 @@ pub unsafe extern "C" fn wh_consumer_subscribe(
 /// The topics subscribed to, as partitions of which only the topic counts.
 ///
 /// # Safety
-/// `batch` points to a uint64_t, `view` is null or points to a wh_view; `err` is null or points to a wh_error.
+/// `batch` points to a uint64_t, `view` is null or points to a wh_view; `err` is null or points to
+/// a wh_error.
 #[unsafe(no_mangle)]
-pub unsafe extern "C" fn wh_consumer_subscription(consumer: u64, batch: *mut u64, view: *mut wh_view, err: *mut wh_error) -> i32 {
+pub unsafe extern "C" fn wh_consumer_subscription(
+    consumer: u64,
+    batch: *mut u64,
+    view: *mut wh_view,
+    err: *mut wh_error,
+) -> i32 {
     border(err, || {
         // SAFETY: the caller's promise (tested: table.c).
         let answer = unsafe { Answer::new(batch, view)? };
@@ -79,8 +95,8 @@ pub unsafe extern "C" fn wh_consumer_subscription(consumer: u64, batch: *mut u64
     })
 }
 
-/// Changes the assignment: `how` is WH_ASSIGN_... The offset of an entry may be special; WH_OFFSET_INVALID means the committed one, else
-/// auto.offset.reset.
+/// Changes the assignment: `how` is WH_ASSIGN_... The offset of an entry may be special;
+/// WH_OFFSET_INVALID means the committed one, else auto.offset.reset.
 ///
 /// # Safety
 /// Pointers are valid for their lengths; `err` is null or points to a wh_error.
@@ -111,9 +127,15 @@ pub unsafe extern "C" fn wh_consumer_assign(
 /// The assignment, with the offsets that it was given to begin at.
 ///
 /// # Safety
-/// `batch` points to a uint64_t, `view` is null or points to a wh_view; `err` is null or points to a wh_error.
+/// `batch` points to a uint64_t, `view` is null or points to a wh_view; `err` is null or points to
+/// a wh_error.
 #[unsafe(no_mangle)]
-pub unsafe extern "C" fn wh_consumer_assignment(consumer: u64, batch: *mut u64, view: *mut wh_view, err: *mut wh_error) -> i32 {
+pub unsafe extern "C" fn wh_consumer_assignment(
+    consumer: u64,
+    batch: *mut u64,
+    view: *mut wh_view,
+    err: *mut wh_error,
+) -> i32 {
     border(err, || {
         // SAFETY: the caller's promise (tested: table.c).
         let answer = unsafe { Answer::new(batch, view)? };
@@ -125,15 +147,22 @@ pub unsafe extern "C" fn wh_consumer_assignment(consumer: u64, batch: *mut u64, 
     })
 }
 
-/// `lost`: 1 when the assignment was taken away without a chance to commit. `protocol`: 0 none yet, 1 eager, 2 cooperative.
+/// `lost`: 1 when the assignment was taken away without a chance to commit. `protocol`: 0 none yet,
+/// 1 eager, 2 cooperative.
 ///
 /// # Safety
 /// `lost` and `protocol` point to an int32_t each; `err` is null or points to a wh_error.
 #[unsafe(no_mangle)]
-pub unsafe extern "C" fn wh_consumer_membership(consumer: u64, lost: *mut i32, protocol: *mut i32, err: *mut wh_error) -> i32 {
+pub unsafe extern "C" fn wh_consumer_membership(
+    consumer: u64,
+    lost: *mut i32,
+    protocol: *mut i32,
+    err: *mut wh_error,
+) -> i32 {
     border(err, || {
         // SAFETY: the caller's promise (tested: table.c).
-        let (lost, protocol) = unsafe { (Out::new(lost, "lost")?, Out::new(protocol, "protocol")?) };
+        let (lost, protocol) =
+            unsafe { (Out::new(lost, "lost")?, Out::new(protocol, "protocol")?) };
         let c = handle::consumer(consumer)?;
         lost.put(i32::from(c.assignment_lost()));
         protocol.put(match c.rebalance_protocol() {
@@ -145,24 +174,31 @@ pub unsafe extern "C" fn wh_consumer_membership(consumer: u64, lost: *mut i32, p
     })
 }
 
-/// With 1, WH_EVENT_ASSIGN and WH_EVENT_REVOKE come and wait for wh_consumer_assign; with 0 they are handled inside.
+/// With 1, WH_EVENT_ASSIGN and WH_EVENT_REVOKE come and wait for wh_consumer_assign; with 0 they
+/// are handled inside.
 ///
 /// # Safety
 /// `err` is null or points to a wh_error.
 #[unsafe(no_mangle)]
-pub unsafe extern "C" fn wh_consumer_set_rebalance_events(consumer: u64, wanted: i32, err: *mut wh_error) -> i32 {
+pub unsafe extern "C" fn wh_consumer_set_rebalance_events(
+    consumer: u64,
+    wanted: i32,
+    err: *mut wh_error,
+) -> i32 {
     border(err, || {
         handle::consumer(consumer)?.set_rebalance_events(wanted != 0);
         Ok(())
     })
 }
 
-/// Waits up to `timeout_ms` (negative: for ever) for events and returns them in order: at most `max_records` records, and no
-/// further ones once they take `max_bytes`. `max_records` 0 asks for the events that are neither records nor ends of partitions, also
-/// those that wait behind records, and does not block. Nothing happened: the handle is 0.
+/// Waits up to `timeout_ms` (negative: for ever) for events and returns them in order: at most
+/// `max_records` records, and no further ones once they take `max_bytes`. `max_records` 0 asks for
+/// the events that are neither records nor ends of partitions, also those that wait behind records,
+/// and does not block. Nothing happened: the handle is 0.
 ///
 /// # Safety
-/// `batch` points to a uint64_t, `view` is null or points to a wh_view; `err` is null or points to a wh_error.
+/// `batch` points to a uint64_t, `view` is null or points to a wh_view; `err` is null or points to
+/// a wh_error.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn wh_consumer_poll(
     consumer: u64,
@@ -182,7 +218,8 @@ pub unsafe extern "C" fn wh_consumer_poll(
         loop {
             let fitting = match b.records.len() {
                 0 => RECORDS_FIRST,
-                n => (max_bytes.saturating_sub(b.arena.len()) / (b.arena.len() / n).max(1)).clamp(1, 2 * n),
+                n => (max_bytes.saturating_sub(b.arena.len()) / (b.arena.len() / n).max(1))
+                    .clamp(1, 2 * n),
             };
             let want = (max_records - b.records.len()).min(fitting);
             let events = match if max_records == 0 { c.poll_events() } else { c.poll(want, wait) } {
@@ -196,7 +233,11 @@ pub unsafe extern "C" fn wh_consumer_poll(
             }
             // Anything but records is for the caller to see now: it may have to answer it.
             let only_records = events.iter().all(|e| matches!(e, Event::Records(_)));
-            if events.is_empty() || !only_records || b.records.len() >= max_records || b.arena.len() >= max_bytes {
+            if events.is_empty()
+                || !only_records
+                || b.records.len() >= max_records
+                || b.arena.len() >= max_bytes
+            {
                 break;
             }
             wait = Duration::ZERO;
@@ -209,13 +250,14 @@ pub unsafe extern "C" fn wh_consumer_poll(
     })
 }
 
-/// Commits the list (`list` null: what is stored). With `wait` 1 it blocks up to `timeout_ms` and the batch tells each partition's
-/// outcome; with 2 it fails instead when that of any partition is an error. With 0 the outcome comes as WH_EVENT_COMMITTED and
-/// the batch handle is 0. NO_OFFSET (-168): nothing to commit.
+/// Commits the list (`list` null: what is stored). With `wait` 1 it blocks up to `timeout_ms` and
+/// the batch tells each partition's outcome; with 2 it fails instead when that of any partition is
+/// an error. With 0 the outcome comes as WH_EVENT_COMMITTED and the batch handle is 0. NO_OFFSET
+/// (-168): nothing to commit.
 ///
 /// # Safety
-/// Pointers are valid for their lengths; `batch` points to a uint64_t, `view` is null or points to a wh_view; `err` is null or
-/// points to a wh_error.
+/// Pointers are valid for their lengths; `batch` points to a uint64_t, `view` is null or points to
+/// a wh_view; `err` is null or points to a wh_error.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn wh_consumer_commit(
     consumer: u64,
@@ -231,7 +273,8 @@ pub unsafe extern "C" fn wh_consumer_commit(
 ) -> i32 {
     border(err, || {
         // SAFETY: the caller's promise (tested: table.c).
-        let (offsets, answer) = unsafe { (partitions(list, count, arena, arena_len)?, Answer::new(batch, view)?) };
+        let (offsets, answer) =
+            unsafe { (partitions(list, count, arena, arena_len)?, Answer::new(batch, view)?) };
         let offsets = (!list.is_null()).then_some(offsets.as_slice());
         let c = handle::consumer(consumer)?;
         if wait == 0 {
@@ -240,12 +283,14 @@ pub unsafe extern "C" fn wh_consumer_commit(
             return Ok(());
         }
         let timeout = timeout(timeout_ms);
-        let rows = if wait == 2 { c.commit_all(offsets, timeout)? } else { c.commit(offsets, timeout)? };
+        let rows =
+            if wait == 2 { c.commit_all(offsets, timeout)? } else { c.commit(offsets, timeout)? };
         answer.put(batch_of(&rows))
     })
 }
 
-/// Sets what the next commit without a list commits: each offset is that of the next record to read.
+/// Sets what the next commit without a list commits: each offset is that of the next record to
+/// read.
 ///
 /// # Safety
 /// Pointers are valid for their lengths; `err` is null or points to a wh_error.
@@ -267,16 +312,18 @@ pub unsafe extern "C" fn wh_consumer_store_offsets(
 
 /// wh_consumer_offsets: what the group committed; WH_OFFSET_INVALID where nothing.
 pub const WH_OFFSETS_COMMITTED: u32 = 0;
-/// wh_consumer_offsets: one past the last record polled; WH_OFFSET_INVALID before the first. Does not block.
+/// wh_consumer_offsets: one past the last record polled; WH_OFFSET_INVALID before the first. Does
+/// not block.
 pub const WH_OFFSETS_POSITION: u32 = 1;
-/// wh_consumer_offsets: the first offset at or after each entry's `offset`, which is a time in milliseconds; -1 when there is none.
+/// wh_consumer_offsets: the first offset at or after each entry's `offset`, which is a time in
+/// milliseconds; -1 when there is none.
 pub const WH_OFFSETS_FOR_TIMES: u32 = 2;
 
 /// Offsets of the list's partitions; `which` is WH_OFFSETS_...
 ///
 /// # Safety
-/// Pointers are valid for their lengths; `batch` points to a uint64_t, `view` is null or points to a wh_view; `err` is null or
-/// points to a wh_error.
+/// Pointers are valid for their lengths; `batch` points to a uint64_t, `view` is null or points to
+/// a wh_view; `err` is null or points to a wh_error.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn wh_consumer_offsets(
     consumer: u64,
@@ -292,7 +339,8 @@ pub unsafe extern "C" fn wh_consumer_offsets(
 ) -> i32 {
     border(err, || {
         // SAFETY: the caller's promise (tested: table.c).
-        let (list, answer) = unsafe { (partitions(list, count, arena, arena_len)?, Answer::new(batch, view)?) };
+        let (list, answer) =
+            unsafe { (partitions(list, count, arena, arena_len)?, Answer::new(batch, view)?) };
         let c = handle::consumer(consumer)?;
         let found = match which {
             WH_OFFSETS_COMMITTED => c.committed(&tps(&list), timeout(timeout_ms))?,
@@ -304,12 +352,12 @@ pub unsafe extern "C" fn wh_consumer_offsets(
     })
 }
 
-/// Goes on from each entry's offset, which may be special. Records of before do not come any more once this returns. The batch
-/// tells each partition's outcome.
+/// Goes on from each entry's offset, which may be special. Records of before do not come any more
+/// once this returns. The batch tells each partition's outcome.
 ///
 /// # Safety
-/// Pointers are valid for their lengths; `batch` points to a uint64_t, `view` is null or points to a wh_view; `err` is null or
-/// points to a wh_error.
+/// Pointers are valid for their lengths; `batch` points to a uint64_t, `view` is null or points to
+/// a wh_view; `err` is null or points to a wh_error.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn wh_consumer_seek(
     consumer: u64,
@@ -324,7 +372,8 @@ pub unsafe extern "C" fn wh_consumer_seek(
 ) -> i32 {
     border(err, || {
         // SAFETY: the caller's promise (tested: table.c).
-        let (mut list, answer) = unsafe { (partitions(list, count, arena, arena_len)?, Answer::new(batch, view)?) };
+        let (mut list, answer) =
+            unsafe { (partitions(list, count, arena, arena_len)?, Answer::new(batch, view)?) };
         let c = handle::consumer(consumer)?;
         for p in &mut list {
             p.error = c.seek(&p.tp(), p.offset, timeout(timeout_ms)).err();
@@ -355,10 +404,12 @@ pub unsafe extern "C" fn wh_consumer_pause(
     })
 }
 
-/// The first offset and the next one of the list's one partition: asked of the broker (`cached` 0), or as the last fetch said (1).
+/// The first offset and the next one of the list's one partition: asked of the broker (`cached` 0),
+/// or as the last fetch said (1).
 ///
 /// # Safety
-/// Pointers are valid for their lengths; `low` and `high` point to an int64_t each; `err` is null or points to a wh_error.
+/// Pointers are valid for their lengths; `low` and `high` point to an int64_t each; `err` is null
+/// or points to a wh_error.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn wh_consumer_watermarks(
     consumer: u64,
@@ -373,10 +424,23 @@ pub unsafe extern "C" fn wh_consumer_watermarks(
 ) -> i32 {
     border(err, || {
         // SAFETY: the caller's promise (tested: table.c).
-        let (list, low, high) = unsafe { (partitions(partition, 1, arena, arena_len)?, Out::new(low, "low")?, Out::new(high, "high")?) };
-        let tp = list.first().map(|p| p.tp()).ok_or_else(|| Error::invalid_arg("no partition is given"))?;
+        let (list, low, high) = unsafe {
+            (
+                partitions(partition, 1, arena, arena_len)?,
+                Out::new(low, "low")?,
+                Out::new(high, "high")?,
+            )
+        };
+        let tp = list
+            .first()
+            .map(|p| p.tp())
+            .ok_or_else(|| Error::invalid_arg("no partition is given"))?;
         let c = handle::consumer(consumer)?;
-        let found = if cached != 0 { c.cached_watermarks(&tp) } else { c.query_watermarks(&tp, timeout(timeout_ms))? };
+        let found = if cached != 0 {
+            c.cached_watermarks(&tp)
+        } else {
+            c.query_watermarks(&tp, timeout(timeout_ms))?
+        };
         debug_assert!(found.0 >= OFFSET_INVALID);
         low.put(found.0);
         high.put(found.1);
@@ -384,32 +448,45 @@ pub unsafe extern "C" fn wh_consumer_watermarks(
     })
 }
 
-/// Which membership this consumer has: the batch's arena is JSON {"group_id", "generation_id", "member_id", "group_instance_id"}.
-/// STATE (-172) when it has no group.
+/// Which membership this consumer has: the batch's arena is JSON {"group_id", "generation_id",
+/// "member_id", "group_instance_id"}. STATE (-172) when it has no group.
 ///
 /// # Safety
-/// `batch` points to a uint64_t, `view` is null or points to a wh_view; `err` is null or points to a wh_error.
+/// `batch` points to a uint64_t, `view` is null or points to a wh_view; `err` is null or points to
+/// a wh_error.
 #[unsafe(no_mangle)]
-pub unsafe extern "C" fn wh_consumer_group_metadata(consumer: u64, batch: *mut u64, view: *mut wh_view, err: *mut wh_error) -> i32 {
+pub unsafe extern "C" fn wh_consumer_group_metadata(
+    consumer: u64,
+    batch: *mut u64,
+    view: *mut wh_view,
+    err: *mut wh_error,
+) -> i32 {
     border(err, || {
         // SAFETY: the caller's promise (tested: table.c).
         let answer = unsafe { Answer::new(batch, view)? };
-        let m = handle::consumer(consumer)?.group_metadata().ok_or_else(|| Error::new(Code::STATE, "the consumer has no group"))?;
+        let m = handle::consumer(consumer)?
+            .group_metadata()
+            .ok_or_else(|| Error::new(Code::STATE, "the consumer has no group"))?;
         answer.put(Batch::text(
             serde_json::json!({
-                "group_id": m.group_id, "generation_id": m.generation_id, "member_id": m.member_id, "group_instance_id": m.group_instance_id,
+                "group_id": m.group_id, "generation_id": m.generation_id, "member_id": m.member_id,
+                "group_instance_id": m.group_instance_id,
             })
             .to_string(),
         ))
     })
 }
 
-/// Commits what is stored (enable.auto.commit), leaves the group, stops the consumer and closes the handle. Waits up to
-/// `timeout_ms`. The handle is closed also when it returns an error.
+/// Commits what is stored (enable.auto.commit), leaves the group, stops the consumer and closes the
+/// handle. Waits up to `timeout_ms`. The handle is closed also when it returns an error.
 ///
 /// # Safety
 /// `err` is null or points to a wh_error.
 #[unsafe(no_mangle)]
-pub unsafe extern "C" fn wh_consumer_close(consumer: u64, timeout_ms: i32, err: *mut wh_error) -> i32 {
+pub unsafe extern "C" fn wh_consumer_close(
+    consumer: u64,
+    timeout_ms: i32,
+    err: *mut wh_error,
+) -> i32 {
     border(err, || handle::take_consumer(consumer)?.close(timeout(timeout_ms)))
 }

@@ -1,7 +1,7 @@
 //! What the handle of a test driver stands for.
 //!
-//! A driver's calls are one at a time: another thread waits. A function of the plan that calls its own driver is refused, as it would
-//! see it half way.
+//! A driver's calls are one at a time: another thread waits. A function of the plan that calls its
+//! own driver is refused, as it would see it half way.
 
 use parking_lot::ReentrantMutex;
 use std::cell::RefCell;
@@ -18,7 +18,11 @@ pub struct Driver {
 }
 
 impl Driver {
-    pub(crate) fn new(plan: Plan, functions: Functions, partitions: &BTreeMap<String, i32>) -> Result<Driver> {
+    pub(crate) fn new(
+        plan: Plan,
+        functions: Functions,
+        partitions: &BTreeMap<String, i32>,
+    ) -> Result<Driver> {
         let inner = TestDriver::with_partitions(&plan, functions.clone(), partitions)?;
         Ok(Driver { plan, functions, inner: ReentrantMutex::new(RefCell::new(inner)) })
     }
@@ -27,8 +31,12 @@ impl Driver {
     }
     pub(crate) fn with<T>(&self, f: impl FnOnce(&mut TestDriver) -> Result<T>) -> Result<T> {
         let inner = self.inner.lock();
-        let mut driver =
-            inner.try_borrow_mut().map_err(|_| Error::new(Code::STATE, "a function of the plan cannot call the driver that is running it"))?;
+        let mut driver = inner.try_borrow_mut().map_err(|_| {
+            Error::new(
+                Code::STATE,
+                "a function of the plan cannot call the driver that is running it",
+            )
+        })?;
         f(&mut driver)
     }
 }

@@ -15,12 +15,12 @@ use wellhead_base::{Error, Result};
 
 pub use crate::driven::Driver;
 
-/// Opens a driver for a plan (JSON). Every topic has one partition but for those of `partitions`, a list of topics with their counts.
-/// The wall clock begins at 0.
+/// Opens a driver for a plan (JSON). Every topic has one partition but for those of `partitions`, a
+/// list of topics with their counts. The wall clock begins at 0.
 ///
 /// # Safety
-/// Pointers are valid for their lengths; `driver` points to a uint64_t; `err` is null or points to a wh_error. The functions keep the
-/// promises of wh_function_call.
+/// Pointers are valid for their lengths; `driver` points to a uint64_t; `err` is null or points to
+/// a wh_error. The functions keep the promises of wh_function_call.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn wh_driver_new(
     plan: *const u8,
@@ -47,7 +47,10 @@ pub unsafe extern "C" fn wh_driver_new(
             // SAFETY: the caller's promise (tested: table.c).
             let topic = unsafe { text(c.topic, c.topic_len, "a topic's name")? };
             if c.partitions < 1 {
-                return Err(Error::invalid_arg(format!("{topic} cannot have {} partitions", c.partitions)));
+                return Err(Error::invalid_arg(format!(
+                    "{topic} cannot have {} partitions",
+                    c.partitions
+                )));
             }
             by_topic.insert(topic.to_owned(), c.partitions);
         }
@@ -58,7 +61,8 @@ pub unsafe extern "C" fn wh_driver_new(
     })
 }
 
-/// One record into a partition of a topic that the plan reads, and everything that comes of it. A length of -1 means null.
+/// One record into a partition of a topic that the plan reads, and everything that comes of it. A
+/// length of -1 means null.
 ///
 /// # Safety
 /// Pointers are valid for their lengths; `err` is null or points to a wh_error.
@@ -81,10 +85,10 @@ pub unsafe extern "C" fn wh_driver_pipe(
                 return Ok(None);
             }
             // A record of Kafka's has no longer ones.
-            let len = i32::try_from(len)
-                .ok()
-                .and_then(|n| usize::try_from(n).ok())
-                .ok_or_else(|| Error::invalid_arg(format!("the length of {what} cannot be {len}")))?;
+            let len =
+                i32::try_from(len).ok().and_then(|n| usize::try_from(n).ok()).ok_or_else(|| {
+                    Error::invalid_arg(format!("the length of {what} cannot be {len}"))
+                })?;
             // SAFETY: the caller's promise (tested: table.c, streams.c).
             Ok(Some(unsafe { array(ptr, len, what)? }))
         };
@@ -95,12 +99,17 @@ pub unsafe extern "C" fn wh_driver_pipe(
     })
 }
 
-/// Event time is at least `timestamp`, as if a later record had come: windows that are closed by then go out.
+/// Event time is at least `timestamp`, as if a later record had come: windows that are closed by
+/// then go out.
 ///
 /// # Safety
 /// `err` is null or points to a wh_error.
 #[unsafe(no_mangle)]
-pub unsafe extern "C" fn wh_driver_advance_time(driver: u64, timestamp: i64, err: *mut wh_error) -> i32 {
+pub unsafe extern "C" fn wh_driver_advance_time(
+    driver: u64,
+    timestamp: i64,
+    err: *mut wh_error,
+) -> i32 {
     border(err, || handle::driver(driver)?.with(|d| d.advance_time(timestamp)))
 }
 
@@ -109,17 +118,22 @@ pub unsafe extern "C" fn wh_driver_advance_time(driver: u64, timestamp: i64, err
 /// # Safety
 /// `err` is null or points to a wh_error.
 #[unsafe(no_mangle)]
-pub unsafe extern "C" fn wh_driver_advance_wall(driver: u64, duration_ms: i64, err: *mut wh_error) -> i32 {
+pub unsafe extern "C" fn wh_driver_advance_wall(
+    driver: u64,
+    duration_ms: i64,
+    err: *mut wh_error,
+) -> i32 {
     border(err, || handle::driver(driver)?.with(|d| d.advance_wall(duration_ms)))
 }
 
-/// The next records that were written to a topic, at most `max_records`, in the order of writing: rows of the records table, without
-/// headers, their offset -1. Nothing: the handle is 0. UNKNOWN_TOPIC_OR_PART (3) for a topic that the plan does not write, so that a
-/// misspelt name is no proof that nothing was written.
+/// The next records that were written to a topic, at most `max_records`, in the order of writing:
+/// rows of the records table, without headers, their offset -1. Nothing: the handle is 0.
+/// UNKNOWN_TOPIC_OR_PART (3) for a topic that the plan does not write, so that a misspelt name is
+/// no proof that nothing was written.
 ///
 /// # Safety
-/// Pointers are valid for their lengths; `batch` points to a uint64_t, `view` is null or points to a wh_view; `err` is null or points to a
-/// wh_error.
+/// Pointers are valid for their lengths; `batch` points to a uint64_t, `view` is null or points to
+/// a wh_view; `err` is null or points to a wh_error.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn wh_driver_read(
     driver: u64,
@@ -132,7 +146,8 @@ pub unsafe extern "C" fn wh_driver_read(
 ) -> i32 {
     border(err, || {
         // SAFETY: the caller's promise (tested: table.c, streams.c).
-        let (topic, answer) = unsafe { (text(topic, topic_len, "the topic")?, Answer::new(batch, view)?) };
+        let (topic, answer) =
+            unsafe { (text(topic, topic_len, "the topic")?, Answer::new(batch, view)?) };
         let mut b = Batch::default();
         for r in handle::driver(driver)?.with(|d| d.take(topic, max_records))? {
             let data_offset = b.arena.len() as u64;
@@ -161,7 +176,12 @@ pub unsafe extern "C" fn wh_driver_read(
 /// # Safety
 /// As wh_streams_table.
 #[unsafe(no_mangle)]
-pub unsafe extern "C" fn wh_driver_table(driver: u64, node: usize, stream: *mut FFI_ArrowArrayStream, err: *mut wh_error) -> i32 {
+pub unsafe extern "C" fn wh_driver_table(
+    driver: u64,
+    node: usize,
+    stream: *mut FFI_ArrowArrayStream,
+    err: *mut wh_error,
+) -> i32 {
     border(err, || {
         // SAFETY: the caller's promise (tested: table.c, streams.c).
         let out = unsafe { Out::new(stream, "the stream")? };
@@ -185,7 +205,8 @@ pub unsafe extern "C" fn wh_driver_find(
 ) -> i32 {
     border(err, || {
         // SAFETY: the caller's promise (tested: table.c, streams.c).
-        let (keys, out) = unsafe { (text(keys, keys_len, "the keys")?, Out::new(stream, "the stream")?) };
+        let (keys, out) =
+            unsafe { (text(keys, keys_len, "the keys")?, Out::new(stream, "the stream")?) };
         let driver = handle::driver(driver)?;
         let keys = Keys::from_json(keys)?;
         out.put(arrow_stream(&driver.with(|d| d.find(node, &keys))?)?);
@@ -198,7 +219,13 @@ pub unsafe extern "C" fn wh_driver_find(
 /// # Safety
 /// As wh_streams_table_json.
 #[unsafe(no_mangle)]
-pub unsafe extern "C" fn wh_driver_table_json(driver: u64, node: usize, batch: *mut u64, view: *mut wh_view, err: *mut wh_error) -> i32 {
+pub unsafe extern "C" fn wh_driver_table_json(
+    driver: u64,
+    node: usize,
+    batch: *mut u64,
+    view: *mut wh_view,
+    err: *mut wh_error,
+) -> i32 {
     border(err, || {
         // SAFETY: the caller's promise (tested: table.c, streams.c).
         let answer = unsafe { Answer::new(batch, view)? };
@@ -211,7 +238,12 @@ pub unsafe extern "C" fn wh_driver_table_json(driver: u64, node: usize, batch: *
 /// # Safety
 /// As wh_streams_metrics.
 #[unsafe(no_mangle)]
-pub unsafe extern "C" fn wh_driver_metrics(driver: u64, batch: *mut u64, view: *mut wh_view, err: *mut wh_error) -> i32 {
+pub unsafe extern "C" fn wh_driver_metrics(
+    driver: u64,
+    batch: *mut u64,
+    view: *mut wh_view,
+    err: *mut wh_error,
+) -> i32 {
     border(err, || {
         // SAFETY: the caller's promise (tested: table.c).
         let answer = unsafe { Answer::new(batch, view)? };
@@ -225,7 +257,12 @@ pub unsafe extern "C" fn wh_driver_metrics(driver: u64, batch: *mut u64, view: *
 /// # Safety
 /// As wh_streams_metrics.
 #[unsafe(no_mangle)]
-pub unsafe extern "C" fn wh_driver_told(driver: u64, batch: *mut u64, view: *mut wh_view, err: *mut wh_error) -> i32 {
+pub unsafe extern "C" fn wh_driver_told(
+    driver: u64,
+    batch: *mut u64,
+    view: *mut wh_view,
+    err: *mut wh_error,
+) -> i32 {
     border(err, || {
         // SAFETY: the caller's promise (tested: table.c).
         let answer = unsafe { Answer::new(batch, view)? };

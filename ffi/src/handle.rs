@@ -1,13 +1,16 @@
 //! Handles: generation-checked numbers instead of pointers.
 //!
-//! Owns the one slab of the process. The low half of a handle is a slot, the high half the generation of the object in it; the
-//! generation moves on when the object goes, so a second close, a use after close, zero and any number that was never given out
-//! are told apart from a live handle without touching memory that may be gone. A slot whose generations are used up is retired.
+//! Owns the one slab of the process. The low half of a handle is a slot, the high half the
+//! generation of the object in it; the generation moves on when the object goes, so a second close,
+//! a use after close, zero and any number that was never given out are told apart from a live
+//! handle without touching memory that may be gone. A slot whose generations are used up is
+//! retired.
 //!
-//! A child of a fork has a slab of its own, whose slots go on where its parents' ended: so it opens what it needs, and a handle from before
-//! the fork is told apart from its own.
+//! A child of a fork has a slab of its own, whose slots go on where its parents' ended: so it opens
+//! what it needs, and a handle from before the fork is told apart from its own.
 //!
-//! A call holds its object by a reference count while it runs, so a close on another thread cannot pull it away.
+//! A call holds its object by a reference count while it runs, so a close on another thread cannot
+//! pull it away.
 
 use crate::batch::Batch;
 use crate::driven::Driver;
@@ -64,7 +67,9 @@ static SLAB: PerProcess<RwLock<Slab>> = PerProcess::new();
 static SLOTS: AtomicU32 = AtomicU32::new(0);
 
 fn slab() -> &'static RwLock<Slab> {
-    SLAB.get_or_init(|| RwLock::new(Slab { first: SLOTS.load(Ordering::SeqCst), ..Slab::default() }))
+    SLAB.get_or_init(|| {
+        RwLock::new(Slab { first: SLOTS.load(Ordering::SeqCst), ..Slab::default() })
+    })
 }
 
 impl Slab {
@@ -79,7 +84,10 @@ pub fn insert(object: Object) -> Result<u64> {
     let index = match slab.free.pop() {
         Some(i) => i,
         None => {
-            let next = u32::try_from(slab.slots.len()).ok().and_then(|n| slab.first.checked_add(n)).filter(|n| *n < u32::MAX);
+            let next = u32::try_from(slab.slots.len())
+                .ok()
+                .and_then(|n| slab.first.checked_add(n))
+                .filter(|n| *n < u32::MAX);
             let i = next.ok_or_else(|| Error::new(Code::CRIT_SYS_RESOURCE, "no handle is left"))?;
             SLOTS.store(i + 1, Ordering::SeqCst);
             slab.slots.push(Slot { generation: 1, object: None });
@@ -96,11 +104,15 @@ pub fn insert(object: Object) -> Result<u64> {
 fn stale(slab: &Slab, handle: u64) -> Error {
     let (index, generation) = (handle as u32, (handle >> 32) as u32);
     match slab.place(index).and_then(|at| slab.slots.get(at)) {
-        _ if generation != 0 && index < slab.first => {
-            Error::new(Code::STATE, "the handle was opened before a fork and works only in the parent process; open a new one in this process")
-        }
+        _ if generation != 0 && index < slab.first => Error::new(
+            Code::STATE,
+            "the handle was opened before a fork and works only in the parent process; open a new \
+             one in this process",
+        ),
         _ if handle == 0 => Error::invalid_arg("the handle is null"),
-        Some(s) if generation != 0 && generation <= s.generation => Error::new(Code::STATE, "the handle is closed"),
+        Some(s) if generation != 0 && generation <= s.generation => {
+            Error::new(Code::STATE, "the handle is closed")
+        }
         _ => Error::invalid_arg("this number was never a handle"),
     }
 }
@@ -115,7 +127,8 @@ pub fn get(handle: u64) -> Result<Object> {
     }
 }
 
-/// Takes the object of `handle` out, if `wanted` says it is of the right kind; the handle is closed from then on.
+/// Takes the object of `handle` out, if `wanted` says it is of the right kind; the handle is closed
+/// from then on.
 fn remove(handle: u64, noun: &str, wanted: impl Fn(&Object) -> bool) -> Result<Object> {
     let mut slab = slab().write();
     let (index, generation) = (handle as u32, (handle >> 32) as u32);
@@ -139,7 +152,10 @@ fn remove(handle: u64, noun: &str, wanted: impl Fn(&Object) -> bool) -> Result<O
 }
 
 fn wrong(noun: &str, is: &Object) -> Error {
-    Error::new(Code::INVALID_TYPE, format!("the handle is that of a {}, not of a {noun}", is.noun()))
+    Error::new(
+        Code::INVALID_TYPE,
+        format!("the handle is that of a {}, not of a {noun}", is.noun()),
+    )
 }
 
 macro_rules! kinds {

@@ -1,7 +1,9 @@
-//! The admin's requests and answers as JSON: rare, small, and easier to keep stable across languages than a struct each.
+//! The admin's requests and answers as JSON: rare, small, and easier to keep stable across
+//! languages than a struct each.
 //!
-//! Owns the shapes, which docs/format.md lists ("The C border", admin). A failure of one item is its "error" member
-//! {"code", "message", "flags"}; a member that is null or missing takes its default.
+//! Owns the shapes, which docs/format.md lists ("The C border", admin). A failure of one item is
+//! its "error" member {"code", "message", "flags"}; a member that is null or missing takes its
+//! default.
 
 mod configs;
 mod groups;
@@ -10,10 +12,11 @@ mod topics;
 
 use crate::border::flags;
 use serde_json::{Map, Value, json};
-use std::sync::Arc;
 use std::time::Duration;
 use wellhead::admin::{ConfigResource, ResourceType};
-use wellhead::{Admin, BrokerMetadata, Metadata, TopicMetadata, TopicPartition, TopicPartitionOffset};
+use wellhead::{
+    Admin, BrokerMetadata, Metadata, TopicMetadata, TopicPartition, TopicPartitionOffset,
+};
 use wellhead_base::{Error, Result};
 
 /// A request's member, read with its path in the error.
@@ -36,13 +39,21 @@ impl<'a> Req<'a> {
         if self.is_null() { Ok(None) } else { self.text().map(Some) }
     }
     fn int(&self, default: i64) -> Result<i64> {
-        if self.is_null() { Ok(default) } else { self.0.as_i64().ok_or_else(|| self.bad("a whole number")) }
+        if self.is_null() {
+            Ok(default)
+        } else {
+            self.0.as_i64().ok_or_else(|| self.bad("a whole number"))
+        }
     }
     fn int32(&self, default: i32) -> Result<i32> {
         i32::try_from(self.int(i64::from(default))?).map_err(|_| self.bad("a number of 32 bits"))
     }
     fn flag(&self) -> Result<bool> {
-        if self.is_null() { Ok(false) } else { self.0.as_bool().ok_or_else(|| self.bad("true or false")) }
+        if self.is_null() {
+            Ok(false)
+        } else {
+            self.0.as_bool().ok_or_else(|| self.bad("true or false"))
+        }
     }
     fn list<T>(&self, each: impl Fn(Req<'a>) -> Result<T>) -> Result<Vec<T>> {
         match self.0 {
@@ -91,7 +102,8 @@ pub fn call(admin: &Admin, op: &str, request: &str, timeout: Duration) -> Result
     let parsed: Value = if request.trim().is_empty() {
         Value::Null
     } else {
-        serde_json::from_str(request).map_err(|e| Error::invalid_arg(format!("the request is not JSON: {e}")))?
+        serde_json::from_str(request)
+            .map_err(|e| Error::invalid_arg(format!("the request is not JSON: {e}")))?
     };
     let r = Req(&parsed, "request");
     let answer = match op {
@@ -143,7 +155,8 @@ fn partitions(list: &[TopicPartitionOffset]) -> Value {
     list.iter()
         .map(|p| {
             json!({
-                "topic": &*p.topic, "partition": p.partition, "offset": p.offset, "leader_epoch": p.leader_epoch, "metadata": p.metadata,
+                "topic": &*p.topic, "partition": p.partition, "offset": p.offset,
+                "leader_epoch": p.leader_epoch, "metadata": p.metadata,
                 "error": maybe(p.error.as_ref()),
             })
         })
@@ -160,19 +173,24 @@ fn topic(t: &TopicMetadata) -> Value {
         .iter()
         .map(|p| {
             json!({
-                "id": p.id, "leader": p.leader, "leader_epoch": p.leader_epoch, "replicas": p.replicas, "isr": p.isr,
-                "error": maybe(p.error.as_ref()),
+                "id": p.id, "leader": p.leader, "leader_epoch": p.leader_epoch,
+                "replicas": p.replicas, "isr": p.isr, "error": maybe(p.error.as_ref()),
             })
         })
         .collect();
-    json!({"name": &*Arc::clone(&t.name), "id": t.id.to_string(), "internal": t.internal, "partitions": partitions, "error": maybe(t.error.as_ref())})
+    json!({
+        "name": &*t.name, "id": t.id.to_string(), "internal": t.internal, "partitions": partitions,
+        "error": maybe(t.error.as_ref()),
+    })
 }
 
 /// The shape of metadata, which producers and consumers answer too.
 pub fn metadata(m: &Metadata) -> Value {
     json!({
-        "cluster_id": m.cluster_id, "controller_id": m.controller_id, "brokers": m.brokers.iter().map(broker).collect::<Vec<_>>(),
-        "topics": m.topics.iter().map(topic).collect::<Vec<_>>(), "originating_broker": broker(&m.originating_broker),
+        "cluster_id": m.cluster_id, "controller_id": m.controller_id,
+        "brokers": m.brokers.iter().map(broker).collect::<Vec<_>>(),
+        "topics": m.topics.iter().map(topic).collect::<Vec<_>>(),
+        "originating_broker": broker(&m.originating_broker),
     })
 }
 
@@ -182,7 +200,8 @@ mod tests {
 
     #[test]
     fn requests_are_read_strictly() {
-        let v = json!({"topic": "t", "partition": 3, "big": 1_i64 << 40, "list": [1], "null": null});
+        let v =
+            json!({"topic": "t", "partition": 3, "big": 1_i64 << 40, "list": [1], "null": null});
         let r = Req(&v, "request");
         assert_eq!(r.tp().unwrap(), TopicPartition::new("t", 3));
         assert!(r.get("big").int32(0).is_err());

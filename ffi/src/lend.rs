@@ -1,5 +1,6 @@
-//! Reading record by record beyond the border, while the consumer keeps knowing what was taken: for bindings, which copy a batch once and
-//! give its records out one at a time. The number taken is counted in memory that both sides see, so that a record costs no call.
+//! Reading record by record beyond the border, while the consumer keeps knowing what was taken: for
+//! bindings, which copy a batch once and give its records out one at a time. The number taken is
+//! counted in memory that both sides see, so that a record costs no call.
 #![allow(unsafe_code)]
 
 use crate::batch::{Batch, wh_view};
@@ -11,17 +12,21 @@ use crate::lists::Answer;
 pub const WH_LOAN_ENDED: u32 = 1 << 31;
 const _: () = assert!(WH_LOAN_ENDED == wellhead::Loan::ENDED);
 
-/// Lends records that are there, at most `max_records` and no further ones once they take `max_bytes`; else returns the next other event.
-/// With `max_records` 0 that is one of those that come before all records (rebalances, commits), and what is lent stays lent. Does not block:
+/// Lends records that are there, at most `max_records` and no further ones once they take
+/// `max_bytes`; else returns the next other event. With `max_records` 0 that is one of those that
+/// come before all records (rebalances, commits), and what is lent stays lent. Does not block:
 /// wh_event_fd tells when to ask again. Nothing of either: the handle is 0.
 ///
-/// A WH_EVENT_RECORDS that is lent has in `message_offset` the address of a uint32_t: its counter. Whoever takes the record n of the event,
-/// in the order of the batch, moves it from n to n + 1 by an atomic compare-and-swap; where that fails, the loan is over (WH_LOAN_ENDED), as its
-/// partition was revoked, sought or paused, and nothing more of this event may be taken. Only what was taken counts as read. The next call
-/// that lends ends what is lent; it also frees the batch `back`, that of before (0: none), whose counters nobody reads any more.
+/// A WH_EVENT_RECORDS that is lent has in `message_offset` the address of a uint32_t: its counter.
+/// Whoever takes the record n of the event, in the order of the batch, moves it from n to n + 1 by
+/// an atomic compare-and-swap; where that fails, the loan is over (WH_LOAN_ENDED), as its partition
+/// was revoked, sought or paused, and nothing more of this event may be taken. Only what was taken
+/// counts as read. The next call that lends ends what is lent; it also frees the batch `back`, that
+/// of before (0: none), whose counters nobody reads any more.
 ///
 /// # Safety
-/// `batch` points to a uint64_t, `view` is null or points to a wh_view; `err` is null or points to a wh_error.
+/// `batch` points to a uint64_t, `view` is null or points to a wh_view; `err` is null or points to
+/// a wh_error.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn wh_consumer_lend(
     consumer: u64,

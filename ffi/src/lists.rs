@@ -1,4 +1,5 @@
-//! Lists of a caller: properties and partitions. Every range is checked against the arena it points into.
+//! Lists of a caller: properties and partitions. Every range is checked against the arena it points
+//! into.
 #![allow(unsafe_code)]
 
 use crate::batch::{Batch, wh_partition, wh_view};
@@ -39,7 +40,12 @@ pub unsafe fn properties(ptr: *const wh_property, count: usize) -> Result<Vec<(S
     unsafe {
         array(ptr, count, "the properties")?
             .iter()
-            .map(|p| Ok((text(p.name, p.name_len, "a property's name")?.to_owned(), text(p.value, p.value_len, "a property's value")?.to_owned())))
+            .map(|p| {
+                Ok((
+                    text(p.name, p.name_len, "a property's name")?.to_owned(),
+                    text(p.value, p.value_len, "a property's value")?.to_owned(),
+                ))
+            })
             .collect()
     }
 }
@@ -49,28 +55,41 @@ pub fn range<'a>(arena: &'a [u8], offset: u64, len: u64, what: &str) -> Result<&
     let end = offset.checked_add(len).filter(|&e| e <= arena.len() as u64);
     match end {
         Some(end) => Ok(&arena[offset as usize..end as usize]),
-        None => Err(Error::invalid_arg(format!("{what}: {len} bytes at {offset} lie outside the arena of {}", arena.len()))),
+        None => Err(Error::invalid_arg(format!(
+            "{what}: {len} bytes at {offset} lie outside the arena of {}",
+            arena.len()
+        ))),
     }
 }
 
 pub fn range_text<'a>(arena: &'a [u8], offset: u64, len: u64, what: &str) -> Result<&'a str> {
-    std::str::from_utf8(range(arena, offset, len, what)?).map_err(|_| Error::invalid_arg(format!("{what} is not UTF-8")))
+    std::str::from_utf8(range(arena, offset, len, what)?)
+        .map_err(|_| Error::invalid_arg(format!("{what} is not UTF-8")))
 }
 
 /// The caller's list of partitions.
 ///
 /// # Safety
 /// Both pointers are valid for their lengths during the call.
-pub unsafe fn partitions(list: *const wh_partition, count: usize, arena: *const u8, arena_len: usize) -> Result<Vec<TopicPartitionOffset>> {
+pub unsafe fn partitions(
+    list: *const wh_partition,
+    count: usize,
+    arena: *const u8,
+    arena_len: usize,
+) -> Result<Vec<TopicPartitionOffset>> {
     // SAFETY: the caller's promise (tested: table.c).
-    let (rows, arena) = unsafe { (array(list, count, "the partitions")?, array(arena, arena_len, "the arena")?) };
+    let (rows, arena) =
+        unsafe { (array(list, count, "the partitions")?, array(arena, arena_len, "the arena")?) };
     rows.iter()
         .map(|p| {
-            let topic = range_text(arena, p.topic_offset, u64::from(p.topic_len), "a topic's name")?;
+            let topic =
+                range_text(arena, p.topic_offset, u64::from(p.topic_len), "a topic's name")?;
             let mut out = TopicPartitionOffset::new(topic, p.partition, p.offset);
             out.leader_epoch = p.leader_epoch;
             if let Ok(len) = u64::try_from(p.metadata_len) {
-                out.metadata = Some(range_text(arena, p.metadata_offset, len, "an offset's metadata")?.to_owned());
+                out.metadata = Some(
+                    range_text(arena, p.metadata_offset, len, "an offset's metadata")?.to_owned(),
+                );
             }
             Ok(out)
         })

@@ -1,5 +1,6 @@
-//! What the engine has to say to a person goes to standard error, a line each, as the field's C library does it; wh_log_level
-//! turns it down. Owns that level. A host program that gathers the engine's `tracing` events itself keeps them.
+//! What the engine has to say to a person goes to standard error, a line each, as the field's C
+//! library does it; wh_log_level turns it down. Owns that level. A host program that gathers the
+//! engine's `tracing` events itself keeps them.
 #![allow(unsafe_code)]
 
 use crate::border::{border, wh_error};
@@ -46,7 +47,12 @@ struct Text {
 
 impl Text {
     fn line(self, error: bool) -> String {
-        format!("wellhead: {}: {}{}\n", if error { "error" } else { "warning" }, self.message, self.rest)
+        format!(
+            "wellhead: {}: {}{}\n",
+            if error { "error" } else { "warning" },
+            self.message,
+            self.rest
+        )
     }
 }
 
@@ -62,7 +68,9 @@ impl Visit for Text {
 
 impl Subscriber for Lines {
     fn enabled(&self, m: &Metadata<'_>) -> bool {
-        level_of(*m.level()) <= WH_LOG_WARNINGS && m.is_event() && m.target().starts_with("wellhead")
+        level_of(*m.level()) <= WH_LOG_WARNINGS
+            && m.is_event()
+            && m.target().starts_with("wellhead")
     }
     fn new_span(&self, _: &Attributes<'_>) -> Id {
         Id::from_u64(1) // spans are not enabled
@@ -76,7 +84,10 @@ impl Subscriber for Lines {
         let mut text = Text::default();
         event.record(&mut text);
         // One write a line; nobody can be told when standard error is gone.
-        let _ = std::io::Write::write_all(&mut std::io::stderr(), text.line(*event.metadata().level() == Level::ERROR).as_bytes());
+        let _ = std::io::Write::write_all(
+            &mut std::io::stderr(),
+            text.line(*event.metadata().level() == Level::ERROR).as_bytes(),
+        );
     }
     fn enter(&self, _: &Id) {}
     fn exit(&self, _: &Id) {}

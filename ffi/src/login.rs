@@ -7,23 +7,38 @@ use crate::lists::{properties, wh_property};
 use wellhead::Token;
 use wellhead_base::{Code, Error, Result};
 
-/// Gives a producer, a consumer or an admin other credentials for connections that are made from now on: `sasl.username` with
-/// `sasl.password`, or a token of OAUTHBEARER as `token`, its end as `expires.ms` (since 1970) and what goes with it as
-/// `extension.NAME`; an empty token leaves the last one. Credentials of a client that logs in by no password change nothing; a token then is STATE (-172).
+/// Gives a producer, a consumer or an admin other credentials for connections that are made from
+/// now on: `sasl.username` with `sasl.password`, or a token of OAUTHBEARER as `token`, its end as
+/// `expires.ms` (since 1970) and what goes with it as `extension.NAME`; an empty token leaves the
+/// last one. Credentials of a client that logs in by no password change nothing; a token then is
+/// STATE (-172).
 ///
 /// # Safety
 /// `properties_ptr` points to `property_count` properties; `err` is null or points to a wh_error.
 #[unsafe(no_mangle)]
-pub unsafe extern "C" fn wh_set_login(client: u64, properties_ptr: *const wh_property, property_count: usize, err: *mut wh_error) -> i32 {
+pub unsafe extern "C" fn wh_set_login(
+    client: u64,
+    properties_ptr: *const wh_property,
+    property_count: usize,
+    err: *mut wh_error,
+) -> i32 {
     border(err, || {
         // SAFETY: the caller's promise (tested: table.c).
         let given = unsafe { properties(properties_ptr, property_count)? };
         let client = handle::get(client)?;
         let get = |name: &str| given.iter().find(|(k, _)| k == name).map(|(_, v)| v.as_str());
         if let Some(value) = get("token") {
-            let expires_ms = get("expires.ms").and_then(|ms| ms.parse().ok()).ok_or_else(|| Error::invalid_arg("expires.ms is no number"))?;
-            let extension = |(k, v): &(String, String)| k.strip_prefix("extension.").map(|name| (name.to_owned(), v.clone()));
-            let token = Token { value: value.to_owned(), expires_ms, extensions: given.iter().filter_map(extension).collect() };
+            let expires_ms = get("expires.ms")
+                .and_then(|ms| ms.parse().ok())
+                .ok_or_else(|| Error::invalid_arg("expires.ms is no number"))?;
+            let extension = |(k, v): &(String, String)| {
+                k.strip_prefix("extension.").map(|name| (name.to_owned(), v.clone()))
+            };
+            let token = Token {
+                value: value.to_owned(),
+                expires_ms,
+                extensions: given.iter().filter_map(extension).collect(),
+            };
             return match client {
                 Object::Producer(p) => p.set_token(token),
                 Object::Consumer(c) => c.set_token(token),

@@ -1,7 +1,9 @@
-//! The same for texts as C has them, which end with a zero: what a code is called, one record at a time, topics by name.
+//! The same for texts as C has them, which end with a zero: what a code is called, one record at a
+//! time, topics by name.
 //!
-//! Owns no decision and no other way to do things: `batch` and `lists` carry what is many. The header's last part has the rest of
-//! what a person writes by hand: initialisers, and WH_TEXT for the functions that take a length.
+//! Owns no decision and no other way to do things: `batch` and `lists` carry what is many. The
+//! header's last part has the rest of what a person writes by hand: initialisers, and WH_TEXT for
+//! the functions that take a length.
 #![allow(unsafe_code)]
 
 use crate::border::{array, border, wh_error};
@@ -15,7 +17,9 @@ use wellhead_base::{Code, Error, Result};
 fn codes() -> &'static [(i16, CString, CString)] {
     static CODES: OnceLock<Vec<(i16, CString, CString)>> = OnceLock::new();
     let ended = |text: &str| CString::new(text).unwrap_or_default();
-    CODES.get_or_init(|| Code::ALL.iter().map(|&(code, name, text, _)| (code, ended(name), ended(text))).collect())
+    CODES.get_or_init(|| {
+        Code::ALL.iter().map(|&(code, name, text, _)| (code, ended(name), ended(text))).collect()
+    })
 }
 
 fn row(code: i32) -> Option<&'static (i16, CString, CString)> {
@@ -23,13 +27,15 @@ fn row(code: i32) -> Option<&'static (i16, CString, CString)> {
     all.binary_search_by_key(&code, |r| i32::from(r.0)).ok().map(|i| &all[i])
 }
 
-/// What a code is called: NO_OFFSET for -168, which the header has as WH_ERR_NO_OFFSET. UNKNOWN_CODE for what is none. Never freed.
+/// What a code is called: NO_OFFSET for -168, which the header has as WH_ERR_NO_OFFSET.
+/// UNKNOWN_CODE for what is none. Never freed.
 #[unsafe(no_mangle)]
 pub extern "C" fn wh_error_name(code: i32) -> *const c_char {
     row(code).map_or(c"UNKNOWN_CODE", |r| &r.1).as_ptr()
 }
 
-/// What a code means, for a person, where there is no message: results of wh_producer_send_batch, codes of events. Never freed.
+/// What a code means, for a person, where there is no message: results of wh_producer_send_batch,
+/// codes of events. Never freed.
 #[unsafe(no_mangle)]
 pub extern "C" fn wh_error_text(code: i32) -> *const c_char {
     row(code).map_or(c"Unknown error code", |r| &r.2).as_ptr()
@@ -62,12 +68,14 @@ unsafe fn bytes<'a>(data: *const c_void, len: i64, what: &str) -> Result<Option<
     }
 }
 
-/// Queues one record without headers, for now, to the partition that the partitioner chooses; never blocks. Key and value are bytes: a length
-/// of -1 is that of a text, and a null pointer a null. `token` comes back in the report. All is copied before it returns. QUEUE_FULL (-184):
-/// wait for reports, or flush. Who sends many is faster with wh_producer_send_batch.
+/// Queues one record without headers, for now, to the partition that the partitioner chooses; never
+/// blocks. Key and value are bytes: a length of -1 is that of a text, and a null pointer a null.
+/// `token` comes back in the report. All is copied before it returns. QUEUE_FULL (-184): wait for
+/// reports, or flush. Who sends many is faster with wh_producer_send_batch.
 ///
 /// # Safety
-/// `topic` ends with a zero; `key` and `value` are valid for their lengths, or end with a zero; `err` is null or points to a wh_error.
+/// `topic` ends with a zero; `key` and `value` are valid for their lengths, or end with a zero;
+/// `err` is null or points to a wh_error.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn wh_producer_send(
     producer: u64,
@@ -81,8 +89,22 @@ pub unsafe extern "C" fn wh_producer_send(
 ) -> i32 {
     border(err, || {
         // SAFETY: the caller's promise (tested: table.c, plain.c).
-        let (topic, key, value) = unsafe { (ended(topic, "the topic")?, bytes(key, key_len, "the key")?, bytes(value, value_len, "the value")?) };
-        let record = ProducerRecord { topic, partition: -1, key, value, headers: &[], timestamp_ms: 0, token };
+        let (topic, key, value) = unsafe {
+            (
+                ended(topic, "the topic")?,
+                bytes(key, key_len, "the key")?,
+                bytes(value, value_len, "the value")?,
+            )
+        };
+        let record = ProducerRecord {
+            topic,
+            partition: -1,
+            key,
+            value,
+            headers: &[],
+            timestamp_ms: 0,
+            token,
+        };
         handle::producer(producer)?.send(&record)
     })
 }
@@ -90,14 +112,21 @@ pub unsafe extern "C" fn wh_producer_send(
 /// Joins the group for these topics, instead of those of before; ^ begins a regular expression.
 ///
 /// # Safety
-/// `topics` is valid for `topic_count` texts, each of which ends with a zero; `err` is null or points to a wh_error.
+/// `topics` is valid for `topic_count` texts, each of which ends with a zero; `err` is null or
+/// points to a wh_error.
 #[unsafe(no_mangle)]
-pub unsafe extern "C" fn wh_consumer_subscribe_to(consumer: u64, topics: *const *const c_char, topic_count: usize, err: *mut wh_error) -> i32 {
+pub unsafe extern "C" fn wh_consumer_subscribe_to(
+    consumer: u64,
+    topics: *const *const c_char,
+    topic_count: usize,
+    err: *mut wh_error,
+) -> i32 {
     border(err, || {
         // SAFETY: the caller's promise (tested: table.c, plain.c).
         let topics = unsafe { array(topics, topic_count, "the topics")? };
         // SAFETY: the same (tested: table.c, plain.c).
-        let names: Vec<&str> = topics.iter().map(|t| unsafe { ended(*t, "a topic") }).collect::<Result<_>>()?;
+        let names: Vec<&str> =
+            topics.iter().map(|t| unsafe { ended(*t, "a topic") }).collect::<Result<_>>()?;
         if names.is_empty() {
             return Err(Error::invalid_arg("no topic is named"));
         }

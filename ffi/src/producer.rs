@@ -10,8 +10,8 @@ use std::time::Duration;
 use wellhead::{Event, Producer, ProducerRecord};
 use wellhead_base::{Code, Error, Result};
 
-/// One record to send. Its bytes lie together at `data_offset` of the arena: key, value, headers (as in wh_record); a length of -1
-/// means null and takes no bytes. 64 bytes.
+/// One record to send. Its bytes lie together at `data_offset` of the arena: key, value, headers
+/// (as in wh_record); a length of -1 means null and takes no bytes. 64 bytes.
 #[repr(C)]
 #[derive(Clone, Copy, Default, Debug)]
 #[allow(non_camel_case_types)]
@@ -38,12 +38,20 @@ const _: () = assert!(size_of::<wh_send>() == 64);
 /// Opens a producer. Properties have librdkafka's names. Does not wait for a broker.
 ///
 /// # Safety
-/// Pointers are valid for their lengths; `producer` points to a uint64_t; `err` is null or points to a wh_error.
+/// Pointers are valid for their lengths; `producer` points to a uint64_t; `err` is null or points
+/// to a wh_error.
 #[unsafe(no_mangle)]
-pub unsafe extern "C" fn wh_producer_new(properties_ptr: *const wh_property, property_count: usize, producer: *mut u64, err: *mut wh_error) -> i32 {
+pub unsafe extern "C" fn wh_producer_new(
+    properties_ptr: *const wh_property,
+    property_count: usize,
+    producer: *mut u64,
+    err: *mut wh_error,
+) -> i32 {
     border(err, || {
         // SAFETY: the caller's promise (tested: table.c).
-        let (props, out) = unsafe { (properties(properties_ptr, property_count)?, Out::new(producer, "the producer")?) };
+        let (props, out) = unsafe {
+            (properties(properties_ptr, property_count)?, Out::new(producer, "the producer")?)
+        };
         log::listen();
         let producer = Producer::new(props)?;
         producer.watch_troubles(false);
@@ -52,9 +60,10 @@ pub unsafe extern "C" fn wh_producer_new(properties_ptr: *const wh_property, pro
     })
 }
 
-/// Queues a batch of records in order; never blocks. `results` gets one code per record, 0 for a queued one. Returns 0 when all
-/// are queued and PARTIAL (-158) when some were refused; on any other code nothing was queued and `results` is not written.
-/// From the first QUEUE_FULL (-184) on, every record is refused with it, so that order holds. All is copied before it returns.
+/// Queues a batch of records in order; never blocks. `results` gets one code per record, 0 for a
+/// queued one. Returns 0 when all are queued and PARTIAL (-158) when some were refused; on any
+/// other code nothing was queued and `results` is not written. From the first QUEUE_FULL (-184) on,
+/// every record is refused with it, so that order holds. All is copied before it returns.
 ///
 /// # Safety
 /// Pointers are valid for their lengths; `err` is null or points to a wh_error.
@@ -71,15 +80,27 @@ pub unsafe extern "C" fn wh_producer_send_batch(
     border(err, || {
         // SAFETY: the caller's promise (tested: table.c).
         let (arena, records, results) = unsafe {
-            (array(arena, arena_len, "the arena")?, array(records, record_count, "the records")?, array_mut(results, record_count, "the results")?)
+            (
+                array(arena, arena_len, "the arena")?,
+                array(records, record_count, "the records")?,
+                array_mut(results, record_count, "the results")?,
+            )
         };
         let producer = handle::producer(producer)?;
         let refused = send_all(&producer, arena, records, results);
-        if refused == 0 { Ok(()) } else { Err(Error::new(Code::PARTIAL, format!("{refused} of {record_count} records were refused"))) }
+        if refused == 0 {
+            Ok(())
+        } else {
+            Err(Error::new(
+                Code::PARTIAL,
+                format!("{refused} of {record_count} records were refused"),
+            ))
+        }
     })
 }
 
-/// The hot loop of producing; about what `Producer::send` costs, and one UTF-8 check per change of topic.
+/// The hot loop of producing; about what `Producer::send` costs, and one UTF-8 check per change of
+/// topic.
 fn send_all(producer: &Producer, arena: &[u8], records: &[wh_send], results: &mut [i16]) -> usize {
     let mut refused = 0;
     let mut headers: Vec<(&str, Option<&[u8]>)> = Vec::new();
@@ -87,7 +108,11 @@ fn send_all(producer: &Producer, arena: &[u8], records: &[wh_send], results: &mu
     let mut full = false;
     let now_ms = producer.wall_ms();
     for (r, result) in records.iter().zip(results) {
-        let sent = if full { Err(Code::QUEUE_FULL.into()) } else { send_one(producer, now_ms, arena, r, &mut topic, &mut headers) };
+        let sent = if full {
+            Err(Code::QUEUE_FULL.into())
+        } else {
+            send_one(producer, now_ms, arena, r, &mut topic, &mut headers)
+        };
         *result = match sent {
             Ok(()) => 0,
             Err(e) => {
@@ -109,10 +134,16 @@ fn send_one<'a>(
     headers: &mut Vec<(&'a str, Option<&'a [u8]>)>,
 ) -> Result<()> {
     if (r.topic_offset, r.topic_len) != (topic.0, topic.1) {
-        *topic = (r.topic_offset, r.topic_len, range_text(arena, r.topic_offset, u64::from(r.topic_len), "the topic")?);
+        *topic = (
+            r.topic_offset,
+            r.topic_len,
+            range_text(arena, r.topic_offset, u64::from(r.topic_len), "the topic")?,
+        );
     }
-    let (key_len, value_len) = (u64::from(r.key_len.max(0) as u32), u64::from(r.value_len.max(0) as u32));
-    let all = range(arena, r.data_offset, key_len + value_len + u64::from(r.headers_len), "a record")?;
+    let (key_len, value_len) =
+        (u64::from(r.key_len.max(0) as u32), u64::from(r.value_len.max(0) as u32));
+    let all =
+        range(arena, r.data_offset, key_len + value_len + u64::from(r.headers_len), "a record")?;
     let (key, rest) = all.split_at(key_len as usize);
     let (value, rest) = rest.split_at(value_len as usize);
     headers.clear();
@@ -132,7 +163,11 @@ fn send_one<'a>(
 }
 
 /// Reads packed headers; their count must fit their bytes exactly.
-fn read_headers<'a>(mut rest: &'a [u8], count: u32, out: &mut Vec<(&'a str, Option<&'a [u8]>)>) -> Result<()> {
+fn read_headers<'a>(
+    mut rest: &'a [u8],
+    count: u32,
+    out: &mut Vec<(&'a str, Option<&'a [u8]>)>,
+) -> Result<()> {
     let bad = || Error::invalid_arg("a record's headers do not fit their bytes");
     for _ in 0..count {
         let (lens, after) = rest.split_at_checked(8).ok_or_else(bad)?;
@@ -140,19 +175,22 @@ fn read_headers<'a>(mut rest: &'a [u8], count: u32, out: &mut Vec<(&'a str, Opti
         let value_len = i32::from_ne_bytes([lens[4], lens[5], lens[6], lens[7]]);
         let (name, after) = after.split_at_checked(name_len).ok_or_else(bad)?;
         let (value, after) = after.split_at_checked(value_len.max(0) as usize).ok_or_else(bad)?;
-        let name = std::str::from_utf8(name).map_err(|_| Error::invalid_arg("a header's name is not UTF-8"))?;
+        let name = std::str::from_utf8(name)
+            .map_err(|_| Error::invalid_arg("a header's name is not UTF-8"))?;
         out.push((name, (value_len >= 0).then_some(value)));
         rest = after;
     }
     if rest.is_empty() { Ok(()) } else { Err(bad()) }
 }
 
-/// Waits up to `timeout_ms` (negative: for ever) for delivery reports and returns up to `max_reports` of them (one per batch of
-/// records); and, as WH_EVENT_ERROR, what went wrong and belongs to no record: a broker that cannot be reached, or none of them.
-/// Nothing of either: the handle is 0. Ends early when another thread closes the producer.
+/// Waits up to `timeout_ms` (negative: for ever) for delivery reports and returns up to
+/// `max_reports` of them (one per batch of records); and, as WH_EVENT_ERROR, what went wrong and
+/// belongs to no record: a broker that cannot be reached, or none of them. Nothing of either: the
+/// handle is 0. Ends early when another thread closes the producer.
 ///
 /// # Safety
-/// `batch` points to a uint64_t, `view` is null or points to a wh_view; `err` is null or points to a wh_error.
+/// `batch` points to a uint64_t, `view` is null or points to a wh_view; `err` is null or points to
+/// a wh_error.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn wh_producer_reports(
     producer: u64,
@@ -181,24 +219,35 @@ pub unsafe extern "C" fn wh_producer_reports(
     })
 }
 
-/// With 0, reports are dropped as they come; then only wh_producer_outstanding and wh_producer_flush tell of delivery.
+/// With 0, reports are dropped as they come; then only wh_producer_outstanding and
+/// wh_producer_flush tell of delivery.
 ///
 /// # Safety
 /// `err` is null or points to a wh_error.
 #[unsafe(no_mangle)]
-pub unsafe extern "C" fn wh_producer_set_reports(producer: u64, wanted: i32, err: *mut wh_error) -> i32 {
+pub unsafe extern "C" fn wh_producer_set_reports(
+    producer: u64,
+    wanted: i32,
+    err: *mut wh_error,
+) -> i32 {
     border(err, || {
         handle::producer(producer)?.set_reports(wanted != 0);
         Ok(())
     })
 }
 
-/// Sends what lingers and waits up to `timeout_ms` until all is delivered or failed; `remaining` gets what is still under way.
+/// Sends what lingers and waits up to `timeout_ms` until all is delivered or failed; `remaining`
+/// gets what is still under way.
 ///
 /// # Safety
 /// `remaining` points to a uint64_t; `err` is null or points to a wh_error.
 #[unsafe(no_mangle)]
-pub unsafe extern "C" fn wh_producer_flush(producer: u64, timeout_ms: i32, remaining: *mut u64, err: *mut wh_error) -> i32 {
+pub unsafe extern "C" fn wh_producer_flush(
+    producer: u64,
+    timeout_ms: i32,
+    remaining: *mut u64,
+    err: *mut wh_error,
+) -> i32 {
     border(err, || {
         // SAFETY: the caller's promise (tested: table.c).
         let out = unsafe { Out::new(remaining, "remaining")? };
@@ -207,12 +256,19 @@ pub unsafe extern "C" fn wh_producer_flush(producer: u64, timeout_ms: i32, remai
     })
 }
 
-/// Records queued or in flight; `waiting` (may be null) gets the records whose reports wait to be polled.
+/// Records queued or in flight; `waiting` (may be null) gets the records whose reports wait to be
+/// polled.
 ///
 /// # Safety
-/// `outstanding` points to a uint64_t; `waiting` is null or does; `err` is null or points to a wh_error.
+/// `outstanding` points to a uint64_t; `waiting` is null or does; `err` is null or points to a
+/// wh_error.
 #[unsafe(no_mangle)]
-pub unsafe extern "C" fn wh_producer_outstanding(producer: u64, outstanding: *mut u64, waiting: *mut u64, err: *mut wh_error) -> i32 {
+pub unsafe extern "C" fn wh_producer_outstanding(
+    producer: u64,
+    outstanding: *mut u64,
+    waiting: *mut u64,
+    err: *mut wh_error,
+) -> i32 {
     border(err, || {
         // SAFETY: the caller's promise (tested: table.c).
         let out = unsafe { Out::new(outstanding, "outstanding")? };
@@ -226,12 +282,18 @@ pub unsafe extern "C" fn wh_producer_outstanding(producer: u64, outstanding: *mu
     })
 }
 
-/// Fails what is queued (PURGE_QUEUE, -152) and, when asked, what is in flight (PURGE_INFLIGHT, -151).
+/// Fails what is queued (PURGE_QUEUE, -152) and, when asked, what is in flight (PURGE_INFLIGHT,
+/// -151).
 ///
 /// # Safety
 /// `err` is null or points to a wh_error.
 #[unsafe(no_mangle)]
-pub unsafe extern "C" fn wh_producer_purge(producer: u64, queued: i32, in_flight: i32, err: *mut wh_error) -> i32 {
+pub unsafe extern "C" fn wh_producer_purge(
+    producer: u64,
+    queued: i32,
+    in_flight: i32,
+    err: *mut wh_error,
+) -> i32 {
     border(err, || {
         handle::producer(producer)?.purge(queued != 0, in_flight != 0);
         Ok(())
@@ -248,7 +310,12 @@ pub unsafe extern "C" fn wh_fatal_error(client: u64, err: *mut wh_error) -> i32 
         let fatal = match handle::get(client)? {
             Object::Producer(p) => p.fatal_error(),
             Object::Consumer(c) => c.fatal_error(),
-            _ => return Err(Error::new(Code::INVALID_TYPE, "the handle is neither a producer's nor a consumer's")),
+            _ => {
+                return Err(Error::new(
+                    Code::INVALID_TYPE,
+                    "the handle is neither a producer's nor a consumer's",
+                ));
+            }
         };
         match fatal {
             Some(e) => {
@@ -265,7 +332,11 @@ pub unsafe extern "C" fn wh_fatal_error(client: u64, err: *mut wh_error) -> i32 
 /// # Safety
 /// `err` is null or points to a wh_error.
 #[unsafe(no_mangle)]
-pub unsafe extern "C" fn wh_producer_close(producer: u64, timeout_ms: i32, err: *mut wh_error) -> i32 {
+pub unsafe extern "C" fn wh_producer_close(
+    producer: u64,
+    timeout_ms: i32,
+    err: *mut wh_error,
+) -> i32 {
     border(err, || {
         let p = handle::take_producer(producer)?;
         p.close(if timeout_ms == 0 { Duration::ZERO } else { timeout(timeout_ms) });
@@ -273,8 +344,8 @@ pub unsafe extern "C" fn wh_producer_close(producer: u64, timeout_ms: i32, err: 
     })
 }
 
-/// The descriptor that is readable while a producer's reports or a consumer's events wait. Poll it; do not read or close it. It
-/// lives as long as the handle.
+/// The descriptor that is readable while a producer's reports or a consumer's events wait. Poll it;
+/// do not read or close it. It lives as long as the handle.
 ///
 /// # Safety
 /// `fd` points to an int32_t; `err` is null or points to a wh_error.
@@ -286,7 +357,12 @@ pub unsafe extern "C" fn wh_event_fd(client: u64, fd: *mut i32, err: *mut wh_err
         out.put(match handle::get(client)? {
             Object::Producer(p) => p.event_fd(),
             Object::Consumer(c) => c.event_fd(),
-            _ => return Err(Error::new(Code::INVALID_TYPE, "the handle is neither a producer's nor a consumer's")),
+            _ => {
+                return Err(Error::new(
+                    Code::INVALID_TYPE,
+                    "the handle is neither a producer's nor a consumer's",
+                ));
+            }
         });
         Ok(())
     })

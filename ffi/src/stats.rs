@@ -8,13 +8,20 @@ use crate::lists::Answer;
 use wellhead_base::env::{Clock, SystemClock};
 use wellhead_base::{Code, Error};
 
-/// The statistics of a producer or a consumer, as statistics.interval.ms has them: the batch's arena is their JSON, whose "name" is the
-/// client's. Round trips are those since the call before. Does not block.
+/// The statistics of a producer or a consumer, as statistics.interval.ms has them: the batch's
+/// arena is their JSON, whose "name" is the client's. Round trips are those since the call before.
+/// Does not block.
 ///
 /// # Safety
-/// `batch` points to a uint64_t, `view` is null or points to a wh_view; `err` is null or points to a wh_error.
+/// `batch` points to a uint64_t, `view` is null or points to a wh_view; `err` is null or points to
+/// a wh_error.
 #[unsafe(no_mangle)]
-pub unsafe extern "C" fn wh_stats(client: u64, batch: *mut u64, view: *mut wh_view, err: *mut wh_error) -> i32 {
+pub unsafe extern "C" fn wh_stats(
+    client: u64,
+    batch: *mut u64,
+    view: *mut wh_view,
+    err: *mut wh_error,
+) -> i32 {
     border(err, || {
         // SAFETY: the caller's promise (tested: table.c).
         let answer = unsafe { Answer::new(batch, view)? };
@@ -22,7 +29,12 @@ pub unsafe extern "C" fn wh_stats(client: u64, batch: *mut u64, view: *mut wh_vi
         let text = match handle::get(client)? {
             Object::Producer(p) => p.stats().json("producer", wall_ms),
             Object::Consumer(c) => c.stats().json("consumer", wall_ms),
-            _ => return Err(Error::new(Code::INVALID_TYPE, "the handle is neither a producer's nor a consumer's")),
+            _ => {
+                return Err(Error::new(
+                    Code::INVALID_TYPE,
+                    "the handle is neither a producer's nor a consumer's",
+                ));
+            }
         };
         answer.put(Batch::text(text))
     })

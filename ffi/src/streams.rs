@@ -1,7 +1,7 @@
 //! Stream programs over the border: plans as JSON down, states, figures and tables up.
 //!
-//! A table comes as an Arrow C stream that owns its columns, or as lines of JSON for a small one. Owns nothing but the wording of
-//! arguments: the facade's `streams` does the work.
+//! A table comes as an Arrow C stream that owns its columns, or as lines of JSON for a small one.
+//! Owns nothing but the wording of arguments: the facade's `streams` does the work.
 #![allow(unsafe_code)]
 
 use crate::batch::{Batch, wh_view};
@@ -49,23 +49,31 @@ pub(crate) fn json_lines(chunk: &Chunk) -> Result<Batch> {
     Ok(Batch { arena, ..Batch::default() })
 }
 
-/// Checks a plan (JSON; docs/streams.md) and describes what would run: subtopologies, nodes with their columns, stores, topics. The
-/// batch's arena is the text. A mistake is INVALID_ARG, and its message names what is meant.
+/// Checks a plan (JSON; docs/streams.md) and describes what would run: subtopologies, nodes with
+/// their columns, stores, topics. The batch's arena is the text. A mistake is INVALID_ARG, and its
+/// message names what is meant.
 ///
 /// # Safety
-/// Pointers are valid for their lengths; `batch` points to a uint64_t, `view` is null or points to a wh_view; `err` is null or points to a
-/// wh_error.
+/// Pointers are valid for their lengths; `batch` points to a uint64_t, `view` is null or points to
+/// a wh_view; `err` is null or points to a wh_error.
 #[unsafe(no_mangle)]
-pub unsafe extern "C" fn wh_streams_check(plan: *const u8, plan_len: usize, batch: *mut u64, view: *mut wh_view, err: *mut wh_error) -> i32 {
+pub unsafe extern "C" fn wh_streams_check(
+    plan: *const u8,
+    plan_len: usize,
+    batch: *mut u64,
+    view: *mut wh_view,
+    err: *mut wh_error,
+) -> i32 {
     border(err, || {
         // SAFETY: the caller's promise (tested: table.c, streams.c).
-        let (plan, answer) = unsafe { (text(plan, plan_len, "the plan")?, Answer::new(batch, view)?) };
+        let (plan, answer) =
+            unsafe { (text(plan, plan_len, "the plan")?, Answer::new(batch, view)?) };
         answer.put(Batch::text(Plan::from_json(plan)?.check()?.describe()))
     })
 }
 
-/// What a program that ran `old_plan` finds when it goes on with `plan`: the arena is JSON with the lists "kept", "added", "orphaned" and
-/// "changed" of stores and internal topics.
+/// What a program that ran `old_plan` finds when it goes on with `plan`: the arena is JSON with the
+/// lists "kept", "added", "orphaned" and "changed" of stores and internal topics.
 ///
 /// # Safety
 /// As wh_streams_check.
@@ -81,8 +89,13 @@ pub unsafe extern "C" fn wh_streams_diff(
 ) -> i32 {
     border(err, || {
         // SAFETY: the caller's promise (tested: table.c, streams.c).
-        let (plan, old, answer) =
-            unsafe { (text(plan, plan_len, "the plan")?, text(old_plan, old_plan_len, "the old plan")?, Answer::new(batch, view)?) };
+        let (plan, old, answer) = unsafe {
+            (
+                text(plan, plan_len, "the plan")?,
+                text(old_plan, old_plan_len, "the old plan")?,
+                Answer::new(batch, view)?,
+            )
+        };
         let diff = Plan::from_json(plan)?.check()?.diff(&Plan::check_earlier(old)?);
         answer.put(Batch::text(json(&diff)?))
     })
@@ -93,19 +106,28 @@ pub unsafe extern "C" fn wh_streams_diff(
 /// # Safety
 /// As wh_streams_check.
 #[unsafe(no_mangle)]
-pub unsafe extern "C" fn wh_expr_parse(expr: *const u8, expr_len: usize, batch: *mut u64, view: *mut wh_view, err: *mut wh_error) -> i32 {
+pub unsafe extern "C" fn wh_expr_parse(
+    expr: *const u8,
+    expr_len: usize,
+    batch: *mut u64,
+    view: *mut wh_view,
+    err: *mut wh_error,
+) -> i32 {
     border(err, || {
         // SAFETY: the caller's promise (tested: table.c, streams.c).
-        let (expr, answer) = unsafe { (text(expr, expr_len, "the expression")?, Answer::new(batch, view)?) };
+        let (expr, answer) =
+            unsafe { (text(expr, expr_len, "the expression")?, Answer::new(batch, view)?) };
         answer.put(Batch::text(json(&Expr::parse(expr)?)?))
     })
 }
 
-/// Runs SQL statements (docs/streams.md) over a plan and the names of its streams and tables. `catalog` is a JSON list of entries, as an earlier
-/// call gave it; `{"name":"orders","node":3}` is enough to name a node of the plan, and a text of length 0 is an empty one. The arena is
-/// JSON: "plan", the plan with what the statements made; "catalog"; and "answers", one a statement: {"query":node,"kind":...} of SELECT,
-/// {"made":{"name":...,"node":...},"kind":...} of CREATE ... AS, {"rows":[[...]]} of SHOW and DESCRIBE, {"text":...} of EXPLAIN, else
-/// {"done":...}. A mistake is INVALID_ARG, names its line and column, and gives nothing.
+/// Runs SQL statements (docs/streams.md) over a plan and the names of its streams and tables.
+/// `catalog` is a JSON list of entries, as an earlier call gave it; `{"name":"orders","node":3}` is
+/// enough to name a node of the plan, and a text of length 0 is an empty one. The arena is JSON:
+/// "plan", the plan with what the statements made; "catalog"; and "answers", one a statement:
+/// {"query":node,"kind":...} of SELECT, {"made":{"name":...,"node":...},"kind":...} of CREATE ...
+/// AS, {"rows":[[...]]} of SHOW and DESCRIBE, {"text":...} of EXPLAIN, else {"done":...}. A mistake
+/// is INVALID_ARG, names its line and column, and gives nothing.
 ///
 /// # Safety
 /// As wh_streams_check.
@@ -139,12 +161,13 @@ pub fn json(of: &impl serde::Serialize) -> Result<String> {
     serde_json::to_string(of).map_err(|e| Error::new(Code::FAIL, format!("an answer as JSON: {e}")))
 }
 
-/// Starts a program: checks the plan and starts its thread. Properties are the program's (application.id, commit.interval.ms, state.dir, ...)
-/// and its clients'. Does not wait for a broker: wh_streams_wait_running does.
+/// Starts a program: checks the plan and starts its thread. Properties are the program's
+/// (application.id, commit.interval.ms, state.dir, ...) and its clients'. Does not wait for a
+/// broker: wh_streams_wait_running does.
 ///
 /// # Safety
-/// Pointers are valid for their lengths; `program` points to a uint64_t; `err` is null or points to a wh_error. The functions keep the
-/// promises of wh_function_call.
+/// Pointers are valid for their lengths; `program` points to a uint64_t; `err` is null or points to
+/// a wh_error. The functions keep the promises of wh_function_call.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn wh_streams_start(
     plan: *const u8,
@@ -167,7 +190,11 @@ pub unsafe extern "C" fn wh_streams_start(
             )
         };
         log::listen();
-        let app = App::start(&Plan::from_json(plan)?, registered.functions.clone(), Config::from_pairs(props)?)?;
+        let app = App::start(
+            &Plan::from_json(plan)?,
+            registered.functions.clone(),
+            Config::from_pairs(props)?,
+        )?;
         out.put(handle::insert(Object::Program(Arc::new(app)))?);
         registered.keep();
         Ok(())
@@ -179,7 +206,11 @@ pub unsafe extern "C" fn wh_streams_start(
 /// # Safety
 /// `state` points to an int32_t; `err` is null or points to a wh_error.
 #[unsafe(no_mangle)]
-pub unsafe extern "C" fn wh_streams_state(program: u64, state: *mut i32, err: *mut wh_error) -> i32 {
+pub unsafe extern "C" fn wh_streams_state(
+    program: u64,
+    state: *mut i32,
+    err: *mut wh_error,
+) -> i32 {
     border(err, || {
         // SAFETY: the caller's promise (tested: table.c).
         let out = unsafe { Out::new(state, "the state")? };
@@ -194,31 +225,47 @@ pub unsafe extern "C" fn wh_streams_state(program: u64, state: *mut i32, err: *m
     })
 }
 
-/// Waits up to `timeout_ms` (negative: for ever) until the program runs. The error by which it failed; STATE (-172) when it was stopped;
-/// TIMED_OUT (-185).
+/// Waits up to `timeout_ms` (negative: for ever) until the program runs. The error by which it
+/// failed; STATE (-172) when it was stopped; TIMED_OUT (-185).
 ///
 /// # Safety
 /// `err` is null or points to a wh_error.
 #[unsafe(no_mangle)]
-pub unsafe extern "C" fn wh_streams_wait_running(program: u64, timeout_ms: i32, err: *mut wh_error) -> i32 {
+pub unsafe extern "C" fn wh_streams_wait_running(
+    program: u64,
+    timeout_ms: i32,
+    err: *mut wh_error,
+) -> i32 {
     border(err, || handle::program(program)?.wait_running(timeout(timeout_ms)))
 }
 
-/// Waits up to `timeout_ms` until the program ended. 0 when it was stopped, the error by which it failed, or TIMED_OUT (-185).
+/// Waits up to `timeout_ms` until the program ended. 0 when it was stopped, the error by which it
+/// failed, or TIMED_OUT (-185).
 ///
 /// # Safety
 /// `err` is null or points to a wh_error.
 #[unsafe(no_mangle)]
-pub unsafe extern "C" fn wh_streams_wait_ended(program: u64, timeout_ms: i32, err: *mut wh_error) -> i32 {
+pub unsafe extern "C" fn wh_streams_wait_ended(
+    program: u64,
+    timeout_ms: i32,
+    err: *mut wh_error,
+) -> i32 {
     border(err, || handle::program(program)?.wait_ended(timeout(timeout_ms)))
 }
 
 /// The program's figures: the arena is a JSON object of numbers.
 ///
 /// # Safety
-/// `batch` points to a uint64_t, `view` is null or points to a wh_view; `err` is null or points to a wh_error.
+/// `batch` points to a uint64_t, `view` is null or points to a wh_view; `err` is null or points to
+/// a wh_error.
 #[unsafe(no_mangle)]
-pub unsafe extern "C" fn wh_streams_metrics(program: u64, timeout_ms: i32, batch: *mut u64, view: *mut wh_view, err: *mut wh_error) -> i32 {
+pub unsafe extern "C" fn wh_streams_metrics(
+    program: u64,
+    timeout_ms: i32,
+    batch: *mut u64,
+    view: *mut wh_view,
+    err: *mut wh_error,
+) -> i32 {
     border(err, || {
         // SAFETY: the caller's promise (tested: table.c).
         let answer = unsafe { Answer::new(batch, view)? };
@@ -227,15 +274,23 @@ pub unsafe extern "C" fn wh_streams_metrics(program: u64, timeout_ms: i32, batch
     })
 }
 
-/// Rows that are in no answer since the program began, also of one that has ended: the arena is a JSON list, empty where there are none,
-/// with an object for each kind: "fate" (unreadable, late, partly_late or skipped; dead_letter and aside are those that the plan reads as dead letters
-/// and late rows), "source" (the topic, or the operator that had them), "count", "first" (one of them: "reason", and "partition" and
-/// "offset" where it is a record), and "text", all of it as a sentence.
+/// Rows that are in no answer since the program began, also of one that has ended: the arena is a
+/// JSON list, empty where there are none, with an object for each kind: "fate" (unreadable, late,
+/// partly_late or skipped; dead_letter and aside are those that the plan reads as dead letters and
+/// late rows), "source" (the topic, or the operator that had them), "count", "first" (one of them:
+/// "reason", and "partition" and "offset" where it is a record), and "text", all of it as a
+/// sentence.
 ///
 /// # Safety
 /// As wh_streams_metrics.
 #[unsafe(no_mangle)]
-pub unsafe extern "C" fn wh_streams_told(program: u64, timeout_ms: i32, batch: *mut u64, view: *mut wh_view, err: *mut wh_error) -> i32 {
+pub unsafe extern "C" fn wh_streams_told(
+    program: u64,
+    timeout_ms: i32,
+    batch: *mut u64,
+    view: *mut wh_view,
+    err: *mut wh_error,
+) -> i32 {
     border(err, || {
         // SAFETY: the caller's promise (tested: table.c).
         let answer = unsafe { Answer::new(batch, view)? };
@@ -249,17 +304,29 @@ pub unsafe extern "C" fn wh_streams_told(program: u64, timeout_ms: i32, batch: *
 /// # Safety
 /// `err` is null or points to a wh_error.
 #[unsafe(no_mangle)]
-pub unsafe extern "C" fn wh_streams_commit(program: u64, timeout_ms: i32, err: *mut wh_error) -> i32 {
+pub unsafe extern "C" fn wh_streams_commit(
+    program: u64,
+    timeout_ms: i32,
+    err: *mut wh_error,
+) -> i32 {
     border(err, || handle::program(program)?.commit(timeout(timeout_ms)))
 }
 
-/// What the table of the plan's node `node` holds in this process, sorted by key, with a last column `_timestamp`. `stream` is overwritten
-/// with a stream of one batch, which belongs to the caller: it lives until its `release` is called, whatever becomes of the program.
+/// What the table of the plan's node `node` holds in this process, sorted by key, with a last
+/// column `_timestamp`. `stream` is overwritten with a stream of one batch, which belongs to the
+/// caller: it lives until its `release` is called, whatever becomes of the program.
 ///
 /// # Safety
-/// `stream` points to room for a struct ArrowArrayStream, which is not read; `err` is null or points to a wh_error.
+/// `stream` points to room for a struct ArrowArrayStream, which is not read; `err` is null or
+/// points to a wh_error.
 #[unsafe(no_mangle)]
-pub unsafe extern "C" fn wh_streams_table(program: u64, node: usize, timeout_ms: i32, stream: *mut FFI_ArrowArrayStream, err: *mut wh_error) -> i32 {
+pub unsafe extern "C" fn wh_streams_table(
+    program: u64,
+    node: usize,
+    timeout_ms: i32,
+    stream: *mut FFI_ArrowArrayStream,
+    err: *mut wh_error,
+) -> i32 {
     border(err, || {
         // SAFETY: the caller's promise (tested: table.c, streams.c).
         let out = unsafe { Out::new(stream, "the stream")? };
@@ -268,10 +335,12 @@ pub unsafe extern "C" fn wh_streams_table(program: u64, node: usize, timeout_ms:
     })
 }
 
-/// Some rows of a table, as wh_streams_table gives all. `keys` is JSON: {"from":[...],"to":[...],"after":[...],"limit":n}, each of which may
-/// be left out; a text of length 0 is all rows. Bounds are values of the key's columns in their order, or of the first of them, and both are
-/// included (a key alone is from and to at once); `after` is the whole key that the page before ended with. Timestamps are milliseconds,
-/// bytes base64. A table that is made of others (a filter, a join of two tables) is made of their rows when it is asked. What is read is
+/// Some rows of a table, as wh_streams_table gives all. `keys` is JSON:
+/// {"from":[...],"to":[...],"after":[...],"limit":n}, each of which may be left out; a text of
+/// length 0 is all rows. Bounds are values of the key's columns in their order, or of the first of
+/// them, and both are included (a key alone is from and to at once); `after` is the whole key that
+/// the page before ended with. Timestamps are milliseconds, bytes base64. A table that is made of
+/// others (a filter, a join of two tables) is made of their rows when it is asked. What is read is
 /// what the program has processed, of one moment.
 ///
 /// # Safety
@@ -288,14 +357,16 @@ pub unsafe extern "C" fn wh_streams_find(
 ) -> i32 {
     border(err, || {
         // SAFETY: the caller's promise (tested: table.c, streams.c).
-        let (keys, out) = unsafe { (text(keys, keys_len, "the keys")?, Out::new(stream, "the stream")?) };
+        let (keys, out) =
+            unsafe { (text(keys, keys_len, "the keys")?, Out::new(stream, "the stream")?) };
         let program = handle::program(program)?;
         out.put(arrow_stream(&program.find(node, Keys::from_json(keys)?, timeout(timeout_ms))?)?);
         Ok(())
     })
 }
 
-/// What wh_streams_table gives as text: the arena has a line for each row, a JSON object. For tables that are small.
+/// What wh_streams_table gives as text: the arena has a line for each row, a JSON object. For
+/// tables that are small.
 ///
 /// # Safety
 /// As wh_streams_metrics.
@@ -315,8 +386,9 @@ pub unsafe extern "C" fn wh_streams_table_json(
     })
 }
 
-/// Commits, leaves the group and ends the program; waits up to `timeout_ms`. The handle stays open: state and error can still be asked.
-/// Returns the error by which the program failed, or TIMED_OUT (-185) while it still stops.
+/// Commits, leaves the group and ends the program; waits up to `timeout_ms`. The handle stays open:
+/// state and error can still be asked. Returns the error by which the program failed, or TIMED_OUT
+/// (-185) while it still stops.
 ///
 /// # Safety
 /// `err` is null or points to a wh_error.
@@ -325,14 +397,19 @@ pub unsafe extern "C" fn wh_streams_stop(program: u64, timeout_ms: i32, err: *mu
     border(err, || handle::program(program)?.stop(timeout(timeout_ms)))
 }
 
-/// Stops the program and closes its handle. Returns what wh_streams_stop does, and the handle is closed whatever that is. After
-/// TIMED_OUT (-185) a function may still be at work: its context is in use until its `release` is called. From a function of the
-/// program it is refused (STATE, -172), and the handle stays open.
+/// Stops the program and closes its handle. Returns what wh_streams_stop does, and the handle is
+/// closed whatever that is. After TIMED_OUT (-185) a function may still be at work: its context is
+/// in use until its `release` is called. From a function of the program it is refused (STATE,
+/// -172), and the handle stays open.
 ///
 /// # Safety
 /// `err` is null or points to a wh_error.
 #[unsafe(no_mangle)]
-pub unsafe extern "C" fn wh_streams_close(program: u64, timeout_ms: i32, err: *mut wh_error) -> i32 {
+pub unsafe extern "C" fn wh_streams_close(
+    program: u64,
+    timeout_ms: i32,
+    err: *mut wh_error,
+) -> i32 {
     border(err, || {
         handle::program(program)?.outside()?;
         handle::take_program(program)?.stop(timeout(timeout_ms))

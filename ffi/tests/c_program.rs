@@ -1,7 +1,8 @@
-//! Builds the programs of ffi/tests/c against the committed header and the static library, and runs them: records there and back
-//! (abi.c), every function with every bad handle and argument (table.c), threads over one handle (threads.c), stream programs and their
-//! functions (streams.c), and what a person writes by hand (plain.c). Under AddressSanitizer
-//! when the machine's C compiler has it; `make asan` builds the library itself with it, too, and names it in WELLHEAD_ASAN_LIB.
+//! Builds the programs of ffi/tests/c against the committed header and the static library, and runs
+//! them: records there and back (abi.c), every function with every bad handle and argument
+//! (table.c), threads over one handle (threads.c), stream programs and their functions (streams.c),
+//! and what a person writes by hand (plain.c). Under AddressSanitizer when the machine's C compiler
+//! has it; `make asan` builds the library itself with it, too, and names it in WELLHEAD_ASAN_LIB.
 //! Without a C compiler the tests say so and are skipped.
 
 use std::collections::BTreeSet;
@@ -43,7 +44,11 @@ fn skip(why: &str) {
     let list = here().join("../build");
     if list.is_dir() {
         use std::io::Write;
-        let _ = std::fs::OpenOptions::new().create(true).append(true).open(list.join("skipped")).map(|mut f| writeln!(f, "the C ABI from C: {why}"));
+        let _ = std::fs::OpenOptions::new()
+            .create(true)
+            .append(true)
+            .open(list.join("skipped"))
+            .map(|mut f| writeln!(f, "the C ABI from C: {why}"));
     }
 }
 
@@ -66,17 +71,30 @@ impl Program {
         let probe = tmp.path().join("probe.c");
         std::fs::write(&probe, "int main(void) { return 0; }\n").unwrap();
         let sanitizer = ["-fsanitize=address", "-fno-omit-frame-pointer"];
-        let asan = Command::new(&cc).args(sanitizer).arg(&probe).arg("-o").arg(tmp.path().join("probe")).output().is_ok_and(|o| o.status.success());
+        let asan = Command::new(&cc)
+            .args(sanitizer)
+            .arg(&probe)
+            .arg("-o")
+            .arg(tmp.path().join("probe"))
+            .output()
+            .is_ok_and(|o| o.status.success());
         let exe = tmp.path().join(name);
         let mut build = Command::new(&cc);
         build.args(["-std=gnu11", "-Wall", "-Wextra", "-Werror", "-g"]);
         if asan {
             build.args(sanitizer);
         } else {
-            assert!(sanitized_library().is_none(), "make asan needs a C compiler with AddressSanitizer");
+            assert!(
+                sanitized_library().is_none(),
+                "make asan needs a C compiler with AddressSanitizer"
+            );
             skip("the C compiler has no AddressSanitizer: run without it");
         }
-        build.arg("-I").arg(here().join("include")).arg(here().join("tests/c").join(name)).arg(static_library());
+        build
+            .arg("-I")
+            .arg(here().join("include"))
+            .arg(here().join("tests/c").join(name))
+            .arg(static_library());
         let built = build.args(SYSTEM_LIBRARIES).arg("-o").arg(&exe).output().unwrap();
         assert!(built.status.success(), "{}", String::from_utf8_lossy(&built.stderr));
         Some(Program { exe, tmp, asan })
@@ -84,8 +102,13 @@ impl Program {
 
     /// Runs it to its end on a data directory of its own. One that hangs is ended, and fails.
     fn run(&self, args: &[&str]) -> Output {
-        let mut child =
-            Command::new(&self.exe).arg(self.tmp.path().join("data")).args(args).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+        let mut child = Command::new(&self.exe)
+            .arg(self.tmp.path().join("data"))
+            .args(args)
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped())
+            .spawn()
+            .unwrap();
         let (out, err) = (child.stdout.take().unwrap(), child.stderr.take().unwrap());
         let read = |mut from: Box<dyn std::io::Read + Send>| {
             std::thread::spawn(move || {
@@ -108,21 +131,35 @@ impl Program {
             std::thread::sleep(Duration::from_millis(10));
         };
         let done = Output { status, stdout: out.join().unwrap(), stderr: err.join().unwrap() };
-        assert!(!hangs, "it hangs:\n{}\n{}", String::from_utf8_lossy(&done.stdout), String::from_utf8_lossy(&done.stderr));
+        assert!(
+            !hangs,
+            "it hangs:\n{}\n{}",
+            String::from_utf8_lossy(&done.stdout),
+            String::from_utf8_lossy(&done.stderr)
+        );
         done
     }
 
     fn holds(&self, args: &[&str]) -> String {
         let ran = self.run(args);
-        let (out, err) = (String::from_utf8_lossy(&ran.stdout), String::from_utf8_lossy(&ran.stderr));
-        assert!(ran.status.success() && out.ends_with("the C ABI holds\n"), "{}\n{out}\n{err}", ran.status);
+        let (out, err) =
+            (String::from_utf8_lossy(&ran.stdout), String::from_utf8_lossy(&ran.stderr));
+        assert!(
+            ran.status.success() && out.ends_with("the C ABI holds\n"),
+            "{}\n{out}\n{err}",
+            ran.status
+        );
         out.into_owned()
     }
 }
 
 /// WELLHEAD_SEED, or another one each time; the programs print it.
 fn seed() -> String {
-    let now = || std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).map_or(1, |d| d.subsec_nanos());
+    let now = || {
+        std::time::SystemTime::now()
+            .duration_since(std::time::UNIX_EPOCH)
+            .map_or(1, |d| d.subsec_nanos())
+    };
     std::env::var("WELLHEAD_SEED").unwrap_or_else(|_| now().to_string())
 }
 
@@ -139,7 +176,11 @@ fn the_sanitizer_sees() {
     for (kind, _) in kinds.iter().filter(|k| k.1) {
         let ran = program.run(&[kind]);
         let said = String::from_utf8_lossy(&ran.stderr);
-        assert!(!ran.status.success() && said.contains("heap-use-after-free"), "{kind}: {}\n{said}", ran.status);
+        assert!(
+            !ran.status.success() && said.contains("heap-use-after-free"),
+            "{kind}: {}\n{said}",
+            ran.status
+        );
     }
 }
 
@@ -169,12 +210,15 @@ fn the_header_is_cpp_too() {
     }
     let tmp = tempfile::tempdir().unwrap();
     let file = tmp.path().join("header.cpp");
-    let text = "#include <wellhead.h>\n\
-        wh_send s = WH_SEND_INIT;\nwh_partition p = WH_PARTITION_INIT;\n\
-        int f(uint64_t b) { wh_property q[] = {WH_PROPERTY(\"a\", \"b\")}; return wh_broker_open(WH_TEXT(\"d\"), q, 1, &b, nullptr); }\n";
+    let text = "#include <wellhead.h>\nwh_send s = WH_SEND_INIT;\nwh_partition p = \
+                WH_PARTITION_INIT;\nint f(uint64_t b) { wh_property q[] = {WH_PROPERTY(\"a\", \
+                \"b\")}; return wh_broker_open(WH_TEXT(\"d\"), q, 1, &b, nullptr); }\n";
     std::fs::write(&file, text).unwrap();
     let mut check = Command::new(cpp);
-    check.args(["-std=c++11", "-Wall", "-Wextra", "-Werror", "-fsyntax-only", "-I"]).arg(here().join("include")).arg(&file);
+    check
+        .args(["-std=c++11", "-Wall", "-Wextra", "-Werror", "-fsyntax-only", "-I"])
+        .arg(here().join("include"))
+        .arg(&file);
     let done = check.output().unwrap();
     assert!(done.status.success(), "{}", String::from_utf8_lossy(&done.stderr));
 }
@@ -182,32 +226,44 @@ fn the_header_is_cpp_too() {
 /// The functions of the header, with whether one has a pointer parameter beside its error.
 fn functions() -> Vec<(String, bool)> {
     let header = std::fs::read_to_string(here().join("include/wellhead.h")).unwrap();
-    let header = header.split("/* --- For programs written by hand --- */").next().unwrap_or_default();
-    let code = header.lines().filter(|l| !l.trim_start().starts_with("//")).collect::<Vec<_>>().join("\n");
+    let header =
+        header.split("/* --- For programs written by hand --- */").next().unwrap_or_default();
+    let code =
+        header.lines().filter(|l| !l.trim_start().starts_with("//")).collect::<Vec<_>>().join("\n");
     let mut out = Vec::new();
     for part in code.split(';') {
         let Some((before, parameters)) = part.split_once('(') else { continue };
         let name = before.rsplit(|c: char| !(c.is_alphanumeric() || c == '_')).next().unwrap_or("");
         if name.starts_with("wh_") {
-            out.push((name.to_owned(), parameters.replace("struct wh_error *err", "").contains('*')));
+            out.push((
+                name.to_owned(),
+                parameters.replace("struct wh_error *err", "").contains('*'),
+            ));
         }
     }
     out
 }
 
-/// A function that is new in the header, and has no row in rows.inc or no bad argument in table.c, fails here.
+/// A function that is new in the header, and has no row in rows.inc or no bad argument in table.c,
+/// fails here.
 #[test]
 fn every_function_refuses_every_bad_handle_and_argument() {
     let Some(program) = Program::build("table.c") else { return };
     let out = program.holds(&[&seed()]);
-    let said = |what: &str| out.lines().filter_map(|l| l.strip_prefix(what)).map(str::to_owned).collect::<BTreeSet<_>>();
+    let said = |what: &str| {
+        out.lines().filter_map(|l| l.strip_prefix(what)).map(str::to_owned).collect::<BTreeSet<_>>()
+    };
     let (rows, arguments) = (said("row "), said("argument "));
     let functions = functions();
     assert!(functions.len() > 30, "the header was not read: {functions:?}");
     // They cannot fail.
     let free = ["wh_version", "wh_error_name", "wh_error_text"];
-    let missing: Vec<_> = functions.iter().filter(|(f, _)| !free.contains(&f.as_str()) && !rows.contains(f)).collect();
+    let missing: Vec<_> = functions
+        .iter()
+        .filter(|(f, _)| !free.contains(&f.as_str()) && !rows.contains(f))
+        .collect();
     assert!(missing.is_empty(), "no row in tests/c/rows.inc: {missing:?}");
-    let missing: Vec<_> = functions.iter().filter(|(f, pointers)| *pointers && !arguments.contains(f)).collect();
+    let missing: Vec<_> =
+        functions.iter().filter(|(f, pointers)| *pointers && !arguments.contains(f)).collect();
     assert!(missing.is_empty(), "no bad argument in tests/c/table.c: {missing:?}");
 }

@@ -1,5 +1,5 @@
-//! What is generated from this crate and from the code table is committed; here it is made anew and compared.
-//! `WELLHEAD_REGENERATE=1 cargo test -p wellhead-ffi --test generated` writes it.
+//! What is generated from this crate and from the code table is committed; here it is made anew and
+//! compared. `WELLHEAD_REGENERATE=1 cargo test -p wellhead-ffi --test generated` writes it.
 
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
@@ -12,7 +12,11 @@ fn check(path: &Path, fresh: &str) {
         std::fs::write(path, fresh).unwrap();
     }
     let committed = std::fs::read_to_string(path).unwrap_or_default();
-    assert!(committed == fresh, "{} is stale: run WELLHEAD_REGENERATE=1 cargo test -p wellhead-ffi --test generated", path.display());
+    assert!(
+        committed == fresh,
+        "{} is stale: run WELLHEAD_REGENERATE=1 cargo test -p wellhead-ffi --test generated",
+        path.display()
+    );
 }
 
 fn here() -> PathBuf {
@@ -22,13 +26,17 @@ fn here() -> PathBuf {
 #[test]
 fn the_header_is_what_cbindgen_makes_of_the_sources() {
     let mut config = cbindgen::Config::from_file(here().join("cbindgen.toml")).unwrap();
-    let mut codes = String::from("\n\n/* What functions return, and `code` everywhere; wh_error_text says each in a sentence. */\nenum wh_code {\n");
+    let mut codes = String::from(
+        "\n\n/* What functions return, and `code` everywhere; wh_error_text says each in a \
+         sentence. */\nenum wh_code {\n",
+    );
     for (value, name, text, _) in Code::ALL {
         writeln!(codes, "  /* {text} */\n  WH_ERR_{name} = {value},").unwrap();
     }
     config.after_includes.get_or_insert_default().push_str(&(codes + "};"));
     let mut builder = cbindgen::Builder::new().with_config(config);
-    let mut files: Vec<_> = std::fs::read_dir(here().join("src")).unwrap().map(|e| e.unwrap().path()).collect();
+    let mut files: Vec<_> =
+        std::fs::read_dir(here().join("src")).unwrap().map(|e| e.unwrap().path()).collect();
     files.sort();
     for f in files.iter().filter(|f| f.is_file() && !f.ends_with("lib.rs")) {
         builder = builder.with_src(f);
@@ -55,11 +63,15 @@ fn go_name(bare: &str) -> String {
 
 #[test]
 fn the_error_constants_of_go_are_the_code_table() {
-    let rows: Vec<_> = Code::ALL.iter().map(|&(value, bare, text, retriable)| (go_name(bare), value, text, retriable)).collect();
+    let rows: Vec<_> = Code::ALL
+        .iter()
+        .map(|&(value, bare, text, retriable)| (go_name(bare), value, text, retriable))
+        .collect();
     let width = rows.iter().map(|r| r.0.len()).max().unwrap_or(0);
     let mut out = String::from(
-        "// Code generated from core/base/src/codes.rs by ffi/tests/generated.rs; DO NOT EDIT.\n\n//go:build cgo\n\npackage kafka\n\n\
-         // Codes from -1 up are the broker's, below -100 this side's.\nconst (\n",
+        "// Code generated from core/base/src/codes.rs by ffi/tests/generated.rs; DO NOT \
+         EDIT.\n\n//go:build cgo\n\npackage kafka\n\n// Codes from -1 up are the broker's, below \
+         -100 this side's.\nconst (\n",
     );
     for (name, value, text, _) in &rows {
         writeln!(out, "\t// {name}: {text}\n\t{name} ErrorCode = {value}").unwrap();
@@ -70,7 +82,8 @@ fn the_error_constants_of_go_are_the_code_table() {
     }
     out.push_str("}\n\nvar errorRetriable = map[ErrorCode]bool{\n");
     // As the flags of an error say it.
-    let again = |r: &&(String, i16, &str, bool)| flags(&Error::code(Code(r.1))) & WH_FLAG_RETRIABLE != 0;
+    let again =
+        |r: &&(String, i16, &str, bool)| flags(&Error::code(Code(r.1))) & WH_FLAG_RETRIABLE != 0;
     let again: Vec<_> = rows.iter().filter(again).map(|r| &r.0).collect();
     let width = again.iter().map(|n| n.len()).max().unwrap_or(0);
     for name in again {

@@ -3,14 +3,20 @@
 use super::{Req, broker, error, outcomes, partitions};
 use serde_json::{Map, Value, json};
 use std::time::Duration;
-use wellhead::Admin;
-use wellhead::admin::GroupDescription;
+use wellhead::admin::{GroupDescription, GroupListing};
+use wellhead::{Admin, TopicPartition};
 use wellhead_base::Result;
 
 pub(super) fn list_groups(admin: &Admin, r: &Req<'_>, timeout: Duration) -> Result<Value> {
-    let (groups, errors) = admin.list_groups(&r.get("states").texts()?, &r.get("types").texts()?, timeout)?;
-    let groups: Vec<_> =
-        groups.iter().map(|g| json!({"group_id": g.group_id, "protocol_type": g.protocol_type, "state": g.state, "type": g.group_type})).collect();
+    let (groups, errors) =
+        admin.list_groups(&r.get("states").texts()?, &r.get("types").texts()?, timeout)?;
+    let listed = |g: &GroupListing| {
+        json!({
+            "group_id": g.group_id, "protocol_type": g.protocol_type, "state": g.state,
+            "type": g.group_type,
+        })
+    };
+    let groups: Vec<_> = groups.iter().map(listed).collect();
     Ok(json!({"groups": groups, "errors": errors.iter().map(error).collect::<Vec<_>>()}))
 }
 
@@ -26,31 +32,46 @@ pub(super) fn list_group_offsets(admin: &Admin, r: &Req<'_>, timeout: Duration) 
     let wanted = r.get("partitions");
     let tps = wanted.list(|p| p.tp())?;
     let tps = (!wanted.is_null()).then_some(tps.as_slice());
-    Ok(partitions(&admin.list_group_offsets(r.get("group").text()?, tps, r.get("require_stable").flag()?, timeout)?))
+    Ok(partitions(&admin.list_group_offsets(
+        r.get("group").text()?,
+        tps,
+        r.get("require_stable").flag()?,
+        timeout,
+    )?))
 }
 
 pub(super) fn alter_group_offsets(admin: &Admin, r: &Req<'_>, timeout: Duration) -> Result<Value> {
-    Ok(partitions(&admin.alter_group_offsets(r.get("group").text()?, &r.get("partitions").list(|p| p.tpo())?, timeout)?))
+    Ok(partitions(&admin.alter_group_offsets(
+        r.get("group").text()?,
+        &r.get("partitions").list(|p| p.tpo())?,
+        timeout,
+    )?))
 }
 
 pub(super) fn delete_group_offsets(admin: &Admin, r: &Req<'_>, timeout: Duration) -> Result<Value> {
-    Ok(partitions(&admin.delete_group_offsets(r.get("group").text()?, &r.get("partitions").list(|p| p.tp())?, timeout)?))
+    Ok(partitions(&admin.delete_group_offsets(
+        r.get("group").text()?,
+        &r.get("partitions").list(|p| p.tp())?,
+        timeout,
+    )?))
 }
 
 fn group(g: GroupDescription) -> Map<String, Value> {
+    let partition = |p: &TopicPartition| json!({"topic": &*p.topic, "partition": p.partition});
     let members: Vec<_> = g
         .members
         .iter()
         .map(|m| {
-            let assignment: Vec<_> = m.assignment.iter().map(|p| json!({"topic": &*p.topic, "partition": p.partition})).collect();
+            let assignment: Vec<_> = m.assignment.iter().map(partition).collect();
             json!({
-                "member_id": m.member_id, "group_instance_id": m.group_instance_id, "client_id": m.client_id, "client_host": m.client_host,
-                "assignment": assignment,
+                "member_id": m.member_id, "group_instance_id": m.group_instance_id,
+                "client_id": m.client_id, "client_host": m.client_host, "assignment": assignment,
             })
         })
         .collect();
     let Value::Object(m) = json!({
-        "state": g.state, "protocol_type": g.protocol_type, "protocol": g.protocol, "members": members, "coordinator": broker(&g.coordinator),
+        "state": g.state, "protocol_type": g.protocol_type, "protocol": g.protocol,
+        "members": members, "coordinator": broker(&g.coordinator),
         "authorized_operations": g.authorized_operations,
     }) else {
         return Map::new();

@@ -25,7 +25,10 @@ impl Req<'_> {
             [a, b] => Some(digit(*a)? << 4 | digit(*b)?),
             _ => None,
         };
-        text.chunks(2).map(byte).collect::<Option<_>>().ok_or_else(|| self.bad("bytes in hexadecimal"))
+        text.chunks(2)
+            .map(byte)
+            .collect::<Option<_>>()
+            .ok_or_else(|| self.bad("bytes in hexadecimal"))
     }
     fn acl(&self) -> Result<Acl> {
         Ok(Acl {
@@ -54,8 +57,13 @@ impl Req<'_> {
         let change = if self.get("delete").flag()? {
             ScramChange::Delete { mechanism }
         } else {
-            let credential = ScramCredential { mechanism, iterations: self.get("iterations").int32(0)? };
-            ScramChange::Set { credential, salt: self.get("salt").hex()?, salted: self.get("salted_password").hex()? }
+            let credential =
+                ScramCredential { mechanism, iterations: self.get("iterations").int32(0)? };
+            ScramChange::Set {
+                credential,
+                salt: self.get("salt").hex()?,
+                salted: self.get("salted_password").hex()?,
+            }
         };
         Ok((self.get("user").own()?, change))
     }
@@ -64,8 +72,9 @@ impl Req<'_> {
 fn acls(all: &[Acl]) -> Value {
     let one = |a: &Acl| {
         json!({
-            "resource_type": a.resource_type, "name": a.name, "pattern": a.pattern, "principal": a.principal, "host": a.host,
-            "operation": a.operation, "permission": a.permission,
+            "resource_type": a.resource_type, "name": a.name, "pattern": a.pattern,
+            "principal": a.principal, "host": a.host, "operation": a.operation,
+            "permission": a.permission,
         })
     };
     all.iter().map(one).collect()
@@ -80,31 +89,52 @@ pub(super) fn call(admin: &Admin, op: &str, r: &Req<'_>, timeout: Duration) -> R
         "describe_acls" => acls(&admin.describe_acls(&r.get("filter").acl_filter()?, timeout)?),
         "delete_acls" => {
             let done = admin.delete_acls(&r.get("filters").list(|f| f.acl_filter())?, timeout)?;
-            done.iter().map(|d| json!({"acls": acls(&d.acls), "error": maybe(d.error.as_ref())})).collect()
+            done.iter()
+                .map(|d| json!({"acls": acls(&d.acls), "error": maybe(d.error.as_ref())}))
+                .collect()
         }
         "describe_scram" => {
             let users = r.get("users");
             let names = users.texts()?;
-            let rows = admin.describe_scram((!users.is_null()).then_some(names.as_slice()), timeout)?;
-            let credential = |c: &ScramCredential| json!({"mechanism": c.mechanism, "iterations": c.iterations});
+            let rows =
+                admin.describe_scram((!users.is_null()).then_some(names.as_slice()), timeout)?;
+            let credential =
+                |c: &ScramCredential| json!({"mechanism": c.mechanism, "iterations": c.iterations});
             let row = |(user, outcome): (String, Result<Vec<ScramCredential>>)| match outcome {
-                Ok(all) => json!({"name": user, "credentials": all.iter().map(credential).collect::<Vec<_>>()}),
+                Ok(all) => {
+                    let all: Vec<_> = all.iter().map(credential).collect();
+                    json!({"name": user, "credentials": all})
+                }
                 Err(e) => json!({"name": user, "error": error(&e)}),
             };
             rows.into_iter().map(row).collect()
         }
         "alter_scram" => {
             let done = admin.alter_scram(&r.get("changes").list(|c| c.scram_change())?, timeout)?;
-            done.iter().map(|(user, o)| json!({"name": user, "error": maybe(o.as_ref().err())})).collect()
+            done.iter()
+                .map(|(user, o)| json!({"name": user, "error": maybe(o.as_ref().err())}))
+                .collect()
         }
         "elect_leaders" => {
             let wanted = r.get("partitions");
             let partitions = wanted.list(|p| p.tp())?;
-            let done = admin.elect_leaders(r.get("unclean").flag()?, (!wanted.is_null()).then_some(partitions.as_slice()), timeout)?;
-            let row = |(p, o): &(wellhead::TopicPartition, Result<()>)| json!({"topic": &*p.topic, "partition": p.partition, "error": maybe(o.as_ref().err())});
+            let done = admin.elect_leaders(
+                r.get("unclean").flag()?,
+                (!wanted.is_null()).then_some(partitions.as_slice()),
+                timeout,
+            )?;
+            let row = |(p, o): &(wellhead::TopicPartition, Result<()>)| {
+                let error = maybe(o.as_ref().err());
+                json!({"topic": &*p.topic, "partition": p.partition, "error": error})
+            };
             done.iter().map(row).collect()
         }
-        _ => return Err(Error::new(Code::INVALID_ARG, format!("there is no admin operation \"{op}\""))),
+        _ => {
+            return Err(Error::new(
+                Code::INVALID_ARG,
+                format!("there is no admin operation \"{op}\""),
+            ));
+        }
     })
 }
 

@@ -17,7 +17,9 @@ pub(super) fn create_topics(admin: &Admin, r: &Req<'_>, timeout: Duration) -> Re
             configs: t.get("configs").pairs(|k, v| Ok((k.to_owned(), v.text()?.to_owned())))?,
         })
     })?;
-    Ok(outcomes(admin.create_topics(&topics, timeout, r.get("validate_only").flag()?)?, |()| Map::new()))
+    Ok(outcomes(admin.create_topics(&topics, timeout, r.get("validate_only").flag()?)?, |()| {
+        Map::new()
+    }))
 }
 
 pub(super) fn delete_topics(admin: &Admin, r: &Req<'_>, timeout: Duration) -> Result<Value> {
@@ -25,8 +27,12 @@ pub(super) fn delete_topics(admin: &Admin, r: &Req<'_>, timeout: Duration) -> Re
 }
 
 pub(super) fn create_partitions(admin: &Admin, r: &Req<'_>, timeout: Duration) -> Result<Value> {
-    let topics = r.get("topics").list(|t| Ok((t.get("name").text()?, t.get("partitions").int32(-1)?, t.get("assignment").ids()?)))?;
-    Ok(outcomes(admin.create_partitions(&topics, timeout, r.get("validate_only").flag()?)?, |()| Map::new()))
+    let topics = r.get("topics").list(|t| {
+        Ok((t.get("name").text()?, t.get("partitions").int32(-1)?, t.get("assignment").ids()?))
+    })?;
+    Ok(outcomes(admin.create_partitions(&topics, timeout, r.get("validate_only").flag()?)?, |()| {
+        Map::new()
+    }))
 }
 
 pub(super) fn delete_records(admin: &Admin, r: &Req<'_>, timeout: Duration) -> Result<Value> {
@@ -38,12 +44,18 @@ pub(super) fn metadata(admin: &Admin, r: &Req<'_>, timeout: Duration) -> Result<
 }
 
 pub(super) fn describe_topics(admin: &Admin, r: &Req<'_>, timeout: Duration) -> Result<Value> {
-    Ok(Value::Array(admin.describe_topics(&r.get("topics").texts()?, timeout)?.iter().map(topic).collect()))
+    Ok(Value::Array(
+        admin.describe_topics(&r.get("topics").texts()?, timeout)?.iter().map(topic).collect(),
+    ))
 }
 
 pub(super) fn topic_operations(admin: &Admin, r: &Req<'_>, timeout: Duration) -> Result<Value> {
     let told = admin.topic_operations(&r.get("topics").texts()?, timeout)?;
-    Ok(Value::Array(told.iter().map(|(name, bits)| json!({"name": name, "authorized_operations": bits})).collect()))
+    Ok(Value::Array(
+        told.iter()
+            .map(|(name, bits)| json!({"name": name, "authorized_operations": bits}))
+            .collect(),
+    ))
 }
 
 pub(super) fn list_offsets(admin: &Admin, r: &Req<'_>, timeout: Duration) -> Result<Value> {
@@ -55,7 +67,11 @@ pub(super) fn list_offsets(admin: &Admin, r: &Req<'_>, timeout: Duration) -> Res
             (Some("earliest_local"), _) => OffsetSpec::EarliestLocal,
             (Some("latest_tiered"), _) => OffsetSpec::LatestTiered,
             (None, ms) if ms >= 0 => OffsetSpec::Timestamp(ms),
-            _ => return Err(Error::invalid_arg("an entry has neither a known \"spec\" nor a \"timestamp\"")),
+            _ => {
+                return Err(Error::invalid_arg(
+                    "an entry has neither a known \"spec\" nor a \"timestamp\"",
+                ));
+            }
         };
         Ok((p.tp()?, spec))
     })?;
@@ -64,7 +80,8 @@ pub(super) fn list_offsets(admin: &Admin, r: &Req<'_>, timeout: Duration) -> Res
         .into_iter()
         .map(|(tp, outcome)| match outcome {
             Ok(o) => json!({
-                "topic": &*tp.topic, "partition": tp.partition, "offset": o.offset, "timestamp": o.timestamp, "leader_epoch": o.leader_epoch,
+                "topic": &*tp.topic, "partition": tp.partition, "offset": o.offset,
+                "timestamp": o.timestamp, "leader_epoch": o.leader_epoch,
             }),
             Err(e) => json!({"topic": &*tp.topic, "partition": tp.partition, "error": error(&e)}),
         })
