@@ -1,5 +1,5 @@
-//! The base of `wellhead.AdminClient`: each call blocks up to its timeout and returns plain tuples, lists and KafkaErrors, out of
-//! which the Python side makes its classes.
+//! The base of `wellhead.AdminClient`: each call blocks up to its timeout and returns plain tuples,
+//! lists and KafkaErrors, out of which the Python side makes its classes.
 
 mod security;
 
@@ -13,7 +13,9 @@ use pyo3::types::PyList;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{self, Receiver};
-use wellhead::admin::{AlterOp, ConfigChange, ConfigEntry, ConfigResource, NewTopic, OffsetSpec, ResourceType};
+use wellhead::admin::{
+    AlterOp, ConfigChange, ConfigEntry, ConfigResource, NewTopic, OffsetSpec, ResourceType,
+};
 use wellhead::{BrokerMetadata, Metadata, OFFSET_INVALID, TopicMetadata, TopicPartitionOffset};
 use wellhead_base::env::{Clock, SystemClock};
 use wellhead_base::{Error, Result};
@@ -37,21 +39,42 @@ fn node(b: &BrokerMetadata) -> Node {
 fn topic_to_py(py: Python<'_>, t: &TopicMetadata) -> PyResult<Py<PyAny>> {
     let mut partitions = Vec::with_capacity(t.partitions.len());
     for p in &t.partitions {
-        partitions.push((p.id, p.leader, p.leader_epoch, p.replicas.clone(), p.isr.clone(), error(py, p.error.as_ref())?));
+        partitions.push((
+            p.id,
+            p.leader,
+            p.leader_epoch,
+            p.replicas.clone(),
+            p.isr.clone(),
+            error(py, p.error.as_ref())?,
+        ));
     }
     let id: [u8; 16] = t.id.0;
-    let (high, low) = (i64::from_be_bytes(id[..8].try_into().unwrap_or_default()), i64::from_be_bytes(id[8..].try_into().unwrap_or_default()));
-    Ok((&*t.name, (high, low), t.internal, error(py, t.error.as_ref())?, partitions).into_pyobject(py)?.into_any().unbind())
+    let (high, low) = (
+        i64::from_be_bytes(id[..8].try_into().unwrap_or_default()),
+        i64::from_be_bytes(id[8..].try_into().unwrap_or_default()),
+    );
+    Ok((&*t.name, (high, low), t.internal, error(py, t.error.as_ref())?, partitions)
+        .into_pyobject(py)?
+        .into_any()
+        .unbind())
 }
 
 /// (cluster id, controller, brokers, topics, the broker that answered).
 pub fn metadata_to_py(py: Python<'_>, m: &Metadata) -> PyResult<Py<PyAny>> {
     let brokers: Vec<Node> = m.brokers.iter().map(node).collect();
-    let topics: Vec<Py<PyAny>> = m.topics.iter().map(|t| topic_to_py(py, t)).collect::<PyResult<_>>()?;
-    Ok((m.cluster_id.clone(), m.controller_id, brokers, topics, node(&m.originating_broker)).into_pyobject(py)?.into_any().unbind())
+    let topics: Vec<Py<PyAny>> =
+        m.topics.iter().map(|t| topic_to_py(py, t)).collect::<PyResult<_>>()?;
+    Ok((m.cluster_id.clone(), m.controller_id, brokers, topics, node(&m.originating_broker))
+        .into_pyobject(py)?
+        .into_any()
+        .unbind())
 }
 
-fn outcomes<T, U>(py: Python<'_>, list: Vec<(String, Result<T>)>, value: impl Fn(T) -> PyResult<U>) -> PyResult<Vec<Outcome<U>>> {
+fn outcomes<T, U>(
+    py: Python<'_>,
+    list: Vec<(String, Result<T>)>,
+    value: impl Fn(T) -> PyResult<U>,
+) -> PyResult<Vec<Outcome<U>>> {
     list.into_iter()
         .map(|(name, r)| match r {
             Ok(v) => Ok((name, None, Some(value(v)?))),
@@ -67,7 +90,11 @@ fn resource(r: &Resource) -> PyResult<ConfigResource> {
         8 => ResourceType::BrokerLogger,
         16 => ResourceType::ClientMetrics,
         32 => ResourceType::Group,
-        other => return Err(PyValueError::new_err(format!("resources of type {other} have no configuration"))),
+        other => {
+            return Err(PyValueError::new_err(format!(
+                "resources of type {other} have no configuration"
+            )));
+        }
     };
     Ok(ConfigResource { kind, name: r.1.clone() })
 }
@@ -96,7 +123,8 @@ fn entry(e: ConfigEntry) -> Entry {
 #[pyclass(name = "_Admin", module = "wellhead._wellhead", frozen)]
 pub struct Admin {
     engine: Kept<wellhead::Admin>,
-    /// What goes wrong beside the calls, for `error_cb`; None when nobody asked. Bounded: the channel drops what nobody fetches.
+    /// What goes wrong beside the calls, for `error_cb`; None when nobody asked. Bounded: the
+    /// channel drops what nobody fetches.
     troubles: Option<Mutex<Receiver<Error>>>,
     closed: AtomicBool,
 }
@@ -110,7 +138,11 @@ impl Admin {
         Py::new(py, Self { engine, troubles: None, closed: AtomicBool::new(false) })
     }
     /// Runs `work` on the engine's admin with an eye on signals.
-    fn run<T: Send + 'static>(&self, py: Python<'_>, work: impl FnOnce(&wellhead::Admin) -> Result<T> + Send + 'static) -> PyResult<T> {
+    fn run<T: Send + 'static>(
+        &self,
+        py: Python<'_>,
+        work: impl FnOnce(&wellhead::Admin) -> Result<T> + Send + 'static,
+    ) -> PyResult<T> {
         self.engine.check("AdminClient")?;
         let engine = self.engine.get().clone();
         wait::run_result(py, "", move || work(&engine))
@@ -136,7 +168,8 @@ impl Admin {
         });
         Ok(Self { engine: Kept::new(engine), troubles, closed: AtomicBool::new(false) })
     }
-    /// Waits a moment for what goes wrong beside the calls; None: the client is closed, or the interpreter is ending.
+    /// Waits a moment for what goes wrong beside the calls; None: the client is closed, or the
+    /// interpreter is ending.
     fn next_troubles(&self, py: Python<'_>) -> PyResult<Option<Vec<Py<KafkaError>>>> {
         let Some(troubles) = &self.troubles else { return Ok(None) };
         if !self.engine.here() || self.closed.load(Ordering::Relaxed) || exit::begun() {
@@ -158,7 +191,13 @@ impl Admin {
     /// How long brokers' quotas made it wait since the last call: (broker, its id, seconds).
     fn quotas(&self) -> PyResult<Vec<(String, i32, f64)>> {
         self.engine.check("AdminClient")?;
-        Ok(self.engine.get().take_throttled().into_iter().map(|q| (q.broker, q.node, f64::from(q.ms) / 1000.0)).collect())
+        Ok(self
+            .engine
+            .get()
+            .take_throttled()
+            .into_iter()
+            .map(|q| (q.broker, q.node, f64::from(q.ms) / 1000.0))
+            .collect())
     }
     /// What it logs in with from the next connection on.
     fn _set_credentials(&self, user: &str, password: &str) -> PyResult<()> {
@@ -167,7 +206,12 @@ impl Admin {
         Ok(())
     }
     /// The token that it shows from the next connection on; its end in seconds since 1970.
-    fn _set_token(&self, value: String, expires: f64, extensions: Vec<(String, String)>) -> PyResult<()> {
+    fn _set_token(
+        &self,
+        value: String,
+        expires: f64,
+        extensions: Vec<(String, String)>,
+    ) -> PyResult<()> {
         self.engine.check("AdminClient")?;
         let token = wellhead::Token { value, expires_ms: (expires * 1000.0) as i64, extensions };
         self.engine.get().set_token(token).map_err(|e| errors::raise(&e))
@@ -193,12 +237,23 @@ impl Admin {
     ) -> PyResult<Vec<Outcome<()>>> {
         let topics: Vec<NewTopic> = topics
             .into_iter()
-            .map(|(name, partitions, replication, assignment, configs)| NewTopic { name, partitions, replication, assignment, configs })
+            .map(|(name, partitions, replication, assignment, configs)| NewTopic {
+                name,
+                partitions,
+                replication,
+                assignment,
+                configs,
+            })
             .collect();
         let timeout = wait::seconds(Some(timeout));
         outcomes(py, self.run(py, move |a| a.create_topics(&topics, timeout, validate_only))?, Ok)
     }
-    fn delete_topics(&self, py: Python<'_>, topics: Vec<String>, timeout: f64) -> PyResult<Vec<Outcome<()>>> {
+    fn delete_topics(
+        &self,
+        py: Python<'_>,
+        topics: Vec<String>,
+        timeout: f64,
+    ) -> PyResult<Vec<Outcome<()>>> {
         let timeout = wait::seconds(Some(timeout));
         outcomes(py, self.run(py, move |a| a.delete_topics(&strs(&topics), timeout))?, Ok)
     }
@@ -211,12 +266,18 @@ impl Admin {
     ) -> PyResult<Vec<Outcome<()>>> {
         let timeout = wait::seconds(Some(timeout));
         let work = move |a: &wellhead::Admin| {
-            let wanted: Vec<(&str, i32, Vec<Vec<i32>>)> = topics.iter().map(|(t, n, r)| (t.as_str(), *n, r.clone())).collect();
+            let wanted: Vec<(&str, i32, Vec<Vec<i32>>)> =
+                topics.iter().map(|(t, n, r)| (t.as_str(), *n, r.clone())).collect();
             a.create_partitions(&wanted, timeout, validate_only)
         };
         outcomes(py, self.run(py, work)?, Ok)
     }
-    fn delete_records<'py>(&self, py: Python<'py>, before: &Bound<'py, PyAny>, timeout: f64) -> PyResult<Bound<'py, PyList>> {
+    fn delete_records<'py>(
+        &self,
+        py: Python<'py>,
+        before: &Bound<'py, PyAny>,
+        timeout: f64,
+    ) -> PyResult<Bound<'py, PyList>> {
         let (before, timeout) = (types::many(before)?, wait::seconds(Some(timeout)));
         let done = self.run(py, move |a| a.delete_records(&before, timeout))?;
         types::list(py, &done)
@@ -229,26 +290,50 @@ impl Admin {
         partitions: Option<&Bound<'py, PyAny>>,
         timeout: f64,
     ) -> PyResult<Bound<'py, PyList>> {
-        let (partitions, timeout) = (partitions.map(types::partitions).transpose()?, wait::seconds(Some(timeout)));
-        let done = self.run(py, move |a| a.elect_leaders(unclean, partitions.as_deref(), timeout))?;
-        let row = |(tp, r): (wellhead::TopicPartition, Result<()>)| TopicPartitionOffset { error: r.err(), ..tp.at(OFFSET_INVALID) };
+        let (partitions, timeout) =
+            (partitions.map(types::partitions).transpose()?, wait::seconds(Some(timeout)));
+        let done =
+            self.run(py, move |a| a.elect_leaders(unclean, partitions.as_deref(), timeout))?;
+        let row = |(tp, r): (wellhead::TopicPartition, Result<()>)| TopicPartitionOffset {
+            error: r.err(),
+            ..tp.at(OFFSET_INVALID)
+        };
         types::list(py, &done.into_iter().map(row).collect::<Vec<_>>())
     }
-    fn describe_topics(&self, py: Python<'_>, topics: Vec<String>, timeout: f64) -> PyResult<Vec<Py<PyAny>>> {
+    fn describe_topics(
+        &self,
+        py: Python<'_>,
+        topics: Vec<String>,
+        timeout: f64,
+    ) -> PyResult<Vec<Py<PyAny>>> {
         let timeout = wait::seconds(Some(timeout));
         let list = self.run(py, move |a| a.describe_topics(&strs(&topics), timeout))?;
         list.iter().map(|t| topic_to_py(py, t)).collect()
     }
     /// What this client may do with each topic, as bits.
-    fn topic_operations(&self, py: Python<'_>, topics: Vec<String>, timeout: f64) -> PyResult<Vec<(String, i32)>> {
+    fn topic_operations(
+        &self,
+        py: Python<'_>,
+        topics: Vec<String>,
+        timeout: f64,
+    ) -> PyResult<Vec<(String, i32)>> {
         let timeout = wait::seconds(Some(timeout));
         self.run(py, move |a| a.topic_operations(&strs(&topics), timeout))
     }
     /// (cluster id, controller, nodes, authorized operations).
-    fn describe_cluster(&self, py: Python<'_>, timeout: f64) -> PyResult<(String, i32, Vec<Node>, i32)> {
+    fn describe_cluster(
+        &self,
+        py: Python<'_>,
+        timeout: f64,
+    ) -> PyResult<(String, i32, Vec<Node>, i32)> {
         let timeout = wait::seconds(Some(timeout));
         let d = self.run(py, move |a| a.describe_cluster(timeout))?;
-        Ok((d.cluster_id, d.controller_id, d.brokers.iter().map(node).collect(), d.authorized_operations))
+        Ok((
+            d.cluster_id,
+            d.controller_id,
+            d.brokers.iter().map(node).collect(),
+            d.authorized_operations,
+        ))
     }
     fn describe_configs(
         &self,
@@ -256,7 +341,8 @@ impl Admin {
         resources: Vec<Resource>,
         timeout: f64,
     ) -> PyResult<Vec<(Resource, Option<Py<KafkaError>>, Option<Vec<Entry>>)>> {
-        let resources: Vec<ConfigResource> = resources.iter().map(resource).collect::<PyResult<_>>()?;
+        let resources: Vec<ConfigResource> =
+            resources.iter().map(resource).collect::<PyResult<_>>()?;
         let timeout = wait::seconds(Some(timeout));
         let list = self.run(py, move |a| a.describe_configs(&resources, timeout))?;
         resource_outcomes(py, list, |entries| entries.into_iter().map(entry).collect())
@@ -274,7 +360,8 @@ impl Admin {
         let list = self.run(py, move |a| a.alter_configs(&changes, timeout, validate_only))?;
         resource_outcomes(py, list, |()| ())
     }
-    /// Changes as (name, operation, value); operations are Kafka's numbers: 0 set, 1 delete, 2 append, 3 subtract.
+    /// Changes as (name, operation, value); operations are Kafka's numbers: 0 set, 1 delete, 2
+    /// append, 3 subtract.
     fn incremental_alter_configs(
         &self,
         py: Python<'_>,
@@ -291,12 +378,15 @@ impl Admin {
         };
         let mut wanted = Vec::with_capacity(changes.len());
         for (r, list) in changes {
-            let list: Vec<ConfigChange> =
-                list.into_iter().map(|(name, n, value)| Ok(ConfigChange { name, op: op(n)?, value })).collect::<PyResult<_>>()?;
+            let list: Vec<ConfigChange> = list
+                .into_iter()
+                .map(|(name, n, value)| Ok(ConfigChange { name, op: op(n)?, value }))
+                .collect::<PyResult<_>>()?;
             wanted.push((resource(&r)?, list));
         }
         let timeout = wait::seconds(Some(timeout));
-        let list = self.run(py, move |a| a.incremental_alter_configs(&wanted, timeout, validate_only))?;
+        let list =
+            self.run(py, move |a| a.incremental_alter_configs(&wanted, timeout, validate_only))?;
         resource_outcomes(py, list, |()| ())
     }
     /// Groups as (id, protocol type, state, type), and the errors of brokers that did not answer.
@@ -308,23 +398,55 @@ impl Admin {
         timeout: f64,
     ) -> PyResult<(Vec<(String, String, String, String)>, Vec<Py<KafkaError>>)> {
         let timeout = wait::seconds(Some(timeout));
-        let (groups, errs) = self.run(py, move |a| a.list_groups(&strs(&states), &strs(&types), timeout))?;
+        let (groups, errs) =
+            self.run(py, move |a| a.list_groups(&strs(&states), &strs(&types), timeout))?;
         let errs = errs.iter().map(|e| errors::object(py, e)).collect::<PyResult<_>>()?;
-        Ok((groups.into_iter().map(|g| (g.group_id, g.protocol_type, g.state, g.group_type)).collect(), errs))
+        Ok((
+            groups
+                .into_iter()
+                .map(|g| (g.group_id, g.protocol_type, g.state, g.group_type))
+                .collect(),
+            errs,
+        ))
     }
-    fn describe_groups(&self, py: Python<'_>, groups: Vec<String>, timeout: f64) -> PyResult<Vec<Outcome<Group>>> {
+    fn describe_groups(
+        &self,
+        py: Python<'_>,
+        groups: Vec<String>,
+        timeout: f64,
+    ) -> PyResult<Vec<Outcome<Group>>> {
         let timeout = wait::seconds(Some(timeout));
         let list = self.run(py, move |a| a.describe_groups(&strs(&groups), timeout))?;
         outcomes(py, list, |g| {
             let mut members = Vec::with_capacity(g.members.len());
             for m in g.members {
-                let assignment: Vec<TopicPartitionOffset> = m.assignment.iter().map(|t| t.at(OFFSET_INVALID)).collect();
-                members.push((m.member_id, m.group_instance_id, m.client_id, m.client_host, types::list(py, &assignment)?.unbind()));
+                let assignment: Vec<TopicPartitionOffset> =
+                    m.assignment.iter().map(|t| t.at(OFFSET_INVALID)).collect();
+                members.push((
+                    m.member_id,
+                    m.group_instance_id,
+                    m.client_id,
+                    m.client_host,
+                    types::list(py, &assignment)?.unbind(),
+                ));
             }
-            Ok((g.group_id, g.state, g.protocol_type, g.protocol, members, node(&g.coordinator), g.authorized_operations))
+            Ok((
+                g.group_id,
+                g.state,
+                g.protocol_type,
+                g.protocol,
+                members,
+                node(&g.coordinator),
+                g.authorized_operations,
+            ))
         })
     }
-    fn delete_groups(&self, py: Python<'_>, groups: Vec<String>, timeout: f64) -> PyResult<Vec<Outcome<()>>> {
+    fn delete_groups(
+        &self,
+        py: Python<'_>,
+        groups: Vec<String>,
+        timeout: f64,
+    ) -> PyResult<Vec<Outcome<()>>> {
         let timeout = wait::seconds(Some(timeout));
         outcomes(py, self.run(py, move |a| a.delete_groups(&strs(&groups), timeout))?, Ok)
     }
@@ -339,10 +461,18 @@ impl Admin {
     ) -> PyResult<Bound<'py, PyList>> {
         let partitions = partitions.map(|p| types::partitions(&p)).transpose()?;
         let timeout = wait::seconds(Some(timeout));
-        let list = self.run(py, move |a| a.list_group_offsets(&group, partitions.as_deref(), require_stable, timeout))?;
+        let list = self.run(py, move |a| {
+            a.list_group_offsets(&group, partitions.as_deref(), require_stable, timeout)
+        })?;
         types::list(py, &list)
     }
-    fn alter_group_offsets<'py>(&self, py: Python<'py>, group: String, offsets: &Bound<'py, PyAny>, timeout: f64) -> PyResult<Bound<'py, PyList>> {
+    fn alter_group_offsets<'py>(
+        &self,
+        py: Python<'py>,
+        group: String,
+        offsets: &Bound<'py, PyAny>,
+        timeout: f64,
+    ) -> PyResult<Bound<'py, PyList>> {
         let (offsets, timeout) = (types::many(offsets)?, wait::seconds(Some(timeout)));
         let list = self.run(py, move |a| a.alter_group_offsets(&group, &offsets, timeout))?;
         types::list(py, &list)
@@ -358,8 +488,8 @@ impl Admin {
         let list = self.run(py, move |a| a.delete_group_offsets(&group, &partitions, timeout))?;
         types::list(py, &list)
     }
-    /// Specs as (TopicPartition, number): -1 latest, -2 earliest, -3 the largest timestamp, else milliseconds.
-    /// Answers as (TopicPartition, error, (offset, timestamp, leader epoch)).
+    /// Specs as (TopicPartition, number): -1 latest, -2 earliest, -3 the largest timestamp, else
+    /// milliseconds. Answers as (TopicPartition, error, (offset, timestamp, leader epoch)).
     fn list_offsets(
         &self,
         py: Python<'_>,
@@ -394,14 +524,28 @@ impl Admin {
             .collect()
     }
     /// An error or None for each binding, in their order.
-    fn create_acls(&self, py: Python<'_>, acls: Vec<security::Binding>, timeout: f64) -> PyResult<Vec<Option<Py<KafkaError>>>> {
+    fn create_acls(
+        &self,
+        py: Python<'_>,
+        acls: Vec<security::Binding>,
+        timeout: f64,
+    ) -> PyResult<Vec<Option<Py<KafkaError>>>> {
         let acls: Vec<_> = acls.into_iter().map(security::acl).collect();
         let timeout = wait::seconds(Some(timeout));
         security::created(py, &self.run(py, move |a| a.create_acls(&acls, timeout))?)
     }
-    fn describe_acls(&self, py: Python<'_>, filter: security::Filter, timeout: f64) -> PyResult<Vec<security::Binding>> {
+    fn describe_acls(
+        &self,
+        py: Python<'_>,
+        filter: security::Filter,
+        timeout: f64,
+    ) -> PyResult<Vec<security::Binding>> {
         let (filter, timeout) = (security::filter(filter), wait::seconds(Some(timeout)));
-        Ok(self.run(py, move |a| a.describe_acls(&filter, timeout))?.into_iter().map(security::binding).collect())
+        Ok(self
+            .run(py, move |a| a.describe_acls(&filter, timeout))?
+            .into_iter()
+            .map(security::binding)
+            .collect())
     }
     /// (error, bindings that are gone) for each filter, in their order.
     fn delete_acls(
@@ -415,12 +559,23 @@ impl Admin {
         security::deleted(py, self.run(py, move |a| a.delete_acls(&filters, timeout))?)
     }
     /// Credentials as (mechanism, iterations) by user; None: of all users that have some.
-    fn describe_scram(&self, py: Python<'_>, users: Option<Vec<String>>, timeout: f64) -> PyResult<Vec<Outcome<Vec<(i8, i32)>>>> {
+    fn describe_scram(
+        &self,
+        py: Python<'_>,
+        users: Option<Vec<String>>,
+        timeout: f64,
+    ) -> PyResult<Vec<Outcome<Vec<(i8, i32)>>>> {
         let timeout = wait::seconds(Some(timeout));
-        let list = self.run(py, move |a| a.describe_scram(users.as_deref().map(strs).as_deref(), timeout))?;
+        let list = self
+            .run(py, move |a| a.describe_scram(users.as_deref().map(strs).as_deref(), timeout))?;
         security::credentials(py, list)
     }
-    fn alter_scram(&self, py: Python<'_>, changes: Vec<security::Change>, timeout: f64) -> PyResult<Vec<Outcome<()>>> {
+    fn alter_scram(
+        &self,
+        py: Python<'_>,
+        changes: Vec<security::Change>,
+        timeout: f64,
+    ) -> PyResult<Vec<Outcome<()>>> {
         let changes: Vec<_> = changes.into_iter().map(security::change).collect();
         let timeout = wait::seconds(Some(timeout));
         outcomes(py, self.run(py, move |a| a.alter_scram(&changes, timeout))?, Ok)

@@ -1,7 +1,9 @@
-//! The command's questions, answered by the DataFusion that is installed beside this package (`pip install wellhead[sql]`).
+//! The command's questions, answered by the DataFusion that is installed beside this package
+//! (`pip install wellhead[sql]`).
 //!
-//! Owns: what the command's catalog is to `wellhead/_engine.py`, and that rows come back piece by piece while somebody wants them. Does
-//! not own: what a question means there (`sql`), and how rows are shown. Without that package there is no engine, and the command says so.
+//! Owns: what the command's catalog is to `wellhead/_engine.py`, and that rows come back piece by
+//! piece while somebody wants them. Does not own: what a question means there (`sql`), and how rows
+//! are shown. Without that package there is no engine, and the command says so.
 
 use crate::sql::placed;
 use arrow_array::ffi_stream::RecordBatchStreamReader;
@@ -29,9 +31,19 @@ const LOOK: Duration = Duration::from_millis(100);
 pub fn offer() {
     wellhead_cli::answer_by(Box::new(|client, timeout| {
         Python::attach(|py| match py.import("wellhead._engine") {
-            Ok(engine) => Ok(Some(Box::new(Beside { engine: engine.unbind(), client: client.to_vec(), timeout }) as Box<dyn Engine>)),
+            Ok(engine) => Ok(Some(Box::new(Beside {
+                engine: engine.unbind(),
+                client: client.to_vec(),
+                timeout,
+            }) as Box<dyn Engine>)),
             Err(e) if e.is_instance_of::<PyModuleNotFoundError>(py) => Ok(None),
-            Err(e) => Err(Error::new(Code::FAIL, format!("the engine of questions, the package datafusion, does not load: {}", e.value(py)))),
+            Err(e) => Err(Error::new(
+                Code::FAIL,
+                format!(
+                    "the engine of questions, the package datafusion, does not load: {}",
+                    e.value(py)
+                ),
+            )),
         })
     }));
 }
@@ -45,20 +57,32 @@ struct Beside {
 /// What Python said of a question.
 fn said(py: Python<'_>, e: &PyErr, q: &Question) -> Error {
     let text = e.value(py).to_string();
-    let text = ["Error during planning: ", "This feature is not implemented: ", "Schema error: ", "Execution error: ", "SQL error: "]
-        .iter()
-        .fold(text.as_str(), |t, p| t.strip_prefix(p).unwrap_or(t));
+    let text = [
+        "Error during planning: ",
+        "This feature is not implemented: ",
+        "Schema error: ",
+        "Execution error: ",
+        "SQL error: ",
+    ]
+    .iter()
+    .fold(text.as_str(), |t, p| t.strip_prefix(p).unwrap_or(t));
     q.place.of(&Error::invalid_arg(text.replace('\n', " ")))
 }
 
 impl Beside {
     /// The answer's frame, and whoever tells what it left out.
-    fn begin(&self, py: Python<'_>, q: &Question, catalog: &Catalog) -> Result<(Py<PyAny>, Py<PyAny>)> {
+    fn begin(
+        &self,
+        py: Python<'_>,
+        q: &Question,
+        catalog: &Catalog,
+    ) -> Result<(Py<PyAny>, Py<PyAny>)> {
         let mut sources = HashMap::new();
         for (name, place) in tree::relations_of(&q.tree) {
             match tree::named(catalog, &name) {
                 Some((_, source)) => {
-                    let source = serde_json::to_string(&source).map_err(|e| Error::new(Code::FAIL, e.to_string()))?;
+                    let source = serde_json::to_string(&source)
+                        .map_err(|e| Error::new(Code::FAIL, e.to_string()))?;
                     sources.insert(name, source);
                 }
                 // A file.
@@ -79,14 +103,16 @@ impl Engine for Beside {
     fn explain(&self, q: &Question, catalog: &Catalog) -> Result<String> {
         Python::attach(|py| {
             let (frame, _) = self.begin(py, q, catalog)?;
-            let text = self.engine.bind(py).call_method1("plan_of", (frame,)).and_then(|t| t.extract());
+            let text =
+                self.engine.bind(py).call_method1("plan_of", (frame,)).and_then(|t| t.extract());
             text.map_err(|e| said(py, &e, q))
         })
     }
     fn ask<'a>(&'a self, q: &'a Question, catalog: &Catalog) -> Result<Box<dyn Answers + 'a>> {
         let (rows, told) = Python::attach(|py| {
             let (frame, told) = self.begin(py, q, catalog)?;
-            let rows = RecordBatchStreamReader::from_pyarrow_bound(frame.bind(py)).map_err(|e| said(py, &e, q))?;
+            let rows = RecordBatchStreamReader::from_pyarrow_bound(frame.bind(py))
+                .map_err(|e| said(py, &e, q))?;
             Ok::<_, Error>((rows, told))
         })?;
         let schema = schema(&rows)?;
@@ -107,8 +133,8 @@ impl Engine for Beside {
     }
 }
 
-/// Names and types as the command shows them: what streams have no type for is JSON where it is nested or nothing, else text, and a day is
-/// a day.
+/// Names and types as the command shows them: what streams have no type for is JSON where it is
+/// nested or nothing, else text, and a day is a day.
 fn schema(rows: &RecordBatchStreamReader) -> Result<Arc<Schema>> {
     let is_day = |t: &DataType| matches!(t, DataType::Date32 | DataType::Date64);
     let other = |t: &DataType| if t.is_nested() || t.is_null() { Type::Json } else { Type::String };
@@ -137,14 +163,27 @@ impl Rows<'_> {
     fn ours(&self, batch: &RecordBatch) -> Result<Vec<ArrayRef>> {
         let one = |(c, f): (&ArrayRef, &Field)| -> Result<ArrayRef> {
             if f.ty == Type::Json {
-                return wellhead_files::convert(c, &ArrowField::new(&f.name, c.data_type().clone(), true), &Type::Json);
+                return wellhead_files::convert(
+                    c,
+                    &ArrowField::new(&f.name, c.data_type().clone(), true),
+                    &Type::Json,
+                );
             }
-            if f.ty != Type::String || matches!(c.data_type(), DataType::Utf8 | DataType::LargeUtf8 | DataType::Utf8View) {
+            if f.ty != Type::String
+                || matches!(
+                    c.data_type(),
+                    DataType::Utf8 | DataType::LargeUtf8 | DataType::Utf8View
+                )
+            {
                 return arrow_cast::cast(c, &f.ty.arrow()).map_err(kernel);
             }
             let options = FormatOptions::default();
             let texts = ArrayFormatter::try_new(c, &options).map_err(kernel)?;
-            Ok(Arc::new((0..c.len()).map(|i| c.is_valid(i).then(|| texts.value(i).to_string())).collect::<StringArray>()))
+            Ok(Arc::new(
+                (0..c.len())
+                    .map(|i| c.is_valid(i).then(|| texts.value(i).to_string()))
+                    .collect::<StringArray>(),
+            ))
         };
         batch.columns().iter().zip(self.schema.fields()).map(one).collect()
     }
@@ -159,7 +198,9 @@ impl Answers for Rows<'_> {
             match self.from.recv_timeout(LOOK) {
                 Ok(Ok(batch)) if batch.num_rows() == 0 => {}
                 Ok(Ok(batch)) => return self.ours(&batch).map(Some),
-                Ok(Err(e)) => return Err(self.question.place.of(&Error::invalid_arg(e.to_string()))),
+                Ok(Err(e)) => {
+                    return Err(self.question.place.of(&Error::invalid_arg(e.to_string())));
+                }
                 Err(RecvTimeoutError::Disconnected) => return Ok(None),
                 Err(RecvTimeoutError::Timeout) if !go_on() => return Ok(None),
                 Err(RecvTimeoutError::Timeout) => {}

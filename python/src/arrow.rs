@@ -1,11 +1,12 @@
-//! Records to Arrow columns, and the Arrow C capsules. The capsules own what they hold: if nobody takes it out, it is released
-//! with the capsule.
+//! Records to Arrow columns, and the Arrow C capsules. The capsules own what they hold: if nobody
+//! takes it out, it is released with the capsule.
 
 use crate::errors;
 use arrow_array::builder::{ArrayBuilder, BinaryBuilder, StringBuilder};
 use arrow_array::ffi_stream::FFI_ArrowArrayStream;
 use arrow_array::{
-    ArrayRef, BinaryArray, Int32Array, Int64Array, ListArray, RecordBatch, RecordBatchIterator, StringArray, StructArray, TimestampMillisecondArray,
+    ArrayRef, BinaryArray, Int32Array, Int64Array, ListArray, RecordBatch, RecordBatchIterator,
+    StringArray, StructArray, TimestampMillisecondArray,
 };
 use arrow_buffer::{Buffer, NullBuffer, OffsetBuffer};
 use arrow_schema::ffi::FFI_ArrowSchema;
@@ -16,7 +17,8 @@ use std::sync::Arc;
 use wellhead::{RecordRef, RecordSet};
 use wellhead_base::Code;
 
-/// Offsets into a binary column are 32 bits: a chunk ends before its keys, or its values, or its headers pass this.
+/// Offsets into a binary column are 32 bits: a chunk ends before its keys, or its values, or its
+/// headers pass this.
 const CHUNK_BYTES_MAX: usize = 1 << 30;
 
 /// The records `from..to` of a set.
@@ -28,7 +30,10 @@ pub struct Part {
 }
 
 fn header_fields() -> Fields {
-    Fields::from(vec![Field::new("key", DataType::Utf8, false), Field::new("value", DataType::Binary, true)])
+    Fields::from(vec![
+        Field::new("key", DataType::Utf8, false),
+        Field::new("value", DataType::Binary, true),
+    ])
 }
 
 fn header_item() -> Arc<Field> {
@@ -41,14 +46,19 @@ pub fn schema() -> Schema {
         Field::new("topic", DataType::Utf8, false),
         Field::new("partition", DataType::Int32, false),
         Field::new("offset", DataType::Int64, false),
-        Field::new("timestamp", DataType::Timestamp(TimeUnit::Millisecond, Some("UTC".into())), true),
+        Field::new(
+            "timestamp",
+            DataType::Timestamp(TimeUnit::Millisecond, Some("UTC".into())),
+            true,
+        ),
         Field::new("key", DataType::Binary, true),
         Field::new("value", DataType::Binary, true),
         Field::new("headers", DataType::List(header_item()), false),
     ])
 }
 
-/// A column of bytes that may be missing. Several short passes, each of which the compiler makes tight, are quicker than one.
+/// A column of bytes that may be missing. Several short passes, each of which the compiler makes
+/// tight, are quicker than one.
 fn bytes_column<'a, I: Iterator<Item = Option<&'a [u8]>>>(
     rows: usize,
     bytes: usize,
@@ -68,13 +78,19 @@ fn bytes_column<'a, I: Iterator<Item = Option<&'a [u8]>>>(
         }));
         values().flatten().for_each(|v| data.extend_from_slice(v));
     }
-    let known: Option<Vec<bool>> = values().any(|v| v.is_none()).then(|| values().map(|v| v.is_some()).collect());
-    Ok(Arc::new(BinaryArray::try_new(OffsetBuffer::new(offsets.into()), Buffer::from_vec(data), known.map(NullBuffer::from))?))
+    let known: Option<Vec<bool>> =
+        values().any(|v| v.is_none()).then(|| values().map(|v| v.is_some()).collect());
+    Ok(Arc::new(BinaryArray::try_new(
+        OffsetBuffer::new(offsets.into()),
+        Buffer::from_vec(data),
+        known.map(NullBuffer::from),
+    )?))
 }
 
 /// A list of names and values for each row.
 fn headers_column(rows: usize, sets: &[RecordSet]) -> Result<ArrayRef, ArrowError> {
-    let (mut offsets, mut names, mut values) = (vec![0; 1], StringBuilder::new(), BinaryBuilder::new());
+    let (mut offsets, mut names, mut values) =
+        (vec![0; 1], StringBuilder::new(), BinaryBuilder::new());
     offsets.reserve(rows);
     for set in sets {
         if set.has_headers() {
@@ -89,14 +105,24 @@ fn headers_column(rows: usize, sets: &[RecordSet]) -> Result<ArrayRef, ArrowErro
             offsets.resize(offsets.len() + set.len(), names.len() as i32);
         }
     }
-    let item = StructArray::try_new(header_fields(), vec![Arc::new(names.finish()), Arc::new(values.finish())], None)?;
-    Ok(Arc::new(ListArray::try_new(header_item(), OffsetBuffer::new(offsets.into()), Arc::new(item), None)?))
+    let item = StructArray::try_new(
+        header_fields(),
+        vec![Arc::new(names.finish()), Arc::new(values.finish())],
+        None,
+    )?;
+    Ok(Arc::new(ListArray::try_new(
+        header_item(),
+        OffsetBuffer::new(offsets.into()),
+        Arc::new(item),
+        None,
+    )?))
 }
 
 /// Copies records into columns, one column after the other.
 fn columns(sets: &[RecordSet], schema: &Arc<Schema>) -> Result<RecordBatch, ArrowError> {
     let rows = sets.iter().map(RecordSet::len).sum();
-    let (mut topics, mut topic_ends, mut partitions) = (Vec::new(), Vec::with_capacity(rows + 1), Vec::with_capacity(rows));
+    let (mut topics, mut topic_ends, mut partitions) =
+        (Vec::new(), Vec::with_capacity(rows + 1), Vec::with_capacity(rows));
     let (mut offsets, mut times) = (Vec::with_capacity(rows), Vec::with_capacity(rows));
     topic_ends.push(0);
     for set in sets {
@@ -107,14 +133,27 @@ fn columns(sets: &[RecordSet], schema: &Arc<Schema>) -> Result<RecordBatch, Arro
         offsets.extend_from_slice(set.offsets());
         times.extend_from_slice(set.timestamps());
     }
-    let known = times.iter().any(|t| *t < 0).then(|| times.iter().map(|t| *t >= 0).collect::<NullBuffer>());
+    let known =
+        times.iter().any(|t| *t < 0).then(|| times.iter().map(|t| *t >= 0).collect::<NullBuffer>());
     let columns: Vec<ArrayRef> = vec![
-        Arc::new(StringArray::try_new(OffsetBuffer::new(topic_ends.into()), Buffer::from_vec(topics), None)?),
+        Arc::new(StringArray::try_new(
+            OffsetBuffer::new(topic_ends.into()),
+            Buffer::from_vec(topics),
+            None,
+        )?),
         Arc::new(Int32Array::from(partitions)),
         Arc::new(Int64Array::from(offsets)),
         Arc::new(TimestampMillisecondArray::try_new(times.into(), known)?.with_timezone("UTC")),
-        bytes_column(rows, sets.iter().map(RecordSet::key_bytes).sum(), sets.iter().map(RecordSet::keys))?,
-        bytes_column(rows, sets.iter().map(RecordSet::value_bytes).sum(), sets.iter().map(RecordSet::values))?,
+        bytes_column(
+            rows,
+            sets.iter().map(RecordSet::key_bytes).sum(),
+            sets.iter().map(RecordSet::keys),
+        )?,
+        bytes_column(
+            rows,
+            sets.iter().map(RecordSet::value_bytes).sum(),
+            sets.iter().map(RecordSet::values),
+        )?,
         headers_column(rows, sets)?,
     ];
     RecordBatch::try_new(schema.clone(), columns)
@@ -122,15 +161,19 @@ fn columns(sets: &[RecordSet], schema: &Arc<Schema>) -> Result<RecordBatch, Arro
 
 /// The bytes that records take in columns.
 fn weight(set: &RecordSet) -> usize {
-    let of = |r: RecordRef<'_>| r.headers().map(|(k, v)| k.len() + v.map_or(0, <[u8]>::len)).sum::<usize>();
+    let of = |r: RecordRef<'_>| {
+        r.headers().map(|(k, v)| k.len() + v.map_or(0, <[u8]>::len)).sum::<usize>()
+    };
     let headers = if set.has_headers() { set.iter().map(of).sum() } else { 0 };
     set.topic.len() * set.len() + set.key_bytes() + set.value_bytes() + headers
 }
 
 /// The records as columns, in as many chunks as the offsets of a column need (nearly always one).
 fn chunks(parts: &[Part], schema: &Arc<Schema>) -> Result<Vec<RecordBatch>, ArrowError> {
-    let (mut out, mut sets, mut room) = (Vec::with_capacity(1), Vec::with_capacity(parts.len()), CHUNK_BYTES_MAX);
-    let mut waiting: Vec<RecordSet> = parts.iter().rev().map(|p| p.set.slice(p.from..p.to)).collect();
+    let (mut out, mut sets, mut room) =
+        (Vec::with_capacity(1), Vec::with_capacity(parts.len()), CHUNK_BYTES_MAX);
+    let mut waiting: Vec<RecordSet> =
+        parts.iter().rev().map(|p| p.set.slice(p.from..p.to)).collect();
     while let Some(set) = waiting.pop() {
         let bytes = weight(&set);
         if bytes > room && set.len() > 1 {
@@ -157,7 +200,11 @@ pub fn stream_capsule<'py>(py: Python<'py>, parts: &[Part]) -> PyResult<Bound<'p
     let schema = Arc::new(schema());
     let made = py.detach(|| chunks(parts, &schema)).map_err(|e| failed(&e))?;
     let reader = RecordBatchIterator::new(made.into_iter().map(Ok), schema);
-    PyCapsule::new_with_value(py, FFI_ArrowArrayStream::new(Box::new(reader)), c"arrow_array_stream")
+    PyCapsule::new_with_value(
+        py,
+        FFI_ArrowArrayStream::new(Box::new(reader)),
+        c"arrow_array_stream",
+    )
 }
 
 pub fn schema_capsule(py: Python<'_>) -> PyResult<Bound<'_, PyCapsule>> {

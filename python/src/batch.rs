@@ -1,5 +1,6 @@
-//! `Batch`: records of a consumer as columns. Holds the fetched batches they lie in; columns are made when they are asked for
-//! through `__arrow_c_stream__`, and what is handed out then lives on its own, also after the batch and the consumer are gone.
+//! `Batch`: records of a consumer as columns. Holds the fetched batches they lie in; columns are
+//! made when they are asked for through `__arrow_c_stream__`, and what is handed out then lives on
+//! its own, also after the batch and the consumer are gone.
 
 use crate::arrow::{self, Part};
 use crate::handle::Handle;
@@ -11,8 +12,8 @@ use pyo3::types::{PyBytes, PyCapsule, PyList, PySlice, PyType};
 use std::sync::Arc;
 use wellhead::{RecordSet, TopicPartitionOffset};
 
-/// Records of one or more partitions, in the order they were read. Anything that takes the Arrow C stream interface reads it:
-/// `pyarrow.table(batch)`, `polars.DataFrame(batch)`, `duckdb`.
+/// Records of one or more partitions, in the order they were read. Anything that takes the Arrow C
+/// stream interface reads it: `pyarrow.table(batch)`, `polars.DataFrame(batch)`, `duckdb`.
 #[pyclass(module = "wellhead", frozen)]
 pub struct Batch {
     parts: Vec<Part>,
@@ -43,10 +44,17 @@ impl Batch {
         let mut out: Vec<TopicPartitionOffset> = Vec::new();
         for part in &self.parts {
             let Some(last) = part.to.checked_sub(1).and_then(|i| part.set.get(i)) else { continue };
-            let at = out.iter().position(|t| t.topic == part.set.topic && t.partition == part.set.partition).unwrap_or_else(|| {
-                out.push(TopicPartitionOffset::new(part.set.topic.clone(), part.set.partition, 0));
-                out.len() - 1
-            });
+            let at = out
+                .iter()
+                .position(|t| t.topic == part.set.topic && t.partition == part.set.partition)
+                .unwrap_or_else(|| {
+                    out.push(TopicPartitionOffset::new(
+                        part.set.topic.clone(),
+                        part.set.partition,
+                        0,
+                    ));
+                    out.len() - 1
+                });
             out[at].offset = last.offset + 1;
             out[at].leader_epoch = part.set.leader_epoch;
         }
@@ -72,13 +80,20 @@ impl Batch {
     fn unpickled(parts: Vec<(String, i32, Vec<u8>)>) -> PyResult<Self> {
         let mut out = Vec::new();
         for (topic, partition, batches) in parts {
-            let sets = RecordSet::from_batches(topic, partition, batches.into()).map_err(|e| errors::raise(&e))?;
-            out.extend(sets.into_iter().map(|set| Part { from: 0, to: set.len(), set: Arc::new(set) }));
+            let sets = RecordSet::from_batches(topic, partition, batches.into())
+                .map_err(|e| errors::raise(&e))?;
+            out.extend(sets.into_iter().map(|set| Part {
+                from: 0,
+                to: set.len(),
+                set: Arc::new(set),
+            }));
         }
         Ok(Self::new(out, None))
     }
     /// A batch may go to another process. Only where it was read can it commit.
-    fn __reduce__<'py>(slf: &Bound<'py, Self>) -> PyResult<(Bound<'py, PyType>, (Vec<Packed<'py>>,))> {
+    fn __reduce__<'py>(
+        slf: &Bound<'py, Self>,
+    ) -> PyResult<(Bound<'py, PyType>, (Vec<Packed<'py>>,))> {
         let pack = |p: &Part| {
             let batches = p.set.slice(p.from..p.to).to_batches().map_err(|e| errors::raise(&e))?;
             Ok((p.set.topic.to_string(), p.set.partition, PyBytes::new(slf.py(), &batches)))
@@ -93,23 +108,35 @@ impl Batch {
     fn num_rows(&self) -> usize {
         self.rows
     }
-    /// The record at `index` as a Message (negative counts from the end), or the records of a slice as a Batch.
+    /// The record at `index` as a Message (negative counts from the end), or the records of a slice
+    /// as a Batch.
     fn __getitem__<'py>(&self, py: Python<'py>, index: Index<'py>) -> PyResult<Bound<'py, PyAny>> {
         let index = match index {
             Index::One(i) => i,
             Index::Slice(slice) => {
                 let s = slice.indices(self.rows as isize)?;
                 if s.step != 1 {
-                    return Err(PyValueError::new_err("a batch is cut in order: batch[a:b]. For other steps take messages() or the columns"));
+                    return Err(PyValueError::new_err(
+                        "a batch is cut in order: batch[a:b]. For other steps take messages() or \
+                         the columns",
+                    ));
                 }
-                return Ok(Bound::new(py, self.cut(s.start as usize, s.stop.max(s.start) as usize))?.into_any());
+                return Ok(Bound::new(
+                    py,
+                    self.cut(s.start as usize, s.stop.max(s.start) as usize),
+                )?
+                .into_any());
             }
         };
         let mut i = if index < 0 { index + self.rows as isize } else { index };
         for part in &self.parts {
             let n = (part.to - part.from) as isize;
             if (0..n).contains(&i) {
-                return Ok(Bound::new(py, Message::read(part.set.clone(), part.from + i as usize))?.into_any());
+                return Ok(Bound::new(
+                    py,
+                    Message::read(part.set.clone(), part.from + i as usize),
+                )?
+                .into_any());
             }
             i -= n;
         }
@@ -117,7 +144,11 @@ impl Batch {
     }
     /// The records as a list of Message.
     fn messages<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyList>> {
-        let all: Vec<Message> = self.parts.iter().flat_map(|p| (p.from..p.to).map(|i| Message::read(p.set.clone(), i))).collect();
+        let all: Vec<Message> = self
+            .parts
+            .iter()
+            .flat_map(|p| (p.from..p.to).map(|i| Message::read(p.set.clone(), i)))
+            .collect();
         PyList::new(py, all)
     }
     /// Per partition, the offset to commit once these records are dealt with.
@@ -125,11 +156,23 @@ impl Batch {
     fn next_offsets_py<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyList>> {
         types::list(py, &self.next_offsets())
     }
-    /// Commits the offsets after these records. Waits for the outcome unless `asynchronous`, and raises when any commit was refused.
-    #[pyo3(signature = (asynchronous = false, timeout = -1.0), text_signature = "($self, asynchronous=False, timeout=-1.0)")]
-    fn commit<'py>(&self, py: Python<'py>, asynchronous: bool, timeout: f64) -> PyResult<Option<Bound<'py, PyList>>> {
+    /// Commits the offsets after these records. Waits for the outcome unless `asynchronous`, and
+    /// raises when any commit was refused.
+    #[pyo3(
+        signature = (asynchronous = false, timeout = -1.0),
+        text_signature = "($self, asynchronous=False, timeout=-1.0)"
+    )]
+    fn commit<'py>(
+        &self,
+        py: Python<'py>,
+        asynchronous: bool,
+        timeout: f64,
+    ) -> PyResult<Option<Bound<'py, PyList>>> {
         let Some(handle) = &self.handle else {
-            return Err(errors::closed("this batch was unpickled and has no consumer: commit where it was read, by batch.next_offsets()"));
+            return Err(errors::closed(
+                "this batch was unpickled and has no consumer: commit where it was read, by \
+                 batch.next_offsets()",
+            ));
         };
         let engine = handle.engine()?.clone();
         let offsets = self.next_offsets();
@@ -138,22 +181,32 @@ impl Batch {
             return Ok(None);
         }
         let timeout = wait::seconds(Some(timeout));
-        let done = wait::run_result(py, "Commit failed", move || engine.commit_all(Some(&offsets), timeout))?;
+        let done = wait::run_result(py, "Commit failed", move || {
+            engine.commit_all(Some(&offsets), timeout)
+        })?;
         Ok(Some(types::list(py, &done)?))
     }
     /// The schema as an Arrow C capsule.
     fn __arrow_c_schema__<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyCapsule>> {
         arrow::schema_capsule(py)
     }
-    /// The records as an Arrow C stream capsule: topic, partition, offset, timestamp (milliseconds, UTC), key, value, headers.
-    /// Bytes are copied once, into the columns.
+    /// The records as an Arrow C stream capsule: topic, partition, offset, timestamp (milliseconds,
+    /// UTC), key, value, headers. Bytes are copied once, into the columns.
     #[pyo3(signature = (requested_schema = None))]
-    fn __arrow_c_stream__<'py>(&self, py: Python<'py>, requested_schema: Option<Bound<'py, PyAny>>) -> PyResult<Bound<'py, PyCapsule>> {
+    fn __arrow_c_stream__<'py>(
+        &self,
+        py: Python<'py>,
+        requested_schema: Option<Bound<'py, PyAny>>,
+    ) -> PyResult<Bound<'py, PyCapsule>> {
         let _ = requested_schema; // a request is a wish; the consumer casts
         arrow::stream_capsule(py, &self.parts)
     }
     fn __repr__(&self) -> String {
-        let ends: Vec<String> = self.next_offsets().iter().map(|t| format!("{} [{}] up to {}", t.topic, t.partition, t.offset - 1)).collect();
+        let ends: Vec<String> = self
+            .next_offsets()
+            .iter()
+            .map(|t| format!("{} [{}] up to {}", t.topic, t.partition, t.offset - 1))
+            .collect();
         format!("<Batch of {} records: {}>", self.rows, ends.join(", "))
     }
 }

@@ -1,8 +1,8 @@
-//! The base class of `wellhead.Consumer`. Owns: the class. What comes out of the engine is in `read`, what the program is told and
-//! asked on the way in `events`.
+//! The base class of `wellhead.Consumer`. Owns: the class. What comes out of the engine is in
+//! `read`, what the program is told and asked on the way in `events`.
 //!
-//! Records, places and commits are the engine's alone. Nothing is held here across a wait or a callback, so that whoever is
-//! interrupted, moved or closed loses none.
+//! Records, places and commits are the engine's alone. Nothing is held here across a wait or a
+//! callback, so that whoever is interrupted, moved or closed loses none.
 
 mod events;
 mod read;
@@ -38,28 +38,35 @@ pub struct Consumer {
     callbacks: Mutex<Callbacks>,
     logger: Mutex<Option<Py<PyAny>>>,
     voice: OnceLock<log::Voice>,
-    /// What `poll()` takes one by one. The engine knows how far, and ends it where the partition is sought or given up.
+    /// What `poll()` takes one by one. The engine knows how far, and ends it where the partition is
+    /// sought or given up.
     loan: Mutex<Option<Loan>>,
     /// Set by every call that answers a rebalance.
     answered: AtomicBool,
     /// A coroutine answers a rebalance. Until it has, nothing is given out.
     answering: AtomicBool,
-    /// No address was given. The log has said so once; every attempt would say it again in a message, which confluent-kafka has not.
+    /// No address was given. The log has said so once; every attempt would say it again in a
+    /// message, which confluent-kafka has not.
     nowhere: AtomicBool,
-    /// `close()` has begun: a second one, of another thread or of the callback that the first one calls, has nothing to do.
+    /// `close()` has begun: a second one, of another thread or of the callback that the first one
+    /// calls, has nothing to do.
     closing: AtomicBool,
 }
 
 fn callable(o: Option<Bound<'_, PyAny>>, name: &str) -> PyResult<Option<Py<PyAny>>> {
     match o {
-        Some(o) if !o.is_callable() => Err(PyTypeError::new_err(format!("{name} expects a callable"))),
+        Some(o) if !o.is_callable() => {
+            Err(PyTypeError::new_err(format!("{name} expects a callable")))
+        }
         o => Ok(o.map(Bound::unbind)),
     }
 }
 
 impl Consumer {
     fn handle(&self) -> PyResult<&Arc<Handle>> {
-        self.handle.get().ok_or_else(|| errors::closed("Consumer closed: its __init__() was not called"))
+        self.handle
+            .get()
+            .ok_or_else(|| errors::closed("Consumer closed: its __init__() was not called"))
     }
     fn engine(&self) -> PyResult<&wellhead::Consumer> {
         self.handle()?.engine()
@@ -84,14 +91,21 @@ impl Consumer {
         verb: &str,
     ) -> PyResult<Option<Vec<TopicPartitionOffset>>> {
         match (message, offsets) {
-            (Some(_), Some(_)) => Err(PyValueError::new_err("message and offsets are mutually exclusive")),
+            (Some(_), Some(_)) => {
+                Err(PyValueError::new_err("message and offsets are mutually exclusive"))
+            }
             (None, None) => Ok(None),
             (None, Some(offsets)) => Ok(Some(types::many(&offsets)?)),
             (Some(message), None) => {
-                let message = message.cast::<Message>().map_err(|_| PyTypeError::new_err("expected Message"))?;
+                let message = message
+                    .cast::<Message>()
+                    .map_err(|_| PyTypeError::new_err("expected Message"))?;
                 match message.borrow().commit_offset(py)? {
                     Ok(t) => Ok(Some(vec![t])),
-                    Err(why) => Err(errors::raise_code(Code::INVALID_ARG, &format!("Cannot {verb} offsets for message with error: '{why}'"))),
+                    Err(why) => Err(errors::raise_code(
+                        Code::INVALID_ARG,
+                        &format!("Cannot {verb} offsets for message with error: '{why}'"),
+                    )),
                 }
             }
         }
@@ -118,7 +132,12 @@ impl Consumer {
     }
 
     /// Makes the engine's consumer; called by `__init__`.
-    #[pyo3(signature = (pairs, on_commit = None, error_cb = None, stats_cb = None, stats_interval_ms = 0, logger = None))]
+    #[pyo3(
+        signature = (
+            pairs, on_commit = None, error_cb = None, stats_cb = None, stats_interval_ms = 0,
+            logger = None
+        )
+    )]
     fn _open(
         &self,
         pairs: Vec<(String, String)>,
@@ -128,7 +147,10 @@ impl Consumer {
         stats_interval_ms: u64,
         logger: Option<Py<PyAny>>,
     ) -> PyResult<()> {
-        let address = |(name, value): &(String, String)| ["bootstrap.servers", "metadata.broker.list"].contains(&name.as_str()) && !value.is_empty();
+        let address = |(name, value): &(String, String)| {
+            ["bootstrap.servers", "metadata.broker.list"].contains(&name.as_str())
+                && !value.is_empty()
+        };
         self.nowhere.store(!pairs.iter().any(address), Ordering::Relaxed);
         let engine = wellhead::Consumer::new(pairs).map_err(|e| errors::raise(&e))?;
         {
@@ -140,11 +162,14 @@ impl Consumer {
         let _ = self.voice.set(log::Voice::of(engine.speaker()));
         let _ = self.stats.set(StatsCallback::new(stats_cb, stats_interval_ms));
         let handle = Arc::new(Handle { engine: Kept::new(engine), closed: AtomicBool::new(false) });
-        self.handle.set(handle).map_err(|_| PyRuntimeError::new_err("Consumer.__init__() was called twice"))
+        self.handle
+            .set(handle)
+            .map_err(|_| PyRuntimeError::new_err("Consumer.__init__() was called twice"))
     }
 
-    /// Joins the group for these topics, in place of the former ones; a name that begins with ^ is a regular expression. The
-    /// callbacks take (consumer, partitions) and run inside `poll()`, `consume()` or `close()`.
+    /// Joins the group for these topics, in place of the former ones; a name that begins with ^ is
+    /// a regular expression. The callbacks take (consumer, partitions) and run inside `poll()`,
+    /// `consume()` or `close()`.
     #[pyo3(signature = (topics, on_assign = None, on_revoke = None, on_lost = None))]
     fn subscribe(
         &self,
@@ -161,11 +186,18 @@ impl Consumer {
         }
         let topics: Vec<String> = topics.extract().map_err(|_| wrong())?;
         if topics.is_empty() {
-            return Err(errors::raise_code(Code::INVALID_ARG, "Failed to set subscription: no topics were given (unsubscribe() leaves the group)"));
+            return Err(errors::raise_code(
+                Code::INVALID_ARG,
+                "Failed to set subscription: no topics were given (unsubscribe() leaves the group)",
+            ));
         }
         let wanted = on_assign.is_some() || on_revoke.is_some() || on_lost.is_some();
         {
-            let (a, r, l) = (callable(on_assign, "on_assign")?, callable(on_revoke, "on_revoke")?, callable(on_lost, "on_lost")?);
+            let (a, r, l) = (
+                callable(on_assign, "on_assign")?,
+                callable(on_revoke, "on_revoke")?,
+                callable(on_lost, "on_lost")?,
+            );
             let mut c = lock(&self.callbacks);
             let former = (c.on_assign.take(), c.on_revoke.take(), c.on_lost.take());
             (c.on_assign, c.on_revoke, c.on_lost) = (a, r, l);
@@ -174,48 +206,56 @@ impl Consumer {
         }
         engine.set_rebalance_events(wanted);
         let names: Vec<&str> = topics.iter().map(String::as_str).collect();
-        py.detach(|| engine.subscribe(&names)).map_err(|e| errors::raise_with(&e, "Failed to set subscription"))
+        py.detach(|| engine.subscribe(&names))
+            .map_err(|e| errors::raise_with(&e, "Failed to set subscription"))
     }
     /// Leaves the group.
     fn unsubscribe(&self, py: Python<'_>) -> PyResult<()> {
         let engine = self.engine()?;
-        py.detach(|| engine.unsubscribe()).map_err(|e| errors::raise_with(&e, "Failed to remove subscription"))
+        py.detach(|| engine.unsubscribe())
+            .map_err(|e| errors::raise_with(&e, "Failed to remove subscription"))
     }
     /// The topics asked for.
     fn subscription(&self) -> PyResult<Vec<String>> {
         Ok(self.engine()?.subscription())
     }
 
-    /// Reads exactly these partitions. An offset may be OFFSET_BEGINNING, OFFSET_END, OFFSET_STORED or a number.
+    /// Reads exactly these partitions. An offset may be OFFSET_BEGINNING, OFFSET_END, OFFSET_STORED
+    /// or a number.
     fn assign(&self, py: Python<'_>, partitions: &Bound<'_, PyAny>) -> PyResult<()> {
         let engine = self.engine()?;
         let partitions = types::many(partitions)?;
         self.answered.store(true, Ordering::Relaxed);
-        py.detach(|| engine.assign(&partitions)).map_err(|e| errors::raise_with(&e, "Failed to set assignment"))
+        py.detach(|| engine.assign(&partitions))
+            .map_err(|e| errors::raise_with(&e, "Failed to set assignment"))
     }
     /// Reads nothing.
     fn unassign(&self, py: Python<'_>) -> PyResult<()> {
         let engine = self.engine()?;
         self.answered.store(true, Ordering::Relaxed);
-        py.detach(|| engine.unassign()).map_err(|e| errors::raise_with(&e, "Failed to remove assignment"))
+        py.detach(|| engine.unassign())
+            .map_err(|e| errors::raise_with(&e, "Failed to remove assignment"))
     }
     /// Reads these partitions, too.
     fn incremental_assign(&self, py: Python<'_>, partitions: &Bound<'_, PyAny>) -> PyResult<()> {
         let engine = self.engine()?;
         let partitions = types::many(partitions)?;
         self.answered.store(true, Ordering::Relaxed);
-        py.detach(|| engine.incremental_assign(&partitions)).map_err(|e| errors::raise_with(&e, "Failed to incremental assign"))
+        py.detach(|| engine.incremental_assign(&partitions))
+            .map_err(|e| errors::raise_with(&e, "Failed to incremental assign"))
     }
     /// Reads these partitions no longer.
     fn incremental_unassign(&self, py: Python<'_>, partitions: &Bound<'_, PyAny>) -> PyResult<()> {
         let engine = self.engine()?;
         let partitions = types::partitions(partitions)?;
         self.answered.store(true, Ordering::Relaxed);
-        py.detach(|| engine.incremental_unassign(&partitions)).map_err(|e| errors::raise_with(&e, "Failed to incremental unassign"))
+        py.detach(|| engine.incremental_unassign(&partitions))
+            .map_err(|e| errors::raise_with(&e, "Failed to incremental unassign"))
     }
     /// The partitions being read.
     fn assignment<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyList>> {
-        let list: Vec<_> = self.engine()?.assignment().iter().map(|t| t.at(wellhead::OFFSET_INVALID)).collect();
+        let list: Vec<_> =
+            self.engine()?.assignment().iter().map(|t| t.at(wellhead::OFFSET_INVALID)).collect();
         types::list(py, &list)
     }
     /// Whether the partitions were taken away without a chance to commit.
@@ -226,32 +266,47 @@ impl Consumer {
     fn rebalance_protocol(&self) -> PyResult<&'static str> {
         Ok(self.engine()?.rebalance_protocol())
     }
-    /// Tells that a coroutine answers the rebalance that is being handled: `_answer` comes when it has ended.
+    /// Tells that a coroutine answers the rebalance that is being handled: `_answer` comes when it
+    /// has ended.
     fn _defer(&self) {
         self.answering.store(true, Ordering::Relaxed);
     }
-    /// The end of a coroutine that `_defer` told of. Gives the default answer, unless assign or the like came first.
+    /// The end of a coroutine that `_defer` told of. Gives the default answer, unless assign or the
+    /// like came first.
     fn _answer(&self, py: Python<'_>, revoke: bool, partitions: &Bound<'_, PyAny>) -> PyResult<()> {
         self.answering.store(false, Ordering::Relaxed);
         let partitions = types::many(partitions)?;
         self.answer_unless_done(py, revoke, &partitions)
     }
 
-    /// The next message, or None after `timeout` seconds (negative: never). A message may stand for an error: look at its
-    /// `error()`.
+    /// The next message, or None after `timeout` seconds (negative: never). A message may stand for
+    /// an error: look at its `error()`.
     #[pyo3(signature = (timeout = Seconds(-1.0)), text_signature = "($self, timeout=-1.0)")]
     fn poll(slf: &Bound<'_, Self>, timeout: Seconds) -> PyResult<Option<Message>> {
         read::poll(slf, timeout.0)
     }
-    /// Up to `num_messages` messages, waiting up to `timeout` seconds (negative: for ever) until there are as many.
-    #[pyo3(signature = (num_messages = 1, timeout = -1.0), text_signature = "($self, num_messages=1, timeout=-1.0)")]
-    fn consume<'py>(slf: &Bound<'py, Self>, num_messages: i64, timeout: f64) -> PyResult<Bound<'py, PyList>> {
+    /// Up to `num_messages` messages, waiting up to `timeout` seconds (negative: for ever) until
+    /// there are as many.
+    #[pyo3(
+        signature = (num_messages = 1, timeout = -1.0),
+        text_signature = "($self, num_messages=1, timeout=-1.0)"
+    )]
+    fn consume<'py>(
+        slf: &Bound<'py, Self>,
+        num_messages: i64,
+        timeout: f64,
+    ) -> PyResult<Bound<'py, PyList>> {
         read::consume(slf, wanted(num_messages)?, timeout)
     }
-    /// Up to `max_rows` records as a batch of columns. Waits up to `timeout` seconds (None: for ever) for the first, then up to
-    /// `linger` seconds for more; None when there was none.
+    /// Up to `max_rows` records as a batch of columns. Waits up to `timeout` seconds (None: for
+    /// ever) for the first, then up to `linger` seconds for more; None when there was none.
     #[pyo3(signature = (max_rows = 32768, timeout = None, linger = 0.1))]
-    fn _next_batch(slf: &Bound<'_, Self>, max_rows: usize, timeout: Option<f64>, linger: f64) -> PyResult<Option<Batch>> {
+    fn _next_batch(
+        slf: &Bound<'_, Self>,
+        max_rows: usize,
+        timeout: Option<f64>,
+        linger: f64,
+    ) -> PyResult<Option<Batch>> {
         if max_rows == 0 {
             return Err(PyValueError::new_err("max_rows must be at least 1"));
         }
@@ -261,10 +316,15 @@ impl Consumer {
     // For an event loop, which waits at the descriptor. None: not yet.
 
     /// `num_messages` messages, or with `over` those that are there.
-    fn _consume_now<'py>(slf: &Bound<'py, Self>, num_messages: i64, over: bool) -> PyResult<Option<Bound<'py, PyList>>> {
+    fn _consume_now<'py>(
+        slf: &Bound<'py, Self>,
+        num_messages: i64,
+        over: bool,
+    ) -> PyResult<Option<Bound<'py, PyList>>> {
         read::consume_now(slf, wanted(num_messages)?, over)
     }
-    /// The next message of an iteration: errors that pass are told, others raised. Also None when the consumer is closed.
+    /// The next message of an iteration: errors that pass are told, others raised. Also None when
+    /// the consumer is closed.
     fn _next_now(slf: &Bound<'_, Self>) -> PyResult<Option<Message>> {
         read::next_now(slf)
     }
@@ -277,9 +337,13 @@ impl Consumer {
         read::batch_now(slf, max_rows, over)
     }
 
-    /// Commits `message`'s offset + 1, or `offsets`, or (neither given) what was read. Asynchronously: returns None, the outcome
-    /// comes to the `on_commit` callback. Else waits, and raises when the commit of any partition was refused.
-    #[pyo3(signature = (message = None, offsets = None, asynchronous = true, timeout = -1.0), text_signature = "($self, message=None, offsets=None, asynchronous=True, timeout=-1.0)")]
+    /// Commits `message`'s offset + 1, or `offsets`, or (neither given) what was read.
+    /// Asynchronously: returns None, the outcome comes to the `on_commit` callback. Else waits, and
+    /// raises when the commit of any partition was refused.
+    #[pyo3(
+        signature = (message = None, offsets = None, asynchronous = true, timeout = -1.0),
+        text_signature = "($self, message=None, offsets=None, asynchronous=True, timeout=-1.0)"
+    )]
     fn commit<'py>(
         &self,
         py: Python<'py>,
@@ -295,13 +359,20 @@ impl Consumer {
             return asked.map(|()| None).map_err(|e| errors::raise_with(&e, "Commit failed"));
         }
         let (engine, timeout) = (engine.clone(), wait::seconds(Some(timeout)));
-        let done = wait::run_result(py, "Commit failed", move || engine.commit_all(chosen.as_deref(), timeout))?;
+        let done = wait::run_result(py, "Commit failed", move || {
+            engine.commit_all(chosen.as_deref(), timeout)
+        })?;
         Ok(Some(types::list(py, &done)?))
     }
     /// Sets what the next commit commits: `message`'s offset + 1, or `offsets`. Without
     /// enable.auto.offset.store=false that stands until the next message is returned.
     #[pyo3(signature = (message = None, offsets = None))]
-    fn store_offsets(&self, py: Python<'_>, message: Option<Bound<'_, PyAny>>, offsets: Option<Bound<'_, PyAny>>) -> PyResult<()> {
+    fn store_offsets(
+        &self,
+        py: Python<'_>,
+        message: Option<Bound<'_, PyAny>>,
+        offsets: Option<Bound<'_, PyAny>>,
+    ) -> PyResult<()> {
         let engine = self.engine()?;
         let Some(chosen) = Self::chosen(py, message, offsets, "store")? else {
             return Err(PyValueError::new_err("expected either message or offsets"));
@@ -309,15 +380,30 @@ impl Consumer {
         engine.store_offsets(&chosen).map_err(|e| errors::raise_with(&e, "StoreOffsets failed"))
     }
     /// What the group committed for these partitions.
-    #[pyo3(signature = (partitions, timeout = -1.0), text_signature = "($self, partitions, timeout=-1.0)")]
-    fn committed<'py>(&self, py: Python<'py>, partitions: &Bound<'py, PyAny>, timeout: f64) -> PyResult<Bound<'py, PyList>> {
+    #[pyo3(
+        signature = (partitions, timeout = -1.0),
+        text_signature = "($self, partitions, timeout=-1.0)"
+    )]
+    fn committed<'py>(
+        &self,
+        py: Python<'py>,
+        partitions: &Bound<'py, PyAny>,
+        timeout: f64,
+    ) -> PyResult<Bound<'py, PyList>> {
         let (engine, timeout) = (self.engine()?.clone(), wait::seconds(Some(timeout)));
         let partitions = types::partitions(partitions)?;
-        let list = wait::run_result(py, "Failed to get committed offsets", move || engine.committed(&partitions, timeout))?;
+        let list = wait::run_result(py, "Failed to get committed offsets", move || {
+            engine.committed(&partitions, timeout)
+        })?;
         types::list(py, &list)
     }
-    /// For each partition the offset after the last message that was returned; OFFSET_INVALID before the first.
-    fn position<'py>(&self, py: Python<'py>, partitions: &Bound<'py, PyAny>) -> PyResult<Bound<'py, PyList>> {
+    /// For each partition the offset after the last message that was returned; OFFSET_INVALID
+    /// before the first.
+    fn position<'py>(
+        &self,
+        py: Python<'py>,
+        partitions: &Bound<'py, PyAny>,
+    ) -> PyResult<Bound<'py, PyList>> {
         let engine = self.engine()?;
         types::list(py, &engine.position(&types::partitions(partitions)?))
     }
@@ -331,28 +417,55 @@ impl Consumer {
     }
     /// Reads these partitions no further until `resume()`.
     fn pause(&self, partitions: &Bound<'_, PyAny>) -> PyResult<()> {
-        self.engine()?.pause(&types::partitions(partitions)?).map_err(|e| errors::raise_with(&e, "Failed to pause partitions"))
+        self.engine()?
+            .pause(&types::partitions(partitions)?)
+            .map_err(|e| errors::raise_with(&e, "Failed to pause partitions"))
     }
     fn resume(&self, partitions: &Bound<'_, PyAny>) -> PyResult<()> {
-        self.engine()?.resume(&types::partitions(partitions)?).map_err(|e| errors::raise_with(&e, "Failed to resume partitions"))
+        self.engine()?
+            .resume(&types::partitions(partitions)?)
+            .map_err(|e| errors::raise_with(&e, "Failed to resume partitions"))
     }
-    /// (first offset, next offset) of a partition; with `cached` as the last fetch said, without asking.
-    #[pyo3(signature = (partition, timeout = -1.0, cached = false), text_signature = "($self, partition, timeout=-1.0, cached=False)")]
-    fn get_watermark_offsets(&self, py: Python<'_>, partition: &Bound<'_, PyAny>, timeout: f64, cached: bool) -> PyResult<(i64, i64)> {
+    /// (first offset, next offset) of a partition; with `cached` as the last fetch said, without
+    /// asking.
+    #[pyo3(
+        signature = (partition, timeout = -1.0, cached = false),
+        text_signature = "($self, partition, timeout=-1.0, cached=False)"
+    )]
+    fn get_watermark_offsets(
+        &self,
+        py: Python<'_>,
+        partition: &Bound<'_, PyAny>,
+        timeout: f64,
+        cached: bool,
+    ) -> PyResult<(i64, i64)> {
         let engine = self.engine()?;
         let t = types::one(partition)?.tp();
         if cached {
             return Ok(engine.cached_watermarks(&t));
         }
         let (engine, timeout) = (engine.clone(), wait::seconds(Some(timeout)));
-        wait::run_result(py, "Failed to get watermark offsets", move || engine.query_watermarks(&t, timeout))
+        wait::run_result(py, "Failed to get watermark offsets", move || {
+            engine.query_watermarks(&t, timeout)
+        })
     }
-    /// For each partition the first offset whose timestamp is at or after its `offset` (milliseconds).
-    #[pyo3(signature = (partitions, timeout = -1.0), text_signature = "($self, partitions, timeout=-1.0)")]
-    fn offsets_for_times<'py>(&self, py: Python<'py>, partitions: &Bound<'py, PyAny>, timeout: f64) -> PyResult<Bound<'py, PyList>> {
+    /// For each partition the first offset whose timestamp is at or after its `offset`
+    /// (milliseconds).
+    #[pyo3(
+        signature = (partitions, timeout = -1.0),
+        text_signature = "($self, partitions, timeout=-1.0)"
+    )]
+    fn offsets_for_times<'py>(
+        &self,
+        py: Python<'py>,
+        partitions: &Bound<'py, PyAny>,
+        timeout: f64,
+    ) -> PyResult<Bound<'py, PyList>> {
         let (engine, timeout) = (self.engine()?.clone(), wait::seconds(Some(timeout)));
         let times = types::many(partitions)?;
-        let list = wait::run_result(py, "Failed to get offsets", move || engine.offsets_for_times(&times, timeout))?;
+        let list = wait::run_result(py, "Failed to get offsets", move || {
+            engine.offsets_for_times(&times, timeout)
+        })?;
         types::list(py, &list)
     }
     /// The member id that the group gave, or None.
@@ -361,14 +474,24 @@ impl Consumer {
     }
     /// (group, generation, member, instance), or None.
     fn _group_metadata(&self) -> PyResult<Option<(String, i32, String, Option<String>)>> {
-        Ok(self.engine()?.group_metadata().map(|g| (g.group_id, g.generation_id, g.member_id, g.group_instance_id)))
+        Ok(self
+            .engine()?
+            .group_metadata()
+            .map(|g| (g.group_id, g.generation_id, g.member_id, g.group_instance_id)))
     }
-    fn _metadata(&self, py: Python<'_>, topic: Option<String>, timeout: f64) -> PyResult<Py<PyAny>> {
+    fn _metadata(
+        &self,
+        py: Python<'_>,
+        topic: Option<String>,
+        timeout: f64,
+    ) -> PyResult<Py<PyAny>> {
         if !self.open() {
             return Err(errors::closed(errors::HANDLE_CLOSED));
         }
         let (engine, timeout) = (self.engine()?.clone(), wait::seconds(Some(timeout)));
-        let m = wait::run_result(py, "Failed to get metadata", move || engine.metadata(topic.as_deref(), timeout))?;
+        let m = wait::run_result(py, "Failed to get metadata", move || {
+            engine.metadata(topic.as_deref(), timeout)
+        })?;
         admin::metadata_to_py(py, &m)
     }
     fn _admin(&self, py: Python<'_>) -> PyResult<Py<admin::Admin>> {
@@ -388,12 +511,18 @@ impl Consumer {
         Ok(())
     }
     /// The token that it shows from the next connection on; its end in seconds since 1970.
-    fn _set_token(&self, value: String, expires: f64, extensions: Vec<(String, String)>) -> PyResult<()> {
+    fn _set_token(
+        &self,
+        value: String,
+        expires: f64,
+        extensions: Vec<(String, String)>,
+    ) -> PyResult<()> {
         let token = wellhead::Token { value, expires_ms: (expires * 1000.0) as i64, extensions };
         self.engine()?.set_token(token).map_err(|e| errors::raise(&e))
     }
 
-    /// Commits what was read (enable.auto.commit), leaves the group and ends the consumer. An `on_revoke` callback is called first.
+    /// Commits what was read (enable.auto.commit), leaves the group and ends the consumer. An
+    /// `on_revoke` callback is called first.
     fn close(slf: &Bound<'_, Self>) -> PyResult<()> {
         let (me, py) = (slf.get(), slf.py());
         if !me.may_close()? {
@@ -404,13 +533,14 @@ impl Consumer {
         me.tell_last(slf)?;
         called
     }
-    /// An exception ended the work on what `consume()` gave: it is not done when the consumer closes
-    /// next.
+    /// An exception ended the work on what `consume()` gave: it is not done when the consumer
+    /// closes next.
     fn _work_failed(&self) -> PyResult<()> {
         self.engine()?.work_failed();
         Ok(())
     }
-    /// The first part of `close()`, for an event loop: calls `on_revoke`. `_end` and `_last` follow.
+    /// The first part of `close()`, for an event loop: calls `on_revoke`. `_end` and `_last`
+    /// follow.
     fn _begin_close(slf: &Bound<'_, Self>) -> PyResult<()> {
         if slf.get().may_close()? { slf.get().give_up(slf) } else { Ok(()) }
     }
@@ -464,9 +594,14 @@ impl Consumer {
     /// Lets the program do what it does when partitions go.
     fn give_up(&self, slf: &Bound<'_, Self>) -> PyResult<()> {
         let engine = self.engine()?;
-        let Some(callback) = lock(&self.callbacks).on_revoke.as_ref().map(|c| c.clone_ref(slf.py())) else { return Ok(()) };
+        let Some(callback) =
+            lock(&self.callbacks).on_revoke.as_ref().map(|c| c.clone_ref(slf.py()))
+        else {
+            return Ok(());
+        };
         engine.set_rebalance_events(false);
-        let held: Vec<_> = engine.assignment().iter().map(|t| t.at(wellhead::OFFSET_INVALID)).collect();
+        let held: Vec<_> =
+            engine.assignment().iter().map(|t| t.at(wellhead::OFFSET_INVALID)).collect();
         if held.is_empty() || engine.subscription().is_empty() {
             return Ok(());
         }

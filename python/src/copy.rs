@@ -9,13 +9,24 @@ use wellhead_base::{Error, Result};
 
 /// A statement's text; of another statement than COPY it is the statement's own.
 pub fn text(statement: &Statement) -> Result<String> {
-    let Statement::Copy { source, to, target, options, .. } = statement else { return Ok(statement.to_string()) };
-    let CopyTarget::File { filename } = target else { return Err(Error::invalid_arg("COPY writes to a file: COPY (SELECT ...) TO 'out.parquet'")) };
+    let Statement::Copy { source, to, target, options, .. } = statement else {
+        return Ok(statement.to_string());
+    };
+    let CopyTarget::File { filename } = target else {
+        return Err(Error::invalid_arg(
+            "COPY writes to a file: COPY (SELECT ...) TO 'out.parquet'",
+        ));
+    };
     if !to {
-        return Err(Error::invalid_arg(format!("a file comes into a topic by wellhead.load({filename:?})")));
+        return Err(Error::invalid_arg(format!(
+            "a file comes into a topic by wellhead.load({filename:?})"
+        )));
     }
     let quoted = |s: &str| Value::SingleQuotedString(s.to_owned()).to_string();
-    let mut format = Path::new(filename).extension().map(|e| e.to_string_lossy().to_ascii_lowercase()).unwrap_or_default();
+    let mut format = Path::new(filename)
+        .extension()
+        .map(|e| e.to_string_lossy().to_ascii_lowercase())
+        .unwrap_or_default();
     let mut given = Vec::new();
     for o in options {
         match o {
@@ -23,7 +34,11 @@ pub fn text(statement: &Statement) -> Result<String> {
             CopyOption::Delimiter(d) => given.push(("delimiter", d.to_string())),
             CopyOption::Header(h) => given.push(("has_header", h.to_string())),
             CopyOption::Null(n) => given.push(("null_value", n.clone())),
-            other => return Err(Error::invalid_arg(format!("COPY does not know {other}: FORMAT, HEADER, DELIMITER and NULL are there"))),
+            other => {
+                return Err(Error::invalid_arg(format!(
+                    "COPY does not know {other}: FORMAT, HEADER, DELIMITER and NULL are there"
+                )));
+            }
         }
     }
     let stored_as = match format.as_str() {
@@ -36,14 +51,23 @@ pub fn text(statement: &Statement) -> Result<String> {
             "CSV"
         }
         "json" | "jsonl" | "ndjson" => "JSON",
-        _ => return Err(Error::invalid_arg(format!("{filename} ends in no format that is written: csv, tsv, json or parquet; or add (FORMAT csv)"))),
+        _ => {
+            return Err(Error::invalid_arg(format!(
+                "{filename} ends in no format that is written: csv, tsv, json or parquet; or add \
+                 (FORMAT csv)"
+            )));
+        }
     };
     let source = match source {
         CopySource::Query(q) => format!("({q})"),
         CopySource::Table { table_name, columns } if columns.is_empty() => table_name.to_string(),
-        CopySource::Table { .. } => return Err(Error::invalid_arg("write COPY (SELECT columns FROM ...) TO 'file'")),
+        CopySource::Table { .. } => {
+            return Err(Error::invalid_arg("write COPY (SELECT columns FROM ...) TO 'file'"));
+        }
     };
-    let given: Vec<String> = given.iter().map(|(name, value)| format!("'format.{name}' {}", quoted(value))).collect();
-    let options = if given.is_empty() { String::new() } else { format!(" OPTIONS ({})", given.join(", ")) };
+    let given: Vec<String> =
+        given.iter().map(|(name, value)| format!("'format.{name}' {}", quoted(value))).collect();
+    let options =
+        if given.is_empty() { String::new() } else { format!(" OPTIONS ({})", given.join(", ")) };
     Ok(format!("COPY {source} TO {} STORED AS {stored_as}{options}", quoted(filename)))
 }

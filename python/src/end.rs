@@ -9,11 +9,17 @@ use std::time::{Duration, Instant};
 /// How long consumers may take to commit and to leave their groups.
 const LEAVE: Duration = Duration::from_secs(1);
 
-/// Ends these clients without a callback. What producers have queued, also those that are gone, gets
-/// `timeout` seconds. `failed`: an error ended the program, so that consumers commit nothing more.
-/// Returns how many records were not delivered.
+/// Ends these clients without a callback. What producers have queued, also those that are gone,
+/// gets `timeout` seconds. `failed`: an error ended the program, so that consumers commit nothing
+/// more. Returns how many records were not delivered.
 #[pyfunction]
-pub fn _end_clients(py: Python<'_>, producers: Vec<Py<Producer>>, consumers: Vec<Py<Consumer>>, timeout: f64, failed: bool) -> PyResult<usize> {
+pub fn _end_clients(
+    py: Python<'_>,
+    producers: Vec<Py<Producer>>,
+    consumers: Vec<Py<Consumer>>,
+    timeout: f64,
+    failed: bool,
+) -> PyResult<usize> {
     let producers: Vec<_> = producers.iter().filter_map(|p| p.get().take_to_end()).collect();
     let consumers: Vec<_> = consumers.iter().filter_map(|c| c.get().take_to_end()).collect();
     let until = Instant::now() + wait::seconds(Some(timeout));
@@ -34,7 +40,11 @@ pub fn _end_clients(py: Python<'_>, producers: Vec<Py<Producer>>, consumers: Vec
             for c in &consumers {
                 // Where no thread can be started it is closed here, one after the other.
                 let close = || drop(if failed { c.give_up(LEAVE) } else { c.close(LEAVE) });
-                if std::thread::Builder::new().stack_size(128 * 1024).spawn_scoped(s, close).is_err() {
+                if std::thread::Builder::new()
+                    .stack_size(128 * 1024)
+                    .spawn_scoped(s, close)
+                    .is_err()
+                {
                     close();
                 }
             }

@@ -1,5 +1,6 @@
-//! Errors on the Python side. Owns: the exception `KafkaException`, and how the engine's errors become the `KafkaError` that it
-//! carries. Does not own: that class, which is Python's (`wellhead/_errors.py` says why), nor the table of codes (`base`).
+//! Errors on the Python side. Owns: the exception `KafkaException`, and how the engine's errors
+//! become the `KafkaError` that it carries. Does not own: that class, which is Python's
+//! (`wellhead/_errors.py` says why), nor the table of codes (`base`).
 
 use crate::exit;
 use pyo3::exceptions::{PyBufferError, PyException, PyRuntimeError};
@@ -9,7 +10,12 @@ use pyo3::{create_exception, import_exception};
 use wellhead_base::{Code, Error};
 
 import_exception!(wellhead._errors, KafkaError);
-create_exception!(wellhead, KafkaException, PyException, "Raised when an operation fails; `args[0]` is the KafkaError that tells why.");
+create_exception!(
+    wellhead,
+    KafkaException,
+    PyException,
+    "Raised when an operation fails; `args[0]` is the KafkaError that tells why."
+);
 
 /// The exception that carries `e`.
 pub fn raise(e: &Error) -> PyErr {
@@ -19,7 +25,8 @@ pub fn raise(e: &Error) -> PyErr {
 /// As `raise`, with the operation before the text: `Failed to ...: Local: Timed out`.
 pub fn raise_with(e: &Error, doing: &str) -> PyErr {
     Python::attach(|py| {
-        let text = if doing.is_empty() { reason(e) } else { Some(format!("{doing}: {}", e.message())) };
+        let text =
+            if doing.is_empty() { reason(e) } else { Some(format!("{doing}: {}", e.message())) };
         match make(py, e.code, text, e.fatal, e.retriable()) {
             Ok(error) => KafkaException::new_err((error,)),
             Err(err) => err,
@@ -42,7 +49,8 @@ pub fn closed(what: &str) -> PyErr {
     PyRuntimeError::new_err(what.to_owned())
 }
 
-/// What confluent-kafka says when a client that is closed, or was never made, is asked for metadata.
+/// What confluent-kafka says when a client that is closed, or was never made, is asked for
+/// metadata.
 pub const HANDLE_CLOSED: &str = "Handle has been closed";
 
 /// The text of an error that says more than its code.
@@ -50,17 +58,27 @@ fn reason(e: &Error) -> Option<String> {
     (e.message() != e.code.description()).then(|| e.message().to_owned())
 }
 
-fn make(py: Python<'_>, code: Code, text: Option<String>, fatal: bool, retriable: bool) -> PyResult<Py<KafkaError>> {
+fn make(
+    py: Python<'_>,
+    code: Code,
+    text: Option<String>,
+    fatal: bool,
+    retriable: bool,
+) -> PyResult<Py<KafkaError>> {
     // Programs look for the one code of all that ends a client; what it was stands in the text.
     let (code, text) = if fatal && code != Code::FATAL {
-        (Code::FATAL, Some(format!("{}: {}", code.name(), text.as_deref().unwrap_or(code.description()))))
+        (
+            Code::FATAL,
+            Some(format!("{}: {}", code.name(), text.as_deref().unwrap_or(code.description()))),
+        )
     } else {
         (code, text)
     };
     // A topic that is not there stays so until somebody makes it: who calls until it is no such
     // error would call for ever.
     let retriable = retriable && code != Code::UNKNOWN_TOPIC_OR_PART;
-    let made = py.get_type::<KafkaError>().call1((i32::from(code.get()), text, fatal, retriable))?;
+    let made =
+        py.get_type::<KafkaError>().call1((i32::from(code.get()), text, fatal, retriable))?;
     Ok(made.cast_into::<KafkaError>()?.unbind())
 }
 
@@ -76,7 +94,11 @@ pub fn object_of(py: Python<'_>, code: Code, text: Option<String>) -> PyResult<P
 
 /// What an error object says: a KafkaError, or what a program put in its place.
 pub fn text(e: &Bound<'_, PyAny>) -> PyResult<String> {
-    if e.is_instance_of::<KafkaError>() { e.call_method0("str")?.extract() } else { Ok(e.str()?.to_string()) }
+    if e.is_instance_of::<KafkaError>() {
+        e.call_method0("str")?.extract()
+    } else {
+        Ok(e.str()?.to_string())
+    }
 }
 
 pub fn register(m: &Bound<'_, PyModule>) -> PyResult<()> {

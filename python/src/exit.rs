@@ -22,8 +22,9 @@ pub fn _leaving() {
     let _ = LEAVING.set(std::thread::current().id());
 }
 
-/// Does not come back when the program is over: a daemon thread that still polls is not told that its client was closed, since nobody closed
-/// it. Python itself stops such threads in the same way, a moment later.
+/// Does not come back when the program is over: a daemon thread that still polls is not told that
+/// its client was closed, since nobody closed it. Python itself stops such threads in the same way,
+/// a moment later.
 pub fn rest_if_over() {
     if LEAVING.get().is_some_and(|thread| *thread != std::thread::current().id()) {
         Python::attach(|py| {

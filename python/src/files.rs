@@ -1,6 +1,7 @@
 //! Files as tables that another engine reads: `FROM 'orders.csv'`.
 //!
-//! Owns: that the files of a name are one stream, read anew each time. What a file is like is found out by `wellhead-files`.
+//! Owns: that the files of a name are one stream, read anew each time. What a file is like is found
+//! out by `wellhead-files`.
 
 use crate::errors;
 use crate::frame::Frame;
@@ -26,7 +27,8 @@ pub struct Files {
     columns: Vec<usize>,
     schema: SchemaRef,
     told: Py<Told>,
-    /// Of the last reading, also of some of the columns: bytes of the files that are read, and the one that is being read.
+    /// Of the last reading, also of some of the columns: bytes of the files that are read, and the
+    /// one that is being read.
     read: Arc<Mutex<(u64, Progress)>>,
 }
 
@@ -35,7 +37,12 @@ impl Files {
     /// `options` correct what is found out, by their names in SQL.
     #[new]
     #[pyo3(signature = (name, told, options = Vec::new()))]
-    fn new(py: Python<'_>, name: &str, told: Py<Told>, options: Vec<(String, String)>) -> PyResult<Self> {
+    fn new(
+        py: Python<'_>,
+        name: &str,
+        told: Py<Told>,
+        options: Vec<(String, String)>,
+    ) -> PyResult<Self> {
         py.detach(|| {
             let mut given = Options::default();
             for (name, value) in &options {
@@ -49,7 +56,8 @@ impl Files {
     /// The same files with these columns alone.
     fn select(&self, py: Python<'_>, columns: Vec<String>) -> PyResult<Self> {
         let names = || self.table.fields().iter().map(|f| f.name.as_str());
-        let places = columns.iter().map(|c| wellhead_files::column(names(), c)).collect::<Result<_>>();
+        let places =
+            columns.iter().map(|c| wellhead_files::column(names(), c)).collect::<Result<_>>();
         let places = places.map_err(|e| PyValueError::new_err(e.message().to_owned()))?;
         Ok(Self::of(self.table.clone(), Some(places), self.told.clone_ref(py), self.read.clone()))
     }
@@ -62,21 +70,30 @@ impl Files {
         let (before, now) = &*lock(&self.read);
         (before + now.read(), self.table.bytes())
     }
-    /// What could also mean something else: the file, what, as what, and the option that corrects it.
+    /// What could also mean something else: the file, what, as what, and the option that corrects
+    /// it.
     fn open(&self) -> Vec<(String, String, String, String)> {
         let all = self.table.understood().iter().filter(|(_, f)| !f.sure);
-        all.map(|(path, f)| (path.display().to_string(), f.what.clone(), f.found.clone(), f.option.to_owned())).collect()
+        all.map(|(path, f)| {
+            (path.display().to_string(), f.what.clone(), f.found.clone(), f.option.to_owned())
+        })
+        .collect()
     }
     /// The columns' names.
     fn names(&self) -> Vec<String> {
         self.schema.fields().iter().map(|f| f.name().clone()).collect()
     }
     fn __arrow_c_schema__<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyCapsule>> {
-        let schema = FFI_ArrowSchema::try_from(&*self.schema).map_err(|e| errors::raise_code(Code::FAIL, &e.to_string()))?;
+        let schema = FFI_ArrowSchema::try_from(&*self.schema)
+            .map_err(|e| errors::raise_code(Code::FAIL, &e.to_string()))?;
         PyCapsule::new_with_value(py, schema, c"arrow_schema")
     }
     #[pyo3(signature = (requested_schema = None))]
-    fn __arrow_c_stream__<'py>(&self, py: Python<'py>, requested_schema: Option<Py<PyAny>>) -> PyResult<Bound<'py, PyCapsule>> {
+    fn __arrow_c_stream__<'py>(
+        &self,
+        py: Python<'py>,
+        requested_schema: Option<Py<PyAny>>,
+    ) -> PyResult<Bound<'py, PyCapsule>> {
         let _ = requested_schema; // a wish that may be left unheard
         let rows = Rows {
             table: self.table.clone(),
@@ -89,12 +106,21 @@ impl Files {
             read: self.read.clone(),
         };
         *lock(&self.read) = Default::default();
-        PyCapsule::new_with_value(py, FFI_ArrowArrayStream::new(Box::new(rows)), c"arrow_array_stream")
+        PyCapsule::new_with_value(
+            py,
+            FFI_ArrowArrayStream::new(Box::new(rows)),
+            c"arrow_array_stream",
+        )
     }
 }
 
 impl Files {
-    fn of(table: Arc<Together>, columns: Option<Vec<usize>>, told: Py<Told>, read: Arc<Mutex<(u64, Progress)>>) -> Files {
+    fn of(
+        table: Arc<Together>,
+        columns: Option<Vec<usize>>,
+        told: Py<Told>,
+        read: Arc<Mutex<(u64, Progress)>>,
+    ) -> Files {
         let columns = columns.unwrap_or_else(|| (0..table.fields().len()).collect());
         let schema = Frame::new(&RecordBatch::new_empty(table.schema(&columns))).batch().schema();
         Files { table, columns, schema, told, read }
@@ -137,7 +163,11 @@ impl Rows {
         let Some(Part { reader, .. }) = self.now.take() else { return };
         let bad = reader.unreadable();
         if let Some(first) = bad.first.first() {
-            let first = || Example { line: Some(first.line), reason: first.why.clone(), ..Example::default() };
+            let first = || Example {
+                line: Some(first.line),
+                reason: first.why.clone(),
+                ..Example::default()
+            };
             self.left_out.add(Fate::Unreadable, reader.name(), bad.count, first);
         }
     }
@@ -153,7 +183,9 @@ impl Iterator for Rows {
 
     fn next(&mut self) -> Option<Self::Item> {
         let schema = self.schema.clone();
-        let one = |b: RecordBatch| RecordBatch::try_new(schema, Frame::new(&b).batch().columns().to_vec());
+        let one = |b: RecordBatch| {
+            RecordBatch::try_new(schema, Frame::new(&b).batch().columns().to_vec())
+        };
         match self.more() {
             Ok(batch) => batch.map(one),
             Err(e) => Some(Err(ArrowError::ExternalError(e.message().into()))),

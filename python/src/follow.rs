@@ -30,13 +30,23 @@ pub struct Following {
 #[pymethods]
 impl Following {
     #[new]
-    fn new(py: Python<'_>, plan: &str, node: usize, client: Vec<(String, String)>, timeout: f64) -> PyResult<Self> {
+    fn new(
+        py: Python<'_>,
+        plan: &str,
+        node: usize,
+        client: Vec<(String, String)>,
+        timeout: f64,
+    ) -> PyResult<Self> {
         let opened = py.detach(|| {
             let plan = Plan::from_json(plan)?;
             Query::open(&plan, node, &client, Until::Dropped, wait::seconds(Some(timeout)))
         });
         let query = opened.map_err(|e| errors::raise(&e))?;
-        let key = if query.is_table() { query.schema().key_fields().iter().map(|f| f.name.clone()).collect() } else { Vec::new() };
+        let key = if query.is_table() {
+            query.schema().key_fields().iter().map(|f| f.name.clone()).collect()
+        } else {
+            Vec::new()
+        };
         Ok(Self { query: Kept::new(Mutex::new(Some(query))), key })
     }
     /// The columns by which a row replaces another one.
@@ -46,20 +56,30 @@ impl Following {
     /// The next rows, in pieces; none where nothing came for so many seconds.
     fn next(&self, py: Python<'_>, wait: f64) -> PyResult<Vec<Frame>> {
         if !self.query.here() {
-            return Err(errors::raise_code(Code::STATE, "the query was begun before a fork, in the parent process"));
+            return Err(errors::raise_code(
+                Code::STATE,
+                "the query was begun before a fork, in the parent process",
+            ));
         }
         let wait = wait::seconds(Some(wait));
         let batches = py.detach(|| -> Result<Vec<RecordBatch>> {
             let mut held = lock(self.query.get());
-            let Some(query) = held.as_mut() else { return Err(Error::new(Code::STATE, "the query is closed")) };
+            let Some(query) = held.as_mut() else {
+                return Err(Error::new(Code::STATE, "the query is closed"));
+            };
             let chunks = query.next(wait)?.unwrap_or_default();
-            chunks.iter().filter(|c| !c.is_empty()).map(|c| if self.key.is_empty() { c.to_record_batch() } else { changes(c) }).collect()
+            chunks
+                .iter()
+                .filter(|c| !c.is_empty())
+                .map(|c| if self.key.is_empty() { c.to_record_batch() } else { changes(c) })
+                .collect()
         });
         Ok(batches.map_err(|e| errors::raise(&e))?.iter().map(Frame::new).collect())
     }
     /// What was left out so far, as JSON.
     fn told(&self, py: Python<'_>) -> PyResult<String> {
-        let told = py.detach(|| lock(self.query.get()).as_ref().map(Query::told)).unwrap_or_default();
+        let told =
+            py.detach(|| lock(self.query.get()).as_ref().map(Query::told)).unwrap_or_default();
         serde_json::to_string(&told).map_err(|e| PyValueError::new_err(e.to_string()))
     }
     fn close(&self, py: Python<'_>) {
@@ -74,9 +94,12 @@ fn changes(c: &Chunk) -> Result<RecordBatch> {
     let batch = c.to_record_batch()?;
     let kept: Vec<usize> = (0..c.len()).filter(|i| c.op(*i) != Op::Before).collect();
     let wrong = |e: arrow_schema::ArrowError| Error::new(Code::FAIL, e.to_string());
-    let places = UInt32Array::from_iter_values(kept.iter().map(|i| u32::try_from(*i).expect("a chunk has fewer rows")));
+    let places = UInt32Array::from_iter_values(
+        kept.iter().map(|i| u32::try_from(*i).expect("a chunk has fewer rows")),
+    );
     let batch = arrow_select::take::take_record_batch(&batch, &places).map_err(wrong)?;
-    let gone: ArrayRef = Arc::new(kept.iter().map(|i| Some(c.op(*i) == Op::Delete)).collect::<BooleanArray>());
+    let gone: ArrayRef =
+        Arc::new(kept.iter().map(|i| Some(c.op(*i) == Op::Delete)).collect::<BooleanArray>());
     let mut fields: Vec<Arc<Field>> = batch.schema().fields().iter().cloned().collect();
     fields.push(Arc::new(Field::new("_deleted", DataType::Boolean, false)));
     let columns = batch.columns().iter().cloned().chain([gone]).collect();

@@ -1,15 +1,22 @@
-//! Columns at the border of the streams engine: a batch as Python sees it, and what a Python function gave as a batch.
+//! Columns at the border of the streams engine: a batch as Python sees it, and what a Python
+//! function gave as a batch.
 //!
-//! Owns: Arrow capsules out (pyo3's) and in (arrow-pyarrow's), columns to lists and lists to columns. Does not own: what Python's own
-//! types mean to a column (datetimes, objects for JSON), which is `wellhead/streams/_frame.py`. Timestamps are whole milliseconds here.
+//! Owns: Arrow capsules out (pyo3's) and in (arrow-pyarrow's), columns to lists and lists to
+//! columns. Does not own: what Python's own types mean to a column (datetimes, objects for JSON),
+//! which is `wellhead/streams/_frame.py`. Timestamps are whole milliseconds here.
 
 use crate::errors;
-use arrow_array::builder::{BinaryBuilder, BooleanBuilder, Decimal128Builder, Float64Builder, Int64Builder, StringBuilder};
+use arrow_array::builder::{
+    BinaryBuilder, BooleanBuilder, Decimal128Builder, Float64Builder, Int64Builder, StringBuilder,
+};
 use arrow_array::cast::AsArray;
 use arrow_array::ffi::{FFI_ArrowArray, FFI_ArrowSchema};
 use arrow_array::ffi_stream::{FFI_ArrowArrayStream, RecordBatchStreamReader};
 use arrow_array::types::{Decimal128Type, Float64Type, Int64Type, TimestampMillisecondType};
-use arrow_array::{Array, ArrayRef, Int64Array, ListArray, RecordBatch, RecordBatchIterator, RecordBatchOptions, StructArray, UInt32Array};
+use arrow_array::{
+    Array, ArrayRef, Int64Array, ListArray, RecordBatch, RecordBatchIterator, RecordBatchOptions,
+    StructArray, UInt32Array,
+};
 use arrow_buffer::{NullBuffer, OffsetBuffer};
 use arrow_pyarrow::FromPyArrow;
 use arrow_schema::{ArrowError, DataType, Field, Schema, TimeUnit};
@@ -43,15 +50,20 @@ impl Frame {
         for (f, c) in schema.fields().iter().zip(batch.columns()) {
             if *f.data_type() == DataType::Timestamp(TimeUnit::Millisecond, None) {
                 fields.push(Field::new(f.name(), utc(), f.is_nullable()));
-                columns.push(Arc::new(c.as_primitive::<TimestampMillisecondType>().clone().with_timezone("UTC")));
+                columns.push(Arc::new(
+                    c.as_primitive::<TimestampMillisecondType>().clone().with_timezone("UTC"),
+                ));
             } else {
                 fields.push(Field::clone(f));
                 columns.push(c.clone());
             }
         }
         let options = RecordBatchOptions::new().with_row_count(Some(batch.num_rows()));
-        let batch = RecordBatch::try_new_with_options(Arc::new(Schema::new(fields)), columns, &options)
-            .expect("the same columns, of the same lengths and of the types that their fields say");
+        let batch =
+            RecordBatch::try_new_with_options(Arc::new(Schema::new(fields)), columns, &options)
+                .expect(
+                    "the same columns, of the same lengths and of the types that their fields say",
+                );
         Frame { batch }
     }
     pub fn batch(&self) -> &RecordBatch {
@@ -70,12 +82,23 @@ impl Frame {
     }
     /// The columns' types, as the engine writes them.
     fn types(&self) -> Vec<String> {
-        let text = |t: &DataType| Type::of_arrow(t).map_or_else(|| t.to_string(), |t| t.to_string());
+        let text =
+            |t: &DataType| Type::of_arrow(t).map_or_else(|| t.to_string(), |t| t.to_string());
         self.batch.schema().fields().iter().map(|f| text(f.data_type())).collect()
     }
     /// `count` values of a column from row `start` on.
-    fn values<'py>(&self, py: Python<'py>, column: usize, start: usize, count: usize) -> PyResult<Bound<'py, PyList>> {
-        let c = self.batch.columns().get(column).ok_or_else(|| PyIndexError::new_err("there is no such column"))?;
+    fn values<'py>(
+        &self,
+        py: Python<'py>,
+        column: usize,
+        start: usize,
+        count: usize,
+    ) -> PyResult<Bound<'py, PyList>> {
+        let c = self
+            .batch
+            .columns()
+            .get(column)
+            .ok_or_else(|| PyIndexError::new_err("there is no such column"))?;
         let start = start.min(c.len());
         to_list(py, &c.slice(start, count.min(c.len() - start)))
     }
@@ -88,11 +111,17 @@ impl Frame {
     fn find(&self, py: Python<'_>, columns: Vec<(String, Bound<'_, PyAny>)>) -> PyResult<Frame> {
         let mut wanted = Vec::new();
         for (name, value) in columns {
-            let c = self.batch.column_by_name(&name).ok_or_else(|| PyValueError::new_err(format!("there is no column {name:?}")))?;
-            let ty = Type::of_arrow(c.data_type()).ok_or_else(|| PyTypeError::new_err(format!("{name:?} cannot be looked up")))?;
+            let c = self
+                .batch
+                .column_by_name(&name)
+                .ok_or_else(|| PyValueError::new_err(format!("there is no column {name:?}")))?;
+            let ty = Type::of_arrow(c.data_type())
+                .ok_or_else(|| PyTypeError::new_err(format!("{name:?} cannot be looked up")))?;
             let one = from_values(&ty, &[(!value.is_none()).then_some(value)], &name)?;
             let one: ArrayRef = if *c.data_type() == utc() {
-                Arc::new(one.as_primitive::<TimestampMillisecondType>().clone().with_timezone("UTC"))
+                Arc::new(
+                    one.as_primitive::<TimestampMillisecondType>().clone().with_timezone("UTC"),
+                )
             } else {
                 arrow_cast::cast(&one, c.data_type()).map_err(|e| failed(&e))?
             };
@@ -101,17 +130,27 @@ impl Frame {
         let rows = self.batch.num_rows();
         let batch = &self.batch;
         py.detach(|| {
-            let hits = (0..rows).filter(|i| wanted.iter().all(|(c, one)| *c.slice(*i, 1) == **one)).map(|i| i as u32);
+            let hits = (0..rows)
+                .filter(|i| wanted.iter().all(|(c, one)| *c.slice(*i, 1) == **one))
+                .map(|i| i as u32);
             arrow_select::take::take_record_batch(batch, &UInt32Array::from_iter_values(hits))
         })
         .map(|batch| Frame { batch })
         .map_err(|e| failed(&e))
     }
     #[pyo3(signature = (requested_schema = None))]
-    fn __arrow_c_stream__<'py>(&self, py: Python<'py>, requested_schema: Option<Py<PyAny>>) -> PyResult<Bound<'py, PyCapsule>> {
+    fn __arrow_c_stream__<'py>(
+        &self,
+        py: Python<'py>,
+        requested_schema: Option<Py<PyAny>>,
+    ) -> PyResult<Bound<'py, PyCapsule>> {
         let _ = requested_schema; // a wish that may be left unheard
         let reader = RecordBatchIterator::new([Ok(self.batch.clone())], self.batch.schema());
-        PyCapsule::new_with_value(py, FFI_ArrowArrayStream::new(Box::new(reader)), c"arrow_array_stream")
+        PyCapsule::new_with_value(
+            py,
+            FFI_ArrowArrayStream::new(Box::new(reader)),
+            c"arrow_array_stream",
+        )
     }
     #[pyo3(signature = (requested_schema = None))]
     fn __arrow_c_array__<'py>(
@@ -127,10 +166,15 @@ impl Frame {
         let schema = FFI_ArrowSchema::try_from(&*self.batch.schema()).map_err(|e| failed(&e))?;
         PyCapsule::new_with_value(py, schema, c"arrow_schema")
     }
-    /// A batch of what a function gave: another frame, a dict of columns, or what has an Arrow capsule. `types` says of which types a
-    /// dict's columns are; those that it does not name are left out.
+    /// A batch of what a function gave: another frame, a dict of columns, or what has an Arrow
+    /// capsule. `types` says of which types a dict's columns are; those that it does not name are
+    /// left out.
     #[staticmethod]
-    fn of(py: Python<'_>, given: &Bound<'_, PyAny>, types: Vec<(String, String)>) -> PyResult<Frame> {
+    fn of(
+        py: Python<'_>,
+        given: &Bound<'_, PyAny>,
+        types: Vec<(String, String)>,
+    ) -> PyResult<Frame> {
         if let Ok(f) = given.cast::<Frame>() {
             return Ok(Frame { batch: f.get().batch.clone() });
         }
@@ -141,7 +185,9 @@ impl Frame {
             let reader = RecordBatchStreamReader::from_pyarrow_bound(given)?;
             let schema = arrow_array::RecordBatchReader::schema(&reader);
             // What makes the batches may be Python, which takes the GIL by itself.
-            let batches = py.detach(|| reader.collect::<Result<Vec<_>, _>>()).map_err(|e| PyValueError::new_err(e.to_string()))?;
+            let batches = py
+                .detach(|| reader.collect::<Result<Vec<_>, _>>())
+                .map_err(|e| PyValueError::new_err(e.to_string()))?;
             let batch = if batches.len() == 1 {
                 batches.into_iter().next().expect("one")
             } else {
@@ -166,11 +212,15 @@ fn of_dict(d: &Bound<'_, PyDict>, types: &[(String, String)]) -> PyResult<Record
         let Some(given) = d.get_item(name)? else { continue };
         let ty = Type::parse(text).map_err(|e| PyValueError::new_err(e.message().to_owned()))?;
         if given.is_instance_of::<PyString>() || given.is_instance_of::<PyBytes>() {
-            return Err(PyTypeError::new_err(format!("the column {name:?} must be a list of values, not one text")));
+            return Err(PyTypeError::new_err(format!(
+                "the column {name:?} must be a list of values, not one text"
+            )));
         }
         let values = given
             .try_iter()
-            .map_err(|_| PyTypeError::new_err(format!("the column {name:?} must be a list of values")))?
+            .map_err(|_| {
+                PyTypeError::new_err(format!("the column {name:?} must be a list of values"))
+            })?
             .map(|v| v.map(|v| (!v.is_none()).then_some(v)))
             .collect::<PyResult<Vec<_>>>()?;
         let c = from_values(&ty, &values, name)?;
@@ -186,8 +236,10 @@ fn of_dict(d: &Bound<'_, PyDict>, types: &[(String, String)]) -> PyResult<Record
         fields.push(Field::new(name, ty.arrow(), true));
         columns.push(c);
     }
-    let options = RecordBatchOptions::new().with_row_count(Some(columns.first().map_or(0, |c| c.len())));
-    RecordBatch::try_new_with_options(Arc::new(Schema::new(fields)), columns, &options).map_err(|e| failed(&e))
+    let options =
+        RecordBatchOptions::new().with_row_count(Some(columns.first().map_or(0, |c| c.len())));
+    RecordBatch::try_new_with_options(Arc::new(Schema::new(fields)), columns, &options)
+        .map_err(|e| failed(&e))
 }
 
 /// A column of Python's values; None is null.
@@ -201,7 +253,10 @@ fn from_values(ty: &Type, values: &[Option<Bound<'_, PyAny>>], name: &str) -> Py
                     None => b.append_null(),
                     Some(v) => b.append_value(v.extract::<$t>().map_err(|e| {
                         if PyErr::from(e).is_instance_of::<PyOverflowError>(v.py()) {
-                            PyValueError::new_err(format!("the column {name:?} is of type {ty}, and its value {row} needs more than 64 bits"))
+                            PyValueError::new_err(format!(
+                                "the column {name:?} is of type {ty}, and its value {row} needs \
+                                 more than 64 bits"
+                            ))
                         } else {
                             wrong(v, row)
                         }
@@ -219,7 +274,9 @@ fn from_values(ty: &Type, values: &[Option<Bound<'_, PyAny>>], name: &str) -> Py
                     None => b.append_null(),
                     // numpy's bool is no bool of Python, but says what it is.
                     Some(v) => b.append_value(
-                        v.extract::<bool>().or_else(|_| v.call_method0("__bool__").and_then(|b| b.extract())).map_err(|_| wrong(v, row))?,
+                        v.extract::<bool>()
+                            .or_else(|_| v.call_method0("__bool__").and_then(|b| b.extract()))
+                            .map_err(|_| wrong(v, row))?,
                     ),
                 }
             }
@@ -237,13 +294,22 @@ fn from_values(ty: &Type, values: &[Option<Bound<'_, PyAny>>], name: &str) -> Py
                 // Decimals, ints and floats say all their digits as text.
                 let text = v.str()?.to_string();
                 let exact = Decimal::parse(&text).and_then(|d| d.at(*precision, *scale));
-                let why = || PyValueError::new_err(format!("the column {name:?} is of type {ty}, and its value {row} is {text}: round it before"));
+                let why = || {
+                    PyValueError::new_err(format!(
+                        "the column {name:?} is of type {ty}, and its value {row} is {text}: round \
+                         it before"
+                    ))
+                };
                 b.append_value(exact.ok_or_else(why)?);
             }
             Arc::new(b.finish())
         }
-        Type::String | Type::Json => filled!(StringBuilder::with_capacity(values.len(), 0), pyo3::pybacked::PyBackedStr),
-        Type::Bytes => filled!(BinaryBuilder::with_capacity(values.len(), 0), pyo3::pybacked::PyBackedBytes),
+        Type::String | Type::Json => {
+            filled!(StringBuilder::with_capacity(values.len(), 0), pyo3::pybacked::PyBackedStr)
+        }
+        Type::Bytes => {
+            filled!(BinaryBuilder::with_capacity(values.len(), 0), pyo3::pybacked::PyBackedBytes)
+        }
         Type::Timestamp => {
             let ints: Arc<Int64Array> = filled!(Int64Builder::with_capacity(values.len()), i64);
             Arc::new(ints.reinterpret_cast::<TimestampMillisecondType>())
@@ -253,7 +319,12 @@ fn from_values(ty: &Type, values: &[Option<Bound<'_, PyAny>>], name: &str) -> Py
 }
 
 /// A column of type `ty`, whose values are lists of `of`.
-fn from_lists(ty: &Type, of: &Type, values: &[Option<Bound<'_, PyAny>>], name: &str) -> PyResult<ArrayRef> {
+fn from_lists(
+    ty: &Type,
+    of: &Type,
+    values: &[Option<Bound<'_, PyAny>>],
+    name: &str,
+) -> PyResult<ArrayRef> {
     let mut ends = vec![0_i32];
     let mut items = Vec::new();
     for (row, v) in values.iter().enumerate() {
@@ -266,17 +337,27 @@ fn from_lists(ty: &Type, of: &Type, values: &[Option<Bound<'_, PyAny>>], name: &
                 items.push((!item.is_none()).then_some(item));
             }
         }
-        ends.push(i32::try_from(items.len()).map_err(|_| PyValueError::new_err("the lists of a column have too many items"))?);
+        ends.push(
+            i32::try_from(items.len())
+                .map_err(|_| PyValueError::new_err("the lists of a column have too many items"))?,
+        );
     }
     let nulls: NullBuffer = values.iter().map(Option::is_some).collect::<Vec<bool>>().into();
     let item = Arc::new(Field::new("item", of.arrow(), true));
-    let list = ListArray::try_new(item, OffsetBuffer::new(ends.into()), from_values(of, &items, name)?, Some(nulls));
+    let list = ListArray::try_new(
+        item,
+        OffsetBuffer::new(ends.into()),
+        from_values(of, &items, name)?,
+        Some(nulls),
+    );
     Ok(Arc::new(list.map_err(|e| failed(&e))?))
 }
 
 fn wrong_type(ty: &Type, name: &str, v: &Bound<'_, PyAny>, row: usize) -> PyErr {
     let of = v.get_type().qualname().map_or_else(|_| "?".to_owned(), |n| n.to_string());
-    PyTypeError::new_err(format!("the column {name:?} is of type {ty}, and its value {row} is of type {of}"))
+    PyTypeError::new_err(format!(
+        "the column {name:?} is of type {ty}, and its value {row} is of type {of}"
+    ))
 }
 
 /// A column's values; null is None, a timestamp its milliseconds.
@@ -291,30 +372,54 @@ fn to_list<'py>(py: Python<'py>, c: &ArrayRef) -> PyResult<Bound<'py, PyList>> {
     match c.data_type() {
         DataType::Boolean => listed!(c.as_boolean(), |a: &arrow_array::BooleanArray, i| a.value(i)),
         DataType::Int64 => listed!(c.as_primitive::<Int64Type>(), |a: &Int64Array, i| a.value(i)),
-        DataType::Float64 => listed!(c.as_primitive::<Float64Type>(), |a: &arrow_array::Float64Array, i| a.value(i)),
+        DataType::Float64 => {
+            listed!(c.as_primitive::<Float64Type>(), |a: &arrow_array::Float64Array, i| a.value(i))
+        }
         DataType::Timestamp(TimeUnit::Millisecond, _) => {
-            listed!(c.as_primitive::<TimestampMillisecondType>(), |a: &arrow_array::TimestampMillisecondArray, i| a.value(i))
+            listed!(
+                c.as_primitive::<TimestampMillisecondType>(),
+                |a: &arrow_array::TimestampMillisecondArray, i| a.value(i)
+            )
         }
         DataType::Decimal128(_, scale) if *scale >= 0 => {
             let decimal = py.import("decimal")?.getattr("Decimal")?;
             let a = c.as_primitive::<Decimal128Type>();
-            let one = |i| match Decimal::new(a.value(i), scale.unsigned_abs()).filter(|_| a.is_valid(i)) {
+            let one = |i| match Decimal::new(a.value(i), scale.unsigned_abs())
+                .filter(|_| a.is_valid(i))
+            {
                 Some(d) => decimal.call1((d.to_string(),)).map(Some),
                 None => Ok(None),
             };
             PyList::new(py, rows.map(one).collect::<PyResult<Vec<_>>>()?)
         }
-        DataType::Utf8 => listed!(c.as_string::<i32>(), |a: &arrow_array::StringArray, i| PyString::new(py, a.value(i))),
-        DataType::Binary => listed!(c.as_binary::<i32>(), |a: &arrow_array::BinaryArray, i| PyBytes::new(py, a.value(i))),
+        DataType::Utf8 => {
+            listed!(c.as_string::<i32>(), |a: &arrow_array::StringArray, i| PyString::new(
+                py,
+                a.value(i)
+            ))
+        }
+        DataType::Binary => {
+            listed!(c.as_binary::<i32>(), |a: &arrow_array::BinaryArray, i| PyBytes::new(
+                py,
+                a.value(i)
+            ))
+        }
         DataType::List(_) => {
             let a = c.as_list::<i32>();
-            let lists = rows.map(|i| a.is_valid(i).then(|| to_list(py, &a.value(i))).transpose()).collect::<PyResult<Vec<_>>>()?;
+            let lists = rows
+                .map(|i| a.is_valid(i).then(|| to_list(py, &a.value(i))).transpose())
+                .collect::<PyResult<Vec<_>>>()?;
             PyList::new(py, lists)
         }
-        // What a function gave may be narrower or a view: it is read as what the engine would make of it.
+        // What a function gave may be narrower or a view: it is read as what the engine would make
+        // of it.
         other => match Type::of_arrow(other) {
-            Some(t) if t.arrow() != *other => to_list(py, &arrow_cast::cast(c, &t.arrow()).map_err(|e| failed(&e))?),
-            _ => Err(PyTypeError::new_err(format!("a column of type {other} has no values in Python; read it as Arrow"))),
+            Some(t) if t.arrow() != *other => {
+                to_list(py, &arrow_cast::cast(c, &t.arrow()).map_err(|e| failed(&e))?)
+            }
+            _ => Err(PyTypeError::new_err(format!(
+                "a column of type {other} has no values in Python; read it as Arrow"
+            ))),
         },
     }
 }

@@ -1,8 +1,10 @@
-//! The Python module `wellhead._wellhead`. Owns the border: Python objects to the engine's types and back, waits with the GIL
-//! released, callbacks on the caller's thread. Does not own: configuration dicts, the classes of the admin API and everything
-//! asynchronous, which are Python (`python/wellhead`), nor anything that decides about records, groups or connections.
+//! The Python module `wellhead._wellhead`. Owns the border: Python objects to the engine's types
+//! and back, waits with the GIL released, callbacks on the caller's thread. Does not own:
+//! configuration dicts, the classes of the admin API and everything asynchronous, which are Python
+//! (`python/wellhead`), nor anything that decides about records, groups or connections.
 
-// Methods of Python classes take self whether they look at it or not, and what is a tuple in Python is a tuple type here.
+// Methods of Python classes take self whether they look at it or not, and what is a tuple in Python
+// is a tuple type here.
 #![allow(clippy::unused_self, clippy::type_complexity)]
 
 mod admin;
@@ -71,7 +73,10 @@ mod _wellhead {
     #[pymodule_export]
     use super::sql::{_compute, _panes, _sql_names, _sql_ready};
     #[pymodule_export]
-    use super::streams::{_parse_expr, _plan_check, _plan_describe, _plan_diff, _plan_sql, _registered, App, TestDriver};
+    use super::streams::{
+        _parse_expr, _plan_check, _plan_describe, _plan_diff, _plan_sql, _registered, App,
+        TestDriver,
+    };
     #[pymodule_export]
     use super::table::Table;
     #[pymodule_export]

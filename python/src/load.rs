@@ -1,5 +1,6 @@
-//! `wellhead.load`: files, tables and whatever can be read into a topic. The work is the command's (`wellhead_cli::load`); here Python's
-//! objects become its inputs, and what it found becomes Python's.
+//! `wellhead.load`: files, tables and whatever can be read into a topic. The work is the command's
+//! (`wellhead_cli::load`); here Python's objects become its inputs, and what it found becomes
+//! Python's.
 
 use crate::errors;
 use crate::wait;
@@ -21,7 +22,8 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 /// Bytes that are asked of a file of Python's at a time.
 const READ_BYTES: usize = 1 << 20;
 
-/// Reads an object of Python that has `read`. It is called on the thread that loads, which is the caller's.
+/// Reads an object of Python that has `read`. It is called on the thread that loads, which is the
+/// caller's.
 struct Readable {
     from: Py<PyAny>,
     rest: Vec<u8>,
@@ -30,7 +32,8 @@ struct Readable {
 impl io::Read for Readable {
     fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
         if self.at == self.rest.len() {
-            (self.rest, self.at) = (Python::attach(|py| piece(self.from.bind(py))).map_err(io::Error::other)?, 0);
+            (self.rest, self.at) =
+                (Python::attach(|py| piece(self.from.bind(py))).map_err(io::Error::other)?, 0);
         }
         let n = out.len().min(self.rest.len() - self.at);
         out[..n].copy_from_slice(&self.rest[self.at..self.at + n]);
@@ -51,7 +54,11 @@ fn piece(from: &Bound<'_, PyAny>) -> PyResult<Vec<u8>> {
 
 /// Files that are wrong are wrong values; what the cluster says keeps its code.
 fn raise(e: &Error) -> PyErr {
-    if matches!(e.code, Code::FS | Code::INVALID_ARG) { PyValueError::new_err(e.message().to_owned()) } else { errors::raise(e) }
+    if matches!(e.code, Code::FS | Code::INVALID_ARG) {
+        PyValueError::new_err(e.message().to_owned())
+    } else {
+        errors::raise(e)
+    }
 }
 
 fn inputs(name: &str, source: &Bound<'_, PyAny>, options: &Options) -> PyResult<Vec<Input>> {
@@ -80,7 +87,8 @@ struct Listener {
 }
 impl Watch for Listener {
     fn opened(&mut self, reader: &Reader) {
-        let found = reader.understood().iter().map(|f| (f.what.clone(), f.found.clone(), f.option, f.sure));
+        let found =
+            reader.understood().iter().map(|f| (f.what.clone(), f.found.clone(), f.option, f.sure));
         self.understood.push(found.collect());
     }
     fn goes_on(&mut self, reader: Option<&Reader>) -> bool {
@@ -119,7 +127,8 @@ fn file<'py>(py: Python<'py>, f: &FileDone) -> PyResult<Bound<'py, PyDict>> {
     Ok(d)
 }
 
-/// Loads `sources`, each with a name for messages, into a topic. Without a topic it says how they are understood, and loads nothing.
+/// Loads `sources`, each with a name for messages, into a topic. Without a topic it says how they
+/// are understood, and loads nothing.
 #[pyfunction]
 #[pyo3(signature = (sources, topic, shape, properties, options, progress = None))]
 pub fn _load<'py>(
@@ -140,7 +149,8 @@ pub fn _load<'py>(
         all.extend(inputs(name, source, &settings)?);
     }
     let out = PyDict::new(py);
-    let mut listener = Listener { progress, understood: Vec::new(), looked: Instant::now(), raised: None };
+    let mut listener =
+        Listener { progress, understood: Vec::new(), looked: Instant::now(), raised: None };
     let Some(topic) = topic else {
         out.set_item("files", look(py, all, &settings, &mut listener)?)?;
         out.set_item("understood", listener.understood)?;
@@ -152,10 +162,22 @@ pub fn _load<'py>(
         Some("json") => Some(Format::Json),
         Some("csv") => Some(Format::Csv { delimiter: ',' }),
         Some("text") => Some(Format::Text),
-        Some(other) => return Err(PyValueError::new_err(format!("format is \"json\", \"csv\" or \"text\", not {other:?}"))),
+        Some(other) => {
+            return Err(PyValueError::new_err(format!(
+                "format is \"json\", \"csv\" or \"text\", not {other:?}"
+            )));
+        }
     };
-    let job =
-        Job { topic, shape: Shape { key, time, format }, options: settings, partitions, again, properties, producer: Vec::new(), timeout: TIMEOUT };
+    let job = Job {
+        topic,
+        shape: Shape { key, time, format },
+        options: settings,
+        partitions,
+        again,
+        properties,
+        producer: Vec::new(),
+        timeout: TIMEOUT,
+    };
     let outcome = py.detach(|| run_job(&job, all, &mut listener));
     if let Some(e) = listener.raised {
         return Err(e);
@@ -173,21 +195,35 @@ pub fn _load<'py>(
         None => Ok(out),
         Some(e) => {
             let there: u64 = outcome.files.iter().map(|f| f.rows + f.there).sum();
-            Err(raise(&Error::new(e.code, format!("{}: {there} rows are there, and the same call goes on behind them", e.message()))))
+            Err(raise(&Error::new(
+                e.code,
+                format!(
+                    "{}: {there} rows are there, and the same call goes on behind them",
+                    e.message()
+                ),
+            )))
         }
     }
 }
 
 /// The name and the columns of each input; nothing is loaded.
-fn look<'py>(py: Python<'py>, all: Vec<Input>, settings: &Options, listener: &mut Listener) -> PyResult<Bound<'py, PyList>> {
+fn look<'py>(
+    py: Python<'py>,
+    all: Vec<Input>,
+    settings: &Options,
+    listener: &mut Listener,
+) -> PyResult<Bound<'py, PyList>> {
     let files = PyList::empty(py);
     for input in all {
         let reader = match input {
-            Input::File(path) => Box::new(py.detach(|| wellhead_files::open(path, settings)).map_err(|e| raise(&e))?),
+            Input::File(path) => {
+                Box::new(py.detach(|| wellhead_files::open(path, settings)).map_err(|e| raise(&e))?)
+            }
             Input::Reader(r) => r,
         };
         let d = PyDict::new(py);
-        let columns = reader.columns().iter().map(|c| (c.field.name.clone(), c.field.ty.to_string()));
+        let columns =
+            reader.columns().iter().map(|c| (c.field.name.clone(), c.field.ty.to_string()));
         d.set_item("name", reader.name())?;
         d.set_item("columns", columns.collect::<Vec<_>>())?;
         files.append(d)?;

@@ -1,9 +1,11 @@
-//! Warnings of the engine go to Python's `logging`: what concerns one client to the logger that it was given, else to the logger
-//! `wellhead`, by a call of the program to that client (poll, flush, consume ...); everything else - an embedded broker, a client that is
-//! gone - to the logger `wellhead` at once, whatever the program does.
+//! Warnings of the engine go to Python's `logging`: what concerns one client to the logger that it
+//! was given, else to the logger `wellhead`, by a call of the program to that client (poll, flush,
+//! consume ...); everything else - an embedded broker, a client that is gone - to the logger
+//! `wellhead` at once, whatever the program does.
 //!
-//! The engine's threads must not touch Python, so what they say waits here. What belongs to nobody is handed over by a thread that lives
-//! while there is something to say, and that the interpreter's end waits for. Bounded: when nobody serves, the oldest go.
+//! The engine's threads must not touch Python, so what they say waits here. What belongs to nobody
+//! is handed over by a thread that lives while there is something to say, and that the
+//! interpreter's end waits for. Bounded: when nobody serves, the oldest go.
 
 use crate::exit;
 use crate::wait::lock;
@@ -40,7 +42,11 @@ impl Queue {
         self.any.store(true, Ordering::Release);
     }
     fn take(&self) -> VecDeque<Line> {
-        if self.any.swap(false, Ordering::Acquire) { std::mem::take(&mut *lock(&self.lines)) } else { VecDeque::new() }
+        if self.any.swap(false, Ordering::Acquire) {
+            std::mem::take(&mut *lock(&self.lines))
+        } else {
+            VecDeque::new()
+        }
     }
 }
 
@@ -104,7 +110,8 @@ fn rest(line: Line) {
     if !heard.awake.swap(true, Ordering::SeqCst) {
         let thread = std::thread::Builder::new().name("wellhead-log".into()).stack_size(512 * 1024);
         if thread.spawn(hand_over).is_err() {
-            heard.awake.store(false, Ordering::SeqCst); // the next line tries again, and the end of the program says the rest
+            // The next line tries again, and the end of the program says the rest.
+            heard.awake.store(false, Ordering::SeqCst);
         }
     }
 }
@@ -117,7 +124,8 @@ fn hand_over() {
             if exit::begun() {
                 return;
             }
-            // An exception of a handler is nobody's: there is no call of the program that it could come out of.
+            // An exception of a handler is nobody's: there is no call of the program that it could
+            // come out of.
             let _ = Python::try_attach(|py| say(py, None, &heard.rest.take()));
         }
         heard.awake.store(false, Ordering::SeqCst);
@@ -128,7 +136,8 @@ fn hand_over() {
     }
 }
 
-/// Called at the interpreter's end, when everything is closed: says what is left, and keeps the engine's threads from Python.
+/// Called at the interpreter's end, when everything is closed: says what is left, and keeps the
+/// engine's threads from Python.
 #[pyfunction]
 pub fn _ending(py: Python<'_>) -> PyResult<()> {
     let heard = heard();
@@ -182,7 +191,9 @@ impl Subscriber for Gather {
 }
 
 fn say(py: Python<'_>, logger: Option<&Py<PyAny>>, lines: &VecDeque<Line>) -> PyResult<()> {
-    lines.iter().try_for_each(|(error, text)| log(py, logger, if *error { "error" } else { "warning" }, text))
+    lines.iter().try_for_each(|(error, text)| {
+        log(py, logger, if *error { "error" } else { "warning" }, text)
+    })
 }
 
 pub fn warn(py: Python<'_>, logger: Option<&Py<PyAny>>, text: &str) -> PyResult<()> {

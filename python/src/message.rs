@@ -1,5 +1,6 @@
-//! `Message`: a record as Python sees it. One that was read is an index into its shared batch and copies a field when it is asked
-//! for; one that was produced (in a delivery report) or made by hand holds Python objects.
+//! `Message`: a record as Python sees it. One that was read is an index into its shared batch and
+//! copies a field when it is asked for; one that was produced (in a delivery report) or made by
+//! hand holds Python objects.
 //!
 //! A message kept for long keeps its whole fetched batch alive.
 
@@ -7,7 +8,9 @@ use crate::errors;
 use pyo3::basic::CompareOp;
 use pyo3::exceptions::PyTypeError;
 use pyo3::prelude::*;
-use pyo3::types::{PyByteArray, PyBytes, PyDict, PyList, PyMapping, PyMemoryView, PyString, PyTuple, PyType};
+use pyo3::types::{
+    PyByteArray, PyBytes, PyDict, PyList, PyMapping, PyMemoryView, PyString, PyTuple, PyType,
+};
 use std::sync::Arc;
 use wellhead::{OFFSET_INVALID, RecordRef, RecordSet, TopicPartitionOffset};
 
@@ -48,7 +51,8 @@ impl Message {
         Self { body: Body::Own(Box::new(own)) }
     }
     fn record(set: &RecordSet, index: u32) -> PyResult<RecordRef<'_>> {
-        set.get(index as usize).ok_or_else(|| errors::closed("this message's batch does not hold it any more"))
+        set.get(index as usize)
+            .ok_or_else(|| errors::closed("this message's batch does not hold it any more"))
     }
     /// Turns a message that was read into one that owns its fields, so that they can be replaced.
     fn owned(&mut self, py: Python<'_>) -> PyResult<&mut Own> {
@@ -78,7 +82,11 @@ impl Message {
     pub fn commit_offset(&self, py: Python<'_>) -> PyResult<Result<TopicPartitionOffset, String>> {
         match &self.body {
             Body::Read { set, index } => {
-                let mut t = TopicPartitionOffset::new(set.topic.clone(), set.partition, Self::record(set, *index)?.offset + 1);
+                let mut t = TopicPartitionOffset::new(
+                    set.topic.clone(),
+                    set.partition,
+                    Self::record(set, *index)?.offset + 1,
+                );
                 t.leader_epoch = set.leader_epoch;
                 Ok(Ok(t))
             }
@@ -86,12 +94,15 @@ impl Message {
                 if let Some(e) = &o.error {
                     return Ok(Err(errors::text(e.bind(py))?));
                 }
-                let Some(topic) = o.topic.as_ref().and_then(|t| t.bind(py).cast::<PyString>().ok()) else {
+                let Some(topic) = o.topic.as_ref().and_then(|t| t.bind(py).cast::<PyString>().ok())
+                else {
                     return Ok(Err("it has no topic".into()));
                 };
-                // A message without an offset names no position; what becomes of it is up to commit and store.
+                // A message without an offset names no position; what becomes of it is up to commit
+                // and store.
                 let next = o.offset.map_or(OFFSET_INVALID, |offset| offset + 1);
-                let mut t = TopicPartitionOffset::new(&*topic.to_cow()?, o.partition.unwrap_or(-1), next);
+                let mut t =
+                    TopicPartitionOffset::new(&*topic.to_cow()?, o.partition.unwrap_or(-1), next);
                 t.leader_epoch = o.leader_epoch.unwrap_or(-1);
                 Ok(Ok(t))
             }
@@ -118,7 +129,19 @@ impl Message {
 const _: () = assert!(OFFSET_INVALID == -1001); // as the signature of `__init__` says
 
 type Object<'py> = Option<Bound<'py, PyAny>>;
-type Fields<'py> = (Object<'py>, i32, i64, Object<'py>, Object<'py>, Object<'py>, Object<'py>, (i32, i64), f64, i32, i16);
+type Fields<'py> = (
+    Object<'py>,
+    i32,
+    i64,
+    Object<'py>,
+    Object<'py>,
+    Object<'py>,
+    Object<'py>,
+    (i32, i64),
+    f64,
+    i32,
+    i16,
+);
 
 fn header_list<'py>(py: Python<'py>, r: &RecordRef<'_>) -> PyResult<Option<Bound<'py, PyList>>> {
     if r.header_count() == 0 {
@@ -140,7 +163,12 @@ impl Message {
         Self::own(Own::default())
     }
     /// Numbers below zero (a delivery count: below one) mean that there is none.
-    #[pyo3(signature = (topic = None, partition = -1, offset = -1001, key = None, value = None, headers = None, error = None, timestamp = None, latency = -1.0, leader_epoch = -1, delivery_count = -1))]
+    #[pyo3(
+        signature = (
+            topic = None, partition = -1, offset = -1001, key = None, value = None, headers = None,
+            error = None, timestamp = None, latency = -1.0, leader_epoch = -1, delivery_count = -1
+        )
+    )]
     #[allow(clippy::too_many_arguments)]
     fn __init__(
         &mut self,
@@ -190,13 +218,17 @@ impl Message {
     }
     fn key<'py>(&self, py: Python<'py>) -> PyResult<Option<Bound<'py, PyAny>>> {
         match &self.body {
-            Body::Read { set, index } => Ok(Self::record(set, *index)?.key.map(|b| PyBytes::new(py, b).into_any())),
+            Body::Read { set, index } => {
+                Ok(Self::record(set, *index)?.key.map(|b| PyBytes::new(py, b).into_any()))
+            }
             Body::Own(o) => Ok(o.key.as_ref().map(|k| k.bind(py).clone())),
         }
     }
     fn value<'py>(&self, py: Python<'py>) -> PyResult<Option<Bound<'py, PyAny>>> {
         match &self.body {
-            Body::Read { set, index } => Ok(Self::record(set, *index)?.value.map(|b| PyBytes::new(py, b).into_any())),
+            Body::Read { set, index } => {
+                Ok(Self::record(set, *index)?.value.map(|b| PyBytes::new(py, b).into_any()))
+            }
             Body::Own(o) => Ok(o.value.as_ref().map(|v| v.bind(py).clone())),
         }
     }
@@ -211,7 +243,9 @@ impl Message {
     /// A list of (name, value), in order, or None.
     fn headers<'py>(&self, py: Python<'py>) -> PyResult<Option<Bound<'py, PyAny>>> {
         match &self.body {
-            Body::Read { set, index } => Ok(header_list(py, &Self::record(set, *index)?)?.map(Bound::into_any)),
+            Body::Read { set, index } => {
+                Ok(header_list(py, &Self::record(set, *index)?)?.map(Bound::into_any))
+            }
             Body::Own(o) => Ok(o.headers.as_ref().map(|h| h.bind(py).clone())),
         }
     }
@@ -273,7 +307,9 @@ impl Message {
     /// The length of the value.
     fn __len__(&self, py: Python<'_>) -> PyResult<usize> {
         match &self.body {
-            Body::Read { set, index } => Ok(Self::record(set, *index)?.value.map_or(0, <[u8]>::len)),
+            Body::Read { set, index } => {
+                Ok(Self::record(set, *index)?.value.map_or(0, <[u8]>::len))
+            }
             Body::Own(o) => o.value.as_ref().map_or(Ok(0), |v| v.bind(py).len()),
         }
     }
@@ -307,12 +343,16 @@ impl Message {
         let equal = mine.into_pyobject(py)?.eq(theirs)?;
         Ok((equal == wanted).into_pyobject(py)?.to_owned().into_any().unbind())
     }
-    /// As confluent-kafka's, a subclass comes back as a Message: how its constructor is called is not known here.
+    /// As confluent-kafka's, a subclass comes back as a Message: how its constructor is called is
+    /// not known here.
     fn __reduce__<'py>(&self, py: Python<'py>) -> PyResult<(Bound<'py, PyType>, Fields<'py>)> {
         Ok((py.get_type::<Message>(), self.fields(py)?))
     }
     #[classmethod]
-    fn __class_getitem__<'py>(cls: &Bound<'py, PyType>, _item: &Bound<'py, PyAny>) -> Bound<'py, PyType> {
+    fn __class_getitem__<'py>(
+        cls: &Bound<'py, PyType>,
+        _item: &Bound<'py, PyAny>,
+    ) -> Bound<'py, PyType> {
         cls.clone()
     }
 }
@@ -338,12 +378,18 @@ impl Data<'_> {
 
 /// Whether `data` takes it.
 pub fn is_data(o: &Bound<'_, PyAny>) -> bool {
-    o.is_instance_of::<PyBytes>() || o.is_instance_of::<PyString>() || o.is_instance_of::<PyByteArray>() || o.is_instance_of::<PyMemoryView>()
+    o.is_instance_of::<PyBytes>()
+        || o.is_instance_of::<PyString>()
+        || o.is_instance_of::<PyByteArray>()
+        || o.is_instance_of::<PyMemoryView>()
 }
 
 /// As `data`, borrowed: bytes from the caller's object, all else from `kept`.
 #[inline]
-pub fn bytes_of<'a, 'py>(o: Option<&'a Bound<'py, PyAny>>, kept: &'a mut Option<Data<'py>>) -> PyResult<Option<&'a [u8]>> {
+pub fn bytes_of<'a, 'py>(
+    o: Option<&'a Bound<'py, PyAny>>,
+    kept: &'a mut Option<Data<'py>>,
+) -> PyResult<Option<&'a [u8]>> {
     if let Some(o) = o
         && let Ok(b) = o.cast::<PyBytes>()
     {
@@ -353,9 +399,14 @@ pub fn bytes_of<'a, 'py>(o: Option<&'a Bound<'py, PyAny>>, kept: &'a mut Option<
     Ok(kept.as_ref().map(Data::as_slice))
 }
 
-/// What a report gives back of a key or value: the caller's object when it is bytes, else the bytes that were sent of it.
+/// What a report gives back of a key or value: the caller's object when it is bytes, else the bytes
+/// that were sent of it.
 #[inline]
-pub fn sent(py: Python<'_>, given: Option<&Bound<'_, PyAny>>, bytes: Option<&[u8]>) -> Option<Py<PyAny>> {
+pub fn sent(
+    py: Python<'_>,
+    given: Option<&Bound<'_, PyAny>>,
+    bytes: Option<&[u8]>,
+) -> Option<Py<PyAny>> {
     match given {
         Some(o) if o.is_instance_of::<PyBytes>() => Some(o.clone().unbind()),
         _ => bytes.map(|b| PyBytes::new(py, b).into_any().unbind()),
@@ -377,7 +428,10 @@ pub fn data<'py>(o: Option<&Bound<'py, PyAny>>) -> PyResult<Option<Data<'py>>> {
     if o.is_instance_of::<PyMemoryView>() {
         return Ok(Some(Data::Bytes(o.call_method0("tobytes")?.cast_into()?)));
     }
-    Err(PyTypeError::new_err(format!("a bytes-like object is required, not '{}'", o.get_type().name()?)))
+    Err(PyTypeError::new_err(format!(
+        "a bytes-like object is required, not '{}'",
+        o.get_type().name()?
+    )))
 }
 
 /// Headers of the caller: a dict or another mapping, or a list or tuple of (name, value).
@@ -394,11 +448,15 @@ pub fn headers<'py>(o: Option<&Bound<'py, PyAny>>) -> PyResult<Vec<(String, Opti
         Ok(other) => other.items()?.into_any(),
         Err(_) if o.is_instance_of::<PyList>() || o.is_instance_of::<PyTuple>() => o.clone(),
         Err(_) => {
-            return Err(PyTypeError::new_err(format!("expected headers to be dict or list of (key, value) tuples, not {}", o.get_type().name()?)));
+            return Err(PyTypeError::new_err(format!(
+                "expected headers to be dict or list of (key, value) tuples, not {}",
+                o.get_type().name()?
+            )));
         }
     };
     for item in pairs.try_iter()? {
-        let wrong = || PyTypeError::new_err("Headers are expected to be a list of (key, value) tuples");
+        let wrong =
+            || PyTypeError::new_err("Headers are expected to be a list of (key, value) tuples");
         let item = item?;
         let pair = item.cast::<PyTuple>().map_err(|_| wrong())?;
         if pair.len() != 2 {
@@ -411,7 +469,8 @@ pub fn headers<'py>(o: Option<&Bound<'py, PyAny>>) -> PyResult<Vec<(String, Opti
 
 fn header_name(o: &Bound<'_, PyAny>) -> PyResult<String> {
     if let Ok(b) = o.cast::<PyBytes>() {
-        return String::from_utf8(b.as_bytes().to_vec()).map_err(|_| PyTypeError::new_err("a header's name must be text"));
+        return String::from_utf8(b.as_bytes().to_vec())
+            .map_err(|_| PyTypeError::new_err("a header's name must be text"));
     }
     if o.is_none() {
         return Err(PyTypeError::new_err("expected header key to be a unicode string"));
@@ -426,6 +485,9 @@ fn header_value<'py>(o: &Bound<'py, PyAny>) -> PyResult<Option<Data<'py>>> {
     }
     match data(Some(o)) {
         Ok(d) => Ok(d),
-        Err(_) => Err(PyTypeError::new_err(format!("expected header value to be None, binary, or unicode string, not {}", o.get_type().name()?))),
+        Err(_) => Err(PyTypeError::new_err(format!(
+            "expected header value to be None, binary, or unicode string, not {}",
+            o.get_type().name()?
+        ))),
     }
 }

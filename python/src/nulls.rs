@@ -13,7 +13,10 @@ use wellhead_query::walk::{Look, walk_expr};
 
 /// Spells out what is unknown in the condition of a SELECT.
 pub fn told(s: &mut Select) {
-    let factors = s.from.iter().flat_map(|f| std::iter::once(&f.relation).chain(f.joins.iter().map(|j| &j.relation)));
+    let factors = s
+        .from
+        .iter()
+        .flat_map(|f| std::iter::once(&f.relation).chain(f.joins.iter().map(|j| &j.relation)));
     let around: Vec<String> = factors.filter_map(shown).collect();
     if let Some(e) = &mut s.selection {
         within(e, true, &around);
@@ -23,9 +26,10 @@ pub fn told(s: &mut Select) {
 /// By what name a table's columns are called.
 fn shown(t: &TableFactor) -> Option<String> {
     match t {
-        TableFactor::Table { name, alias, .. } => {
-            alias.as_ref().map(|a| a.name.value.clone()).or_else(|| Some(name.0.last()?.as_ident()?.value.clone()))
-        }
+        TableFactor::Table { name, alias, .. } => alias
+            .as_ref()
+            .map(|a| a.name.value.clone())
+            .or_else(|| Some(name.0.last()?.as_ident()?.value.clone())),
         TableFactor::Derived { alias, .. } => alias.as_ref().map(|a| a.name.value.clone()),
         _ => None,
     }
@@ -40,17 +44,21 @@ fn within(e: &mut Expr, alone: bool, around: &[String]) {
             within(right, alone, around);
         }
         Expr::UnaryOp { op: UnaryOperator::Not, expr } => {
-            let one = matches!(&**expr, Expr::InSubquery { .. }) || matches!(&**expr, Expr::Nested(n) if matches!(**n, Expr::InSubquery { .. }));
+            let one = matches!(&**expr, Expr::InSubquery { .. })
+                || matches!(&**expr, Expr::Nested(n) if matches!(**n, Expr::InSubquery { .. }));
             within(expr, alone && one, around);
         }
         Expr::InSubquery { expr, subquery, negated } if !alone && !asks(subquery, around) => {
             let not = if *negated { "NOT " } else { "" };
             let text = format!(
-                "({not}CASE WHEN (SELECT count(*) FROM ({subquery}) AS wellhead_rows) = 0 THEN false WHEN {expr} IS NULL THEN NULL \
-                 WHEN {expr} IN ({subquery}) THEN true \
-                 WHEN (SELECT count(*) FROM ({subquery}) AS wellhead_rows(x) WHERE x IS NULL) > 0 THEN NULL ELSE false END)"
+                "({not}CASE WHEN (SELECT count(*) FROM ({subquery}) AS wellhead_rows) = 0 THEN \
+                 false WHEN {expr} IS NULL THEN NULL WHEN {expr} IN ({subquery}) THEN true WHEN \
+                 (SELECT count(*) FROM ({subquery}) AS wellhead_rows(x) WHERE x IS NULL) > 0 THEN \
+                 NULL ELSE false END)"
             );
-            if let Ok(spelt) = Parser::new(&GenericDialect {}).try_with_sql(&text).and_then(|mut p| p.parse_expr()) {
+            if let Ok(spelt) =
+                Parser::new(&GenericDialect {}).try_with_sql(&text).and_then(|mut p| p.parse_expr())
+            {
                 *e = spelt;
             }
         }

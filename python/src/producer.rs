@@ -1,8 +1,9 @@
 //! The base class of `wellhead.Producer`: `produce`, `poll`, `flush` on the engine's producer.
 //!
-//! Owns: the slab that keeps, for each record that wants a report, the callback and what was sent under the token that travels with
-//! the record; and the reports that were fetched and not served yet. Callbacks run inside `poll`, `flush` and `close`,
-//! on the caller's thread, in the order of the reports. An exception of a callback leaves the remaining reports for the next call.
+//! Owns: the slab that keeps, for each record that wants a report, the callback and what was sent
+//! under the token that travels with the record; and the reports that were fetched and not served
+//! yet. Callbacks run inside `poll`, `flush` and `close`, on the caller's thread, in the order of
+//! the reports. An exception of a callback leaves the remaining reports for the next call.
 
 use crate::errors;
 use crate::message::{self, Data, Message, Own};
@@ -90,7 +91,9 @@ pub struct Producer {
 
 impl Producer {
     fn inner(&self) -> PyResult<&Inner> {
-        let inner = self.inner.get().ok_or_else(|| errors::closed("Producer has been closed: its __init__() was not called"))?;
+        let inner = self.inner.get().ok_or_else(|| {
+            errors::closed("Producer has been closed: its __init__() was not called")
+        })?;
         inner.engine.check("Producer")?;
         if self.closed.load(Ordering::Relaxed) {
             return Err(errors::closed("Producer has been closed"));
@@ -130,7 +133,10 @@ impl Producer {
                 value: slot.value,
                 headers: None, // as confluent-kafka's reports
                 error: error.as_ref().map(|e| e.clone_ref(py).into_any()),
-                timestamp: report.timestamps.get(i).map_or((0, -1), |t| (report.timestamp_type as i32, *t)),
+                timestamp: report
+                    .timestamps
+                    .get(i)
+                    .map_or((0, -1), |t| (report.timestamp_type as i32, *t)),
                 latency: Some(report.latency.as_secs_f64()),
                 leader_epoch: (report.leader_epoch >= 0).then_some(report.leader_epoch),
                 delivery_count: None,
@@ -142,7 +148,10 @@ impl Producer {
 
     /// Reports that wait for their callback.
     fn unserved(&self) -> usize {
-        lock(&self.waiting).iter().map(|(r, next)| r.tokens[*next..].iter().filter(|t| **t != 0).count()).sum()
+        lock(&self.waiting)
+            .iter()
+            .map(|(r, next)| r.tokens[*next..].iter().filter(|t| **t != 0).count())
+            .sum()
     }
 
     fn fetch(&self, reports: Vec<DeliveryReport>) {
@@ -157,9 +166,12 @@ impl Producer {
         stats.serve(py, "producer", || engine.stats(), || engine.take_throttled())
     }
 
-    /// What belongs to no record, to `error_cb`. Returns how many. When the callback raises, the others are not lost but told to the log.
+    /// What belongs to no record, to `error_cb`. Returns how many. When the callback raises, the
+    /// others are not lost but told to the log.
     fn serve_errors(&self, py: Python<'_>, inner: &Inner) -> PyResult<usize> {
-        let Some(callback) = lock(&self.error_cb).as_ref().map(|c| c.clone_ref(py)) else { return Ok(0) };
+        let Some(callback) = lock(&self.error_cb).as_ref().map(|c| c.clone_ref(py)) else {
+            return Ok(0);
+        };
         let errors = inner.engine.get().take_troubles();
         let mut raised = Ok(errors.len());
         for e in &errors {
@@ -192,7 +204,8 @@ impl Producer {
         let value_bytes = message::bytes_of(value, &mut value_data)?;
         let key_bytes = message::bytes_of(key, &mut key_data)?;
         let header_data = message::headers(headers)?;
-        let borrowed: Vec<(&str, Option<&[u8]>)> = header_data.iter().map(|(n, v)| (n.as_str(), v.as_ref().map(Data::as_slice))).collect();
+        let borrowed: Vec<(&str, Option<&[u8]>)> =
+            header_data.iter().map(|(n, v)| (n.as_str(), v.as_ref().map(Data::as_slice))).collect();
         let callback = match callback {
             Some(c) => Some(c.clone().unbind()),
             None if !inner.reports.load(Ordering::Relaxed) => None,
@@ -249,7 +262,12 @@ impl Producer {
     }
 
     /// Makes the engine's producer; called by `__init__`.
-    #[pyo3(signature = (pairs, on_delivery = None, stats_cb = None, stats_interval_ms = 0, logger = None, error_cb = None))]
+    #[pyo3(
+        signature = (
+            pairs, on_delivery = None, stats_cb = None, stats_interval_ms = 0, logger = None,
+            error_cb = None
+        )
+    )]
     fn _open(
         &self,
         pairs: Vec<(String, String)>,
@@ -276,12 +294,21 @@ impl Producer {
             stats: StatsCallback::new(stats_cb, stats_interval_ms),
             flushing: AtomicUsize::new(0),
         };
-        self.inner.set(inner).map_err(|_| PyRuntimeError::new_err("Producer.__init__() was called twice"))
+        self.inner
+            .set(inner)
+            .map_err(|_| PyRuntimeError::new_err("Producer.__init__() was called twice"))
     }
 
-    /// Queues a record and returns at once; its outcome comes to the callback in a later `poll()` or `flush()`. A full queue
-    /// raises BufferError: call `poll()` and try again.
-    #[pyo3(signature = (topic, value = None, key = None, partition = -1, callback = None, on_delivery = None, timestamp = 0, headers = None), text_signature = "($self, topic, value=None, key=None, partition=-1, callback=None, on_delivery=None, timestamp=0, headers=None)")]
+    /// Queues a record and returns at once; its outcome comes to the callback in a later `poll()`
+    /// or `flush()`. A full queue raises BufferError: call `poll()` and try again.
+    #[pyo3(
+        signature = (
+            topic, value = None, key = None, partition = -1, callback = None, on_delivery = None,
+            timestamp = 0, headers = None
+        ),
+        text_signature = "($self, topic, value=None, key=None, partition=-1, callback=None, \
+                          on_delivery=None, timestamp=0, headers=None)"
+    )]
     #[allow(clippy::too_many_arguments)]
     fn produce<'py>(
         &self,
@@ -299,18 +326,33 @@ impl Producer {
         if callback.as_ref().is_some_and(|c| !c.is_callable()) {
             return Err(PyTypeError::new_err("callback must be callable"));
         }
-        match self.send(inner, topic, value.as_ref(), key.as_ref(), partition, callback.as_ref(), timestamp, headers.as_ref())? {
+        match self.send(
+            inner,
+            topic,
+            value.as_ref(),
+            key.as_ref(),
+            partition,
+            callback.as_ref(),
+            timestamp,
+            headers.as_ref(),
+        )? {
             Ok(()) => Ok(()),
             Err(e) if e.code == Code::QUEUE_FULL => Err(errors::queue_full()),
             // Another thread closed it since we looked.
-            Err(e) if e.code == Code::STATE && self.closed.load(Ordering::Relaxed) => Err(errors::closed("Producer has been closed")),
+            Err(e) if e.code == Code::STATE && self.closed.load(Ordering::Relaxed) => {
+                Err(errors::closed("Producer has been closed"))
+            }
             Err(e) => Err(errors::raise_with(&e, "Unable to produce message")),
         }
     }
 
-    /// Queues a list of dicts with the keys value, key, headers, timestamp, partition, callback. Returns how many were queued; a
-    /// dict that was refused gets the KafkaError under `_error`. What is no such list is a TypeError, and then nothing is queued.
-    #[pyo3(signature = (topic, messages, partition = -1, callback = None, on_delivery = None), text_signature = "($self, topic, messages, partition=-1, callback=None, on_delivery=None)")]
+    /// Queues a list of dicts with the keys value, key, headers, timestamp, partition, callback.
+    /// Returns how many were queued; a dict that was refused gets the KafkaError under `_error`.
+    /// What is no such list is a TypeError, and then nothing is queued.
+    #[pyo3(
+        signature = (topic, messages, partition = -1, callback = None, on_delivery = None),
+        text_signature = "($self, topic, messages, partition=-1, callback=None, on_delivery=None)"
+    )]
     fn produce_batch<'py>(
         &self,
         topic: &Bound<'py, PyString>,
@@ -322,12 +364,18 @@ impl Producer {
         let inner = self.inner()?;
         let py = topic.py();
         let default = on_delivery.or(callback);
-        let messages = messages.cast::<PyList>().map_err(|_| PyTypeError::new_err("messages must be a list of dicts"))?;
+        let messages = messages
+            .cast::<PyList>()
+            .map_err(|_| PyTypeError::new_err("messages must be a list of dicts"))?;
         check_batch(messages)?;
         let mut queued = 0;
         for item in messages.iter() {
-            let d = item.cast::<PyDict>().map_err(|_| PyTypeError::new_err("messages must be a list of dicts"))?;
-            let get = |name: &str| -> PyResult<Option<Bound<'py, PyAny>>> { Ok(d.get_item(name)?.filter(|v| !v.is_none())) };
+            let d = item
+                .cast::<PyDict>()
+                .map_err(|_| PyTypeError::new_err("messages must be a list of dicts"))?;
+            let get = |name: &str| -> PyResult<Option<Bound<'py, PyAny>>> {
+                Ok(d.get_item(name)?.filter(|v| !v.is_none()))
+            };
             let (value, key, headers) = (get("value")?, get("key")?, get("headers")?);
             let own = match get("callback")? {
                 Some(c) => Some(c),
@@ -336,7 +384,16 @@ impl Producer {
             let timestamp = get("timestamp")?.map_or(Ok(0), |t| t.extract())?;
             let partition = get("partition")?.map_or(Ok(partition), |p| p.extract())?;
             let cb = own.as_ref().or(default.as_ref());
-            match self.send(inner, topic, value.as_ref(), key.as_ref(), partition, cb, timestamp, headers.as_ref())? {
+            match self.send(
+                inner,
+                topic,
+                value.as_ref(),
+                key.as_ref(),
+                partition,
+                cb,
+                timestamp,
+                headers.as_ref(),
+            )? {
                 Ok(()) => queued += 1,
                 Err(e) => d.set_item("_error", errors::object(py, &e)?)?,
             }
@@ -344,13 +401,14 @@ impl Producer {
         Ok(queued)
     }
 
-    /// Serves delivery reports: runs their callbacks, waiting up to `timeout` seconds for the first (negative: for ever).
-    /// Returns how many callbacks ran.
+    /// Serves delivery reports: runs their callbacks, waiting up to `timeout` seconds for the first
+    /// (negative: for ever). Returns how many callbacks ran.
     #[pyo3(signature = (timeout = -1.0), text_signature = "($self, timeout=-1.0)")]
     fn poll(&self, py: Python<'_>, timeout: f64) -> PyResult<usize> {
         let inner = self.inner()?;
         inner.voice.serve(py, &self.logger)?;
-        let mut served = self.serve(py)? + self.serve_errors(py, inner)? + self.serve_stats(py, inner)?;
+        let mut served =
+            self.serve(py)? + self.serve_errors(py, inner)? + self.serve_stats(py, inner)?;
         if inner.reports.load(Ordering::Relaxed) {
             self.fetch(inner.engine.get().poll_reports(REPORTS_MAX, Duration::ZERO));
             served += self.serve(py)?;
@@ -364,7 +422,8 @@ impl Producer {
             let reports = py.detach(|| engine.poll_reports(REPORTS_MAX, slice));
             self.fetch(reports);
             inner.voice.serve(py, &self.logger)?;
-            served = self.serve(py)? + self.serve_errors(py, inner)? + self.serve_stats(py, inner)?;
+            served =
+                self.serve(py)? + self.serve_errors(py, inner)? + self.serve_stats(py, inner)?;
             if served > 0 || self.closed.load(Ordering::Relaxed) {
                 break;
             }
@@ -372,15 +431,16 @@ impl Producer {
         Ok(served)
     }
 
-    /// Sends what is queued and waits up to `timeout` seconds (negative: for ever) until everything is delivered or failed and
-    /// every callback has run. Returns what is left.
+    /// Sends what is queued and waits up to `timeout` seconds (negative: for ever) until everything
+    /// is delivered or failed and every callback has run. Returns what is left.
     #[pyo3(signature = (timeout = -1.0), text_signature = "($self, timeout=-1.0)")]
     fn flush(&self, py: Python<'_>, timeout: f64) -> PyResult<usize> {
         let inner = self.inner()?;
         self.flush_for(py, inner, wait::seconds(Some(timeout)))
     }
 
-    /// A flush that an event loop waits for, one look of it: gives what it was begun with (to be given again) and what is left.
+    /// A flush that an event loop waits for, one look of it: gives what it was begun with (to be
+    /// given again) and what is left.
     #[pyo3(signature = (begun = None))]
     fn _flush_now(&self, py: Python<'_>, begun: Option<Py<Flush>>) -> PyResult<(Py<Flush>, usize)> {
         let inner = self.inner()?;
@@ -389,8 +449,8 @@ impl Producer {
         Ok((begun, left))
     }
 
-    /// Drops what is queued, and with `in_flight` also what was sent and not acknowledged; their reports have _PURGE_QUEUE or
-    /// _PURGE_INFLIGHT.
+    /// Drops what is queued, and with `in_flight` also what was sent and not acknowledged; their
+    /// reports have _PURGE_QUEUE or _PURGE_INFLIGHT.
     #[pyo3(signature = (in_queue = true, in_flight = true, blocking = true))]
     fn purge(&self, in_queue: bool, in_flight: bool, blocking: bool) -> PyResult<()> {
         let _ = blocking;
@@ -404,12 +464,18 @@ impl Producer {
         Ok(())
     }
     /// The token that it shows from the next connection on; its end in seconds since 1970.
-    fn _set_token(&self, value: String, expires: f64, extensions: Vec<(String, String)>) -> PyResult<()> {
+    fn _set_token(
+        &self,
+        value: String,
+        expires: f64,
+        extensions: Vec<(String, String)>,
+    ) -> PyResult<()> {
         let token = wellhead::Token { value, expires_ms: (expires * 1000.0) as i64, extensions };
         self.inner()?.engine.get().set_token(token).map_err(|e| errors::raise(&e))
     }
 
-    /// Flushes and ends the producer. Returns whether everything was delivered or failed with a report.
+    /// Flushes and ends the producer. Returns whether everything was delivered or failed with a
+    /// report.
     #[pyo3(signature = (timeout = -1.0), text_signature = "($self, timeout=-1.0)")]
     fn close(&self, py: Python<'_>, timeout: f64) -> PyResult<bool> {
         let Some(inner) = self.inner.get() else { return Ok(true) };
@@ -430,10 +496,15 @@ impl Producer {
         Ok(left == 0)
     }
 
-    /// Ends it after an exception of the program: what is queued is sent for as long as that goes on, and is given up when nothing was
-    /// delivered for `patience` seconds, so that the exception is seen although the cluster is away.
+    /// Ends it after an exception of the program: what is queued is sent for as long as that goes
+    /// on, and is given up when nothing was delivered for `patience` seconds, so that the exception
+    /// is seen although the cluster is away.
     fn _leave(&self, py: Python<'_>, patience: f64) -> PyResult<()> {
-        let Some(inner) = self.inner.get().filter(|i| i.engine.here() && !self.closed.load(Ordering::Relaxed)) else { return Ok(()) };
+        let Some(inner) =
+            self.inner.get().filter(|i| i.engine.here() && !self.closed.load(Ordering::Relaxed))
+        else {
+            return Ok(());
+        };
         let mut left = inner.engine.get().outstanding() + self.unserved();
         loop {
             let now = self.flush_for(py, inner, wait::seconds(Some(patience)))?;
@@ -445,19 +516,29 @@ impl Producer {
         }
         if left > 0 {
             let logger = lock(&self.logger).as_ref().map(|l| l.clone_ref(py));
-            let text = format!("the block was left by an exception, and {left} records were not delivered: the cluster took none for {patience} s");
+            let text = format!(
+                "the block was left by an exception, and {left} records were not delivered: the \
+                 cluster took none for {patience} s"
+            );
             log::warn(py, logger.as_ref(), &text)?;
         }
         self.close(py, 0.0).map(drop)
     }
 
-    fn _metadata(&self, py: Python<'_>, topic: Option<String>, timeout: f64) -> PyResult<Py<PyAny>> {
+    fn _metadata(
+        &self,
+        py: Python<'_>,
+        topic: Option<String>,
+        timeout: f64,
+    ) -> PyResult<Py<PyAny>> {
         if self.inner.get().is_none() || self.closed.load(Ordering::Relaxed) {
             return Err(errors::closed(errors::HANDLE_CLOSED));
         }
         let engine = self.inner()?.engine.get().clone();
         let timeout = wait::seconds(Some(timeout));
-        let m = wait::run_result(py, "Failed to get metadata", move || engine.metadata(topic.as_deref(), timeout))?;
+        let m = wait::run_result(py, "Failed to get metadata", move || {
+            engine.metadata(topic.as_deref(), timeout)
+        })?;
         admin::metadata_to_py(py, &m)
     }
 
@@ -478,7 +559,11 @@ impl Producer {
     fn __len__(&self) -> usize {
         match self.inner() {
             Ok(inner) => {
-                let waiting = if inner.reports.load(Ordering::Relaxed) { inner.engine.get().reports_waiting() } else { 0 };
+                let waiting = if inner.reports.load(Ordering::Relaxed) {
+                    inner.engine.get().reports_waiting()
+                } else {
+                    0
+                };
                 inner.engine.get().outstanding() + waiting + self.unserved()
             }
             Err(_) => 0,
@@ -522,7 +607,8 @@ impl Producer {
 fn check_batch(messages: &Bound<'_, PyList>) -> PyResult<()> {
     for (i, item) in messages.iter().enumerate() {
         let wrong = |what: &str| PyTypeError::new_err(format!("Message {what}"));
-        let d = item.cast::<PyDict>().map_err(|_| wrong(&format!("at index {i} must be a dict")))?;
+        let d =
+            item.cast::<PyDict>().map_err(|_| wrong(&format!("at index {i} must be a dict")))?;
         for name in ["value", "key"] {
             let field = d.get_item(name)?.filter(|v| !v.is_none());
             if field.is_some_and(|f| !message::is_data(&f)) {
@@ -539,14 +625,16 @@ fn check_batch(messages: &Bound<'_, PyList>) -> PyResult<()> {
 }
 
 impl Producer {
-    /// Ends the object for the end of the program; the engine's producer is still to be flushed and closed.
+    /// Ends the object for the end of the program; the engine's producer is still to be flushed and
+    /// closed.
     pub fn take_to_end(&self) -> Option<wellhead::Producer> {
         let inner = self.inner.get().filter(|i| i.engine.here())?;
         (!self.closed.swap(true, Ordering::SeqCst)).then(|| inner.engine.get().clone())
     }
 
-    /// Waits for what was produced before, by any thread, and for what the callbacks of these records produce. Returns 0 then, else what is
-    /// left. What other threads go on producing is theirs to wait for.
+    /// Waits for what was produced before, by any thread, and for what the callbacks of these
+    /// records produce. Returns 0 then, else what is left. What other threads go on producing is
+    /// theirs to wait for.
     fn flush_for(&self, py: Python<'_>, inner: &Inner, timeout: Duration) -> PyResult<usize> {
         inner.flushing.fetch_add(1, Ordering::Relaxed);
         let left = self.flush_marked(py, inner, timeout);
@@ -554,8 +642,15 @@ impl Producer {
         left
     }
 
-    /// Sends what lingers, waits up to `wait` for what was sent before `mark`, and runs the callbacks that are due. Returns what is left.
-    fn flush_step(&self, py: Python<'_>, inner: &Inner, mark: Mark, wait: Duration) -> PyResult<usize> {
+    /// Sends what lingers, waits up to `wait` for what was sent before `mark`, and runs the
+    /// callbacks that are due. Returns what is left.
+    fn flush_step(
+        &self,
+        py: Python<'_>,
+        inner: &Inner,
+        mark: Mark,
+        wait: Duration,
+    ) -> PyResult<usize> {
         let engine = inner.engine.get();
         let left = py.detach(|| engine.flush_to(mark, wait));
         if inner.reports.load(Ordering::Relaxed) {
@@ -574,13 +669,18 @@ impl Producer {
         loop {
             let slice = slices.next(py)?;
             PRODUCED.set(false);
-            let left = self.flush_step(py, inner, mark, slice.unwrap_or_default().min(FLUSH_SLICE))?;
+            let left =
+                self.flush_step(py, inner, mark, slice.unwrap_or_default().min(FLUSH_SLICE))?;
             let more = PRODUCED.get();
             if more {
                 mark = engine.mark();
             }
             if (left == 0 && !more) || slice.is_none() || self.closed.load(Ordering::Relaxed) {
-                return Ok(if left == 0 && !more { 0 } else { engine.outstanding() + self.unserved() });
+                return Ok(if left == 0 && !more {
+                    0
+                } else {
+                    engine.outstanding() + self.unserved()
+                });
             }
         }
     }

@@ -4,8 +4,8 @@
 //! computed by the streams engine: the statement gets a function of its columns in its place, and
 //! the other engine keeps the comparisons, the joins and the aggregates. What is no expression over
 //! known columns stays, but for divisions and casts, whose failures are null. Windows, names of
-//! columns and aggregates are those of `wellhead_query::tree`, as for the command's own engine. Does
-//! not own: names of tables, and who answers.
+//! columns and aggregates are those of `wellhead_query::tree`, as for the command's own engine.
+//! Does not own: names of tables, and who answers.
 
 use crate::copy;
 use crate::frame::Frame;
@@ -19,8 +19,9 @@ use arrow_schema::{Field as ArrowField, Schema as ArrowSchema};
 use pyo3::exceptions::PyValueError;
 use pyo3::prelude::*;
 use sqlparser::ast::{
-    self, BinaryOperator as Op, CastKind, DataType, Function, FunctionArg, FunctionArgExpr, FunctionArgumentList, FunctionArguments, Ident,
-    ObjectName, SelectItem, Statement, TableAlias, TableFactor,
+    self, BinaryOperator as Op, CastKind, DataType, Function, FunctionArg, FunctionArgExpr,
+    FunctionArgumentList, FunctionArguments, Ident, ObjectName, SelectItem, Statement, TableAlias,
+    TableFactor,
 };
 use std::collections::{BTreeMap, HashMap};
 use std::ops::ControlFlow;
@@ -34,32 +35,39 @@ use wellhead_query::tree::{self, Ready};
 use wellhead_query::walk::{Each, Look, walk, walk_expr, walk_items};
 
 type Columns = Vec<(String, String)>;
-/// A function that a statement calls: its name, the expression as JSON, the columns that it takes, and its type.
+/// A function that a statement calls: its name, the expression as JSON, the columns that it takes,
+/// and its type.
 type Computed = (String, String, Columns, String);
 
 fn wrong(e: &dyn std::fmt::Display) -> PyErr {
     PyValueError::new_err(e.to_string())
 }
 
-/// The question of a text. The names of its tables are one word each, as those of topics are that have dots.
+/// The question of a text. The names of its tables are one word each, as those of topics are that
+/// have dots.
 fn question(text: &str) -> PyResult<Question> {
-    const NONE: &str = "a question begins with SELECT, WITH, VALUES or COPY: the other statements are the command's, `wellhead sql`";
+    const NONE: &str = "a question begins with SELECT, WITH, VALUES or COPY: the other statements \
+                        are the command's, `wellhead sql`";
     let first = text.split_whitespace().next().unwrap_or_default().to_ascii_uppercase();
     if ["CREATE", "INSERT", "DROP", "SHOW", "DESCRIBE"].contains(&first.as_str()) {
         return Err(PyValueError::new_err(NONE));
     }
     let mut all = parse_script(text).map_err(|e| raise(&e))?;
     if all.len() != 1 {
-        return Err(PyValueError::new_err(format!("a question is one statement, and here are {}", all.len())));
+        return Err(PyValueError::new_err(format!(
+            "a question is one statement, and here are {}",
+            all.len()
+        )));
     }
     match all.remove(0).0 {
         Asked::Ask(mut q) => {
             let _ = walk(&mut q.tree, &mut Joined);
             Ok(q)
         }
-        Asked::Select(_) | Asked::Explain(_) => {
-            Err(PyValueError::new_err("a question ends, and EMIT begins a query that goes on: `App.sql` of wellhead.streams runs those"))
-        }
+        Asked::Select(_) | Asked::Explain(_) => Err(PyValueError::new_err(
+            "a question ends, and EMIT begins a query that goes on: `App.sql` of wellhead.streams \
+             runs those",
+        )),
         _ => Err(PyValueError::new_err(NONE)),
     }
 }
@@ -74,17 +82,32 @@ pub fn placed(q: &Question) -> String {
 /// What stands behind a table's name: `WITH (dates = 'dmy')`.
 type Given = Vec<(String, String)>;
 
-/// What a statement reads: the names in FROM that are no subquery's, each once, with what is said of it there.
+/// What a statement reads: the names in FROM that are no subquery's, each once, with what is said
+/// of it there.
 #[pyfunction]
 pub fn _sql_names(text: &str) -> PyResult<Vec<(String, Given)>> {
     // What others write is put into our words first: `read_csv('a.csv')` is a name.
-    let mut statement = tree::ready(&question(text)?, &|_| Some(tree::Known::default())).map_err(|e| raise(&e))?.tree;
+    let mut statement = tree::ready(&question(text)?, &|_| Some(tree::Known::default()))
+        .map_err(|e| raise(&e))?
+        .tree;
     let mut hints = Hints::default();
     if let ControlFlow::Break(e) = walk(&mut statement, &mut hints) {
         return Err(raise(&e));
     }
     let names = tree::relations_of(&statement).into_iter().map(|(name, _)| name);
-    Ok(names.map(|name| (name.clone(), hints.0.iter().filter(|(n, _)| *n == name).flat_map(|(_, given)| given.clone()).collect())).collect())
+    Ok(names
+        .map(|name| {
+            (
+                name.clone(),
+                hints
+                    .0
+                    .iter()
+                    .filter(|(n, _)| *n == name)
+                    .flat_map(|(_, given)| given.clone())
+                    .collect(),
+            )
+        })
+        .collect())
 }
 
 /// Takes what is said of tables behind their names; no engine wants to read it.
@@ -92,14 +115,20 @@ pub fn _sql_names(text: &str) -> PyResult<Vec<(String, Given)>> {
 struct Hints(Vec<(String, Given)>);
 impl Look for Hints {
     fn pre_visit_table_factor(&mut self, t: &mut TableFactor) -> ControlFlow<Error> {
-        let TableFactor::Table { name, with_hints, .. } = t else { return ControlFlow::Continue(()) };
+        let TableFactor::Table { name, with_hints, .. } = t else {
+            return ControlFlow::Continue(());
+        };
         let mut given = Vec::new();
         for hint in std::mem::take(with_hints) {
             let ast::Expr::BinaryOp { left, op: Op::Eq, right } = &hint else {
-                return ControlFlow::Break(Error::invalid_arg(format!("WITH takes name = 'value', such as dates = 'dmy', and not {hint}")));
+                return ControlFlow::Break(Error::invalid_arg(format!(
+                    "WITH takes name = 'value', such as dates = 'dmy', and not {hint}"
+                )));
             };
             let value = match &**right {
-                ast::Expr::Value(v) => v.value.clone().into_string().unwrap_or_else(|| v.value.to_string()),
+                ast::Expr::Value(v) => {
+                    v.value.clone().into_string().unwrap_or_else(|| v.value.to_string())
+                }
                 other => other.to_string(),
             };
             given.push((left.to_string().trim_matches('"').to_owned(), value));
@@ -112,10 +141,11 @@ impl Look for Hints {
 /// A topic's columns, also those of every record; and, where it is a table, its key's.
 type Topic = (Columns, Option<Vec<String>>);
 
-/// The statement in words that mean the same to another engine, the functions that it calls, whether it reads the columns that every record
-/// has, whether its rows come as they lie in their topic, and the windows that it asks for (`_panes`). `topics` are by the names of FROM,
-/// and so are the columns of `others`: files and tables of other libraries. A column whose type streams do not have is left to the other
-/// engine.
+/// The statement in words that mean the same to another engine, the functions that it calls,
+/// whether it reads the columns that every record has, whether its rows come as they lie in their
+/// topic, and the windows that it asks for (`_panes`). `topics` are by the names of FROM, and so
+/// are the columns of `others`: files and tables of other libraries. A column whose type streams do
+/// not have is left to the other engine.
 #[pyfunction]
 pub fn _sql_ready(
     text: &str,
@@ -127,8 +157,10 @@ pub fn _sql_ready(
         let (_, key) = topics.get(name)?;
         Some(tree::Known { table: key.is_some(), key: key.clone().unwrap_or_default() })
     };
-    let Ready { tree: mut statement, pseudo, in_order } = tree::ready(&q, &known).map_err(|e| raise(&e))?;
-    let tables: HashMap<String, Columns> = topics.into_iter().map(|(name, (columns, _))| (name, columns)).chain(others).collect();
+    let Ready { tree: mut statement, pseudo, in_order } =
+        tree::ready(&q, &known).map_err(|e| raise(&e))?;
+    let tables: HashMap<String, Columns> =
+        topics.into_iter().map(|(name, (columns, _))| (name, columns)).chain(others).collect();
     let _ = walk(&mut statement, &mut Plain);
     let _ = walk(&mut statement, &mut Hints::default());
     let windows = panes::below(&mut statement).map_err(|e| raise(&q.place.of(&e)))?;
@@ -144,27 +176,47 @@ pub fn _sql_ready(
                 continue;
             };
             let quoted = |name: &String| Ident::with_quote('"', name);
-            writer.know(format!("{shown}.{column}"), &ty, ast::Expr::CompoundIdentifier(vec![quoted(shown), quoted(column)]));
+            writer.know(
+                format!("{shown}.{column}"),
+                &ty,
+                ast::Expr::CompoundIdentifier(vec![quoted(shown), quoted(column)]),
+            );
             writer.know(column.clone(), &ty, ast::Expr::Identifier(quoted(column)));
         }
     }
-    // Outside of what a SELECT reads for itself such a name may be that of an expression and not the column's.
+    // Outside of what a SELECT reads for itself such a name may be that of an expression and not
+    // the column's.
     writer.whole = writer.known.clone();
     for name in names.given {
         writer.known.insert(name, None);
     }
     // A window's end is computed from it.
-    writer.known.insert(panes::START.to_owned(), Some((Type::Timestamp, ast::Expr::Identifier(Ident::with_quote('"', panes::START)))));
+    writer.known.insert(
+        panes::START.to_owned(),
+        Some((Type::Timestamp, ast::Expr::Identifier(Ident::with_quote('"', panes::START)))),
+    );
     writer.tables = tables.into_keys().collect();
     let _ = walk(&mut statement, &mut writer);
     let text = copy::text(&statement).map_err(|e| raise(&e))?;
     let text = if q.explains() { format!("EXPLAIN {text}") } else { text };
-    Ok((text, writer.made, pseudo, in_order, windows.into_iter().map(|(name, pane)| (name, of_group(pane), lengths(pane))).collect()))
+    Ok((
+        text,
+        writer.made,
+        pseudo,
+        in_order,
+        windows.into_iter().map(|(name, pane)| (name, of_group(pane), lengths(pane))).collect(),
+    ))
 }
 
 /// A name without quotes may be written in any case where that leaves no choice.
 fn in_their_case(statement: &mut Statement, names: &Names, tables: &HashMap<String, Columns>) {
-    let columns: Vec<&str> = names.read.iter().filter_map(|(name, _)| tables.get(name)).flatten().map(|(c, _)| c.as_str()).collect();
+    let columns: Vec<&str> = names
+        .read
+        .iter()
+        .filter_map(|(name, _)| tables.get(name))
+        .flatten()
+        .map(|(c, _)| c.as_str())
+        .collect();
     let mut others = Vec::new();
     let each = |e: &mut ast::Expr| {
         let name = match e {
@@ -172,8 +224,11 @@ fn in_their_case(statement: &mut Statement, names: &Names, tables: &HashMap<Stri
             ast::Expr::CompoundIdentifier(parts) => parts.last_mut(),
             _ => None,
         };
-        if let Some(i) = name.filter(|i| i.quote_style.is_none() && !columns.contains(&i.value.as_str()) && !names.given.contains(&i.value))
-            && let Some(meant) = tree::but_for_case(&i.value, columns.iter().copied())
+        if let Some(i) = name.filter(|i| {
+            i.quote_style.is_none()
+                && !columns.contains(&i.value.as_str())
+                && !names.given.contains(&i.value)
+        }) && let Some(meant) = tree::but_for_case(&i.value, columns.iter().copied())
         {
             others.push((i.value.clone(), meant));
         }
@@ -195,7 +250,12 @@ impl Look for Joined {
             let whole = Ident { value: dotted(name), quote_style: Some('"'), span: last.span };
             *name = ObjectName::from(vec![whole]);
             // Its columns may be written behind the last word.
-            alias.get_or_insert_with(|| TableAlias { explicit: true, name: last, columns: Vec::new(), at: None });
+            alias.get_or_insert_with(|| TableAlias {
+                explicit: true,
+                name: last,
+                columns: Vec::new(),
+                at: None,
+            });
         }
         ControlFlow::Continue(())
     }
@@ -218,7 +278,12 @@ impl Look for Plain {
         if dotted(&f.name) == tree::CAST {
             let ty = text(arg(1)).and_then(|t| sql_type(&Type::parse(&t).ok()?));
             if let (Some(of), Some(ty)) = (arg(0), ty) {
-                *e = ast::Expr::Cast { kind: CastKind::Cast, expr: Box::new(of), data_type: ty, format: None };
+                *e = ast::Expr::Cast {
+                    kind: CastKind::Cast,
+                    expr: Box::new(of),
+                    data_type: ty,
+                    format: None,
+                };
             }
         }
         ControlFlow::Continue(())
@@ -231,16 +296,21 @@ fn sql_type(ty: &Type) -> Option<DataType> {
         Type::Bool => DataType::Boolean,
         Type::Int => DataType::BigInt(None),
         Type::Float => DataType::Double(ast::ExactNumberInfo::None),
-        Type::Decimal { precision, scale } => DataType::Decimal(ast::ExactNumberInfo::PrecisionAndScale(u64::from(*precision), i64::from(*scale))),
+        Type::Decimal { precision, scale } => DataType::Decimal(
+            ast::ExactNumberInfo::PrecisionAndScale(u64::from(*precision), i64::from(*scale)),
+        ),
         Type::String => DataType::Varchar(None),
         Type::Bytes => DataType::Bytea,
         Type::Timestamp => DataType::Timestamp(None, ast::TimezoneInfo::None),
         Type::Json => DataType::JSON,
-        Type::List(of) => DataType::Array(ast::ArrayElemTypeDef::AngleBracket(Box::new(sql_type(of)?))),
+        Type::List(of) => {
+            DataType::Array(ast::ArrayElemTypeDef::AngleBracket(Box::new(sql_type(of)?)))
+        }
     })
 }
 
-/// A function that gives the starts of windows: its name, whether it asks all times of a group in their order, and the lengths.
+/// A function that gives the starts of windows: its name, whether it asks all times of a group in
+/// their order, and the lengths.
 type Windows = (String, bool, (i64, i64, i64));
 
 fn of_group(pane: Pane) -> bool {
@@ -264,7 +334,8 @@ pub fn _panes(lengths: (i64, i64, i64), times: &Frame) -> PyResult<Frame> {
         (size, advance, _) => Pane::Hop { size, advance },
     };
     let rows = times.batch();
-    let times = arrow_cast::cast(rows.column(0), &Type::Timestamp.arrow()).map_err(|e| wrong(&e))?;
+    let times =
+        arrow_cast::cast(rows.column(0), &Type::Timestamp.arrow()).map_err(|e| wrong(&e))?;
     let times = times.as_primitive::<TimestampMillisecondType>().values();
     let mut out = ListBuilder::new(TimestampMillisecondBuilder::new());
     for starts in pane.starts(times) {
@@ -273,7 +344,8 @@ pub fn _panes(lengths: (i64, i64, i64), times: &Frame) -> PyResult<Frame> {
     }
     let lists: ArrayRef = Arc::new(out.finish());
     let field = ArrowField::new("value", lists.data_type().clone(), true);
-    let batch = RecordBatch::try_new(Arc::new(ArrowSchema::new(vec![field])), vec![lists]).map_err(|e| wrong(&e))?;
+    let batch = RecordBatch::try_new(Arc::new(ArrowSchema::new(vec![field])), vec![lists])
+        .map_err(|e| wrong(&e))?;
     Ok(Frame::new(&batch))
 }
 
@@ -284,16 +356,21 @@ pub fn _compute(expression: &str, columns: Columns, given: &Frame) -> PyResult<F
     let schema = schema(&columns)?;
     let ready = Bound::new(&e, &schema).map_err(|e| raise(&e))?;
     let rows = given.batch();
-    let own = |(c, f): (&ArrayRef, &Field)| arrow_cast::cast(c, &f.ty.arrow()).map_err(|e| wrong(&e));
+    let own =
+        |(c, f): (&ArrayRef, &Field)| arrow_cast::cast(c, &f.ty.arrow()).map_err(|e| wrong(&e));
     let own = rows.columns().iter().zip(schema.fields()).map(own).collect::<PyResult<Vec<_>>>()?;
-    let value = ready.eval(&Chunk::new(schema, own, vec![0; rows.num_rows()])).map_err(|e| raise(&e))?;
+    let value =
+        ready.eval(&Chunk::new(schema, own, vec![0; rows.num_rows()])).map_err(|e| raise(&e))?;
     let field = ArrowField::new("value", value.data_type().clone(), true);
-    let batch = RecordBatch::try_new(Arc::new(ArrowSchema::new(vec![field])), vec![value]).map_err(|e| wrong(&e))?;
+    let batch = RecordBatch::try_new(Arc::new(ArrowSchema::new(vec![field])), vec![value])
+        .map_err(|e| wrong(&e))?;
     Ok(Frame::new(&batch))
 }
 
 fn schema(columns: &Columns) -> PyResult<Arc<Schema>> {
-    let field = |(name, ty): &(String, String)| Ok(Field::new(name, Type::parse(ty).map_err(|e| raise(&e))?));
+    let field = |(name, ty): &(String, String)| {
+        Ok(Field::new(name, Type::parse(ty).map_err(|e| raise(&e))?))
+    };
     Schema::new(columns.iter().map(field).collect::<PyResult<_>>()?, 0).map_err(|e| raise(&e))
 }
 
@@ -314,8 +391,9 @@ impl Look for Names {
     }
     fn pre_visit_select(&mut self, s: &mut ast::Select) -> ControlFlow<Error> {
         self.given.extend(s.projection.iter().filter_map(|i| match i {
-            SelectItem::ExprWithAlias { expr, alias } if !matches!(expr, ast::Expr::Identifier(i) if i.value == alias.value) => {
-                Some(alias.value.clone())
+            SelectItem::ExprWithAlias { expr, alias } => {
+                let same = matches!(expr, ast::Expr::Identifier(i) if i.value == alias.value);
+                (!same).then(|| alias.value.clone())
             }
             _ => None,
         }));
@@ -336,14 +414,15 @@ type Known = BTreeMap<String, Option<(Type, ast::Expr)>>;
 /// Puts functions in the place of expressions.
 #[derive(Default)]
 struct Writer {
-    /// Columns by their names as a statement may write them: the type, and the name that the other engine is told. None: several
-    /// columns of several types have that name.
+    /// Columns by their names as a statement may write them: the type, and the name that the other
+    /// engine is told. None: several columns of several types have that name.
     known: Known,
     /// The same with those that are also what an expression is called.
     whole: Known,
     tables: Vec<String>,
     made: Vec<Computed>,
-    /// What is grouped by, and the name by which it stands within other expressions: it is one value there.
+    /// What is grouped by, and the name by which it stands within other expressions: it is one
+    /// value there.
     groups: Vec<(ast::Expr, String)>,
 }
 impl Writer {
@@ -353,8 +432,8 @@ impl Writer {
             *known = None;
         }
     }
-    /// The call that stands for an expression of known columns; None where streams do not know it. What is JSON has to be a text there:
-    /// one without quotes where it is a text in JSON too.
+    /// The call that stands for an expression of known columns; None where streams do not know it.
+    /// What is JSON has to be a text there: one without quotes where it is a text in JSON too.
     fn computed(&mut self, e: &ast::Expr) -> Option<ast::Expr> {
         let known = self.made.len();
         let (ty, call) = self.typed(e)?;
@@ -364,14 +443,18 @@ impl Writer {
         self.made.truncate(known);
         Some(self.typed(&cast(e.clone(), DataType::Varchar(None)))?.1)
     }
-    /// Whether a comparison means something else to an engine that sees texts where JSON is: `place.height > 9`. One of two columns that
-    /// are equal stays, as joins are planned by it.
+    /// Whether a comparison means something else to an engine that sees texts where JSON is:
+    /// `place.height > 9`. One of two columns that are equal stays, as joins are planned by it.
     fn of_json(&mut self, e: &ast::Expr) -> bool {
         let sides = match e {
-            ast::Expr::BinaryOp { left, op: Op::Eq | Op::NotEq, right } if [left, right].iter().any(|s| matches!(***s, ast::Expr::Value(_))) => {
+            ast::Expr::BinaryOp { left, op: Op::Eq | Op::NotEq, right }
+                if [left, right].iter().any(|s| matches!(***s, ast::Expr::Value(_))) =>
+            {
                 [left, right]
             }
-            ast::Expr::BinaryOp { left, op: Op::Lt | Op::LtEq | Op::Gt | Op::GtEq, right } => [left, right],
+            ast::Expr::BinaryOp { left, op: Op::Lt | Op::LtEq | Op::Gt | Op::GtEq, right } => {
+                [left, right]
+            }
             ast::Expr::InList { expr, .. } => [expr, expr],
             _ => return false,
         };
@@ -392,7 +475,8 @@ impl Writer {
         let column = |x: &mut ast::Expr| {
             // `e.user.tags[0]`, where `e` is a table.
             if let ast::Expr::CompoundFieldAccess { root, access_chain } = x
-                && let (ast::Expr::Identifier(of), Some(ast::AccessExpr::Dot(first))) = (&**root, access_chain.first())
+                && let (ast::Expr::Identifier(of), Some(ast::AccessExpr::Dot(first))) =
+                    (&**root, access_chain.first())
             {
                 let name = format!("{}.{}", of.value, first.to_string().trim_matches('"'));
                 if self.known.contains_key(&name) {
@@ -402,12 +486,18 @@ impl Writer {
             }
             if let ast::Expr::CompoundIdentifier(parts) = x {
                 // What stands behind a known column is a path into it.
-                let named = |n: &usize| parts[..*n].iter().map(|p| p.value.as_str()).collect::<Vec<_>>().join(".");
-                if let Some(n) = (1..=parts.len()).rev().find(|n| self.known.contains_key(&named(n))) {
+                let named = |n: &usize| {
+                    parts[..*n].iter().map(|p| p.value.as_str()).collect::<Vec<_>>().join(".")
+                };
+                if let Some(n) =
+                    (1..=parts.len()).rev().find(|n| self.known.contains_key(&named(n)))
+                {
                     let column = Ident::with_quote('"', named(&n));
                     *x = match parts.split_off(n) {
                         path if path.is_empty() => ast::Expr::Identifier(column),
-                        path => ast::Expr::CompoundIdentifier(std::iter::once(column).chain(path).collect()),
+                        path => ast::Expr::CompoundIdentifier(
+                            std::iter::once(column).chain(path).collect(),
+                        ),
                     };
                 }
             }
@@ -417,8 +507,11 @@ impl Writer {
             return self.known.get(&i.value)?.clone();
         }
         let ours = Expr::parse(&e.to_string()).ok()?;
-        let columns: Columns =
-            ours.columns().into_iter().map(|c| Some((c.to_owned(), self.known.get(c)?.as_ref()?.0.to_string()))).collect::<Option<_>>()?;
+        let columns: Columns = ours
+            .columns()
+            .into_iter()
+            .map(|c| Some((c.to_owned(), self.known.get(c)?.as_ref()?.0.to_string())))
+            .collect::<Option<_>>()?;
         let ready = Bound::new(&ours, &*schema(&columns).ok()?).ok()?;
         if columns.is_empty() {
             let none = Chunk::new(schema(&columns).ok()?, Vec::new(), vec![0]);
@@ -433,7 +526,8 @@ impl Writer {
                 name
             }
         };
-        let told = |(c, _): &(String, String)| self.known.get(c)?.as_ref().map(|(_, told)| told.clone());
+        let told =
+            |(c, _): &(String, String)| self.known.get(c)?.as_ref().map(|(_, told)| told.clone());
         Some((ready.ty().clone(), call(&name, columns.iter().filter_map(told).collect())))
     }
     fn groups(&mut self, by: &ast::GroupByExpr) {
@@ -451,7 +545,12 @@ impl Writer {
 
 /// A topic's name may have dots.
 fn dotted(name: &ObjectName) -> String {
-    name.0.iter().filter_map(|p| p.as_ident()).map(|i| i.value.as_str()).collect::<Vec<_>>().join(".")
+    name.0
+        .iter()
+        .filter_map(|p| p.as_ident())
+        .map(|i| i.value.as_str())
+        .collect::<Vec<_>>()
+        .join(".")
 }
 
 fn call(name: &str, args: Vec<ast::Expr>) -> ast::Expr {
@@ -460,7 +559,11 @@ fn call(name: &str, args: Vec<ast::Expr>) -> ast::Expr {
         name: ObjectName::from(vec![Ident::new(name)]),
         uses_odbc_syntax: false,
         parameters: FunctionArguments::None,
-        args: FunctionArguments::List(FunctionArgumentList { duplicate_treatment: None, args, clauses: Vec::new() }),
+        args: FunctionArguments::List(FunctionArgumentList {
+            duplicate_treatment: None,
+            args,
+            clauses: Vec::new(),
+        }),
         within_group: Vec::new(),
         filter: None,
         null_treatment: None,
@@ -480,20 +583,34 @@ fn constant(ty: &Type, value: &ArrayRef) -> Option<ast::Expr> {
         Type::Timestamp => {
             let at = value.as_primitive::<TimestampMillisecondType>().value(0);
             let zone = text("Timestamp(Millisecond, Some(\"UTC\"))".to_owned());
-            call("arrow_cast", vec![ast::Expr::Value(ast::Value::Number(at.to_string(), false).into()), zone])
+            call(
+                "arrow_cast",
+                vec![ast::Expr::Value(ast::Value::Number(at.to_string(), false).into()), zone],
+            )
         }
-        Type::Int | Type::Float | Type::Decimal { .. } => cast(text(arrow_cast::display::array_value_to_string(value, 0).ok()?), sql_type(ty)?),
+        Type::Int | Type::Float | Type::Decimal { .. } => {
+            cast(text(arrow_cast::display::array_value_to_string(value, 0).ok()?), sql_type(ty)?)
+        }
         Type::Bytes | Type::List(_) => return None,
     })
 }
 
-/// What is computed, and neither compared nor decided: the other engine plans joins and filters by that.
+/// What is computed, and neither compared nor decided: the other engine plans joins and filters by
+/// that.
 fn computes(e: &ast::Expr) -> bool {
     use ast::Expr as E;
     match e {
         E::BinaryOp { op: Op::Arrow | Op::LongArrow, .. } | E::CompoundFieldAccess { .. } => true,
-        E::BinaryOp { op, .. } => matches!(op, Op::Plus | Op::Minus | Op::Multiply | Op::Divide | Op::Modulo | Op::StringConcat),
-        E::Function(_) | E::Cast { .. } | E::Extract { .. } | E::Substring { .. } | E::Trim { .. } | E::Position { .. } => true,
+        E::BinaryOp { op, .. } => matches!(
+            op,
+            Op::Plus | Op::Minus | Op::Multiply | Op::Divide | Op::Modulo | Op::StringConcat
+        ),
+        E::Function(_)
+        | E::Cast { .. }
+        | E::Extract { .. }
+        | E::Substring { .. }
+        | E::Trim { .. }
+        | E::Position { .. } => true,
         E::Ceil { .. } | E::Floor { .. } => true,
         _ => false,
     }
@@ -505,8 +622,13 @@ impl Look for Writer {
         s.flavor = ast::SelectFlavor::Standard;
         nulls::told(s);
         self.groups(&s.group_by);
-        let ours = |t: &TableFactor| matches!(t, TableFactor::Table { name, args: None, .. } if self.tables.contains(&dotted(name)));
-        if !s.from.is_empty() && s.from.iter().all(|f| ours(&f.relation) && f.joins.iter().all(|j| ours(&j.relation))) {
+        let ours = |t: &TableFactor| match t {
+            TableFactor::Table { name, args: None, .. } => self.tables.contains(&dotted(name)),
+            _ => false,
+        };
+        if !s.from.is_empty()
+            && s.from.iter().all(|f| ours(&f.relation) && f.joins.iter().all(|j| ours(&j.relation)))
+        {
             // Here nobody sees what the SELECT calls its expressions.
             let reduced = std::mem::replace(&mut self.known, self.whole.clone());
             let _ = walk_items(&mut s.projection, self);
@@ -519,8 +641,13 @@ impl Look for Writer {
     }
     fn pre_visit_expr(&mut self, e: &mut ast::Expr) -> ControlFlow<Error> {
         // A path into a column of JSON; `of.column` is none.
-        let path = matches!(e, ast::Expr::CompoundIdentifier(parts)
-            if !self.known.contains_key(&parts.iter().map(|p| p.value.as_str()).collect::<Vec<_>>().join(".")));
+        let path = match &*e {
+            ast::Expr::CompoundIdentifier(parts) => {
+                let parts: Vec<_> = parts.iter().map(|p| p.value.as_str()).collect();
+                !self.known.contains_key(&parts.join("."))
+            }
+            _ => false,
+        };
         if (computes(e) || path || self.of_json(e))
             && let Some(call) = self.computed(e)
         {
@@ -533,12 +660,16 @@ impl Look for Writer {
             // `user.age`, where that is the name of one column.
             ast::Expr::CompoundIdentifier(parts) => {
                 let name: Vec<&str> = parts.iter().map(|p| p.value.as_str()).collect();
-                if let Some(Some((_, told @ ast::Expr::Identifier(_)))) = self.known.get(&name.join(".")) {
+                if let Some(Some((_, told @ ast::Expr::Identifier(_)))) =
+                    self.known.get(&name.join("."))
+                {
                     *e = told.clone();
                 }
             }
             // A part may be walked twice.
-            ast::Expr::BinaryOp { left, op: op @ (Op::Divide | Op::Modulo), right } if !is_nullif(right) => {
+            ast::Expr::BinaryOp { left, op: op @ (Op::Divide | Op::Modulo), right }
+                if !is_nullif(right) =>
+            {
                 let zero = ast::Expr::Value(ast::Value::Number("0".to_owned(), false).into());
                 **right = call("nullif", vec![(**right).clone(), zero]);
                 if *op == Op::Divide {

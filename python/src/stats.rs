@@ -1,5 +1,6 @@
-//! `stats_cb` and `throttle_cb`: what the engine has to tell of itself and of its brokers' quotas, given to the callbacks inside `poll()`.
-//! Does not own: the figures and their JSON (`wellhead::stats`).
+//! `stats_cb` and `throttle_cb`: what the engine has to tell of itself and of its brokers' quotas,
+//! given to the callbacks inside `poll()`. Does not own: the figures and their JSON
+//! (`wellhead::stats`).
 
 use crate::wait::lock;
 use pyo3::gc::{PyTraverseError, PyVisit};
@@ -21,7 +22,9 @@ impl StatsCallback {
     /// `callbacks`: `stats_cb`, or it and `throttle_cb`. None when there is nobody to tell.
     pub fn new(callbacks: Option<Py<PyAny>>, interval_ms: u64) -> Option<Self> {
         let (stats, throttled) = Python::attach(|py| {
-            let both = callbacks.as_ref().and_then(|c| c.extract::<(Option<Py<PyAny>>, Option<Py<PyAny>>)>(py).ok());
+            let both = callbacks
+                .as_ref()
+                .and_then(|c| c.extract::<(Option<Py<PyAny>>, Option<Py<PyAny>>)>(py).ok());
             both.unwrap_or((callbacks, None))
         });
         let stats = stats.filter(|_| interval_ms > 0);
@@ -34,17 +37,26 @@ impl StatsCallback {
     }
 
     /// Calls the callbacks for which there is something. Returns how many calls that were.
-    pub fn serve(&self, py: Python<'_>, kind: &str, look: impl FnOnce() -> Stats, quotas: impl FnOnce() -> Vec<Throttled>) -> PyResult<usize> {
+    pub fn serve(
+        &self,
+        py: Python<'_>,
+        kind: &str,
+        look: impl FnOnce() -> Stats,
+        quotas: impl FnOnce() -> Vec<Throttled>,
+    ) -> PyResult<usize> {
         let mut calls = 0;
         let throttled = lock(&self.throttled).as_ref().map(|c| c.clone_ref(py));
         if let Some(callback) = throttled {
             for q in quotas() {
                 let event = py.import("wellhead")?.getattr("ThrottleEvent")?;
-                callback.call1(py, (event.call1((q.broker, q.node, f64::from(q.ms) / 1000.0))?,))?;
+                callback
+                    .call1(py, (event.call1((q.broker, q.node, f64::from(q.ms) / 1000.0))?,))?;
                 calls += 1;
             }
         }
-        let Some(callback) = lock(&self.stats).as_ref().map(|c| c.clone_ref(py)) else { return Ok(calls) };
+        let Some(callback) = lock(&self.stats).as_ref().map(|c| c.clone_ref(py)) else {
+            return Ok(calls);
+        };
         {
             let mut last = lock(&self.last);
             if last.elapsed() < self.interval {

@@ -1,8 +1,10 @@
-//! The base of `wellhead.streams`: plans as JSON in, programs and test drivers out. Python builds the JSON and keeps the functions.
+//! The base of `wellhead.streams`: plans as JSON in, programs and test drivers out. Python builds
+//! the JSON and keeps the functions.
 //!
-//! A function of the user is called on the program's thread, which takes the GIL for that call and nothing else. What it raises ends the
-//! program: the text with its traceback becomes the program's error, and the exception itself is kept to be raised (or named as the
-//! cause) where Python waits for the program.
+//! A function of the user is called on the program's thread, which takes the GIL for that call and
+//! nothing else. What it raises ends the program: the text with its traceback becomes the program's
+//! error, and the exception itself is kept to be raised (or named as the cause) where Python waits
+//! for the program.
 
 use crate::errors;
 use crate::exit;
@@ -25,7 +27,11 @@ use wellhead_base::{Code, Error, Result};
 
 /// A mistake in a plan is a ValueError; what happens to a program is a KafkaException.
 pub fn raise(e: &Error) -> PyErr {
-    if e.code == Code::INVALID_ARG { PyValueError::new_err(e.message().to_owned()) } else { errors::raise(e) }
+    if e.code == Code::INVALID_ARG {
+        PyValueError::new_err(e.message().to_owned())
+    } else {
+        errors::raise(e)
+    }
 }
 
 /// The exception that ended a program.
@@ -50,7 +56,9 @@ fn call<T>(name: &str, raised: &Raised, work: impl FnOnce(Python<'_>) -> PyResul
 fn traceback(py: Python<'_>, e: &PyErr) -> String {
     let text = py
         .import("traceback")
-        .and_then(|m| m.call_method1("format_exception", (e.get_type(py), e.value(py), e.traceback(py))))
+        .and_then(|m| {
+            m.call_method1("format_exception", (e.get_type(py), e.value(py), e.traceback(py)))
+        })
         .and_then(|lines| lines.extract::<Vec<String>>());
     text.map_or_else(|_| e.to_string(), |lines| lines.concat().trim_end().to_owned())
 }
@@ -73,16 +81,26 @@ fn functions(map: Given, foreach: Given, process: Given, raised: &Raised) -> Fun
     }
     for (name, function) in foreach {
         let (raised, name_of) = (raised.clone(), name.clone());
-        f.foreach
-            .insert(name, Arc::new(move |batch: &RecordBatch| call(&name_of, &raised, |py| function.bind(py).call1((Frame::new(batch),)).map(drop))));
+        f.foreach.insert(
+            name,
+            Arc::new(move |batch: &RecordBatch| {
+                call(&name_of, &raised, |py| {
+                    function.bind(py).call1((Frame::new(batch),)).map(drop)
+                })
+            }),
+        );
     }
     for (name, function) in process {
         let (raised, name_of) = (raised.clone(), name.clone());
         let called: BatchedFn = Arc::new(move |why, event_time, batch: &RecordBatch| {
             call(&name_of, &raised, |py| {
                 let gave = function.bind(py).call1((why as i32, event_time, Frame::new(batch)))?;
-                let (rows, changes): (Option<Bound<'_, Frame>>, Option<Bound<'_, Frame>>) = gave.extract()?;
-                Ok(Gave { rows: rows.map(|f| f.get().batch().clone()), changes: changes.map(|f| f.get().batch().clone()) })
+                let (rows, changes): (Option<Bound<'_, Frame>>, Option<Bound<'_, Frame>>) =
+                    gave.extract()?;
+                Ok(Gave {
+                    rows: rows.map(|f| f.get().batch().clone()),
+                    changes: changes.map(|f| f.get().batch().clone()),
+                })
             })
         });
         f.process.insert(name.clone(), batched(name, called));
@@ -105,8 +123,16 @@ pub fn _plan_sql(plan: &str, catalog: &str, text: &str) -> PyResult<String> {
 
 /// What a registry has for a source's format: both as JSON, with the columns.
 #[pyfunction]
-pub fn _registered(py: Python<'_>, format: String, declared: bool, name: String, ids: Vec<u32>) -> PyResult<String> {
-    let found = wait::run(py, move || wellhead::streams::format::read_json(&format, declared, &name, &ids))?;
+pub fn _registered(
+    py: Python<'_>,
+    format: String,
+    declared: bool,
+    name: String,
+    ids: Vec<u32>,
+) -> PyResult<String> {
+    let found = wait::run(py, move || {
+        wellhead::streams::format::read_json(&format, declared, &name, &ids)
+    })?;
     found.map_err(|e| raise(&e))
 }
 
@@ -116,14 +142,20 @@ fn columns(schema: &Schema) -> Columns {
     schema.fields().iter().map(|f| (f.name.clone(), f.ty.to_string())).collect()
 }
 
-/// What a node of a plan, the last without a number, gives: stream, table or global; its columns with their types; how many of them are the key; and whether
-/// the last two of those are a window's ends.
+/// What a node of a plan, the last without a number, gives: stream, table or global; its columns
+/// with their types; how many of them are the key; and whether the last two of those are a window's
+/// ends.
 #[pyfunction]
 #[pyo3(signature = (plan, node=None))]
-pub fn _plan_check(plan: &str, node: Option<usize>) -> PyResult<(&'static str, Columns, usize, bool)> {
+pub fn _plan_check(
+    plan: &str,
+    node: Option<usize>,
+) -> PyResult<(&'static str, Columns, usize, bool)> {
     let plan = Plan::from_json(plan).map_err(|e| raise(&e))?;
     let checked = plan.check().map_err(|e| raise(&e))?;
-    let at = node.map_or(checked.of_plan.last(), |n| checked.of_plan.get(n)).ok_or_else(|| PyValueError::new_err("the plan is empty"))?;
+    let at = node
+        .map_or(checked.of_plan.last(), |n| checked.of_plan.get(n))
+        .ok_or_else(|| PyValueError::new_err("the plan is empty"))?;
     let n = &checked.nodes[*at];
     let kind = match n.shape {
         Kind::Stream => "stream",
@@ -166,7 +198,12 @@ impl App {
         }
         err
     }
-    fn wait(&self, py: Python<'_>, timeout: Option<f64>, once: impl Fn(&run::App, Duration) -> Result<()> + Sync) -> PyResult<bool> {
+    fn wait(
+        &self,
+        py: Python<'_>,
+        timeout: Option<f64>,
+        once: impl Fn(&run::App, Duration) -> Result<()> + Sync,
+    ) -> PyResult<bool> {
         let engine = self.engine()?;
         let slices = Slices::new(wait::seconds(timeout));
         while let Some(slice) = slices.next(py)? {
@@ -178,7 +215,11 @@ impl App {
         }
         Ok(false)
     }
-    fn ask<T: Send + 'static>(&self, py: Python<'_>, work: impl FnOnce(&run::App) -> Result<T> + Send + 'static) -> PyResult<T> {
+    fn ask<T: Send + 'static>(
+        &self,
+        py: Python<'_>,
+        work: impl FnOnce(&run::App) -> Result<T> + Send + 'static,
+    ) -> PyResult<T> {
         let engine = self.engine()?;
         // Asked here, as the work itself is another thread's.
         engine.outside().map_err(|e| self.error(py, &e))?;
@@ -190,13 +231,21 @@ impl App {
 impl App {
     /// Checks the plan and starts the program's thread.
     #[new]
-    fn new(py: Python<'_>, plan: &str, map: Given, foreach: Given, process: Given, config: Vec<(String, String)>) -> PyResult<Self> {
+    fn new(
+        py: Python<'_>,
+        plan: &str,
+        map: Given,
+        foreach: Given,
+        process: Given,
+        config: Vec<(String, String)>,
+    ) -> PyResult<Self> {
         let plan = Plan::from_json(plan).map_err(|e| raise(&e))?;
         let config = run::Config::from_pairs(config).map_err(|e| raise(&e))?;
         log::listen();
         let raised = Raised::default();
         let functions = functions(map, foreach, process, &raised);
-        let engine = wait::run(py, move || run::App::start(&plan, functions, config))?.map_err(|e| raise(&e))?;
+        let engine = wait::run(py, move || run::App::start(&plan, functions, config))?
+            .map_err(|e| raise(&e))?;
         Ok(Self { engine: Kept::new(Arc::new(engine)), raised })
     }
     /// `starting`, `restoring`, `running`, `stopped` or `failed`.
@@ -242,9 +291,17 @@ impl App {
         self.ask(py, move |a| a.table(node, timeout)?.to_record_batch()).map(|b| Frame::new(&b))
     }
     /// Some rows of it; `keys` is JSON.
-    fn find(&self, py: Python<'_>, node: usize, keys: &str, timeout: Option<f64>) -> PyResult<Frame> {
-        let (keys, timeout) = (Keys::from_json(keys).map_err(|e| raise(&e))?, wait::seconds(timeout));
-        self.ask(py, move |a| a.find(node, keys, timeout)?.to_record_batch()).map(|b| Frame::new(&b))
+    fn find(
+        &self,
+        py: Python<'_>,
+        node: usize,
+        keys: &str,
+        timeout: Option<f64>,
+    ) -> PyResult<Frame> {
+        let (keys, timeout) =
+            (Keys::from_json(keys).map_err(|e| raise(&e))?, wait::seconds(timeout));
+        self.ask(py, move |a| a.find(node, keys, timeout)?.to_record_batch())
+            .map(|b| Frame::new(&b))
     }
     /// As JSON.
     fn metrics(&self, py: Python<'_>, timeout: Option<f64>) -> PyResult<String> {
@@ -270,8 +327,13 @@ pub struct TestDriver {
 }
 
 impl TestDriver {
-    /// Works on the driver with the GIL released, so that its functions can take it. What a function raised is raised here.
-    fn with<T: Send>(&self, py: Python<'_>, work: impl FnOnce(&mut driver::TestDriver) -> Result<T> + Send) -> PyResult<T> {
+    /// Works on the driver with the GIL released, so that its functions can take it. What a
+    /// function raised is raised here.
+    fn with<T: Send>(
+        &self,
+        py: Python<'_>,
+        work: impl FnOnce(&mut driver::TestDriver) -> Result<T> + Send,
+    ) -> PyResult<T> {
         let done = py.detach(|| {
             let mut driver = match self.driver.try_lock() {
                 Ok(d) => d,
@@ -281,17 +343,25 @@ impl TestDriver {
             Some(work(&mut driver))
         });
         match done {
-            None => Err(PyRuntimeError::new_err("the test driver is at work: a function of the program, or another thread, cannot use it meanwhile")),
+            None => Err(PyRuntimeError::new_err(
+                "the test driver is at work: a function of the program, or another thread, cannot \
+                 use it meanwhile",
+            )),
             Some(Ok(v)) => Ok(v),
             Some(Err(e)) => Err(lock(&self.raised).take().unwrap_or_else(|| match e.code {
-                Code::UNKNOWN_TOPIC_OR_PART | Code::UNKNOWN_PARTITION => PyKeyError::new_err(e.message().to_owned()),
+                Code::UNKNOWN_TOPIC_OR_PART | Code::UNKNOWN_PARTITION => {
+                    PyKeyError::new_err(e.message().to_owned())
+                }
                 _ => raise(&e),
             })),
         }
     }
 }
 
-fn out<'py>(py: Python<'py>, r: &driver::Record) -> (Option<Bound<'py, PyBytes>>, Option<Bound<'py, PyBytes>>, i64) {
+fn out<'py>(
+    py: Python<'py>,
+    r: &driver::Record,
+) -> (Option<Bound<'py, PyBytes>>, Option<Bound<'py, PyBytes>>, i64) {
     let bytes = |b: &Option<Vec<u8>>| b.as_ref().map(|b| PyBytes::new(py, b));
     (bytes(&r.key), bytes(&r.value), r.timestamp)
 }
@@ -299,16 +369,32 @@ fn out<'py>(py: Python<'py>, r: &driver::Record) -> (Option<Bound<'py, PyBytes>>
 #[pymethods]
 impl TestDriver {
     #[new]
-    fn new(py: Python<'_>, plan: &str, map: Given, foreach: Given, process: Given, partitions: BTreeMap<String, i32>) -> PyResult<Self> {
+    fn new(
+        py: Python<'_>,
+        plan: &str,
+        map: Given,
+        foreach: Given,
+        process: Given,
+        partitions: BTreeMap<String, i32>,
+    ) -> PyResult<Self> {
         let raised = Raised::default();
         let functions = functions(map, foreach, process, &raised);
         let plan = Plan::from_json(plan).map_err(|e| raise(&e))?;
-        let driver = py.detach(|| driver::TestDriver::with_partitions(&plan, functions, &partitions)).map_err(|e| raise(&e))?;
+        let driver = py
+            .detach(|| driver::TestDriver::with_partitions(&plan, functions, &partitions))
+            .map_err(|e| raise(&e))?;
         Ok(Self { driver: Mutex::new(driver), raised })
     }
-    fn pipe(&self, py: Python<'_>, topic: &str, partition: i32, records: Vec<Record>) -> PyResult<()> {
+    fn pipe(
+        &self,
+        py: Python<'_>,
+        topic: &str,
+        partition: i32,
+        records: Vec<Record>,
+    ) -> PyResult<()> {
         self.with(py, |d| {
-            let records: Vec<_> = records.iter().map(|(k, v, t)| (k.as_deref(), v.as_deref(), *t)).collect();
+            let records: Vec<_> =
+                records.iter().map(|(k, v, t)| (k.as_deref(), v.as_deref(), *t)).collect();
             d.pipe_batch(topic, partition, &records)
         })
     }
@@ -318,7 +404,11 @@ impl TestDriver {
     fn advance_time(&self, py: Python<'_>, time: i64) -> PyResult<()> {
         self.with(py, |d| d.advance_time(time))
     }
-    fn read<'py>(&self, py: Python<'py>, topic: &str) -> PyResult<Option<(Option<Bound<'py, PyBytes>>, Option<Bound<'py, PyBytes>>, i64)>> {
+    fn read<'py>(
+        &self,
+        py: Python<'py>,
+        topic: &str,
+    ) -> PyResult<Option<(Option<Bound<'py, PyBytes>>, Option<Bound<'py, PyBytes>>, i64)>> {
         Ok(self.with(py, |d| d.take(topic, 1))?.pop().map(|r| out(py, &r)))
     }
     fn table(&self, py: Python<'_>, node: usize) -> PyResult<Frame> {
@@ -336,7 +426,14 @@ impl TestDriver {
         let told = self.with(py, |d| Ok(d.told()))?;
         serde_json::to_string(&told).map_err(|e| PyValueError::new_err(e.to_string()))
     }
-    fn restart(&self, py: Python<'_>, plan: &str, map: Given, foreach: Given, process: Given) -> PyResult<()> {
+    fn restart(
+        &self,
+        py: Python<'_>,
+        plan: &str,
+        map: Given,
+        foreach: Given,
+        process: Given,
+    ) -> PyResult<()> {
         let functions = functions(map, foreach, process, &self.raised);
         let plan = Plan::from_json(plan).map_err(|e| raise(&e))?;
         self.with(py, |d| d.restart(&plan, functions))

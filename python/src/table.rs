@@ -43,10 +43,15 @@ impl Table {
     fn wished(&self, wish: Schema) -> PyResult<(Vec<usize>, SchemaRef)> {
         let mut columns = Vec::with_capacity(wish.fields().len());
         for f in wish.fields() {
-            let at = self.schema.index_of(f.name()).map_err(|e| PyValueError::new_err(e.to_string()))?;
+            let at =
+                self.schema.index_of(f.name()).map_err(|e| PyValueError::new_err(e.to_string()))?;
             let has = self.schema.field(at).data_type();
             if !arrow_cast::can_cast_types(has, f.data_type()) {
-                let text = format!("the column {:?} is of type {has} and cannot be {}", f.name(), f.data_type());
+                let text = format!(
+                    "the column {:?} is of type {has} and cannot be {}",
+                    f.name(),
+                    f.data_type()
+                );
                 return Err(PyTypeError::new_err(text));
             }
             columns.push(self.columns[at]);
@@ -57,13 +62,22 @@ impl Table {
 
 #[pymethods]
 impl Table {
-    /// `source` is that of a plan, as JSON; `columns` are the wanted ones, also `_timestamp`, `_partition`, `_offset` and `_topic`.
+    /// `source` is that of a plan, as JSON; `columns` are the wanted ones, also `_timestamp`,
+    /// `_partition`, `_offset` and `_topic`.
     #[new]
-    fn new(source: &str, columns: Vec<String>, client: Vec<(String, String)>, timeout: f64, told: Py<Told>) -> PyResult<Self> {
+    fn new(
+        source: &str,
+        columns: Vec<String>,
+        client: Vec<(String, String)>,
+        timeout: f64,
+        told: Py<Told>,
+    ) -> PyResult<Self> {
         let wrong = |e: &dyn std::fmt::Display| PyValueError::new_err(e.to_string());
         let source: Value = serde_json::from_str(source).map_err(|e| wrong(&e))?;
         let mut nodes = vec![json!({ "op": { "source": source }, "inputs": [] })];
-        let plan = |nodes: &[Value]| Plan::from_json(&json!({ "nodes": nodes }).to_string()).map_err(|e| raise(&e));
+        let plan = |nodes: &[Value]| {
+            Plan::from_json(&json!({ "nodes": nodes }).to_string()).map_err(|e| raise(&e))
+        };
         let of = |plan: &Plan| -> PyResult<Arc<wellhead::streams::Schema>> {
             let checked = plan.check().map_err(|e| raise(&e))?;
             let last = checked.of_plan.last().ok_or_else(|| wrong(&"the plan is empty"))?;
@@ -71,23 +85,39 @@ impl Table {
         };
         let declared = of(&plan(&nodes)?)?;
         let is_key = |c: &String| declared.key_fields().iter().any(|f| f.name == *c);
-        let read: Vec<Value> = columns.iter().filter(|c| !is_key(c) && *c != "_timestamp").map(|c| json!([c, { "col": c }])).collect();
-        nodes.push(json!({ "op": { "select": { "columns": read, "keep": false } }, "inputs": [0] }));
+        let read: Vec<Value> = columns
+            .iter()
+            .filter(|c| !is_key(c) && *c != "_timestamp")
+            .map(|c| json!([c, { "col": c }]))
+            .collect();
+        nodes
+            .push(json!({ "op": { "select": { "columns": read, "keep": false } }, "inputs": [0] }));
         let plan = plan(&nodes)?;
         let rows = Chunk::empty(&of(&plan)?).to_record_batch().map_err(|e| raise(&e))?;
         let rows = Frame::new(&rows).batch().schema();
-        let columns = columns.iter().map(|c| rows.index_of(c)).collect::<Result<Vec<_>, _>>().map_err(|e| wrong(&e))?;
+        let columns = columns
+            .iter()
+            .map(|c| rows.index_of(c))
+            .collect::<Result<Vec<_>, _>>()
+            .map_err(|e| wrong(&e))?;
         let schema = Arc::new(rows.project(&columns).map_err(|e| wrong(&e))?);
         Ok(Self { plan, client, timeout: wait::seconds(Some(timeout)), columns, schema, told })
     }
     fn __arrow_c_schema__<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyCapsule>> {
-        let schema = FFI_ArrowSchema::try_from(&*self.schema).map_err(|e| errors::raise_code(Code::FAIL, &e.to_string()))?;
+        let schema = FFI_ArrowSchema::try_from(&*self.schema)
+            .map_err(|e| errors::raise_code(Code::FAIL, &e.to_string()))?;
         PyCapsule::new_with_value(py, schema, c"arrow_schema")
     }
-    /// A stream of what there is when its first batch is asked for. `keep` lives as long as it does.
-    /// `wish` has the schema that the reader wants: fewer columns, in another order, of other types.
+    /// A stream of what there is when its first batch is asked for. `keep` lives as long as it
+    /// does. `wish` has the schema that the reader wants: fewer columns, in another order, of other
+    /// types.
     #[pyo3(signature = (keep, wish=None))]
-    fn stream<'py>(&self, py: Python<'py>, keep: Py<PyAny>, wish: Option<&Bound<'py, PyAny>>) -> PyResult<Bound<'py, PyCapsule>> {
+    fn stream<'py>(
+        &self,
+        py: Python<'py>,
+        keep: Py<PyAny>,
+        wish: Option<&Bound<'py, PyAny>>,
+    ) -> PyResult<Bound<'py, PyCapsule>> {
         let (columns, schema) = match wish {
             Some(wish) => self.wished(Schema::from_pyarrow_bound(wish)?)?,
             None => (self.columns.clone(), self.schema.clone()),
@@ -101,12 +131,20 @@ impl Table {
             told: self.told.clone_ref(py),
             _keep: keep,
         };
-        PyCapsule::new_with_value(py, FFI_ArrowArrayStream::new(Box::new(rows)), c"arrow_array_stream")
+        PyCapsule::new_with_value(
+            py,
+            FFI_ArrowArrayStream::new(Box::new(rows)),
+            c"arrow_array_stream",
+        )
     }
 }
 
 /// These columns of a batch, of the types that the schema says.
-fn shown(rows: &RecordBatch, columns: &[usize], schema: &SchemaRef) -> Result<RecordBatch, ArrowError> {
+fn shown(
+    rows: &RecordBatch,
+    columns: &[usize],
+    schema: &SchemaRef,
+) -> Result<RecordBatch, ArrowError> {
     let of = |(at, f): (&usize, &Arc<Field>)| arrow_cast::cast(rows.column(*at), f.data_type());
     let columns = columns.iter().zip(schema.fields()).map(of).collect::<Result<Vec<_>, _>>()?;
     let options = RecordBatchOptions::new().with_row_count(Some(rows.num_rows()));
@@ -130,7 +168,10 @@ struct Rows {
 impl Rows {
     fn more(&mut self) -> wellhead_base::Result<bool> {
         if !self.query.here() {
-            return Err(wellhead_base::Error::new(Code::STATE, "the stream was begun before a fork, in the parent process"));
+            return Err(wellhead_base::Error::new(
+                Code::STATE,
+                "the stream was begun before a fork, in the parent process",
+            ));
         }
         let mut query = lock(self.query.get());
         if let Some((plan, client, timeout)) = self.open.take() {
@@ -142,7 +183,11 @@ impl Rows {
                 return Err(wellhead_base::Error::new(Code::DESTROY, "the interpreter is ending"));
             }
             let whole = q.is_table();
-            let chunks = if whole { q.finish(usize::MAX, || !exit::begun())?.map(|c| vec![c]) } else { q.next(wait::SLICE)? };
+            let chunks = if whole {
+                q.finish(usize::MAX, || !exit::begun())?.map(|c| vec![c])
+            } else {
+                q.next(wait::SLICE)?
+            };
             if whole || chunks.is_none() {
                 self.told.get().keep(q.told());
                 *query = None;
@@ -150,7 +195,8 @@ impl Rows {
             let Some(chunks) = chunks else { break };
             for c in chunks.iter().filter(|c| !c.is_empty()) {
                 let rows = Frame::new(&c.to_record_batch()?);
-                self.ready.push_back(shown(rows.batch(), &self.columns, &self.schema).map_err(kernel)?);
+                self.ready
+                    .push_back(shown(rows.batch(), &self.columns, &self.schema).map_err(kernel)?);
             }
             if !self.ready.is_empty() {
                 return Ok(true);

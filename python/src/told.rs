@@ -1,7 +1,7 @@
 //! What readings that belong to no program left out: of a topic as a table, and of a file.
 //!
-//! Owns: where the last reading's counts stand until somebody asks, and that the log has them. They come from threads that know
-//! nothing of Python.
+//! Owns: where the last reading's counts stand until somebody asks, and that the log has them. They
+//! come from threads that know nothing of Python.
 
 use crate::log;
 use crate::wait::lock;

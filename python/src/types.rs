@@ -9,7 +9,8 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 use wellhead::TopicPartitionOffset;
 
-/// A topic's partition with an offset. In answers `error` tells about this partition alone. Equal when topic and partition are.
+/// A topic's partition with an offset. In answers `error` tells about this partition alone. Equal
+/// when topic and partition are.
 #[pyclass(module = "wellhead", subclass)]
 pub struct TopicPartition {
     #[pyo3(get, set)]
@@ -32,11 +33,34 @@ impl TopicPartition {
     #[new]
     #[pyo3(signature = (*_args, **_kwargs))]
     fn new(_args: &Bound<'_, PyTuple>, _kwargs: Option<&Bound<'_, PyDict>>) -> Self {
-        Self { topic: String::new(), partition: -1, offset: wellhead::OFFSET_INVALID, metadata: None, leader_epoch: None, error: None }
+        Self {
+            topic: String::new(),
+            partition: -1,
+            offset: wellhead::OFFSET_INVALID,
+            metadata: None,
+            leader_epoch: None,
+            error: None,
+        }
     }
-    #[pyo3(signature = (topic, partition = -1, offset = -1001, metadata = None, leader_epoch = None))]
-    fn __init__(&mut self, topic: String, partition: i32, offset: i64, metadata: Option<String>, leader_epoch: Option<i32>) {
-        *self = Self { topic, partition, offset, metadata, leader_epoch: leader_epoch.filter(|e| *e >= 0), error: None };
+    #[pyo3(
+        signature = (topic, partition = -1, offset = -1001, metadata = None, leader_epoch = None)
+    )]
+    fn __init__(
+        &mut self,
+        topic: String,
+        partition: i32,
+        offset: i64,
+        metadata: Option<String>,
+        leader_epoch: Option<i32>,
+    ) {
+        *self = Self {
+            topic,
+            partition,
+            offset,
+            metadata,
+            leader_epoch: leader_epoch.filter(|e| *e >= 0),
+            error: None,
+        };
     }
     fn __repr__(&self, py: Python<'_>) -> PyResult<String> {
         let error = match &self.error {
@@ -44,7 +68,10 @@ impl TopicPartition {
             None => "None".to_owned(),
         };
         let epoch = self.leader_epoch.map_or_else(|| "None".to_owned(), |e| e.to_string());
-        Ok(format!("TopicPartition{{topic={},partition={},offset={},leader_epoch={epoch},error={error}}}", self.topic, self.partition, self.offset))
+        Ok(format!(
+            "TopicPartition{{topic={},partition={},offset={},leader_epoch={epoch},error={error}}}",
+            self.topic, self.partition, self.offset
+        ))
     }
     fn __str__(&self, py: Python<'_>) -> PyResult<String> {
         self.__repr__(py)
@@ -61,9 +88,14 @@ impl TopicPartition {
         let order = (&self.topic, self.partition).cmp(&(&other.topic, other.partition));
         Ok(op.matches(order).into_pyobject(py)?.to_owned().into_any().unbind())
     }
-    fn __reduce__<'py>(slf: &Bound<'py, Self>) -> (Bound<'py, PyType>, (String, i32, i64, Option<String>, Option<i32>)) {
+    fn __reduce__<'py>(
+        slf: &Bound<'py, Self>,
+    ) -> (Bound<'py, PyType>, (String, i32, i64, Option<String>, Option<i32>)) {
         let me = slf.borrow();
-        (slf.get_type(), (me.topic.clone(), me.partition, me.offset, me.metadata.clone(), me.leader_epoch))
+        (
+            slf.get_type(),
+            (me.topic.clone(), me.partition, me.offset, me.metadata.clone(), me.leader_epoch),
+        )
     }
 }
 

@@ -1,9 +1,11 @@
-//! How Python waits for the engine. Owns: the length of one wait with the GIL released, so that Ctrl-C is seen soon; the
-//! count of forks, so that an object made before a fork says so instead of hanging.
+//! How Python waits for the engine. Owns: the length of one wait with the GIL released, so that
+//! Ctrl-C is seen soon; the count of forks, so that an object made before a fork says so instead of
+//! hanging.
 //!
-//! Invariant: no thread of the engine ever takes the GIL, but for one that calls a Python function of a streams program
-//! (`streams::call`). What blocks long runs on a thread of its own that knows nothing of Python, and the Python thread looks in
-//! every `SLICE`; if the interpreter ends meanwhile, that thread touches nothing of it.
+//! Invariant: no thread of the engine ever takes the GIL, but for one that calls a Python function
+//! of a streams program (`streams::call`). What blocks long runs on a thread of its own that knows
+//! nothing of Python, and the Python thread looks in every `SLICE`; if the interpreter ends
+//! meanwhile, that thread touches nothing of it.
 
 use crate::{errors, exit};
 use pyo3::exceptions::PyRuntimeError;
@@ -45,13 +47,15 @@ impl Birth {
             return Ok(());
         }
         Err(PyRuntimeError::new_err(format!(
-            "this {what} was made before a fork and works only in the parent process; make a new one in the child, or start child processes with the 'spawn' method"
+            "this {what} was made before a fork and works only in the parent process; make a new \
+             one in the child, or start child processes with the 'spawn' method"
         )))
     }
 }
 
-/// A handle of the engine. After a fork it is refused, and never dropped: the threads that its end would wait for live in the
-/// parent only, and files of the parent would be closed as if this were it.
+/// A handle of the engine. After a fork it is refused, and never dropped: the threads that its end
+/// would wait for live in the parent only, and files of the parent would be closed as if this were
+/// it.
 pub struct Kept<T>(Option<T>, Birth);
 
 impl<T> Kept<T> {
@@ -77,7 +81,8 @@ impl<T> Drop for Kept<T> {
     }
 }
 
-/// The mutex, also after a panic of another holder: each holds plain data that is whole at every step.
+/// The mutex, also after a panic of another holder: each holds plain data that is whole at every
+/// step.
 pub fn lock<T>(m: &Mutex<T>) -> MutexGuard<'_, T> {
     m.lock().unwrap_or_else(PoisonError::into_inner)
 }
@@ -131,9 +136,12 @@ impl Slices {
     }
 }
 
-/// Runs what may block long on a thread of its own and waits for it, with the GIL released and an eye on signals. When a signal
-/// handler raises, the work is left to itself.
-pub fn run<T: Send + 'static>(py: Python<'_>, work: impl FnOnce() -> T + Send + 'static) -> PyResult<T> {
+/// Runs what may block long on a thread of its own and waits for it, with the GIL released and an
+/// eye on signals. When a signal handler raises, the work is left to itself.
+pub fn run<T: Send + 'static>(
+    py: Python<'_>,
+    work: impl FnOnce() -> T + Send + 'static,
+) -> PyResult<T> {
     run_erased(py, Box::new(|| Erased::new(work()))).map(Erased::take)
 }
 
@@ -145,7 +153,9 @@ fn run_erased(py: Python<'_>, work: Box<dyn FnOnce() -> Erased + Send>) -> PyRes
         .spawn(move || {
             let _ = tx.send(work());
         })
-        .map_err(|e| errors::raise_code(Code::CRIT_SYS_RESOURCE, &format!("cannot start a thread: {e}")))?;
+        .map_err(|e| {
+            errors::raise_code(Code::CRIT_SYS_RESOURCE, &format!("cannot start a thread: {e}"))
+        })?;
     let mut rx = rx;
     loop {
         let (back, answer) = py.detach(move || {
@@ -156,7 +166,9 @@ fn run_erased(py: Python<'_>, work: Box<dyn FnOnce() -> Erased + Send>) -> PyRes
         match answer {
             Ok(v) => return Ok(v),
             Err(mpsc::RecvTimeoutError::Disconnected) => {
-                return Err(PyRuntimeError::new_err("wellhead: an internal error ended this call (a panic; please report it)"));
+                return Err(PyRuntimeError::new_err(
+                    "wellhead: an internal error ended this call (a panic; please report it)",
+                ));
             }
             Err(mpsc::RecvTimeoutError::Timeout) => py.check_signals()?,
         }
@@ -167,6 +179,10 @@ fn run_erased(py: Python<'_>, work: Box<dyn FnOnce() -> Erased + Send>) -> PyRes
 }
 
 /// `run` for what returns the engine's result; `doing` begins the text of its error.
-pub fn run_result<T: Send + 'static>(py: Python<'_>, doing: &str, work: impl FnOnce() -> Result<T> + Send + 'static) -> PyResult<T> {
+pub fn run_result<T: Send + 'static>(
+    py: Python<'_>,
+    doing: &str,
+    work: impl FnOnce() -> Result<T> + Send + 'static,
+) -> PyResult<T> {
     run(py, work)?.map_err(|e| errors::raise_with(&e, doing))
 }

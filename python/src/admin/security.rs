@@ -17,7 +17,9 @@ pub fn acl((resource_type, name, pattern, principal, host, operation, permission
     Acl { resource_type, name, pattern, principal, host, operation, permission }
 }
 
-pub fn filter((resource_type, name, pattern, principal, host, operation, permission): Filter) -> AclFilter {
+pub fn filter(
+    (resource_type, name, pattern, principal, host, operation, permission): Filter,
+) -> AclFilter {
     AclFilter { resource_type, name, pattern, principal, host, operation, permission }
 }
 
@@ -29,18 +31,28 @@ pub fn created(py: Python<'_>, list: &[Result<()>]) -> PyResult<Vec<Option<Py<Ka
     list.iter().map(|r| error(py, r.as_ref().err())).collect()
 }
 
-pub fn deleted(py: Python<'_>, list: Vec<DeletedAcls>) -> PyResult<Vec<(Option<Py<KafkaError>>, Vec<Binding>)>> {
-    list.into_iter().map(|d| Ok((error(py, d.error.as_ref())?, d.acls.into_iter().map(binding).collect()))).collect()
+pub fn deleted(
+    py: Python<'_>,
+    list: Vec<DeletedAcls>,
+) -> PyResult<Vec<(Option<Py<KafkaError>>, Vec<Binding>)>> {
+    list.into_iter()
+        .map(|d| Ok((error(py, d.error.as_ref())?, d.acls.into_iter().map(binding).collect())))
+        .collect()
 }
 
 pub fn change((user, mechanism, set): Change) -> (String, ScramChange) {
     let change = match set {
-        Some((iterations, salt, salted)) => ScramChange::Set { credential: ScramCredential { mechanism, iterations }, salt, salted },
+        Some((iterations, salt, salted)) => {
+            ScramChange::Set { credential: ScramCredential { mechanism, iterations }, salt, salted }
+        }
         None => ScramChange::Delete { mechanism },
     };
     (user, change)
 }
 
-pub fn credentials(py: Python<'_>, list: Vec<(String, Result<Vec<ScramCredential>>)>) -> PyResult<Vec<Outcome<Vec<(i8, i32)>>>> {
+pub fn credentials(
+    py: Python<'_>,
+    list: Vec<(String, Result<Vec<ScramCredential>>)>,
+) -> PyResult<Vec<Outcome<Vec<(i8, i32)>>>> {
     outcomes(py, list, |all| Ok(all.into_iter().map(|c| (c.mechanism, c.iterations)).collect()))
 }

@@ -1,7 +1,9 @@
-//! What a consumer tells its program, and asks it, on the way to the next record: rebalances, outcomes of commits, errors, ends of
-//! partitions. Owns: the callbacks. They run inside `poll`, `consume` and the like, on the caller's thread.
+//! What a consumer tells its program, and asks it, on the way to the next record: rebalances,
+//! outcomes of commits, errors, ends of partitions. Owns: the callbacks. They run inside `poll`,
+//! `consume` and the like, on the caller's thread.
 //!
-//! A rebalance callback that calls neither assign nor unassign (nor their incremental forms) leaves the default to us.
+//! A rebalance callback that calls neither assign nor unassign (nor their incremental forms) leaves
+//! the default to us.
 
 use super::Consumer;
 use crate::message::{Message, Own};
@@ -32,20 +34,39 @@ pub struct Note {
     pub error: Option<Error>,
 }
 
-/// Errors that only say that something on the way does not work at the moment; the client goes on by itself.
+/// Errors that only say that something on the way does not work at the moment; the client goes on
+/// by itself.
 fn on_the_way(e: &Error) -> bool {
-    !e.fatal && matches!(e.code, Code::TRANSPORT | Code::ALL_BROKERS_DOWN | Code::RESOLVE | Code::TIMED_OUT | Code::AUTHENTICATION | Code::SSL)
+    !e.fatal
+        && matches!(
+            e.code,
+            Code::TRANSPORT
+                | Code::ALL_BROKERS_DOWN
+                | Code::RESOLVE
+                | Code::TIMED_OUT
+                | Code::AUTHENTICATION
+                | Code::SSL
+        )
 }
 
-/// Errors after which the next records may come without anybody doing anything: they do not end an iteration. The topic may be made, a
-/// leader or coordinator found, and a member that was too slow joins again.
+/// Errors after which the next records may come without anybody doing anything: they do not end an
+/// iteration. The topic may be made, a leader or coordinator found, and a member that was too slow
+/// joins again.
 pub fn passes(e: &Error) -> bool {
-    !e.fatal && (e.retriable() || matches!(e.code, Code::UNKNOWN_TOPIC_OR_PART | Code::MAX_POLL_EXCEEDED))
+    !e.fatal
+        && (e.retriable()
+            || matches!(e.code, Code::UNKNOWN_TOPIC_OR_PART | Code::MAX_POLL_EXCEEDED))
 }
 
 /// The end of a partition, as a message.
-pub fn end_of_partition(py: Python<'_>, topic: &str, partition: i32, offset: i64) -> PyResult<Message> {
-    let text = format!("Fetch reached end of partition at offset {offset} (HighwaterMark {offset})");
+pub fn end_of_partition(
+    py: Python<'_>,
+    topic: &str,
+    partition: i32,
+    offset: i64,
+) -> PyResult<Message> {
+    let text =
+        format!("Fetch reached end of partition at offset {offset} (HighwaterMark {offset})");
     Ok(Message::own(Own {
         topic: Some(PyString::new(py, topic).into_any().unbind()),
         partition: Some(partition),
@@ -61,7 +82,8 @@ fn failure(py: Python<'_>, e: &Error) -> PyResult<Message> {
     let place = e.place();
     Ok(Message::own(Own {
         topic: place.map(|p| PyString::new(py, &p.topic).into_any().unbind()),
-        // What concerns the whole topic has partition 0, as confluent-kafka's: programs print it with %d.
+        // What concerns the whole topic has partition 0, as confluent-kafka's: programs print it
+        // with %d.
         partition: place.map(|p| p.partition.max(0)),
         offset: place.map(|p| p.offset).filter(|o| *o >= 0),
         error: Some(errors::object(py, e)?.into_any()),
@@ -72,15 +94,24 @@ fn failure(py: Python<'_>, e: &Error) -> PyResult<Message> {
 
 impl Consumer {
     /// Runs the callbacks that an event is for, or makes a message of it.
-    pub(super) fn handle_event(&self, slf: &Bound<'_, Self>, event: Event) -> PyResult<Option<Note>> {
+    pub(super) fn handle_event(
+        &self,
+        slf: &Bound<'_, Self>,
+        event: Event,
+    ) -> PyResult<Option<Note>> {
         let py = slf.py();
         match event {
             Event::Records(_) => Ok(None), // comes by itself only out of `take`
-            Event::PartitionEof { topic, partition, offset } => {
-                Ok(Some(Note { message: end_of_partition(py, &topic, partition, offset)?, error: None }))
+            Event::PartitionEof { topic, partition, offset } => Ok(Some(Note {
+                message: end_of_partition(py, &topic, partition, offset)?,
+                error: None,
+            })),
+            Event::Assign(partitions) => {
+                self.rebalance(slf, false, false, &partitions).map(|()| None)
             }
-            Event::Assign(partitions) => self.rebalance(slf, false, false, &partitions).map(|()| None),
-            Event::Revoke { partitions, lost } => self.rebalance(slf, true, lost, &partitions).map(|()| None),
+            Event::Revoke { partitions, lost } => {
+                self.rebalance(slf, true, lost, &partitions).map(|()| None)
+            }
             Event::Committed { error, offsets } => {
                 let callback = lock(&self.callbacks).on_commit.as_ref().map(|c| c.clone_ref(py));
                 if let Some(callback) = callback {
@@ -89,7 +120,11 @@ impl Consumer {
                 }
                 Ok(None)
             }
-            Event::Error(e) if e.code == Code::INVALID_ARG && self.nowhere.load(Ordering::Relaxed) => Ok(None),
+            Event::Error(e)
+                if e.code == Code::INVALID_ARG && self.nowhere.load(Ordering::Relaxed) =>
+            {
+                Ok(None)
+            }
             Event::Error(e) if on_the_way(&e) => self.tell(py, &e).map(|()| None),
             Event::Error(e) => Ok(Some(Note { message: failure(py, &e)?, error: Some(e) })),
         }
@@ -105,7 +140,13 @@ impl Consumer {
         log::warn(py, logger.as_ref(), e.message())
     }
 
-    fn rebalance(&self, slf: &Bound<'_, Self>, revoke: bool, lost: bool, partitions: &[TopicPartitionOffset]) -> PyResult<()> {
+    fn rebalance(
+        &self,
+        slf: &Bound<'_, Self>,
+        revoke: bool,
+        lost: bool,
+        partitions: &[TopicPartitionOffset],
+    ) -> PyResult<()> {
         let py = slf.py();
         let callback = {
             let c = lock(&self.callbacks);
@@ -129,8 +170,16 @@ impl Consumer {
     }
 
     /// The default answer to a rebalance, unless the program gave one.
-    pub(super) fn answer_unless_done(&self, py: Python<'_>, revoke: bool, partitions: &[TopicPartitionOffset]) -> PyResult<()> {
-        if self.answered.load(Ordering::Relaxed) || self.closing.load(Ordering::Relaxed) || !self.open() {
+    pub(super) fn answer_unless_done(
+        &self,
+        py: Python<'_>,
+        revoke: bool,
+        partitions: &[TopicPartitionOffset],
+    ) -> PyResult<()> {
+        if self.answered.load(Ordering::Relaxed)
+            || self.closing.load(Ordering::Relaxed)
+            || !self.open()
+        {
             return Ok(());
         }
         let engine = self.engine()?;
@@ -139,7 +188,9 @@ impl Consumer {
             (false, false) => engine.assign(partitions),
             (false, true) => engine.incremental_assign(partitions),
             (true, false) => engine.unassign(),
-            (true, true) => engine.incremental_unassign(&partitions.iter().map(TopicPartitionOffset::tp).collect::<Vec<_>>()),
+            (true, true) => engine.incremental_unassign(
+                &partitions.iter().map(TopicPartitionOffset::tp).collect::<Vec<_>>(),
+            ),
         });
         done.map_err(|e| errors::raise(&e))
     }

@@ -1,5 +1,6 @@
-//! How records come to the caller: one by one, as a list, as a batch of columns; to a thread that waits, and to an event loop that does
-//! not. Owns: the order of looking, running callbacks and waiting.
+//! How records come to the caller: one by one, as a list, as a batch of columns; to a thread that
+//! waits, and to an event loop that does not. Owns: the order of looking, running callbacks and
+//! waiting.
 //!
 //! Invariant: records are taken from the engine in the moment in which they are returned.
 
@@ -45,8 +46,8 @@ impl Consumer {
         !self.answering.load(Ordering::Relaxed) && self.open()
     }
 
-    /// Asks the engine, first without letting go of the GIL, as there is often something; then as long as `wait` says. None: the time is
-    /// over, or the consumer was closed.
+    /// Asks the engine, first without letting go of the GIL, as there is often something; then as
+    /// long as `wait` says. None: the time is over, or the consumer was closed.
     fn ask<T>(
         &self,
         py: Python<'_>,
@@ -81,7 +82,9 @@ impl Consumer {
     fn look(slf: &Bound<'_, Self>, records: usize, wait: &Wait) -> PyResult<Found> {
         let (me, py) = (slf.get(), slf.py());
         while me.gives() {
-            let ready = me.ask(py, wait, |engine, slice| Ok(Some(engine.ready(records, slice)?).filter(|r| *r != Ready::No)))?;
+            let ready = me.ask(py, wait, |engine, slice| {
+                Ok(Some(engine.ready(records, slice)?).filter(|r| *r != Ready::No))
+            })?;
             match ready {
                 None => break,
                 Some(Ready::Records) => return Ok(Found::Records),
@@ -148,7 +151,9 @@ impl Consumer {
                         let set = Arc::new(set);
                         out.extend((0..set.len()).map(|i| Message::read(set.clone(), i)));
                     }
-                    Event::PartitionEof { topic, partition, offset } => out.push(events::end_of_partition(py, &topic, partition, offset)?),
+                    Event::PartitionEof { topic, partition, offset } => {
+                        out.push(events::end_of_partition(py, &topic, partition, offset)?);
+                    }
                     _ => {}
                 }
             }
@@ -160,14 +165,20 @@ impl Consumer {
     fn take_batch(&self, max_rows: usize) -> PyResult<Option<Batch>> {
         let mut parts = Vec::new();
         if self.gives() {
-            for event in self.engine()?.take(max_rows, Done::Asked).map_err(|e| errors::raise(&e))? {
+            for event in
+                self.engine()?.take(max_rows, Done::Asked).map_err(|e| errors::raise(&e))?
+            {
                 // Columns have no place for the end of a partition.
                 if let Event::Records(set) = event {
                     parts.push(Part { from: 0, to: set.len(), set: Arc::new(set) });
                 }
             }
         }
-        if parts.is_empty() { Ok(None) } else { Ok(Some(Batch::new(parts, Some(self.handle()?.clone())))) }
+        if parts.is_empty() {
+            Ok(None)
+        } else {
+            Ok(Some(Batch::new(parts, Some(self.handle()?.clone()))))
+        }
     }
 
     /// An error in an iteration: one that passes is told, and others end it.
@@ -205,7 +216,11 @@ pub fn next_now(slf: &Bound<'_, Consumer>) -> PyResult<Option<Message>> {
     Ok(None)
 }
 
-pub fn consume<'py>(slf: &Bound<'py, Consumer>, max: usize, timeout: f64) -> PyResult<Bound<'py, PyList>> {
+pub fn consume<'py>(
+    slf: &Bound<'py, Consumer>,
+    max: usize,
+    timeout: f64,
+) -> PyResult<Bound<'py, PyList>> {
     let (me, py) = (slf.get(), slf.py());
     me.engine()?;
     me.serve_stats(py)?;
@@ -217,13 +232,23 @@ pub fn consume<'py>(slf: &Bound<'py, Consumer>, max: usize, timeout: f64) -> PyR
     }
 }
 
-pub fn consume_now<'py>(slf: &Bound<'py, Consumer>, max: usize, over: bool) -> PyResult<Option<Bound<'py, PyList>>> {
+pub fn consume_now<'py>(
+    slf: &Bound<'py, Consumer>,
+    max: usize,
+    over: bool,
+) -> PyResult<Option<Bound<'py, PyList>>> {
     slf.get().engine()?;
     consumed(slf, max, &Wait::Loop, over)
 }
 
-/// `max` messages, or with `over` what is there when `wait` ends; an error comes alone. None: not yet.
-fn consumed<'py>(slf: &Bound<'py, Consumer>, max: usize, wait: &Wait, over: bool) -> PyResult<Option<Bound<'py, PyList>>> {
+/// `max` messages, or with `over` what is there when `wait` ends; an error comes alone. None: not
+/// yet.
+fn consumed<'py>(
+    slf: &Bound<'py, Consumer>,
+    max: usize,
+    wait: &Wait,
+    over: bool,
+) -> PyResult<Option<Bound<'py, PyList>>> {
     let (me, py) = (slf.get(), slf.py());
     if max == 0 {
         return Ok(Some(PyList::empty(py)));
@@ -232,7 +257,9 @@ fn consumed<'py>(slf: &Bound<'py, Consumer>, max: usize, wait: &Wait, over: bool
         Found::Note(note) => PyList::new(py, [note.message]).map(Some),
         // They may have gone since: then there will be others.
         Found::Records => Ok(Some(me.take(py, max)?).filter(|l| !l.is_empty())),
-        Found::Nothing if over && !me.answering.load(Ordering::Relaxed) => me.take(py, max).map(Some),
+        Found::Nothing if over && !me.answering.load(Ordering::Relaxed) => {
+            me.take(py, max).map(Some)
+        }
         Found::Nothing => Ok(None),
     }
 }
@@ -256,11 +283,24 @@ pub fn some_now(slf: &Bound<'_, Consumer>, records: usize) -> PyResult<bool> {
     some(slf, records, &Wait::Loop)
 }
 
-pub fn batch_now(slf: &Bound<'_, Consumer>, max_rows: usize, over: bool) -> PyResult<Option<Batch>> {
-    if some(slf, max_rows, &Wait::Loop)? || over { slf.get().take_batch(max_rows) } else { Ok(None) }
+pub fn batch_now(
+    slf: &Bound<'_, Consumer>,
+    max_rows: usize,
+    over: bool,
+) -> PyResult<Option<Batch>> {
+    if some(slf, max_rows, &Wait::Loop)? || over {
+        slf.get().take_batch(max_rows)
+    } else {
+        Ok(None)
+    }
 }
 
-pub fn next_batch(slf: &Bound<'_, Consumer>, max_rows: usize, timeout: Option<f64>, linger: f64) -> PyResult<Option<Batch>> {
+pub fn next_batch(
+    slf: &Bound<'_, Consumer>,
+    max_rows: usize,
+    timeout: Option<f64>,
+    linger: f64,
+) -> PyResult<Option<Batch>> {
     let me = slf.get();
     me.engine()?;
     me.serve_stats(slf.py())?;
