@@ -1,7 +1,4 @@
 //! The test driver over the border: a plan without a broker, fed record by record.
-//!
-//! A driver's calls are one at a time: another thread waits. A function of the plan that calls its own driver is refused, as it would
-//! see it half way.
 #![allow(unsafe_code)]
 
 use crate::batch::{Batch, wh_record, wh_view};
@@ -11,36 +8,19 @@ use crate::handle::{self, Object};
 use crate::lists::{Answer, wh_partition_count};
 use crate::streams::{arrow_stream, json, json_lines};
 use arrow_array::ffi_stream::FFI_ArrowArrayStream;
-use parking_lot::ReentrantMutex;
-use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use wellhead::streams::ops::Functions;
-use wellhead::streams::{Keys, Plan, TestDriver};
-use wellhead_base::{Code, Error, Result};
+use wellhead::streams::{Keys, Plan};
+use wellhead_base::{Error, Result};
 
-/// A test driver and what it needs to start again.
-pub struct Driver {
-    plan: Plan,
-    functions: Functions,
-    inner: ReentrantMutex<RefCell<TestDriver>>,
-}
+pub use crate::driven::Driver;
 
-impl Driver {
-    fn with<T>(&self, f: impl FnOnce(&mut TestDriver) -> Result<T>) -> Result<T> {
-        let inner = self.inner.lock();
-        let mut driver =
-            inner.try_borrow_mut().map_err(|_| Error::new(Code::STATE, "a function of the plan cannot call the driver that is running it"))?;
-        f(&mut driver)
-    }
-}
-
-/// Opens a driver for a plan (JSON). Every topic has one partition but for those of `partitions`, a list of topics with their counts.
-/// The wall clock begins at 0.
+/// Opens a driver for a plan (JSON). Every topic has one partition but for those of `partitions`, a
+/// list of topics with their counts. The wall clock begins at 0.
 ///
 /// # Safety
-/// Pointers are valid for their lengths; `driver` points to a uint64_t; `err` is null or points to a wh_error. The functions keep the
-/// promises of wh_function_call.
+/// Pointers are valid for their lengths; `driver` points to a uint64_t; `err` is null or points to
+/// a wh_error. The functions keep the promises of wh_function_call.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn wh_driver_new(
     plan: *const u8,
@@ -67,20 +47,22 @@ pub unsafe extern "C" fn wh_driver_new(
             // SAFETY: the caller's promise (tested: table.c).
             let topic = unsafe { text(c.topic, c.topic_len, "a topic's name")? };
             if c.partitions < 1 {
-                return Err(Error::invalid_arg(format!("{topic} cannot have {} partitions", c.partitions)));
+                return Err(Error::invalid_arg(format!(
+                    "{topic} cannot have {} partitions",
+                    c.partitions
+                )));
             }
             by_topic.insert(topic.to_owned(), c.partitions);
         }
-        let plan = Plan::from_json(plan)?;
-        let inner = TestDriver::with_partitions(&plan, registered.functions.clone(), &by_topic)?;
-        let made = Driver { plan, functions: registered.functions.clone(), inner: ReentrantMutex::new(RefCell::new(inner)) };
+        let made = Driver::new(Plan::from_json(plan)?, registered.functions.clone(), &by_topic)?;
         out.put(handle::insert(Object::Driver(Arc::new(made)))?);
         registered.keep();
         Ok(())
     })
 }
 
-/// One record into a partition of a topic that the plan reads, and everything that comes of it. A length of -1 means null.
+/// One record into a partition of a topic that the plan reads, and everything that comes of it. A
+/// length of -1 means null.
 ///
 /// # Safety
 /// Pointers are valid for their lengths; `err` is null or points to a wh_error.
@@ -103,10 +85,10 @@ pub unsafe extern "C" fn wh_driver_pipe(
                 return Ok(None);
             }
             // A record of Kafka's has no longer ones.
-            let len = i32::try_from(len)
-                .ok()
-                .and_then(|n| usize::try_from(n).ok())
-                .ok_or_else(|| Error::invalid_arg(format!("the length of {what} cannot be {len}")))?;
+            let len =
+                i32::try_from(len).ok().and_then(|n| usize::try_from(n).ok()).ok_or_else(|| {
+                    Error::invalid_arg(format!("the length of {what} cannot be {len}"))
+                })?;
             // SAFETY: the caller's promise (tested: table.c, streams.c).
             Ok(Some(unsafe { array(ptr, len, what)? }))
         };
@@ -117,12 +99,17 @@ pub unsafe extern "C" fn wh_driver_pipe(
     })
 }
 
-/// Event time is at least `timestamp`, as if a later record had come: windows that are closed by then go out.
+/// Event time is at least `timestamp`, as if a later record had come: windows that are closed by
+/// then go out.
 ///
 /// # Safety
 /// `err` is null or points to a wh_error.
 #[unsafe(no_mangle)]
-pub unsafe extern "C" fn wh_driver_advance_time(driver: u64, timestamp: i64, err: *mut wh_error) -> i32 {
+pub unsafe extern "C" fn wh_driver_advance_time(
+    driver: u64,
+    timestamp: i64,
+    err: *mut wh_error,
+) -> i32 {
     border(err, || handle::driver(driver)?.with(|d| d.advance_time(timestamp)))
 }
 
@@ -131,17 +118,22 @@ pub unsafe extern "C" fn wh_driver_advance_time(driver: u64, timestamp: i64, err
 /// # Safety
 /// `err` is null or points to a wh_error.
 #[unsafe(no_mangle)]
-pub unsafe extern "C" fn wh_driver_advance_wall(driver: u64, duration_ms: i64, err: *mut wh_error) -> i32 {
+pub unsafe extern "C" fn wh_driver_advance_wall(
+    driver: u64,
+    duration_ms: i64,
+    err: *mut wh_error,
+) -> i32 {
     border(err, || handle::driver(driver)?.with(|d| d.advance_wall(duration_ms)))
 }
 
-/// The next records that were written to a topic, at most `max_records`, in the order of writing: rows of the records table, without
-/// headers, their offset -1. Nothing: the handle is 0. UNKNOWN_TOPIC_OR_PART (3) for a topic that the plan does not write, so that a
-/// misspelt name is no proof that nothing was written.
+/// The next records that were written to a topic, at most `max_records`, in the order of writing:
+/// rows of the records table, without headers, their offset -1. Nothing: the handle is 0.
+/// UNKNOWN_TOPIC_OR_PART (3) for a topic that the plan does not write, so that a misspelt name is
+/// no proof that nothing was written.
 ///
 /// # Safety
-/// Pointers are valid for their lengths; `batch` points to a uint64_t, `view` is null or points to a wh_view; `err` is null or points to a
-/// wh_error.
+/// Pointers are valid for their lengths; `batch` points to a uint64_t, `view` is null or points to
+/// a wh_view; `err` is null or points to a wh_error.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn wh_driver_read(
     driver: u64,
@@ -154,7 +146,8 @@ pub unsafe extern "C" fn wh_driver_read(
 ) -> i32 {
     border(err, || {
         // SAFETY: the caller's promise (tested: table.c, streams.c).
-        let (topic, answer) = unsafe { (text(topic, topic_len, "the topic")?, Answer::new(batch, view)?) };
+        let (topic, answer) =
+            unsafe { (text(topic, topic_len, "the topic")?, Answer::new(batch, view)?) };
         let mut b = Batch::default();
         for r in handle::driver(driver)?.with(|d| d.take(topic, max_records))? {
             let data_offset = b.arena.len() as u64;
@@ -183,7 +176,12 @@ pub unsafe extern "C" fn wh_driver_read(
 /// # Safety
 /// As wh_streams_table.
 #[unsafe(no_mangle)]
-pub unsafe extern "C" fn wh_driver_table(driver: u64, node: usize, stream: *mut FFI_ArrowArrayStream, err: *mut wh_error) -> i32 {
+pub unsafe extern "C" fn wh_driver_table(
+    driver: u64,
+    node: usize,
+    stream: *mut FFI_ArrowArrayStream,
+    err: *mut wh_error,
+) -> i32 {
     border(err, || {
         // SAFETY: the caller's promise (tested: table.c, streams.c).
         let out = unsafe { Out::new(stream, "the stream")? };
@@ -207,7 +205,8 @@ pub unsafe extern "C" fn wh_driver_find(
 ) -> i32 {
     border(err, || {
         // SAFETY: the caller's promise (tested: table.c, streams.c).
-        let (keys, out) = unsafe { (text(keys, keys_len, "the keys")?, Out::new(stream, "the stream")?) };
+        let (keys, out) =
+            unsafe { (text(keys, keys_len, "the keys")?, Out::new(stream, "the stream")?) };
         let driver = handle::driver(driver)?;
         let keys = Keys::from_json(keys)?;
         out.put(arrow_stream(&driver.with(|d| d.find(node, &keys))?)?);
@@ -220,7 +219,13 @@ pub unsafe extern "C" fn wh_driver_find(
 /// # Safety
 /// As wh_streams_table_json.
 #[unsafe(no_mangle)]
-pub unsafe extern "C" fn wh_driver_table_json(driver: u64, node: usize, batch: *mut u64, view: *mut wh_view, err: *mut wh_error) -> i32 {
+pub unsafe extern "C" fn wh_driver_table_json(
+    driver: u64,
+    node: usize,
+    batch: *mut u64,
+    view: *mut wh_view,
+    err: *mut wh_error,
+) -> i32 {
     border(err, || {
         // SAFETY: the caller's promise (tested: table.c, streams.c).
         let answer = unsafe { Answer::new(batch, view)? };
@@ -233,7 +238,12 @@ pub unsafe extern "C" fn wh_driver_table_json(driver: u64, node: usize, batch: *
 /// # Safety
 /// As wh_streams_metrics.
 #[unsafe(no_mangle)]
-pub unsafe extern "C" fn wh_driver_metrics(driver: u64, batch: *mut u64, view: *mut wh_view, err: *mut wh_error) -> i32 {
+pub unsafe extern "C" fn wh_driver_metrics(
+    driver: u64,
+    batch: *mut u64,
+    view: *mut wh_view,
+    err: *mut wh_error,
+) -> i32 {
     border(err, || {
         // SAFETY: the caller's promise (tested: table.c).
         let answer = unsafe { Answer::new(batch, view)? };
@@ -247,7 +257,12 @@ pub unsafe extern "C" fn wh_driver_metrics(driver: u64, batch: *mut u64, view: *
 /// # Safety
 /// As wh_streams_metrics.
 #[unsafe(no_mangle)]
-pub unsafe extern "C" fn wh_driver_told(driver: u64, batch: *mut u64, view: *mut wh_view, err: *mut wh_error) -> i32 {
+pub unsafe extern "C" fn wh_driver_told(
+    driver: u64,
+    batch: *mut u64,
+    view: *mut wh_view,
+    err: *mut wh_error,
+) -> i32 {
     border(err, || {
         // SAFETY: the caller's promise (tested: table.c).
         let answer = unsafe { Answer::new(batch, view)? };
@@ -262,10 +277,7 @@ pub unsafe extern "C" fn wh_driver_told(driver: u64, batch: *mut u64, view: *mut
 /// `err` is null or points to a wh_error.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn wh_driver_restart(driver: u64, err: *mut wh_error) -> i32 {
-    border(err, || {
-        let driver = handle::driver(driver)?;
-        driver.with(|d| d.restart(&driver.plan, driver.functions.clone()))
-    })
+    border(err, || handle::driver(driver)?.restart())
 }
 
 /// Closes the handle; what was not read is gone.

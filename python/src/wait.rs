@@ -1,18 +1,19 @@
-//! How Python waits for the engine. Owns: the length of one wait with the GIL released, so that Ctrl-C is seen soon; the mark
-//! that the interpreter is ending; the count of forks, so that an object made before a fork says so instead of hanging.
+//! How Python waits for the engine. Owns: the length of one wait with the GIL released, so that
+//! Ctrl-C is seen soon; the count of forks, so that an object made before a fork says so instead of
+//! hanging.
 //!
-//! Invariant: no thread of the engine ever takes the GIL, but for one that calls a Python function of a streams program
-//! (`streams::call`). What blocks long runs on a thread of its own that knows nothing of Python, and the Python thread looks in
-//! every `SLICE`; if the interpreter ends meanwhile, that thread touches nothing of it.
+//! Invariant: no thread of the engine ever takes the GIL, but for one that calls a Python function
+//! of a streams program (`streams::call`). What blocks long runs on a thread of its own that knows
+//! nothing of Python, and the Python thread looks in every `SLICE`; if the interpreter ends
+//! meanwhile, that thread touches nothing of it.
 
-use crate::errors;
+use crate::{errors, exit};
 use pyo3::exceptions::PyRuntimeError;
 use pyo3::prelude::*;
 use pyo3::types::PyInt;
 use std::cell::Cell;
-use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
-use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError, mpsc};
-use std::thread::ThreadId;
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::{Mutex, MutexGuard, PoisonError, mpsc};
 use std::time::{Duration, Instant};
 use wellhead_base::{Code, Erased, Result};
 
@@ -21,41 +22,7 @@ pub const SLICE: Duration = Duration::from_millis(100);
 /// What "for ever" means, so that deadlines can be added up.
 pub const FOREVER: Duration = Duration::from_secs(365 * 24 * 3600);
 
-static ENDING: AtomicBool = AtomicBool::new(false);
 static FORKS: AtomicU32 = AtomicU32::new(0);
-
-/// The interpreter begins to end: whoever waits in here gives up.
-pub fn end() {
-    ENDING.store(true, Ordering::SeqCst);
-}
-
-/// The thread that ends everything, once the program is over.
-static LEAVING: OnceLock<ThreadId> = OnceLock::new();
-
-/// Called before the program's clients are closed at its end.
-#[pyfunction]
-pub fn _leaving() {
-    let _ = LEAVING.set(std::thread::current().id());
-}
-
-/// Does not come back when the program is over: a daemon thread that still polls is not told that its client was closed, since nobody closed
-/// it. Python itself stops such threads in the same way, a moment later.
-pub fn rest_if_over() {
-    if LEAVING.get().is_some_and(|thread| *thread != std::thread::current().id()) {
-        Python::attach(|py| {
-            py.detach(|| {
-                loop {
-                    std::thread::park();
-                }
-            });
-        });
-    }
-}
-
-/// Whether the interpreter has begun to end.
-pub fn ending() -> bool {
-    ENDING.load(Ordering::Relaxed)
-}
 
 /// Called in the child after a fork.
 #[pyfunction]
@@ -80,13 +47,15 @@ impl Birth {
             return Ok(());
         }
         Err(PyRuntimeError::new_err(format!(
-            "this {what} was made before a fork and works only in the parent process; make a new one in the child, or start child processes with the 'spawn' method"
+            "this {what} was made before a fork and works only in the parent process; make a new \
+             one in the child, or start child processes with the 'spawn' method"
         )))
     }
 }
 
-/// A handle of the engine. After a fork it is refused, and never dropped: the threads that its end would wait for live in the
-/// parent only, and files of the parent would be closed as if this were it.
+/// A handle of the engine. After a fork it is refused, and never dropped: the threads that its end
+/// would wait for live in the parent only, and files of the parent would be closed as if this were
+/// it.
 pub struct Kept<T>(Option<T>, Birth);
 
 impl<T> Kept<T> {
@@ -112,7 +81,8 @@ impl<T> Drop for Kept<T> {
     }
 }
 
-/// The mutex, also after a panic of another holder: each holds plain data that is whole at every step.
+/// The mutex, also after a panic of another holder: each holds plain data that is whole at every
+/// step.
 pub fn lock<T>(m: &Mutex<T>) -> MutexGuard<'_, T> {
     m.lock().unwrap_or_else(PoisonError::into_inner)
 }
@@ -159,16 +129,19 @@ impl Slices {
         let end = self.end.get().unwrap_or(now + self.timeout);
         self.end.set(Some(end));
         let left = end.saturating_duration_since(now);
-        if ENDING.load(Ordering::Relaxed) {
+        if exit::begun() {
             return Ok(None);
         }
         Ok((!left.is_zero()).then(|| left.min(SLICE)))
     }
 }
 
-/// Runs what may block long on a thread of its own and waits for it, with the GIL released and an eye on signals. When a signal
-/// handler raises, the work is left to itself.
-pub fn run<T: Send + 'static>(py: Python<'_>, work: impl FnOnce() -> T + Send + 'static) -> PyResult<T> {
+/// Runs what may block long on a thread of its own and waits for it, with the GIL released and an
+/// eye on signals. When a signal handler raises, the work is left to itself.
+pub fn run<T: Send + 'static>(
+    py: Python<'_>,
+    work: impl FnOnce() -> T + Send + 'static,
+) -> PyResult<T> {
     run_erased(py, Box::new(|| Erased::new(work()))).map(Erased::take)
 }
 
@@ -180,7 +153,9 @@ fn run_erased(py: Python<'_>, work: Box<dyn FnOnce() -> Erased + Send>) -> PyRes
         .spawn(move || {
             let _ = tx.send(work());
         })
-        .map_err(|e| errors::raise_code(Code::CRIT_SYS_RESOURCE, &format!("cannot start a thread: {e}")))?;
+        .map_err(|e| {
+            errors::raise_code(Code::CRIT_SYS_RESOURCE, &format!("cannot start a thread: {e}"))
+        })?;
     let mut rx = rx;
     loop {
         let (back, answer) = py.detach(move || {
@@ -191,17 +166,23 @@ fn run_erased(py: Python<'_>, work: Box<dyn FnOnce() -> Erased + Send>) -> PyRes
         match answer {
             Ok(v) => return Ok(v),
             Err(mpsc::RecvTimeoutError::Disconnected) => {
-                return Err(PyRuntimeError::new_err("wellhead: an internal error ended this call (a panic; please report it)"));
+                return Err(PyRuntimeError::new_err(
+                    "wellhead: an internal error ended this call (a panic; please report it)",
+                ));
             }
             Err(mpsc::RecvTimeoutError::Timeout) => py.check_signals()?,
         }
-        if ENDING.load(Ordering::Relaxed) {
+        if exit::begun() {
             return Err(PyRuntimeError::new_err("the interpreter is ending"));
         }
     }
 }
 
 /// `run` for what returns the engine's result; `doing` begins the text of its error.
-pub fn run_result<T: Send + 'static>(py: Python<'_>, doing: &str, work: impl FnOnce() -> Result<T> + Send + 'static) -> PyResult<T> {
+pub fn run_result<T: Send + 'static>(
+    py: Python<'_>,
+    doing: &str,
+    work: impl FnOnce() -> Result<T> + Send + 'static,
+) -> PyResult<T> {
     run(py, work)?.map_err(|e| errors::raise_with(&e, doing))
 }

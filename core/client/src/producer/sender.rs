@@ -1,26 +1,38 @@
-//! The producer's decisions: what goes to which broker when, what an answer means, what is sent again. A plain machine: events and
-//! the time in, effects out; no clock, no sockets.
+//! The producer's decisions: what goes to which broker when, what an answer means, what is sent
+//! again. A plain machine: events and the time in, effects out; no clock, no sockets.
 //!
-//! Owns: per partition the batches that were sent or are to be sent again, their sequence numbers, the producer id; per broker (the
-//! sink) the requests under way. Does not own: the records of batches never sent (`accumulator`), connections (`driver`).
+//! Owns: per partition the batches that were sent or are to be sent again, their sequence numbers,
+//! the producer id; per broker (the sink) the requests under way. Does not own: the records of
+//! batches never sent (`accumulator`), connections (`driver`).
 //!
 //! Invariants:
-//! - A partition's batches are sent in order. After one failed in a way that allows a retry nothing newer of the partition goes out
-//!   until the answers to all its batches under way are in; then it is sent again from the failed one on, in the old order.
-//! - With idempotence what is sent again goes one batch at a time: a broker remembers the last five batches of a producer, so that a
-//!   batch whose answer was lost may have at most four younger ones behind it, or its duplicate would not be recognised.
-//! - The first batch under a producer id goes to a partition alone. A broker that does not know the producer takes whatever sequence
-//!   it sees first (since KIP-360), so a second batch would be taken in front of a first one that is refused and sent again: on a
-//!   topic that was just made, the broker learns that it leads a partition while the batches come in.
-//! - A batch keeps its sequence number through its retries. Only OUT_OF_ORDER_SEQUENCE_NUMBER at the head of the partition (the
-//!   broker then has neither it nor anything after it) or UNKNOWN_PRODUCER_ID for a batch that no earlier attempt may have written
-//!   lead to a new producer id and new numbers, beginning with 0, for this partition alone.
-//! - A batch that is refused as too large is cut into smaller ones, which take its place and its sequence
-//!   numbers (KIP-126); a record that is too large alone fails alone. A request that breaks its connection
-//!   may have been larger than the broker reads: that limit is asked for, and then judged by here.
-//! - A batch is reported exactly once. While it is in flight it is not expired: its outcome is open.
+//! - A partition's batches are sent in order. After one failed in a way that allows a retry nothing
+//!   newer of the partition goes out until the answers to all its batches under way are in; then it
+//!   is sent again from the failed one on, in the old order.
+//! - With idempotence what is sent again goes one batch at a time: a broker remembers the last five
+//!   batches of a producer, so that a batch whose answer was lost may have at most four younger
+//!   ones behind it, or its duplicate would not be recognised.
+//! - The first batch under a producer id goes to a partition alone. A broker that does not know the
+//!   producer takes whatever sequence it sees first (since KIP-360), so a second batch would be
+//!   taken in front of a first one that is refused and sent again: on a topic that was just made,
+//!   the broker learns that it leads a partition while the batches come in.
+//! - A batch keeps its sequence number through its retries. Only OUT_OF_ORDER_SEQUENCE_NUMBER at
+//!   the head of the partition (the broker then has neither it nor anything after it) or
+//!   UNKNOWN_PRODUCER_ID for a batch that no earlier attempt may have written lead to a new
+//!   producer id and new numbers, beginning with 0, for this partition alone.
+//! - A batch that is refused as too large is cut into smaller ones, which take its place and its
+//!   sequence numbers (KIP-126); a record that is too large alone fails alone. A request that
+//!   breaks its connection may have been larger than the broker reads: that limit is asked for, and
+//!   then judged by here.
+//! - A batch is reported exactly once. While it is in flight it is not expired: its outcome is
+//!   open.
 //! - One request holds at most one batch of a partition.
+//!
+//! Here is what goes out when; `answers` has what an answer means, `silence` what its absence does,
+//! and `fail` the batches that end without one.
 
+mod answers;
+mod fail;
 mod silence;
 
 use super::accumulator::{Accumulator, Batch, Beyond, Ready, Sequence};
@@ -36,12 +48,9 @@ use wellhead_base::{Code, Error};
 
 /// One produce request takes about as much; a single larger batch goes alone.
 const REQUEST_BYTES: usize = 8 * 1024 * 1024;
-/// A request that has fewer bytes than this and breaks its connection is not suspected of its size.
-const SUSPECT_BYTES: usize = 64 * 1024;
-/// What a produce request has beside its batches, at most: names of topics, numbers, the client's name.
+/// What a produce request has beside its batches, at most: names of topics, numbers, the client's
+/// name.
 const REQUEST_REST: usize = 4 * 1024;
-/// New producer ids for one batch before its error is believed.
-const RENEWALS_MAX: u32 = 3;
 
 /// A producer id from the cluster. `generation` counts them, so that a partition knows a newer one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -119,12 +128,14 @@ impl Partition {
     }
     /// Something that was sent before is in flight again, or is to be.
     fn again(&self) -> bool {
-        !self.retry.is_empty() || self.in_flight.iter().any(|f| f.batch.as_ref().is_some_and(|b| b.attempts > 1))
+        !self.retry.is_empty()
+            || self.in_flight.iter().any(|f| f.batch.as_ref().is_some_and(|b| b.attempts > 1))
     }
     /// Tells the accumulator what of its records is here.
     fn tell(&self) {
         let here = self.in_flight.iter().filter_map(|f| f.batch.as_ref()).chain(&self.retry);
-        let beyond = Beyond { records: here.map(Batch::records).sum(), next_sequence: self.next_sequence };
+        let beyond =
+            Beyond { records: here.map(Batch::records).sum(), next_sequence: self.next_sequence };
         self.acc.queue.lock().beyond = beyond;
     }
     fn idle(&self) -> bool {
@@ -164,8 +175,8 @@ struct Request {
     sent_us: i64,
 }
 
-/// The largest request that a broker reads (socket.request.max.bytes). It closes the connection that
-/// brings a larger one, without a word.
+/// The largest request that a broker reads (socket.request.max.bytes). It closes the connection
+/// that brings a larger one, without a word.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 enum RequestMax {
     #[default]
@@ -187,32 +198,11 @@ pub(crate) struct Sender {
     next_request: u64,
     /// Where the last round ended, so that no partition is always last.
     cursor: usize,
-    /// The last `poll` found nothing more to do: whether nothing lingered then, and when there is something by the clock alone. What may
-    /// change that clears it, so that a record to a partition among thousands does not look at all of them.
+    /// The last `poll` found nothing more to do: whether nothing lingered then, and when there is
+    /// something by the clock alone. What may change that clears it, so that a record to a
+    /// partition among thousands does not look at all of them.
     quiet: Option<(bool, Option<i64>)>,
     pub fatal: Option<Error>,
-}
-
-/// The limit of the topic that a batch was refused by as a whole; its records may fit one by one.
-fn limit_of_size(code: Code) -> Option<&'static str> {
-    match code {
-        Code::MSG_SIZE_TOO_LARGE => Some("max.message.bytes"),
-        Code::RECORD_LIST_TOO_LARGE => Some("segment.bytes"),
-        _ => None,
-    }
-}
-
-/// Nothing certain is known of what such a request did.
-fn leaves_doubt(code: Code) -> bool {
-    matches!(
-        code,
-        Code::TRANSPORT
-            | Code::TIMED_OUT
-            | Code::REQUEST_TIMED_OUT
-            | Code::NOT_ENOUGH_REPLICAS_AFTER_APPEND
-            | Code::NETWORK_EXCEPTION
-            | Code::BAD_MSG
-    )
 }
 
 impl Sender {
@@ -273,7 +263,10 @@ impl Sender {
         match ready {
             Ready::Empty => {}
             // It may linger for longer than it may live; `poll` knows which comes first.
-            Ready::At(at) if self.cfg.message_timeout_ms == 0 || linger < self.cfg.message_timeout_ms * 1000 => {
+            Ready::At(at)
+                if self.cfg.message_timeout_ms == 0
+                    || linger < self.cfg.message_timeout_ms * 1000 =>
+            {
                 *next = Some(next.map_or(at, |n| n.min(at)));
             }
             Ready::At(_) | Ready::Now => self.quiet = None,
@@ -306,8 +299,13 @@ impl Sender {
         if failed_to_connect {
             s.not_before_us = now_us + self.backoff.first_ms as i64 * 1000;
         }
-        let mut topics: Vec<Arc<str>> =
-            self.active.iter().map(|&i| &self.parts[i]).filter(|p| p.leader == node).map(|p| p.acc.topic.clone()).collect();
+        let mut topics: Vec<Arc<str>> = self
+            .active
+            .iter()
+            .map(|&i| &self.parts[i])
+            .filter(|p| p.leader == node)
+            .map(|p| p.acc.topic.clone())
+            .collect();
         topics.dedup();
         topics.into_iter().map(Effect::Refresh).collect()
     }
@@ -321,14 +319,21 @@ impl Sender {
     /// When the first record was sent of those that are queued or under way.
     pub fn oldest_us(&self) -> Option<i64> {
         let oldest = |p: &Partition| {
-            let sent = p.in_flight.iter().filter_map(|f| f.batch.as_ref()).chain(&p.retry).map(|b| b.created_us).min();
+            let sent = p
+                .in_flight
+                .iter()
+                .filter_map(|f| f.batch.as_ref())
+                .chain(&p.retry)
+                .map(|b| b.created_us)
+                .min();
             let queued = p.acc.queue.lock().oldest_us();
             sent.into_iter().chain(queued).min()
         };
         self.active.iter().filter_map(|&i| oldest(&self.parts[i])).min()
     }
 
-    /// Everything that is due. Also gives when to come again at the latest, in microseconds. `flushing`: nothing lingers.
+    /// Everything that is due. Also gives when to come again at the latest, in microseconds.
+    /// `flushing`: nothing lingers.
     pub fn poll(&mut self, now_us: i64, flushing: bool) -> (Vec<Effect>, Option<i64>) {
         let mut out = Vec::new();
         let mut next: Option<i64> = None;
@@ -348,11 +353,17 @@ impl Sender {
         // Rounds: each gives every sink with room one request, until nothing is ready.
         loop {
             let mut picked: BTreeMap<i32, (Vec<usize>, usize)> = BTreeMap::new();
-            let order: Vec<usize> = self.active.range(self.cursor..).chain(self.active.range(..self.cursor)).copied().collect();
+            let order: Vec<usize> = self
+                .active
+                .range(self.cursor..)
+                .chain(self.active.range(..self.cursor))
+                .copied()
+                .collect();
             for i in order {
                 if let Some(size) = self.due(i, now_us, linger, &mut out, &mut next) {
                     let node = self.parts[i].leader;
-                    let bytes_max = self.sinks.get(&node).map_or(REQUEST_BYTES, Sink::request_bytes);
+                    let bytes_max =
+                        self.sinks.get(&node).map_or(REQUEST_BYTES, Sink::request_bytes);
                     let (list, bytes) = picked.entry(node).or_default();
                     if list.is_empty() || *bytes + size <= bytes_max {
                         *bytes += size;
@@ -376,7 +387,14 @@ impl Sender {
     }
 
     /// Whether a batch of the partition may go out now, and its size.
-    fn due(&mut self, i: usize, now_us: i64, linger: i64, out: &mut Vec<Effect>, next: &mut Option<i64>) -> Option<usize> {
+    fn due(
+        &mut self,
+        i: usize,
+        now_us: i64,
+        linger: i64,
+        out: &mut Vec<Effect>,
+        next: &mut Option<i64>,
+    ) -> Option<usize> {
         let idempotent = self.idempotent;
         let p = &mut self.parts[i];
         let mut later = |at: i64| *next = Some(next.map_or(at, |n: i64| n.min(at)));
@@ -395,7 +413,12 @@ impl Sender {
             }
             Ready::Now => {}
         }
-        if p.stalled() || (!p.in_flight.is_empty() && (p.in_flight_node != p.leader || p.renew || (idempotent && (p.again() || !p.known)))) {
+        if p.stalled()
+            || (!p.in_flight.is_empty()
+                && (p.in_flight_node != p.leader
+                    || p.renew
+                    || (idempotent && (p.again() || !p.known))))
+        {
             return None;
         }
         if p.not_before_us > now_us {
@@ -447,15 +470,19 @@ impl Sender {
         let bytes_max = self.sinks.entry(node).or_default().request_bytes();
         let mut bytes_so_far = 0;
         for &i in list {
-            // An open batch may have grown since it was measured: then the rest goes with the next request.
+            // An open batch may have grown since it was measured: then the rest goes with the next
+            // request.
             if bytes_so_far > bytes_max {
                 break;
             }
             let p = &mut self.parts[i];
-            let Some(mut batch) = p.retry.pop_front().or_else(|| p.acc.queue.lock().take()) else { continue };
+            let Some(mut batch) = p.retry.pop_front().or_else(|| p.acc.queue.lock().take()) else {
+                continue;
+            };
             let sequence = if self.idempotent {
                 if p.renew || p.ids.is_none() {
-                    // Nothing of the partition is in flight, so that its order begins anew with this batch.
+                    // Nothing of the partition is in flight, so that its order begins anew with
+                    // this batch.
                     p.ids = self.ids;
                     (p.renew, p.known, p.next_sequence) = (false, false, 0);
                     batch.sequence = None;
@@ -465,7 +492,11 @@ impl Sender {
                 match batch.sequence {
                     Some(s) => Some(s),
                     None => {
-                        let s = Sequence { producer_id: ids.producer_id, producer_epoch: ids.producer_epoch, base: p.next_sequence };
+                        let s = Sequence {
+                            producer_id: ids.producer_id,
+                            producer_epoch: ids.producer_epoch,
+                            base: p.next_sequence,
+                        };
                         p.next_sequence = s.after(batch.records()).base;
                         Some(s)
                     }
@@ -478,7 +509,13 @@ impl Sender {
                     bytes_so_far += bytes.len();
                     batch.attempts += 1;
                     p.in_flight_node = node;
-                    p.in_flight.push_back(InFlight { request, batch: Some(batch), retry: false, sent_us: now_us, leader_epoch: p.leader_epoch });
+                    p.in_flight.push_back(InFlight {
+                        request,
+                        batch: Some(batch),
+                        retry: false,
+                        sent_us: now_us,
+                        leader_epoch: p.leader_epoch,
+                    });
                     p.tell();
                     batches.push((i, bytes));
                 }
@@ -493,198 +530,36 @@ impl Sender {
         }
         self.next_request += 1;
         let sink = self.sinks.entry(node).or_default();
-        sink.requests.insert(request, Request { parts: batches.iter().map(|b| b.0).collect(), bytes: bytes_so_far, sent_us: now_us });
+        sink.requests.insert(
+            request,
+            Request {
+                parts: batches.iter().map(|b| b.0).collect(),
+                bytes: bytes_so_far,
+                sent_us: now_us,
+            },
+        );
         out.push(Effect::Send { node, request, batches });
     }
 
-    /// The answers to a request; a partition that is missing is taken for one without an answer.
-    pub fn on_answers(&mut self, now_us: i64, node: i32, request: u64, mut answers: HashMap<usize, Answer>) -> Vec<Effect> {
-        let mut out = Vec::new();
-        for i in self.end_request(node, request).parts {
-            let answer = answers.remove(&i).unwrap_or(Answer {
-                code: Code::NETWORK_EXCEPTION,
-                message: Some("the answer lacks this partition".into()),
-                base_offset: -1,
-                log_append_time_ms: -1,
-            });
-            self.on_answer(now_us, i, request, answer, &mut out);
-        }
-        out
-    }
-    /// The request ended without an answer; whether it was served is not known.
-    pub fn on_broken(&mut self, now_us: i64, node: i32, request: u64, error: &Error) -> Vec<Effect> {
-        let mut out = Vec::new();
-        // Only the codes that leave doubt do: whatever ended it, the request was on its way.
-        let code = if leaves_doubt(error.code) { error.code } else { Code::TRANSPORT };
-        let ended = self.end_request(node, request);
-        let request_max = &mut self.sinks.entry(node).or_default().request_max;
-        if *request_max == RequestMax::Unknown && ended.bytes >= SUSPECT_BYTES && code != Code::TIMED_OUT {
-            *request_max = RequestMax::Asked;
-            out.push(Effect::WantRequestMax(node));
-        }
-        let too_large = match *request_max {
-            RequestMax::Known(max) if ended.bytes > max => Some(max),
-            _ => None,
-        };
-        for i in ended.parts {
-            let answer = |code, message| Answer { code, message: Some(message), base_offset: -1, log_append_time_ms: -1 };
-            let f = self.parts[i].in_flight.iter_mut().find(|f| f.request == request);
-            let answer = match (too_large, f.and_then(|f| f.batch.as_mut())) {
-                (Some(max), Some(batch)) if batch.size() > max => {
-                    // The broker has read no attempt of it.
-                    batch.ambiguous = false;
-                    let why = format!("the broker reads no request larger than its socket.request.max.bytes={max}");
-                    answer(Code::MSG_SIZE_TOO_LARGE, why)
-                }
-                _ => answer(code, error.message().to_owned()),
-            };
-            self.on_answer(now_us, i, request, answer, &mut out);
-        }
-        out
-    }
     /// The broker wants to be left alone until then.
     pub fn on_muted(&mut self, node: i32, until_us: i64) {
         self.quiet = None;
         self.sinks.entry(node).or_default().muted_until_us = until_us;
     }
-    /// Since when the newest batch of the partition that is under way existed, whether it was sent before, and how many records it has.
+    /// Since when the newest batch of the partition that is under way existed, whether it was sent
+    /// before, and how many records it has.
     pub fn newest(&self, index: usize) -> Option<(i64, bool, usize)> {
-        self.parts[index].in_flight.back().and_then(|f| f.batch.as_ref()).map(|b| (b.created_us, b.attempts > 1, b.records()))
+        self.parts[index]
+            .in_flight
+            .back()
+            .and_then(|f| f.batch.as_ref())
+            .map(|b| (b.created_us, b.attempts > 1, b.records()))
     }
     /// How large a request this broker reads; None: it did not say.
     pub fn on_request_max(&mut self, node: i32, max: Option<usize>) {
         self.quiet = None;
-        self.sinks.entry(node).or_default().request_max = max.map_or(RequestMax::Unknown, RequestMax::Known);
-    }
-    fn end_request(&mut self, node: i32, request: u64) -> Request {
-        self.quiet = None;
-        self.sinks.get_mut(&node).and_then(|s| s.requests.remove(&request)).unwrap_or_default()
-    }
-
-    fn on_answer(&mut self, now_us: i64, i: usize, request: u64, answer: Answer, out: &mut Vec<Effect>) {
-        let idempotent = self.idempotent;
-        let p = &mut self.parts[i];
-        let Some(at) = p.in_flight.iter().position(|f| f.request == request) else { return };
-        let earlier_open = at > 0;
-        let code = answer.code;
-        let Some(batch) = &mut p.in_flight[at].batch else {
-            p.in_flight.remove(at);
-            self.settle(i, now_us);
-            return;
-        };
-        let said = answer.message.as_deref().filter(|m| !m.is_empty());
-        let (topic, bytes) = (p.acc.topic.clone(), batch.size());
-        let error = || match (limit_of_size(code), said) {
-            (Some(_), Some(said)) => Error::new(code, format!("a record of {bytes} bytes is too large for {topic}: {said}")),
-            (Some(limit), None) => Error::new(code, format!("a record of {bytes} bytes is larger than {limit} of {topic} allows")),
-            (None, Some(said)) => Error::new(code, said),
-            (None, None) => Error::code(code),
-        };
-        // What it may be cut into, if it is to be cut.
-        let parts = match limit_of_size(code) {
-            Some(_) if batch.records() > 1 => {
-                let bytes_max = p.acc.queue.lock().bytes_max();
-                batch.split(self.cfg.codec, self.cfg.level, bytes_max).ok()
-            }
-            _ => None,
-        };
-        let sequence_lost =
-            idempotent && matches!(code, Code::OUT_OF_ORDER_SEQUENCE_NUMBER | Code::UNKNOWN_PRODUCER_ID | Code::INVALID_PRODUCER_EPOCH);
-        if code.is_ok() || (idempotent && code == Code::DUPLICATE_SEQUENCE_NUMBER) {
-            let batch = p.in_flight.remove(at).and_then(|f| f.batch).expect("it was there a moment ago");
-            p.failures = 0;
-            p.known = true;
-            out.push(report(&p.acc, batch, now_us, Ok(&answer)));
-        } else if let Some((parts, bytes_max)) = parts {
-            p.acc.queue.lock().bound(bytes_max);
-            let (sent_us, leader_epoch) = (p.in_flight[at].sent_us, p.in_flight[at].leader_epoch);
-            p.in_flight.remove(at);
-            for (k, part) in parts.into_iter().enumerate() {
-                p.in_flight.insert(at + k, InFlight { request, batch: Some(part), retry: true, sent_us, leader_epoch });
-            }
-        } else if sequence_lost && earlier_open {
-            // It follows one that has to be sent again.
-            p.in_flight[at].retry = true;
-        } else if sequence_lost
-            && !batch.part_of_ambiguous
-            && (code == Code::OUT_OF_ORDER_SEQUENCE_NUMBER || !batch.ambiguous)
-            && batch.renewals < RENEWALS_MAX
-        {
-            tracing::debug!(topic = %p.acc.topic, partition = p.acc.partition, %code, "beginning anew under another producer id");
-            batch.renewals += 1;
-            batch.ambiguous = false;
-            p.in_flight[at].retry = true;
-            p.renew = true;
-        } else if (code.retriable() || leaves_doubt(code)) && !sequence_lost && batch.attempts <= self.cfg.retries {
-            batch.ambiguous |= leaves_doubt(code);
-            // What else was under way fails for the same reason, and who refuses it is perhaps known to have been replaced.
-            let told = p.in_flight.iter().any(|f| f.retry) || p.in_flight[at].leader_epoch < p.leader_epoch;
-            p.in_flight[at].retry = true;
-            if !told {
-                p.failures += 1;
-                p.not_before_us = now_us + self.backoff.after(p.failures) as i64 * 1000;
-                out.push(Effect::Refresh(p.acc.topic.clone()));
-            }
-        } else {
-            let batch = p.in_flight.remove(at).and_then(|f| f.batch).expect("it was there a moment ago");
-            let doubt = batch.ambiguous || batch.part_of_ambiguous || leaves_doubt(code);
-            let persisted = if doubt { Persisted::Possibly } else { Persisted::No };
-            if self.cfg.gapless && idempotent {
-                self.fatal = Some(Error::fatal(
-                    Code::GAPLESS_GUARANTEE,
-                    format!("{}: a record failed and its successors would leave a gap", error().message()),
-                ));
-            }
-            out.push(report(&p.acc, batch, now_us, Err((error(), persisted))));
-        }
-        self.settle(i, now_us);
-    }
-
-    /// Once all answers of a stalled partition are in, what is to be sent again goes to the front, in its old order.
-    fn settle(&mut self, i: usize, _now_us: i64) {
-        let p = &mut self.parts[i];
-        if p.stalled() && p.in_flight.iter().all(|f| f.retry || f.batch.is_none()) {
-            let again: Vec<Batch> = p.in_flight.drain(..).filter_map(|f| f.batch).collect();
-            for b in again.into_iter().rev() {
-                p.retry.push_front(b);
-            }
-        }
-        p.tell();
-        self.active.insert(i);
-    }
-
-    /// Fails what waited too long and is not in flight.
-    fn expire(&mut self, now_us: i64, out: &mut Vec<Effect>, next: &mut Option<i64>) {
-        if self.cfg.message_timeout_ms == 0 {
-            return;
-        }
-        let timeout = self.cfg.message_timeout_ms * 1000;
-        for &i in &self.active {
-            let p = &mut self.parts[i];
-            loop {
-                // Batches are in the order of their beginning, so the front is the oldest.
-                let (oldest, sent) = match p.retry.front() {
-                    Some(b) => (b.created_us, true),
-                    None => match p.acc.queue.lock().oldest_us() {
-                        Some(t) => (t, false),
-                        None => break,
-                    },
-                };
-                if now_us < oldest + timeout {
-                    let at = oldest + timeout;
-                    *next = Some(next.map_or(at, |n| n.min(at)));
-                    break;
-                }
-                let batch = if sent { p.retry.pop_front() } else { p.acc.queue.lock().take() };
-                let Some(batch) = batch else { break };
-                let persisted = if batch.ambiguous { Persisted::Possibly } else { Persisted::No };
-                if self.cfg.gapless && self.idempotent && batch.sequence.is_some() {
-                    self.fatal = Some(Error::fatal(Code::GAPLESS_GUARANTEE, "a record timed out and its successors would leave a gap"));
-                }
-                out.push(report(&p.acc, batch, now_us, Err((Error::code(Code::MSG_TIMED_OUT), persisted))));
-                p.tell();
-            }
-        }
+        self.sinks.entry(node).or_default().request_max =
+            max.map_or(RequestMax::Unknown, RequestMax::Known);
     }
 
     /// The partition's log was made anew: whatever sequence it sees first, it takes.
@@ -692,42 +567,14 @@ impl Sender {
         self.quiet = None;
         self.parts[index].known = false;
     }
-
-    /// Fails everything that is not in flight.
-    pub fn fail_queued(&mut self, now_us: i64, error: &Error, out: &mut Vec<Effect>) {
-        for index in 0..self.parts.len() {
-            self.fail_partition(now_us, index, error, out);
-        }
-    }
-    /// Fails what is not in flight of one partition.
-    pub fn fail_partition(&mut self, now_us: i64, index: usize, error: &Error, out: &mut Vec<Effect>) {
-        self.quiet = None;
-        let p = &mut self.parts[index];
-        while let Some(batch) = p.retry.pop_front().or_else(|| p.acc.queue.lock().take()) {
-            let persisted = if batch.ambiguous || batch.part_of_ambiguous { Persisted::Possibly } else { Persisted::No };
-            out.push(report(&p.acc, batch, now_us, Err((error.clone(), persisted))));
-        }
-        p.tell();
-    }
-    /// Reports what is in flight as failed; the answers will find nobody.
-    pub fn fail_in_flight(&mut self, now_us: i64, error: &Error, out: &mut Vec<Effect>) {
-        self.quiet = None;
-        for p in &mut self.parts {
-            for f in &mut p.in_flight {
-                if let Some(batch) = f.batch.take() {
-                    // Its number may or may not be taken: those after it begin anew.
-                    p.renew |= self.idempotent;
-                    out.push(report(&p.acc, batch, now_us, Err((error.clone(), Persisted::Possibly))));
-                }
-            }
-            // Those whose answer already came will get no other.
-            p.in_flight.retain(|f| !f.retry);
-            p.tell();
-        }
-    }
 }
 
-fn report(acc: &Accumulator, batch: Batch, now_us: i64, outcome: Result<&Answer, (Error, Persisted)>) -> Effect {
+fn report(
+    acc: &Accumulator,
+    batch: Batch,
+    now_us: i64,
+    outcome: Result<&Answer, (Error, Persisted)>,
+) -> Effect {
     let (error, persisted, base_offset, append_time) = match outcome {
         Ok(a) => (None, Persisted::Yes, a.base_offset, a.log_append_time_ms),
         Err((e, p)) => (Some(e), p, -1, -1),
@@ -755,5 +602,4 @@ fn report(acc: &Accumulator, batch: Batch, now_us: i64, outcome: Result<&Answer,
 }
 
 #[cfg(test)]
-#[path = "sender_tests.rs"]
 mod tests;

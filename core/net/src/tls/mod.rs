@@ -1,13 +1,15 @@
 //! TLS by rustls: what a listener shows and whom it believes, what a client believes and shows.
 //!
 //! Owns: reading keys and certificates as people have them (`keys`), the checks of a certificate
-//! (`verify`), the connections between nodes, who need none of their own (`nodes`), certificates for
-//! those who have none yet (`made`), and the sentence for whoever fails (`words`). A program that is
-//! compiled without the feature `tls` has `absent` in the place of them all. Does not own: the
-//! properties that say where keys are, when they are read again (`broker`, `client`).
+//! (`verify`), the connections between nodes, who need none of their own (`nodes`), certificates
+//! for those who have none yet (`made`), and the sentence for whoever fails (`words`). A program
+//! that is compiled without the feature `tls` has `absent` in the place of them all. Does not own:
+//! the properties that say where keys are, when they are read again (`broker`, `client`).
 
 #[cfg(not(feature = "tls"))]
 mod absent;
+#[cfg(feature = "tls")]
+mod crypto;
 #[cfg(feature = "tls")]
 mod https;
 #[cfg(feature = "tls")]
@@ -33,6 +35,12 @@ mod tests;
 #[cfg(not(feature = "tls"))]
 pub use absent::*;
 #[cfg(feature = "tls")]
+pub(crate) use {
+    crypto::provider,
+    https::{over, told},
+    words::{failed_at_client, failed_at_server},
+};
+#[cfg(feature = "tls")]
 pub use {
     https::accept,
     keys::{Identity, authorities, identity, out_of_time, own_certificate, revoked},
@@ -40,12 +48,6 @@ pub use {
     nodes::{NODES, Nodes},
     sides::{Certificate, Client, Revocations, Server},
     subject::subject,
-};
-#[cfg(feature = "tls")]
-pub(crate) use {
-    https::{over, told},
-    sides::provider,
-    words::{failed_at_client, failed_at_server},
 };
 
 /// Whether the client of a listener shows a certificate (`ssl.client.auth`).
