@@ -46,6 +46,7 @@ impl Partitioner {
 
     /// The partition of a record, or None where the producer's sticky choice decides. `partitions`
     /// must not be 0.
+    #[inline] // for each record, from another crate
     pub fn choose(self, key: Option<&[u8]>, partitions: u32, rng: &mut Rng) -> Option<i32> {
         assert!(partitions > 0, "a topic has at least one partition");
         let bytes = key.unwrap_or_default();
