@@ -2,7 +2,7 @@
 //! for any Kafka cluster.
 //!
 //! The clients are always there. `broker` and `streams` are features that are on by default; a
-//! program that only talks to a cluster compiles less than half without them:
+//! program that only talks to a cluster compiles a third without them:
 //! `default-features = false`. `files` brings tables of CSV, JSON, Parquet and the like, `sql` the
 //! engine of questions that end.
 
