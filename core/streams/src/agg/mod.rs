@@ -18,31 +18,15 @@ mod tests;
 
 use crate::decimal::{self, DIGITS_MAX};
 use crate::expr::{Bound, Expr, Scalar};
+use crate::plan::Agg;
 use crate::state::rows::{self, Layout, Rows};
 use crate::types::{Schema, Type, nearest};
 use arrow_array::cast::AsArray;
 use arrow_array::types::{Decimal128Type, Float64Type, Int64Type};
 use arrow_array::{Array, ArrayRef, Float64Array};
 use arrow_schema::DataType;
-use serde::{Deserialize, Serialize};
 use std::marker::PhantomData;
 use wellhead_base::{Code, Error, Result};
-
-/// One aggregated column, as a plan says it.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Agg {
-    /// One of [`FUNCTIONS`].
-    pub function: String,
-    #[serde(default)]
-    pub arg: Option<Expr>,
-    /// Of quantile: 0 to 1.
-    #[serde(default)]
-    pub param: Option<f64>,
-    /// Of reduce: an expression over `acc` and `value`; the first value is the first `acc`. Of
-    /// string_agg: the constant between texts.
-    #[serde(default)]
-    pub reduce: Option<Expr>,
-}
 
 /// One aggregated column. Slots are given out by the group table; a slot must be `reset` before it
 /// is used for another group.

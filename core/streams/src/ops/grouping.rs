@@ -2,10 +2,11 @@
 //! late ones, the columns that are aggregated, and the headers that a result carries.
 
 use super::{Cx, NO_KEY, Passed, table::null_key, with_values};
-use crate::agg::{self, Accumulator, Agg};
+use crate::agg::{self, Accumulator};
 use crate::chunk::Chunk;
 use crate::expr::Bound;
 use crate::headers::{Headers, whole};
+use crate::plan::Agg;
 use crate::state::rows;
 use crate::types::{Schema, Type};
 use arrow_array::{Array, ArrayRef, BooleanArray};

@@ -4,12 +4,13 @@
 //! As JSON it is `{"nodes":[{"op":{"source":{...}},"inputs":[]}, ...]}`: a node's inputs are the
 //! numbers of earlier nodes.
 
+mod aggregated;
 mod check;
 mod checked;
 mod describe;
 mod names;
 
-pub use crate::agg::Agg;
+pub use aggregated::Agg;
 pub(crate) use check::{dead_letter_fields, sink_columns, sink_key_format};
 pub use checked::{
     Checked, CheckedNode, Edge, Kind, NodeKind, StoreSpec, Subtopology, WINDOW_END, WINDOW_START,
