@@ -1,6 +1,7 @@
 //! What goes to stdout: lines, tables, JSON.
 
 use crate::fail::Done;
+use base64::prelude::{BASE64_STANDARD, Engine as _};
 use serde_json::{Value, json};
 use std::io::{self, BufWriter, StdoutLock, Write};
 
@@ -83,28 +84,9 @@ pub fn bytes_json(bytes: Option<&[u8]>) -> Value {
         None => Value::Null,
         Some(b) => match std::str::from_utf8(b) {
             Ok(s) => Value::String(s.to_owned()),
-            Err(_) => json!({ "base64": base64(b) }),
+            Err(_) => json!({ "base64": BASE64_STANDARD.encode(b) }),
         },
     }
-}
-
-/// Standard base64 with padding.
-fn base64(bytes: &[u8]) -> String {
-    const ALPHABET: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-    let mut out = String::with_capacity(bytes.len().div_ceil(3) * 4);
-    for c in bytes.chunks(3) {
-        let n = u32::from(c[0]) << 16
-            | u32::from(*c.get(1).unwrap_or(&0)) << 8
-            | u32::from(*c.get(2).unwrap_or(&0));
-        for i in 0..4 {
-            out.push(if i <= c.len() {
-                ALPHABET[(n >> (18 - 6 * i) & 63) as usize] as char
-            } else {
-                '='
-            });
-        }
-    }
-    out
 }
 
 /// A count with thin groups: 1234567 is 1,234,567.
