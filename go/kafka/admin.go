@@ -59,12 +59,14 @@ func adminOf(handle uint64, closed bool, name string, logs chan LogEvent) (*Admi
 	return &AdminClient{handle: h, name: name, logs: logs}, nil
 }
 
-// NewAdminClientFromProducer makes an admin with a producer's configuration. It is closed on its own.
+// NewAdminClientFromProducer makes an admin with a producer's configuration. It is closed on its
+// own.
 func NewAdminClientFromProducer(p *Producer) (*AdminClient, error) {
 	return adminOf(p.handle, p.IsClosed(), p.name, p.logs)
 }
 
-// NewAdminClientFromConsumer makes an admin with a consumer's configuration. It is closed on its own.
+// NewAdminClientFromConsumer makes an admin with a consumer's configuration. It is closed on its
+// own.
 func NewAdminClientFromConsumer(c *Consumer) (*AdminClient, error) {
 	return adminOf(c.handle, c.IsClosed(), c.name, c.logs)
 }
@@ -89,7 +91,8 @@ func (a *AdminClient) Close() {
 	}
 }
 
-// requestDefault is how long an operation takes at most when neither an option nor the context says.
+// requestDefault is how long an operation takes at most when neither an option nor the context
+// says.
 const requestDefault = 60 * time.Second
 
 // adminOptions are all options that there are; each operation reads those it knows.
@@ -112,7 +115,8 @@ func (o adminOptions) timeout() time.Duration {
 }
 
 // call runs one operation of the library.
-func call[T any](ctx context.Context, a *AdminClient, o adminOptions, op string, request any) (T, error) {
+func call[T any](ctx context.Context, a *AdminClient, o adminOptions, op string,
+	request any) (T, error) {
 	var none T
 	if a.closed.Load() {
 		return none, errClosed
@@ -230,43 +234,54 @@ func countOrDefault(n int) int {
 	return n
 }
 
-func (a *AdminClient) createTopics(ctx context.Context, topics []TopicSpecification, o adminOptions) ([]TopicResult, error) {
+func (a *AdminClient) createTopics(ctx context.Context, topics []TopicSpecification,
+	o adminOptions) ([]TopicResult, error) {
 	list := make([]object, len(topics))
 	for i, t := range topics {
 		if len(t.ReplicaAssignment) > 0 && t.ReplicationFactor > 0 {
-			return nil, errorf(ErrInvalidArg, "topic %s: ReplicationFactor and ReplicaAssignment exclude each other", t.Topic)
+			return nil, errorf(ErrInvalidArg,
+				"topic %s: ReplicationFactor and ReplicaAssignment exclude each other", t.Topic)
 		}
-		if t.NumPartitions > 0 && len(t.ReplicaAssignment) > 0 && len(t.ReplicaAssignment) != t.NumPartitions {
-			return nil, errorf(ErrInvalidArg, "topic %s: ReplicaAssignment has %d partitions, NumPartitions is %d", t.Topic, len(t.ReplicaAssignment), t.NumPartitions)
+		if t.NumPartitions > 0 && len(t.ReplicaAssignment) > 0 &&
+			len(t.ReplicaAssignment) != t.NumPartitions {
+			return nil, errorf(ErrInvalidArg,
+				"topic %s: ReplicaAssignment has %d partitions, NumPartitions is %d", t.Topic,
+				len(t.ReplicaAssignment), t.NumPartitions)
 		}
 		list[i] = object{
-			"name": t.Topic, "partitions": countOrDefault(t.NumPartitions), "replication": countOrDefault(t.ReplicationFactor),
-			"assignment": t.ReplicaAssignment, "configs": t.Config,
+			"name": t.Topic, "partitions": countOrDefault(t.NumPartitions),
+			"replication": countOrDefault(t.ReplicationFactor),
+			"assignment":  t.ReplicaAssignment, "configs": t.Config,
 		}
 	}
-	all, err := call[[]outcomeJSON](ctx, a, o, "create_topics", object{"topics": list, "validate_only": o.validateOnly})
+	all, err := call[[]outcomeJSON](ctx, a, o, "create_topics",
+		object{"topics": list, "validate_only": o.validateOnly})
 	return topicResults(all), err
 }
 
 // CreateTopics creates topics; each one's outcome is in its result.
-func (a *AdminClient) CreateTopics(ctx context.Context, topics []TopicSpecification, options ...CreateTopicsAdminOption) ([]TopicResult, error) {
+func (a *AdminClient) CreateTopics(ctx context.Context, topics []TopicSpecification,
+	options ...CreateTopicsAdminOption) ([]TopicResult, error) {
 	return a.createTopics(ctx, topics, gather(options))
 }
 
 // DeleteTopics deletes topics; each one's outcome is in its result.
-func (a *AdminClient) DeleteTopics(ctx context.Context, topics []string, options ...DeleteTopicsAdminOption) ([]TopicResult, error) {
+func (a *AdminClient) DeleteTopics(ctx context.Context, topics []string,
+	options ...DeleteTopicsAdminOption) ([]TopicResult, error) {
 	all, err := call[[]outcomeJSON](ctx, a, gather(options), "delete_topics", object{"topics": topics})
 	return topicResults(all), err
 }
 
 // CreatePartitions adds partitions to topics; each one's outcome is in its result.
-func (a *AdminClient) CreatePartitions(ctx context.Context, partitions []PartitionsSpecification, options ...CreatePartitionsAdminOption) ([]TopicResult, error) {
+func (a *AdminClient) CreatePartitions(ctx context.Context, partitions []PartitionsSpecification,
+	options ...CreatePartitionsAdminOption) ([]TopicResult, error) {
 	o := gather(options)
 	list := make([]object, len(partitions))
 	for i, p := range partitions {
 		list[i] = object{"name": p.Topic, "partitions": p.IncreaseTo, "assignment": p.ReplicaAssignment}
 	}
-	all, err := call[[]outcomeJSON](ctx, a, o, "create_partitions", object{"topics": list, "validate_only": o.validateOnly})
+	all, err := call[[]outcomeJSON](ctx, a, o, "create_partitions",
+		object{"topics": list, "validate_only": o.validateOnly})
 	return topicResults(all), err
 }
 
@@ -285,7 +300,8 @@ func toJSON(partitions []TopicPartition) ([]partitionJSON, error) {
 		if p.Topic == nil || *p.Topic == "" {
 			return nil, errorf(ErrInvalidArg, "a partition has no topic")
 		}
-		out[i] = partitionJSON{Topic: *p.Topic, Partition: p.Partition, Offset: int64(p.Offset), LeaderEpoch: -1, Metadata: p.Metadata}
+		out[i] = partitionJSON{Topic: *p.Topic, Partition: p.Partition, Offset: int64(p.Offset),
+			LeaderEpoch: -1, Metadata: p.Metadata}
 		if p.LeaderEpoch != nil {
 			out[i].LeaderEpoch = *p.LeaderEpoch
 		}
@@ -297,7 +313,8 @@ func fromJSON(all []partitionJSON) []TopicPartition {
 	out := make([]TopicPartition, len(all))
 	for i := range all {
 		p := &all[i]
-		out[i] = TopicPartition{Topic: &p.Topic, Partition: p.Partition, Offset: Offset(p.Offset), Metadata: p.Metadata, Error: p.Error.plain()}
+		out[i] = TopicPartition{Topic: &p.Topic, Partition: p.Partition, Offset: Offset(p.Offset),
+			Metadata: p.Metadata, Error: p.Error.plain()}
 		if p.LeaderEpoch >= 0 {
 			out[i].LeaderEpoch = &p.LeaderEpoch
 		}
@@ -323,7 +340,8 @@ type DeleteRecordsResults struct {
 }
 
 // DeleteRecords deletes what lies before each offset; OffsetEnd is everything.
-func (a *AdminClient) DeleteRecords(ctx context.Context, before []TopicPartition, options ...DeleteRecordsAdminOption) (DeleteRecordsResults, error) {
+func (a *AdminClient) DeleteRecords(ctx context.Context, before []TopicPartition,
+	options ...DeleteRecordsAdminOption) (DeleteRecordsResults, error) {
 	if before == nil {
 		return DeleteRecordsResults{}, errorf(ErrInvalidArg, "no partition is named")
 	}
@@ -331,7 +349,8 @@ func (a *AdminClient) DeleteRecords(ctx context.Context, before []TopicPartition
 	if err != nil {
 		return DeleteRecordsResults{}, err
 	}
-	all, err := call[[]partitionJSON](ctx, a, gather(options), "delete_records", object{"partitions": list})
+	all, err := call[[]partitionJSON](ctx, a, gather(options), "delete_records",
+		object{"partitions": list})
 	if err != nil {
 		return DeleteRecordsResults{}, err
 	}
@@ -390,7 +409,8 @@ func (u UUID) GetMostSignificantBits() int64 { return u.half(0) }
 func (u UUID) GetLeastSignificantBits() int64 { return u.half(8) }
 
 // watermarks and offsetsForTimes serve the producer's calls of these names.
-func (a *AdminClient) watermarks(topic string, partition int32, timeoutMs int) (low, high int64, err error) {
+func (a *AdminClient) watermarks(topic string, partition int32,
+	timeoutMs int) (low, high int64, err error) {
 	ctx, cancel := contextOf(timeoutMs)
 	defer cancel()
 	tp := TopicPartition{Topic: &topic, Partition: partition}
@@ -411,12 +431,14 @@ func (a *AdminClient) watermarks(topic string, partition int32, timeoutMs int) (
 	return low, high, err
 }
 
-func (a *AdminClient) offsetsForTimes(times []TopicPartition, timeoutMs int) ([]TopicPartition, error) {
+func (a *AdminClient) offsetsForTimes(times []TopicPartition,
+	timeoutMs int) ([]TopicPartition, error) {
 	ctx, cancel := contextOf(timeoutMs)
 	defer cancel()
 	asked := map[TopicPartition]OffsetSpec{}
 	for _, t := range times {
-		asked[TopicPartition{Topic: t.Topic, Partition: t.Partition}] = NewOffsetSpecForTimestamp(int64(t.Offset))
+		asked[TopicPartition{Topic: t.Topic, Partition: t.Partition}] =
+			NewOffsetSpecForTimestamp(int64(t.Offset))
 	}
 	r, err := a.ListOffsets(ctx, asked)
 	if err != nil {
@@ -443,7 +465,8 @@ func contextOf(timeoutMs int) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(context.Background(), time.Duration(timeoutMs)*time.Millisecond)
 }
 
-// OffsetSpec says which offset ListOffsets asks for: EarliestOffsetSpec, LatestOffsetSpec, MaxTimestampOffsetSpec, or a time.
+// OffsetSpec says which offset ListOffsets asks for: EarliestOffsetSpec, LatestOffsetSpec,
+// MaxTimestampOffsetSpec, or a time.
 type OffsetSpec int64
 
 const (
@@ -472,7 +495,8 @@ type ListOffsetsResult struct {
 }
 
 // ListOffsets looks up offsets.
-func (a *AdminClient) ListOffsets(ctx context.Context, partitions map[TopicPartition]OffsetSpec, options ...ListOffsetsAdminOption) (ListOffsetsResult, error) {
+func (a *AdminClient) ListOffsets(ctx context.Context, partitions map[TopicPartition]OffsetSpec,
+	options ...ListOffsetsAdminOption) (ListOffsetsResult, error) {
 	o := gather(options)
 	if partitions == nil {
 		return ListOffsetsResult{}, errorf(ErrInvalidArg, "no partition is named")
@@ -487,7 +511,8 @@ func (a *AdminClient) ListOffsets(ctx context.Context, partitions map[TopicParti
 			return ListOffsetsResult{}, errorf(ErrInvalidArg, "a partition has no topic")
 		}
 		if tp.Partition < 0 {
-			return ListOffsetsResult{}, errorf(ErrInvalidArg, "%s has no partition %d", *tp.Topic, tp.Partition)
+			return ListOffsetsResult{},
+				errorf(ErrInvalidArg, "%s has no partition %d", *tp.Topic, tp.Partition)
 		}
 		entry := object{"topic": *tp.Topic, "partition": tp.Partition}
 		switch spec {
@@ -506,7 +531,8 @@ func (a *AdminClient) ListOffsets(ctx context.Context, partitions map[TopicParti
 		partitionJSON
 		Timestamp int64
 	}
-	all, err := call[[]listed](ctx, a, o, "list_offsets", object{"partitions": list, "read_committed": o.readCommitted})
+	all, err := call[[]listed](ctx, a, o, "list_offsets",
+		object{"partitions": list, "read_committed": o.readCommitted})
 	if err != nil {
 		return ListOffsetsResult{}, err
 	}
@@ -516,7 +542,8 @@ func (a *AdminClient) ListOffsets(ctx context.Context, partitions map[TopicParti
 			if *key.Topic != found.Topic || key.Partition != found.Partition {
 				continue
 			}
-			info := ListOffsetsResultInfo{Offset: Offset(found.Offset), Timestamp: found.Timestamp, Error: found.Error.value()}
+			info := ListOffsetsResultInfo{Offset: Offset(found.Offset), Timestamp: found.Timestamp,
+				Error: found.Error.value()}
 			if info.Error.code != ErrNoError {
 				info.Offset = OffsetInvalid
 			}
@@ -611,14 +638,17 @@ func configResults(all []configJSON) []ConfigResourceResult {
 	}
 	out := make([]ConfigResourceResult, len(all))
 	for i, r := range all {
-		out[i] = ConfigResourceResult{Type: r.Type, Name: r.Name, Error: r.Error.value(), Config: map[string]ConfigEntryResult{}}
+		out[i] = ConfigResourceResult{Type: r.Type, Name: r.Name, Error: r.Error.value(),
+			Config: map[string]ConfigEntryResult{}}
 		for _, e := range r.Entries {
 			entry := ConfigEntryResult{
-				Name: e.Name, Value: e.Value, Source: e.Source, IsReadOnly: e.ReadOnly, IsDefault: e.IsDefault, IsSensitive: e.Sensitive,
-				Synonyms: map[string]ConfigEntryResult{},
+				Name: e.Name, Value: e.Value, Source: e.Source, IsReadOnly: e.ReadOnly, IsDefault: e.IsDefault,
+				IsSensitive: e.Sensitive,
+				Synonyms:    map[string]ConfigEntryResult{},
 			}
 			for _, s := range e.Synonyms {
-				entry.Synonyms[s.Name] = ConfigEntryResult{Name: s.Name, Value: s.Value, Source: s.Source, IsSynonym: true}
+				entry.Synonyms[s.Name] = ConfigEntryResult{Name: s.Name, Value: s.Value, Source: s.Source,
+					IsSynonym: true}
 			}
 			out[i].Config[e.Name] = entry
 		}
@@ -627,17 +657,21 @@ func configResults(all []configJSON) []ConfigResourceResult {
 }
 
 // DescribeConfigs tells the configuration of topics, brokers and groups.
-func (a *AdminClient) DescribeConfigs(ctx context.Context, resources []ConfigResource, options ...DescribeConfigsAdminOption) ([]ConfigResourceResult, error) {
+func (a *AdminClient) DescribeConfigs(ctx context.Context, resources []ConfigResource,
+	options ...DescribeConfigsAdminOption) ([]ConfigResourceResult, error) {
 	list := make([]object, len(resources))
 	for i, r := range resources {
 		list[i] = object{"type": r.Type.wire(), "name": r.Name}
 	}
-	all, err := call[[]configJSON](ctx, a, gather(options), "describe_configs", object{"resources": list})
+	all, err := call[[]configJSON](ctx, a, gather(options), "describe_configs",
+		object{"resources": list})
 	return configResults(all), err
 }
 
-// AlterConfigs replaces all entries of each resource. IncrementalAlterConfigs is usually what is wanted.
-func (a *AdminClient) AlterConfigs(ctx context.Context, resources []ConfigResource, options ...AlterConfigsAdminOption) ([]ConfigResourceResult, error) {
+// AlterConfigs replaces all entries of each resource. IncrementalAlterConfigs is usually what is
+// wanted.
+func (a *AdminClient) AlterConfigs(ctx context.Context, resources []ConfigResource,
+	options ...AlterConfigsAdminOption) ([]ConfigResourceResult, error) {
 	o := gather(options)
 	list := make([]object, len(resources))
 	for i, r := range resources {
@@ -647,12 +681,14 @@ func (a *AdminClient) AlterConfigs(ctx context.Context, resources []ConfigResour
 		}
 		list[i] = object{"type": r.Type.wire(), "name": r.Name, "configs": configs}
 	}
-	all, err := call[[]configJSON](ctx, a, o, "alter_configs", object{"resources": list, "validate_only": o.validateOnly})
+	all, err := call[[]configJSON](ctx, a, o, "alter_configs",
+		object{"resources": list, "validate_only": o.validateOnly})
 	return configResults(all), err
 }
 
 // IncrementalAlterConfigs changes the entries that are named.
-func (a *AdminClient) IncrementalAlterConfigs(ctx context.Context, resources []ConfigResource, options ...AlterConfigsAdminOption) ([]ConfigResourceResult, error) {
+func (a *AdminClient) IncrementalAlterConfigs(ctx context.Context, resources []ConfigResource,
+	options ...AlterConfigsAdminOption) ([]ConfigResourceResult, error) {
 	o := gather(options)
 	list := make([]object, len(resources))
 	for i, r := range resources {
@@ -662,7 +698,8 @@ func (a *AdminClient) IncrementalAlterConfigs(ctx context.Context, resources []C
 		}
 		list[i] = object{"type": r.Type.wire(), "name": r.Name, "changes": changes}
 	}
-	all, err := call[[]configJSON](ctx, a, o, "incremental_alter_configs", object{"resources": list, "validate_only": o.validateOnly})
+	all, err := call[[]configJSON](ctx, a, o, "incremental_alter_configs",
+		object{"resources": list, "validate_only": o.validateOnly})
 	return configResults(all), err
 }
 
@@ -676,7 +713,8 @@ func StringMapToConfigEntries(stringMap map[string]string, operation AlterOperat
 }
 
 // StringMapToIncrementalConfigEntries makes entries of a map, for IncrementalAlterConfigs.
-func StringMapToIncrementalConfigEntries(stringMap map[string]string, operations map[string]AlterConfigOpType) []ConfigEntry {
+func StringMapToIncrementalConfigEntries(stringMap map[string]string,
+	operations map[string]AlterConfigOpType) []ConfigEntry {
 	out := make([]ConfigEntry, 0, len(stringMap))
 	for name, value := range stringMap {
 		out = append(out, ConfigEntry{Name: name, Value: value, IncrementalOperation: operations[name]})

@@ -50,14 +50,22 @@ func within(t *testing.T, what string, f func()) {
 func argumentOf(t *testing.T, kind reflect.Type) reflect.Value {
 	topic := "t"
 	tp := TopicPartition{Topic: &topic, Partition: 0, Offset: 0}
-	acl := ACLBinding{ResourceTopic, topic, ResourcePatternTypeLiteral, "User:u", "*", ACLOperationRead, ACLPermissionTypeAllow}
+	acl := ACLBinding{ResourceTopic, topic, ResourcePatternTypeLiteral, "User:u", "*",
+		ACLOperationRead, ACLPermissionTypeAllow}
 	for _, v := range []any{
-		topic, &topic, 10, int32(0), true, 10 * time.Millisecond, context.Background(), tp, []TopicPartition{tp}, &Message{TopicPartition: tp}, []*Message{{TopicPartition: tp}},
-		[]string{topic}, []TopicSpecification{{Topic: topic, NumPartitions: 1}}, []PartitionsSpecification{{Topic: topic, IncreaseTo: 2}},
-		[]ConfigResource{{Type: ResourceTopic, Name: topic}}, map[TopicPartition]OffsetSpec{tp: EarliestOffsetSpec},
-		[]ConsumerGroupTopicPartitions{{Group: "g", Partitions: []TopicPartition{tp}}}, NewTopicCollectionOfTopicNames([]string{topic}),
-		RebalanceCb(nil), make(chan Event, 1), (*ConsumerGroupMetadata)(nil), OAuthBearerToken{}, ErrFail, ACLBindings{acl}, acl, ACLBindingFilters{acl},
-		[]UserScramCredentialUpsertion(nil), []UserScramCredentialDeletion{{User: "u", Mechanism: ScramMechanismSHA256}}, ElectLeadersRequest{},
+		topic, &topic, 10, int32(0), true, 10 * time.Millisecond, context.Background(), tp,
+		[]TopicPartition{tp}, &Message{TopicPartition: tp}, []*Message{{TopicPartition: tp}},
+		[]string{topic}, []TopicSpecification{{Topic: topic, NumPartitions: 1}},
+		[]PartitionsSpecification{{Topic: topic, IncreaseTo: 2}},
+		[]ConfigResource{{Type: ResourceTopic, Name: topic}},
+		map[TopicPartition]OffsetSpec{tp: EarliestOffsetSpec},
+		[]ConsumerGroupTopicPartitions{{Group: "g", Partitions: []TopicPartition{tp}}},
+		NewTopicCollectionOfTopicNames([]string{topic}),
+		RebalanceCb(nil), make(chan Event, 1), (*ConsumerGroupMetadata)(nil), OAuthBearerToken{},
+		ErrFail, ACLBindings{acl}, acl, ACLBindingFilters{acl},
+		[]UserScramCredentialUpsertion(nil),
+		[]UserScramCredentialDeletion{{User: "u", Mechanism: ScramMechanismSHA256}},
+		ElectLeadersRequest{},
 	} {
 		if reflect.TypeOf(v) == kind {
 			return reflect.ValueOf(v)
@@ -70,7 +78,8 @@ func argumentOf(t *testing.T, kind reflect.Type) reflect.Value {
 	return reflect.Value{}
 }
 
-// Every method of a closed object returns, without a panic, and what has an error has the typed one. A new method is called too.
+// Every method of a closed object returns, without a panic, and what has an error has the typed
+// one. A new method is called too.
 func TestEveryMethodAfterCloseReturnsTheTypedError(t *testing.T) {
 	b := testBroker(t)
 	conf := &ConfigMap{"bootstrap.servers": b.BootstrapServers(), "group.id": "closed"}
@@ -142,8 +151,9 @@ func TestRebalanceCallbackMayDoAnything(t *testing.T) {
 			topic := strings.NewReplacer(" ", "-", ",", "").Replace("cb-" + name)
 			fill(t, producer, topic, 0, 0, 3)
 			c, err := NewConsumer(&ConfigMap{
-				"bootstrap.servers": b.BootstrapServers(), "group.id": topic, "auto.offset.reset": "earliest", "go.events.channel.enable": byChannel,
-				"enable.auto.commit": false,
+				"bootstrap.servers": b.BootstrapServers(), "group.id": topic, "auto.offset.reset": "earliest",
+				"go.events.channel.enable": byChannel,
+				"enable.auto.commit":       false,
 			})
 			must(t, err)
 			var calls atomic.Int32
@@ -238,7 +248,8 @@ func TestRebalanceCallbackWithinClose(t *testing.T) {
 	b := testBroker(t)
 	fill(t, testProducer(t, b, nil), "t", 0, 0, 1)
 	for _, panics := range []bool{false, true} {
-		c, err := NewConsumer(&ConfigMap{"bootstrap.servers": b.BootstrapServers(), "group.id": fmt.Sprint("g", panics), "auto.offset.reset": "earliest"})
+		c, err := NewConsumer(&ConfigMap{"bootstrap.servers": b.BootstrapServers(),
+			"group.id": fmt.Sprint("g", panics), "auto.offset.reset": "earliest"})
 		must(t, err)
 		revoked := 0
 		must(t, c.Subscribe("t", func(c *Consumer, ev Event) error {
@@ -267,12 +278,14 @@ func TestRebalanceCallbackWithinClose(t *testing.T) {
 	}
 }
 
-// Close on one goroutine, while the callback takes partitions on another one: it sees them go, once.
+// Close on one goroutine, while the callback takes partitions on another one: it sees them go,
+// once.
 func TestCloseWhileTheCallbackRuns(t *testing.T) {
 	b := testBroker(t)
 	fill(t, testProducer(t, b, nil), "t", 0, 0, 1)
 	for _, assigns := range []bool{true, false} {
-		c, err := NewConsumer(&ConfigMap{"bootstrap.servers": b.BootstrapServers(), "group.id": fmt.Sprint("g", assigns)})
+		c, err := NewConsumer(&ConfigMap{"bootstrap.servers": b.BootstrapServers(),
+			"group.id": fmt.Sprint("g", assigns)})
 		must(t, err)
 		running := make(chan bool)
 		var revoked atomic.Int32
@@ -307,8 +320,8 @@ func TestCloseWhileTheCallbackRuns(t *testing.T) {
 	}
 }
 
-// A delivery channel that the application closed costs its reports; one that nobody reads holds up neither Flush for longer than
-// asked nor Close.
+// A delivery channel that the application closed costs its reports; one that nobody reads holds up
+// neither Flush for longer than asked nor Close.
 func TestDeliveryChannelsThatAreClosedOrNotRead(t *testing.T) {
 	b := testBroker(t)
 	p := testProducer(t, b, ConfigMap{"go.logs.channel.enable": true})
@@ -440,7 +453,8 @@ func TestCloseUnderLoad(t *testing.T) {
 				p.ProduceSync(ctx, message)
 			},
 		}, p.Close)
-		c, err := NewConsumer(&ConfigMap{"bootstrap.servers": b.BootstrapServers(), "group.id": "load", "auto.offset.reset": "earliest"})
+		c, err := NewConsumer(&ConfigMap{"bootstrap.servers": b.BootstrapServers(), "group.id": "load",
+			"auto.offset.reset": "earliest"})
 		must(t, err)
 		must(t, c.Subscribe("load", func(*Consumer, Event) error { return nil }))
 		one := []TopicPartition{at("load", 0, 0)}
@@ -457,7 +471,8 @@ func TestCloseUnderLoad(t *testing.T) {
 	}
 }
 
-// A signal ends no call early and loses nothing: SIGURG is Go's own for pre-emption, SIGPROF that of its profiler.
+// A signal ends no call early and loses nothing: SIGURG is Go's own for pre-emption, SIGPROF that
+// of its profiler.
 func TestSignalsUnderLoad(t *testing.T) {
 	b := testBroker(t)
 	testTopic(t, b, "signals", 1)
@@ -479,7 +494,9 @@ func TestSignalsUnderLoad(t *testing.T) {
 	must(t, c.Subscribe("signals", nil))
 	go func() {
 		for i := range n {
-			if err := p.ProduceContext(context.Background(), &Message{TopicPartition: to("signals", 0), Value: strconv.AppendInt(nil, int64(i), 10)}, nil); err != nil {
+			if err := p.ProduceContext(context.Background(),
+				&Message{TopicPartition: to("signals", 0), Value: strconv.AppendInt(nil, int64(i), 10)},
+				nil); err != nil {
 				t.Error(err)
 				return
 			}
@@ -493,8 +510,9 @@ func TestSignalsUnderLoad(t *testing.T) {
 	}
 }
 
-// Objects that are dropped without Close are left alone: nothing of theirs is freed under the library, and nothing crashes. There is
-// no finalizer, as a goroutine or the group's membership may still be at work for them: Close is the application's.
+// Objects that are dropped without Close are left alone: nothing of theirs is freed under the
+// library, and nothing crashes. There is no finalizer, as a goroutine or the group's membership may
+// still be at work for them: Close is the application's.
 func TestWhatIsDroppedWithoutCloseStaysAlive(t *testing.T) {
 	b := testBroker(t)
 	for i := range 20 {
