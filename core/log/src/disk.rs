@@ -64,9 +64,38 @@ const FLAGS: OFlags = OFlags::NOFOLLOW.union(OFlags::NONBLOCK);
 struct RealDisk {
     /// Kept open to be closed then. Another thread may be quicker to take its place.
     spare: Mutex<Option<File>>,
-    /// The directories that are locked, by which their whole file system can be synced. Each is
-    /// open for this alone, since the system tells an error once to each open file.
-    roots: Mutex<Vec<Weak<Ours<File>>>>,
+    /// The directories that are locked.
+    roots: Mutex<Vec<Weak<Root>>>,
+}
+
+/// A locked directory, open so that its whole file system can be synced without a new descriptor.
+#[derive(Debug)]
+struct Root {
+    path: PathBuf,
+    /// Open for this alone, and held over the sync: the system tells an error once to each open
+    /// file. None after an error, which may be of any file there, so that nobody takes the next
+    /// success for his own.
+    folder: Mutex<Option<Ours<File>>>,
+}
+
+impl Root {
+    fn open(path: &Path) -> Self {
+        let folder = File::open(path).ok().filter(|_| syncfs_tells()).map(Ours::new);
+        Self { path: path.to_owned(), folder: Mutex::new(folder) }
+    }
+
+    /// Whether a folder below it is known to be durable now. It may be a link to another disk.
+    fn syncs(&self, below: &Path) -> bool {
+        let mut folder = self.folder.lock();
+        let Some(root) = &*folder else { return false };
+        if !matches!((root.io.metadata(), below.metadata()), (Ok(a), Ok(b)) if a.dev() == b.dev()) {
+            return false;
+        }
+        if syncfs(&root.io).is_err() {
+            *folder = None;
+        }
+        folder.is_some()
+    }
 }
 
 impl RealDisk {
@@ -83,13 +112,10 @@ impl RealDisk {
         done
     }
 
-    /// Syncs all of the file system that has `path`, which takes no descriptor. None where no
-    /// locked directory is on it, or the system would not tell of a failure.
-    fn sync_dir_by_root(&self, path: &Path) -> Option<io::Result<()>> {
-        let device = path.metadata().ok().filter(|_| syncfs_tells())?.dev();
-        let on_it = |root: &Arc<Ours<File>>| root.io.metadata().is_ok_and(|m| m.dev() == device);
-        let root = self.roots.lock().iter().filter_map(Weak::upgrade).find(on_it)?;
-        Some(syncfs(&root.io).map_err(io::Error::from))
+    fn sync_dir_by_root(&self, path: &Path) -> bool {
+        let above = |root: &Arc<Root>| path.starts_with(&root.path);
+        let root = self.roots.lock().iter().filter_map(Weak::upgrade).find(above);
+        root.is_some_and(|root| root.syncs(path))
     }
 }
 
@@ -111,7 +137,7 @@ struct RealFile {
     /// process has closed what it inherited.
     locks: bool,
     /// Of a lock: its directory, one of [`RealDisk::roots`] for as long as it is held.
-    _root: Option<Arc<Ours<File>>>,
+    _root: Option<Arc<Root>>,
 }
 
 impl Drop for RealFile {
@@ -197,8 +223,8 @@ impl Disk for RealDisk {
             }
             done = self.sync_dir_by_spare(path);
             if done.as_ref().is_err_and(is_shortage) {
-                if let Some(synced) = self.sync_dir_by_root(path) {
-                    return synced;
+                if self.sync_dir_by_root(path) {
+                    return Ok(());
                 }
                 // Others took the spare's place. They give something back, too.
                 std::thread::sleep(SHORTAGE_PAUSE);
@@ -216,7 +242,7 @@ impl Disk for RealDisk {
             .custom_flags(FLAGS.bits() as i32);
         let f = o.open(path).map_err(|e| if is_link(path) { not_followed() } else { e })?;
         flock(&f, FlockOperation::NonBlockingLockExclusive)?;
-        let root = path.parent().and_then(|p| File::open(p).ok()).map(|f| Arc::new(Ours::new(f)));
+        let root = path.parent().map(|folder| Arc::new(Root::open(folder)));
         let mut roots = self.roots.lock();
         roots.retain(|root| root.strong_count() > 0);
         roots.extend(root.as_ref().map(Arc::downgrade));
@@ -293,6 +319,7 @@ mod tests {
         disk.sync_dir(&folder).unwrap();
         taken.push(disk.spare.lock().take().expect("it is given back"));
         assert_eq!(disk.sync_dir(&folder).is_ok(), syncfs_tells());
+        assert!(!disk.sync_dir_by_root(Path::new("/")), "no locked directory has it");
         taken.clear();
         disk.sync_dir(&folder).unwrap();
         assert!(disk.spare.lock().is_some(), "the spare is back for the next time");
