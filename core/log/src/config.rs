@@ -127,8 +127,8 @@ pub enum CommitMode {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LogDirOptions {
     pub commit: CommitMode,
-    /// Whether sealed indexes may be mapped into memory. Off in embedded mode: an I/O error on a
-    /// map is a signal there.
+    /// Whether sealed indexes may be mapped into memory. A node leaves it off: an I/O error on a
+    /// map is a signal.
     pub maps: bool,
     /// Others have replicas of these partitions: after an unclean stop the leader epochs are read
     /// from the batches themselves.

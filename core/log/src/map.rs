@@ -1,8 +1,8 @@
 //! Read-only memory maps of sealed indexes; the only unsafe code of this crate.
 //!
 //! A mapped file is never shortened or written again by us: a sealed index that must change is
-//! replaced by a new file. Embedded mode does not map at all, since an I/O error on a mapped page
-//! is a SIGBUS in somebody else's process.
+//! replaced by a new file. A node does not map at all, since an I/O error on a mapped page is a
+//! SIGBUS, maybe in somebody else's process.
 #![allow(unsafe_code)]
 
 use memmap2::Mmap;
