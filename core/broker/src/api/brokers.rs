@@ -32,7 +32,7 @@ pub(super) struct Brokers {
     listening: Vec<Told>,
     /// Those that do not.
     deaf: Vec<i32>,
-    /// Who changes the metadata; -1 while nobody does.
+    /// Who changes the metadata; -1 while nobody does, or this node has lost touch with who does.
     pub controller: i32,
 }
 
@@ -86,9 +86,9 @@ impl Brokers {
         }
         // Any broker passes on what is for the controller, so that one whom the client cannot reach
         // is no loss.
-        let leads = node
-            .cluster()
-            .map_or(Some(me), |c| c.controller().filter(|_| !c.cut_off()).map(|place| place.node));
+        let leads = node.cluster().map_or(Some(me), |c| {
+            c.controller().filter(|_| !c.out_of_touch()).map(|place| place.node)
+        });
         seen.controller = leads.map_or(-1, |id| if seen.broker(id).is_some() { id } else { me });
         seen
     }

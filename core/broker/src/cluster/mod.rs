@@ -198,6 +198,12 @@ impl Cluster {
         })
     }
 
+    /// Whether what this node knows of its cluster may be old: it has lost its controller, or is
+    /// the controller and has lost the others.
+    pub(crate) fn out_of_touch(&self) -> bool {
+        self.cut_off() || (self.takes_part() && self.perhaps_replaced())
+    }
+
     /// The last offset of the metadata that this node has taken on; -1 before the first.
     pub fn applied(&self) -> i64 {
         self.local.upgrade().map_or(-1, |n| n.metadata.applied())

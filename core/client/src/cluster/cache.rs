@@ -88,9 +88,15 @@ impl MetadataCache {
     }
 
     /// `asked`: the topics asked for; what of them is not in the answer is forgotten. None: all
-    /// were asked for.
-    pub fn learn_topics(&mut self, asked: Option<&[&str]>, told: &[TopicMetadata], now_ms: i64) {
+    /// were asked for. Gives whether the answer names a leader of which a later one is known.
+    pub fn learn_topics(
+        &mut self,
+        asked: Option<&[&str]>,
+        told: &[TopicMetadata],
+        now_ms: i64,
+    ) -> bool {
         self.version += 1;
+        let mut outdated = false;
         if asked.is_none() {
             // A consumer with a pattern comes here each second, with every topic of the cluster.
             let names: HashSet<&str> = told.iter().map(|t| &*t.name).collect();
@@ -106,7 +112,10 @@ impl MetadataCache {
                 let new = PartitionInfo { leader: p.leader, leader_epoch: p.leader_epoch };
                 let old = before.as_ref().and_then(|b| b.partitions.get(p.id as usize));
                 partitions.push(match old {
-                    Some(o) if new.leader_epoch >= 0 && o.leader_epoch > new.leader_epoch => *o,
+                    Some(o) if new.leader_epoch >= 0 && o.leader_epoch > new.leader_epoch => {
+                        outdated = true;
+                        *o
+                    }
                     _ => new,
                 });
             }
@@ -126,6 +135,7 @@ impl MetadataCache {
                 TopicInfo { name: t.name.clone(), id: t.id, error, partitions, told_ms: now_ms };
             self.topics.insert(t.name.clone(), Arc::new(info));
         }
+        outdated
     }
 
     /// A leader told by an answer to produce or fetch (KIP-951). Gives whether it was news.

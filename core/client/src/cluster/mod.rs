@@ -2,8 +2,8 @@
 //! class of requests, version negotiation, the metadata cache, coordinators. Shared by producer,
 //! consumer and admin.
 //!
-//! Does not own: how a broker is reached (`reach`), which request to send when, and what to retry
-//! (the callers).
+//! Does not own: how a broker is reached (`reach`), which one is asked when any may answer
+//! (`turns`), which request to send when, and what to retry (the callers).
 //!
 //! Invariants:
 //! - A version is one that both sides know, and the newest such.
@@ -13,6 +13,7 @@ mod cache;
 mod figures;
 mod link;
 mod reach;
+mod turns;
 
 pub(crate) use cache::{MetadataCache, PartitionInfo, TopicInfo};
 pub(crate) use link::Link;
@@ -35,6 +36,7 @@ use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
+use turns::Doubt;
 use wellhead_base::env::{Clock, SystemClock};
 use wellhead_base::limits::{CLUSTER_BROKERS_MAX, ELEMENTS_ASKED_MAX};
 use wellhead_base::process::Birth;
@@ -235,7 +237,7 @@ impl Cluster {
     }
 
     /// Asks any broker what all of them know, in one attempt. Who keeps silent is not waited for
-    /// alone: the next one is asked beside it, and is the first to be asked from then on.
+    /// alone: the next one is asked beside it.
     pub async fn call_any<R: Request>(
         &self,
         timeout: Duration,
@@ -316,6 +318,9 @@ impl Cluster {
                     Err(_) => Err(Error::code(Code::TIMED_OUT)),
                 };
             match outcome {
+                Ok(m) if m.controller_id < 0 && m.brokers.len() > 1 => {
+                    return Ok(self.second_opinion(topics, create, deadline).await.unwrap_or(m));
+                }
                 Ok(m) => return Ok(m),
                 Err(e) => {
                     failures += 1;
@@ -343,6 +348,21 @@ impl Cluster {
                 }
             }
         }
+    }
+
+    /// After an answer that names no controller: that of the next broker, if it has one. Either the
+    /// cluster has none or the first is cut off from it, and only another can tell which.
+    async fn second_opinion(
+        &self,
+        topics: Option<&[&str]>,
+        create: bool,
+        deadline_ms: i64,
+    ) -> Option<Metadata> {
+        // The first answer is to be given in time, if there is no better one.
+        let half = Duration::from_millis((deadline_ms - self.now_ms()).max(0) as u64 / 2);
+        let timeout = half.min(SILENCE);
+        let told = tokio::time::timeout(timeout, self.metadata_once(topics, create, half)).await;
+        told.ok()?.ok().filter(|m| m.controller_id >= 0)
     }
 
     /// A client without bootstrap.servers fails a question with the code that librdkafka gives for
@@ -453,16 +473,20 @@ impl Cluster {
                 })
             })
             .collect();
-        let (changed, new) = {
+        let (changed, new, outdated) = {
             let mut cache = self.cache.lock();
             let before = cache.addresses();
             cache.learn_brokers(&link.address, &brokers, r.controller_id, r.cluster_id.clone());
-            cache.learn_topics(asked, &topics, self.now_ms());
+            let outdated = cache.learn_topics(asked, &topics, self.now_ms());
             (
                 cache.version,
                 cache.addresses().into_iter().filter(|a| !before.contains(a)).collect::<Vec<_>>(),
+                outdated,
             )
         };
+        if outdated || r.controller_id < 0 {
+            self.doubt(&link.address, Doubt::Behind);
+        }
         self.reach.named(&new);
         self.changed.send_replace(changed);
         let me = brokers

@@ -7,12 +7,12 @@
 //! - Nobody waits for an address that its broker has left, nor for the pause of one that somebody
 //!   else has reached meanwhile or that the cluster names again.
 
+use super::turns::{Doubt, Turns};
 use super::{Class, Cluster, Link, NO_BOOTSTRAP, Target, transport_code};
 use parking_lot::Mutex;
 use std::collections::{HashMap, HashSet};
 use std::future::{Future, poll_fn};
 use std::pin::Pin;
-use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 use std::task::Poll;
 use std::time::Duration;
@@ -55,8 +55,7 @@ pub(super) struct Reach {
     pauses: Mutex<HashMap<Address, Pause>>,
     /// Counts connections that were made, for those who wait out a pause.
     made: watch::Sender<u64>,
-    /// Addresses that left a question open for longer than `SILENCE`. Others are asked first.
-    silent: Mutex<HashSet<Address>>,
+    turns: Mutex<Turns>,
     troubles: Troubles,
 }
 
@@ -95,18 +94,8 @@ impl Reach {
             .collect()
     }
 
-    /// It leaves a question open.
-    pub fn keeps_silent(&self, address: &Address) {
-        if self.silent.lock().insert(address.clone()) {
-            tracing::debug!(
-                broker = %address,
-                "no answer for {} ms: others are asked first",
-                SILENCE.as_millis()
-            );
-        }
-    }
     pub fn answers(&self, address: &Address) {
-        self.silent.lock().remove(address);
+        self.turns.lock().answers(address);
     }
 
     fn reached(&self, address: &Address) {
@@ -222,26 +211,17 @@ impl Cluster {
         }
     }
 
-    fn candidates(&self) -> Vec<Address> {
-        let mut out = self.with_cache(|c| c.addresses());
-        if !out.is_empty() {
-            let n = self.correlation.load(Ordering::Relaxed) as usize % out.len();
-            out.rotate_left(n);
+    /// Others are asked before this broker, for a while.
+    pub(super) fn doubt(&self, address: &Address, doubt: Doubt) {
+        if self.reach.turns.lock().doubt(address, doubt, self.now_ms()) {
+            tracing::debug!(broker = %address, ?doubt, "others are asked first");
         }
-        let silent = self.reach.silent.lock();
-        for a in &self.cfg.bootstrap {
-            if !out.contains(a) {
-                out.push(a.clone());
-            }
-        }
-        out.sort_by_key(|a| silent.contains(a));
-        out
     }
 
     /// This broker leaves a question open for longer than a `SILENCE`.
     pub fn keeps_silent(&self, node: i32) {
         if let Some(address) = self.with_cache(|c| c.address(node)) {
-            self.reach.keeps_silent(&address);
+            self.doubt(&address, Doubt::Silent);
         }
     }
 
@@ -249,7 +229,7 @@ impl Cluster {
     /// where there is no other.
     pub async fn link_beside(&self, asked: &[Address]) -> Option<Arc<Link>> {
         tokio::time::sleep(SILENCE).await;
-        asked.iter().for_each(|a| self.reach.keeps_silent(a));
+        asked.iter().for_each(|a| self.doubt(a, Doubt::Silent));
         self.any_link(Class::Control, asked).await.ok()
     }
 
@@ -388,7 +368,9 @@ impl Cluster {
         but: &[Address],
     ) -> Result<Arc<Link>, Option<(Address, NetError)>> {
         const HEAD_START: Duration = Duration::from_millis(300);
-        let mut candidates = self.candidates();
+        let known = self.with_cache(|c| c.addresses());
+        let mut candidates =
+            self.reach.turns.lock().next(known, &self.cfg.bootstrap, self.now_ms());
         candidates.retain(|a| !but.contains(a));
         let mut left = candidates.iter();
         let (mut tries, mut last) = (Vec::new(), None);

@@ -270,6 +270,85 @@ fn a_broker_that_stays_silent_does_not_hold_up_the_others() {
     drop(acceptor);
 }
 
+/// Three brokers, of which the second is cut off from the others: to it, it still leads. It says
+/// that `controller` is the controller.
+fn one_is_cut_off(controller: i32) -> Vec<FakeBroker> {
+    let names: Arc<Mutex<Vec<String>>> = Arc::default();
+    let broker = |id: i32| {
+        let names = names.clone();
+        let handler = move |h: RequestHeader, _| {
+            let named = |(node_id, host)| MetadataResponseBroker {
+                node_id,
+                host,
+                port: 9,
+                ..Default::default()
+            };
+            let brokers = (1..).zip(names.lock().clone()).map(named).collect();
+            let (controller_id, leader_id, leader_epoch) =
+                if id == 2 { (controller, 2, 0) } else { (1, 3, 1) };
+            let partitions =
+                vec![MetadataResponsePartition { leader_id, leader_epoch, ..Default::default() }];
+            let topics = vec![MetadataResponseTopic {
+                name: Some("t".into()),
+                partitions,
+                ..Default::default()
+            }];
+            Some(answer(
+                &h,
+                &MetadataResponse { brokers, controller_id, topics, ..Default::default() },
+            ))
+        };
+        FakeBroker::of_several("apart", Arc::new(handler))
+    };
+    let all: Vec<FakeBroker> = (1..=3).map(broker).collect();
+    *names.lock() = all.iter().map(FakeBroker::address).collect();
+    all
+}
+
+/// Both others had kept silent once, so that it alone was asked, for ever.
+#[test]
+fn a_broker_that_is_cut_off_from_its_cluster_is_not_the_only_one_asked() {
+    // Wellhead's node says that it has no controller; Apache Kafka's does not.
+    for controller in [-1, 1] {
+        let brokers = one_is_cut_off(controller);
+        let c = cluster(&brokers[1].address());
+        let d = c.clone();
+        let found = c.block_on(Duration::from_secs(60), async move {
+            let leader = async || {
+                let told = d.metadata_once(Some(&["t"]), false, Duration::from_secs(30)).await?;
+                Ok::<_, Error>(told.topics[0].partitions[0].leader)
+            };
+            assert_eq!(leader().await?, 2);
+            [1, 3].into_iter().for_each(|node| d.keeps_silent(node));
+            while leader().await? == 2 {
+                tokio::time::sleep(Duration::from_millis(20)).await;
+            }
+            Ok(d.with_cache(|known| known.leader("t", 0)))
+        });
+        assert_eq!(found.unwrap(), Some(PartitionInfo { leader: 3, leader_epoch: 1 }));
+    }
+}
+
+#[test]
+fn who_knows_no_controller_has_the_last_word_only_where_nobody_else_answers() {
+    for (others_answer, want) in [(true, (1, 3)), (false, (-1, 2))] {
+        let mut brokers = one_is_cut_off(-1);
+        let first = brokers.remove(1);
+        if !others_answer {
+            for other in &mut brokers {
+                other.task.abort();
+                let _ = wellhead_net::runtime().unwrap().block_on(&mut other.task);
+            }
+        }
+        let c = cluster(&first.address());
+        let d = c.clone();
+        let long = Duration::from_secs(60);
+        let told = c.block_on(long, async move { d.metadata(Some(&["t"]), false, long).await });
+        let told = told.unwrap();
+        assert_eq!((told.controller_id, told.topics[0].partitions[0].leader), want);
+    }
+}
+
 #[test]
 fn an_older_leader_epoch_does_not_replace_a_newer() {
     let told = |leader, epoch| TopicMetadata {
@@ -288,7 +367,8 @@ fn an_older_leader_epoch_does_not_replace_a_newer() {
     };
     let mut k = MetadataCache::default();
     for (leader, epoch, want) in [(1, 5, 1), (2, 4, 1), (2, 6, 2), (3, -1, 3)] {
-        k.learn_topics(Some(&["t"]), &[told(leader, epoch)], 0);
+        let outdated = k.learn_topics(Some(&["t"]), &[told(leader, epoch)], 0);
+        assert_eq!(outdated, leader != want);
         assert_eq!(k.leader("t", 0).unwrap().leader, want, "{leader} {epoch}");
     }
 }
