@@ -1,85 +1,9 @@
-//! Newtypes for what must not mix. Parse at the edge, then trust.
+//! What names a topic: its id and its name.
 
 use std::fmt;
 
-macro_rules! id {
-    ($(#[$doc:meta])* $name:ident($inner:ty)) => {
-        $(#[$doc])*
-        #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
-        pub struct $name(pub $inner);
-        impl $name {
-            /// The bare number, for the wire and the disk.
-            pub const fn get(self) -> $inner {
-                self.0
-            }
-        }
-        impl fmt::Debug for $name {
-            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                self.0.fmt(f)
-            }
-        }
-        impl fmt::Display for $name {
-            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                self.0.fmt(f)
-            }
-        }
-        impl From<$inner> for $name {
-            fn from(v: $inner) -> Self {
-                Self(v)
-            }
-        }
-        impl From<$name> for $inner {
-            fn from(v: $name) -> $inner {
-                v.0
-            }
-        }
-    };
-}
-
-id!(
-    /// A record's position in its partition; the first is 0.
-    Offset(i64)
-);
-id!(
-    /// The term of a partition's leader; -1 where it is not known.
-    LeaderEpoch(i32)
-);
-id!(
-    /// A partition's number within its topic, from 0.
-    PartitionId(i32)
-);
-id!(
-    /// An idempotent producer's identity; -1 means none.
-    ProducerId(i64)
-);
-id!(
-    /// Fences older instances of one producer id; -1 means none.
-    ProducerEpoch(i16)
-);
-
-impl Offset {
-    pub const ZERO: Self = Self(0);
-}
-impl std::ops::Add<i64> for Offset {
-    type Output = Self;
-    fn add(self, n: i64) -> Self {
-        Self(self.0 + n)
-    }
-}
-impl std::ops::Sub for Offset {
-    type Output = i64;
-    fn sub(self, o: Self) -> i64 {
-        self.0 - o.0
-    }
-}
-impl LeaderEpoch {
-    pub const NONE: Self = Self(-1);
-}
-impl ProducerId {
-    pub const NONE: Self = Self(-1);
-}
-
-/// A topic's identity (KIP-516): a random UUID, so that a topic deleted and created again under one name is another topic.
+/// A topic's identity (KIP-516): a random UUID, so that a topic deleted and created again under one
+/// name is another topic.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct TopicId(pub [u8; 16]);
 
@@ -146,7 +70,8 @@ impl fmt::Debug for TopicId {
     }
 }
 
-/// Whether Kafka accepts `name` for a topic: 1 to 249 of `[a-zA-Z0-9._-]`, and neither `.` nor `..`.
+/// Whether Kafka accepts `name` for a topic: 1 to 249 of `[a-zA-Z0-9._-]`, and neither `.` nor
+/// `..`.
 pub fn topic_name_valid(name: &str) -> bool {
     !name.is_empty()
         && name.len() <= crate::limits::TOPIC_NAME_LEN_MAX
@@ -161,12 +86,13 @@ mod tests {
 
     #[test]
     fn topic_ids_read_back_what_they_print() {
-        for id in [TopicId::ZERO, TopicId::METADATA, TopicId([0xff; 16]), TopicId::from_random([7; 16])] {
+        let drawn = TopicId::from_random([7; 16]);
+        for id in [TopicId::ZERO, TopicId::METADATA, TopicId([0xff; 16]), drawn] {
             assert_eq!(TopicId::parse(&id.to_string()), Some(id));
         }
         assert_eq!(TopicId::METADATA.to_string(), "AAAAAAAAAAAAAAAAAAAAAQ");
-        for bad in ["", "AAAAAAAAAAAAAAAAAAAAAR", "AAAAAAAAAAAAAAAAAAAAA!", "AAAAAAAAAAAAAAAAAAAAAQA"] {
-            assert_eq!(TopicId::parse(bad), None, "{bad}");
+        for bad in ["", "R", "!", "QA"].map(|end| "A".repeat(21) + end) {
+            assert_eq!(TopicId::parse(&bad), None, "{bad}");
         }
     }
 

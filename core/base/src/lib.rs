@@ -1,6 +1,5 @@
-//! What every room shares: ids that must not mix, every limit, the error codes, the one property
-//! table and the seam to the environment (clock, randomness, disk). Pure: no threads, no files, no
-//! sockets.
+//! What every room shares: topic ids, every limit, the error codes, the one property table and the
+//! seam to the environment (clock, randomness, disk). Pure: no threads, no files, no sockets.
 
 pub mod bugs;
 pub mod codes;
@@ -21,5 +20,5 @@ pub mod speaker;
 pub use codes::Code;
 pub use erased::Erased;
 pub use error::{Error, ErrorPlace, Result};
-pub use ids::{LeaderEpoch, Offset, PartitionId, ProducerEpoch, ProducerId, TopicId};
+pub use ids::TopicId;
 pub use properties::Properties;
