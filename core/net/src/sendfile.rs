@@ -2,10 +2,11 @@
 //! `sendfile` where the kernel and the process allow it, by pread and send elsewhere (a simulated
 //! disk, a file system without it, a process that dies of SIGPIPE).
 //!
-//! Invariants: no call here can raise SIGPIPE. Buffers go out with MSG_NOSIGNAL. `sendfile` has no
-//! such flag, so it is used only where the process ignores or handles the signal (Rust, Python and
-//! Go programs do; a bare C program does not). A file range shorter than its frame said is an error
-//! after which the connection must be closed, since the frame cannot be completed.
+//! Invariants: no call here ends the process by SIGPIPE. Buffers go out with MSG_NOSIGNAL.
+//! `sendfile` has no such flag, so it is used only where the process ignores or handles the signal;
+//! a bare C program does not. Go handles it on its own threads alone, and ours block it
+//! (`hung_up`). A file range shorter than its frame said is an error after which the connection
+//! must be closed, since the frame cannot be completed.
 
 use crate::Part;
 use bytes::{Buf, BufMut, BytesMut};
