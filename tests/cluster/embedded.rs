@@ -51,7 +51,8 @@ fn each_node_decides_on_its_own_log() {
     let nodes: Nodes<Broker> = Nodes::start();
     let (_, admin) = work::together(&nodes);
     let of = |id: usize| ConfigResource { kind: ResourceType::BrokerLogger, name: id.to_string() };
-    let change = ConfigChange { name: "wellhead_log".into(), op: AlterOp::Set, value: Some("DEBUG".into()) };
+    let change =
+        ConfigChange { name: "wellhead_log".into(), op: AlterOp::Set, value: Some("DEBUG".into()) };
     let changes: Vec<_> = (1..=NODES).map(|id| (of(id), vec![change.clone()])).collect();
     // Tried only: the nodes of this test share a log.
     let done = admin.incremental_alter_configs(&changes, STUCK, true).expect("an answer");
@@ -66,7 +67,9 @@ fn a_node_to_spare_votes_in_the_place_of_one_that_is_gone() {
     nodes.add();
     work::brokers(&admin, NODES + 1);
     nodes.take(1).stop();
-    until("another one votes", || admin.voters(STUCK).ok().filter(|v| v.len() == NODES && v.contains(&4) && !v.contains(&2)));
+    until("another one votes", || {
+        admin.voters(STUCK).ok().filter(|v| v.len() == NODES && v.contains(&4) && !v.contains(&2))
+    });
     // So any one of the three may go, and topics are made all the same.
     nodes.take(0).stop();
     let topic = NewTopic { name: "t".into(), partitions: 1, replication: 2, ..NewTopic::default() };
@@ -83,10 +86,14 @@ fn a_node_whose_disk_is_gone_ends_and_others_take_over() {
     let leads = |i: &usize| nodes.life(*i).node().cluster().expect("a member").is_controller();
     let controller = until("a controller", || (0..NODES).find(leads));
     let lost = (controller + 1) % NODES;
-    std::fs::rename(nodes.dir(lost), nodes.dir(lost).with_extension("gone")).expect("its directory");
+    std::fs::rename(nodes.dir(lost), nodes.dir(lost).with_extension("gone"))
+        .expect("its directory");
     // An election is the next thing that every node has to keep.
     let quorum = nodes.life(controller).node().cluster().expect("a member").quorum.clone();
-    wellhead_net::runtime().expect("a runtime").block_on(quorum.hand_over()).expect("another one leads");
+    wellhead_net::runtime()
+        .expect("a runtime")
+        .block_on(quorum.hand_over())
+        .expect("another one leads");
     let why = until("the end of the node", || nodes.life(lost).failure());
     assert!(why.message().contains("cluster leave --node"), "{why}");
     work::in_sync(&admin, "t", NODES - 1);
@@ -113,9 +120,12 @@ fn what_no_majority_can_decide_is_not_decided_later() {
     let others: Vec<usize> = (0..NODES).filter(|i| *i != left).collect();
     others.iter().for_each(|i| nodes.take(*i).stop());
     let alone = work::admin(&nodes.life(left).address());
-    until("it knows that nobody follows", || alone.metadata(None, STUCK).ok().filter(|m| m.controller_id < 0));
+    until("it knows that nobody follows", || {
+        alone.metadata(None, STUCK).ok().filter(|m| m.controller_id < 0)
+    });
     assert!(alone.voters(ASKED).is_err(), "who votes is said by a leader, and there is none");
-    let late = NewTopic { name: "late".into(), partitions: 1, replication: 1, ..NewTopic::default() };
+    let late =
+        NewTopic { name: "late".into(), partitions: 1, replication: 1, ..NewTopic::default() };
     let why = alone.create_topics(&[late], ASKED, false).expect_err("nobody decides");
     assert!(why.message().contains("takes no changes"), "{why}");
     others.iter().for_each(|i| nodes.again(*i));
@@ -124,7 +134,10 @@ fn what_no_majority_can_decide_is_not_decided_later() {
     // Had it been kept, it would stand before this one.
     work::create(&admin, "after");
     let known = admin.metadata(None, STUCK).expect("an answer");
-    assert!(known.topics.iter().all(|t| &*t.name != "late"), "a topic that its maker was told not to have");
+    assert!(
+        known.topics.iter().all(|t| &*t.name != "late"),
+        "a topic that its maker was told not to have"
+    );
 }
 
 #[test]
@@ -135,7 +148,11 @@ fn a_directory_joins_what_its_token_says_or_is_left_alone() {
     let first = Broker::begin(other.path(), 1, "127.0.0.1:0", None, None);
     let token = first.secret(other.path());
     nodes.take(2).stop();
-    let join = [("listeners", "127.0.0.1:0"), ("wellhead.join", &*first.address()), ("wellhead.cluster.token", &*token)];
+    let join = [
+        ("listeners", "127.0.0.1:0"),
+        ("wellhead.join", &*first.address()),
+        ("wellhead.cluster.token", &*token),
+    ];
     let why = Broker::start(nodes.dir(2), join).expect_err("it is a member elsewhere");
     assert!(why.message().contains("belongs to the cluster"), "{why}");
     // A disk of its own is empty but for this.

@@ -1,8 +1,10 @@
-//! Three processes with a network each, of which one is cut off, stands still or has a full disk, while
-//! a group reads what a producer writes. `make test-cluster` runs it; it takes root, since it makes
-//! namespaces.
+//! Three processes with a network each, of which one is cut off, stands still or has a full disk,
+//! while a group reads what a producer writes. `make test-cluster` runs it; it takes root, since it
+//! makes namespaces. What one fault leaves behind in a client may show only with the next:
+//! `WELLHEAD_FAULTS_SEED=n` draws another order.
 
 use std::time::{Duration, Instant};
+use wellhead_base::env::Rng;
 use wellhead_client::Admin;
 use wellhead_cluster_tests::net::{self, CLIENTS, Isolated, Net, SMALL_DISK};
 use wellhead_cluster_tests::nodes::{NODES, Nodes};
@@ -11,6 +13,32 @@ use wellhead_cluster_tests::{STUCK, until};
 
 /// Enough to reach every partition's leader several times.
 const SOME: usize = 1_000;
+
+#[derive(Debug, Clone, Copy)]
+enum Fault {
+    /// A leader and everybody else hear nothing of each other.
+    CutOff,
+    /// Its clients and the others hear a leader, and it hears nobody.
+    Deaf,
+    /// A leader goes on with its clients and does not know that others lead.
+    WithoutController,
+    /// So does the controller itself.
+    ControllerAlone,
+    ControllerStill,
+    /// Nobody but the others can tell a group's members that another has its place.
+    CoordinatorStill,
+    FullDisk,
+}
+
+const FAULTS: [Fault; 7] = [
+    Fault::CutOff,
+    Fault::Deaf,
+    Fault::WithoutController,
+    Fault::ControllerAlone,
+    Fault::ControllerStill,
+    Fault::CoordinatorStill,
+    Fault::FullDisk,
+];
 
 struct Cluster {
     nodes: Nodes<Isolated>,
@@ -23,7 +51,8 @@ impl Cluster {
     fn start() -> Cluster {
         let nodes: Nodes<Isolated> = Nodes::start();
         let (bootstrap, admin) = work::together_on_t(&nodes);
-        let (writer, group) = (Writer::start(&bootstrap, "t"), Group::start(&bootstrap, "t", "g", 2));
+        let (writer, group) =
+            (Writer::start(&bootstrap, "t"), Group::start(&bootstrap, "t", "g", 2));
         writer.goes_on(SOME);
         Cluster { nodes, admin, writer, group }
     }
@@ -42,16 +71,19 @@ impl Cluster {
         until(&format!("others lead what node {id} led"), || {
             let told = self.admin.metadata(Some("t"), STUCK).ok()?;
             let partitions = &told.topics.first()?.partitions;
-            (partitions.len() == work::PARTITIONS as usize && partitions.iter().all(|p| p.leader >= 0 && p.leader != id as i32)).then_some(())
+            (partitions.len() == work::PARTITIONS as usize
+                && partitions.iter().all(|p| p.leader >= 0 && p.leader != id as i32))
+            .then_some(())
         });
     }
 
-    /// Something happens to a node and is over again: others lead meanwhile, records are written and read
-    /// all the time, and in the end the node is as before.
+    /// Something happens to a node and is over again: others lead meanwhile, records are written
+    /// and read all the time, and in the end the node is as before.
     fn outlives(&self, what: &str, id: usize, begin: impl FnOnce(), end: impl FnOnce()) {
-        // It has something to lose.
-        self.admin.elect_leaders(false, None, STUCK).expect("preferred leaders");
+        // It has something to lose. A node that was away may have told that all are in sync before
+        // they were, so one election may not be enough.
         until(&format!("node {id} leads"), || {
+            self.admin.elect_leaders(false, None, STUCK).expect("preferred leaders");
             let told = self.admin.metadata(Some("t"), STUCK).ok()?;
             told.topics.first()?.partitions.iter().any(|p| p.leader == id as i32).then_some(())
         });
@@ -65,8 +97,83 @@ impl Cluster {
         work::in_sync(&self.admin, "t", NODES);
         self.writer.goes_on(SOME);
         let gap = self.writer.gap();
-        eprintln!("{what}: others led after {} ms, nothing was acknowledged for {} ms", led.as_millis(), gap.as_millis());
+        eprintln!(
+            "{what}: others led after {} ms, nothing was acknowledged for {} ms",
+            led.as_millis(),
+            gap.as_millis()
+        );
         assert!(gap < Duration::from_secs(30), "{what}: nothing was acknowledged for {gap:?}");
+    }
+
+    fn suffers(&self, fault: Fault, rng: &mut Rng) {
+        let net = Net::get();
+        let (controller, leader) = self.heads();
+        let others = |id: usize| (1..=NODES).filter(move |other| *other != id);
+        let everybody = |id: usize| others(id).chain([CLIENTS]);
+        let cut = |what: &str, id: usize, ways: Vec<(usize, usize)>| {
+            let begin = || ways.iter().for_each(|(from, to)| net.cut(*from, *to));
+            self.outlives(what, id, begin, || net.heal_all());
+        };
+        match fault {
+            Fault::CutOff => {
+                let ways = everybody(leader).flat_map(|other| [(leader, other), (other, leader)]);
+                cut("a leader that is cut off", leader, ways.collect());
+            }
+            Fault::Deaf => {
+                let ways = everybody(leader).map(|other| (other, leader));
+                cut("a leader that hears nobody", leader, ways.collect());
+            }
+            Fault::WithoutController => {
+                let id = others(controller).nth(rng.below(2) as usize).expect("another node");
+                cut(
+                    "a leader without its controller",
+                    id,
+                    vec![(id, controller), (controller, id)],
+                );
+            }
+            Fault::ControllerAlone => {
+                let ways = others(controller).flat_map(|id| [(id, controller), (controller, id)]);
+                cut("a controller that only clients reach", controller, ways.collect());
+            }
+            Fault::ControllerStill => {
+                let process = &self.nodes.life(controller - 1).0;
+                let (stop, go_on) = (|| process.signal("STOP"), || process.signal("CONT"));
+                self.outlives("a controller that stands still", controller, stop, go_on);
+            }
+            Fault::CoordinatorStill => self.outlives_its_coordinator(),
+            Fault::FullDisk => {
+                let filler = self.nodes.dir(SMALL_DISK - 1).join("filler");
+                let empty = || std::fs::remove_file(&filler).expect("the filler");
+                self.outlives("a full disk", SMALL_DISK, || work::fill(&filler), empty);
+            }
+        }
+    }
+
+    fn outlives_its_coordinator(&self) {
+        let told = self.admin.describe_groups(&["g"], STUCK).expect("the group");
+        let coordinator = told[0].1.as_ref().expect("its description").coordinator.id;
+        let coordinator = usize::try_from(coordinator).expect("a node");
+        let process = &self.nodes.life(coordinator - 1).0;
+        let go_on = || {
+            let committed = || work::committed(&self.nodes.bootstrap(), "t", "g");
+            let behind = committed();
+            until("the group commits to another coordinator", || {
+                (committed() > behind).then_some(())
+            });
+            process.signal("CONT");
+        };
+        let what = "a group's coordinator that stands still";
+        self.outlives(what, coordinator, || process.signal("STOP"), go_on);
+    }
+
+    /// All that was acknowledged is there, was read, and is committed.
+    fn lost_nothing(self) {
+        let Cluster { nodes, writer, group, .. } = self;
+        let (bootstrap, acknowledged) = (nodes.bootstrap(), writer.finish());
+        work::check(&bootstrap, "t", &acknowledged);
+        group.reads(&acknowledged);
+        group.finish();
+        assert_eq!(work::committed(&bootstrap, "t", "g"), acknowledged.len() as i64);
     }
 }
 
@@ -75,56 +182,13 @@ fn a_cluster_outlives_cuts_stops_and_a_full_disk() {
     if !net::within_namespaces("a_cluster_outlives_cuts_stops_and_a_full_disk") {
         return;
     }
+    let seed = std::env::var("WELLHEAD_FAULTS_SEED").map_or(0, |s| s.parse().expect("a number"));
+    let (mut faults, mut rng) = (FAULTS, Rng::seeded(seed));
+    if seed != 0 {
+        (1..faults.len()).rev().for_each(|i| faults.swap(i, rng.below(i as u64 + 1) as usize));
+    }
+    eprintln!("WELLHEAD_FAULTS_SEED={seed}: {faults:?}");
     let cluster = Cluster::start();
-    let net = Net::get();
-    let others = |id: usize| (1..=NODES).filter(move |other| *other != id);
-
-    let (_, leader) = cluster.heads();
-    let off = || {
-        for other in others(leader).chain([CLIENTS]) {
-            net.cut(leader, other);
-            net.cut(other, leader);
-        }
-    };
-    cluster.outlives("a leader that is cut off", leader, off, || net.heal_all());
-
-    // Its clients and the others hear it, and it hears nobody.
-    let (_, leader) = cluster.heads();
-    let deaf = || others(leader).chain([CLIENTS]).for_each(|other| net.cut(other, leader));
-    cluster.outlives("a leader that hears nobody", leader, deaf, || net.heal_all());
-
-    // It goes on with its clients and does not know that others lead.
-    let (controller, _) = cluster.heads();
-    let leader = others(controller).next().expect("another node");
-    let apart = || {
-        net.cut(leader, controller);
-        net.cut(controller, leader);
-    };
-    cluster.outlives("a leader without its controller", leader, apart, || net.heal_all());
-
-    let (controller, _) = cluster.heads();
-    let process = &cluster.nodes.life(controller - 1).0;
-    cluster.outlives("a controller that stands still", controller, || process.signal("STOP"), || process.signal("CONT"));
-
-    // Nobody but the others can tell its members that another has its place.
-    let told = cluster.admin.describe_groups(&["g"], STUCK).expect("the group");
-    let coordinator = usize::try_from(told[0].1.as_ref().expect("its description").coordinator.id).expect("a node");
-    let process = &cluster.nodes.life(coordinator - 1).0;
-    let go_on = || {
-        let (bootstrap, behind) = (cluster.nodes.bootstrap(), work::committed(&cluster.nodes.bootstrap(), "t", "g"));
-        until("the group commits to another coordinator", || (work::committed(&bootstrap, "t", "g") > behind).then_some(()));
-        process.signal("CONT");
-    };
-    cluster.outlives("a group's coordinator that stands still", coordinator, || process.signal("STOP"), go_on);
-
-    let filler = cluster.nodes.dir(SMALL_DISK - 1).join("filler");
-    let fill = || work::fill(&filler);
-    cluster.outlives("a full disk", SMALL_DISK, fill, || std::fs::remove_file(&filler).expect("the filler"));
-
-    let Cluster { nodes, writer, group, .. } = cluster;
-    let (bootstrap, acknowledged) = (nodes.bootstrap(), writer.finish());
-    work::check(&bootstrap, "t", &acknowledged);
-    group.reads(&acknowledged);
-    group.finish();
-    assert_eq!(work::committed(&bootstrap, "t", "g"), acknowledged.len() as i64);
+    faults.into_iter().for_each(|fault| cluster.suffers(fault, &mut rng));
+    cluster.lost_nothing();
 }

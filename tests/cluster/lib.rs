@@ -1,8 +1,9 @@
 //! Clusters of three nodes and their clients. Owns: how nodes are started, stopped and killed
-//! (`nodes`), how they are cut off from each other (`net`), what is written and read meanwhile and what must be true of it (`work`).
+//! (`nodes`), how they are cut off from each other (`net`), what is written and read meanwhile and
+//! what must be true of it (`work`).
 //!
-//! Nothing waits for luck: a test waits until something is so, and fails when that takes longer than
-//! anything may ([`STUCK`]).
+//! Nothing waits for luck: a test waits until something is so, and fails when that takes longer
+//! than anything may ([`STUCK`]).
 
 pub mod net;
 pub mod nodes;
@@ -30,6 +31,7 @@ pub fn until<T>(what: &str, mut f: impl FnMut() -> Option<T>) -> T {
 
 /// Log lines for a failed test, as RUST_LOG asks for them.
 pub fn log() {
-    let filter = tracing_subscriber::EnvFilter::try_from_default_env().unwrap_or_else(|_| "warn".into());
+    let filter =
+        tracing_subscriber::EnvFilter::try_from_default_env().unwrap_or_else(|_| "warn".into());
     let _ = tracing_subscriber::fmt().with_env_filter(filter).with_test_writer().try_init();
 }

@@ -1,12 +1,13 @@
-//! Three nodes with a network of their own each, which can be cut one way, and a disk that is small.
+//! Three nodes with a network of their own each, which can be cut one way, and a disk that is
+//! small.
 //!
-//! Owns: the namespaces. They belong to the process of the test, which has a process namespace of its
-//! own: when it ends, however that is, its kernel ends everything in it, and nothing is left behind.
-//! What is outside is not touched.
+//! Owns: the namespaces. They belong to the process of the test, which has a process namespace of
+//! its own: when it ends, however that is, its kernel ends everything in it, and nothing is left
+//! behind. What is outside is not touched.
 //!
-//! Node 1 is at 10.77.0.1 and so on, the test and its clients at [`CLIENTS`]. All hang on one bridge. A
-//! way is cut by a wrong hardware address of the other side: packets leave and reach nobody, as with a
-//! broken switch, and both ends keep their connections until they miss the other.
+//! Node 1 is at 10.77.0.1 and so on, the test and its clients at [`CLIENTS`]. All hang on one
+//! bridge. A way is cut by a wrong hardware address of the other side: packets leave and reach
+//! nobody, as with a broken switch, and both ends keep their connections until they miss the other.
 
 use crate::nodes::{Command, Life, Process, secret_of};
 use crate::until;
@@ -30,12 +31,22 @@ fn hardware(id: usize) -> String {
 }
 
 fn run(program: &str, args: &[&str]) {
-    let done = std::process::Command::new(program).args(args).stdin(Stdio::null()).output().expect("a program of the system");
-    assert!(done.status.success(), "{program} {}: {}", args.join(" "), String::from_utf8_lossy(&done.stderr));
+    let done = std::process::Command::new(program)
+        .args(args)
+        .stdin(Stdio::null())
+        .output()
+        .expect("a program of the system");
+    assert!(
+        done.status.success(),
+        "{program} {}: {}",
+        args.join(" "),
+        String::from_utf8_lossy(&done.stderr)
+    );
 }
 
-/// Runs the test of this name again within namespaces: true there. Outside it is false, when that has
-/// ended well. A machine that does not let this process make namespaces skips the test and says so.
+/// Runs the test of this name again within namespaces: true there. Outside it is false, when that
+/// has ended well. A machine that does not let this process make namespaces skips the test and says
+/// so.
 ///
 /// # Panics
 /// When the test fails.
@@ -45,10 +56,18 @@ pub fn within_namespaces(test: &str) -> bool {
     }
     let unshare = || {
         let mut command = std::process::Command::new("unshare");
-        command.args(["--net", "--pid", "--mount", "--fork", "--kill-child", "--mount-proc"]).stdin(Stdio::null());
+        command
+            .args(["--net", "--pid", "--mount", "--fork", "--kill-child", "--mount-proc"])
+            .stdin(Stdio::null());
         command
     };
-    let possible = unshare().args(["sh", "-c", "ip link add name one type veth peer name other && mount -t tmpfs none /mnt"]).output();
+    let possible = unshare()
+        .args([
+            "sh",
+            "-c",
+            "ip link add name one type veth peer name other && mount -t tmpfs none /mnt",
+        ])
+        .output();
     if !possible.is_ok_and(|o| o.status.success()) {
         skip("cluster faults: they need root, `unshare` and `ip`");
         return false;
@@ -56,7 +75,12 @@ pub fn within_namespaces(test: &str) -> bool {
     // What is mounted below it goes with the namespaces.
     let scratch = tempfile::tempdir().expect("a directory");
     let this = std::env::current_exe().expect("this test's own program");
-    let done = unshare().arg(this).args([test, "--exact", "--nocapture"]).env(INSIDE, "1").env("TMPDIR", scratch.path()).status();
+    let done = unshare()
+        .arg(this)
+        .args([test, "--exact", "--nocapture"])
+        .env(INSIDE, "1")
+        .env("TMPDIR", scratch.path())
+        .status();
     assert!(done.is_ok_and(|s| s.success()), "{test} failed within its namespaces");
     false
 }
@@ -66,7 +90,9 @@ fn skip(why: &str) {
     eprintln!("skipped: {why}");
     let build = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../build");
     let noted = std::fs::create_dir_all(&build)
-        .and_then(|()| std::fs::OpenOptions::new().create(true).append(true).open(build.join("skipped")))
+        .and_then(|()| {
+            std::fs::OpenOptions::new().create(true).append(true).open(build.join("skipped"))
+        })
         .and_then(|mut f| writeln!(f, "{why}"));
     noted.expect("a line in build/skipped");
 }
@@ -87,19 +113,54 @@ impl Net {
     fn new(nodes: usize) -> Net {
         assert!(std::env::var_os(INSIDE).is_some(), "the machine's own network is not touched");
         run("ip", &["link", "set", "lo", "up"]);
-        run("ip", &["link", "add", "bridge", "address", &hardware(CLIENTS), "type", "bridge", "forward_delay", "0"]);
+        run(
+            "ip",
+            &[
+                "link",
+                "add",
+                "bridge",
+                "address",
+                &hardware(CLIENTS),
+                "type",
+                "bridge",
+                "forward_delay",
+                "0",
+            ],
+        );
         run("ip", &["addr", "add", &format!("{}/24", address(CLIENTS)), "dev", "bridge"]);
         run("ip", &["link", "set", "bridge", "up"]);
         let mut net = Net { holders: Vec::new() };
         for id in 1..=nodes {
             let mut holder = std::process::Command::new("unshare");
-            let holder = holder.args(["--net", "sleep", "infinity"]).stdin(Stdio::null()).spawn().expect("a process that waits");
+            let holder = holder
+                .args(["--net", "sleep", "infinity"])
+                .stdin(Stdio::null())
+                .spawn()
+                .expect("a process that waits");
             let pid = holder.id().to_string();
             net.holders.push(holder);
             let own = std::fs::read_link("/proc/self/ns/net").expect("this process's network");
-            until("a network of its own", || std::fs::read_link(format!("/proc/{pid}/ns/net")).ok().filter(|n| *n != own));
+            until("a network of its own", || {
+                std::fs::read_link(format!("/proc/{pid}/ns/net")).ok().filter(|n| *n != own)
+            });
             let port = format!("node{id}");
-            run("ip", &["link", "add", &port, "type", "veth", "peer", "name", "eth0", "address", &hardware(id), "netns", &pid]);
+            run(
+                "ip",
+                &[
+                    "link",
+                    "add",
+                    &port,
+                    "type",
+                    "veth",
+                    "peer",
+                    "name",
+                    "eth0",
+                    "address",
+                    &hardware(id),
+                    "netns",
+                    &pid,
+                ],
+            );
             run("ip", &["link", "set", &port, "master", "bridge", "up"]);
             net.ip(id, &["addr", "add", &format!("{}/24", address(id)), "dev", "eth0"]);
             net.ip(id, &["link", "set", "eth0", "up"]);
@@ -117,12 +178,20 @@ impl Net {
             return run("ip", args);
         }
         let within = self.within(id);
-        let all: Vec<&str> = within[1..].iter().map(String::as_str).chain(["ip"]).chain(args.iter().copied()).collect();
+        let all: Vec<&str> = within[1..]
+            .iter()
+            .map(String::as_str)
+            .chain(["ip"])
+            .chain(args.iter().copied())
+            .collect();
         run(&within[0], &all);
     }
     fn neighbour(&self, from: usize, to: usize, at: &str) {
         let device = if from == CLIENTS { "bridge" } else { "eth0" };
-        self.ip(from, &["neigh", "replace", &address(to), "lladdr", at, "dev", device, "nud", "permanent"]);
+        self.ip(
+            from,
+            &["neigh", "replace", &address(to), "lladdr", at, "dev", device, "nud", "permanent"],
+        );
     }
 
     /// From now on nothing gets from the first to the second.
@@ -148,7 +217,17 @@ impl Life for Isolated {
     fn begin(dir: &Path, id: usize, _: &str, join: Option<&str>, secret: Option<&str>) -> Self {
         if id == SMALL_DISK && !dir.exists() {
             std::fs::create_dir(dir).expect("a directory");
-            run("mount", &["-t", "tmpfs", "-o", &format!("size={SMALL_DISK_SIZE},mode=755"), "none", &dir.to_string_lossy()]);
+            run(
+                "mount",
+                &[
+                    "-t",
+                    "tmpfs",
+                    "-o",
+                    &format!("size={SMALL_DISK_SIZE},mode=755"),
+                    "none",
+                    &dir.to_string_lossy(),
+                ],
+            );
         }
         let command = Command {
             within: Net::get().within(id),

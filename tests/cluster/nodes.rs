@@ -12,7 +12,8 @@ pub const NODES: usize = 3;
 /// One node's life, from its start to its end.
 pub trait Life: Sized {
     /// Opens `dir` and listens on `listen`; `join` is the address of a node of the cluster.
-    fn begin(dir: &Path, id: usize, listen: &str, join: Option<&str>, secret: Option<&str>) -> Self;
+    fn begin(dir: &Path, id: usize, listen: &str, join: Option<&str>, secret: Option<&str>)
+    -> Self;
     /// `HOST:PORT`
     fn address(&self) -> String;
     /// What the others must know to join.
@@ -37,7 +38,8 @@ impl<L: Life> Nodes<L> {
         let dir = tempfile::tempdir().expect("a directory");
         let first = L::begin(&dir.path().join("0"), 1, "127.0.0.1:0", None, None);
         let secret = first.secret(&dir.path().join("0"));
-        let mut nodes = Nodes { addresses: vec![first.address()], lives: vec![Some(first)], secret, dir };
+        let mut nodes =
+            Nodes { addresses: vec![first.address()], lives: vec![Some(first)], secret, dir };
         (1..NODES).for_each(|_| nodes.add());
         nodes
     }
@@ -48,7 +50,12 @@ impl<L: Life> Nodes<L> {
         self.lives.push(Some(life));
     }
     fn begin(&self, i: usize, listen: &str) -> L {
-        let join = self.addresses.iter().enumerate().find(|(other, _)| *other != i).map(|(_, a)| a.as_str());
+        let join = self
+            .addresses
+            .iter()
+            .enumerate()
+            .find(|(other, _)| *other != i)
+            .map(|(_, a)| a.as_str());
         L::begin(&self.dir.path().join(i.to_string()), i + 1, listen, join, Some(&self.secret))
     }
 
@@ -81,9 +88,19 @@ impl<L: Life> Nodes<L> {
 }
 
 impl Life for Broker {
-    fn begin(dir: &Path, id: usize, listen: &str, join: Option<&str>, secret: Option<&str>) -> Self {
+    fn begin(
+        dir: &Path,
+        id: usize,
+        listen: &str,
+        join: Option<&str>,
+        secret: Option<&str>,
+    ) -> Self {
         let id = id.to_string();
-        let mut properties = vec![("node.id", id.as_str()), ("listeners", listen), ("offsets.topic.num.partitions", "6")];
+        let mut properties = vec![
+            ("node.id", id.as_str()),
+            ("listeners", listen),
+            ("offsets.topic.num.partitions", "6"),
+        ];
         // Matters where there are more than three.
         properties.push(("wellhead.voter.absence.max.ms", "500"));
         properties.extend(join.map(|j| ("wellhead.join", j)));
@@ -122,7 +139,13 @@ fn program() -> PathBuf {
 }
 
 impl Life for Process {
-    fn begin(dir: &Path, id: usize, listen: &str, join: Option<&str>, secret: Option<&str>) -> Self {
+    fn begin(
+        dir: &Path,
+        id: usize,
+        listen: &str,
+        join: Option<&str>,
+        secret: Option<&str>,
+    ) -> Self {
         Process::serve(&Command::default(), dir, id, listen, join, secret)
     }
     fn address(&self) -> String {
@@ -139,26 +162,46 @@ impl Life for Process {
 }
 
 impl Process {
-    pub fn serve(how: &Command, dir: &Path, id: usize, listen: &str, join: Option<&str>, secret: Option<&str>) -> Self {
+    pub fn serve(
+        how: &Command,
+        dir: &Path,
+        id: usize,
+        listen: &str,
+        join: Option<&str>,
+        secret: Option<&str>,
+    ) -> Self {
         let mut line = how.within.iter().map(Into::into).chain([program().into_os_string()]);
         let mut command = std::process::Command::new(line.next().expect("the program at least"));
         command.args(line);
         command.arg("serve").arg("--data").arg(dir).args(["--listen", listen]).args(&how.more);
-        command.args(["-c", &format!("node.id={id}"), "-c", "offsets.topic.num.partitions=6", "-c", "wellhead.voters=5"]);
+        command.args([
+            "-c",
+            &format!("node.id={id}"),
+            "-c",
+            "offsets.topic.num.partitions=6",
+            "-c",
+            "wellhead.voters=5",
+        ]);
         if let Some(join) = join {
             command.args(["--join", join]);
         }
         if let Some(secret) = secret {
             command.env("WELLHEAD_TOKEN", secret);
         }
-        let mut child = command.stdin(Stdio::null()).stdout(Stdio::piped()).spawn().expect("a process");
+        let mut child =
+            command.stdin(Stdio::null()).stdout(Stdio::piped()).spawn().expect("a process");
         let mut lines = BufReader::new(child.stdout.take().expect("its output")).lines();
         // "wellhead 0.1.0 listens on 127.0.0.1:41234, data in ..."
         let said = lines.next().and_then(Result::ok).unwrap_or_default();
-        let address = said.split(" listens on ").nth(1).and_then(|rest| rest.split(',').next()).map(str::to_owned);
+        let address = said
+            .split(" listens on ")
+            .nth(1)
+            .and_then(|rest| rest.split(',').next())
+            .map(str::to_owned);
         std::thread::spawn(move || lines.for_each(drop));
         let mut process = Process { child, address: String::new() };
-        process.address = address.unwrap_or_else(|| panic!("it says where it listens, and not {said:?}"));
+        process.address =
+            address.unwrap_or_else(|| panic!("it says where it listens, and not {said:?}"));
         process
     }
     /// kill -9
@@ -168,7 +211,9 @@ impl Process {
     }
     /// Sends the signal to this process alone.
     pub fn signal(&self, name: &str) {
-        let done = std::process::Command::new("kill").args([&format!("-{name}"), &self.child.id().to_string()]).status();
+        let done = std::process::Command::new("kill")
+            .args([&format!("-{name}"), &self.child.id().to_string()])
+            .status();
         assert!(done.is_ok_and(|s| s.success()), "kill -{name}");
     }
 }

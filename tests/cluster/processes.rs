@@ -47,7 +47,10 @@ fn two_of_five_are_killed_at_once_and_nothing_acknowledged_is_lost() {
         let both = pair.map(|i| nodes.take(i));
         both.into_iter().for_each(Process::kill);
         writer.goes_on(SOME);
-        eprintln!("nodes {pair:?} killed: nothing was acknowledged for {} ms", writer.gap().as_millis());
+        eprintln!(
+            "nodes {pair:?} killed: nothing was acknowledged for {} ms",
+            writer.gap().as_millis()
+        );
         pair.iter().for_each(|i| nodes.again(*i));
         work::in_sync(&admin, "t", 5);
     }

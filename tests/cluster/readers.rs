@@ -12,11 +12,25 @@ use wellhead_cluster_tests::{STUCK, until, work};
 struct Racked(Broker);
 
 impl Life for Racked {
-    fn begin(dir: &Path, id: usize, listen: &str, join: Option<&str>, secret: Option<&str>) -> Self {
+    fn begin(
+        dir: &Path,
+        id: usize,
+        listen: &str,
+        join: Option<&str>,
+        secret: Option<&str>,
+    ) -> Self {
         let (id, rack) = (id.to_string(), format!("r{id}"));
         let selector = "org.apache.kafka.common.replica.RackAwareReplicaSelector";
-        let mut properties = vec![("node.id", id.as_str()), ("listeners", listen), ("broker.rack", &rack), ("replica.selector.class", selector)];
-        properties.extend([("offsets.topic.num.partitions", "1"), ("unclean.leader.election.enable", "true")]);
+        let mut properties = vec![
+            ("node.id", id.as_str()),
+            ("listeners", listen),
+            ("broker.rack", &rack),
+            ("replica.selector.class", selector),
+        ];
+        properties.extend([
+            ("offsets.topic.num.partitions", "1"),
+            ("unclean.leader.election.enable", "true"),
+        ]);
         properties.extend(join.map(|j| ("wellhead.join", j)));
         properties.extend(secret.map(|s| ("wellhead.cluster.token", s)));
         Racked(Broker::start(dir, properties).expect("a node"))
@@ -33,9 +47,12 @@ impl Life for Racked {
 }
 
 fn produce(bootstrap: &str, topic: &str, numbers: std::ops::Range<u64>) {
-    let producer = Producer::new([("bootstrap.servers", bootstrap), ("acks", "all")]).expect("a producer");
+    let producer =
+        Producer::new([("bootstrap.servers", bootstrap), ("acks", "all")]).expect("a producer");
     for n in numbers {
-        producer.send(&ProducerRecord::to(topic).value(&n.to_be_bytes()).partition(0)).expect("room");
+        producer
+            .send(&ProducerRecord::to(topic).value(&n.to_be_bytes()).partition(0))
+            .expect("room");
     }
     assert_eq!(producer.flush(STUCK), 0);
     let reports = producer.poll_reports(usize::MAX, Duration::ZERO);
@@ -48,7 +65,9 @@ fn read(consumer: &Consumer, count: usize) -> Vec<u64> {
     until(&format!("{count} records are read"), || {
         for event in consumer.poll(1_000, Duration::from_millis(20)).expect("events") {
             match event {
-                Event::Records(r) => out.extend(r.iter().map(|r| u64::from_be_bytes(r.value.expect("a value").try_into().expect("a number")))),
+                Event::Records(r) => out.extend(r.iter().map(|r| {
+                    u64::from_be_bytes(r.value.expect("a value").try_into().expect("a number"))
+                })),
                 Event::Error(e) => eprintln!("the reader is told: {e}"),
                 _ => {}
             }
@@ -60,12 +79,29 @@ fn read(consumer: &Consumer, count: usize) -> Vec<u64> {
 
 /// Bytes that readers of the topic were sent by each node.
 fn sent(nodes: &Nodes<Racked>, topic: &str) -> [u64; NODES] {
-    std::array::from_fn(|i| nodes.life(i).0.node().partitions.all().iter().filter(|p| p.2.log.topic() == topic).map(|p| p.2.bytes_out.get()).sum())
+    std::array::from_fn(|i| {
+        nodes
+            .life(i)
+            .0
+            .node()
+            .partitions
+            .all()
+            .iter()
+            .filter(|p| p.2.log.topic() == topic)
+            .map(|p| p.2.bytes_out.get())
+            .sum()
+    })
 }
 
 fn create(admin: &Admin, name: &str, replicas: &[i32], configs: &[(&str, &str)]) {
     let configs = configs.iter().map(|(k, v)| ((*k).to_owned(), (*v).to_owned())).collect();
-    let topic = NewTopic { name: name.into(), partitions: 1, replication: -1, assignment: vec![replicas.to_vec()], configs };
+    let topic = NewTopic {
+        name: name.into(),
+        partitions: 1,
+        replication: -1,
+        assignment: vec![replicas.to_vec()],
+        configs,
+    };
     let made = admin.create_topics(&[topic], STUCK, false).expect("an answer");
     assert!(made.iter().all(|t| t.1.is_ok()), "{made:?}");
 }
@@ -86,11 +122,20 @@ fn a_consumer_reads_in_its_rack_and_goes_on_at_the_leader_when_that_node_stops()
     in_sync(&admin, "t", 3);
     produce(&bootstrap, "t", 0..1_000);
     let reader = |rack: &str| {
-        let c = Consumer::new([("bootstrap.servers", bootstrap.as_str()), ("client.rack", rack), ("fetch.wait.max.ms", "100")]).expect("a consumer");
+        let c = Consumer::new([
+            ("bootstrap.servers", bootstrap.as_str()),
+            ("client.rack", rack),
+            ("fetch.wait.max.ms", "100"),
+        ])
+        .expect("a consumer");
         c.assign(&[TopicPartition::new("t", 0).at(0)]).expect("assigning");
         c
     };
-    for (rack, served) in [("r3", [false, false, true]), ("r1", [true, false, false]), ("elsewhere", [true, false, false])] {
+    for (rack, served) in [
+        ("r3", [false, false, true]),
+        ("r1", [true, false, false]),
+        ("elsewhere", [true, false, false]),
+    ] {
         let before = sent(&nodes, "t");
         assert_eq!(read(&reader(rack), 1_000), (0..1_000).collect::<Vec<_>>(), "{rack}");
         let now = sent(&nodes, "t");
@@ -114,7 +159,9 @@ fn after_an_unclean_election_a_consumer_goes_on_where_the_logs_part() {
     create(&admin, "t", &[3, 2], &[("unclean.leader.election.enable", "true")]);
     in_sync(&admin, "t", 2);
     produce(&bootstrap, "t", 0..100);
-    let c = Consumer::new([("bootstrap.servers", bootstrap.as_str()), ("auto.offset.reset", "latest")]).expect("a consumer");
+    let c =
+        Consumer::new([("bootstrap.servers", bootstrap.as_str()), ("auto.offset.reset", "latest")])
+            .expect("a consumer");
     c.assign(&[TopicPartition::new("t", 0).at(0)]).expect("assigning");
     assert_eq!(read(&c, 100).len(), 100);
     nodes.take(1).stop();
@@ -127,5 +174,9 @@ fn after_an_unclean_election_a_consumer_goes_on_where_the_logs_part() {
         (told.topics.first()?.partitions.first()?.leader == 2).then_some(())
     });
     produce(&bootstrap, "t", 200..230);
-    assert_eq!(read(&c, 30), (200..230).collect::<Vec<_>>(), "what stands where it had read other records");
+    assert_eq!(
+        read(&c, 30),
+        (200..230).collect::<Vec<_>>(),
+        "what stands where it had read other records"
+    );
 }

@@ -1,7 +1,8 @@
 //! What clients do while nodes come and go, and what must be true afterwards.
 //!
-//! Records are numbered, and number n goes to partition n % [`PARTITIONS`]. So the log of a partition
-//! must have ascending numbers, each once, and every one that was acknowledged where it was said to be.
+//! Records are numbered, and number n goes to partition n % [`PARTITIONS`]. So the log of a
+//! partition must have ascending numbers, each once, and every one that was acknowledged where it
+//! was said to be.
 
 use crate::nodes::{Life, NODES, Nodes};
 use crate::{STUCK, until};
@@ -14,23 +15,29 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 use wellhead_client::admin::NewTopic;
-use wellhead_client::{Admin, Consumer, Event, OFFSET_BEGINNING, Producer, ProducerRecord, RecordSet, TopicPartitionOffset};
+use wellhead_client::{
+    Admin, Consumer, Event, OFFSET_BEGINNING, Producer, ProducerRecord, RecordSet,
+    TopicPartitionOffset,
+};
 use wellhead_net::{Address, ConnectOptions, Connection};
 use wellhead_wire::headers::{decode_response, encode_request};
 use wellhead_wire::messages::describe_quorum_request::{PartitionData, TopicData};
 use wellhead_wire::messages::{DescribeQuorumRequest, DescribeQuorumResponse};
 
 pub const PARTITIONS: i32 = 6;
-/// How long clients wait for a node that says nothing. By default that is half a minute, too long for a test.
+/// How long clients wait for a node that says nothing. By default that is half a minute, too long
+/// for a test.
 const PATIENCE_MS: &str = "4000";
 /// Records that may wait for their acknowledgement: enough to have several batches under way.
 const UNDER_WAY_MAX: usize = 2_000;
 
 pub fn admin(bootstrap: &str) -> Admin {
-    Admin::new([("bootstrap.servers", bootstrap), ("socket.timeout.ms", PATIENCE_MS)]).expect("an admin")
+    Admin::new([("bootstrap.servers", bootstrap), ("socket.timeout.ms", PATIENCE_MS)])
+        .expect("an admin")
 }
 
-/// Waits until all nodes take part and decide together, so that any one may go. Gives their addresses, and an admin.
+/// Waits until all nodes take part and decide together, so that any one may go. Gives their
+/// addresses, and an admin.
 pub fn together<L: Life>(nodes: &Nodes<L>) -> (String, Admin) {
     let bootstrap = nodes.bootstrap();
     let admin = admin(&bootstrap);
@@ -49,19 +56,28 @@ pub fn together_on_t<L: Life>(nodes: &Nodes<L>) -> (String, Admin) {
 
 /// Waits until so many brokers take part.
 pub fn brokers(admin: &Admin, count: usize) {
-    until(&format!("{count} brokers take part"), || admin.metadata(None, STUCK).ok().filter(|m| m.brokers.len() == count));
+    until(&format!("{count} brokers take part"), || {
+        admin.metadata(None, STUCK).ok().filter(|m| m.brokers.len() == count)
+    });
 }
 
 /// Waits until so many nodes vote on the metadata: of three any one may die.
 pub fn voters(address: &str, count: usize) {
-    let log = TopicData { topic_name: "__cluster_metadata".into(), partitions: vec![PartitionData { partition_index: 0 }] };
+    let log = TopicData {
+        topic_name: "__cluster_metadata".into(),
+        partitions: vec![PartitionData { partition_index: 0 }],
+    };
     let request = DescribeQuorumRequest { topics: vec![log] };
     let address = Address::parse(address).expect("an address");
     let runtime = wellhead_net::runtime().expect("a runtime");
     until(&format!("{count} nodes vote"), || {
         let ask = async {
-            let connection = Connection::connect(&address, &ConnectOptions::default()).await.ok()?;
-            let answer = connection.call(vec![encode_request(&request, 2, 1, Some("test")).ok()?]).await.ok()?;
+            let connection =
+                Connection::connect(&address, &ConnectOptions::default()).await.ok()?;
+            let answer = connection
+                .call(vec![encode_request(&request, 2, 1, Some("test")).ok()?])
+                .await
+                .ok()?;
             decode_response::<DescribeQuorumResponse>(&answer, 2).ok()
         };
         let (_, told) = runtime.block_on(ask)?;
@@ -76,7 +92,13 @@ pub fn create(admin: &Admin, name: &str) {
 /// The same on so many nodes.
 pub fn create_on(admin: &Admin, name: &str, replicas: i32) {
     let configs = vec![("min.insync.replicas".to_owned(), "2".to_owned())];
-    let topic = NewTopic { name: name.into(), partitions: PARTITIONS, replication: replicas, assignment: Vec::new(), configs };
+    let topic = NewTopic {
+        name: name.into(),
+        partitions: PARTITIONS,
+        replication: replicas,
+        assignment: Vec::new(),
+        configs,
+    };
     let made = admin.create_topics(&[topic], STUCK, false).expect("an answer");
     assert!(made.iter().all(|t| t.1.is_ok()), "{made:?}");
 }
@@ -86,7 +108,8 @@ pub fn in_sync(admin: &Admin, topic: &str, isr: usize) {
     until(&format!("{topic} has {isr} replicas in sync"), || {
         let told = admin.metadata(Some(topic), STUCK).ok()?;
         let partitions = &told.topics.first()?.partitions;
-        let whole = partitions.len() == PARTITIONS as usize && partitions.iter().all(|p| p.leader >= 0 && p.isr.len() == isr);
+        let whole = partitions.len() == PARTITIONS as usize
+            && partitions.iter().all(|p| p.leader >= 0 && p.isr.len() == isr);
         whole.then_some(())
     });
 }
@@ -120,7 +143,8 @@ pub struct Writer {
 
 impl Writer {
     pub fn start(bootstrap: &str, topic: &str) -> Writer {
-        let (acknowledged, ends) = (Arc::new(Mutex::new(Acknowledged::default())), Arc::new(AtomicBool::new(false)));
+        let (acknowledged, ends) =
+            (Arc::new(Mutex::new(Acknowledged::default())), Arc::new(AtomicBool::new(false)));
         let properties = [
             ("bootstrap.servers", bootstrap),
             ("acks", "all"),
@@ -136,7 +160,10 @@ impl Writer {
                 if producer.outstanding() < UNDER_WAY_MAX {
                     for _ in 0..20 {
                         let value = next.to_be_bytes();
-                        let record = ProducerRecord::to(&topic).value(&value).partition((next % PARTITIONS as u64) as i32).token(next);
+                        let record = ProducerRecord::to(&topic)
+                            .value(&value)
+                            .partition((next % PARTITIONS as u64) as i32)
+                            .token(next);
                         producer.send(&record).expect("room in the queue");
                         next += 1;
                     }
@@ -179,27 +206,38 @@ fn note(producer: &Producer, to: &Mutex<Acknowledged>, patience: Duration) {
     for report in producer.poll_reports(1_000, patience) {
         let mut a = to.lock();
         if let Some(e) = &report.error {
-            a.errors.push(format!("partition {}, {} records: {e}", report.partition, report.tokens.len()));
+            a.errors.push(format!(
+                "partition {}, {} records: {e}",
+                report.partition,
+                report.tokens.len()
+            ));
             continue;
         }
         let now = Instant::now();
         if let Some(last) = a.last.replace(now) {
             a.gap = a.gap.max(now - last);
         }
-        let places = (report.base_offset..).zip(&report.tokens).map(|(offset, number)| ((report.partition, offset), *number));
+        let places = (report.base_offset..)
+            .zip(&report.tokens)
+            .map(|(offset, number)| ((report.partition, offset), *number));
         a.places.extend(places);
     }
 }
 
 fn numbers(records: &RecordSet) -> impl Iterator<Item = ((i32, i64), u64)> + '_ {
-    let number = |value: Option<&[u8]>| u64::from_be_bytes(value.and_then(|v| v.try_into().ok()).expect("eight bytes"));
+    let number = |value: Option<&[u8]>| {
+        u64::from_be_bytes(value.and_then(|v| v.try_into().ok()).expect("eight bytes"))
+    };
     records.iter().map(move |r| ((records.partition, r.offset), number(r.value)))
 }
 
 /// Reads the whole topic as it is now and compares it with what was acknowledged.
 pub fn check(bootstrap: &str, topic: &str, acknowledged: &Places) {
-    let reader = Consumer::new([("bootstrap.servers", bootstrap), ("enable.partition.eof", "true")]).expect("a consumer");
-    let all: Vec<_> = (0..PARTITIONS).map(|p| TopicPartitionOffset::new(topic, p, OFFSET_BEGINNING)).collect();
+    let reader =
+        Consumer::new([("bootstrap.servers", bootstrap), ("enable.partition.eof", "true")])
+            .expect("a consumer");
+    let all: Vec<_> =
+        (0..PARTITIONS).map(|p| TopicPartitionOffset::new(topic, p, OFFSET_BEGINNING)).collect();
     reader.assign(&all).expect("assigning");
     let (mut log, mut ended) = (Places::new(), BTreeSet::new());
     until("the whole topic is read", || {
@@ -217,7 +255,10 @@ pub fn check(bootstrap: &str, topic: &str, acknowledged: &Places) {
         assert_eq!(log.get(place), Some(number), "number {number}, acknowledged at {place:?}");
     }
     for (((p, offset), number), ((next_p, _), next)) in log.iter().zip(log.iter().skip(1)) {
-        assert!(p != next_p || number < next, "{next} follows {number} at {offset} of partition {p}");
+        assert!(
+            p != next_p || number < next,
+            "{next} follows {number} at {offset} of partition {p}"
+        );
     }
 }
 
@@ -260,7 +301,9 @@ impl Group {
     pub fn reads(&self, all: &Places) {
         until("the group reads everything", || {
             let read = self.read.lock();
-            (read.len() >= all.len() && all.iter().all(|(place, number)| read.get(place) == Some(number))).then_some(())
+            (read.len() >= all.len()
+                && all.iter().all(|(place, number)| read.get(place) == Some(number)))
+            .then_some(())
         });
     }
     pub fn finish(self) {
@@ -273,7 +316,9 @@ impl Group {
 
 /// What the group has committed, all partitions together.
 pub fn committed(bootstrap: &str, topic: &str, group: &str) -> i64 {
-    let asks = Consumer::new([("bootstrap.servers", bootstrap), ("group.id", group)]).expect("a consumer");
-    let all: Vec<_> = (0..PARTITIONS).map(|p| wellhead_client::TopicPartition::new(topic, p)).collect();
+    let asks =
+        Consumer::new([("bootstrap.servers", bootstrap), ("group.id", group)]).expect("a consumer");
+    let all: Vec<_> =
+        (0..PARTITIONS).map(|p| wellhead_client::TopicPartition::new(topic, p)).collect();
     asks.committed(&all, STUCK).expect("what is committed").iter().map(|o| o.offset.max(0)).sum()
 }
