@@ -7,9 +7,10 @@ use std::time::{Duration, Instant};
 use wellhead_base::env::Rng;
 use wellhead_client::Admin;
 use wellhead_cluster_tests::net::{self, CLIENTS, Isolated, Net, SMALL_DISK};
-use wellhead_cluster_tests::nodes::{NODES, Nodes};
+use wellhead_cluster_tests::nodes::{Life, NODES, Nodes};
 use wellhead_cluster_tests::work::{self, Group, Writer};
 use wellhead_cluster_tests::{STUCK, until};
+use wellhead_wire::messages::MetadataRequest;
 
 /// Enough to reach every partition's leader several times.
 const SOME: usize = 1_000;
@@ -112,7 +113,13 @@ impl Cluster {
         let everybody = |id: usize| others(id).chain([CLIENTS]);
         let cut = |what: &str, id: usize, ways: Vec<(usize, usize)>| {
             let begin = || ways.iter().for_each(|(from, to)| net.cut(*from, *to));
-            self.outlives(what, id, begin, || net.heal_all());
+            let end = || {
+                if !ways.contains(&(CLIENTS, id)) {
+                    self.misleads_nobody(id);
+                }
+                net.heal_all();
+            };
+            self.outlives(what, id, begin, end);
         };
         match fault {
             Fault::CutOff => {
@@ -147,6 +154,18 @@ impl Cluster {
                 self.outlives("a full disk", SMALL_DISK, || work::fill(&filler), empty);
             }
         }
+    }
+
+    /// A node that has lost its controller says so, and who knows only that node hears the truth.
+    fn misleads_nobody(&self, id: usize) {
+        let address = self.nodes.life(id - 1).address();
+        until(&format!("node {id} names no controller"), || {
+            work::ask(&address, &MetadataRequest::default(), 12).filter(|m| m.controller_id < 0)
+        });
+        until("the first answer that a new client gives is another node's", || {
+            let told = work::admin(&address).metadata(Some("t"), STUCK).ok()?;
+            told.topics.first()?.partitions.iter().all(|p| p.leader != id as i32).then_some(())
+        });
     }
 
     fn outlives_its_coordinator(&self) {

@@ -20,9 +20,10 @@ use wellhead_client::{
     TopicPartitionOffset,
 };
 use wellhead_net::{Address, ConnectOptions, Connection};
+use wellhead_wire::Request;
 use wellhead_wire::headers::{decode_response, encode_request};
+use wellhead_wire::messages::DescribeQuorumRequest;
 use wellhead_wire::messages::describe_quorum_request::{PartitionData, TopicData};
-use wellhead_wire::messages::{DescribeQuorumRequest, DescribeQuorumResponse};
 
 pub const PARTITIONS: i32 = 6;
 /// How long clients wait for a node that says nothing. By default that is half a minute, too long
@@ -68,21 +69,21 @@ pub fn voters(address: &str, count: usize) {
         partitions: vec![PartitionData { partition_index: 0 }],
     };
     let request = DescribeQuorumRequest { topics: vec![log] };
-    let address = Address::parse(address).expect("an address");
-    let runtime = wellhead_net::runtime().expect("a runtime");
     until(&format!("{count} nodes vote"), || {
-        let ask = async {
-            let connection =
-                Connection::connect(&address, &ConnectOptions::default()).await.ok()?;
-            let answer = connection
-                .call(vec![encode_request(&request, 2, 1, Some("test")).ok()?])
-                .await
-                .ok()?;
-            decode_response::<DescribeQuorumResponse>(&answer, 2).ok()
-        };
-        let (_, told) = runtime.block_on(ask)?;
+        let told = ask(address, &request, 2)?;
         (told.topics.first()?.partitions.first()?.current_voters.len() == count).then_some(())
     });
+}
+
+/// What this very node answers; a client would ask others, too.
+pub fn ask<R: Request>(address: &str, request: &R, version: i16) -> Option<R::Response> {
+    let address = Address::parse(address).expect("an address");
+    wellhead_net::runtime().expect("a runtime").block_on(async {
+        let connection = Connection::connect(&address, &ConnectOptions::default()).await.ok()?;
+        let frame = encode_request(request, version, 1, Some("test")).ok()?;
+        let answer = connection.call(vec![frame]).await.ok()?;
+        Some(decode_response(&answer, version).ok()?.1)
+    })
 }
 
 /// Makes a topic with three replicas, of which two must have a record.

@@ -5,7 +5,7 @@ use super::call::{Call, all_failed, at_once, match_up, outcome, portions};
 use super::{
     ClusterDescription, ConfigChange, ConfigEntry, ConfigResource, ConfigSynonym, ResourceType,
 };
-use crate::cluster::Target;
+use crate::cluster::{Target, unsure};
 use crate::types::BrokerMetadata;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -280,10 +280,15 @@ pub(super) async fn describe_cluster(mut call: Call) -> Result<ClusterDescriptio
                     rack: b.rack,
                 });
                 let mut brokers: Vec<_> = brokers.collect();
+                let mut controller_id = r.controller_id;
+                if unsure(controller_id, brokers.len()) {
+                    let m = call.learn(&[]).await?;
+                    (controller_id, brokers) = (m.controller_id, m.brokers);
+                }
                 brokers.sort_by_key(|b| b.id);
                 Ok(ClusterDescription {
                     cluster_id: r.cluster_id,
-                    controller_id: r.controller_id,
+                    controller_id,
                     brokers,
                     authorized_operations: r.cluster_authorized_operations,
                 })

@@ -39,7 +39,7 @@ pub(crate) struct MetadataCache {
 impl MetadataCache {
     /// How a broker is reached that an answer from `from` named. An embedded broker that is alone
     /// is reached the way we came, whatever address it tells to the outside.
-    fn address_of(from: &Address, host: &str, port: i32, alone: bool) -> Option<Address> {
+    pub fn address_of(from: &Address, host: &str, port: i32, alone: bool) -> Option<Address> {
         if alone && matches!(from, Address::Embedded(_)) {
             return Some(from.clone());
         }
@@ -88,15 +88,9 @@ impl MetadataCache {
     }
 
     /// `asked`: the topics asked for; what of them is not in the answer is forgotten. None: all
-    /// were asked for. Gives whether the answer names a leader of which a later one is known.
-    pub fn learn_topics(
-        &mut self,
-        asked: Option<&[&str]>,
-        told: &[TopicMetadata],
-        now_ms: i64,
-    ) -> bool {
+    /// were asked for.
+    pub fn learn_topics(&mut self, asked: Option<&[&str]>, told: &[TopicMetadata], now_ms: i64) {
         self.version += 1;
-        let mut outdated = false;
         if asked.is_none() {
             // A consumer with a pattern comes here each second, with every topic of the cluster.
             let names: HashSet<&str> = told.iter().map(|t| &*t.name).collect();
@@ -112,10 +106,7 @@ impl MetadataCache {
                 let new = PartitionInfo { leader: p.leader, leader_epoch: p.leader_epoch };
                 let old = before.as_ref().and_then(|b| b.partitions.get(p.id as usize));
                 partitions.push(match old {
-                    Some(o) if new.leader_epoch >= 0 && o.leader_epoch > new.leader_epoch => {
-                        outdated = true;
-                        *o
-                    }
+                    Some(o) if new.leader_epoch >= 0 && o.leader_epoch > new.leader_epoch => *o,
                     _ => new,
                 });
             }
@@ -129,13 +120,26 @@ impl MetadataCache {
                 continue;
             }
             if !t.id.is_zero() {
+                // Who tells of fewer has not heard yet that the topic has grown.
+                let known = before.iter().filter(|_| error.is_ok()).flat_map(|b| &b.partitions);
+                partitions.extend(known.skip(partitions.len()));
                 self.ids.insert(t.id, t.name.clone());
             }
             let info =
                 TopicInfo { name: t.name.clone(), id: t.id, error, partitions, told_ms: now_ms };
             self.topics.insert(t.name.clone(), Arc::new(info));
         }
-        outdated
+    }
+
+    /// As `learn_topics`, of a broker that may be behind: what it says against a topic that is
+    /// known does not count.
+    pub fn learn_unsure(&mut self, told: &[TopicMetadata], now_ms: i64) {
+        let agrees = |t: &&TopicMetadata| {
+            let known = self.topics.get(&t.name).filter(|known| known.error.is_ok());
+            known.is_none_or(|known| t.error.is_none() && t.id == known.id)
+        };
+        let told: Vec<TopicMetadata> = told.iter().filter(agrees).cloned().collect();
+        self.learn_topics(Some(&[]), &told, now_ms);
     }
 
     /// A leader told by an answer to produce or fetch (KIP-951). Gives whether it was news.

@@ -7,7 +7,9 @@
 //!
 //! Invariants:
 //! - A version is one that both sides know, and the newest such.
-//! - A leader of an older epoch never replaces one of a newer epoch of the same topic id.
+//! - A leader of an older epoch never replaces one of a newer epoch of the same topic id, and the
+//!   partitions of one topic id never become fewer.
+//! - An answer that is `unsure` takes no topic away, and puts no other in its place.
 
 mod cache;
 mod figures;
@@ -36,7 +38,6 @@ use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
-use turns::Doubt;
 use wellhead_base::env::{Clock, SystemClock};
 use wellhead_base::limits::{CLUSTER_BROKERS_MAX, ELEMENTS_ASKED_MAX};
 use wellhead_base::process::Birth;
@@ -318,9 +319,6 @@ impl Cluster {
                     Err(_) => Err(Error::code(Code::TIMED_OUT)),
                 };
             match outcome {
-                Ok(m) if m.controller_id < 0 && m.brokers.len() > 1 => {
-                    return Ok(self.second_opinion(topics, create, deadline).await.unwrap_or(m));
-                }
                 Ok(m) => return Ok(m),
                 Err(e) => {
                     failures += 1;
@@ -348,21 +346,6 @@ impl Cluster {
                 }
             }
         }
-    }
-
-    /// After an answer that names no controller: that of the next broker, if it has one. Either the
-    /// cluster has none or the first is cut off from it, and only another can tell which.
-    async fn second_opinion(
-        &self,
-        topics: Option<&[&str]>,
-        create: bool,
-        deadline_ms: i64,
-    ) -> Option<Metadata> {
-        // The first answer is to be given in time, if there is no better one.
-        let half = Duration::from_millis((deadline_ms - self.now_ms()).max(0) as u64 / 2);
-        let timeout = half.min(SILENCE);
-        let told = tokio::time::timeout(timeout, self.metadata_once(topics, create, half)).await;
-        told.ok()?.ok().filter(|m| m.controller_id >= 0)
     }
 
     /// A client without bootstrap.servers fails a question with the code that librdkafka gives for
@@ -426,8 +409,8 @@ impl Cluster {
             allow_auto_topic_creation: create || version < 4,
             ..Default::default()
         };
-        let (link, response) =
-            self.call_any(timeout.min(self.cfg.request_timeout), request).await?;
+        let (began_ms, timeout) = (self.now_ms(), timeout.min(self.cfg.request_timeout));
+        let (link, response) = self.call_any(timeout, request).await?;
         if response.brokers.len() > CLUSTER_BROKERS_MAX {
             let message = format!(
                 "{}: a cluster of {} brokers; at most {CLUSTER_BROKERS_MAX} are believed",
@@ -436,8 +419,37 @@ impl Cluster {
             );
             return Err(Error::new(Code::BAD_MSG, message));
         }
-        let m = self.learn(&link, topics, response);
-        Ok(m)
+        let taken = Duration::from_millis((self.now_ms() - began_ms).max(0) as u64);
+        let other = self.second_opinion(&link, &response, timeout.saturating_sub(taken), request);
+        let (link, response) = other.await.unwrap_or((link, response));
+        Ok(self.learn(&link, topics, response))
+    }
+
+    /// Where `first` is `unsure`: the answer of another broker that is not, if one comes soon
+    /// enough for `first` to be given within `left` otherwise.
+    async fn second_opinion(
+        &self,
+        from: &Link,
+        first: &MetadataResponse,
+        left: Duration,
+        make: impl Fn(i16) -> MetadataRequest + Sync,
+    ) -> Option<(Arc<Link>, MetadataResponse)> {
+        if !unsure(first.controller_id, first.brokers.len()) {
+            return None;
+        }
+        let named = first.brokers.iter();
+        let others = named
+            .filter_map(|b| MetadataCache::address_of(&from.address, &b.host, b.port, false))
+            .filter(|address| *address != from.address);
+        let make = &make;
+        let ask = |link: Arc<Link>| async move {
+            let version = link.versions.newest::<MetadataRequest>(i16::MAX).ok()?;
+            let timeout = self.cfg.request_timeout;
+            let (_, r) = self.call_on(&link, version, timeout, &make(version)).await.ok()?;
+            (r.controller_id >= 0 && r.brokers.len() <= CLUSTER_BROKERS_MAX).then_some((link, r))
+        };
+        let found = self.first_among(others.collect(), ask);
+        tokio::time::timeout(SILENCE.min(left / 2), found).await.ok()?
     }
 
     /// Takes an answer into the cache.
@@ -473,20 +485,21 @@ impl Cluster {
                 })
             })
             .collect();
-        let (changed, new, outdated) = {
+        let unsure = unsure(r.controller_id, brokers.len());
+        let (changed, new) = {
             let mut cache = self.cache.lock();
             let before = cache.addresses();
             cache.learn_brokers(&link.address, &brokers, r.controller_id, r.cluster_id.clone());
-            let outdated = cache.learn_topics(asked, &topics, self.now_ms());
+            if unsure {
+                cache.learn_unsure(&topics, self.now_ms());
+            } else {
+                cache.learn_topics(asked, &topics, self.now_ms());
+            }
             (
                 cache.version,
                 cache.addresses().into_iter().filter(|a| !before.contains(a)).collect::<Vec<_>>(),
-                outdated,
             )
         };
-        if outdated || r.controller_id < 0 {
-            self.doubt(&link.address, Doubt::Behind);
-        }
         self.reach.named(&new);
         self.changed.send_replace(changed);
         let me = brokers
@@ -587,6 +600,12 @@ impl Cluster {
     pub fn broker(&self, node: i32) -> Option<BrokerMetadata> {
         self.cache.lock().broker(node)
     }
+}
+
+/// Whether an answer may be old news. One of several brokers that knows no controller is cut off
+/// from the others, or the cluster has none; only another broker can tell which.
+pub(crate) fn unsure(controller: i32, brokers: usize) -> bool {
+    controller < 0 && brokers > 1
 }
 
 /// An error for a code from the wire; None for 0.

@@ -7,7 +7,7 @@
 //! - Nobody waits for an address that its broker has left, nor for the pause of one that somebody
 //!   else has reached meanwhile or that the cluster names again.
 
-use super::turns::{Doubt, Turns};
+use super::turns::Turns;
 use super::{Class, Cluster, Link, NO_BOOTSTRAP, Target, transport_code};
 use parking_lot::Mutex;
 use std::collections::{HashMap, HashSet};
@@ -212,16 +212,20 @@ impl Cluster {
     }
 
     /// Others are asked before this broker, for a while.
-    pub(super) fn doubt(&self, address: &Address, doubt: Doubt) {
-        if self.reach.turns.lock().doubt(address, doubt, self.now_ms()) {
-            tracing::debug!(broker = %address, ?doubt, "others are asked first");
+    fn put_behind(&self, address: &Address) {
+        if self.reach.turns.lock().keeps_silent(address, self.now_ms()) {
+            tracing::debug!(
+                broker = %address,
+                "no answer for {} ms: others are asked first",
+                SILENCE.as_millis()
+            );
         }
     }
 
     /// This broker leaves a question open for longer than a `SILENCE`.
     pub fn keeps_silent(&self, node: i32) {
         if let Some(address) = self.with_cache(|c| c.address(node)) {
-            self.doubt(&address, Doubt::Silent);
+            self.put_behind(&address);
         }
     }
 
@@ -229,8 +233,28 @@ impl Cluster {
     /// where there is no other.
     pub async fn link_beside(&self, asked: &[Address]) -> Option<Arc<Link>> {
         tokio::time::sleep(SILENCE).await;
-        asked.iter().for_each(|a| self.doubt(a, Doubt::Silent));
+        asked.iter().for_each(|a| self.put_behind(a));
         self.any_link(Class::Control, asked).await.ok()
+    }
+
+    /// What `ask` gets first from the next few of these brokers, all asked at once. One whose pause
+    /// is not over is left out.
+    pub(super) async fn first_among<T, F: Future<Output = Option<T>>>(
+        &self,
+        brokers: Vec<Address>,
+        ask: impl Fn(Arc<Link>) -> F,
+    ) -> Option<T> {
+        const AT_ONCE_MAX: usize = 4;
+        let next = self.reach.turns.lock().next(brokers, &[], self.now_ms());
+        let one = async |a| ask(self.link_to(a, Class::Control, false).await.ok()?).await;
+        let mut waits: Vec<_> = next.iter().take(AT_ONCE_MAX).map(|a| Box::pin(one(a))).collect();
+        while !waits.is_empty() {
+            match first_of(&mut waits).await {
+                (_, Some(found)) => return Some(found),
+                (i, None) => drop(waits.swap_remove(i)),
+            }
+        }
+        None
     }
 
     /// The connection of a broker, made if need be. An attempt that is not due yet is waited for

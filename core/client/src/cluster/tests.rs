@@ -308,25 +308,23 @@ fn one_is_cut_off(controller: i32) -> Vec<FakeBroker> {
 /// Both others had kept silent once, so that it alone was asked, for ever.
 #[test]
 fn a_broker_that_is_cut_off_from_its_cluster_is_not_the_only_one_asked() {
-    // Wellhead's node says that it has no controller; Apache Kafka's does not.
-    for controller in [-1, 1] {
-        let brokers = one_is_cut_off(controller);
-        let c = cluster(&brokers[1].address());
-        let d = c.clone();
-        let found = c.block_on(Duration::from_secs(60), async move {
-            let leader = async || {
-                let told = d.metadata_once(Some(&["t"]), false, Duration::from_secs(30)).await?;
-                Ok::<_, Error>(told.topics[0].partitions[0].leader)
-            };
-            assert_eq!(leader().await?, 2);
-            [1, 3].into_iter().for_each(|node| d.keeps_silent(node));
-            while leader().await? == 2 {
-                tokio::time::sleep(Duration::from_millis(20)).await;
-            }
-            Ok(d.with_cache(|known| known.leader("t", 0)))
-        });
-        assert_eq!(found.unwrap(), Some(PartitionInfo { leader: 3, leader_epoch: 1 }));
-    }
+    // Apache Kafka's broker names a controller all the same.
+    let brokers = one_is_cut_off(1);
+    let c = cluster(&brokers[1].address());
+    let d = c.clone();
+    let found = c.block_on(Duration::from_secs(60), async move {
+        let leader = async || {
+            let told = d.metadata_once(Some(&["t"]), false, Duration::from_secs(30)).await?;
+            Ok::<_, Error>(told.topics[0].partitions[0].leader)
+        };
+        assert_eq!(leader().await?, 2);
+        [1, 3].into_iter().for_each(|node| d.keeps_silent(node));
+        while leader().await? == 2 {
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+        Ok(d.with_cache(|known| known.leader("t", 0)))
+    });
+    assert_eq!(found.unwrap(), Some(PartitionInfo { leader: 3, leader_epoch: 1 }));
 }
 
 #[test]
@@ -350,6 +348,45 @@ fn who_knows_no_controller_has_the_last_word_only_where_nobody_else_answers() {
 }
 
 #[test]
+fn a_broker_that_is_behind_takes_nothing_away() {
+    let told = |id: u8, partitions: i32| TopicMetadata {
+        name: "t".into(),
+        id: wellhead_base::TopicId([id; 16]),
+        internal: false,
+        partitions: (0..partitions)
+            .map(|id| PartitionMetadata {
+                id,
+                leader: 1,
+                leader_epoch: 0,
+                replicas: vec![],
+                isr: vec![],
+                error: None,
+            })
+            .collect(),
+        error: (partitions == 0).then(|| Error::code(Code::UNKNOWN_TOPIC_OR_PART)),
+    };
+    let known = |k: &MetadataCache| k.topics.get("t").map(|t| (t.id.0[0], t.partitions.len()));
+    let mut k = MetadataCache::default();
+    for (answer, want) in [
+        (vec![told(0, 0)], (0, 0)),
+        (vec![told(2, 4)], (2, 4)),
+        (vec![told(2, 3)], (2, 4)),
+        (vec![told(1, 6)], (2, 4)),
+        (vec![told(0, 0)], (2, 4)),
+        (vec![], (2, 4)),
+        (vec![told(2, 5)], (2, 5)),
+    ] {
+        k.learn_unsure(&answer, 0);
+        assert_eq!(known(&k), Some(want), "{answer:?}");
+    }
+    // One that knows its controller is believed, but for what cannot be.
+    for (answer, want) in [(told(2, 3), (2, 5)), (told(3, 3), (3, 3)), (told(0, 0), (0, 0))] {
+        k.learn_topics(None, &[answer], 0);
+        assert_eq!(known(&k), Some(want));
+    }
+}
+
+#[test]
 fn an_older_leader_epoch_does_not_replace_a_newer() {
     let told = |leader, epoch| TopicMetadata {
         name: "t".into(),
@@ -367,8 +404,7 @@ fn an_older_leader_epoch_does_not_replace_a_newer() {
     };
     let mut k = MetadataCache::default();
     for (leader, epoch, want) in [(1, 5, 1), (2, 4, 1), (2, 6, 2), (3, -1, 3)] {
-        let outdated = k.learn_topics(Some(&["t"]), &[told(leader, epoch)], 0);
-        assert_eq!(outdated, leader != want);
+        k.learn_topics(Some(&["t"]), &[told(leader, epoch)], 0);
         assert_eq!(k.leader("t", 0).unwrap().leader, want, "{leader} {epoch}");
     }
 }

@@ -7,37 +7,25 @@
 use std::collections::HashMap;
 use wellhead_net::Address;
 
-/// So long a broker stands behind the others, unless it gives a new reason.
-const DOUBT_MS: i64 = 5_000;
-
-/// Why others are asked first; the later reason is the worse one.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Doubt {
-    /// It knows no controller, or told of a leader that has been replaced.
-    Behind,
-    /// It left a question open.
-    Silent,
-}
+/// So long a broker that kept silent stands behind the others, unless it does so again.
+const BEHIND_MS: i64 = 5_000;
 
 #[derive(Default)]
 pub(super) struct Turns {
     turn: usize,
-    /// With the time at which each ends.
-    doubts: HashMap<Address, (Doubt, i64)>,
+    /// Who left a question open, and until when that counts.
+    silent: HashMap<Address, i64>,
 }
 
 impl Turns {
     /// Gives whether that is news.
-    pub fn doubt(&mut self, address: &Address, doubt: Doubt, now_ms: i64) -> bool {
-        let before = self.doubts.insert(address.clone(), (doubt, now_ms.saturating_add(DOUBT_MS)));
-        before.is_none_or(|(was, until_ms)| was != doubt || until_ms <= now_ms)
+    pub fn keeps_silent(&mut self, address: &Address, now_ms: i64) -> bool {
+        let before = self.silent.insert(address.clone(), now_ms.saturating_add(BEHIND_MS));
+        before.is_none_or(|until_ms| until_ms <= now_ms)
     }
 
-    /// It is not silent, whatever it said.
     pub fn answers(&mut self, address: &Address) {
-        if self.doubts.get(address).is_some_and(|(doubt, _)| *doubt == Doubt::Silent) {
-            self.doubts.remove(address);
-        }
+        self.silent.remove(address);
     }
 
     /// Whom to try, from the first to the last: the `known` brokers, each time from the next one
@@ -48,7 +36,7 @@ impl Turns {
         bootstrap: &[Address],
         now_ms: i64,
     ) -> Vec<Address> {
-        self.doubts.retain(|_, (_, until_ms)| now_ms < *until_ms);
+        self.silent.retain(|_, until_ms| now_ms < *until_ms);
         self.turn = self.turn.wrapping_add(1);
         if let Some(first) = self.turn.checked_rem(known.len()) {
             known.rotate_left(first);
@@ -58,7 +46,7 @@ impl Turns {
                 known.push(address.clone());
             }
         }
-        known.sort_by_key(|address| self.doubts.get(address).map(|(doubt, _)| *doubt));
+        known.sort_by_key(|address| self.silent.contains_key(address));
         known
     }
 }
@@ -84,20 +72,12 @@ mod tests {
     }
 
     #[test]
-    fn who_is_doubted_stands_behind_for_a_while() {
+    fn who_kept_silent_stands_behind_until_it_answers_or_for_a_while() {
         let mut turns = Turns::default();
-        assert!(turns.doubt(&at('a'), Doubt::Silent, 0) && turns.doubt(&at('b'), Doubt::Behind, 0));
-        assert!(!turns.doubt(&at('a'), Doubt::Silent, 0), "no news");
-        assert_eq!([DOUBT_MS - 1; 3].map(|now| next(&mut turns, now)), ["czba"; 3]);
-        assert_eq!([DOUBT_MS; 3].map(|now| next(&mut turns, now)), ["bcaz", "cabz", "abcz"]);
-    }
-
-    #[test]
-    fn an_answer_ends_a_silence_and_does_not_make_old_news_new() {
-        let mut turns = Turns::default();
-        turns.doubt(&at('b'), Doubt::Silent, 0);
-        turns.doubt(&at('c'), Doubt::Behind, 0);
-        "abc".chars().for_each(|name| turns.answers(&at(name)));
-        assert_eq!(next(&mut turns, 1), "bazc");
+        assert!("abc".chars().all(|name| turns.keeps_silent(&at(name), 0)));
+        assert!(!turns.keeps_silent(&at('a'), 0), "no news");
+        turns.answers(&at('c'));
+        assert_eq!([BEHIND_MS - 1; 3].map(|now| next(&mut turns, now)), ["czba", "czab", "czab"]);
+        assert_eq!([BEHIND_MS; 3].map(|now| next(&mut turns, now)), ["bcaz", "cabz", "abcz"]);
     }
 }

@@ -199,6 +199,12 @@ impl Cursor {
         attempts == 0
     }
 
+    /// Whether a broker that tells this id is behind. Ids have no order: until a leader has served
+    /// the present one, that may be the old one.
+    pub fn has_left(&self, topic_id: TopicId) -> bool {
+        !topic_id.is_zero() && topic_id == self.former_id && self.high >= 0
+    }
+
     /// Begins anew in a topic that was made anew under its name.
     pub fn renew(&mut self, version: u64, topic_id: TopicId) {
         let Self { given_at, paused, unsubscribed, leaving, given, topic_id: former_id, .. } =

@@ -399,6 +399,13 @@ impl State {
         news
     }
 
+    /// Whether a partition waits because the cache has a topic that was deleted in its place.
+    pub fn misled_by(&self, cache: &MetadataCache) -> bool {
+        self.cursors
+            .iter()
+            .any(|(tp, c)| cache.topics.get(&tp.topic).is_some_and(|t| c.has_left(t.id)))
+    }
+
     /// What to ask of `node`, by the leaders that the cache knows.
     pub fn wants(
         &mut self,
@@ -416,7 +423,7 @@ impl State {
         for (tp, c) in &mut self.cursors {
             let Some(topic) = cache.topics.get(&tp.topic) else { continue };
             if topic.id != c.topic_id && !topic.id.is_zero() {
-                if topic.id == c.former_id {
+                if c.has_left(topic.id) {
                     continue;
                 }
                 if c.topic_id.is_zero() {

@@ -73,7 +73,7 @@ struct Interests {
     patterns: bool,
     /// Something of it is not there.
     missing: bool,
-    /// Something assigned has no leader.
+    /// Something assigned has no leader, or none that is known.
     leaderless: bool,
 }
 
@@ -93,7 +93,11 @@ fn interests(inner: &Inner) -> Interests {
             .with_cache(|c| c.leader(&tp.topic, tp.partition))
             .is_none_or(|p| p.leader >= 0)
     };
-    let leaderless = !assigned.iter().all(led);
+    let misled = {
+        let state = lock(inner);
+        inner.cluster.with_cache(|c| state.misled_by(c))
+    };
+    let leaderless = misled || !assigned.iter().all(led);
     let topics: BTreeSet<String> =
         assigned.iter().map(|tp| tp.topic.to_string()).chain(subscribed.iter().cloned()).collect();
     Interests {

@@ -414,3 +414,42 @@ fn an_idle_producer_hears_that_its_broker_is_gone() {
     );
     p.close(Duration::ZERO);
 }
+
+/// It went on with the fewer partitions, and keys went where no other producer put them.
+#[test]
+fn a_topic_made_anew_with_fewer_partitions_may_grow_to_what_it_had() {
+    use wellhead_wire::messages::MetadataResponse;
+    use wellhead_wire::messages::metadata_response::{
+        MetadataResponsePartition, MetadataResponseTopic,
+    };
+    let topic = Arc::new(Mutex::new((1, 4)));
+    let told = topic.clone();
+    let metadata = move |h: RequestHeader, _| {
+        let (id, partitions) = *told.lock();
+        let leaderless = |partition_index| MetadataResponsePartition {
+            partition_index,
+            leader_id: -1,
+            ..Default::default()
+        };
+        let topics = vec![MetadataResponseTopic {
+            name: Some("t".into()),
+            topic_id: wellhead_base::TopicId([id; 16]),
+            partitions: (0..partitions).map(leaderless).collect(),
+            ..Default::default()
+        }];
+        Some(answer(&h, &MetadataResponse { topics, ..Default::default() }))
+    };
+    let b = FakeBroker::of_several("grows", Arc::new(metadata));
+    // Without a leader it goes on asking.
+    let p = producer(&b, &[("enable.idempotence", "false")]);
+    let has = |partition| p.send(&ProducerRecord::to("t").value(b"x").partition(partition)).is_ok();
+    for (id, partitions) in [(1, 4), (2, 2), (2, 4)] {
+        *topic.lock() = (id, partitions);
+        let end = Instant::now() + LONG;
+        while has(partitions) || !has(partitions - 1) {
+            assert!(Instant::now() < end, "it does not have {partitions} partitions");
+            std::thread::sleep(Duration::from_millis(1));
+        }
+    }
+    p.purge(true, true);
+}

@@ -23,6 +23,8 @@ pub(super) struct Tracked {
     /// Zero where the broker has none.
     id: TopicId,
     accumulators: Vec<Arc<Accumulator>>,
+    /// How many of them are in use: a topic that was made anew may have fewer partitions.
+    partitions: usize,
     /// Since when a topic that was known is not there.
     gone_since_us: Option<i64>,
     /// It was given up, and has not been there since.
@@ -41,6 +43,7 @@ impl Driver {
             topic,
             id: TopicId::ZERO,
             accumulators: Vec::new(),
+            partitions: 0,
             gone_since_us: None,
             given_up: false,
         };
@@ -176,7 +179,7 @@ impl Driver {
         if !info.id.is_zero() && std::mem::replace(&mut tracked.id, info.id) != info.id {
             tracked.accumulators.iter().for_each(|acc| self.sender.on_new_log(acc.index));
         }
-        let before = tracked.accumulators.len();
+        let before = std::mem::replace(&mut tracked.partitions, info.partitions.len());
         let mut leaderless = false;
         for (p, at) in info.partitions.iter().enumerate() {
             if p >= tracked.accumulators.len() {
@@ -193,9 +196,8 @@ impl Driver {
             self.sender.on_leader(tracked.accumulators[p].index, at.leader, at.leader_epoch);
             leaderless |= at.leader < 0;
         }
-        let shrunk = info.partitions.len() < before;
-        if tracked.accumulators.len() != before || shrunk || self.unknown.contains(name) {
-            let parts = tracked.accumulators[..info.partitions.len()].to_vec();
+        if tracked.partitions != before || self.unknown.contains(name) {
+            let parts = tracked.accumulators[..tracked.partitions].to_vec();
             let (begun, lost) =
                 tracked.topic.learn(parts, &self.core.placing(), self.core.cluster.clock.wall_ms());
             for i in begun {
