@@ -9,8 +9,7 @@ use wellhead_client::Admin;
 use wellhead_cluster_tests::net::{self, CLIENTS, Isolated, Net, SMALL_DISK};
 use wellhead_cluster_tests::nodes::{Life, NODES, Nodes};
 use wellhead_cluster_tests::work::{self, Group, Writer};
-use wellhead_cluster_tests::{STUCK, until};
-use wellhead_wire::messages::MetadataRequest;
+use wellhead_cluster_tests::{STUCK, apart, until};
 
 /// Enough to reach every partition's leader several times.
 const SOME: usize = 1_000;
@@ -115,7 +114,7 @@ impl Cluster {
             let begin = || ways.iter().for_each(|(from, to)| net.cut(*from, *to));
             let end = || {
                 if !ways.contains(&(CLIENTS, id)) {
-                    self.misleads_nobody(id);
+                    apart::misleads_nobody(&self.nodes.life(id - 1).address(), id as i32);
                 }
                 net.heal_all();
             };
@@ -154,18 +153,6 @@ impl Cluster {
                 self.outlives("a full disk", SMALL_DISK, || work::fill(&filler), empty);
             }
         }
-    }
-
-    /// A node that has lost its controller says so, and who knows only that node hears the truth.
-    fn misleads_nobody(&self, id: usize) {
-        let address = self.nodes.life(id - 1).address();
-        until(&format!("node {id} names no controller"), || {
-            work::ask(&address, &MetadataRequest::default(), 12).filter(|m| m.controller_id < 0)
-        });
-        until("the first answer that a new client gives is another node's", || {
-            let told = work::admin(&address).metadata(Some("t"), STUCK).ok()?;
-            told.topics.first()?.partitions.iter().all(|p| p.leader != id as i32).then_some(())
-        });
     }
 
     fn outlives_its_coordinator(&self) {

@@ -5,6 +5,7 @@
 //! Nothing waits for luck: a test waits until something is so, and fails when that takes longer
 //! than anything may ([`STUCK`]).
 
+pub mod apart;
 pub mod net;
 pub mod nodes;
 pub mod work;

@@ -103,6 +103,9 @@ fn ready(node: &Node) -> Result<(), String> {
     if node.cluster().is_some_and(|c| !c.takes_part()) {
         return Err("the node does not take part in its cluster yet".into());
     }
+    if node.cluster().is_some_and(|c| !c.gives_way_to().is_empty()) {
+        return Err("the node is cut off from its cluster".into());
+    }
     if let Some(full) = node.dirs.full() {
         return Err(full);
     }

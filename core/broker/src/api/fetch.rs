@@ -312,6 +312,9 @@ fn enough(fetched: &[Fetched], limits: &Limits, nothing_asked: bool) -> bool {
 /// it asks.
 fn hear(node: &Node, granted: &Granted, from: i32, broker_epoch: i64) {
     let now_ms = node.clock.mono_ms();
+    if let Some(cluster) = node.cluster() {
+        cluster.fetched_by(from, now_ms);
+    }
     let mut session = granted.session.lock();
     for place in
         session.to_hear(now_ms, (node.config.int("replica.lag.time.max.ms") / HEARD_IN_LAG).max(1))
@@ -470,6 +473,14 @@ fn read_one(node: &Node, e: &mut Entry, limits: &Limits, left: i64, min_one: boo
         let max = i64::from(e.bytes_max).min(left).max(0) as usize;
         let up_to = if follower { ReadUpTo::LogEnd } else { ReadUpTo::HighWatermark };
         match handle.log.read(e.fetch_offset, max, up_to, min_one) {
+            // Who leads by now may have more.
+            Ok(slice)
+                if !follower
+                    && e.fetch_offset >= slice.high_watermark
+                    && node.gives_way(&handle) =>
+            {
+                return Fetched::failed(e, Code::NOT_LEADER_FOR_PARTITION);
+            }
             Ok(slice) => return Fetched::of(e, slice, handle, follower),
             Err(ReadError::Log(LogError::Gone)) if again => e.handle = Weak::new(),
             Err(ReadError::Log(LogError::Gone)) => break,
@@ -707,6 +718,7 @@ fn encode(
             let elsewhere = if Elsewhere::told_with(h.code) {
                 Elsewhere::of(
                     &node.metadata.image(),
+                    node.node_id(),
                     &context.peer,
                     &f.topic.name,
                     f.topic.id,

@@ -37,6 +37,9 @@ const LEADER_VERSION: i16 = 10;
 /// Where the message format stands in a batch: fewer bytes than that cannot be told to be one.
 const AT_MAGIC: usize = 16;
 
+/// How often a request that waits for replicas looks whether this node is cut off.
+const LOOK: Duration = Duration::from_secs(1);
+
 /// One topic of the request.
 struct Topic {
     name: String,
@@ -144,7 +147,7 @@ pub(super) fn handle(
     Ok(Answer::Later(Box::pin(async move {
         for target in topics.iter_mut().flat_map(|t| &mut t.partitions) {
             if let (Ok(a), Some(p)) = (&target.outcome, &target.partition)
-                && let Err(code) = p.visible_of(a.last_offset, a.leader_epoch, deadline).await
+                && let Err(code) = visible_by(&node, p, a, deadline).await
             {
                 target.outcome = refused(code, code.description());
             }
@@ -152,6 +155,25 @@ pub(super) fn handle(
         find_leaders(&node, &context, &mut topics);
         respond(&context, &topics, throttle_ms)
     })))
+}
+
+/// Waits until what was appended is visible, or this node gives way to who may lead by now.
+async fn visible_by(
+    node: &Node,
+    partition: &Partition,
+    appended: &Appended,
+    deadline: Instant,
+) -> Result<(), Code> {
+    loop {
+        let until = deadline.min(Instant::now() + LOOK);
+        match partition.visible_of(appended.last_offset, appended.leader_epoch, until).await {
+            Err(Code::REQUEST_TIMED_OUT) if node.gives_way(partition) => {
+                return Err(Code::NOT_LEADER_FOR_PARTITION);
+            }
+            Err(Code::REQUEST_TIMED_OUT) if until < deadline => {}
+            done => return done,
+        }
+    }
 }
 
 /// Looks up who leads the partitions that this node does not.
@@ -167,6 +189,7 @@ fn find_leaders(node: &Node, context: &RequestContext, topics: &mut [Topic]) {
         {
             p.elsewhere = Elsewhere::of(
                 &node.metadata.image(),
+                node.node_id(),
                 &context.peer,
                 &topic.name,
                 topic.id,
@@ -238,6 +261,12 @@ fn append(
         return refused(
             Code::TOPIC_EXCEPTION,
             format!("Cannot append to internal topic {}", found.log.topic()),
+        );
+    }
+    if node.gives_way(&found) {
+        return refused(
+            Code::NOT_LEADER_FOR_PARTITION,
+            "this node is cut off, and another may lead by now",
         );
     }
     let standing = found.standing();

@@ -258,7 +258,7 @@ impl Cluster {
     }
 
     /// Why it is certain that nobody listens there; None where it is not.
-    async fn refuses(&self, place: &Place) -> Option<String> {
+    pub(super) async fn refuses(&self, place: &Place) -> Option<String> {
         // The first try may only find that the old connection has ended.
         for _ in 0..2 {
             match self

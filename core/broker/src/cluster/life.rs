@@ -196,9 +196,7 @@ async fn beat(cluster: &Cluster, want_stop: bool) -> Result<Standing> {
     let answer = cluster.ask_controller(&request, 1, ANSWER).await?;
     match Code(answer.error_code) {
         Code::NO_ERROR => {
-            if !answer.is_fenced {
-                cluster.heard(sent_ms);
-            }
+            cluster.answered(sent_ms, answer.is_fenced);
             Ok(Standing { fenced: answer.is_fenced, stop: answer.should_shut_down })
         }
         code => {

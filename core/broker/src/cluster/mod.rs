@@ -23,6 +23,7 @@ mod places;
 mod presence;
 mod roles;
 mod room;
+mod touch;
 mod voter;
 pub(crate) mod voters;
 
@@ -47,8 +48,8 @@ use parking_lot::Mutex;
 use presence::Presence;
 use std::ops::Deref;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, Ordering};
 use tokio::task::JoinHandle;
+use touch::Touch;
 use voter::Ours;
 use wellhead_base::{Code, Error, Result, TopicId};
 use wellhead_quorum::{Member, Options, Quorum, Times};
@@ -61,9 +62,7 @@ pub struct Cluster {
     pub replication: Replication,
     /// What only the quorum's leader has.
     pub lead: tokio::sync::Mutex<Option<Lead>>,
-    /// When the last sign of life was sent that a controller took, by the clock that never goes
-    /// back.
-    heard_ms: AtomicI64,
+    touch: Touch,
     presence: Presence,
     /// Members as the metadata have them, and where they said that they are now.
     moved: Mutex<Vec<(Member, Vec<Spot>)>>,
@@ -146,7 +145,7 @@ impl Cluster {
             directory: local.dirs.metadata().1,
             replication: Replication::new(Arc::downgrade(local)),
             lead: tokio::sync::Mutex::default(),
-            heard_ms: AtomicI64::new(i64::MIN),
+            touch: Touch::new(local.clock.mono_ms()),
             presence: Presence::default(),
             moved: Mutex::default(),
             tasks: Mutex::default(),
@@ -175,33 +174,11 @@ impl Cluster {
         let _context = local.runtime.enter();
         self.replication.start(&self.contact);
         let life = local.runtime.spawn(life::live(Arc::downgrade(self)));
-        self.tasks.lock().push(life);
+        let watch = local.runtime.spawn(touch::watch(Arc::downgrade(self)));
+        self.tasks.lock().extend([life, watch]);
         if !self.quorum.kafkas() {
             self.tasks.lock().push(self.keep_time());
         }
-    }
-
-    /// Whether the controllers have taken this node for one that serves, in this life.
-    pub(crate) fn takes_part(&self) -> bool {
-        self.heard_ms.load(Ordering::Acquire) > i64::MIN
-    }
-
-    pub(crate) fn heard(&self, sent_ms: i64) {
-        self.heard_ms.store(sent_ms, Ordering::Release);
-    }
-    /// Whether others may lead by now what this node thinks it leads: the controllers have not
-    /// heard of it for as long as they wait for anybody.
-    pub(crate) fn perhaps_replaced(&self) -> bool {
-        self.local.upgrade().is_none_or(|local| {
-            let patience = local.config.int("broker.session.timeout.ms").max(100);
-            local.clock.mono_ms() >= self.heard_ms.load(Ordering::Acquire).saturating_add(patience)
-        })
-    }
-
-    /// Whether what this node knows of its cluster may be old: it has lost its controller, or is
-    /// the controller and has lost the others.
-    pub(crate) fn out_of_touch(&self) -> bool {
-        self.cut_off() || (self.takes_part() && self.perhaps_replaced())
     }
 
     /// The last offset of the metadata that this node has taken on; -1 before the first.

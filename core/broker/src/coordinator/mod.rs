@@ -213,7 +213,7 @@ impl Inner {
         match partitions {
             Some(n) => {
                 drop(creating);
-                self.dispatch(local, group, n, op);
+                self.dispatch(&membership, group, n, op);
             }
             None if create => {
                 *creating = Some(vec![(group.to_owned(), op)]);
@@ -227,8 +227,13 @@ impl Inner {
         }
     }
 
-    fn dispatch(&self, local: &Local, group: &str, partitions: i32, op: Op) {
-        self.shards.submit(local, partition_of(group, partitions), op);
+    fn dispatch(&self, membership: &Membership, group: &str, partitions: i32, op: Op) {
+        let partition = partition_of(group, partitions);
+        // Its members would keep partitions that another coordinator gives to others.
+        if membership.cluster().is_some_and(|c| c.gives_way(OFFSETS_TOPIC, partition)) {
+            return op(Err(Code::NOT_COORDINATOR));
+        }
+        self.shards.submit(&membership.local, partition, op);
     }
 
     /// Makes the offsets topic, then lets those who waited go on in their order.
@@ -251,7 +256,7 @@ impl Inner {
         let mut creating = self.creating.lock();
         for (group, op) in creating.take().unwrap_or_default() {
             match partitions {
-                Some(n) => self.dispatch(local, &group, n, op),
+                Some(n) => self.dispatch(&membership, &group, n, op),
                 None => op(Err(Code::COORDINATOR_NOT_AVAILABLE)),
             }
         }

@@ -17,6 +17,7 @@ use crate::coordinator::Coordinator;
 use crate::dirs::Noted;
 use crate::meters::{Metered, Meters};
 use crate::newcomers::Newcomers;
+use crate::partitions::Partition;
 use crate::security::logins::Logins;
 use crate::security::quotas::{Quotas, Taken};
 use crate::sessions::Sessions;
@@ -99,6 +100,12 @@ impl Node {
     /// The cluster that this node is a member of; None while it is alone.
     pub fn cluster(&self) -> Option<&Arc<Cluster>> {
         self.membership.cluster()
+    }
+
+    /// Whether this node is cut off, and another may lead the partition by now (`cluster::touch`).
+    pub(crate) fn gives_way(&self, partition: &Partition) -> bool {
+        self.cluster()
+            .is_some_and(|c| c.gives_way(partition.log.topic(), partition.log.partition()))
     }
 
     /// Where a client of this connection finds this node: what its listener advertises, else the

@@ -1,0 +1,199 @@
+//! Whether this node is in touch with its cluster, and what it may still promise when it is not.
+//!
+//! A node that is cut off hears of no successor, and clients that reach it would stay for as long
+//! as it answers. It cannot tell that from a cluster without a controller, where leaders must go
+//! on. So it asks of each partition who else could lead it by now: a replica in sync that has
+//! stopped fetching from here, unless its process has ended. With such a rival it takes no records,
+//! tells no reader that there is nothing more, and coordinates no group.
+//!
+//! No promise rests on this: acks=all waits for the rival in any case.
+
+use super::Cluster;
+use crate::local::Local;
+use parking_lot::Mutex;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+/// Between two looks at how long the controller has been silent.
+const LOOK: Duration = Duration::from_millis(500);
+/// A node gives way after so many sessions: within the first, a controller that hangs is replaced.
+const SESSIONS: i64 = 2;
+
+/// See the module.
+pub(super) struct Touch {
+    state: Mutex<State>,
+    /// The controller is missed, and the others were looked for: the usual case costs no lock.
+    missed: AtomicBool,
+}
+
+/// Times are of the clock that never goes back.
+#[derive(Default)]
+struct State {
+    /// When the last sign of life was sent that a controller answered, or this life began.
+    answered_ms: i64,
+    /// And the last for which it took this node for one that serves.
+    heard_ms: Option<i64>,
+    /// When each node fetched from this one last.
+    fetched_ms: BTreeMap<i32, i64>,
+    /// Where nobody listens, as last looked for.
+    ended: BTreeSet<i32>,
+}
+
+impl State {
+    fn lost(&self, now_ms: i64, session_ms: i64) -> bool {
+        now_ms >= self.answered_ms.saturating_add(session_ms)
+    }
+    /// Whether `other` may lead by now what it is in sync with here.
+    fn rival(&self, other: i32, now_ms: i64, session_ms: i64) -> bool {
+        let long_ms = session_ms.saturating_mul(SESSIONS);
+        self.lost(now_ms, long_ms)
+            && !self.ended.contains(&other)
+            && self.fetched_ms.get(&other).is_none_or(|at| now_ms >= at.saturating_add(long_ms))
+    }
+}
+
+impl Touch {
+    pub(super) fn new(now_ms: i64) -> Touch {
+        let state = State { answered_ms: now_ms, ..State::default() };
+        Touch { state: Mutex::new(state), missed: AtomicBool::new(false) }
+    }
+}
+
+/// The time, and how long the controllers wait for anybody.
+fn times(local: &Local) -> (i64, i64) {
+    (local.clock.mono_ms(), local.config.int("broker.session.timeout.ms").max(100))
+}
+
+impl Cluster {
+    /// A controller has answered the sign of life of `sent_ms`.
+    pub(super) fn answered(&self, sent_ms: i64, fenced: bool) {
+        let mut state = self.touch.state.lock();
+        state.answered_ms = sent_ms;
+        if !fenced {
+            state.heard_ms = Some(sent_ms);
+        }
+    }
+    /// This node follows.
+    pub(crate) fn fetched_by(&self, id: i32, now_ms: i64) {
+        self.touch.state.lock().fetched_ms.insert(id, now_ms);
+    }
+
+    /// Whether the controllers have taken this node for one that serves, in this life.
+    pub(crate) fn takes_part(&self) -> bool {
+        self.touch.state.lock().heard_ms.is_some()
+    }
+    /// Whether others may lead by now what this node thinks it leads: the controllers have not
+    /// heard of it for as long as they wait for anybody.
+    pub(crate) fn perhaps_replaced(&self) -> bool {
+        self.local.upgrade().is_none_or(|local| {
+            let (now_ms, session_ms) = times(&local);
+            let heard_ms = self.touch.state.lock().heard_ms;
+            heard_ms.is_none_or(|at| now_ms >= at.saturating_add(session_ms))
+        })
+    }
+    /// Whether what this node knows of its cluster may be old: it has lost its controller, or is
+    /// the controller and has lost the others.
+    pub(crate) fn out_of_touch(&self) -> bool {
+        self.cut_off() || self.local.upgrade().is_some_and(|local| self.lost(&local))
+    }
+    fn lost(&self, local: &Local) -> bool {
+        let (now_ms, session_ms) = times(local);
+        self.touch.state.lock().lost(now_ms, session_ms)
+    }
+
+    /// Whether this node gives way for a partition that it leads, as far as it knows. Not to be
+    /// called under the image's lock.
+    pub(crate) fn gives_way(&self, topic: &str, partition: i32) -> bool {
+        let in_sync = |local: &Local| {
+            let image = local.metadata.image();
+            let state = image.topic(topic)?.partitions.get(usize::try_from(partition).ok()?)?;
+            (state.leader == self.me).then(|| state.isr.to_vec())
+        };
+        !self.rivals(|local| in_sync(local).unwrap_or_default()).is_empty()
+    }
+    /// The nodes for which it gives way, of the partitions that it leads.
+    pub(crate) fn gives_way_to(&self) -> Vec<i32> {
+        self.rivals(|local| self.in_sync_with(local))
+    }
+    fn rivals(&self, among: impl FnOnce(&Local) -> Vec<i32>) -> Vec<i32> {
+        if !self.touch.missed.load(Ordering::Acquire) {
+            return Vec::new();
+        }
+        let Some(local) = self.local.upgrade() else { return Vec::new() };
+        let ((now_ms, session_ms), mut rivals) = (times(&local), among(&local));
+        let state = self.touch.state.lock();
+        rivals.retain(|id| *id != self.me && state.rival(*id, now_ms, session_ms));
+        rivals
+    }
+    /// The other nodes that are in sync with a partition that this one leads.
+    fn in_sync_with(&self, local: &Local) -> Vec<i32> {
+        let image = local.metadata.image();
+        let led = image.topics().flat_map(|t| t.partitions.iter()).filter(|p| p.leader == self.me);
+        let all: BTreeSet<i32> = led.flat_map(|p| p.isr.iter().copied()).collect();
+        all.into_iter().filter(|id| *id != self.me).collect()
+    }
+
+    /// Those of these nodes whose processes have ended.
+    async fn ended(self: &Arc<Self>, nodes: Vec<i32>) -> BTreeSet<i32> {
+        let mut looks = tokio::task::JoinSet::new();
+        for place in nodes.into_iter().filter_map(|id| self.place(id)) {
+            let cluster = self.clone();
+            looks.spawn(async move { cluster.refuses(&place).await.map(|_| place.node) });
+        }
+        let mut ended = BTreeSet::new();
+        while let Some(look) = looks.join_next().await {
+            ended.extend(look.ok().flatten());
+        }
+        ended
+    }
+}
+
+/// Looks for the others while the controller is missed, until the cluster is closed.
+pub(super) async fn watch(cluster: Weak<Cluster>) {
+    let mut told = false;
+    loop {
+        tokio::time::sleep(LOOK).await;
+        let Some(cluster) = cluster.upgrade() else { return };
+        let Some(local) = cluster.local.upgrade() else { return };
+        let missed = cluster.lost(&local);
+        if missed {
+            let ended = cluster.ended(cluster.in_sync_with(&local)).await;
+            cluster.touch.state.lock().ended = ended;
+        }
+        cluster.touch.missed.store(missed, Ordering::Release);
+        let rivals = cluster.gives_way_to();
+        if !std::mem::replace(&mut told, !rivals.is_empty()) && told {
+            tracing::warn!(
+                "node {} hears neither of a controller nor of the nodes {rivals:?}: until it does, \
+                 it takes no records for partitions that they may lead by now",
+                cluster.me
+            );
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_rival_is_who_has_stopped_following_and_may_be_alive_while_no_controller_answers() {
+        const SESSION: i64 = 3_000;
+        let long = 1_000 + SESSIONS * SESSION;
+        let state = State {
+            answered_ms: 1_000,
+            heard_ms: Some(1_000),
+            fetched_ms: [(2, 900), (3, 2_000), (4, 900)].into(),
+            ended: [4].into(),
+        };
+        let rivals = |now_ms| -> Vec<i32> {
+            (2..=5).filter(|id| state.rival(*id, now_ms, SESSION)).collect()
+        };
+        assert!(!state.lost(999 + SESSION, SESSION) && state.lost(1_000 + SESSION, SESSION));
+        assert_eq!(rivals(long - 1), [0; 0], "a new controller may still answer");
+        assert_eq!(rivals(long), [2, 5], "3 went on following, 4 has ended");
+        assert_eq!(rivals(long + 1_000), [2, 3, 5]);
+    }
+}
