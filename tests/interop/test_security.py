@@ -226,7 +226,12 @@ def test_a_cluster_whose_nodes_encrypt(tmp_path):
         # Commands beside a node's directory are its owner's. Until three nodes vote the first one may not go.
         (tmp_path / "wellhead-data").symlink_to(first.data)
         status = [WELLHEAD, "cluster", "status", "--json", "-b", first.address]
-        until(lambda: len(json.loads(subprocess.run(status, cwd=tmp_path, capture_output=True, check=True, timeout=60).stdout)["voters"]) == 3, 60)
+
+        def voters() -> list[int]:
+            told = subprocess.run(status, cwd=tmp_path, capture_output=True, check=False, timeout=60)
+            return json.loads(told.stdout)["voters"] or []
+
+        until(lambda: len(voters()) == 3, 60)
         admin.create_topics([NewTopic("orders", 3, 3, config={"min.insync.replicas": "2"})])["orders"].result(60)
         refused = admin.create_topics([NewTopic("secrets", 1)])["secrets"].exception(60)
         assert refused.args[0].code() == wh.KafkaError.TOPIC_AUTHORIZATION_FAILED, refused

@@ -23,7 +23,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
-use wellhead::{Code, Error, Producer, ProducerRecord};
+use wellhead::{Code, Error, Persisted, Producer, ProducerRecord};
 
 /// Reports are looked at after so many records; the producer goes on by itself meanwhile.
 const RECORDS_PER_LOOK: u64 = 1_000;
@@ -67,6 +67,8 @@ struct Tally {
     bytes: u64,
     delivered: u64,
     failed: u64,
+    /// Those of them that a broker may have all the same.
+    perhaps: u64,
     why: Option<Error>,
     /// What a broker has said that does not let it in, and whether no broker can be reached.
     refusal: Option<Error>,
@@ -83,6 +85,9 @@ impl Tally {
                 None => self.delivered += n,
                 Some(e) => {
                     self.failed += n;
+                    if report.persisted == Persisted::Possibly {
+                        self.perhaps += n;
+                    }
                     self.why.get_or_insert(e);
                 }
             }
@@ -406,8 +411,12 @@ fn not_delivered(cluster: &Cluster, producer: &Producer, topic: &str, tally: &Ta
         Ok(admin) => cluster.topic_failure(&admin, topic, &why),
         Err(f) => f,
     };
+    let perhaps = match tally.perhaps {
+        0 => String::new(),
+        n => format!(" ({} of them may be in the topic all the same)", grouped(n)),
+    };
     Failure::new(format!(
-        "{} of {} records were not delivered: {failure}",
+        "{} of {} records were not delivered{perhaps}: {failure}",
         grouped(tally.lost()),
         grouped(tally.sent)
     ))

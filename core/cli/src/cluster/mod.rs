@@ -97,7 +97,7 @@ fn status(out: &mut Out, metadata: &Metadata, keepers: Option<&(Vec<i32>, Vec<i3
             })
         };
         let nodes: Vec<Value> = held.iter().map(node).collect();
-        return out.value(&json!({
+        out.value(&json!({
             "cluster": metadata.cluster_id,
             "controller": metadata.controller_id,
             "nodes": nodes,
@@ -106,7 +106,11 @@ fn status(out: &mut Out, metadata: &Metadata, keepers: Option<&(Vec<i32>, Vec<i3
             "one_copy": safety.one_copy,
             "behind": safety.behind,
             "without_leader": safety.leaderless,
-        }));
+        }))?;
+        out.flush()?;
+        // As for a reader, the exit code says whether the cluster works.
+        let works = !headless(metadata, voters) && safety.leaderless == 0;
+        return if works { Ok(()) } else { Err(Failure::told(1)) };
     }
     let nodes = metadata.brokers.len();
     let id = metadata.cluster_id.as_deref().unwrap_or("?");
@@ -139,10 +143,10 @@ fn status(out: &mut Out, metadata: &Metadata, keepers: Option<&(Vec<i32>, Vec<i3
             format!(" Down for longer: {}.", down.join(", "))
         };
         return Err(Failure::new(
-            "Too few of the nodes that decide about topics and leaders are up: the cluster takes \
-             no changes, and what stands here is what was known last",
+            "Too few of the nodes that decide about topics and leaders are up, or can be reached \
+             from here: what stands here is what was known last, and no change can be made",
         )
-        .hint(format!("Start the others.{down}")));
+        .hint(format!("Start the others, or look at the network between them.{down}")));
     }
     let alone = voters.filter(|v| v.len() == 1 && held.len() == 2).map(|v| v[0]);
     for line in safety.say(alone).into_iter().chain(say_voters(metadata, voters)) {

@@ -92,6 +92,7 @@ pub fn cluster(found: &mut Findings, global: &Global) {
         ),
     );
     advertised(found, &cluster, &metadata);
+    controller(found, &metadata);
     partitions(found, &metadata);
     durability(found, &cluster, &admin, metadata.originating_broker.id);
 }
@@ -128,6 +129,16 @@ fn advertised(found: &mut Findings, cluster: &Cluster, metadata: &Metadata) {
         } else {
             found.ok("advertised address", format!("{address} is reached"));
         }
+    }
+}
+
+fn controller(found: &mut Findings, metadata: &Metadata) {
+    if metadata.controller_id < 0 {
+        found.problem(
+            "cluster",
+            "no node that answers knows a controller, and what they tell may be old",
+            "Too few nodes are up, or they do not reach each other: `wellhead cluster status`.",
+        );
     }
 }
 
