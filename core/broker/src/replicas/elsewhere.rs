@@ -20,11 +20,10 @@ impl Elsewhere {
         matches!(code, Code::NOT_LEADER_FOR_PARTITION | Code::FENCED_LEADER_EPOCH)
     }
 
-    /// None while no other than `me` leads it, as far as this node knows. The topic goes by its
-    /// name where the id is zero.
+    /// None while nobody leads it, as far as this node knows. The topic goes by its name where the
+    /// id is zero.
     pub(crate) fn of(
         image: &Image,
-        me: i32,
         peer: &Peer,
         name: &str,
         id: TopicId,
@@ -32,7 +31,7 @@ impl Elsewhere {
     ) -> Option<Elsewhere> {
         let topic = if id.is_zero() { image.topic(name) } else { image.topic_by_id(id) }?;
         let state = topic.partitions.get(usize::try_from(partition).ok()?)?;
-        let broker = image.node(state.leader).filter(|b| b.id != me)?;
+        let broker = image.node(state.leader)?;
         let endpoint = broker.endpoints.get(peer.listener).or(broker.endpoints.first())?;
         Some(Elsewhere {
             leader: state.leader,

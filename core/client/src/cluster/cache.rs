@@ -3,6 +3,7 @@
 use crate::types::{BrokerMetadata, TopicMetadata};
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
+use wellhead_base::limits::CLUSTER_BROKERS_MAX;
 use wellhead_base::{Code, TopicId};
 use wellhead_net::Address;
 
@@ -74,6 +75,20 @@ impl MetadataCache {
                 })
                 .collect();
         }
+    }
+
+    /// As `learn_brokers`, of a broker that may be behind: whom it does not know stays.
+    pub fn learn_brokers_unsure(
+        &mut self,
+        from: &Address,
+        brokers: &[BrokerMetadata],
+        cluster_id: Option<String>,
+    ) {
+        let mut known = std::mem::take(&mut self.brokers);
+        self.learn_brokers(from, brokers, -1, cluster_id);
+        known.retain(|id, _| !self.brokers.contains_key(id));
+        let room = CLUSTER_BROKERS_MAX.saturating_sub(self.brokers.len());
+        self.brokers.extend(known.into_iter().take(room));
     }
 
     /// A broker named outside of metadata, as a coordinator is.

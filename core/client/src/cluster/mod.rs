@@ -9,7 +9,7 @@
 //! - A version is one that both sides know, and the newest such.
 //! - A leader of an older epoch never replaces one of a newer epoch of the same topic id, and the
 //!   partitions of one topic id never become fewer.
-//! - An answer that is `unsure` takes no topic away, and puts no other in its place.
+//! - An answer that is `unsure` takes no broker or topic away, and replaces no topic.
 
 mod cache;
 mod figures;
@@ -489,10 +489,11 @@ impl Cluster {
         let (changed, new) = {
             let mut cache = self.cache.lock();
             let before = cache.addresses();
-            cache.learn_brokers(&link.address, &brokers, r.controller_id, r.cluster_id.clone());
             if unsure {
+                cache.learn_brokers_unsure(&link.address, &brokers, r.cluster_id.clone());
                 cache.learn_unsure(&topics, self.now_ms());
             } else {
+                cache.learn_brokers(&link.address, &brokers, r.controller_id, r.cluster_id.clone());
                 cache.learn_topics(asked, &topics, self.now_ms());
             }
             (

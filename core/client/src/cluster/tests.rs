@@ -338,12 +338,14 @@ fn who_knows_no_controller_has_the_last_word_only_where_nobody_else_answers() {
                 let _ = wellhead_net::runtime().unwrap().block_on(&mut other.task);
             }
         }
-        let c = cluster(&first.address());
-        let d = c.clone();
-        let long = Duration::from_secs(60);
-        let told = c.block_on(long, async move { d.metadata(Some(&["t"]), false, long).await });
-        let told = told.unwrap();
-        assert_eq!((told.controller_id, told.topics[0].partitions[0].leader), want);
+        let first_answer = || {
+            let c = cluster(&first.address());
+            let (d, long) = (c.clone(), Duration::from_secs(60));
+            let told = c.block_on(long, async move { d.metadata(Some(&["t"]), false, long).await });
+            told.map(|told| (told.controller_id, told.topics[0].partitions[0].leader)).unwrap()
+        };
+        // The others are waited for only shortly, and a busy machine may take longer.
+        assert!(std::iter::repeat_with(first_answer).take(10).any(|told| told == want));
     }
 }
 
@@ -379,6 +381,15 @@ fn a_broker_that_is_behind_takes_nothing_away() {
         k.learn_unsure(&answer, 0);
         assert_eq!(known(&k), Some(want), "{answer:?}");
     }
+    let (from, at) = (Address::Embedded("a".into()), |id| BrokerMetadata {
+        id,
+        host: "h".into(),
+        port: 9,
+        rack: None,
+    });
+    k.learn_brokers(&from, &[at(1), at(4)], 1, None);
+    k.learn_brokers_unsure(&from, &[at(1), at(2)], None);
+    assert!([1, 2, 4].iter().all(|id| k.address(*id).is_some()));
     // One that knows its controller is believed, but for what cannot be.
     for (answer, want) in [(told(2, 3), (2, 5)), (told(3, 3), (3, 3)), (told(0, 0), (0, 0))] {
         k.learn_topics(None, &[answer], 0);

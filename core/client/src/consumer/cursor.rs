@@ -34,6 +34,8 @@ pub(crate) type Stored = (i64, i32, Option<String>);
 
 /// The longest pause between two attempts to read what cannot be read.
 const HALT_PAUSE_MS: i64 = 30_000;
+/// Brokers are asked in turn for so long before a topic that was taken for deleted is read again.
+pub(super) const FORMER_MS: i64 = 10_000;
 
 /// A replica that the leader has named for this reader, which asks the leader again after a while.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -60,6 +62,8 @@ pub(crate) struct Cursor {
     pub topic_id: TopicId,
     /// The one before it under the same name: a broker that is behind may still tell it.
     pub former_id: TopicId,
+    /// Since when the cache has had that one without a break.
+    former_since_ms: Option<i64>,
     pub place: Place,
     /// The leader epochs of the records before `place`.
     pub trail: Trail,
@@ -120,6 +124,7 @@ impl Cursor {
             given_at: OFFSET_INVALID,
             topic_id: TopicId::ZERO,
             former_id: TopicId::ZERO,
+            former_since_ms: None,
             place,
             trail: Trail::default(),
             proven: -1,
@@ -199,10 +204,17 @@ impl Cursor {
         attempts == 0
     }
 
-    /// Whether a broker that tells this id is behind. Ids have no order: until a leader has served
-    /// the present one, that may be the old one.
+    /// Whether this is the id of the topic before the present one.
     pub fn has_left(&self, topic_id: TopicId) -> bool {
-        !topic_id.is_zero() && topic_id == self.former_id && self.high >= 0
+        !topic_id.is_zero() && topic_id == self.former_id
+    }
+    /// The cache has this id: gives whether that is taken for the word of a broker that is behind.
+    /// Ids have no order, so the present one may be the old one: what all brokers say for long is
+    /// believed.
+    pub fn disbelieves(&mut self, topic_id: TopicId, now_ms: i64) -> bool {
+        let since_ms = self.former_since_ms.unwrap_or(now_ms);
+        self.former_since_ms = self.has_left(topic_id).then_some(since_ms);
+        self.former_since_ms.is_some() && now_ms - since_ms < FORMER_MS
     }
 
     /// Begins anew in a topic that was made anew under its name.

@@ -422,10 +422,10 @@ impl State {
         let mut renewed = false;
         for (tp, c) in &mut self.cursors {
             let Some(topic) = cache.topics.get(&tp.topic) else { continue };
+            if c.disbelieves(topic.id, now_ms) {
+                continue;
+            }
             if topic.id != c.topic_id && !topic.id.is_zero() {
-                if c.has_left(topic.id) {
-                    continue;
-                }
                 if c.topic_id.is_zero() {
                     c.topic_id = topic.id;
                 } else {

@@ -325,26 +325,26 @@ fn a_topic_made_anew_is_read_from_its_beginning() {
     );
     let version = s.cursors[&tp()].version;
     s.found(&tp(), version, Place::At(0), None);
-    s.fetched(&tp(), 0, answer(Code::NO_ERROR, 0, 2), &cfg, 0);
     assert!(s.misled_by(&cache_of(1)) && !s.misled_by(&cache_of(2)));
     // A broker that is behind still tells the old one: nothing is asked of it, and nothing begins
     // anew.
     assert!(s.wants(1, &cache_of(1), &cfg, 0).is_empty());
-    assert_eq!(s.wants(1, &cache_of(2), &cfg, 0)[&tp()].offset, 2);
+    assert_eq!(s.wants(1, &cache_of(2), &cfg, 0)[&tp()].offset, 0);
     assert_eq!(s.cursors[&tp()].version, version);
 }
 
 /// The deleted topic was told after the new one, which was then taken for the old one for ever.
 #[test]
-fn a_topic_that_no_leader_has_served_does_not_shut_out_the_one_before_it() {
+fn a_topic_that_was_taken_for_deleted_is_read_again_when_nobody_tells_another() {
+    use crate::consumer::cursor::FORMER_MS;
     let (mut s, cfg) = (State::default(), cfg(&[]));
     s.assign(&[tp().at(0)]);
-    for id in [2, 1, 2] {
-        s.wants(1, &cache_of(id), &cfg, 0);
-    }
-    s.found(&tp(), s.cursors[&tp()].version, Place::At(0), None);
-    let wanted = s.wants(1, &cache_of(2), &cfg, 0);
-    assert_eq!(wanted[&tp()].topic_id, cache_of(2).topics[&tp().topic].id);
+    let mut reads = |told: u8, now_ms| {
+        s.wants(1, &cache_of(told), &cfg, now_ms);
+        s.cursors[&tp()].topic_id.0[0]
+    };
+    assert_eq!([reads(2, 0), reads(1, 0), reads(2, 0), reads(1, 5)], [2, 1, 1, 1]);
+    assert_eq!([reads(2, 10), reads(2, 9 + FORMER_MS), reads(2, 10 + FORMER_MS)], [1, 1, 2]);
 }
 
 /// What was lent of the old topic moved the place in the new one.
