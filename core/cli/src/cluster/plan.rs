@@ -85,7 +85,11 @@ impl Layout {
             std::mem::take(&mut self.partitions).into_iter().filter(|p| *p.0.topic == *topic)
         {
             let mut next = replicas.clone();
-            next.truncate(factor.max(1));
+            while next.len() > factor.max(1) {
+                // A move that keeps a node that is down would wait for it.
+                let down = next.iter().rposition(|id| !self.nodes.contains_key(id));
+                next.remove(down.unwrap_or(next.len() - 1));
+            }
             while next.len() < factor {
                 let Some(other) = self.best(&next, -1) else { break };
                 next.push(other);
@@ -200,6 +204,12 @@ mod tests {
         );
         assert_eq!(layout(&racks, &[&[1]]).replicate("t", 4), Err(3));
         assert!(layout(&racks, &[&[1]]).replicate("other", 2).unwrap().is_empty());
+    }
+
+    #[test]
+    fn fewer_copies_are_those_on_nodes_that_are_up() {
+        let moves = layout(&[(1, ""), (3, "")], &[&[2, 3, 1], &[1, 2, 3]]).replicate("t", 2);
+        assert_eq!(lists(&moves.unwrap()), [(0, vec![3, 1]), (1, vec![1, 3])]);
     }
 
     #[test]
