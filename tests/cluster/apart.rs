@@ -28,14 +28,16 @@ pub fn misleads_nobody(address: &str, id: i32) {
         });
         until("it does not call that all", || gives_way(fetched(address, partition, end)?.0));
     }
-    for group_id in (0..12).map(|n| format!("quiet-{n}")) {
+    for group_id in (0..30).map(|n| format!("quiet-{n}")) {
         let whose = FindCoordinatorRequest { key: group_id.clone(), ..Default::default() };
-        if ask(address, &whose, 3).is_some_and(|found| found.node_id == id) {
-            let beat = HeartbeatRequest { group_id, ..Default::default() };
-            until("it coordinates no group", || {
-                ask(address, &beat, 4).filter(|r| Code(r.error_code) == Code::NOT_COORDINATOR)
-            });
-        }
+        until("it names itself for no group", || {
+            ask(address, &whose, 3).filter(|found| found.node_id != id)
+        });
+        let beat = HeartbeatRequest { group_id, ..Default::default() };
+        let elsewhere = [Code::NOT_COORDINATOR, Code::COORDINATOR_NOT_AVAILABLE];
+        until("it keeps no member", || {
+            ask(address, &beat, 4).filter(|r| elsewhere.contains(&Code(r.error_code)))
+        });
     }
 }
 

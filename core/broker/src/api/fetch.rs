@@ -92,7 +92,8 @@ struct Fetched {
     more: bool,
     /// A follower does not know this watermark, or where the log starts.
     news: bool,
-    /// The reader knows more than this follower, which may hear of it any moment.
+    /// Its error waits for as long as the reader does: the reader knows more than this follower,
+    /// which may hear of it any moment, or would come back at once to a node that gives way.
     ahead: bool,
     /// Where the records are from.
     partition: Option<Arc<Partition>>,
@@ -479,7 +480,10 @@ fn read_one(node: &Node, e: &mut Entry, limits: &Limits, left: i64, min_one: boo
                     && e.fetch_offset >= slice.high_watermark
                     && node.gives_way(&handle) =>
             {
-                return Fetched::failed(e, Code::NOT_LEADER_FOR_PARTITION);
+                return Fetched {
+                    ahead: true,
+                    ..Fetched::failed(e, Code::NOT_LEADER_FOR_PARTITION)
+                };
             }
             Ok(slice) => return Fetched::of(e, slice, handle, follower),
             Err(ReadError::Log(LogError::Gone)) if again => e.handle = Weak::new(),
@@ -718,12 +722,12 @@ fn encode(
             let elsewhere = if Elsewhere::told_with(h.code) {
                 Elsewhere::of(
                     &node.metadata.image(),
-                    node.node_id(),
                     &context.peer,
                     &f.topic.name,
                     f.topic.id,
                     h.partition,
                 )
+                .filter(|e| e.agrees(h.code, node.node_id()))
             } else {
                 None
             };

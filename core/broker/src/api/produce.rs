@@ -157,7 +157,8 @@ pub(super) fn handle(
     })))
 }
 
-/// Waits until what was appended is visible, or this node gives way to who may lead by now.
+/// Waits until what was appended is visible. Where this node gives way the time is up sooner: the
+/// records may still become visible, and the next try is told to look for another leader.
 async fn visible_by(
     node: &Node,
     partition: &Partition,
@@ -167,10 +168,7 @@ async fn visible_by(
     loop {
         let until = deadline.min(Instant::now() + LOOK);
         match partition.visible_of(appended.last_offset, appended.leader_epoch, until).await {
-            Err(Code::REQUEST_TIMED_OUT) if node.gives_way(partition) => {
-                return Err(Code::NOT_LEADER_FOR_PARTITION);
-            }
-            Err(Code::REQUEST_TIMED_OUT) if until < deadline => {}
+            Err(Code::REQUEST_TIMED_OUT) if until < deadline && !node.gives_way(partition) => {}
             done => return done,
         }
     }
@@ -189,12 +187,12 @@ fn find_leaders(node: &Node, context: &RequestContext, topics: &mut [Topic]) {
         {
             p.elsewhere = Elsewhere::of(
                 &node.metadata.image(),
-                node.node_id(),
                 &context.peer,
                 &topic.name,
                 topic.id,
                 p.index,
-            );
+            )
+            .filter(|e| p.outcome.as_ref().is_err_and(|why| e.agrees(why.code, node.node_id())));
         }
     }
 }

@@ -4,7 +4,7 @@
 //! as it answers. It cannot tell that from a cluster without a controller, where leaders must go
 //! on. So it asks of each partition who else could lead it by now: a replica in sync that has
 //! stopped fetching from here, unless its process has ended. With such a rival it takes no records,
-//! tells no reader that there is nothing more, and coordinates no group.
+//! keeps no reader waiting for more, and coordinates no group.
 //!
 //! No promise rests on this: acks=all waits for the rival in any case.
 
@@ -61,9 +61,11 @@ impl Touch {
     }
 }
 
-/// The time, and how long the controllers wait for anybody.
+/// The time, and how long the controllers wait for anybody. Apache Kafka's go by a setting of their
+/// own, which may allow for rarer signs of life than this node's would.
 fn times(local: &Local) -> (i64, i64) {
-    (local.clock.mono_ms(), local.config.int("broker.session.timeout.ms").max(100))
+    let beats_ms = local.config.int("broker.heartbeat.interval.ms").saturating_mul(2);
+    (local.clock.mono_ms(), local.config.int("broker.session.timeout.ms").max(beats_ms).max(100))
 }
 
 impl Cluster {

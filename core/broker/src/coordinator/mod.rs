@@ -231,7 +231,7 @@ impl Inner {
         let partition = partition_of(group, partitions);
         // Its members would keep partitions that another coordinator gives to others.
         if membership.cluster().is_some_and(|c| c.gives_way(OFFSETS_TOPIC, partition)) {
-            return op(Err(Code::NOT_COORDINATOR));
+            return op(Err(Code::COORDINATOR_NOT_AVAILABLE));
         }
         self.shards.submit(&membership.local, partition, op);
     }

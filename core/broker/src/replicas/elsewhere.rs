@@ -20,6 +20,11 @@ impl Elsewhere {
         matches!(code, Code::NOT_LEADER_FOR_PARTITION | Code::FENCED_LEADER_EPOCH)
     }
 
+    /// Whether it may stand beside this code: a node that gives way has itself for the leader.
+    pub fn agrees(&self, code: Code, me: i32) -> bool {
+        self.leader != me || code != Code::NOT_LEADER_FOR_PARTITION
+    }
+
     /// None while nobody leads it, as far as this node knows. The topic goes by its name where the
     /// id is zero.
     pub(crate) fn of(
