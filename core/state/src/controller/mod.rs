@@ -13,7 +13,8 @@
 //!
 //! A broker's life: it registers (fenced) → heartbeats until it has read its own registration →
 //! active → it asks to stop: its leaders move, and it goes when the others know → fenced. Silence
-//! for a session, or proof of death, fences it at any time.
+//! for a session, or proof of death, fences it at any time; it is active again when it has read
+//! what was decided meanwhile.
 
 mod directories;
 mod isr;
@@ -81,7 +82,7 @@ pub struct Heartbeat {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Standing {
     pub fenced: bool,
-    /// Whether it has read its own registration.
+    /// Whether it has read its own registration, and if it was fenced since, that too.
     pub caught_up: bool,
     /// It may stop now.
     pub stop: bool,
@@ -93,6 +94,8 @@ struct Contact {
     /// When it was last looked after.
     looked_ms: i64,
     offset: i64,
+    /// While it is fenced: it is active when it has read the log up to here.
+    back_at: Option<i64>,
     /// It stops when the others have read the log up to here.
     stop_at: Option<i64>,
     /// Its process has ended or was told to.
@@ -101,7 +104,14 @@ struct Contact {
 
 impl Contact {
     fn new(now_ms: i64) -> Self {
-        Self { heard_ms: now_ms, looked_ms: now_ms, offset: -1, stop_at: None, gone: false }
+        Self {
+            heard_ms: now_ms,
+            looked_ms: now_ms,
+            offset: -1,
+            back_at: None,
+            stop_at: None,
+            gone: false,
+        }
     }
 }
 
@@ -182,7 +192,8 @@ impl Controller {
             _ if orderly => Lost::Nothing,
             _ => Lost::Pages(new.id),
         };
-        self.contacts.insert(new.id, Contact::new(at.now_ms));
+        let back_at = broker.fenced.then_some(at.offset);
+        self.contacts.insert(new.id, Contact { back_at, ..Contact::new(at.now_ms) });
         self.refused.remove(&new.id);
         Decision {
             records: with_settled(image, vec![Record::Broker(broker)], lost),
@@ -303,8 +314,11 @@ impl Controller {
         };
         let contact = self.contacts.entry(beat.id).or_insert(Contact::new(at.now_ms));
         (contact.heard_ms, contact.offset, contact.gone) = (at.now_ms, beat.offset, false);
-        let mut standing =
-            Standing { fenced: broker.fenced, caught_up: beat.offset >= broker.epoch, stop: false };
+        // Who was cut off takes itself for the leader that it was until it has read otherwise.
+        let back = broker.fenced && !broker.kafkas();
+        contact.back_at = back.then(|| contact.back_at.unwrap_or(at.offset - 1));
+        let caught_up = beat.offset >= contact.back_at.unwrap_or(0).max(broker.epoch);
+        let mut standing = Standing { fenced: broker.fenced, caught_up, stop: false };
         let change = |fenced, stopping| Record::BrokerChange {
             id: beat.id,
             epoch: beat.epoch,
@@ -322,7 +336,7 @@ impl Controller {
                 && standing.caught_up
                 && directories::any_left(broker, failed)
             {
-                standing.fenced = false;
+                (standing.fenced, contact.back_at) = (false, None);
                 records = with_settled(image, vec![change(Some(false), false)], Lost::Nothing);
             }
         } else if beat.want_fence {

@@ -221,6 +221,23 @@ fn an_id_has_one_living_broker() {
     );
 }
 
+/// It took itself for the leader that it had been, and called a reader's place out of range.
+#[test]
+fn who_was_fenced_is_back_when_it_has_read_that() {
+    let mut c = Cluster::of(2);
+    let epoch = c.image.node(2).unwrap().epoch;
+    for _ in 0..2 {
+        let before = c.offset - 1;
+        c.die(2);
+        let known = c.offset - 1;
+        let fenced = |c: &mut Cluster, offset| {
+            let beat = Heartbeat { id: 2, epoch, offset, want_fence: false, want_stop: false };
+            c.run(|c, at, image| c.heartbeat(at, image, beat, &[])).unwrap().fenced
+        };
+        assert!(fenced(&mut c, before) && !fenced(&mut c, known));
+    }
+}
+
 /// A killed broker that is started again at once: its directory says that the process of before has
 /// ended.
 #[test]

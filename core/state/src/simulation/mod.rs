@@ -80,7 +80,8 @@ fn every_planted_bug_is_found() {
     for (name, bug) in
         bugs::ALL.iter().filter(|(name, _)| only.as_ref().is_none_or(|only| only == name))
     {
-        let found = seeds(0..200).find_map(|seed| {
+        // The rarest shows in about one seed of 200.
+        let found = seeds(0..1_000).find_map(|seed| {
             bugs::switch_on(Some(*bug));
             let found = run(seed, false).err();
             bugs::switch_on(None);
@@ -92,6 +93,6 @@ fn every_planted_bug_is_found() {
             None => missed.push(*name),
         }
     }
-    assert!(missed.is_empty(), "not found within 200 seeds: {missed:?}");
+    assert!(missed.is_empty(), "not found within 1,000 seeds: {missed:?}");
     assert!(!bugs::on(Bug::FetchBeforeSync));
 }
