@@ -12,6 +12,8 @@ pub struct Status {
     /// This node leads, as far as it knows. Who decides something asks [`crate::Quorum::leads`].
     pub leads: bool,
     pub voters: Vec<Member>,
+    /// Those of the voters that are becoming it: until then the former ones are needed as before.
+    pub becoming: Vec<Member>,
     /// The other nodes of the cluster: they get the log and do not vote.
     pub learners: Vec<Member>,
     /// The members are being changed: this is not committed yet, or both old and new voters are

@@ -122,13 +122,15 @@ fn quorum(status: &Status, now: i64) -> (PartitionData, Vec<QuorumNode>) {
             last_caught_up_timestamp: caught_up,
         }
     };
+    // Who hears of three voters takes it that any one of them may die.
+    let settled = |m: &&Member| !status.becoming.contains(m);
     let partition = PartitionData {
         error_message: None,
         leader_id: leader.node_id,
         leader_epoch: i32::try_from(status.term).unwrap_or(i32::MAX),
         high_watermark: offset(status.applied),
-        current_voters: status.voters.iter().map(replica).collect(),
-        observers: status.learners.iter().map(replica).collect(),
+        current_voters: status.voters.iter().filter(settled).map(replica).collect(),
+        observers: status.becoming.iter().chain(&status.learners).map(replica).collect(),
         ..PartitionData::default()
     };
     let listener = |a: &wellhead_quorum::Address| Listener {
@@ -186,6 +188,7 @@ mod tests {
             leads: true,
             matched: [(two.number(), Some(9)), (three.number(), None)].into(),
             voters: vec![one, two],
+            becoming: Vec::new(),
             learners: vec![three],
             changing: false,
             last: Some(9),
@@ -207,6 +210,9 @@ mod tests {
             nodes.iter().map(|n| n.listeners[0].host.as_str()).collect::<Vec<_>>(),
             ["h1", "h2", "h3"]
         );
+        status.becoming = vec![member(2)];
+        let (p, _) = quorum(&status, 5);
+        assert_eq!((p.current_voters.len(), p.observers.len()), (1, 2), "it does not count yet");
         status.leads = false;
         assert_eq!(Code(quorum(&status, 5).0.error_code), Code::NOT_LEADER_FOR_PARTITION);
     }

@@ -159,6 +159,7 @@ mod tests {
             leader: Some(member(voters[0])),
             leads: true,
             voters: members(voters),
+            becoming: Vec::new(),
             learners: members(learners),
             changing: false,
             last: None,

@@ -179,6 +179,12 @@ fn say_voters(metadata: &Metadata, voters: Option<&[i32]>) -> Option<String> {
         .map(i32::to_string)
         .collect();
     let (all, up) = (voters.len(), voters.len() - down.len());
+    if let ([only], 3..) = (voters, metadata.brokers.len()) {
+        return Some(format!(
+            "So far node {only} alone decides about topics and leaders. If it died, the cluster \
+             would take no changes and find no new leaders."
+        ));
+    }
     if down.is_empty() || all < 3 {
         return None;
     }
@@ -301,6 +307,8 @@ mod tests {
         };
         assert_eq!(say_voters(&up(&[1, 2, 3]), Some(&[1, 2, 3])), None);
         assert_eq!(say_voters(&up(&[1]), Some(&[1])), None);
+        let said = say_voters(&up(&[1, 2, 3]), Some(&[1])).unwrap();
+        assert!(said.contains("node 1 alone decides"), "{said}");
         let said = say_voters(&up(&[1, 3, 4]), Some(&[1, 2, 3])).unwrap();
         assert!(
             said.contains("2 of the 3")

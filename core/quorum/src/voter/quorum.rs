@@ -315,11 +315,16 @@ fn status(m: &Metrics) -> Status {
     let of = |ids: &mut dyn Iterator<Item = u64>| {
         ids.filter_map(|id| members.get_node(&id).cloned()).collect::<Vec<_>>()
     };
+    // Of a joint configuration the first half is the old one.
+    let settled = m.committed_membership_config.membership().get_joint_config().first();
     Status {
         term: m.current_term,
         leader: m.current_leader.and_then(|id| members.get_node(&id).cloned()),
         leads: m.state.is_leader(),
         voters: of(&mut members.voter_ids()),
+        becoming: of(&mut members
+            .voter_ids()
+            .filter(|id| settled.is_some_and(|s| !s.contains(id)))),
         learners: of(&mut members.learner_ids()),
         changing: members.get_joint_config().len() > 1
             || m.membership_config.log_id() != m.committed_membership_config.log_id(),

@@ -91,6 +91,7 @@ fn nobody() -> Status {
         leader: None,
         leads: false,
         voters: Vec::new(),
+        becoming: Vec::new(),
         learners: Vec::new(),
         changing: false,
         last: None,
