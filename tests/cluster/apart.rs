@@ -12,8 +12,11 @@ use wellhead_wire::messages::{
 /// Waits until the node `id` at `address` keeps no client of the topic `t` or of a group.
 pub fn misleads_nobody(address: &str, id: i32) {
     let all = MetadataRequest { topics: None, ..Default::default() };
-    let told =
-        until("it names no controller", || ask(address, &all, 12).filter(|m| m.controller_id < 0));
+    let told = until("it sends changes to another node", || {
+        let told = ask(address, &all, 12)?;
+        assert!(told.controller_id >= 0, "Kafka's clients would wait for a controller");
+        (told.controller_id != id).then_some(told)
+    });
     until("a new client that knows only this node hears of the new leaders at once", || {
         let told = admin(address).metadata(Some("t"), STUCK).ok()?;
         told.topics.first()?.partitions.iter().all(|p| p.leader != id).then_some(())

@@ -1,16 +1,43 @@
 //! Three brokers in this process.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use wellhead_broker::Broker;
 use wellhead_client::admin::{AlterOp, ConfigChange, ConfigResource, NewTopic, ResourceType};
 use wellhead_cluster_tests::nodes::{Life, NODES, Nodes};
 use wellhead_cluster_tests::work::{self, Group, Writer};
 use wellhead_cluster_tests::{STUCK, until};
+use wellhead_wire::messages::{MetadataRequest, MetadataResponse};
 
 /// How long who gets no answer waits for it.
 const ASKED: Duration = Duration::from_secs(6);
 /// Enough to fill several batches of each partition.
 const SOME: usize = 3_000;
+/// So long a node that starts again holds back what it knows, for want of news.
+const RETURN: Duration = Duration::from_secs(2);
+
+/// What this very node tells a client of Kafka's.
+fn told_by(node: &Broker) -> MetadataResponse {
+    let all = MetadataRequest { topics: None, ..MetadataRequest::default() };
+    until("an answer", || work::ask(&node.address(), &all, 12))
+}
+
+#[test]
+fn a_node_that_is_back_tells_what_happened_meanwhile() {
+    let mut nodes: Nodes<Broker> = Nodes::start();
+    let (_, admin) = work::together_on_t(&nodes);
+    for i in 0..NODES {
+        nodes.take(i).stop();
+        let name = format!("without-{i}");
+        work::create_on(&admin, &name, 2);
+        let began = Instant::now();
+        nodes.again(i);
+        let told = told_by(nodes.life(i));
+        let knows = told.topics.iter().any(|t| t.name.as_ref() == Some(&name));
+        assert!(knows || began.elapsed() >= RETURN, "old news without need: {told:?}");
+        assert!(told.brokers.iter().any(|b| b.node_id == told.controller_id), "{told:?}");
+        work::in_sync(&admin, "t", NODES);
+    }
+}
 
 #[test]
 fn each_node_is_stopped_in_turn_and_no_client_notices() {
@@ -123,6 +150,8 @@ fn what_no_majority_can_decide_is_not_decided_later() {
     until("it knows that nobody follows", || {
         alone.metadata(None, STUCK).ok().filter(|m| m.controller_id < 0)
     });
+    let named = told_by(nodes.life(left)).controller_id;
+    assert!(named >= 0, "Kafka's clients are told where to ask all the same");
     assert!(alone.voters(ASKED).is_err(), "who votes is said by a leader, and there is none");
     let late =
         NewTopic { name: "late".into(), partitions: 1, replication: 1, ..NewTopic::default() };

@@ -23,5 +23,5 @@ pub use connection::{ConnectOptions, Connection, Family, Response};
 pub use error::NetError;
 pub use frame::{Frame, Part};
 pub use runtime::{born_here, pid_check, runtime};
-pub use server::{Admission, Answer, Endpoint, Peer, Server, ServerOptions, Service};
+pub use server::{Admission, Answer, Endpoint, Peer, Server, ServerOptions, Service, Software};
 pub use wake::WakeFd;

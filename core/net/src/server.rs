@@ -20,7 +20,7 @@ mod wire;
 
 pub use limits::ServerOptions;
 pub use places::Admission;
-pub use service::{Answer, Endpoint, Peer, Service};
+pub use service::{Answer, Endpoint, Peer, Service, Software};
 
 use parking_lot::Mutex;
 use places::Arrivals;

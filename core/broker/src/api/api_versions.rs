@@ -6,7 +6,7 @@ use super::{TABLE, Who};
 use crate::node::Node;
 use std::sync::Arc;
 use wellhead_base::Code;
-use wellhead_net::{Answer, Frame};
+use wellhead_net::{Answer, Frame, Software};
 use wellhead_wire::DecodeError;
 use wellhead_wire::headers::encode_response;
 use wellhead_wire::messages::api_versions_response::{
@@ -36,12 +36,8 @@ pub(super) fn handle(
         if let Some(cluster) = node.cluster() {
             cluster.met(context.peer.id);
         }
-        // "librdkafka", or "confluent-kafka-python" in version "2.16.1-rdkafka-2.16.0".
-        if [&request.client_software_name, &request.client_software_version]
-            .iter()
-            .any(|said| said.contains("rdkafka"))
-        {
-            let _ = context.peer.librdkafka.set(());
+        if let Some(software) = software(&request) {
+            let _ = context.peer.software.set(software);
         }
         let features = node.metadata.image().features();
         response.finalized_features_epoch = node.metadata.offset();
@@ -59,6 +55,15 @@ pub(super) fn handle(
         }
     }
     Ok(context.answer(&response))
+}
+
+fn software(request: &ApiVersionsRequest) -> Option<Software> {
+    let (name, version) = (&request.client_software_name, &request.client_software_version);
+    // "librdkafka", or "confluent-kafka-python" in version "2.16.1-rdkafka-2.16.0".
+    if name.contains("rdkafka") || version.contains("rdkafka") {
+        return Some(Software::Librdkafka);
+    }
+    (name == "wellhead").then_some(Software::Wellhead)
 }
 
 /// The answer to a version that is not known.

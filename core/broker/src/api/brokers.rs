@@ -7,7 +7,7 @@
 
 use crate::node::Node;
 use wellhead_base::Code;
-use wellhead_net::{Address, Endpoint, Peer};
+use wellhead_net::{Address, Endpoint, Peer, Software};
 use wellhead_state::image::{self, Image, Partition};
 
 /// The name under which a listener without one is registered.
@@ -32,7 +32,8 @@ pub(super) struct Brokers {
     listening: Vec<Told>,
     /// Those that do not.
     deaf: Vec<i32>,
-    /// Who changes the metadata; -1 while nobody does, or this node has lost touch with who does.
+    /// Where changes of the metadata are to be sent. Our own client is told -1 while nobody makes
+    /// them, or this node has lost touch with who does: it asks the other nodes then.
     pub controller: i32,
 }
 
@@ -60,10 +61,11 @@ impl Brokers {
             .and_then(|text| text.split_once("://"))
             .map(|(name, _)| name.to_ascii_uppercase());
         let mut seen = Brokers { listening: Vec::new(), deaf: Vec::new(), controller: -1 };
+        let software = peer.software.get().copied();
         let left = node
             .cluster()
-            .filter(|_| peer.librdkafka.get().is_some())
-            .map(|c| c.left_lately(peer.id))
+            .filter(|_| software == Some(Software::Librdkafka))
+            .map(|c| c.left_lately(image, peer.id))
             .unwrap_or_default();
         for broker in image.nodes() {
             let place = match &peer.local {
@@ -84,13 +86,23 @@ impl Brokers {
                 None => seen.deaf.push(broker.id),
             }
         }
-        // Any broker passes on what is for the controller, so that one whom the client cannot reach
-        // is no loss.
         let leads = node.cluster().map_or(Some(me), |c| {
             c.controller().filter(|_| !c.out_of_touch()).map(|place| place.node)
         });
-        seen.controller = leads.map_or(-1, |id| if seen.broker(id).is_some() { id } else { me });
+        if leads.is_some() || software != Some(Software::Wellhead) {
+            let all = || seen.listening.iter().map(|b| b.id).collect();
+            let rivals = node.cluster().map(|c| c.rivals(|_| all())).unwrap_or_default();
+            seen.controller = seen.first_of(leads.into_iter().chain(rivals).chain([me]));
+        }
         seen
+    }
+
+    /// The first of these that takes part, or else any that does. Kafka names a broker even while
+    /// there is no controller, since each passes changes on, and its clients count on that:
+    /// librdkafka asks once more for a controller and then waits until its time is up.
+    fn first_of(&self, best: impl Iterator<Item = i32>) -> i32 {
+        let mut all = best.chain(self.listening.iter().map(|b| b.id));
+        all.find(|id| self.broker(*id).is_some()).unwrap_or(-1)
     }
 
     /// Those that take part.
@@ -139,7 +151,6 @@ fn endpoint(broker: &image::Broker, listener: Option<&str>) -> Option<(String, i
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::sync::Arc;
     use wellhead_base::TopicId;
     use wellhead_state::image::{Record, Settings};
 
@@ -218,6 +229,8 @@ mod tests {
         );
         assert_eq!(told(&image, &embedded).2[0], "1 embedded:a b:0");
         assert_eq!(Brokers::seen(node, &image, &by(0)).all().count(), 4);
-        let _ = Arc::clone(node);
+        let external = Brokers::seen(node, &image, &by(1));
+        let controller = |best: &[i32]| external.first_of(best.iter().copied());
+        assert_eq!([controller(&[2, 1]), controller(&[3, 4, 2]), controller(&[4])], [2, 2, 1]);
     }
 }

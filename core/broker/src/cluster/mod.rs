@@ -146,7 +146,7 @@ impl Cluster {
             replication: Replication::new(Arc::downgrade(local)),
             lead: tokio::sync::Mutex::default(),
             touch: Touch::new(local.clock.mono_ms()),
-            presence: Presence::default(),
+            presence: Presence::new(membership.starting().then(|| local.clock.mono_ms())),
             moved: Mutex::default(),
             tasks: Mutex::default(),
         });

@@ -1,9 +1,13 @@
-//! Which nodes ended a moment ago, for what clients are told of leaders and addresses.
+//! Which nodes ended or came back a moment ago, for what clients are told of leaders and addresses.
 //!
 //! A client whose connection to a leader breaks asks another node at once who leads now, sooner
 //! than the controller can have decided it, and goes by the answer for half a second or more. So
 //! that answer waits for the decision, if only shortly: others wait behind it on the same
 //! connection.
+//!
+//! A node that starts again knows what was true when it ended: that it leads, that it is in sync,
+//! and no newer topic. Who restarts nodes in turn would take that for the sign to stop the next.
+//! So its answers wait until it takes part again, unless that lasts: there may be no majority.
 //!
 //! librdkafka gives up a broker that is missing in an answer, and with it the partitions that the
 //! same answer moves to others, until it asks again a second later. When that broker is back, what
@@ -13,7 +17,7 @@
 //! connect to again.
 
 use super::Cluster;
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
@@ -23,6 +27,8 @@ use wellhead_state::image::Image;
 
 /// So long an answer waits at most.
 const UNSURE_MS: i64 = 200;
+/// So long after its start a node waits for news before it tells what it knows.
+const RETURN_MS: i64 = 2_000;
 /// And so long who has left is named.
 const NAMED_MS: i64 = 10_000;
 
@@ -30,7 +36,7 @@ const NAMED_MS: i64 = 10_000;
 #[derive(Default)]
 pub(crate) struct Presence {
     state: Mutex<State>,
-    /// Nobody is missed: the usual case costs no lock.
+    /// No answer has to wait: the usual case costs no lock.
     calm: AtomicBool,
     news: Notify,
     /// The newest connection of a client; they are numbered.
@@ -44,32 +50,32 @@ struct State {
     missed: BTreeMap<i32, (i64, i64)>,
     /// Who was killed or cut off, since when, and the newest connection of then.
     left: BTreeMap<i32, (i64, u64)>,
-    /// Who is about to stop.
-    stopping: BTreeSet<i32>,
+    /// Who took part, and was not about to stop, when the metadata were last looked at.
+    there: BTreeSet<i32>,
+    /// When this node started, until it has read that it takes part.
+    returned_ms: Option<i64>,
 }
 
 impl State {
-    fn unsure(&mut self, image: &Image, now_ms: i64) -> bool {
-        let waits = |id: i32, (epoch, at_ms): (i64, i64)| {
-            now_ms < at_ms.saturating_add(UNSURE_MS)
-                && image.node(id).is_some_and(|b| b.active() && b.epoch == epoch)
-        };
-        self.missed.retain(|id, missed| waits(*id, *missed));
-        !self.missed.is_empty()
+    /// Until when answers wait, if they do. `me` is this node and its life.
+    fn unsure(&mut self, image: &Image, me: (i32, i64), now_ms: i64) -> Option<i64> {
+        let active = |(id, epoch)| image.node(id).is_some_and(|b| b.active() && b.epoch == epoch);
+        let decided_by = |at_ms: i64| at_ms.saturating_add(UNSURE_MS);
+        let back_by = |at_ms: i64| at_ms.saturating_add(RETURN_MS);
+        self.missed.retain(|id, (epoch, at)| now_ms < decided_by(*at) && active((*id, *epoch)));
+        self.returned_ms.take_if(|at| now_ms >= back_by(*at) || active(me));
+        let decisions = self.missed.values().map(|(_, at)| decided_by(*at));
+        decisions.chain(self.returned_ms.map(back_by)).max()
     }
-    fn registered(&mut self, image: &Image, id: i32, now_ms: i64, newest: u64) {
-        match image.node(id) {
-            Some(b) if b.fenced => {
-                if !self.stopping.remove(&id) {
-                    self.left.entry(id).or_insert((now_ms, newest));
-                }
-            }
-            Some(b) if b.stopping => drop(self.stopping.insert(id)),
-            _ => {
-                self.left.remove(&id);
-                self.stopping.remove(&id);
+    /// Notes who has come and gone since the last look.
+    fn look(&mut self, image: &Image, now_ms: i64, newest: u64) {
+        let there = image.nodes().filter(|b| b.active()).map(|b| b.id).collect();
+        for id in std::mem::replace(&mut self.there, there) {
+            if image.node(id).is_some_and(|b| b.fenced) {
+                self.left.insert(id, (now_ms, newest));
             }
         }
+        self.left.retain(|id, _| image.node(*id).is_some_and(|b| b.fenced));
     }
     /// Whom this connection has to be told of.
     fn left(&mut self, now_ms: i64, connection: u64) -> BTreeSet<i32> {
@@ -79,6 +85,18 @@ impl State {
             .filter(|(_, (_, newest))| connection <= *newest)
             .map(|(id, _)| *id)
             .collect()
+    }
+}
+
+impl Presence {
+    /// `returned_ms`: when this node started, if it was a member then.
+    pub(super) fn new(returned_ms: Option<i64>) -> Presence {
+        Presence { state: Mutex::new(State { returned_ms, ..State::default() }), ..Self::default() }
+    }
+    fn look(&self, image: &Image, now_ms: i64) -> MutexGuard<'_, State> {
+        let mut state = self.state.lock();
+        state.look(image, now_ms, self.newest.load(Ordering::Relaxed));
+        state
     }
 }
 
@@ -102,13 +120,10 @@ impl Cluster {
         self.presence.state.lock().missed.remove(&id);
         self.presence.news.notify_waiters();
     }
-    /// The metadata say something new of these nodes.
-    pub(super) fn registered(&self, image: &Image, brokers: &BTreeSet<i32>) {
+    /// The metadata may say something new of nodes.
+    pub(super) fn registered(&self, image: &Image) {
         let Some(now_ms) = self.now() else { return };
-        let newest = self.presence.newest.load(Ordering::Relaxed);
-        let mut state = self.presence.state.lock();
-        brokers.iter().for_each(|id| state.registered(image, *id, now_ms, newest));
-        drop(state);
+        drop(self.presence.look(image, now_ms));
         self.presence.news.notify_waiters();
     }
 
@@ -116,28 +131,34 @@ impl Cluster {
     pub(crate) fn met(&self, connection: u64) {
         self.presence.newest.fetch_max(connection, Ordering::Relaxed);
     }
-    /// Who left a moment ago and was known to this connection.
-    pub(crate) fn left_lately(&self, connection: u64) -> BTreeSet<i32> {
+    /// Who left a moment ago and was known to this connection. It looks for itself, since answers
+    /// are made of an image before [`Self::registered`] has heard of it.
+    pub(crate) fn left_lately(&self, image: &Image, connection: u64) -> BTreeSet<i32> {
         self.now()
-            .map(|now_ms| self.presence.state.lock().left(now_ms, connection))
+            .map(|now_ms| self.presence.look(image, now_ms).left(now_ms, connection))
             .unwrap_or_default()
     }
 
-    /// Whether a node is missed and nobody has decided yet what follows.
+    /// Whether a node is missed and nobody has decided yet what follows, or this one is not back.
     pub(crate) fn unsure(&self) -> bool {
+        self.unsure_for().is_some()
+    }
+    fn unsure_for(&self) -> Option<Duration> {
         if self.presence.calm.load(Ordering::Acquire) {
-            return false;
+            return None;
         }
-        let Some(local) = self.local.upgrade() else { return false };
+        let local = self.local.upgrade()?;
+        let (me, now_ms) = ((self.me, self.epoch()), local.clock.mono_ms());
         let image = local.metadata.image();
         let mut state = self.presence.state.lock();
-        let unsure = state.unsure(&image, local.clock.mono_ms());
-        self.presence.calm.store(!unsure, Ordering::Release);
-        unsure
+        let until_ms = state.unsure(&image, me, now_ms);
+        self.presence.calm.store(until_ms.is_none(), Ordering::Release);
+        until_ms.map(|ms| Duration::from_millis(ms.abs_diff(now_ms)))
     }
-    /// Waits while that is so.
+    /// Waits while that is so, but not for nodes that are missed later.
     pub(crate) async fn sure(&self) {
-        let until = Instant::now() + Duration::from_millis(UNSURE_MS as u64);
+        let Some(left) = self.unsure_for() else { return };
+        let until = Instant::now() + left;
         loop {
             let news = self.presence.news.notified();
             tokio::pin!(news);
@@ -183,21 +204,31 @@ mod tests {
     #[test]
     fn answers_wait_for_the_decision_on_a_node_that_is_missed_and_no_longer() {
         let missed = || State { missed: [(2, (7, 1_000))].into(), ..State::default() };
-        assert!(!State::default().unsure(&image(7, false), 1_000), "nobody is missed");
-        assert!(missed().unsure(&image(7, false), 1_000 + UNSURE_MS - 1));
-        assert!(
-            !missed().unsure(&image(7, false), 1_000 + UNSURE_MS),
-            "not for longer, whatever comes"
-        );
-        assert!(!missed().unsure(&image(7, true), 1_001), "it was decided");
-        assert!(!missed().unsure(&image(8, false), 1_001), "it is there again");
+        let (me, end) = ((1, 0), 1_000 + UNSURE_MS);
+        assert_eq!(State::default().unsure(&image(7, false), me, 1_000), None, "nobody is missed");
+        assert_eq!(missed().unsure(&image(7, false), me, end - 1), Some(end));
+        assert_eq!(missed().unsure(&image(7, false), me, end), None, "whatever comes");
+        assert_eq!(missed().unsure(&image(7, true), me, 1_001), None, "it was decided");
+        assert_eq!(missed().unsure(&image(8, false), me, 1_001), None, "it is there again");
+    }
+
+    #[test]
+    fn answers_wait_until_this_life_of_the_node_takes_part_and_no_longer() {
+        let back = || State { returned_ms: Some(1_000), ..State::default() };
+        let end = 1_000 + RETURN_MS;
+        assert_eq!(back().unsure(&image(7, false), (2, -1), 1_000), Some(end), "its former life");
+        assert_eq!(back().unsure(&image(8, true), (2, 8), end - 1), Some(end), "it is fenced");
+        assert_eq!(back().unsure(&image(7, false), (2, -1), end), None, "there is no majority");
+        let mut state = back();
+        assert_eq!(state.unsure(&image(8, false), (2, 8), 1_001), None);
+        assert_eq!(state.unsure(&image(8, true), (2, 8), 1_002), None, "once is enough");
     }
 
     #[test]
     fn who_was_killed_is_named_for_a_while() {
         let after = |images: &[Image], ms: i64| {
             let mut state = State::default();
-            images.iter().for_each(|image| state.registered(image, 2, 1_000, 5));
+            images.iter().for_each(|image| state.look(image, 1_000, 5));
             assert_eq!(state.left(1_000 + ms, 6), [].into(), "who comes later hears the truth");
             state.left(1_000 + ms, 5)
         };
@@ -206,7 +237,8 @@ mod tests {
         assert_eq!(after(&[there(), gone(), gone()], NAMED_MS - 1), [2].into());
         assert_eq!(after(&[there(), gone()], NAMED_MS), [].into());
         assert_eq!(after(&[gone(), there()], 1), [].into(), "it is back");
-        assert_eq!(after(&[stopping(), gone()], 1), [].into(), "in order");
+        assert_eq!(after(&[there(), stopping(), gone(), gone()], 1), [].into(), "in order");
+        assert_eq!(after(&[gone()], 1), [].into(), "it has never taken part");
         assert_eq!(
             after(&[stopping(), gone(), there(), gone()], 1),
             [2].into(),

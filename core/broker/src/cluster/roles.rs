@@ -88,6 +88,9 @@ pub(super) fn tidy(local: &Local) {
 
 /// Tells every partition of this node its role.
 pub(super) fn all(membership: &Membership) {
+    if let Some(cluster) = membership.cluster() {
+        cluster.registered(&membership.local.metadata.image());
+    }
     let keys = membership
         .local
         .metadata
@@ -128,7 +131,7 @@ pub(super) fn changed(membership: &Membership, records: &[Record]) {
             }
         }
         if let Some(cluster) = membership.cluster().filter(|_| !brokers.is_empty()) {
-            cluster.registered(&image, &brokers);
+            cluster.registered(&image);
         }
         if everything || !brokers.is_empty() {
             let me = local.node_id();

@@ -119,7 +119,8 @@ impl Cluster {
     pub(crate) fn gives_way_to(&self) -> Vec<i32> {
         self.rivals(|local| self.in_sync_with(local))
     }
-    fn rivals(&self, among: impl FnOnce(&Local) -> Vec<i32>) -> Vec<i32> {
+    /// Those of some nodes that may have gone on without this one.
+    pub(crate) fn rivals(&self, among: impl FnOnce(&Local) -> Vec<i32>) -> Vec<i32> {
         if !self.touch.missed.load(Ordering::Acquire) {
             return Vec::new();
         }

@@ -92,14 +92,22 @@ pub struct Peer {
     until_ms: AtomicI64,
     /// It took too much: no request is begun before.
     held_until_ms: AtomicI64,
-    /// The client says that it is librdkafka, or over it.
-    pub librdkafka: OnceLock<()>,
+    /// What the client says that it is, if that is one of these.
+    pub software: OnceLock<Software>,
     /// The node of the same cluster at the other side, once it has proven to be one.
     pub node: OnceLock<i32>,
     /// The directory of somebody who has proven to know the cluster's secret and is no node yet.
     pub guest: OnceLock<TopicId>,
     /// What this connection was given to prove anything with.
     pub nonce: OnceLock<[u8; 32]>,
+}
+
+/// Clients that are answered in a way of their own.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Software {
+    Wellhead,
+    /// Or something over it.
+    Librdkafka,
 }
 
 impl Peer {
@@ -115,7 +123,7 @@ impl Peer {
             stranger,
             until_ms: AtomicI64::new(i64::MAX),
             held_until_ms: AtomicI64::new(0),
-            librdkafka: OnceLock::new(),
+            software: OnceLock::new(),
             node: OnceLock::new(),
             guest: OnceLock::new(),
             nonce: OnceLock::new(),
