@@ -4,7 +4,7 @@ import json
 import os
 import subprocess
 
-from conftest import WELLHEAD, Server
+from conftest import WELLHEAD, Server, until
 
 
 class Nodes:
@@ -30,6 +30,27 @@ class Nodes:
         r = subprocess.run(command, input=stdin, capture_output=True, text=True, timeout=120)
         assert not check or r.returncode == 0, f"{command}\n{r.stdout[-2000:]}\n{r.stderr[-2000:]}"
         return r.stdout if r.returncode == 0 else ""
+
+    def status(self):
+        """What `cluster status` says; nothing while the cluster does not work."""
+        return json.loads(self.run("cluster", "status", "--json", check=False) or "{}")
+
+    def up(self):
+        """The ids of the nodes that take part."""
+        return [n["node"] for n in self.status().get("nodes", []) if n["address"]]
+
+    def together(self):
+        """Waits until all of them vote: before that the first one may not go."""
+        until(lambda: len(self.status().get("voters") or []) == len(self.all), 60)
+
+    def each_partition(self, topic, right, seconds=60):
+        """Waits until `right(leader, isr)` holds of all of them, and gives them."""
+
+        def all_right():
+            found = self.partitions(topic)
+            return all(right(*p) for p in found) and found
+
+        return until(all_right, seconds)
 
     def partitions(self, topic):
         """Leader and in-sync replicas of each partition."""

@@ -2,6 +2,7 @@
 //! listens there.
 
 use std::net::{IpAddr, TcpStream, ToSocketAddrs};
+use std::sync::mpsc;
 use std::time::Duration;
 
 /// The host of `HOST:PORT` or `NAME://HOST:PORT`.
@@ -15,6 +16,33 @@ pub fn is_loopback(host: &str) -> bool {
 /// Whether it stands for all addresses of the machine that listens.
 pub fn is_anywhere(host: &str) -> bool {
     host.is_empty() || host.parse::<IpAddr>().is_ok_and(|a| a.is_unspecified())
+}
+
+/// Tries them side by side, so that a machine that is off delays nothing. Where none listens: the
+/// last of them, and why not.
+pub fn try_any<'a>(addresses: &[&'a str], timeout: Duration) -> Result<(), (&'a str, String)> {
+    let Some((last, others)) = addresses.split_last() else { return Ok(()) };
+    if others.is_empty() {
+        return try_connect(last, timeout).map_err(|why| (*last, why));
+    }
+    let (tell, told) = mpsc::channel();
+    let mut why = "it could not be tried".to_owned();
+    for address in addresses {
+        let (tell, address) = (tell.clone(), (*address).to_owned());
+        let try_it = move || drop(tell.send((try_connect(&address, timeout), address)));
+        if std::thread::Builder::new().spawn(try_it.clone()).is_err() {
+            try_it();
+        }
+    }
+    drop(tell);
+    for (outcome, address) in told {
+        match outcome {
+            Ok(()) => return Ok(()),
+            Err(e) if address == *last => why = e,
+            Err(_) => {}
+        }
+    }
+    Err((last, why))
 }
 
 /// Opens a connection and closes it; else says why not, for people.

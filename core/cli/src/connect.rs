@@ -1,9 +1,10 @@
 //! The cluster that a command talks to, and what to say when it cannot.
 
-use crate::address::{is_loopback, try_connect};
+use crate::address::{is_loopback, try_any};
 use crate::args::Global;
 use crate::fail::{Done, Failure, Result};
 use std::path::Path;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use wellhead::{Admin, Broker, Code, Error};
 use wellhead_base::props;
@@ -16,7 +17,28 @@ pub struct Cluster {
     /// The schema registry that -X names.
     registry: Option<String>,
     pub timeout: Duration,
+    /// What a node said when something was not answered; it is asked once.
+    heard: Arc<OnceLock<Option<Heard>>>,
 }
+
+/// What one of several nodes says of its cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Heard {
+    Controller,
+    /// What it tells may be old.
+    NoController,
+}
+
+impl Heard {
+    /// None: there is no answer, or only one node.
+    pub fn by(admin: &Admin, within: Duration) -> Option<Heard> {
+        let told = admin.describe_cluster(within).ok().filter(|c| c.brokers.len() > 1)?;
+        Some(if told.controller_id < 0 { Heard::NoController } else { Heard::Controller })
+    }
+}
+
+/// So long a command that has failed asks for the cause.
+const CAUSE_WITHIN: Duration = Duration::from_secs(3);
 
 /// Where `wellhead serve` has its data when it is told no other place.
 pub const DATA: &str = "wellhead-data";
@@ -70,7 +92,8 @@ impl Cluster {
         {
             properties.extend(owner);
         }
-        Self { bootstrap, properties, registry, timeout: Duration::from_secs(global.timeout) }
+        let timeout = Duration::from_secs(global.timeout);
+        Self { bootstrap, properties, registry, timeout, heard: Arc::default() }
     }
 
     /// The same with other properties.
@@ -98,19 +121,17 @@ impl Cluster {
 
     /// Fails at once when nothing listens at any of the addresses: a client would go on trying.
     pub fn reach(&self) -> Done {
-        let mut why = None;
-        for address in self.bootstrap.split(',').map(str::trim).filter(|a| !a.is_empty()) {
-            if address.starts_with("embedded:") {
-                return Ok(());
-            }
-            match try_connect(address, self.timeout.min(Duration::from_secs(5))) {
-                Ok(()) => return Ok(()),
-                Err(e) => why = Some((address, e)),
-            }
-        }
-        let Some((address, e)) = why else {
+        let all: Vec<&str> =
+            self.bootstrap.split(',').map(str::trim).filter(|a| !a.is_empty()).collect();
+        if all.is_empty() {
             return Err(Failure::new("No broker's address is given")
                 .hint("Name one with --bootstrap HOST:PORT."));
+        }
+        if all.iter().any(|a| a.starts_with("embedded:")) {
+            return Ok(());
+        }
+        let Err((address, e)) = try_any(&all, self.timeout.min(Duration::from_secs(5))) else {
+            return Ok(());
         };
         Err(Failure::new(format!("Cannot reach a broker at {address}: {e}")).hint(
             "Start one there with `wellhead serve`, or name another with --bootstrap HOST:PORT.",
@@ -120,6 +141,23 @@ impl Cluster {
     pub fn admin(&self) -> Result<Admin> {
         self.reach()?;
         Ok(Admin::new(self.properties(&[]))?)
+    }
+
+    /// Where a node of a cluster answers, what was not answered is a matter of the others.
+    fn others_fail(&self, e: &Error) -> Option<Failure> {
+        let ask = || {
+            let brief = Cluster { timeout: self.timeout.min(CAUSE_WITHIN), ..self.clone() };
+            Heard::by(&brief.admin().ok()?, brief.timeout)
+        };
+        let why = match (*self.heard.get_or_init(ask))? {
+            Heard::Controller => "A node of the cluster answers, but not the one that is needed",
+            Heard::NoController => {
+                "The node that answers knows no controller, since too few nodes are up or reach \
+                 each other"
+            }
+        };
+        let failure = Failure::new(format!("{why}: {}", e.message()));
+        Some(failure.hint("`wellhead cluster status` shows the nodes."))
     }
 
     /// Says where, when an error is about not being answered.
@@ -140,6 +178,9 @@ impl Cluster {
                 // Some errors know it better.
                 if e.message().contains("security.protocol") {
                     return failure;
+                }
+                if let Some(others) = self.others_fail(e) {
+                    return others;
                 }
                 failure.hint(
                     "Is it a Kafka-protocol broker? If it speaks TLS or wants a login: -X \

@@ -5,7 +5,7 @@
 //! when the broker is gone.
 
 use crate::args::{Consume, Global};
-use crate::connect::Cluster;
+use crate::connect::{Cluster, Heard};
 use crate::fail::{Done, Failure, Result};
 use crate::format::{Format, record_json};
 use crate::offsets::{self, Range, Start};
@@ -134,6 +134,14 @@ fn plan(
     let starts =
         if let Start::Time(ms) = start { at_time(ms)? } else { vec![-1; partitions.len()] };
     let ends = range.end_time.map(at_time).transpose()?;
+    if (args.exit || ends.is_some())
+        && Heard::by(&admin, cluster.timeout) == Some(Heard::NoController)
+    {
+        note(
+            "The node that answers knows no controller. If it is cut off, the others may have \
+             records behind the last one that is printed.",
+        );
+    }
     if let Start::At(n) = start {
         tell_out_of_range(n, partitions.iter().zip(&bounds));
     }
