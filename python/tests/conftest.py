@@ -1,6 +1,8 @@
-"""An embedded broker per test module, topics of their own per test, and clients that are closed at the end.
+"""An embedded broker per test module, topics of their own per test, and clients that are closed at
+the end.
 
-With WELLHEAD_TEST_BOOTSTRAP the clients go to the cluster at that address instead; the interop tests run them at Apache Kafka so."""
+With WELLHEAD_TEST_BOOTSTRAP the clients go to the cluster at that address instead; the interop
+tests run them at Apache Kafka so."""
 
 import itertools
 import os
@@ -8,6 +10,7 @@ import socket
 import subprocess
 import sys
 import textwrap
+import time
 import types
 
 import pytest
@@ -60,7 +63,14 @@ def consumer(broker, group):
 
     def make(cls=wellhead.Consumer, **conf):
         given = {k.replace("_", "."): v for k, v in conf.items()}
-        c = cls({"bootstrap.servers": broker.bootstrap_servers, "group.id": group, "auto.offset.reset": "earliest", **given})
+        c = cls(
+            {
+                "bootstrap.servers": broker.bootstrap_servers,
+                "group.id": group,
+                "auto.offset.reset": "earliest",
+                **given,
+            }
+        )
         made.append(c)
         return c
 
@@ -71,12 +81,15 @@ def consumer(broker, group):
 
 @pytest.fixture
 def fill(producer, broker):
-    """Writes n records `v0`.. with keys `k0`.. to a topic, which it makes with so many partitions."""
+    """Writes n records `v0`.. with keys `k0`.. to a topic, which it makes with so many
+    partitions."""
 
     def fill(topic, n, partitions=1, value=lambda i: f"v{i}"):
         if partitions > 1 or n == 0:
             with wellhead.AdminClient({"bootstrap.servers": broker.bootstrap_servers}) as admin:
-                admin.create_topics([wellhead.admin.NewTopic(topic, partitions, 1)])[topic].result(10)
+                admin.create_topics([wellhead.admin.NewTopic(topic, partitions, 1)])[topic].result(
+                    10
+                )
         for i in range(n):
             while True:
                 try:
@@ -98,10 +111,21 @@ def python(tmp_path):
         path.write_text(textwrap.dedent(script))
         command = [sys.executable, "-X", "faulthandler", str(path), *map(str, args)]
         if start:
-            return subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
+            return subprocess.Popen(
+                command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True
+            )
         return subprocess.run(command, capture_output=True, text=True, timeout=timeout)
 
     return run
+
+
+def heard(ask, right):
+    """The answer that is right: Kafka's brokers hear of a change after its controller answered."""
+    end = time.monotonic() + 30
+    while not right(found := ask()):
+        assert time.monotonic() < end, found
+        time.sleep(0.01)
+    return found
 
 
 def read(consumer, n, seconds=30):

@@ -7,6 +7,7 @@ it would."""
 import hashlib
 
 import pytest
+from conftest import heard
 
 from wellhead import ElectionType, KafkaError, KafkaException, TopicPartition
 from wellhead.admin import (
@@ -100,8 +101,9 @@ def test_credentials(admin):
     ann = UserScramCredentialUpsertion("ann", SHA_256, b"secret")
     gone = UserScramCredentialDeletion("ann", ScramMechanism.SCRAM_SHA_256)
     assert admin.alter_user_scram_credentials([ann])["ann"].result(10) is None
+    users = heard(lambda: admin.describe_user_scram_credentials().result(10), lambda u: "ann" in u)
     for described in (
-        admin.describe_user_scram_credentials().result(10)["ann"],
+        users["ann"],
         admin.describe_user_scram_credentials(["ann"])["ann"].result(10),
     ):
         (info,) = described.scram_credential_infos

@@ -1,4 +1,5 @@
-"""`AsyncConsumer` in a service: time-outs around its calls, a topic that comes later, a backlog, a close while others read."""
+"""`AsyncConsumer` in a service: time-outs around its calls, a topic that comes later, a backlog, a
+close while others read."""
 
 import asyncio
 import time
@@ -12,7 +13,12 @@ from wellhead.aio import AIOConsumer, AsyncConsumer, AsyncProducer
 
 
 def conf(broker, group, **more):
-    return {"bootstrap.servers": broker.bootstrap_servers, "group.id": group, "auto.offset.reset": "earliest", **more}
+    return {
+        "bootstrap.servers": broker.bootstrap_servers,
+        "group.id": group,
+        "auto.offset.reset": "earliest",
+        **more,
+    }
 
 
 async def reading(task, condition):
@@ -32,7 +38,11 @@ def test_a_cancelled_call_loses_nothing(broker, fill, topic, group, how):
         if how == "consume":
             got += await c.consume(100, timeout)
         elif how == "batches":
-            async for batch in c.batches(max_rows=100, timeout=None if timeout < 0 else timeout, linger=30 if timeout < 0 else 0):
+            async for batch in c.batches(
+                max_rows=100,
+                timeout=None if timeout < 0 else timeout,
+                linger=30 if timeout < 0 else 0,
+            ):
                 got += batch.messages()
         else:
             async for message in c:
@@ -40,10 +50,16 @@ def test_a_cancelled_call_loses_nothing(broker, fill, topic, group, how):
 
     async def main():
         got = []
-        async with AsyncConsumer(conf(broker, group)) as c, AsyncProducer({"bootstrap.servers": broker.bootstrap_servers}) as p:
+        async with (
+            AsyncConsumer(conf(broker, group)) as c,
+            AsyncProducer({"bootstrap.servers": broker.bootstrap_servers}) as p,
+        ):
             await c.subscribe([topic])
+            task = asyncio.create_task(read(c, got, -1))
+            if how == "messages":
+                await reading(task, lambda: len(got) == 6)
             with pytest.raises(asyncio.TimeoutError):
-                await asyncio.wait_for(read(c, got, -1), 1.5)
+                await asyncio.wait_for(task, 1.5)
             await p.send(topic, b"v6")
             if how == "messages":
                 got.append(await c.poll(20))
@@ -67,7 +83,9 @@ def test_an_iteration_outlives_errors_that_pass(broker, topic, group):
             async for m in c:
                 got.append(m.value())
 
-        async with AsyncConsumer(conf(broker, group, **{"error_cb": error_cb, "topic.metadata.refresh.interval.ms": 200})) as c:
+        async with AsyncConsumer(
+            conf(broker, group, **{"error_cb": error_cb, "topic.metadata.refresh.interval.ms": 200})
+        ) as c:
             await c.subscribe([topic])
             task = asyncio.create_task(background(c))
             await reading(task, lambda: told)
@@ -129,12 +147,16 @@ def test_close_lets_readers_end(broker, fill, topic, group, how):
 
 
 def test_the_loops_own_clock_counts(broker, fill, topic, group):
-    """As under freezegun with real_asyncio=True: the program's clocks stand still, and the loop's goes on."""
+    """As under freezegun with real_asyncio=True: the program's clocks stand still, and the loop's
+    goes on."""
     fill(topic, 1)
 
     async def main():
         asyncio.get_running_loop().time = time.monotonic
-        async with AsyncConsumer(conf(broker, group)) as c, AsyncProducer({"bootstrap.servers": broker.bootstrap_servers}) as p:
+        async with (
+            AsyncConsumer(conf(broker, group)) as c,
+            AsyncProducer({"bootstrap.servers": broker.bootstrap_servers}) as p,
+        ):
             await c.subscribe([topic])
             assert (await c.poll(20)).value() == b"v0"
             with mock.patch("time.monotonic", return_value=time.monotonic()):
@@ -177,7 +199,9 @@ def test_a_backlog_leaves_the_loop_its_turn(broker, fill, topic, group, how):
                         break
             else:
                 while seen < 999:
-                    seen += len(await c.consume(3)) if how == "consume" else await c.poll() is not None
+                    seen += (
+                        len(await c.consume(3)) if how == "consume" else await c.poll() is not None
+                    )
             loop.time = real
             task.cancel()
             assert turns >= 50
@@ -208,7 +232,10 @@ def test_a_cancelled_poll_leaves_its_callback_alone(broker, fill, topic, group):
         assert not others.done()
         go.set()
         # Either may be first: one of those who ask gives way to the event loop.
-        assert {m.value() for m in await asyncio.wait_for(others, 20)} == {b"v1", b"v2"} and steps == ["begins", "ends"]
+        assert {m.value() for m in await asyncio.wait_for(others, 20)} == {
+            b"v1",
+            b"v2",
+        } and steps == ["begins", "ends"]
         await c.close()
 
     asyncio.run(main())
@@ -242,7 +269,9 @@ def test_the_last_commits_are_told(broker, admin, topic, group):
         async with AsyncProducer({"bootstrap.servers": broker.bootstrap_servers}) as p:
             for _ in range(5):
                 await p.send(topic, b"x")
-        async with AsyncConsumer(conf(broker, group, **{"on_commit": on_commit, "enable.auto.commit": False})) as c:
+        async with AsyncConsumer(
+            conf(broker, group, **{"on_commit": on_commit, "enable.auto.commit": False})
+        ) as c:
             await c.subscribe([topic])
             for _ in range(5):
                 await c.commit(await c.poll(20))
@@ -253,7 +282,8 @@ def test_the_last_commits_are_told(broker, admin, topic, group):
 
 
 def test_waiting_costs_nothing_though_records_are_there(broker, fill, topic, group):
-    """Some of what consume() is to gather, and records of a paused partition: the descriptor must not call for them all the time."""
+    """Some of what consume() is to gather, and records of a paused partition: the descriptor must
+    not call for them all the time."""
     fill(topic, 50)
     looks = 0
 
@@ -295,7 +325,9 @@ def test_statistics_come_while_it_waits(broker, fill, topic, group):
             assert text.startswith("{")
             told.set()
 
-        async with AsyncConsumer(conf(broker, group, **{"stats_cb": stats_cb, "statistics.interval.ms": 100})) as c:
+        async with AsyncConsumer(
+            conf(broker, group, **{"stats_cb": stats_cb, "statistics.interval.ms": 100})
+        ) as c:
             await c.subscribe([topic])
             polling = asyncio.create_task(c.poll())
             await asyncio.wait_for(told.wait(), 20)

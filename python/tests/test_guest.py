@@ -1,4 +1,5 @@
-"""Wellhead in processes that others lead: servers that fork their workers, pools, reloaders, programs that just end."""
+"""Wellhead in processes that others lead: servers that fork their workers, pools, reloaders,
+programs that just end."""
 
 import os
 import signal
@@ -23,7 +24,8 @@ def work(i):
         p.produce(sys.argv[2], b"%d" % i)
         if p.flush(30) != 0:
             return "not delivered"
-        c = wellhead.Consumer({**conf, "group.id": f"{sys.argv[2]}-{i}", "auto.offset.reset": "earliest"})
+        group = {"group.id": f"{sys.argv[2]}-{i}", "auto.offset.reset": "earliest"}
+        c = wellhead.Consumer({**conf, **group})
         c.subscribe([sys.argv[2]])
         found = c.consume(1, 30)
         c.close()
@@ -59,7 +61,10 @@ def test_children_of_children_and_a_broker_of_their_own(python, tmp_path):
     script = """
 import os, sys, wellhead
 def use(place):
-    with wellhead.Broker(sys.argv[1] + place) as b, wellhead.Producer({"bootstrap.servers": b.bootstrap_servers}) as p:
+    with (
+        wellhead.Broker(sys.argv[1] + place) as b,
+        wellhead.Producer({"bootstrap.servers": b.bootstrap_servers}) as p,
+    ):
         p.produce("t", place)
         assert p.flush(30) == 0
 kept = wellhead.Broker(sys.argv[1] + "kept")
@@ -88,7 +93,8 @@ os._exit(0)
 
 
 def test_forks_while_others_wait_and_send(python, broker, topic):
-    """Threads of the parent hold and wait at locks when it forks; a child that met one of them would hang."""
+    """Threads of the parent hold and wait at locks when it forks; a child that met one of them
+    would hang."""
     script = """
 import os, sys, threading, wellhead
 conf = {"bootstrap.servers": sys.argv[1]}
@@ -105,7 +111,8 @@ def wait(i):
     while not stop:
         c.poll(0.05)
     c.close()
-threads = [threading.Thread(target=send) for _ in range(2)] + [threading.Thread(target=wait, args=(i,)) for i in range(3)]
+threads = [threading.Thread(target=send) for _ in range(2)]
+threads += [threading.Thread(target=wait, args=(i,)) for i in range(3)]
 for t in threads: t.start()
 codes = []
 for _ in range(15):
@@ -128,19 +135,25 @@ def test_a_worker_that_lives_on_keeps_nothing_of_its_parent(python, tmp_path):
     """The lock of the directory and the port, after a close and after the parent was killed."""
     script = """
 import multiprocessing, sys, time, wellhead
+def running():
+    # A child lets go of what it inherits when it first runs.
+    fork = multiprocessing.get_context("fork")
+    runs = fork.Event()
+    worker = fork.Process(target=lambda: (runs.set(), time.sleep(600)))
+    worker.start()
+    assert runs.wait(60)
+    return worker
 if __name__ == "__main__":
     b = wellhead.Broker(sys.argv[1], listen="127.0.0.1:0")
     p = wellhead.Producer({"bootstrap.servers": b.bootstrap_servers})
     p.produce("t", b"x"), p.flush(30)
-    worker = multiprocessing.get_context("fork").Process(target=time.sleep, args=(600,))
-    worker.start()
+    worker = running()
     address = b.listen
     b.close()
     for listen in (None, address):
         wellhead.Broker(sys.argv[1], listen=listen).close()
     b = wellhead.Broker(sys.argv[1], listen=address)
-    second = multiprocessing.get_context("fork").Process(target=time.sleep, args=(600,))
-    second.start()
+    second = running()
     print(address, worker.pid, second.pid, flush=True)
     time.sleep(600)
 """
@@ -188,8 +201,22 @@ def test_gunicorn_preloads(tmp_path, broker):
     import urllib.request
 
     (tmp_path / "service.py").write_text(GUNICORN)
-    command = [sys.executable, "-m", "gunicorn", "--preload", "-w", "2", "-b", "127.0.0.1:0", "service:app"]
-    env = {**os.environ, "BROKER": broker.listen, "PYTHONPATH": os.pathsep.join([str(tmp_path), *sys.path])}
+    command = [
+        sys.executable,
+        "-m",
+        "gunicorn",
+        "--preload",
+        "-w",
+        "2",
+        "-b",
+        "127.0.0.1:0",
+        "service:app",
+    ]
+    env = {
+        **os.environ,
+        "BROKER": broker.listen,
+        "PYTHONPATH": os.pathsep.join([str(tmp_path), *sys.path]),
+    }
     server = subprocess.Popen(command, cwd=tmp_path, env=env, stderr=subprocess.PIPE, text=True)
     lines = []
     try:
@@ -213,7 +240,8 @@ def test_gunicorn_preloads(tmp_path, broker):
 
 
 def test_a_service_that_is_begun_anew_reads_at_once(python, tmp_path):
-    """As reloaders, crashes and Ctrl-C do it: nobody closes anything. Its dead members are not waited for, however they came."""
+    """As reloaders, crashes and Ctrl-C do it: nobody closes anything. Its dead members are not
+    waited for, however they came."""
     script = """
 import os, sys, time, wellhead
 b = wellhead.Broker(sys.argv[1], listen=sys.argv[2] or None)
@@ -221,7 +249,8 @@ conf = {"bootstrap.servers": b.bootstrap_servers}
 p = wellhead.Producer(conf)
 p.produce("t", b"x"), p.flush(30)
 more = {"group.instance.id": sys.argv[3]} if sys.argv[3] else {}
-c = wellhead.Consumer({**conf, "group.id": "g", "auto.offset.reset": "earliest", "session.timeout.ms": 45000, **more})
+group = {"group.id": "g", "auto.offset.reset": "earliest", "session.timeout.ms": 45000}
+c = wellhead.Consumer({**conf, **group, **more})
 c.subscribe(["t"])
 began = time.monotonic()
 m = c.poll(60)
@@ -239,7 +268,9 @@ def test_a_reloader_is_named(tmp_path, monkeypatch):
         with pytest.raises(wellhead.KafkaException, match="in use by another broker") as plain:
             wellhead.Broker(tmp_path)
         monkeypatch.setenv("WERKZEUG_RUN_MAIN", "true")
-        with pytest.raises(wellhead.KafkaException, match="Flask's debug mode runs the program twice") as told:
+        with pytest.raises(
+            wellhead.KafkaException, match="Flask's debug mode runs the program twice"
+        ) as told:
             wellhead.Broker(tmp_path)
         assert told.value.args[0].code() == plain.value.args[0].code()
 
@@ -256,7 +287,8 @@ def report(conf):
         p.produce("orders", b"%d" % i)
 with wellhead.Broker(sys.argv[1]) as b:
     conf = {"bootstrap.servers": b.bootstrap_servers}
-    wellhead.AdminClient(conf).create_topics([wellhead.admin.NewTopic("orders", 1, 1)])["orders"].result(30)
+    orders = wellhead.admin.NewTopic("orders", 1, 1)
+    wellhead.AdminClient(conf).create_topics([orders])["orders"].result(30)
     report({**conf, "linger.ms": 100})
     with wellhead.Consumer({**conf, "group.id": "g", "auto.offset.reset": "earliest"}) as c:
         c.subscribe(["orders"])
@@ -298,7 +330,8 @@ if __name__ == "__main__":
 
 
 def test_a_broker_waits_for_the_children_that_use_it(python, tmp_path):
-    """Python joins them at its end; the broker of a program that had imported multiprocessing first was closed before."""
+    """Python joins them at its end; the broker of a program that had imported multiprocessing first
+    was closed before."""
     script = """
 import multiprocessing.util, sys
 import wellhead, atexit
@@ -333,7 +366,10 @@ wellhead._live.end()
 print(time.monotonic() - began < 15)
 """
     out = python(script)
-    assert out.stdout == "True\n" and "20 records were not delivered" in out.stderr, (out.stdout, out.stderr)
+    assert out.stdout == "True\n" and "20 records were not delivered" in out.stderr, (
+        out.stdout,
+        out.stderr,
+    )
 
 
 def test_a_consumer_says_goodbye_to_nobody_for_seconds_only(tmp_path):
@@ -423,8 +459,12 @@ class Handler(logging.Handler):
 for name in ("source", "target"):
     logging.getLogger(name).addHandler(Handler())
 with wellhead.Broker(sys.argv[1]) as b:
-    source = wellhead.Producer({{"bootstrap.servers": b.bootstrap_servers}}, logger=logging.getLogger("source"))
-    target = wellhead.Producer({{"bootstrap.servers": {NOWHERE!r}}}, logger=logging.getLogger("target"))
+    source = wellhead.Producer(
+        {{"bootstrap.servers": b.bootstrap_servers}}, logger=logging.getLogger("source")
+    )
+    target = wellhead.Producer(
+        {{"bootstrap.servers": {NOWHERE!r}}}, logger=logging.getLogger("target")
+    )
     target.produce("t", b"x")
     end = time.monotonic() + 30
     while not lines and time.monotonic() < end:
@@ -452,7 +492,9 @@ with wellhead.Broker(sys.argv[1], listen="127.0.0.1:0") as b:
     print(heard.wait(60), flush=True)
 """
     host = python(script, tmp_path / "data", start=True)
-    p = wellhead.Producer({"bootstrap.servers": host.stdout.readline().strip(), "message.timeout.ms": 3000})
+    p = wellhead.Producer(
+        {"bootstrap.servers": host.stdout.readline().strip(), "message.timeout.ms": 3000}
+    )
     for _ in range(50):
         p.produce("t", os.urandom(100_000))
     p.poll(0.1)
@@ -466,13 +508,18 @@ with wellhead.Broker(sys.argv[1], listen="127.0.0.1:0") as b:
 
 
 def test_a_broker_that_comes_back_elsewhere_is_found(tmp_path):
-    """Its other address was dead for long, so that its pause was long, and the pause of every class of requests was waited out."""
+    """Its other address was dead for long, so that its pause was long, and the pause of every class
+    of requests was waited out."""
     import socket
 
     with socket.socket() as a, socket.socket() as b:
         a.bind(("127.0.0.1", 0)), b.bind(("127.0.0.1", 0))
         addresses = ["127.0.0.1:%d" % s.getsockname()[1] for s in (a, b)]
-    conf = {"bootstrap.servers": ",".join(addresses), "reconnect.backoff.max.ms": 600_000, "reconnect.backoff.ms": 60_000}
+    conf = {
+        "bootstrap.servers": ",".join(addresses),
+        "reconnect.backoff.max.ms": 600_000,
+        "reconnect.backoff.ms": 60_000,
+    }
     with wellhead.Producer(conf) as p:
         for i in (0, 1, 0):
             # The first attempts meet nobody: with these pauses the next one would come in minutes.

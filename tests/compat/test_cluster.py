@@ -1,20 +1,24 @@
 """A released version's directory becomes the first node of a cluster, which outlives that node."""
 
+import json
 import shutil
 from pathlib import Path
 
 import pytest
+from confluent_kafka import KafkaException
 from confluent_kafka.admin import AdminClient
 
 import kit
 from kit import WELLHEAD, Server, differences, until
 from test_data import FIXTURES, Json, unpack
-from wire import PATIENCE_S
 
 
 def spread(address: str, brokers: set[int]) -> bool:
     """Whether each partition is in sync on exactly these nodes, and one of them leads it."""
-    topics = AdminClient({"bootstrap.servers": address}).list_topics(timeout=PATIENCE_S).topics
+    try:
+        topics = AdminClient({"bootstrap.servers": address}).list_topics(timeout=5).topics
+    except KafkaException:
+        return False  # librdkafka leaves a question with a broker that has just died.
     partitions = [p for t in topics.values() for p in t.partitions.values()]
     return all(set(p.isrs) == brokers and p.leader in brokers for p in partitions)
 
@@ -27,14 +31,16 @@ def test_two_more_nodes_have_all_that_the_first_one_had(fixture: str, tmp_path: 
     token = kit.run(WELLHEAD, "cluster", "token", "--data", home).strip()
     join = [f"wellhead.join={first.address}", f"wellhead.cluster.token={token}"]
     with Server(tmp_path / "second", *join) as second, Server(tmp_path / "third", *join) as third:
-        until(lambda: "3 node(s)" in kit.run(WELLHEAD, "cluster", "status", "-b", first.address))
+        status = ["cluster", "status", "--json", "-b", first.address]
+        # Before three nodes vote the first one may not go.
+        until(lambda: len(json.loads(kit.run(WELLHEAD, *status))["voters"]) == 3)
         for topic in want["topics"]:
             alter = ["topic", "alter", topic, "--replicas", 3, "-b", first.address]
             kit.run(WELLHEAD, *alter)
         until(lambda: spread(first.address, {1, 2, 3}))
         first.kill()
         shutil.rmtree(home)
-        until(lambda: spread(second.address, {2, 3}))
+        until(lambda: spread(second.address, {2, 3}) and spread(third.address, {2, 3}))
         found = kit.everything(f"{second.address},{third.address}")
         assert found["cluster"] == want["cluster"]
         assert not differences(want["groups"], found["groups"], "groups")

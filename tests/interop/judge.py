@@ -275,10 +275,11 @@ def records(name, values, partition=0, **times):
                 "PartitionData": [{"Index": partition, "Records": batch(values, **times)}],
             }
         ]
-        answer = side.connection.ask(
-            "Produce", 12, {"Acks": -1, "TimeoutMs": 30000, "TopicData": data}
-        )
-        assert codes(answer) == {0}, answer
+        request, end = {"Acks": -1, "TimeoutMs": 30000, "TopicData": data}, time.monotonic() + 30
+        # Kafka tells of a partition before it has made its log. What it refuses is not appended.
+        while (told := codes(answer := side.connection.ask("Produce", 12, request))) != {0}:
+            assert told <= LATER | {3} and time.monotonic() < end, answer
+            time.sleep(0.02)
 
     return Do(write)
 
@@ -344,10 +345,14 @@ def with_groups(address):
         lambda: codes(connection.ask("FindCoordinator", 4, {"CoordinatorKeys": ["judge"]})) == {0}
     )
     until(
-        lambda: codes(
-            connection.ask("Heartbeat", 4, {"GroupId": "judge", "GenerationId": 1, "MemberId": "m"})
+        lambda: (
+            codes(
+                connection.ask(
+                    "Heartbeat", 4, {"GroupId": "judge", "GenerationId": 1, "MemberId": "m"}
+                )
+            )
+            == {25}
         )
-        == {25}
     )
     connection.close()
 

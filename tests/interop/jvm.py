@@ -1,12 +1,13 @@
-"""Java for the interop tests: Kafka's jars by Maven, our checks compiled against them, and the processes that run them.
+"""Java for the interop tests: Kafka's jars by Maven, our checks compiled against them, and the
+processes that run them.
 
-Jars and classes lie under build/java and are made once per machine and content. `Jvm` is one process in which Kafka's command line
-tools and our checks (java/src) run one after the other; `Kafka` is an Apache Kafka of one node."""
+Jars and classes lie under build/java and are made once per machine and content. `Jvm` is one
+process in which Kafka's command line tools and our checks (java/src) run one after the other;
+`Kafka` is an Apache Kafka of one node."""
 
 import fcntl
 import hashlib
 import json
-import os
 import shutil
 import signal
 import socket
@@ -24,7 +25,8 @@ FAST = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xshare:auto"]
 
 
 def _made(name: str, sources, make) -> Path:
-    """The folder build/java/NAME-HASH of what `sources` hold now, made by `make(folder)` when it is not there."""
+    """The folder build/java/NAME-HASH of what `sources` hold now, made by `make(folder)` when it is
+    not there."""
     key = hashlib.sha256(b"".join(p.read_bytes() for p in sources)).hexdigest()[:16]
     BUILD.mkdir(parents=True, exist_ok=True)
     done = BUILD / f"{name}-{key}"
@@ -50,7 +52,22 @@ def jars() -> Path:
     """Kafka's jars. The first call on a machine lets Maven fetch them."""
     need("java")
     mvn = need("mvn")
-    return _made("jars", [HERE / "pom.xml"], lambda to: _run([mvn, "-q", "-B", "-f", str(HERE / "pom.xml"), "dependency:copy-dependencies", f"-DoutputDirectory={to}"], timeout=900))
+    return _made(
+        "jars",
+        [HERE / "pom.xml"],
+        lambda to: _run(
+            [
+                mvn,
+                "-q",
+                "-B",
+                "-f",
+                str(HERE / "pom.xml"),
+                "dependency:copy-dependencies",
+                f"-DoutputDirectory={to}",
+            ],
+            timeout=900,
+        ),
+    )
 
 
 def classpath() -> str:
@@ -58,7 +75,14 @@ def classpath() -> str:
     lib = jars()
     javac = need("javac")
     sources = sorted((HERE / "src").glob("*.java"))
-    classes = _made("classes", [HERE / "pom.xml", *sources], lambda to: _run([javac, "-nowarn", "-Xlint:none", "-cp", f"{lib}/*", "-d", str(to), *map(str, sources)], timeout=300))
+    classes = _made(
+        "classes",
+        [HERE / "pom.xml", *sources],
+        lambda to: _run(
+            [javac, "-nowarn", "-Xlint:none", "-cp", f"{lib}/*", "-d", str(to), *map(str, sources)],
+            timeout=300,
+        ),
+    )
     return f"{classes}:{lib}/*"
 
 
@@ -76,7 +100,8 @@ class Outcome:
 
 
 class Jvm:
-    """One process that runs main methods; see Runner.java. It is started anew when a call did not end in time."""
+    """One process that runs main methods; see Runner.java. It is started anew when a call did not
+    end in time."""
 
     def __init__(self, log: Path):
         self.log_path, self.process = log, None
@@ -84,8 +109,19 @@ class Jvm:
     def call(self, main: str, *args, stdin="", seconds=60) -> Outcome:
         if self.process is None:
             with open(self.log_path, "ab") as log:
-                self.process = subprocess.Popen(java("Runner", heap="512m"), stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=log, text=True)
-        self.process.stdin.write(json.dumps({"main": main, "args": [str(a) for a in args], "stdin": stdin, "seconds": seconds}) + "\n")
+                self.process = subprocess.Popen(
+                    java("Runner", heap="512m"),
+                    stdin=subprocess.PIPE,
+                    stdout=subprocess.PIPE,
+                    stderr=log,
+                    text=True,
+                )
+        self.process.stdin.write(
+            json.dumps(
+                {"main": main, "args": [str(a) for a in args], "stdin": stdin, "seconds": seconds}
+            )
+            + "\n"
+        )
         self.process.stdin.flush()
         line = self.process.stdout.readline()
         assert line, f"Java ended with {self.process.wait(10)}: {self.log_path.read_text()[-2000:]}"
@@ -104,15 +140,22 @@ class Jvm:
 
 
 def copy_data(of: Path, to: Path) -> None:
-    """A copy of a Kafka's data directory. The indexes of each partition are 20 MB of mostly holes, which stay holes."""
+    """A copy of a Kafka's data directory. The indexes of each partition are 20 MB of mostly holes,
+    which stay holes."""
     subprocess.run(["cp", "-r", "--sparse=always", of, to], check=True)
 
 
+_HELD: list[socket.socket] = []
+
+
 def free_port() -> int:
-    """A port that was free a moment ago: Kafka cannot be asked to take one itself and tell which."""
-    with socket.socket() as s:
-        s.bind(("127.0.0.1", 0))
-        return s.getsockname()[1]
+    """A port for who cannot take one itself and tell which, as Kafka. It stays bound and is not
+    listened to: so a server can name it, and nobody is given it by chance."""
+    held = socket.socket()
+    held.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+    held.bind(("127.0.0.1", 0))
+    _HELD.append(held)
+    return held.getsockname()[1]
 
 
 class Kafka:
@@ -150,7 +193,17 @@ class Kafka:
         import base64
 
         self.cluster_id = base64.urlsafe_b64encode(uuid4().bytes).decode().rstrip("=")
-        _run(java("kafka.tools.StorageTool", "format", "--cluster-id=" + self.cluster_id, "--config", str(self.config), *self.FORMAT), timeout=120)
+        _run(
+            java(
+                "kafka.tools.StorageTool",
+                "format",
+                "--cluster-id=" + self.cluster_id,
+                "--config",
+                str(self.config),
+                *self.FORMAT,
+            ),
+            timeout=120,
+        )
 
     @property
     def address(self) -> str:
@@ -166,14 +219,22 @@ class Kafka:
             self.process = subprocess.Popen(command, stdout=log, stderr=log)
         end = time.monotonic() + 120
         while True:
-            assert self.process.poll() is None and time.monotonic() < end, f"Kafka did not come up: {self.log_path.read_text()[-3000:]}"
+            assert self.process.poll() is None and time.monotonic() < end, (
+                f"Kafka did not come up: {self.log_path.read_text()[-3000:]}"
+            )
             try:
                 socket.create_connection(("127.0.0.1", self.port), 1).close()
                 break
             except OSError:
                 time.sleep(0.1)
         # It listens before it serves.
-        outcome = jvm.call("org.apache.kafka.tools.TopicCommand", "--bootstrap-server", self.address, "--list", seconds=120)
+        outcome = jvm.call(
+            "org.apache.kafka.tools.TopicCommand",
+            "--bootstrap-server",
+            self.address,
+            "--list",
+            seconds=120,
+        )
         assert outcome.code == 0, outcome
 
     def stop(self, sig=signal.SIGTERM) -> None:

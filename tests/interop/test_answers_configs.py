@@ -34,6 +34,11 @@ def replace(kind, name, *settings, **more):
     return ask("AlterConfigs", None, Resources=[resource], **more)
 
 
+def heard(n):
+    """Kafka's broker hears of changes after they were answered, in order: so before a new topic."""
+    return topic(f"~later{n}")
+
+
 CASES = {
     "a topic's settings": [
         topic("~a", retention_ms=5000),
@@ -79,6 +84,7 @@ CASES = {
                 [],
             )
         ),
+        heard(1),
         describe(TOPIC, "~a", "retention.ms", "cleanup.policy", version=4),
         alter(TOPIC, "~a", ("retention.ms", SET, "99"), ValidateOnly=True),
         describe(TOPIC, "~a", "retention.ms", version=4),
@@ -88,10 +94,12 @@ CASES = {
     "change all at once": [
         topic("~a", retention_ms=5000),
         replace(TOPIC, "~a", ("retention.bytes", "7")),
+        heard(1),
         describe(TOPIC, "~a", "retention.ms", "retention.bytes", version=4),
         replace(TOPIC, "~a", ("retention.bytes", None)),
         replace(TOPIC, "~a", ("no.such", "7")),
         replace(TOPIC, "~a"),
+        heard(2),
         describe(TOPIC, "~a", "retention.ms", "retention.bytes", version=4),
         replace(TOPIC, "~no", ("retention.bytes", "7")),
     ],

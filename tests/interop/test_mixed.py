@@ -1,7 +1,9 @@
 """Apache Kafka's brokers and ours in one cluster, with replicas of the same partitions on both.
 
-Once ours lead the metadata, and once Kafka's, until ours go on without them. Every acknowledged record must be there whoever is stopped or
-killed, and Kafka's broker must be able to leave for good with nothing but our commands. Java takes minutes to start on a busy machine: hence the long waits."""
+Once ours lead the metadata, and once Kafka's, until ours go on without them. Every acknowledged
+record must be there whoever is stopped or killed, and Kafka's broker must be able to leave for good
+with nothing but our commands. Java takes minutes to start on a busy machine: hence the long waits.
+"""
 
 import re
 import signal
@@ -34,11 +36,22 @@ class KafkaBroker:
             "group.initial.rebalance.delay.ms": "0",
         }
         self.config.write_text("".join(f"{k}={v}\n" for k, v in properties.items()))
-        _run(java("kafka.tools.StorageTool", "format", f"--cluster-id={cluster_id}", "--config", str(self.config)), timeout=120)
+        _run(
+            java(
+                "kafka.tools.StorageTool",
+                "format",
+                f"--cluster-id={cluster_id}",
+                "--config",
+                str(self.config),
+            ),
+            timeout=120,
+        )
 
     def start(self):
         with open(self.log_path, "ab") as log:
-            self.process = subprocess.Popen(java("kafka.Kafka", str(self.config)), stdout=log, stderr=log)
+            self.process = subprocess.Popen(
+                java("kafka.Kafka", str(self.config)), stdout=log, stderr=log
+            )
 
     def end(self, sig):
         if self.process is not None and self.process.poll() is None:
@@ -79,7 +92,9 @@ class Journal:
     def write(self, n=300, *how):
         new = [f"r{len(self.rows) + i}" for i in range(n)]
         # Returns when all of them are acknowledged. With keys they go to all partitions.
-        self.nodes.run("produce", self.topic, "-K", ":", *how, stdin="".join(f"{r}:{r}\n" for r in new))
+        self.nodes.run(
+            "produce", self.topic, "-K", ":", *how, stdin="".join(f"{r}:{r}\n" for r in new)
+        )
         self.rows += new
 
     def check(self):
@@ -87,41 +102,49 @@ class Journal:
         assert sorted(read) == sorted(self.rows), f"{len(read)} read, {len(self.rows)} acknowledged"
 
 
+def in_sync(nodes, who):
+    return nodes.each_partition("t", lambda _, isr: isr == who, SLOW)
+
+
+def create(nodes, *how):
+    """Tries until there are brokers enough."""
+    command = ["topic", "create", "t", "-p", 6, *how]
+    until(lambda: nodes.run(*command, check=False) or nodes.partitions("t"), SLOW)
+
+
 def test_a_broker_of_apache_kafka_among_ours(nodes, kafka):
-    in_sync = lambda topic, who: until(lambda: (p := nodes.partitions(topic)) and all(isr == who for _, isr in p) and p, SLOW)
     everybody = [1, 2, KAFKA]
-    until(lambda: str(KAFKA) in nodes.run("cluster", "status", check=False) and kafka.process.poll() is None, SLOW)
-    create = lambda: nodes.run("topic", "create", "t", "-p", 6, "--replication-factor", 3, "-c", "min.insync.replicas=2", check=False)
-    until(lambda: create() or nodes.partitions("t"), 60)
+    until(lambda: nodes.up() == everybody, SLOW)
+    create(nodes, "--replication-factor", 3, "-c", "min.insync.replicas=2")
     # Leaders are spread over all three, so that each follows the others.
-    assert {leader for leader, _ in in_sync("t", everybody)} == set(everybody)
+    assert {leader for leader, _ in in_sync(nodes, everybody)} == set(everybody)
     journal = Journal(nodes, "t")
     journal.write()
     journal.check()
 
     kafka.end(signal.SIGKILL)
-    until(lambda: all(leader != KAFKA for leader, _ in nodes.partitions("t")), 30)
+    nodes.each_partition("t", lambda leader, _: leader != KAFKA)
     journal.write()
     journal.check()
     kafka.start()
-    in_sync("t", everybody)
+    in_sync(nodes, everybody)
 
     second = nodes.all[1]
     second.kill()
-    until(lambda: all(leader != 2 for leader, _ in nodes.partitions("t")), 30)
+    nodes.each_partition("t", lambda leader, _: leader != 2)
     journal.write()
     second.start()
-    in_sync("t", everybody)
+    in_sync(nodes, everybody)
     journal.check()
 
     # It leaves: ours take over what it had.
     nodes.run("cluster", "leave", "--node", KAFKA, check=False)
-    until(lambda: all(KAFKA not in isr for _, isr in nodes.partitions("t")), 60)
+    nodes.each_partition("t", lambda _, isr: KAFKA not in isr)
     kafka.end(signal.SIGTERM)
     nodes.run("cluster", "leave", "--node", KAFKA)
     journal.write()
     journal.check()
-    assert str(KAFKA) not in nodes.run("cluster", "status")
+    until(lambda: [n["node"] for n in nodes.status().get("nodes", [])] == [1, 2], 60)
 
 
 class Controller(Kafka):
@@ -140,31 +163,33 @@ def theirs(tmp_path, jvm):
 
 def test_a_broker_of_ours_among_apache_kafkas(tmp_path, theirs):
     controller = theirs.properties["controller.quorum.voters"].split("@")[1]
-    node = lambda me, others: ["-c", f"node.id={me}", "-c", f"wellhead.kafka.controllers={controller}", "-c", f"wellhead.kafka.nodes={others}"]
+
+    def node(me, others):
+        kafkas = [f"wellhead.kafka.controllers={controller}", f"wellhead.kafka.nodes={others}"]
+        return [word for setting in (f"node.id={me}", *kafkas) for word in ("-c", setting)]
+
     ours = Server(tmp_path / "2", node(2, "1@127.0.0.1,3@127.0.0.1"))
     third = None
     try:
         nodes = Nodes.of([theirs, ours])
-        in_sync = lambda who: until(lambda: (p := nodes.partitions("t")) and all(isr == who for _, isr in p) and p, SLOW)
-        # Kafka's controllers give replicas to a broker that is registered, and leaders to one that takes part.
+        # Kafka's controllers give replicas to who is registered, and leaders to who takes part.
         until(lambda: "2 node(s)" in nodes.run("cluster", "status", check=False), SLOW)
-        create = lambda: nodes.run("topic", "create", "t", "-p", 6, "--replication-factor", 2, check=False)
-        until(lambda: create() or nodes.partitions("t"), SLOW)
-        assert {leader for leader, _ in in_sync([1, 2])} == {1, 2}
+        create(nodes, "--replication-factor", 2)
+        assert {leader for leader, _ in in_sync(nodes, [1, 2])} == {1, 2}
         journal = Journal(nodes, "t")
         journal.write()
         journal.check()
 
         ours.kill()
-        until(lambda: all(leader == 1 for leader, _ in nodes.partitions("t")), 60)
+        nodes.each_partition("t", lambda leader, _: leader == 1)
         journal.write()
         ours.start()
-        in_sync([1, 2])
+        in_sync(nodes, [1, 2])
         journal.check()
 
         # All that Kafka's broker has goes to ours.
         nodes.run("cluster", "leave", "--node", 1)
-        assert all(found == (2, [2]) for found in nodes.partitions("t"))
+        nodes.each_partition("t", lambda leader, isr: (leader, isr) == (2, [2]))
         journal.write()
         journal.check()
 
@@ -173,12 +198,14 @@ def test_a_broker_of_ours_among_apache_kafkas(tmp_path, theirs):
         until(lambda: "3 node(s)" in nodes.run("cluster", "status", check=False), SLOW)
         nodes.run("topic", "alter", "t", "--replicas", 2)
         nodes.run("cluster", "leave", "--node", 1)
-        in_sync([2, 3])
+        in_sync(nodes, [2, 3])
         ours.stop()
-        refused = Server.refused(tmp_path / "2", [*node(2, "1@127.0.0.1"), "-c", "wellhead.kafka.takeover=yes"])
+        refused = Server.refused(
+            tmp_path / "2", [*node(2, "1@127.0.0.1"), "-c", "wellhead.kafka.takeover=yes"]
+        )
         assert "still runs" in refused, refused
         ours.start()
-        in_sync([2, 3])
+        in_sync(nodes, [2, 3])
         theirs.stop()
         nodes = journal.nodes = Nodes.of([ours, third])
         # A new producer's id would come from the controller.
@@ -188,8 +215,10 @@ def test_a_broker_of_ours_among_apache_kafkas(tmp_path, theirs):
         ours.start()
         token = nodes.run("cluster", "token", "--data", ours.data).strip()
         third.stop()
-        third = nodes.all[1] = Joined(tmp_path / "3", ["-c", "node.id=3", "--join", ours.address], token)
-        in_sync([2, 3])
+        third = nodes.all[1] = Joined(
+            tmp_path / "3", ["-c", "node.id=3", "--join", ours.address], token
+        )
+        in_sync(nodes, [2, 3])
         journal.check()
         journal.write()
         nodes.run("topic", "create", "new", "--replication-factor", 2)

@@ -1,6 +1,7 @@
-"""Foreign clients of a cluster whose leaders move: nodes are killed and come back while each of them writes and reads.
+"""Foreign clients write and read while nodes are killed and come back, and leaders move.
 
-All clients run at once, each with a topic and a group of its own, so that the cluster moves once for all of them."""
+All clients run at once, each with a topic and a group of its own, so that the cluster moves once
+for all of them."""
 
 import threading
 import time
@@ -17,7 +18,7 @@ PARTITIONS, ROUND = 6, 60
 
 
 class Load(threading.Thread):
-    """One client: a thread writes, another reads in a group, until all that was acknowledged has been read."""
+    """One client: a thread writes, another reads in a group until it has all acknowledged."""
 
     def __init__(self, kind, address, topic):
         super().__init__(daemon=True)
@@ -32,7 +33,9 @@ class Load(threading.Thread):
     def write(self):
         n = 0
         while not self.ends.is_set():
-            rows = [Record(b"k", b"%d" % i, partition=i % self.partitions) for i in range(n, n + ROUND)]
+            rows = [
+                Record(b"k", b"%d" % i, partition=i % self.partitions) for i in range(n, n + ROUND)
+            ]
             try:
                 self.writer.write(self.topic, rows)
             except (Refused, AssertionError, OSError) as e:
@@ -73,7 +76,10 @@ class Load(threading.Thread):
             if "groups" in self.kind.has:
                 reading.join(2 * PATIENCE)
             else:
-                self.seen.update(r.value for r in self.reader.read(self.topic, len(self.acknowledged), self.topic))
+                self.seen.update(
+                    r.value
+                    for r in self.reader.read(self.topic, len(self.acknowledged), self.topic)
+                )
             self.writer.close()
             self.reader.close()
         except Exception as e:  # noqa: BLE001 - it is told below, with the client's name
@@ -84,7 +90,8 @@ class Load(threading.Thread):
             return "does not come to its end"
         missing = set(self.acknowledged) - self.seen
         if self.problem or missing or not self.acknowledged:
-            return f"{self.problem}; {len(missing)} of {len(self.acknowledged)} not read; refused: {self.refused[-3:]}"
+            unread = f"{len(missing)} of {len(self.acknowledged)} not read"
+            return f"{self.problem}; {unread}; refused: {self.refused[-3:]}"
         return None
 
 
@@ -92,9 +99,35 @@ def each(loads, what, done):
     """Waits until every client has done it."""
     end = time.monotonic() + 90
     while late := [load for load in loads if not done(load)]:
-        told = {load.kind.name: (load.problem, len(load.acknowledged), len(load.seen), load.refused[-2:]) for load in late}
+        told = {
+            load.kind.name: (
+                load.problem,
+                len(load.acknowledged),
+                len(load.seen),
+                load.refused[-2:],
+            )
+            for load in late
+        }
         assert time.monotonic() < end and not any(load.problem for load in late), f"{what}: {told}"
         time.sleep(0.05)
+
+
+def metadata(admin):
+    """Asks until it is told: librdkafka leaves a question with a broker that has just died."""
+
+    def told():
+        try:
+            return admin.list_topics(timeout=2)
+        except KafkaException as e:
+            if e.args[0].code() not in (KafkaError._TIMED_OUT, KafkaError._TRANSPORT):
+                raise
+            return None
+
+    return until(told, 60)
+
+
+def admin_of(address):
+    return AdminClient({"bootstrap.servers": address, "log_level": 0})
 
 
 @pytest.fixture
@@ -105,19 +138,28 @@ def nodes(tmp_path):
 
 
 def test_foreign_clients_go_on_while_leaders_move(nodes):
-    until(lambda: "3 node(s)" in nodes.run("cluster", "status", check=False), 60)
+    nodes.together()
     # The command and kcat are processes that start anew for each call.
     kinds = [k for k in [*FOREIGN, *OURS] if k is not Kcat and k.name != "wellhead (command)"]
     loads = [Load(k, nodes.all[0].address, f"of-{i}") for i, k in enumerate(kinds)]
-    admin = AdminClient({"bootstrap.servers": nodes.all[0].address, "log_level": 0})
+    admin = admin_of(nodes.all[0].address)
 
     def partitions():
         """Of all topics; none while one of them is not known."""
-        topics = admin.list_topics(timeout=30).topics
-        return [p for load in loads if load.topic in topics for p in topics[load.topic].partitions.values()]
+        topics = metadata(admin).topics
+        return [
+            p
+            for load in loads
+            if load.topic in topics
+            for p in topics[load.topic].partitions.values()
+        ]
 
-    whole = lambda: len(found := partitions()) == PARTITIONS * len(loads) and all(len(p.isrs) == 3 and p.leader > 0 for p in found)
-    nodes.run("topic", "create", *(load.topic for load in loads), "-p", PARTITIONS, "--replication-factor", 3, "-c", "min.insync.replicas=2")
+    def whole():
+        safe = [p for p in partitions() if len(p.isrs) == 3 and p.leader > 0]
+        return len(safe) == PARTITIONS * len(loads)
+
+    shape = ["-p", PARTITIONS, "--replication-factor", 3, "-c", "min.insync.replicas=2"]
+    nodes.run("topic", "create", *(load.topic for load in loads), *shape)
     until(whole, 60)
     for load in loads:
         load.start()
@@ -127,7 +169,9 @@ def test_foreign_clients_go_on_while_leaders_move(nodes):
         me = nodes.all.index(node) + 1
         until(lambda: all(p.leader not in (me, -1) for p in partitions()), 60)
         written = {load: len(load.acknowledged) for load in loads}
-        each(loads, f"writes without node {me}", lambda load: len(load.acknowledged) > written[load])
+        each(
+            loads, f"writes without node {me}", lambda load: len(load.acknowledged) > written[load]
+        )
         node.start()
         until(whole, 60)
         nodes.run("cluster", "rebalance", "--yes", check=False)
@@ -139,10 +183,10 @@ def test_foreign_clients_go_on_while_leaders_move(nodes):
 
 
 def test_librdkafka_goes_on_with_a_coordinator_that_was_killed_and_is_back(nodes):
-    """It gives up a broker that is missing in the metadata, and what it asked of it afterwards was never sent."""
-    until(lambda: "3 node(s)" in nodes.run("cluster", "status", check=False), 60)
+    """It gives up a broker that is missing in the metadata, and never sends what is for that."""
+    nodes.together()
     address = ",".join(n.address for n in nodes.all)
-    admin = AdminClient({"bootstrap.servers": address, "log_level": 0})
+    admin = admin_of(address)
     nodes.run("topic", "create", "t", "-p", PARTITIONS, "--replication-factor", 3)
     consumer = Consumer({"bootstrap.servers": address, "group.id": "g", "log_level": 0})
     consumer.subscribe(["t"])
@@ -151,30 +195,35 @@ def test_librdkafka_goes_on_with_a_coordinator_that_was_killed_and_is_back(nodes
     def coordinator():
         """None: it asked one that is it no more, and finds that out by the error."""
         try:
-            return admin.describe_consumer_groups(["g"], request_timeout=PATIENCE)["g"].result().coordinator.id
+            described = admin.describe_consumer_groups(["g"], request_timeout=PATIENCE)
+            return described["g"].result().coordinator.id
         except KafkaException as e:
             assert e.args[0].code() == KafkaError.NOT_COORDINATOR, e
             return None
 
-    partitions = lambda: [p for t in admin.list_topics(timeout=30).topics.values() for p in t.partitions.values()]
-    whole = lambda: all(len(p.isrs) == 3 for p in partitions())
+    def partitions():
+        return [p for t in metadata(admin).topics.values() for p in t.partitions.values()]
+
+    def whole():
+        return all(len(p.isrs) == 3 for p in partitions())
+
     until(whole, 60)
-    first = coordinator()
-    # On connections that were there before it is told of the one that was killed: so it has one to each.
+    first = until(coordinator, 60)
+    # It is told of who was killed on connections that were there before: so it has one to each.
     for i in range(1, 4):
         asked = ConfigResource(ConfigResource.Type.BROKER, str(i))
         admin.describe_configs([asked], request_timeout=PATIENCE)[asked].result()
     nodes.all[first - 1].kill()
     until(lambda: all(p.leader not in (first, -1) for p in partitions()), 60)
-    assert first in admin.list_topics(timeout=30).brokers
+    assert first in metadata(admin).brokers
     # Who comes later hears the truth, as soon as the node that it asks knows it.
-    until(lambda: first not in AdminClient({"bootstrap.servers": address, "log_level": 0}).list_topics(timeout=30).brokers, 60)
-    assert "2 node(s)" in nodes.run("cluster", "status", check=False), "others hear the truth"
+    until(lambda: first not in metadata(admin_of(address)).brokers, 60)
+    until(lambda: "2 node(s)" in nodes.run("cluster", "status", check=False), 60)
     until(lambda: coordinator() not in (first, None), 60)
     nodes.all[first - 1].start()
     until(whole, 60)
     admin.elect_leaders(ElectionType.PREFERRED).result(60)
     for _ in range(3):
-        # It keeps to the coordinator that it found last; what counts is that the one that is back answers it.
+        # It keeps to the coordinator that it found last; what counts is that it gets an answer.
         coordinator()
     consumer.close()

@@ -496,7 +496,13 @@ fn a_named_address_speaks_for_its_broker_of_apache_kafkas_and_for_nobody_else() 
             (register(101, 2), Code::INVALID_REGISTRATION),
             (register(101, 1), Code::NO_ERROR),
         ] {
-            assert_eq!(Code(call(&client, 4, &request, 3).await.error_code), code, "{request:?}");
+            // A leader of the quorum decides a moment after it is known.
+            let mut told = Code::NOT_CONTROLLER;
+            while told == Code::NOT_CONTROLLER {
+                assert!(began.elapsed() < SOON, "the node decides");
+                told = Code(call(&client, 4, &request, 3).await.error_code);
+            }
+            assert_eq!(told, code, "{request:?}");
         }
         // What only a proven node may say ends the connection.
         let mut w = Writer::with_capacity(64);
