@@ -262,7 +262,7 @@ fn fifty_kills_leave_the_results_of_an_uninterrupted_run() {
     let (mut evens, mut windows) = (BTreeMap::new(), BTreeMap::new());
     let mut child = start();
     let (mut ts, mut before, mut went_on) = (0, 0, 0);
-    for _ in 0..ROUNDS {
+    for round in 0..ROUNDS {
         let mut batch = Vec::new();
         for i in 0..PER_ROUND {
             let (k, v) = (rng.below(KEYS as u64) as i64, rng.below(100) as i64);
@@ -277,6 +277,12 @@ fn fifty_kills_leave_the_results_of_an_uninterrupted_run() {
         }
         produce(&bootstrap, "one", batch.iter().map(|(_, v, t)| (0, v.clone(), *t)));
         produce(&bootstrap, "two", batch);
+        // However slow the machine is, some kills hit a program that has done something.
+        let end = Instant::now() + Duration::from_secs(60);
+        while round % 10 == 0 && committed() == before {
+            assert!(Instant::now() < end, "it commits nothing behind {before}");
+            std::thread::sleep(Duration::from_millis(10));
+        }
         std::thread::sleep(Duration::from_millis(rng.below(250)));
         child.kill().expect("it is killed");
         child.wait().expect("it ended");
@@ -287,8 +293,6 @@ fn fifty_kills_leave_the_results_of_an_uninterrupted_run() {
         child = start();
     }
     println!("it committed in {went_on} of {ROUNDS} rounds, up to offset {before} of {}", ROUNDS as i64 * PER_ROUND);
-    // How many they are depends on the machine.
-    assert!(went_on > 0, "the kills hit a program that never ran");
     // A row that closes every window.
     let far = ts + 1_000_000;
     produce(&bootstrap, "one", [(0, format!("{{\"k\":\"end\",\"v\":1,\"ts\":{far}}}"), far)]);

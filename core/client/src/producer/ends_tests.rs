@@ -3,6 +3,9 @@
 use super::tests::{LONG, broker, producer};
 use super::*;
 
+/// `finish_forgotten` gives up the dropped producers of the whole process.
+static FORGETTING: Mutex<()> = Mutex::new(());
+
 /// A thread that sent and flushed waited for what all others sent meanwhile, under load for ever.
 #[test]
 fn a_flush_is_done_with_what_was_sent_before_it() {
@@ -22,6 +25,7 @@ fn a_flush_is_done_with_what_was_sent_before_it() {
 
 #[test]
 fn a_producer_that_was_dropped_delivers_what_was_sent() {
+    let _alone = FORGETTING.lock();
     let (b, log) = broker(1, 0, Code::NO_ERROR);
     let p = producer(&b, &[("linger.ms", "60000")]);
     let core = Arc::downgrade(&p.0.core);
@@ -38,6 +42,7 @@ fn a_producer_that_was_dropped_delivers_what_was_sent() {
 
 #[test]
 fn a_program_that_ends_learns_what_dropped_producers_lost() {
+    let _alone = FORGETTING.lock();
     let p = Producer::new([("bootstrap.servers", "embedded:nobody-for-the-forgotten")]).unwrap();
     p.send(&ProducerRecord::to("t").value(b"x")).unwrap();
     drop(p);
