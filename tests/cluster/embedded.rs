@@ -6,7 +6,7 @@ use wellhead_client::admin::{AlterOp, ConfigChange, ConfigResource, NewTopic, Re
 use wellhead_cluster_tests::nodes::{Life, NODES, Nodes};
 use wellhead_cluster_tests::work::{self, Group, Writer};
 use wellhead_cluster_tests::{STUCK, until};
-use wellhead_wire::messages::{MetadataRequest, MetadataResponse};
+use wellhead_wire::messages::{DescribeTopicPartitionsRequest, MetadataRequest, MetadataResponse};
 
 /// How long who gets no answer waits for it.
 const ASKED: Duration = Duration::from_secs(6);
@@ -31,9 +31,17 @@ fn a_node_that_is_back_tells_what_happened_meanwhile() {
         work::create_on(&admin, &name, 2);
         let began = Instant::now();
         nodes.again(i);
+        let names: Vec<Option<String>> = if i == 1 {
+            // As Java's admin client asks.
+            let all = DescribeTopicPartitionsRequest::default();
+            let told = until("an answer", || work::ask(&nodes.life(i).address(), &all, 0));
+            told.topics.into_iter().map(|t| t.name).collect()
+        } else {
+            told_by(nodes.life(i)).topics.into_iter().map(|t| t.name).collect()
+        };
+        let knows = names.contains(&Some(name));
+        assert!(knows || began.elapsed() >= RETURN, "old news without need: {names:?}");
         let told = told_by(nodes.life(i));
-        let knows = told.topics.iter().any(|t| t.name.as_ref() == Some(&name));
-        assert!(knows || began.elapsed() >= RETURN, "old news without need: {told:?}");
         assert!(told.brokers.iter().any(|b| b.node_id == told.controller_id), "{told:?}");
         work::in_sync(&admin, "t", NODES);
     }

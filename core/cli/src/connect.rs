@@ -4,8 +4,8 @@ use crate::address::{is_loopback, try_any};
 use crate::args::Global;
 use crate::fail::{Done, Failure, Result};
 use std::path::Path;
-use std::sync::{Arc, OnceLock};
-use std::time::Duration;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
 use wellhead::{Admin, Broker, Code, Error};
 use wellhead_base::props;
 
@@ -17,27 +17,30 @@ pub struct Cluster {
     /// The schema registry that -X names.
     registry: Option<String>,
     pub timeout: Duration,
-    /// What a node said when something was not answered; it is asked once.
-    heard: Arc<OnceLock<Option<Heard>>>,
+    /// What was last heard when something was not answered, and when.
+    heard: Arc<Mutex<Option<(Heard, Instant)>>>,
 }
 
-/// What one of several nodes says of its cluster.
+/// What a node says of its cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Heard {
+    Nothing,
     Controller,
     /// What it tells may be old.
     NoController,
 }
 
 impl Heard {
-    /// None: there is no answer, or only one node.
-    pub fn by(admin: &Admin, within: Duration) -> Option<Heard> {
-        let told = admin.describe_cluster(within).ok().filter(|c| c.brokers.len() > 1)?;
-        Some(if told.controller_id < 0 { Heard::NoController } else { Heard::Controller })
+    pub fn by(admin: &Admin, within: Duration) -> Heard {
+        match admin.describe_cluster(within) {
+            Ok(told) if told.controller_id < 0 => Heard::NoController,
+            Ok(_) => Heard::Controller,
+            Err(_) => Heard::Nothing,
+        }
     }
 }
 
-/// So long a command that has failed asks for the cause.
+/// So long a command that has failed asks for the cause, and so long the answer holds.
 const CAUSE_WITHIN: Duration = Duration::from_secs(3);
 
 /// Where `wellhead serve` has its data when it is told no other place.
@@ -143,21 +146,33 @@ impl Cluster {
         Ok(Admin::new(self.properties(&[]))?)
     }
 
-    /// Where a node of a cluster answers, what was not answered is a matter of the others.
+    /// Asks any node; not anew for each of many things that fail together.
+    fn heard(&self) -> Heard {
+        let mut last = self.heard.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some((heard, _)) = last.filter(|(_, at)| at.elapsed() < CAUSE_WITHIN) {
+            return heard;
+        }
+        let brief = Cluster { timeout: self.timeout.min(CAUSE_WITHIN), ..self.clone() };
+        let heard = brief.admin().map_or(Heard::Nothing, |a| Heard::by(&a, brief.timeout));
+        *last = Some((heard, Instant::now()));
+        heard
+    }
+
+    /// What was not answered, where a node answers all the same.
     fn others_fail(&self, e: &Error) -> Option<Failure> {
-        let ask = || {
-            let brief = Cluster { timeout: self.timeout.min(CAUSE_WITHIN), ..self.clone() };
-            Heard::by(&brief.admin().ok()?, brief.timeout)
-        };
-        let why = match (*self.heard.get_or_init(ask))? {
-            Heard::Controller => "A node of the cluster answers, but not the one that is needed",
-            Heard::NoController => {
-                "The node that answers knows no controller, since too few nodes are up or reach \
-                 each other"
+        let (why, more) = match self.heard() {
+            Heard::Nothing => return None,
+            Heard::Controller => {
+                ("A broker answers, but this was not done", "; --timeout SECONDS waits longer")
             }
+            Heard::NoController => (
+                "The node that answers knows no controller, since too few nodes are up or reach \
+                 each other",
+                "",
+            ),
         };
         let failure = Failure::new(format!("{why}: {}", e.message()));
-        Some(failure.hint("`wellhead cluster status` shows the nodes."))
+        Some(failure.hint(format!("`wellhead cluster status` shows the nodes{more}.")))
     }
 
     /// Says where, when an error is about not being answered.

@@ -134,9 +134,7 @@ fn plan(
     let starts =
         if let Start::Time(ms) = start { at_time(ms)? } else { vec![-1; partitions.len()] };
     let ends = range.end_time.map(at_time).transpose()?;
-    if (args.exit || ends.is_some())
-        && Heard::by(&admin, cluster.timeout) == Some(Heard::NoController)
-    {
+    if (args.exit || ends.is_some()) && Heard::by(&admin, cluster.timeout) == Heard::NoController {
         note(
             "The node that answers knows no controller. If it is cut off, the others may have \
              records behind the last one that is printed.",

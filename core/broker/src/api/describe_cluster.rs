@@ -36,6 +36,14 @@ pub(super) fn handle(
             ..DescribeClusterResponse::default()
         }));
     }
+    Ok(context.when_sure(node, move |node, context| response(node, context, &request)))
+}
+
+fn response(
+    node: &Arc<Node>,
+    context: &RequestContext,
+    request: &DescribeClusterRequest,
+) -> DescribeClusterResponse {
     let image = node.metadata.image();
     let brokers = Brokers::seen(node, &image, &context.peer);
     let broker = |b: Told| DescribeClusterBroker {
@@ -45,7 +53,7 @@ pub(super) fn handle(
         rack: b.rack,
         is_fenced: b.fenced,
     };
-    let response = DescribeClusterResponse {
+    DescribeClusterResponse {
         cluster_id: image.cluster_id().to_owned(),
         controller_id: brokers.controller,
         brokers: if request.include_fenced_brokers {
@@ -59,6 +67,5 @@ pub(super) fn handle(
             operations::NOT_ASKED
         },
         ..DescribeClusterResponse::default()
-    };
-    Ok(context.answer(&response))
+    }
 }

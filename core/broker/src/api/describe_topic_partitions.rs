@@ -39,6 +39,14 @@ pub(super) fn handle(
             ..DescribeTopicPartitionsResponse::default()
         }));
     }
+    Ok(context.when_sure(node, move |node, context| page(node, context, &request)))
+}
+
+fn page(
+    node: &Arc<Node>,
+    context: &RequestContext,
+    request: &DescribeTopicPartitionsRequest,
+) -> DescribeTopicPartitionsResponse {
     let rights = context.rights(node);
     let may = |name: &str| rights.topic(Operation::Describe, name).is_ok();
     let image = node.metadata.image();
@@ -112,7 +120,7 @@ pub(super) fn handle(
             break;
         }
     }
-    Ok(context.answer(&response))
+    response
 }
 
 fn described(code: Code, name: &str, topic_id: TopicId) -> DescribeTopicPartitionsResponseTopic {

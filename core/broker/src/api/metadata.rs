@@ -29,17 +29,14 @@ pub(super) fn handle(
 ) -> Result<Answer, DecodeError> {
     let request: MetadataRequest = body.decode(&context)?;
     let (missing, refused) = missing_topics(node, &context, &request);
-    let unsure = node.cluster().filter(|c| c.unsure()).cloned();
-    if missing.is_empty() && unsure.is_none() {
-        return Ok(context.answer(&response(node, &context, &request, &refused)));
+    if missing.is_empty() {
+        let told = move |node: &_, context: &_| response(node, context, &request, &refused);
+        return Ok(context.when_sure(node, told));
     }
     let (node, asked) = (node.clone(), context.clone());
     Ok(context.later(async move {
-        if let Some(cluster) = unsure {
+        if let Some(cluster) = node.cluster() {
             cluster.sure().await;
-        }
-        if missing.is_empty() {
-            return response(&node, &asked, &request, &refused);
         }
         let mut failed = match node.create_missing(missing.clone()).await {
             Ok(made) => made

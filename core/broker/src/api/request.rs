@@ -67,6 +67,21 @@ impl RequestContext {
     ) -> Answer {
         Answer::Later(Box::pin(self.when(response)))
     }
+    /// Answers with where things are, once this node is sure of that (`cluster::presence`).
+    pub(super) fn when_sure<M: Message + 'static>(
+        self,
+        node: &Arc<Node>,
+        response: impl FnOnce(&Arc<Node>, &RequestContext) -> M + Send + 'static,
+    ) -> Answer {
+        let Some(cluster) = node.cluster().filter(|c| c.unsure()).cloned() else {
+            return self.answer(&response(node, &self));
+        };
+        let (node, asked) = (node.clone(), self.clone());
+        self.later(async move {
+            cluster.sure().await;
+            response(&node, &asked)
+        })
+    }
     /// As `later`, for what changes topics, groups or settings: a client that asks for more without
     /// waiting for the answer gets it as it is afterwards, as from Kafka.
     pub fn alone<M: Message + 'static>(

@@ -139,7 +139,7 @@ impl Cluster {
     }
 
     /// Those of these nodes whose processes have ended.
-    async fn ended(self: &Arc<Self>, nodes: Vec<i32>) -> BTreeSet<i32> {
+    async fn ended(self: &Arc<Self>, nodes: BTreeSet<i32>) -> BTreeSet<i32> {
         let mut looks = tokio::task::JoinSet::new();
         for place in nodes.into_iter().filter_map(|id| self.place(id)) {
             let cluster = self.clone();
@@ -162,7 +162,11 @@ pub(super) async fn watch(cluster: Weak<Cluster>) {
         let Some(local) = cluster.local.upgrade() else { return };
         let missed = cluster.lost(&local);
         if missed {
-            let ended = cluster.ended(cluster.in_sync_with(&local)).await;
+            let mut others: BTreeSet<i32> =
+                local.metadata.image().nodes().filter(|b| !b.fenced).map(|b| b.id).collect();
+            others.extend(cluster.in_sync_with(&local));
+            others.remove(&cluster.me);
+            let ended = cluster.ended(others).await;
             cluster.touch.state.lock().ended = ended;
         }
         cluster.touch.missed.store(missed, Ordering::Release);
