@@ -492,3 +492,5 @@ fn check(partitions: &[TopicPartitionOffset]) -> Result<()> {
 mod many_tests;
 #[cfg(test)]
 mod tests;
+#[cfg(test)]
+mod unsubscribe_tests;

@@ -93,7 +93,7 @@ pub(crate) fn versions(h: &RequestHeader) -> Frame {
     answer(h, &ApiVersionsResponse { api_keys, ..Default::default() })
 }
 
-fn metadata(h: &RequestHeader, body: &Bytes, partitions: i32) -> Frame {
+pub(crate) fn metadata(h: &RequestHeader, body: &Bytes, partitions: i32) -> Frame {
     let ask = MetadataRequest::decode(&mut Reader::new(body), h.api_version).unwrap();
     // A broker refuses much more.
     assert!(ask.topics.as_ref().is_none_or(|t| t.len() <= ELEMENTS_ASKED_MAX));

@@ -102,6 +102,12 @@ impl Driver {
         let ms = self.inner.cluster.retry_backoff().after(self.failures);
         tokio::time::sleep(Duration::from_millis(ms)).await;
     }
+    /// What is assigned. None: the application has unsubscribed meanwhile, and what it has assigned
+    /// by itself since is not the group's to take.
+    fn held(&self) -> Option<Vec<TopicPartition>> {
+        let s = lock(&self.inner);
+        (!s.subscription.topics.is_empty()).then(|| s.assignment())
+    }
     fn report(&self, e: Error) {
         self.inner.push(Event::Error(e));
     }
@@ -117,7 +123,7 @@ impl Driver {
             }
         };
         self.subscription_version = version;
-        let owned = lock(&self.inner).assignment();
+        let Some(owned) = self.held() else { return };
         if self.cooperative() {
             let unsubscribed = lock(&self.inner).unsubscribed();
             self.take(unsubscribed, false).await;
@@ -369,7 +375,7 @@ impl Driver {
             tracing::debug!(error = %e, "metadata of the assigned topics");
             self.inner.want_metadata();
         }
-        let has: BTreeSet<TopicPartition> = lock(&self.inner).assignment().into_iter().collect();
+        let Some(has) = self.held().map(BTreeSet::from_iter) else { return Next::Join };
         let gone: BTreeSet<TopicPartition> =
             has.union(&self.claims).filter(|tp| !mine.contains(tp)).cloned().collect();
         let new: Vec<TopicPartition> = mine.difference(&has).cloned().collect();
@@ -578,6 +584,8 @@ impl Driver {
 /// Leaves the group, so that the others need not wait for the session to end. A static member
 /// stays: it is expected back.
 pub(super) async fn leave(inner: &Arc<Inner>, group: &str, why: &str) {
+    // Who closes right after it has unsubscribed would else end the leave that is under way.
+    let _one_at_a_time = inner.leaving.lock().await;
     let member = std::mem::take(&mut *inner.member.lock());
     if member.member_id.is_empty() || inner.cfg.instance_id.is_some() {
         return;

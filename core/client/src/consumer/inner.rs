@@ -36,6 +36,8 @@ pub(crate) struct Inner {
     pub tick: watch::Sender<u64>,
     pub metadata_wanted: tokio::sync::Notify,
     pub member: Mutex<Membership>,
+    /// Held while the group is told that this member leaves.
+    pub leaving: tokio::sync::Mutex<()>,
     pub cooperative: AtomicBool,
     /// Commits that wait for their turn: an older one must not overtake a newer.
     asked: Mutex<asked::Queue>,
@@ -60,6 +62,7 @@ impl Inner {
             tick: watch::channel(0).0,
             metadata_wanted: tokio::sync::Notify::new(),
             member: Mutex::default(),
+            leaving: tokio::sync::Mutex::default(),
             cooperative: AtomicBool::new(false),
             asked: Mutex::default(),
             committing: tokio::sync::Mutex::new(()),

@@ -141,6 +141,10 @@ impl State {
 
     /// The group gives these. Whether the application is asked; else they are assigned.
     pub fn offer(&mut self, partitions: &[TopicPartition], incremental: bool) -> bool {
+        if self.subscription.topics.is_empty() {
+            // What it has assigned by itself since it unsubscribed stays.
+            return false;
+        }
         // The application may have subscribed to others meanwhile; then the group shares anew.
         let meant = self.meant(partitions.iter());
         let mut offers: Vec<_> = partitions
