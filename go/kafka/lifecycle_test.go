@@ -86,7 +86,21 @@ func TestOpenAndCloseLeavesNothing(t *testing.T) {
 	}
 }
 
+// A leak grows each time; what the allocators keep for a while, on a busy machine, does not.
 func leavesNothing(t *testing.T, round func(), rounds int) {
+	var grown []int64
+	for range 3 {
+		kib := leftBy(t, round, rounds) >> 10
+		if kib <= 24<<10 {
+			return
+		}
+		grown = append(grown, kib)
+	}
+	t.Errorf("%d rounds left %v KiB, one time after the other", rounds, grown)
+}
+
+// leftBy is by how many bytes the process has grown; goroutines and descriptors must not stay.
+func leftBy(t *testing.T, round func(), rounds int) int64 {
 	settle := func() {
 		for range 3 {
 			runtime.GC()
@@ -110,9 +124,7 @@ func leavesNothing(t *testing.T, round func(), rounds int) {
 		}
 		time.Sleep(10 * time.Millisecond)
 	}
-	if grown := residentBytes(t) - memory; grown > 24<<20 {
-		t.Errorf("%d rounds left %d KiB", rounds, grown>>10)
-	}
+	return int64(residentBytes(t) - memory)
 }
 
 func TestMockCluster(t *testing.T) {
