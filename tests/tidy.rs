@@ -116,6 +116,7 @@ const BROKER_FLOORS: &[&str] = &[
     "cluster",
     "commands",
     "coordinator",
+    "schemas",
     "node",
     "admission",
     "login",

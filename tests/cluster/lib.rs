@@ -1,6 +1,6 @@
 //! Clusters of three nodes and their clients. Owns: how nodes are started, stopped and killed
 //! (`nodes`), how they are cut off from each other (`net`), what is written and read meanwhile and
-//! what must be true of it (`work`).
+//! what must be true of it (`work`; of the registry, `schemas`).
 //!
 //! Nothing waits for luck: a test waits until something is so, and fails when that takes longer
 //! than anything may ([`STUCK`]).
@@ -8,6 +8,7 @@
 pub mod apart;
 pub mod net;
 pub mod nodes;
+pub mod schemas;
 pub mod work;
 
 use std::time::{Duration, Instant};

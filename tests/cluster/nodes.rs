@@ -100,6 +100,7 @@ impl Life for Broker {
             ("node.id", id.as_str()),
             ("listeners", listen),
             ("offsets.topic.num.partitions", "6"),
+            ("registry.listeners", "127.0.0.1:0"),
         ];
         // Matters where there are more than three.
         properties.push(("wellhead.voter.absence.max.ms", "500"));
@@ -122,6 +123,8 @@ impl Life for Broker {
 pub struct Process {
     child: Child,
     address: String,
+    /// Where its schema registry answers; empty without one.
+    pub registry: String,
 }
 
 /// How a process is begun.
@@ -146,7 +149,8 @@ impl Life for Process {
         join: Option<&str>,
         secret: Option<&str>,
     ) -> Self {
-        Process::serve(&Command::default(), dir, id, listen, join, secret)
+        let more = ["--registry", "127.0.0.1:0"].map(String::from).into();
+        Process::serve(&Command { more, ..Command::default() }, dir, id, listen, join, secret)
     }
     fn address(&self) -> String {
         self.address.clone()
@@ -198,8 +202,13 @@ impl Process {
             .nth(1)
             .and_then(|rest| rest.split(',').next())
             .map(str::to_owned);
+        let mut registry = String::new();
+        if how.more.iter().any(|a| a == "--registry") {
+            let url = |line: String| Some(line.strip_suffix(" is a schema registry")?.to_owned());
+            registry = lines.by_ref().map_while(Result::ok).find_map(url).unwrap_or_default();
+        }
         std::thread::spawn(move || lines.for_each(drop));
-        let mut process = Process { child, address: String::new() };
+        let mut process = Process { child, address: String::new(), registry };
         process.address =
             address.unwrap_or_else(|| panic!("it says where it listens, and not {said:?}"));
         process

@@ -1,7 +1,11 @@
 //! Processes of the command that are killed: each of three in turn, and two of five at once.
 
+use parking_lot::Mutex;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use wellhead_cluster_tests::nodes::{Life, NODES, Nodes, Process};
 use wellhead_cluster_tests::work::{self, Group, Writer};
+use wellhead_cluster_tests::{schemas, until};
 
 const SOME: usize = 3_000;
 
@@ -59,4 +63,52 @@ fn two_of_five_are_killed_at_once_and_nothing_acknowledged_is_lost() {
     group.reads(&acknowledged);
     group.finish();
     assert_eq!(work::committed(&bootstrap, "t", "g"), acknowledged.len() as i64);
+}
+
+#[test]
+fn an_id_stays_with_its_schema_while_the_registrys_leaders_die_and_hang() {
+    let mut nodes: Nodes<Process> = Nodes::start();
+    let (_, admin) = work::together(&nodes);
+    let urls = |nodes: &Nodes<Process>| [0, 1, 2].map(|i| nodes.life(i).registry.clone());
+    let (at, told) = (Arc::new(Mutex::new(urls(&nodes))), Arc::new(Mutex::new(Vec::new())));
+    let enough = Arc::new(AtomicBool::new(false));
+    // One client at each node, whatever becomes of it.
+    let clients = [0, 1, 2].map(|i| {
+        let (at, told, enough) = (at.clone(), told.clone(), enough.clone());
+        std::thread::spawn(move || {
+            for n in (0..).take_while(|_| !enough.load(Ordering::Relaxed)) {
+                let (url, name) = (at.lock()[i].clone(), format!("s{i}_{n}"));
+                if let Ok(id) = schemas::register(&url, &name) {
+                    told.lock().push((name, id));
+                }
+                // Every schema is asked for in the end: thousands would take long.
+                std::thread::sleep(std::time::Duration::from_millis(10));
+            }
+        })
+    });
+    let goes_on = || {
+        let more = told.lock().len() + 10;
+        until("more schemas are registered", || (told.lock().len() >= more).then_some(()));
+    };
+    for hangs in [false, true, false] {
+        goes_on();
+        let leader = schemas::in_sync(&admin, NODES).leader as usize - 1;
+        if hangs {
+            nodes.life(leader).signal("STOP");
+            goes_on();
+            nodes.life(leader).signal("CONT");
+        } else {
+            nodes.take(leader).kill();
+            goes_on();
+            nodes.again(leader);
+            *at.lock() = urls(&nodes);
+        }
+    }
+    goes_on();
+    enough.store(true, Ordering::Relaxed);
+    clients.into_iter().for_each(|c| c.join().expect("no panic"));
+    let urls = urls(&nodes);
+    for (n, (name, id)) in told.lock().iter().enumerate() {
+        schemas::knows(&urls[n % NODES], name, *id);
+    }
 }

@@ -130,25 +130,25 @@ pub(crate) async fn create_topics(
 }
 
 fn new_topic(local: &Local, name: String) -> NewTopic {
-    if name != image::OFFSETS_TOPIC {
-        return NewTopic {
-            name,
-            num_partitions: -1,
-            replication_factor: -1,
-            assignments: Vec::new(),
-            configs: Vec::new(),
-        };
-    }
     let config = |k: &str, v: String| (k.to_owned(), Some(v));
-    NewTopic {
-        name,
-        num_partitions: local.config.int("offsets.topic.num.partitions") as i32,
-        replication_factor: ask::offsets_factor(&local.config, &local.metadata.image()),
-        assignments: Vec::new(),
-        configs: vec![
-            config("cleanup.policy", "compact".into()),
-            config("compression.type", "producer".into()),
-            config("segment.bytes", local.config.text("offsets.topic.segment.bytes")),
-        ],
-    }
+    let compact = || config("cleanup.policy", "compact".into());
+    let factor = || ask::offsets_factor(&local.config, &local.metadata.image());
+    let (num_partitions, replication_factor, configs) = match &*name {
+        image::OFFSETS_TOPIC => (
+            local.config.int("offsets.topic.num.partitions") as i32,
+            factor(),
+            vec![
+                compact(),
+                config("compression.type", "producer".into()),
+                config("segment.bytes", local.config.text("offsets.topic.segment.bytes")),
+            ],
+        ),
+        wellhead_registry::TOPIC => {
+            // It gets the rest when their nodes come (`cluster::internal`).
+            let nodes = i16::try_from(local.metadata.image().nodes().count()).unwrap_or(i16::MAX);
+            (1, factor().min(nodes).max(1), vec![compact()])
+        }
+        _ => (-1, -1, Vec::new()),
+    };
+    NewTopic { name, num_partitions, replication_factor, assignments: Vec::new(), configs }
 }

@@ -4,9 +4,9 @@
 //!
 //! From the top down: `api` answers requests; `broker` opens a node and listens; `admin` and
 //! `registry` answer HTTP; `open`, `background`, `login` and `admission` work on the whole node.
-//! `node` keeps what follows and says how it fits together: `coordinator`, `commands`, `cluster`,
-//! `shards`, `replication`, `contact`, and `local`, of which the rest are parts. A module names
-//! none above it (`tests/tidy.rs`).
+//! `node` keeps what follows and says how it fits together: `schemas`, `coordinator`, `commands`,
+//! `cluster`, `shards`, `replication`, `contact`, and `local`, of which the rest are parts. A
+//! module names none above it (`tests/tidy.rs`).
 
 mod admin;
 mod admission;
@@ -39,6 +39,7 @@ mod registry;
 mod remarks;
 pub mod replicas;
 mod replication;
+mod schemas;
 mod seat;
 mod security;
 pub mod sessions;

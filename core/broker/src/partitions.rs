@@ -100,7 +100,25 @@ impl Partition {
         origin: Origin,
         clock: &dyn Clock,
     ) -> Result<Appended, AppendError> {
-        let standing = self.standing();
+        self.append_as(self.standing(), batches, origin, clock)
+    }
+    /// The same of what was decided in this leader epoch, and holds in no other.
+    pub(crate) fn append_in(
+        &self,
+        epoch: i32,
+        batches: &mut [u8],
+        origin: Origin,
+        clock: &dyn Clock,
+    ) -> Result<Appended, AppendError> {
+        self.append_as(Standing::new(epoch, self.leads_in(epoch), true), batches, origin, clock)
+    }
+    fn append_as(
+        &self,
+        standing: Standing,
+        batches: &mut [u8],
+        origin: Origin,
+        clock: &dyn Clock,
+    ) -> Result<Appended, AppendError> {
         if !standing.leads() {
             let message = "this node does not lead the partition".to_owned();
             return Err(AppendError {

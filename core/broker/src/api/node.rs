@@ -1,7 +1,7 @@
-//! What nodes say to each other and Kafka has no API for: the voters' messages, and a new node's
-//! wish to join. One key far outside of Kafka's, which ApiVersions never names. A request has the
-//! header that every reader gives an unknown key; its version says of which kind it is, and the
-//! rest is the message.
+//! What nodes say to each other and Kafka has no API for: the voters' messages, a new node's wish
+//! to join, and requests to the schema registry. One key far outside of Kafka's, which ApiVersions
+//! never names. A request has the header that every reader gives an unknown key; its version says
+//! of which kind it is, and the rest is the message.
 
 use super::request::RequestContext;
 use crate::contact::links::Kind;
@@ -42,6 +42,12 @@ pub(super) fn handle(node: &Arc<Node>, context: RequestContext, message: Bytes) 
             return stranger();
         }
         return to_the_end(node, &context, node.join(peer.clone(), message));
+    }
+    if context.version() == Kind::Schemas as i16 {
+        if peer.node.get().is_none() {
+            return stranger();
+        }
+        return to_the_end(node, &context, node.schemas.clone().passed_on(message));
     }
     Answer::Close(
         format!(

@@ -1,5 +1,6 @@
 //! Internal topics get replicas by themselves: whoever began alone and got company must not lose
-//! its groups with its first node. Pure; the controller asks now and then and makes the moves.
+//! its groups or its schemas with its first node. Pure; the controller asks now and then and makes
+//! the moves.
 
 use std::collections::BTreeMap;
 use wellhead_state::controller::Move;
@@ -12,7 +13,9 @@ pub fn growth(image: &Image, factor: i16) -> Vec<Move> {
     let brokers: Vec<i32> = image.nodes().filter(|b| b.active()).map(|b| b.id).collect();
     let wanted = usize::try_from(factor).unwrap_or(0).min(brokers.len());
     let mut held: BTreeMap<i32, usize> = brokers.iter().map(|b| (*b, 0)).collect();
-    let internal = || image.topics().filter(|t| is_internal(&t.name));
+    // Kafka does not call the registry's topic internal, since its registry is a client.
+    let of_the_system = |name: &str| is_internal(name) || name == wellhead_registry::TOPIC;
+    let internal = || image.topics().filter(|t| of_the_system(&t.name));
     for b in internal().flat_map(|t| &t.partitions).flat_map(|p| p.replicas.iter()) {
         held.entry(*b).and_modify(|n| *n += 1);
     }

@@ -56,6 +56,8 @@ pub(crate) enum Kind {
     Voter = 0,
     /// From who knows the secret and is no node yet, for `Node::join`.
     Join = 1,
+    /// A request to the schema registry, for `Schemas::passed_on`.
+    Schemas = 2,
 }
 
 /// A node and where it can be reached, the best first.
@@ -110,6 +112,8 @@ pub enum Lane {
     Control,
     /// Requests of clients that are passed on to the controller.
     Passed,
+    /// Requests to the schema registry. One that only gets never waits for a change.
+    Schemas { get: bool },
     /// The voters' messages.
     Votes,
     /// Entries of the quorum's log and snapshots, which may take long.
@@ -251,8 +255,19 @@ impl Links {
         message: Bytes,
         within: Duration,
     ) -> Result<Bytes, LinkError> {
-        let answer =
-            self.call(to, lane, |id| Ok(our_frame(Kind::Voter, id, &message)), within).await?;
+        self.own(Kind::Voter, to, lane, message, within).await
+    }
+
+    /// A message that Kafka has no API for, and its answer.
+    pub(crate) async fn own(
+        &self,
+        kind: Kind,
+        to: &Place,
+        lane: Lane,
+        message: Bytes,
+        within: Duration,
+    ) -> Result<Bytes, LinkError> {
+        let answer = self.call(to, lane, |id| Ok(our_frame(kind, id, &message)), within).await?;
         Ok(answer.slice(4.min(answer.len())..))
     }
 

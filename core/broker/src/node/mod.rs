@@ -5,7 +5,8 @@
 //! It derefs to [`Local`], which has its settings, directories, metadata and partitions. On that
 //! stand its groups (`shards`) and, in a cluster, `replication`; `cluster` tells both what this
 //! node leads; `commands` change the metadata, alone or through the cluster; the `coordinator`
-//! brings requests to the groups, and has their topic made by a command.
+//! brings requests to the groups, and has their topic made by a command; so does `schemas` for the
+//! registry.
 
 mod peers;
 
@@ -18,6 +19,7 @@ use crate::dirs::Noted;
 use crate::meters::{Metered, Meters};
 use crate::newcomers::Newcomers;
 use crate::partitions::Partition;
+use crate::schemas::Schemas;
 use crate::security::logins::Logins;
 use crate::security::quotas::{Quotas, Taken};
 use crate::sessions::Sessions;
@@ -45,6 +47,7 @@ pub struct Node {
     /// Whether there are any, for the hot path.
     any_newcomers: AtomicBool,
     pub coordinator: Coordinator,
+    pub(crate) schemas: Arc<Schemas>,
     /// Clients that are logging in.
     pub logins: Logins,
     /// What clients took of this node.
@@ -81,6 +84,7 @@ impl Node {
             newcomers: Mutex::default(),
             any_newcomers: AtomicBool::new(false),
             coordinator: Coordinator::new(&membership),
+            schemas: Schemas::new(&membership),
             logins,
             quotas: Quotas::default(),
             producer_ids: Mutex::new((0, 0)),

@@ -1,0 +1,131 @@
+//! A request to the registry and what came of it, as they travel between nodes.
+
+use bytes::Bytes;
+use wellhead_registry::Answer;
+use wellhead_wire::{DecodeError, EncodeError, Reader, Writer};
+
+/// A client's request. The node that it reached has looked at its rights.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Question {
+    pub method: String,
+    /// Path and query.
+    pub target: String,
+    pub body: Bytes,
+    pub may_write: bool,
+}
+
+/// What came of one attempt.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Outcome {
+    Answered(Answer),
+    /// Nothing was done, and why not.
+    Undone(String),
+    /// A change may have been made, or may still be.
+    Unknown(String),
+}
+
+impl Question {
+    /// Whether asking twice does no more than asking once. "Delete the latest" does.
+    pub fn may_be_repeated(&self) -> bool {
+        self.method != "DELETE"
+    }
+
+    /// Whether it asks for the schema of an id, which never becomes another.
+    pub fn is_by_id(&self) -> bool {
+        let path = self.target.split('?').next().unwrap_or_default();
+        let steps: Vec<&str> = path.split('/').filter(|step| !step.is_empty()).collect();
+        self.method == "GET"
+            && matches!(
+                steps[..],
+                ["schemas", "ids" | "guids", _] | ["schemas", "ids", _, "schema"]
+            )
+    }
+
+    pub fn write(&self) -> Result<Bytes, EncodeError> {
+        let mut w = Writer::with_capacity(32 + self.target.len() + self.body.len());
+        w.bool(self.may_write);
+        w.string(&self.method, true)?;
+        w.string(&self.target, true)?;
+        w.bytes(&self.body, true)?;
+        Ok(w.into_bytes())
+    }
+
+    pub fn read(message: &Bytes) -> Result<Question, DecodeError> {
+        let mut r = Reader::new(message);
+        let (may_write, method, target) = (r.bool()?, r.string(true)?, r.string(true)?);
+        Ok(Question { method, target, body: r.bytes(true)?, may_write })
+    }
+}
+
+/// In the place of a status of HTTP.
+const UNDONE: i16 = -1;
+const UNKNOWN: i16 = -2;
+
+impl Outcome {
+    pub fn write(&self) -> Bytes {
+        let (status, text) = match self {
+            Outcome::Answered(answer) => (answer.status as i16, &answer.body),
+            Outcome::Undone(why) => (UNDONE, why),
+            Outcome::Unknown(why) => (UNKNOWN, why),
+        };
+        [&status.to_be_bytes(), text.as_bytes()].concat().into()
+    }
+
+    pub fn read(message: &[u8]) -> Outcome {
+        let read = message.split_first_chunk().map(|(status, text)| {
+            (i16::from_be_bytes(*status), String::from_utf8_lossy(text).into_owned())
+        });
+        match read {
+            Some((status @ 200..600, body)) => {
+                Outcome::Answered(Answer { status: status as u16, body })
+            }
+            Some((UNDONE, why)) => Outcome::Undone(why),
+            Some((UNKNOWN, why)) => Outcome::Unknown(why),
+            _ => Outcome::Unknown("another node's answer cannot be read".into()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn question(method: &str, target: &str) -> Question {
+        let body = Bytes::from_static(b"{\xff");
+        Question { method: method.into(), target: target.into(), body, may_write: true }
+    }
+
+    #[test]
+    fn what_is_written_is_read_and_a_part_of_it_is_not() {
+        let asked = question("POST", "/subjects/ä/versions?normalize=true");
+        let message = asked.write().unwrap();
+        assert_eq!(Question::read(&message).unwrap(), asked);
+        assert!((0..message.len()).all(|n| Question::read(&message.slice(..n)).is_err()));
+        for outcome in [
+            Outcome::Answered(Answer { status: 404, body: "ö".repeat(40_000) }),
+            Outcome::Answered(Answer::empty()),
+            Outcome::Undone("not now".into()),
+            Outcome::Unknown("perhaps".into()),
+        ] {
+            assert_eq!(Outcome::read(&outcome.write()), outcome);
+        }
+        for damaged in [&[][..], &[0], &[0, 7, b'x']] {
+            assert!(matches!(Outcome::read(damaged), Outcome::Unknown(_)));
+        }
+    }
+
+    #[test]
+    fn only_the_schema_of_an_id_never_changes() {
+        for (method, target, by_id) in [
+            ("GET", "/schemas/ids/7", true),
+            ("GET", "/schemas/ids/7/schema?subject=a/b", true),
+            ("GET", "/schemas/guids/0b9f/", true),
+            ("GET", "/schemas/ids/7/versions", false),
+            ("GET", "/schemas", false),
+            ("GET", "/subjects/a/versions/latest", false),
+            ("DELETE", "/schemas/ids/7", false),
+        ] {
+            assert_eq!(question(method, target).is_by_id(), by_id, "{method} {target}");
+        }
+    }
+}

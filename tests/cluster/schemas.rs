@@ -1,0 +1,45 @@
+//! Clients of the nodes' schema registries, and what must be true of what they were told: an id
+//! stands for one schema, at every node and for ever.
+
+use crate::{STUCK, until};
+use wellhead_client::{Admin, PartitionMetadata};
+use wellhead_net::http::{Place, Question};
+
+/// The status and body of an answer; None without one.
+pub fn ask(url: &str, method: &str, path: &str, body: &str) -> Option<(u16, String)> {
+    let headers = &[("Content-Type", "application/json")];
+    let place = Place::parse(url).expect("an address");
+    let said = place.ask(&Question { method, path, headers, body }, None).ok()?;
+    Some((said.status, String::from_utf8(said.body).expect("text")))
+}
+
+fn schema(name: &str) -> String {
+    format!(r#"{{"type":"fixed","name":"{name}","size":1}}"#)
+}
+
+/// Registers the schema of this name under a subject of the same; its id, or what was said instead.
+pub fn register(url: &str, name: &str) -> Result<i32, String> {
+    let body = format!("{{\"schema\":{:?}}}", schema(name));
+    let said = ask(url, "POST", &format!("/subjects/{name}/versions"), &body);
+    let id = |text: &str| text.strip_prefix("{\"id\":")?.split(',').next()?.parse().ok();
+    said.as_ref().and_then(|(_, text)| id(text)).ok_or_else(|| format!("{said:?}"))
+}
+
+/// This node knows the schema by its id, and as its subject's only version.
+pub fn knows(url: &str, name: &str, id: i32) {
+    let get = |path: String| {
+        // A time without a leader is no answer, and a busy machine may make it long.
+        until(&path, || ask(url, "GET", &path, "").filter(|said| said.0 != 500))
+    };
+    assert_eq!(get(format!("/schemas/ids/{id}/schema")), (200, schema(name)), "at {url}");
+    assert_eq!(get(format!("/subjects/{name}/versions")), (200, "[1]".into()), "at {url}");
+}
+
+/// Waits until the registry's topic has a leader and so many replicas in sync.
+pub fn in_sync(admin: &Admin, replicas: usize) -> PartitionMetadata {
+    until(&format!("the schemas have {replicas} replicas in sync"), || {
+        let mut told = admin.metadata(Some("_schemas"), STUCK).ok()?;
+        let partition = told.topics.pop()?.partitions.pop()?;
+        (partition.leader >= 0 && partition.isr.len() == replicas).then_some(partition)
+    })
+}
