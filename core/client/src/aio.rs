@@ -1,14 +1,18 @@
-//! Producer and consumer for programs of futures: what waits is awaited, on any runtime, and holds
-//! no thread of it. They are the other clients with another way to wait; whatever does not wait is
-//! asked of `sync()`.
+//! Producer, consumer and admin for programs of futures: what waits is awaited, on any runtime, and
+//! holds no thread of it. They are the other clients with another way to wait; whatever does not
+//! wait is asked of `sync()`.
 //!
 //! Owns: who waits for which delivery, and the loan that `recv` takes from. Every future here can
 //! be dropped at any time: a record that was queued is sent all the same, and one that was not
 //! handed out is handed out next.
 
+mod admin;
+
+pub use admin::AsyncAdmin;
+
 use crate::consumer::{Consumer, Event, Loan, RecordRef, RecordSet};
 use crate::producer::{DeliveryReport, Producer, ProducerRecord};
-use crate::types::TopicPartitionOffset;
+use crate::types::{Metadata, TopicPartition, TopicPartitionOffset};
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::future::Future;
@@ -26,6 +30,7 @@ pub struct Written {
     pub partition: i32,
     /// None with acks=0.
     pub offset: Option<i64>,
+    /// The record's own, or the broker's where the topic has `LogAppendTime`.
     pub timestamp_ms: i64,
 }
 
@@ -115,6 +120,11 @@ impl AsyncProducer {
     pub async fn flush(&self, timeout: Duration) -> Result<usize> {
         let producer = self.producer.clone();
         self.producer.cluster().aside(move || producer.flush(timeout)).await
+    }
+    /// As [`Producer::metadata`].
+    pub async fn metadata(&self, topic: Option<&str>, timeout: Duration) -> Result<Metadata> {
+        let (producer, topic) = (self.producer.clone(), topic.map(str::to_owned));
+        self.producer.cluster().aside(move || producer.metadata(topic.as_deref(), timeout)).await?
     }
     /// Delivers what was sent, for `timeout` at most, and ends the producer.
     pub async fn close(&self, timeout: Duration) -> Result<()> {
@@ -241,20 +251,55 @@ impl AsyncConsumer {
         offsets: Option<&[TopicPartitionOffset]>,
         timeout: Duration,
     ) -> Result<()> {
-        let (consumer, offsets) = (self.consumer.clone(), offsets.map(<[_]>::to_vec));
-        self.consumer
-            .cluster()
-            .aside(move || consumer.commit_all(offsets.as_deref(), timeout))
-            .await?
-            .map(drop)
+        let offsets = offsets.map(<[_]>::to_vec);
+        self.call(move |c| c.commit_all(offsets.as_deref(), timeout).map(drop)).await
+    }
+    /// As [`Consumer::committed`].
+    pub async fn committed(
+        &self,
+        partitions: &[TopicPartition],
+        timeout: Duration,
+    ) -> Result<Vec<TopicPartitionOffset>> {
+        let partitions = partitions.to_vec();
+        self.call(move |c| c.committed(&partitions, timeout)).await
+    }
+    /// As [`Consumer::query_watermarks`].
+    pub async fn query_watermarks(
+        &self,
+        partition: &TopicPartition,
+        timeout: Duration,
+    ) -> Result<(i64, i64)> {
+        let partition = partition.clone();
+        self.call(move |c| c.query_watermarks(&partition, timeout)).await
+    }
+    /// As [`Consumer::offsets_for_times`].
+    pub async fn offsets_for_times(
+        &self,
+        times: &[TopicPartitionOffset],
+        timeout: Duration,
+    ) -> Result<Vec<TopicPartitionOffset>> {
+        let times = times.to_vec();
+        self.call(move |c| c.offsets_for_times(&times, timeout)).await
+    }
+    /// As [`Consumer::metadata`].
+    pub async fn metadata(&self, topic: Option<&str>, timeout: Duration) -> Result<Metadata> {
+        let topic = topic.map(str::to_owned);
+        self.call(move |c| c.metadata(topic.as_deref(), timeout)).await
     }
     /// As `Consumer::close`: commits, leaves the group, ends.
     pub async fn close(&self, timeout: Duration) -> Result<()> {
-        let consumer = self.consumer.clone();
-        self.consumer.cluster().aside(move || consumer.close(timeout)).await?
+        self.call(move |c| c.close(timeout)).await
     }
-    /// The same consumer, for calls that do not wait, and for questions to the cluster.
+    /// The same consumer, for calls that do not wait.
     pub fn sync(&self) -> &Consumer {
         &self.consumer
+    }
+
+    async fn call<T: Send + 'static>(
+        &self,
+        call: impl FnOnce(&Consumer) -> Result<T> + Send + 'static,
+    ) -> Result<T> {
+        let consumer = self.consumer.clone();
+        self.consumer.cluster().aside(move || call(&consumer)).await?
     }
 }

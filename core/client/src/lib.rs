@@ -1,6 +1,6 @@
 //! Producer, consumer and admin of any Kafka cluster, over TCP or in process. Decisions (batching
 //! and retries, group membership, positions, assignment) are plain state machines; a thin
-//! asynchronous driver feeds them. The public calls are synchronous.
+//! asynchronous driver feeds them. The public calls block; `aio` has them for futures.
 
 pub mod admin;
 pub mod aio;

@@ -1,12 +1,16 @@
 //! Where in a partition, without numbers that mean something else: the special offsets have names
 //! here, and what is not known is None.
 
+use crate::admin::ClusterDescription;
+use crate::consumer::Consumer;
 use crate::producer::{DeliveryReport, ProducerRecord};
 use crate::types::{
-    OFFSET_BEGINNING, OFFSET_END, OFFSET_INVALID, OFFSET_STORED, OFFSET_TAIL_BASE, TopicPartition,
-    TopicPartitionOffset, offset_tail,
+    Metadata, OFFSET_BEGINNING, OFFSET_END, OFFSET_INVALID, OFFSET_STORED, OFFSET_TAIL_BASE,
+    PartitionMetadata, TopicPartition, TopicPartitionOffset, offset_tail,
 };
 use std::ops::Range;
+use std::time::Duration;
+use wellhead_base::Result;
 
 /// Where to read, or what an answer tells. The numbers of `OFFSET_...` are the same places.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -62,12 +66,58 @@ impl TopicPartitionOffset {
     pub fn place(&self) -> Offset {
         self.offset.into()
     }
+    /// The leader epoch of the record before the offset, where it is known.
+    pub fn leader_epoch(&self) -> Option<i32> {
+        known(self.leader_epoch)
+    }
+}
+
+impl Consumer {
+    /// As [`Consumer::seek`]. Does not block.
+    pub fn seek_to(&self, partition: &TopicPartition, to: Offset) -> Result<()> {
+        self.seek(partition, to.into(), Duration::ZERO)
+    }
+    /// The offsets that the partition has, as its last fetch said; None before the first.
+    pub fn known_offsets(&self, partition: &TopicPartition) -> Option<Range<i64>> {
+        let (first, next) = self.cached_watermarks(partition);
+        (first >= 0 && next >= 0).then_some(first..next)
+    }
+}
+
+impl Metadata {
+    /// The id of the node that takes changes, if there is one.
+    pub fn controller(&self) -> Option<i32> {
+        known(self.controller_id)
+    }
+}
+
+impl ClusterDescription {
+    /// As [`Metadata::controller`].
+    pub fn controller(&self) -> Option<i32> {
+        known(self.controller_id)
+    }
+}
+
+impl PartitionMetadata {
+    /// The id of the broker that leads it, if one does.
+    pub fn leader(&self) -> Option<i32> {
+        known(self.leader)
+    }
+    /// None from brokers that do not tell it.
+    pub fn leader_epoch(&self) -> Option<i32> {
+        known(self.leader_epoch)
+    }
+}
+
+/// The protocol says -1 for none.
+fn known(number: i32) -> Option<i32> {
+    (number >= 0).then_some(number)
 }
 
 impl DeliveryReport {
     /// The partition, if the records ever got one.
     pub fn partition(&self) -> Option<i32> {
-        (self.partition >= 0).then_some(self.partition)
+        known(self.partition)
     }
     /// The records' offsets, in the order of `tokens`; None where the broker did not tell them.
     pub fn offsets(&self) -> Option<Range<i64>> {

@@ -22,6 +22,6 @@ pub use address::Address;
 pub use connection::{ConnectOptions, Connection, Family, Response};
 pub use error::NetError;
 pub use frame::{Frame, Part};
-pub use runtime::{born_here, pid_check, runtime};
+pub use runtime::{aside, born_here, pid_check, runtime};
 pub use server::{Admission, Answer, Endpoint, Peer, Server, ServerOptions, Service, Software};
 pub use wake::WakeFd;

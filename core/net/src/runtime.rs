@@ -8,6 +8,7 @@ use parking_lot::Mutex;
 use std::sync::OnceLock;
 use tokio::runtime::{Builder, Handle, Runtime};
 use wellhead_base::process::{Birth, PerProcess};
+use wellhead_base::{Code, Erased, Error};
 
 #[derive(Default)]
 struct Shared {
@@ -40,6 +41,24 @@ pub fn runtime() -> Result<Handle, NetError> {
         let _ = shared.runtime.set(runtime);
     }
     shared.runtime.get().map(|r| r.handle().clone()).ok_or(NetError::Closed)
+}
+
+/// Awaits a call that blocks, on any runtime: it runs on a thread made for that, and goes on when
+/// nobody awaits it any more. DESTROY where it panics.
+pub async fn aside<T: Send + 'static>(
+    call: impl FnOnce() -> T + Send + 'static,
+) -> wellhead_base::Result<T> {
+    aside_on(&runtime()?, call).await
+}
+
+/// The same, by the threads of this runtime.
+pub async fn aside_on<T: Send + 'static>(
+    runtime: &Handle,
+    call: impl FnOnce() -> T + Send + 'static,
+) -> wellhead_base::Result<T> {
+    let call: Box<dyn FnOnce() -> Erased + Send> = Box::new(|| Erased::new(call()));
+    let done = runtime.spawn_blocking(call).await.map(Erased::take);
+    done.map_err(|e| Error::new(Code::DESTROY, format!("the call did not end: {e}")))
 }
 
 /// Fails in a child of a fork that has not started a runtime of its own yet: whatever the program

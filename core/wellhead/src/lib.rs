@@ -4,14 +4,18 @@
 //! The clients are always there. `broker` and `streams` are features that are on by default; a
 //! program that only talks to a cluster compiles a third without them:
 //! `default-features = false`. `files` brings tables of CSV, JSON, Parquet and the like, `sql` the
-//! engine of questions that end.
+//! engine of one-off SELECTs.
+//!
+//! Calls that wait block. Programs of futures take [`AsyncProducer`], [`AsyncConsumer`],
+//! [`AsyncAdmin`] and `streams::run::AsyncApp`, and await any other such call, as the opening of a
+//! broker, by [`aside`].
 
 pub use wellhead_base::{Code, Error, ErrorPlace, Properties, Result, TopicId};
 #[cfg(feature = "broker")]
 pub use wellhead_broker::{Broker, care, raise_open_files_limit};
 pub use wellhead_client::Token;
-/// Producer and consumer for programs of futures, on any runtime.
-pub use wellhead_client::aio::{AsyncConsumer, AsyncProducer, Delivery, Received, Written};
+/// The clients for programs of futures, on any runtime.
+pub use wellhead_client::aio::{AsyncAdmin, AsyncConsumer, AsyncProducer, Delivery, Received, Written};
 pub use wellhead_client::producer::finish_forgotten;
 pub use wellhead_client::{
     Admin, BrokerMetadata, Consumer, DeliveryReport, Done, Event, GroupMetadata, Loan, Mark, Metadata, OFFSET_BEGINNING, OFFSET_END, OFFSET_INVALID,
@@ -22,7 +26,7 @@ pub use wellhead_client::{admin, stats};
 /// Files as people have them, read as columns.
 #[cfg(feature = "files")]
 pub use wellhead_files as files;
-pub use wellhead_net::{pid_check, runtime};
+pub use wellhead_net::{aside, pid_check, runtime};
 /// SELECT over what topics, tables and files hold now.
 #[cfg(feature = "sql")]
 pub mod query {

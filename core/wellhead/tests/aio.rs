@@ -8,7 +8,8 @@ use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, Wake, Waker};
 use std::thread::Thread;
 use std::time::Duration;
-use wellhead::{AsyncConsumer, AsyncProducer, Broker, Code, Event, ProducerRecord};
+use wellhead::admin::{NewTopic, OffsetSpec, Quota};
+use wellhead::{AsyncAdmin, AsyncConsumer, AsyncProducer, Broker, Code, Event, Offset, ProducerRecord, TopicPartition};
 
 const LONG: Duration = Duration::from_secs(60);
 
@@ -104,7 +105,7 @@ fn who_waits_is_woken() {
         move || run(async { [c.recv().await, c.recv().await, c.recv().await].map(|r| r.map(|r| r.offset()).map_err(|e| e.code)) })
     });
     for read in 1..3 {
-        while c.sync().position(&[wellhead::TopicPartition::new("t", 0)])[0].offset != read {
+        while c.sync().position(&[TopicPartition::new("t", 0)])[0].offset != read {
             std::thread::yield_now();
         }
         if read == 1 {
@@ -180,4 +181,109 @@ fn rebalances_are_told_and_answered_by_futures() {
             c.close(LONG).await.unwrap();
         });
     }
+}
+
+#[test]
+fn questions_to_the_cluster_are_awaited() {
+    let folder = tempfile::tempdir().unwrap();
+    run(async {
+        let dir = folder.path().to_owned();
+        let broker = wellhead::aside(move || Broker::open(&dir, &[])).await.unwrap().unwrap();
+        let at = broker.bootstrap_servers();
+        let admin = AsyncAdmin::new([("bootstrap.servers", at.as_str())]).unwrap();
+        let topic = NewTopic { name: "t".into(), partitions: 1, replication: 1, ..NewTopic::default() };
+        for (validate_only, topics) in [(true, 0), (false, 1)] {
+            let made = admin.create_topics(std::slice::from_ref(&topic), LONG, validate_only).await;
+            assert_eq!(made.unwrap(), [("t".to_owned(), Ok(()))]);
+            assert_eq!(admin.metadata(None, LONG).await.unwrap().topics.len(), topics);
+        }
+        admin.create_partitions(&[("t", 2, Vec::new())], LONG, false).await.unwrap();
+
+        let p = AsyncProducer::new([("bootstrap.servers", at.as_str())]).unwrap();
+        let told = p.metadata(Some("t"), LONG).await.unwrap();
+        let leaders: Vec<_> = told.topics[0].partitions.iter().map(|p| p.leader()).collect();
+        assert_eq!(leaders, [Some(told.controller().unwrap()); 2]);
+        let late = 4_000_000_000_000;
+        let mut times = Vec::new();
+        for _ in 0..3 {
+            let record = ProducerRecord::to("t").partition(0).value(b"v");
+            times.push(p.send(&record).await.unwrap().timestamp_ms);
+        }
+
+        let c = AsyncConsumer::new([("bootstrap.servers", at.as_str()), ("group.id", "g")]).unwrap();
+        let tp = TopicPartition::new("t", 0);
+        assert_eq!(c.metadata(Some("t"), LONG).await.unwrap().topics[0].partitions.len(), 2);
+        assert_eq!(c.query_watermarks(&tp, LONG).await.unwrap(), (0, 3));
+        for (time, place) in [(times[0], Offset::At(0)), (late, Offset::End)] {
+            assert_eq!(c.offsets_for_times(&[tp.at(time)], LONG).await.unwrap()[0].place(), place);
+        }
+        assert_eq!(c.sync().known_offsets(&tp), None);
+        c.sync().assign(&[tp.starting(Offset::At(2))]).unwrap();
+        assert_eq!(c.recv().await.unwrap().offset(), 2);
+        assert_eq!(c.sync().known_offsets(&tp), Some(0..3));
+        c.sync().seek_to(&tp, Offset::Beginning).unwrap();
+        let first = c.recv().await.unwrap();
+        let committed = async || c.committed(std::slice::from_ref(&tp), LONG).await.unwrap().remove(0);
+        assert_eq!(committed().await.leader_epoch(), None);
+        c.commit(Some(&[first.next()]), LONG).await.unwrap();
+        assert_eq!((committed().await.place(), committed().await.leader_epoch()), (Offset::At(1), Some(0)));
+
+        let ends = admin.list_offsets(&[(tp.clone(), OffsetSpec::Latest)], false, LONG).await.unwrap();
+        assert_eq!(ends[0].1.as_ref().unwrap().offset, 3);
+        let entity = vec![("client-id".to_owned(), Some("slow".to_owned()))];
+        let quotas = [Quota { entity, key: "producer_byte_rate".into(), value: Some(1024.0) }];
+        assert_eq!(admin.alter_quotas(&quotas, LONG).await.unwrap(), [Ok(())]);
+        assert_eq!(admin.describe_quotas(LONG).await.unwrap(), quotas);
+        let gone = admin.delete_topics(&["t", "none"], LONG).await.unwrap();
+        assert!(gone[0].1.is_ok() && gone[1].1.is_err(), "{gone:?}");
+    });
+}
+
+/// A call that blocked in its first poll would end here with its time-out, not with the close.
+#[test]
+fn a_call_without_an_answer_holds_no_thread_of_its_caller() {
+    let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let at = silent.local_addr().unwrap().to_string();
+    let admin = AsyncAdmin::new([("bootstrap.servers", at)]).unwrap();
+    run(async {
+        let mut call = pin!(admin.describe_cluster(LONG));
+        assert!(glance(&mut call).await.is_none());
+        admin.close();
+        assert!(matches!(call.await.unwrap_err().code, Code::DESTROY | Code::STATE));
+    });
+}
+
+#[cfg(feature = "streams")]
+#[test]
+fn a_program_of_streams_is_awaited() {
+    use wellhead::streams::array::{AsArray, Int64Type};
+    use wellhead::streams::build::{Builder, Source, count};
+    use wellhead::streams::ops::Functions;
+    use wellhead::streams::run::{App, AsyncApp, Config};
+
+    let folder = tempfile::tempdir().unwrap();
+    let broker = Broker::open(folder.path(), &[]).unwrap();
+    let at = broker.bootstrap_servers();
+    let b = Builder::new();
+    let counts = b.stream(Source::text("t")).group_by(&["value"]).agg(&[count("n")]);
+    let config = Config { create_sources: true, ..Config::new("counts", &at) };
+    let app = AsyncApp::from(App::start(&b.plan().unwrap(), Functions::default(), config).unwrap());
+    run(async {
+        app.wait_running(LONG).await.unwrap();
+        let mut ended = pin!(app.wait_ended(Duration::MAX));
+        assert!(glance(&mut ended).await.is_none());
+        let p = AsyncProducer::new([("bootstrap.servers", at.as_str())]).unwrap();
+        for value in ["a", "b", "a"] {
+            p.send(&ProducerRecord::text("t", "k", value)).await.unwrap();
+        }
+        app.catch_up(LONG).await.unwrap();
+        let table = app.table(counts.node(), LONG).await.unwrap();
+        assert_eq!(table.column("n").unwrap().as_primitive::<Int64Type>().values(), &[2, 1]);
+        assert_eq!(app.metrics(LONG).await.unwrap().counters.records_in, 3);
+        // More than one slice of a wait.
+        let goes_on = app.wait_ended(Duration::from_millis(450)).await;
+        assert_eq!(goes_on.unwrap_err().code, Code::TIMED_OUT);
+        app.stop(LONG).await.unwrap();
+        ended.await.unwrap();
+    });
 }

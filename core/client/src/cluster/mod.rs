@@ -171,9 +171,7 @@ impl Cluster {
         call: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T> {
         self.here()?;
-        let call: Box<dyn FnOnce() -> Erased + Send> = Box::new(|| Erased::new(call()));
-        let done = self.handle.spawn_blocking(call).await.map(Erased::take);
-        done.map_err(|e| Error::new(Code::DESTROY, format!("the call did not end: {e}")))
+        wellhead_net::runtime::aside_on(&self.handle, call).await
     }
 
     /// Closes every connection; what is under way fails with TRANSPORT.

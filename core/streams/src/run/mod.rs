@@ -7,6 +7,7 @@
 //! input: state counts no record twice and none never; outputs since the last commit may be written
 //! again. docs/streams.md tells why.
 
+mod aio;
 mod changelog;
 mod clients;
 mod departed;
@@ -25,6 +26,7 @@ mod topics;
 mod worker;
 
 pub use crate::told::{self, Told};
+pub use aio::AsyncApp;
 pub use query::{Query, Until};
 pub use topics::settings_of;
 

@@ -1,0 +1,326 @@
+//! The admin for programs of futures: each call of [`Admin`] that waits, awaited.
+
+use crate::admin::{
+    Acl, AclFilter, Admin, ClusterDescription, ConfigChange, ConfigEntry, ConfigResource,
+    ConfigValue, DeletedAcls, GroupDescription, GroupListing, ListedOffset, Moving, NewTopic,
+    OffsetSpec, Outcomes, Quota, ScramChange, ScramCredential,
+};
+use crate::types::{Metadata, TopicMetadata, TopicPartition, TopicPartitionOffset};
+use std::time::Duration;
+use wellhead_base::{Error, Result};
+
+/// A shared handle. A call whose future is dropped goes on until its timeout, or until `close`.
+#[derive(Clone)]
+pub struct AsyncAdmin(Admin);
+
+impl From<Admin> for AsyncAdmin {
+    fn from(admin: Admin) -> Self {
+        Self(admin)
+    }
+}
+
+impl AsyncAdmin {
+    /// As [`Admin::new`]. Does not wait for a broker.
+    pub fn new<K: AsRef<str>, V: AsRef<str>>(
+        pairs: impl IntoIterator<Item = (K, V)>,
+    ) -> Result<Self> {
+        Admin::new(pairs).map(Self)
+    }
+    /// As [`Admin::close`]. Does not wait.
+    pub fn close(&self) {
+        self.0.close();
+    }
+    /// The same admin, for calls that do not wait.
+    pub fn sync(&self) -> &Admin {
+        &self.0
+    }
+
+    /// As [`Admin::create_topics`].
+    pub async fn create_topics(
+        &self,
+        topics: &[NewTopic],
+        timeout: Duration,
+        validate_only: bool,
+    ) -> Result<Outcomes<()>> {
+        let topics = topics.to_vec();
+        self.call(move |a| a.create_topics(&topics, timeout, validate_only)).await
+    }
+    /// As [`Admin::delete_topics`].
+    pub async fn delete_topics(&self, topics: &[&str], timeout: Duration) -> Result<Outcomes<()>> {
+        let topics = owned(topics);
+        self.call(move |a| a.delete_topics(&lent(&topics), timeout)).await
+    }
+    /// As [`Admin::create_partitions`].
+    pub async fn create_partitions(
+        &self,
+        topics: &[(&str, i32, Vec<Vec<i32>>)],
+        timeout: Duration,
+        validate_only: bool,
+    ) -> Result<Outcomes<()>> {
+        let topics: Vec<_> = topics.iter().map(|t| (t.0.to_owned(), t.1, t.2.clone())).collect();
+        self.call(move |a| {
+            let topics: Vec<_> = topics.iter().map(|t| (&*t.0, t.1, t.2.clone())).collect();
+            a.create_partitions(&topics, timeout, validate_only)
+        })
+        .await
+    }
+    /// As [`Admin::delete_records`].
+    pub async fn delete_records(
+        &self,
+        before: &[TopicPartitionOffset],
+        timeout: Duration,
+    ) -> Result<Vec<TopicPartitionOffset>> {
+        let before = before.to_vec();
+        self.call(move |a| a.delete_records(&before, timeout)).await
+    }
+    /// As [`Admin::metadata`].
+    pub async fn metadata(&self, topic: Option<&str>, timeout: Duration) -> Result<Metadata> {
+        let topic = topic.map(str::to_owned);
+        self.call(move |a| a.metadata(topic.as_deref(), timeout)).await
+    }
+    /// As [`Admin::list_topics`].
+    pub async fn list_topics(&self, topic: Option<&str>, timeout: Duration) -> Result<Metadata> {
+        let topic = topic.map(str::to_owned);
+        self.call(move |a| a.list_topics(topic.as_deref(), timeout)).await
+    }
+    /// As [`Admin::describe_topics`].
+    pub async fn describe_topics(
+        &self,
+        topics: &[&str],
+        timeout: Duration,
+    ) -> Result<Vec<TopicMetadata>> {
+        let topics = owned(topics);
+        self.call(move |a| a.describe_topics(&lent(&topics), timeout)).await
+    }
+    /// As [`Admin::topic_operations`].
+    pub async fn topic_operations(
+        &self,
+        topics: &[&str],
+        timeout: Duration,
+    ) -> Result<Vec<(String, i32)>> {
+        let topics = owned(topics);
+        self.call(move |a| a.topic_operations(&lent(&topics), timeout)).await
+    }
+    /// As [`Admin::describe_cluster`].
+    pub async fn describe_cluster(&self, timeout: Duration) -> Result<ClusterDescription> {
+        self.call(move |a| a.describe_cluster(timeout)).await
+    }
+    /// As [`Admin::describe_configs`].
+    pub async fn describe_configs(
+        &self,
+        resources: &[ConfigResource],
+        timeout: Duration,
+    ) -> Result<Vec<(ConfigResource, Result<Vec<ConfigEntry>>)>> {
+        let resources = resources.to_vec();
+        self.call(move |a| a.describe_configs(&resources, timeout)).await
+    }
+    /// As [`Admin::alter_configs`].
+    pub async fn alter_configs(
+        &self,
+        changes: &[(ConfigResource, Vec<ConfigValue>)],
+        timeout: Duration,
+        validate_only: bool,
+    ) -> Result<Vec<(ConfigResource, Result<()>)>> {
+        let changes = changes.to_vec();
+        self.call(move |a| a.alter_configs(&changes, timeout, validate_only)).await
+    }
+    /// As [`Admin::incremental_alter_configs`].
+    pub async fn incremental_alter_configs(
+        &self,
+        changes: &[(ConfigResource, Vec<ConfigChange>)],
+        timeout: Duration,
+        validate_only: bool,
+    ) -> Result<Vec<(ConfigResource, Result<()>)>> {
+        let changes = changes.to_vec();
+        self.call(move |a| a.incremental_alter_configs(&changes, timeout, validate_only)).await
+    }
+    /// As [`Admin::list_groups`].
+    pub async fn list_groups(
+        &self,
+        states: &[&str],
+        types: &[&str],
+        timeout: Duration,
+    ) -> Result<(Vec<GroupListing>, Vec<Error>)> {
+        let states = owned(states);
+        let types = owned(types);
+        self.call(move |a| a.list_groups(&lent(&states), &lent(&types), timeout)).await
+    }
+    /// As [`Admin::describe_groups`].
+    pub async fn describe_groups(
+        &self,
+        groups: &[&str],
+        timeout: Duration,
+    ) -> Result<Outcomes<GroupDescription>> {
+        let groups = owned(groups);
+        self.call(move |a| a.describe_groups(&lent(&groups), timeout)).await
+    }
+    /// As [`Admin::delete_groups`].
+    pub async fn delete_groups(&self, groups: &[&str], timeout: Duration) -> Result<Outcomes<()>> {
+        let groups = owned(groups);
+        self.call(move |a| a.delete_groups(&lent(&groups), timeout)).await
+    }
+    /// As [`Admin::list_group_offsets`].
+    pub async fn list_group_offsets(
+        &self,
+        group: &str,
+        partitions: Option<&[TopicPartition]>,
+        require_stable: bool,
+        timeout: Duration,
+    ) -> Result<Vec<TopicPartitionOffset>> {
+        let group = group.to_owned();
+        let partitions = partitions.map(<[_]>::to_vec);
+        self.call(move |a| {
+            a.list_group_offsets(&group, partitions.as_deref(), require_stable, timeout)
+        })
+        .await
+    }
+    /// As [`Admin::alter_group_offsets`].
+    pub async fn alter_group_offsets(
+        &self,
+        group: &str,
+        offsets: &[TopicPartitionOffset],
+        timeout: Duration,
+    ) -> Result<Vec<TopicPartitionOffset>> {
+        let group = group.to_owned();
+        let offsets = offsets.to_vec();
+        self.call(move |a| a.alter_group_offsets(&group, &offsets, timeout)).await
+    }
+    /// As [`Admin::delete_group_offsets`].
+    pub async fn delete_group_offsets(
+        &self,
+        group: &str,
+        partitions: &[TopicPartition],
+        timeout: Duration,
+    ) -> Result<Vec<TopicPartitionOffset>> {
+        let group = group.to_owned();
+        let partitions = partitions.to_vec();
+        self.call(move |a| a.delete_group_offsets(&group, &partitions, timeout)).await
+    }
+    /// As [`Admin::list_offsets`].
+    pub async fn list_offsets(
+        &self,
+        specs: &[(TopicPartition, OffsetSpec)],
+        read_committed: bool,
+        timeout: Duration,
+    ) -> Result<Vec<(TopicPartition, Result<ListedOffset>)>> {
+        let specs = specs.to_vec();
+        self.call(move |a| a.list_offsets(&specs, read_committed, timeout)).await
+    }
+    /// As [`Admin::remove_members`].
+    pub async fn remove_members(
+        &self,
+        group: &str,
+        members: &[&str],
+        timeout: Duration,
+    ) -> Result<Outcomes<()>> {
+        let group = group.to_owned();
+        let members = owned(members);
+        self.call(move |a| a.remove_members(&group, &lent(&members), timeout)).await
+    }
+    /// As [`Admin::reassign`].
+    pub async fn reassign(
+        &self,
+        moves: &[(TopicPartition, Option<Vec<i32>>)],
+        timeout: Duration,
+    ) -> Result<Vec<(TopicPartition, Result<()>)>> {
+        let moves = moves.to_vec();
+        self.call(move |a| a.reassign(&moves, timeout)).await
+    }
+    /// As [`Admin::moves`].
+    pub async fn moves(&self, timeout: Duration) -> Result<Vec<Moving>> {
+        self.call(move |a| a.moves(timeout)).await
+    }
+    /// As [`Admin::voters`].
+    pub async fn voters(&self, timeout: Duration) -> Result<Vec<i32>> {
+        self.call(move |a| a.voters(timeout)).await
+    }
+    /// As [`Admin::keepers`].
+    pub async fn keepers(&self, timeout: Duration) -> Result<(Vec<i32>, Vec<i32>)> {
+        self.call(move |a| a.keepers(timeout)).await
+    }
+    /// As [`Admin::unregister_broker`].
+    pub async fn unregister_broker(&self, id: i32, timeout: Duration) -> Result<()> {
+        self.call(move |a| a.unregister_broker(id, timeout)).await
+    }
+    /// As [`Admin::describe_quotas`].
+    pub async fn describe_quotas(&self, timeout: Duration) -> Result<Vec<Quota>> {
+        self.call(move |a| a.describe_quotas(timeout)).await
+    }
+    /// As [`Admin::alter_quotas`].
+    pub async fn alter_quotas(
+        &self,
+        quotas: &[Quota],
+        timeout: Duration,
+    ) -> Result<Vec<Result<()>>> {
+        let quotas = quotas.to_vec();
+        self.call(move |a| a.alter_quotas(&quotas, timeout)).await
+    }
+    /// As [`Admin::create_acls`].
+    pub async fn create_acls(&self, acls: &[Acl], timeout: Duration) -> Result<Vec<Result<()>>> {
+        let acls = acls.to_vec();
+        self.call(move |a| a.create_acls(&acls, timeout)).await
+    }
+    /// As [`Admin::describe_acls`].
+    pub async fn describe_acls(&self, filter: &AclFilter, timeout: Duration) -> Result<Vec<Acl>> {
+        let filter = filter.clone();
+        self.call(move |a| a.describe_acls(&filter, timeout)).await
+    }
+    /// As [`Admin::delete_acls`].
+    pub async fn delete_acls(
+        &self,
+        filters: &[AclFilter],
+        timeout: Duration,
+    ) -> Result<Vec<DeletedAcls>> {
+        let filters = filters.to_vec();
+        self.call(move |a| a.delete_acls(&filters, timeout)).await
+    }
+    /// As [`Admin::describe_scram`].
+    pub async fn describe_scram(
+        &self,
+        users: Option<&[&str]>,
+        timeout: Duration,
+    ) -> Result<Outcomes<Vec<ScramCredential>>> {
+        let users = users.map(owned);
+        self.call(move |a| a.describe_scram(users.as_deref().map(lent).as_deref(), timeout)).await
+    }
+    /// As [`Admin::alter_scram`].
+    pub async fn alter_scram(
+        &self,
+        changes: &[(String, ScramChange)],
+        timeout: Duration,
+    ) -> Result<Outcomes<()>> {
+        let changes = changes.to_vec();
+        self.call(move |a| a.alter_scram(&changes, timeout)).await
+    }
+    /// As [`Admin::set_password`].
+    pub async fn set_password(&self, user: &str, password: &str, timeout: Duration) -> Result<()> {
+        let user = user.to_owned();
+        let password = password.to_owned();
+        self.call(move |a| a.set_password(&user, &password, timeout)).await
+    }
+    /// As [`Admin::elect_leaders`].
+    pub async fn elect_leaders(
+        &self,
+        unclean: bool,
+        partitions: Option<&[TopicPartition]>,
+        timeout: Duration,
+    ) -> Result<Vec<(TopicPartition, Result<()>)>> {
+        let partitions = partitions.map(<[_]>::to_vec);
+        self.call(move |a| a.elect_leaders(unclean, partitions.as_deref(), timeout)).await
+    }
+
+    async fn call<T: Send + 'static>(
+        &self,
+        call: impl FnOnce(&Admin) -> Result<T> + Send + 'static,
+    ) -> Result<T> {
+        let admin = self.0.clone();
+        wellhead_net::aside(move || call(&admin)).await?
+    }
+}
+
+fn owned(names: &[&str]) -> Vec<String> {
+    names.iter().map(|name| (*name).to_owned()).collect()
+}
+fn lent(names: &[String]) -> Vec<&str> {
+    names.iter().map(String::as_str).collect()
+}
