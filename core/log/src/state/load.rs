@@ -48,18 +48,7 @@ pub(crate) fn load(p: &Folder) -> Result<(Log, View, i64), LogError> {
         .filter(|e| !e.1)
         .filter_map(|e| e.0.to_str().map(str::to_owned))
         .collect();
-    let removed = finish_swaps(p, &listing)?;
-    let mut bases: Vec<i64> = listing
-        .iter()
-        .filter_map(|n| parse_name(n, "log"))
-        .filter(|b| !removed.contains(b))
-        .collect();
-    bases.extend(listing.iter().filter_map(|n| parse_name(n, "log.swap")));
-    bases.sort_unstable();
-    bases.dedup();
-    let mut snapshots: Vec<i64> =
-        listing.iter().filter_map(|n| parse_name(n, "snapshot")).collect();
-    snapshots.sort_unstable();
+    let bases = segment_bases(p, &listing)?;
 
     let recovery_point = p.store.points.recovery_point(p.topic(), p.partition());
     let start_noted = p.store.points.log_start(p.topic(), p.partition());
@@ -127,15 +116,7 @@ pub(crate) fn load(p: &Folder) -> Result<(Log, View, i64), LogError> {
     {
         gap::say_first_missing(p, start, segments[0].base);
     }
-    let cut_snapshots = snapshots.iter().any(|&s| s > there);
-    for &s in snapshots.iter().filter(|&&s| s > there) {
-        remove_if_there(disk, &p.path().join(file_name(s, "snapshot")))?;
-    }
-    snapshots.retain(|&s| s <= there);
-    if cut_snapshots {
-        // A snapshot of a future that did not happen must not come back.
-        disk.sync_dir(p.path()).map_err(|e| LogError::io("syncing", p.path(), e))?;
-    }
+    let snapshots = snapshots_up_to(p, &listing, there)?;
     // Perhaps the oldest is the one that a compaction relied on.
     log.snapshot_durable = snapshots.first().copied();
     log.snapshots = snapshots;
@@ -148,6 +129,38 @@ pub(crate) fn load(p: &Folder) -> Result<(Log, View, i64), LogError> {
     let active = segments.last().expect("at least one");
     let at = LogPos { offset: end, segment: active.base, pos: active.size() };
     Ok((log, View { segments: Arc::new(segments), log_start, hw: at, end: at }, end))
+}
+
+/// Where the segments begin, in order, once what a compaction left half done is finished.
+fn segment_bases(p: &Folder, listing: &[String]) -> Result<Vec<i64>, LogError> {
+    let removed = finish_swaps(p, listing)?;
+    let mut bases: Vec<i64> = listing
+        .iter()
+        .filter_map(|n| parse_name(n, "log"))
+        .filter(|b| !removed.contains(b))
+        .collect();
+    bases.extend(listing.iter().filter_map(|n| parse_name(n, "log.swap")));
+    bases.sort_unstable();
+    bases.dedup();
+    Ok(bases)
+}
+
+/// The offsets of the producers' snapshots, in order. Those beyond `end` are removed.
+fn snapshots_up_to(p: &Folder, listing: &[String], end: i64) -> Result<Vec<i64>, LogError> {
+    let disk = &*p.store.disk;
+    let mut snapshots: Vec<i64> =
+        listing.iter().filter_map(|n| parse_name(n, "snapshot")).collect();
+    snapshots.sort_unstable();
+    let cut_snapshots = snapshots.iter().any(|&s| s > end);
+    for &s in snapshots.iter().filter(|&&s| s > end) {
+        remove_if_there(disk, &p.path().join(file_name(s, "snapshot")))?;
+    }
+    snapshots.retain(|&s| s <= end);
+    if cut_snapshots {
+        // A snapshot of a future that did not happen must not come back.
+        disk.sync_dir(p.path()).map_err(|e| LogError::io("syncing", p.path(), e))?;
+    }
+    Ok(snapshots)
 }
 
 /// Why a partition without a folder is not an empty one: records of it were durable.
