@@ -9,7 +9,11 @@
 //!
 //! All of these take time and input as arguments, and none names `run` or the client: `run` alone
 //! talks to a broker and looks at a clock, and `registry` to a schema registry.
+//!
+//! A program needs `build`, `run`, `ops::Functions` and the names at the top. The modules that the
+//! manual hides are public for the bindings and the benchmarks.
 
+#[doc(hidden)]
 pub mod agg;
 mod avro_text;
 pub mod build;
@@ -17,10 +21,12 @@ pub mod calendar;
 pub mod chunk;
 mod decimal;
 pub mod driver;
+#[doc(hidden)]
 pub mod engine;
 pub mod expr;
 pub mod format;
 pub mod headers;
+#[doc(hidden)]
 pub mod keys;
 pub mod limits;
 mod looks;
@@ -29,6 +35,7 @@ pub mod plan;
 pub mod registry;
 pub mod run;
 pub mod sql;
+#[doc(hidden)]
 pub mod state;
 pub mod told;
 pub mod types;
@@ -52,9 +59,11 @@ pub mod array {
 pub use chunk::{Chunk, Op};
 pub use decimal::Decimal;
 pub use driver::TestDriver;
+#[doc(hidden)]
 pub use engine::Engine;
 pub use expr::{Expr, Scalar};
 pub use format::Format;
+#[doc(inline)]
 pub use keys::Keys;
 pub use plan::Plan;
 pub use types::{Field, Schema, Type};
