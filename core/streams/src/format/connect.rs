@@ -5,13 +5,12 @@
 //! columns: Connect has no type of any shape, so they are written as texts. Debezium's envelope is
 //! read with names such as "after.id".
 
-use super::{Decoded, Decoder, Encoder, json};
+use super::{Decoded, Decoder, frame, json};
 use crate::types::{Field, Type};
-use arrow_array::{Array, ArrayRef};
+use arrow_array::Array;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::{Value, json};
-use wellhead_base::Result;
 
 pub(super) struct Reader {
     of: json::Reader,
@@ -53,30 +52,20 @@ impl Decoder for Reader {
     }
 }
 
-pub(super) struct Writer {
-    of: json::Writer,
-    head: Vec<u8>,
-    plain: (Vec<u8>, Vec<usize>),
-}
-impl Writer {
-    pub fn new(fields: &[Field]) -> Writer {
-        let texts: Vec<Field> =
-            fields.iter().map(|f| Field::new(f.name.as_str(), text(&f.ty))).collect();
-        let members: Vec<Value> = texts
-            .iter()
-            .map(|f| {
-                let mut s = schema(&f.ty);
-                s["field"] = f.name.as_str().into();
-                s
-            })
-            .collect();
-        let schema = json!({"type": "struct", "fields": members, "optional": false});
-        Writer {
-            of: json::Writer::new(&texts),
-            head: format!("{{\"schema\":{schema},\"payload\":").into(),
-            plain: Default::default(),
-        }
-    }
+pub(super) fn writer(fields: &[Field]) -> frame::Writer {
+    let texts: Vec<Field> =
+        fields.iter().map(|f| Field::new(f.name.as_str(), text(&f.ty))).collect();
+    let members: Vec<Value> = texts
+        .iter()
+        .map(|f| {
+            let mut s = schema(&f.ty);
+            s["field"] = f.name.as_str().into();
+            s
+        })
+        .collect();
+    let schema = json!({"type": "struct", "fields": members, "optional": false});
+    let head = format!("{{\"schema\":{schema},\"payload\":");
+    frame::Writer::around(head.into(), Box::new(json::Writer::new(&texts)), b"}")
 }
 
 /// The type with texts in place of JSON, which has the same columns.
@@ -114,34 +103,12 @@ fn schema(ty: &Type) -> Value {
     }
 }
 
-impl Encoder for Writer {
-    fn encode(
-        &mut self,
-        columns: &[ArrayRef],
-        out: &mut Vec<u8>,
-        ends: &mut Vec<usize>,
-    ) -> Result<()> {
-        let (bytes, rows) = &mut self.plain;
-        bytes.clear();
-        rows.clear();
-        self.of.encode(columns, bytes, rows)?;
-        let mut from = 0;
-        for end in rows {
-            out.extend_from_slice(&self.head);
-            out.extend_from_slice(&bytes[from..*end]);
-            out.push(b'}');
-            ends.push(out.len());
-            from = *end;
-        }
-        Ok(())
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::super::tests::cell;
     use super::*;
     use crate::format::Format;
+    use arrow_array::ArrayRef;
     use std::sync::Arc;
 
     /// The payload of Debezium 3's converter for an update, with its schema cut short, a deletion's

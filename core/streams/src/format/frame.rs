@@ -60,10 +60,12 @@ impl Decoder for Reader {
     }
 }
 
+/// Writes the same bytes before each record of another format, and behind it.
 pub(super) struct Writer {
     pub of: Box<dyn Encoder>,
     head: Vec<u8>,
-    /// The records without their heads.
+    tail: &'static [u8],
+    /// The records without them.
     plain: (Vec<u8>, Vec<usize>),
 }
 impl Writer {
@@ -78,7 +80,10 @@ impl Writer {
                 "framed {format} is written with the schema's id: give schema_id"
             ))
         })?;
-        Ok(Writer { of, head: [&head(id)[..], place].concat(), plain: Default::default() })
+        Ok(Writer::around([&head(id)[..], place].concat(), of, b""))
+    }
+    pub fn around(head: Vec<u8>, of: Box<dyn Encoder>, tail: &'static [u8]) -> Writer {
+        Writer { of, head, tail, plain: Default::default() }
     }
 }
 impl Encoder for Writer {
@@ -96,6 +101,7 @@ impl Encoder for Writer {
         for end in rows {
             out.extend_from_slice(&self.head);
             out.extend_from_slice(&bytes[from..*end]);
+            out.extend_from_slice(self.tail);
             ends.push(out.len());
             from = *end;
         }

@@ -175,7 +175,7 @@ impl Format {
                 protobuf::Set::parse(descriptors, message)?,
                 fields,
             )?),
-            Format::ConnectJson => Box::new(connect::Writer::new(fields)),
+            Format::ConnectJson => Box::new(connect::writer(fields)),
             Format::FramedJson { schema_id } => Box::new(frame::Writer::new(
                 "JSON",
                 Box::new(json::Writer::new(fields)),
