@@ -74,8 +74,6 @@ pub const QUORUM_ADDRESSES_MAX: usize = 16;
 pub const SEGMENT_BYTES_MIN: i64 = 14;
 /// Batches remembered per idempotent producer and partition (Kafka: `ProducerStateEntry.NUM_BATCHES_TO_RETAIN`).
 pub const PRODUCER_BATCHES_RETAINED: usize = 5;
-/// Cached fetch sessions (`max.incremental.fetch.session.cache.slots`).
-pub const FETCH_SESSIONS_MAX: usize = 1_000;
 /// A request of somebody who has not said who he is, where the listener asks for it (Kafka:
 /// `sasl.server.max.receive.size`).
 pub const STRANGERS_REQUEST_BYTES_MAX: usize = 524_288;

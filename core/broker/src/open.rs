@@ -181,8 +181,7 @@ impl Node {
 
 fn options(config: &Config) -> LogDirOptions {
     LogDirOptions {
-        // In a program of its own an I/O error on a map may end the process; in somebody else's it
-        // must not.
+        // An I/O error on a map ends the process, which may be somebody else's program.
         maps: false,
         journal_bytes: config.int("wellhead.journal.bytes").max(0) as u64,
         ..LogDirOptions::default()

@@ -100,10 +100,6 @@ impl BatchBuilder {
     pub fn options(&self) -> &BuilderOptions {
         &self.options
     }
-    /// The header of the batch under construction may be changed until `finish`.
-    pub fn options_mut(&mut self) -> &mut BuilderOptions {
-        &mut self.options
-    }
     pub fn set_producer(&mut self, producer_id: i64, producer_epoch: i16, base_sequence: i32) {
         self.options.producer_id = producer_id;
         self.options.producer_epoch = producer_epoch;

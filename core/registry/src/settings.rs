@@ -40,10 +40,6 @@ const INHERITED: [&str; 6] = [
 pub struct Config(Vec<(&'static str, Json)>);
 
 impl Config {
-    pub fn of_level(level: Level) -> Config {
-        Config(vec![(LEVEL, Json::text(level.name))])
-    }
-
     /// Reads what is known of it; the rest is left out.
     pub fn read(json: &Json) -> Config {
         let value = |name: &'static str| Some((name, one_form(name, json.get(name)?)?));

@@ -35,7 +35,7 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use told::Told;
-use wellhead_base::{Code, TopicId};
+use wellhead_base::TopicId;
 
 /// All that a partition asks of the directory which holds it: what concerns the other partitions
 /// too.
@@ -130,10 +130,6 @@ impl PartitionLog {
     /// Why the partition (or its whole data directory) takes no appends any more, if it does not.
     pub fn failed(&self) -> Option<LogError> {
         self.folder.writable().err()
-    }
-    /// For a produce request that cannot go on: the code and message of this log's failure.
-    pub fn failure_code(&self) -> Option<(Code, String)> {
-        self.failed().map(|e| (e.code(), e.to_string()))
     }
     /// Says that the partition cannot be read or written, and why. Only the first time: whoever
     /// meets the same error again may call this again.

@@ -389,10 +389,6 @@ impl Image {
     pub fn broker_configs(&self, broker: Option<i32>) -> Option<&BTreeMap<String, String>> {
         self.brokers.get(&broker.map_or_else(String::new, |id| id.to_string()))
     }
-    /// Brokers that have dynamic configs; "" stands for the cluster-wide ones.
-    pub fn broker_config_names(&self) -> impl Iterator<Item = &str> {
-        self.brokers.keys().map(String::as_str)
-    }
     pub fn next_producer_id(&self) -> i64 {
         self.next_producer_id
     }
