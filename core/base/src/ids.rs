@@ -1,5 +1,6 @@
 //! What names a topic: its id and its name.
 
+use data_encoding::BASE64URL_NOPAD;
 use std::fmt;
 
 /// A topic's identity (KIP-516): a random UUID, so that a topic deleted and created again under one
@@ -24,44 +25,13 @@ impl TopicId {
     }
     /// Parses Kafka's text form: 22 characters of URL-safe base64 without padding.
     pub fn parse(s: &str) -> Option<Self> {
-        let s = s.as_bytes();
-        if s.len() != 22 {
-            return None;
-        }
-        let (mut acc, mut bits, mut out, mut n) = (0u32, 0u32, [0u8; 16], 0usize);
-        for &c in s {
-            let v = ALPHABET.iter().position(|&a| a == c)? as u32;
-            acc = acc << 6 | v;
-            bits += 6;
-            if bits >= 8 && n < 16 {
-                bits -= 8;
-                out[n] = (acc >> bits) as u8;
-                n += 1;
-                acc &= (1 << bits) - 1;
-            }
-        }
-        (n == 16 && acc == 0).then_some(Self(out))
+        BASE64URL_NOPAD.decode(s.as_bytes()).ok()?.try_into().ok().map(Self)
     }
 }
 
-const ALPHABET: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
-
 impl fmt::Display for TopicId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (mut acc, mut bits, mut out) = (0u32, 0u32, String::with_capacity(22));
-        for &b in &self.0 {
-            acc = acc << 8 | u32::from(b);
-            bits += 8;
-            while bits >= 6 {
-                bits -= 6;
-                out.push(ALPHABET[(acc >> bits & 63) as usize] as char);
-            }
-            acc &= (1 << bits) - 1;
-        }
-        if bits > 0 {
-            out.push(ALPHABET[(acc << (6 - bits) & 63) as usize] as char);
-        }
-        f.write_str(&out)
+        f.write_str(&BASE64URL_NOPAD.encode(&self.0))
     }
 }
 impl fmt::Debug for TopicId {

@@ -6,6 +6,7 @@ pub mod codes;
 pub mod env;
 pub mod erased;
 pub mod error;
+pub mod fnv;
 pub mod ids;
 pub mod limits;
 pub mod lock;

@@ -3,9 +3,10 @@
 //! With --data the owner of a node's directory needs no user of his own: that is how the first one
 //! is made.
 
-use crate::args::{AclCommand, Global, Grant, Own, UserCommand};
+use crate::args::{AclCommand, Grant, Own, UserCommand};
 use crate::connect::{Cluster, DATA, says_who};
 use crate::fail::{Done, Failure, Result};
+use crate::global::Global;
 use crate::output::Out;
 use crate::tell::{note, say};
 use rustix::termios::{LocalModes, OptionalActions, tcgetattr, tcsetattr};

@@ -1,9 +1,10 @@
 //! `wellhead bench ...`: one node measured through the client, in process or over TCP. Every line
 //! says what ran, the durability class included, because a figure without it means nothing.
 
-use crate::args::{Bench, BenchArgs, Global};
+use crate::args::{Bench, BenchArgs};
 use crate::connect::Cluster;
 use crate::fail::{Done, Failure, Result};
+use crate::global::Global;
 use crate::output::{Out, grouped};
 use crate::tell::progress;
 use crate::{stop, topic};

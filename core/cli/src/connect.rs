@@ -1,8 +1,8 @@
 //! The cluster that a command talks to, and what to say when it cannot.
 
 use crate::address::{is_loopback, try_any};
-use crate::args::Global;
 use crate::fail::{Done, Failure, Result};
+use crate::global::Global;
 use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};

@@ -4,10 +4,11 @@
 //! says that not all was printed. A reader that promised an end (-e, -c, e@TIME) comes to one also
 //! when the broker is gone.
 
-use crate::args::{Consume, Global};
+use crate::args::Consume;
 use crate::connect::{Cluster, Heard};
 use crate::fail::{Done, Failure, Result};
 use crate::format::{Format, record_json};
+use crate::global::Global;
 use crate::offsets::{self, Range, Start};
 use crate::output::Out;
 use crate::schemas::Schemas;

@@ -1,8 +1,9 @@
 //! `wellhead group ...`
 
-use crate::args::{Global, Group, Reset};
+use crate::args::{Group, Reset};
 use crate::connect::{Cluster, Offer, Offers};
 use crate::fail::{Done, Failure, Result};
+use crate::global::Global;
 use crate::output::Out;
 use crate::tell::{note, say};
 use crate::{time, topic};

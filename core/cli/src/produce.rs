@@ -7,10 +7,11 @@
 //! line, nor a carriage return of any, and UTF-16 becomes UTF-8. With another delimiter the bytes
 //! are taken as they are.
 
-use crate::args::{Global, Produce};
+use crate::args::Produce;
 use crate::connect::Cluster;
 use crate::fail::{Done, Failure};
 use crate::format::unescape;
+use crate::global::Global;
 use crate::lines::{self, Line};
 use crate::output::{Out, grouped};
 use crate::stop::{self, Stop};

@@ -9,57 +9,7 @@ pub fn parse(s: &str) -> Option<i64> {
     if !s.is_empty() && s.bytes().all(|b| b.is_ascii_digit()) {
         return s.parse().ok();
     }
-    let (date, clock) = match s.split_once(['T', 't', ' ']) {
-        Some((d, c)) => (d, c),
-        None => (s.trim_end_matches(['Z', 'z']), ""),
-    };
-    let mut parts = date.splitn(3, '-').map(|p| number(p, if p.len() == 4 { 4 } else { 2 }));
-    let (year, month, day) = (parts.next()??, parts.next()??, parts.next()??);
-    if !(1..=12).contains(&month) || day < 1 || day > calendar::days_in(year, month) {
-        return None;
-    }
-    let (clock, zone_minutes) = split_zone(clock)?;
-    let mut ms = calendar::days_of(year, month, day) * calendar::DAY_MS;
-    if !clock.is_empty() {
-        let (whole, fraction) = clock.split_once(['.', ',']).unwrap_or((clock, ""));
-        let mut parts = whole.splitn(3, ':').map(|p| number(p, 2));
-        let (hour, minute, second) =
-            (parts.next()??, parts.next().unwrap_or(Some(0))?, parts.next().unwrap_or(Some(0))?);
-        if hour > 23 || minute > 59 || second > 59 {
-            return None;
-        }
-        ms += ((hour * 60 + minute) * 60 + second) * 1_000;
-        if !fraction.is_empty() {
-            let digits: String = fraction.chars().chain("000".chars()).take(3).collect();
-            if !fraction.bytes().all(|b| b.is_ascii_digit()) {
-                return None;
-            }
-            ms += digits.parse::<i64>().ok()?;
-        }
-    }
-    Some(ms - zone_minutes * 60_000)
-}
-
-fn number(s: &str, digits: usize) -> Option<i64> {
-    if s.is_empty() || s.len() > digits || !s.bytes().all(|b| b.is_ascii_digit()) {
-        return None;
-    }
-    s.parse().ok()
-}
-
-fn split_zone(clock: &str) -> Option<(&str, i64)> {
-    if let Some(c) = clock.strip_suffix(['Z', 'z']) {
-        return Some((c, 0));
-    }
-    let Some(at) = clock.rfind(['+', '-']) else { return Some((clock, 0)) };
-    let zone = clock[at + 1..].replace(':', "");
-    let (hours, minutes) = match zone.len() {
-        2 => (number(&zone, 2)?, 0),
-        4 => (number(zone.get(..2)?, 2)?, number(zone.get(2..)?, 2)?),
-        _ => return None,
-    };
-    let sign = if clock.as_bytes()[at] == b'-' { -1 } else { 1 };
-    Some((&clock[..at], sign * (hours * 60 + minutes)))
+    calendar::parse_typed(s)
 }
 
 #[cfg(test)]
@@ -79,6 +29,12 @@ mod tests {
             ("2023-11-15T00:13:20+02:00", 1_700_000_000_000),
             ("2023-11-14T16:43:20-0530", 1_700_000_000_000),
             ("2024-02-29T00:00", 1_709_164_800_000),
+            ("2024-2-29 0:0:0", 1_709_164_800_000),
+            ("2024-02-29Z", 1_709_164_800_000),
+            ("2024-02-29T", 1_709_164_800_000),
+            ("2024-02-29T2+02", 1_709_164_800_000),
+            ("2024-02-29T+02:00", 1_709_157_600_000),
+            ("2024-02-29 02:00:00 +02:00", 1_709_164_800_000),
             ("2026-01-01T00:00:00Z", 1_767_225_600_000),
         ] {
             assert_eq!(parse(text), Some(ms), "{text}");
@@ -93,6 +49,9 @@ mod tests {
             "2023-01-01T10:00+1",
             "2023-01-01T10:61",
             "-5",
+            "26-01-05",
+            "2023-01-011",
+            "2023-01-01-05",
             "2023-01-01T10:00:00.x",
         ] {
             assert_eq!(parse(bad), None, "{bad}");

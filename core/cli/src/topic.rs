@@ -1,9 +1,10 @@
 //! `wellhead topic ...`
 
-use crate::args::{Global, Topic};
+use crate::args::Topic;
 use crate::cluster::moving;
 use crate::connect::{Cluster, Offers};
 use crate::fail::{Done, Failure, Result};
+use crate::global::Global;
 use crate::output::Out;
 use serde_json::{Value, json};
 use std::collections::{HashMap, HashSet};

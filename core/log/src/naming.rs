@@ -18,10 +18,7 @@ pub(crate) fn parse_dir_name(name: &str) -> Option<(&str, i32)> {
 /// `topic-0.<id>-delete`, shortened to what a file system takes, as Kafka names folders that it is
 /// about to remove. `n` tells several of one name apart, from 1.
 pub(crate) fn aside_name(topic: &str, partition: i32, id: TopicId, n: u32, suffix: &str) -> String {
-    let mut tail = format!("-{partition}.");
-    for b in id.0 {
-        let _ = write!(tail, "{b:02x}");
-    }
+    let mut tail = format!("-{partition}.{:032x}", u128::from_be_bytes(id.0));
     if n > 1 {
         let _ = write!(tail, "_{n}");
     }

@@ -5,6 +5,7 @@
 //! here, and nothing is allocated that did not come.
 
 use crate::tls;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpStream, ToSocketAddrs};
 use std::time::Duration;
@@ -154,32 +155,15 @@ pub fn shown(url: &str) -> String {
 }
 
 fn decoded(text: &str) -> Vec<u8> {
-    let mut out = Vec::with_capacity(text.len());
-    let mut rest = text.as_bytes();
-    while let [first, after @ ..] = rest {
-        let digits =
-            after.get(..2).filter(|_| *first == b'%').and_then(|d| std::str::from_utf8(d).ok());
-        if let Some(byte) = digits.and_then(|d| u8::from_str_radix(d, 16).ok()) {
-            out.push(byte);
-            rest = &after[2..];
-        } else {
-            out.push(*first);
-            rest = after;
-        }
-    }
-    out
+    percent_decode_str(text).collect()
 }
 
 /// A part of a path, or a value of a form.
 pub fn encoded(text: &str) -> String {
-    let one = |b: u8| {
-        if b.is_ascii_alphanumeric() || b"-._~".contains(&b) {
-            char::from(b).to_string()
-        } else {
-            format!("%{b:02X}")
-        }
-    };
-    text.bytes().map(one).collect()
+    /// All but what RFC 3986 calls unreserved.
+    const ENCODED: &AsciiSet =
+        &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
+    utf8_percent_encode(text, ENCODED).to_string()
 }
 
 fn exchange(mut stream: impl Read + Write, request: &str) -> std::io::Result<Said> {
@@ -281,6 +265,7 @@ mod tests {
         ] {
             assert!(Place::parse(url).expect_err(url).contains(says), "{url}");
         }
+        assert_eq!(decoded("%+5%4%zz%41"), b"%+5%4%zzA", "only two digits are a byte");
         assert_eq!(shown("http://a:b@c:1/x"), "http://c:1/x");
         assert_eq!(encoded(":.ctx:a/b é"), "%3A.ctx%3Aa%2Fb%20%C3%A9");
     }

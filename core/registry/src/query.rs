@@ -1,6 +1,7 @@
 //! The address of a request: its path in parts, and what follows the question mark.
 
 use crate::refusal::{Granted, bad_request};
+use percent_encoding::percent_decode_str;
 
 /// What follows the question mark, decoded.
 #[derive(Debug, Default)]
@@ -8,25 +9,13 @@ pub struct Query(Vec<(String, String)>);
 
 /// Takes `%xx` for what it stands for, and in a query `+` for a space.
 pub fn decoded(text: &str, plus: bool) -> Granted<String> {
-    let mut out = Vec::with_capacity(text.len());
-    let mut rest = text.as_bytes();
-    while let [first, after @ ..] = rest {
-        rest = after;
-        match first {
-            b'%' => {
-                let digits = rest.get(..2).and_then(|d| std::str::from_utf8(d).ok());
-                let digits = digits.filter(|d| d.bytes().all(|b| b.is_ascii_hexdigit()));
-                let byte = digits.and_then(|d| u8::from_str_radix(d, 16).ok());
-                out.push(byte.ok_or_else(|| {
-                    bad_request(format!("\"{text}\" has a % without its two digits"))
-                })?);
-                rest = &rest[2..];
-            }
-            b'+' if plus => out.push(b' '),
-            other => out.push(*other),
-        }
+    let has_digits = |after: &str| after.bytes().take_while(u8::is_ascii_hexdigit).nth(1).is_some();
+    if !text.split('%').skip(1).all(has_digits) {
+        return Err(bad_request(format!("\"{text}\" has a % without its two digits")));
     }
-    String::from_utf8(out).map_err(|_| bad_request("the address is not UTF-8"))
+    let text = text.replace('+', if plus { " " } else { "+" });
+    String::from_utf8(percent_decode_str(&text).collect())
+        .map_err(|_| bad_request("the address is not UTF-8"))
 }
 
 /// The parts of a path, and the query.

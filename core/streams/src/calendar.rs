@@ -46,6 +46,10 @@ impl Text<'_> {
         self.0 = rest;
         Some(head.iter().fold(0, |x, d| x * 10 + i64::from(d - b'0')))
     }
+    /// Two digits; as somebody typed it, also one.
+    fn field(&mut self, typed: bool) -> Option<i64> {
+        self.digits(2).or_else(|| if typed { self.digits(1) } else { None })
+    }
     fn eat(&mut self, any: &[u8]) -> Option<u8> {
         let (first, rest) = self.0.split_first()?;
         any.contains(first).then(|| {
@@ -60,12 +64,23 @@ impl Text<'_> {
 /// also behind a space, are understood). Without a zone it is UTC. What is finer than a millisecond
 /// is dropped. None for what is not such a time, also for a 30th of February.
 pub fn parse(text: &str) -> Option<i64> {
+    read(text, false)
+}
+
+/// As [`parse`], of a time that somebody typed: zeros in front may be missing ("2024-2-9 8:05"),
+/// and the minutes or the whole clock, also before a zone ("2024-02-09T08+01", "2024-02-09Z").
+pub fn parse_typed(text: &str) -> Option<i64> {
+    read(text, true)
+}
+
+#[inline]
+fn read(text: &str, typed: bool) -> Option<i64> {
     let mut t = Text(text.trim_ascii().as_bytes());
     let year = t.digits(4)?;
     t.eat(b"-")?;
-    let month = t.digits(2)?;
+    let month = t.field(typed)?;
     t.eat(b"-")?;
-    let day = t.digits(2)?;
+    let day = t.field(typed)?;
     if !(1..=12).contains(&month) || !(1..=days_in(year, month)).contains(&day) {
         return None;
     }
@@ -73,23 +88,30 @@ pub fn parse(text: &str) -> Option<i64> {
     if t.0.is_empty() {
         return Some(midnight);
     }
-    t.eat(b"Tt ")?;
-    let hour = t.digits(2)?;
-    t.eat(b":")?;
-    let minute = t.digits(2)?;
-    let mut second = 0;
-    let mut ms = 0;
-    if t.eat(b":").is_some() {
-        second = t.digits(2)?;
-        if t.eat(b".,").is_some() {
-            let n = t.0.iter().take_while(|b| b.is_ascii_digit()).count();
-            let digit = |i: usize| if i < n { i64::from(t.0[i] - b'0') } else { 0 };
-            ms = digit(0) * 100 + digit(1) * 10 + digit(2);
-            if n == 0 {
-                return None;
+    if t.eat(b"Tt ").is_none() && !t.0.eq_ignore_ascii_case(b"Z") {
+        return None;
+    }
+    let clock = t.0.first().is_some_and(u8::is_ascii_digit);
+    let (mut hour, mut minute, mut second, mut ms) = (0, 0, 0, 0);
+    if clock {
+        hour = t.field(typed)?;
+    }
+    if clock && t.eat(b":").is_some() {
+        minute = t.field(typed)?;
+        if t.eat(b":").is_some() {
+            second = t.field(typed)?;
+            if t.eat(b".,").is_some() {
+                let n = t.0.iter().take_while(|b| b.is_ascii_digit()).count();
+                let digit = |i: usize| if i < n { i64::from(t.0[i] - b'0') } else { 0 };
+                ms = digit(0) * 100 + digit(1) * 10 + digit(2);
+                if n == 0 && !typed {
+                    return None;
+                }
+                t.0 = &t.0[n..];
             }
-            t.0 = &t.0[n..];
         }
+    } else if !typed {
+        return None;
     }
     // A leap second is the last millisecond of its minute's end: the epoch does not count it.
     if hour > 23 || minute > 59 || second > 60 {

@@ -19,16 +19,8 @@ impl Req<'_> {
     }
     /// Bytes as hexadecimal digits.
     fn hex(&self) -> Result<Vec<u8>> {
-        let text = self.text()?.as_bytes();
-        let digit = |b: u8| char::from(b).to_digit(16).map(|d| d as u8);
-        let byte = |pair: &[u8]| match pair {
-            [a, b] => Some(digit(*a)? << 4 | digit(*b)?),
-            _ => None,
-        };
-        text.chunks(2)
-            .map(byte)
-            .collect::<Option<_>>()
-            .ok_or_else(|| self.bad("bytes in hexadecimal"))
+        let bytes = data_encoding::HEXLOWER_PERMISSIVE.decode(self.text()?.as_bytes());
+        bytes.map_err(|_| self.bad("bytes in hexadecimal"))
     }
     fn acl(&self) -> Result<Acl> {
         Ok(Acl {

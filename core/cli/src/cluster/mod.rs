@@ -3,9 +3,10 @@
 pub mod moving;
 mod plan;
 
-use crate::args::{Cluster as Asked, Global};
+use crate::args::Cluster as Asked;
 use crate::connect::{Cluster, DATA};
 use crate::fail::{Done, Failure};
+use crate::global::Global;
 use crate::output::Out;
 use crate::tell::note;
 use serde_json::{Value, json};
@@ -67,30 +68,15 @@ pub fn run(global: &Global, command: Asked) -> Done {
 fn status(out: &mut Out, metadata: &Metadata, keepers: Option<&(Vec<i32>, Vec<i32>)>) -> Done {
     let voters = keepers.map(|(voters, _)| voters.as_slice());
     let safety = Safety::of(metadata);
-    // Also who is down and holds nothing.
-    let members = keepers.iter().flat_map(|(voters, others)| voters.iter().chain(others)).copied();
-    let mut held: BTreeMap<i32, [usize; 3]> =
-        metadata.brokers.iter().map(|b| b.id).chain(members).map(|id| (id, [0; 3])).collect();
-    for p in metadata.topics.iter().flat_map(|t| &t.partitions) {
-        let count = |held: &mut BTreeMap<i32, [usize; 3]>, id: i32, what: usize| {
-            held.entry(id).or_default()[what] += 1;
-        };
-        if p.leader >= 0 {
-            count(&mut held, p.leader, 0);
-        }
-        p.replicas.iter().for_each(|b| count(&mut held, *b, 1));
-        p.replicas.iter().filter(|b| !p.isr.contains(b)).for_each(|b| count(&mut held, *b, 2));
-    }
+    let held = held(metadata, keepers);
+    let address = |id: i32| {
+        metadata.brokers.iter().find(|b| b.id == id).map(|b| format!("{}:{}", b.host, b.port))
+    };
     if out.json {
         let node = |(id, [leads, replicas, behind]): (&i32, &[usize; 3])| {
-            let at = metadata
-                .brokers
-                .iter()
-                .find(|b| b.id == *id)
-                .map(|b| format!("{}:{}", b.host, b.port));
             json!({
                 "node": id,
-                "address": at,
+                "address": address(*id),
                 "leads": leads,
                 "replicas": replicas,
                 "behind": behind,
@@ -122,11 +108,7 @@ fn status(out: &mut Out, metadata: &Metadata, keepers: Option<&(Vec<i32>, Vec<i3
     };
     out.line(&format!("Cluster {id}: {nodes} node(s), {leads}"))?;
     let row = |(id, [leads, replicas, behind]): (&i32, &[usize; 3])| {
-        let at = metadata
-            .brokers
-            .iter()
-            .find(|b| b.id == *id)
-            .map_or_else(|| "down".to_owned(), |b| format!("{}:{}", b.host, b.port));
+        let at = address(*id).unwrap_or_else(|| "down".to_owned());
         vec![id.to_string(), at, leads.to_string(), replicas.to_string(), behind.to_string()]
     };
     let rows: Vec<Vec<String>> = held.iter().map(row).collect();
@@ -160,6 +142,25 @@ fn status(out: &mut Out, metadata: &Metadata, keepers: Option<&(Vec<i32>, Vec<i3
         .hint("Start the nodes that are down."));
     }
     Ok(())
+}
+
+/// For each node: how many partitions it leads, has, and has without being in sync.
+fn held(metadata: &Metadata, keepers: Option<&(Vec<i32>, Vec<i32>)>) -> BTreeMap<i32, [usize; 3]> {
+    // Also who is down and holds nothing.
+    let members = keepers.iter().flat_map(|(voters, others)| voters.iter().chain(others)).copied();
+    let mut held: BTreeMap<i32, [usize; 3]> =
+        metadata.brokers.iter().map(|b| b.id).chain(members).map(|id| (id, [0; 3])).collect();
+    for p in metadata.topics.iter().flat_map(|t| &t.partitions) {
+        let count = |held: &mut BTreeMap<i32, [usize; 3]>, id: i32, what: usize| {
+            held.entry(id).or_default()[what] += 1;
+        };
+        if p.leader >= 0 {
+            count(&mut held, p.leader, 0);
+        }
+        p.replicas.iter().for_each(|b| count(&mut held, *b, 1));
+        p.replicas.iter().filter(|b| !p.isr.contains(b)).for_each(|b| count(&mut held, *b, 2));
+    }
+    held
 }
 
 /// Whether nobody can decide anything: too few of the voters are up.

@@ -1,7 +1,7 @@
 //! `wellhead doctor --give-up TOPIC-PARTITION`: the way past records that cannot be read.
 
-use crate::args::Global;
 use crate::fail::{Done, Failure};
+use crate::global::Global;
 use crate::output::Out;
 use crate::serve::Plan;
 use serde_json::json;

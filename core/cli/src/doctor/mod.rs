@@ -12,8 +12,9 @@ mod machine;
 mod network;
 mod report;
 
-use crate::args::{Doctor, Global};
+use crate::args::Doctor;
 use crate::fail::{Done, Failure};
+use crate::global::Global;
 use crate::serve;
 use report::{Findings, Level};
 

@@ -2,8 +2,8 @@
 
 use super::report::Findings;
 use crate::address::{host, is_anywhere, is_loopback, try_connect};
-use crate::args::Global;
 use crate::connect::Cluster;
+use crate::global::Global;
 use std::net::ToSocketAddrs;
 use std::time::{Duration, Instant};
 use wellhead::admin::{ConfigResource, ResourceType};

@@ -1,7 +1,7 @@
 //! What the checks found, and how it is told.
 
-use crate::args::Global;
 use crate::fail::Done;
+use crate::global::Global;
 use crate::output;
 use serde_json::json;
 use std::borrow::Cow;

@@ -7,7 +7,6 @@
 //! records that somebody else wrote at that time, with the same key and value, could be taken for
 //! ours.
 
-use crate::fnv::Fnv;
 use std::collections::HashMap;
 use std::hash::{Hash, Hasher};
 use std::io::{Read, Seek, SeekFrom};
@@ -15,6 +14,7 @@ use std::path::Path;
 use std::time::Duration;
 use wellhead::admin::OffsetSpec;
 use wellhead::{Admin, Consumer, Event, Result, TopicPartition, TopicPartitionOffset};
+use wellhead_base::fnv::Fnv;
 
 /// Bytes at a file's beginning and end by which it is known again, together with its size.
 const LOOK_BYTES: u64 = 64 * 1024;

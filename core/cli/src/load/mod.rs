@@ -13,9 +13,9 @@ pub use args::{File, Load};
 pub use job::{Done as FileDone, Input, Job, Outcome, Watch, run as run_job};
 pub use records::Shape;
 
-use crate::args::Global;
 use crate::connect::Cluster;
 use crate::fail::{Done, Failure, Result};
+use crate::global::Global;
 use crate::output::{Out, grouped};
 use crate::stop::{self, Stop};
 use crate::tell::{note, say};

@@ -16,9 +16,10 @@ mod signals;
 
 pub use answer::{Answers, Engine, Maker, answer_by};
 
-use crate::args::{Global, Sql};
+use crate::args::Sql;
 use crate::connect::Cluster;
 use crate::fail::{Done, Failure, Result};
+use crate::global::Global;
 use crate::tell::say;
 use session::Session;
 use signals::Signals;

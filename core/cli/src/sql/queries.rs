@@ -6,7 +6,6 @@
 use super::mistake::{Mistake, Outcome};
 use crate::connect::Cluster;
 use crate::fail::{Done, Failure};
-use crate::fnv::Fnv;
 use crate::tell::say;
 use std::collections::BTreeSet;
 use std::hash::Hasher;
@@ -17,6 +16,7 @@ use wellhead::streams::plan::{NodeOp, Plan};
 use wellhead::streams::run::{App, Config, Former, State, Told};
 use wellhead::streams::sql::{Catalog, Statement};
 use wellhead::{Code, Error};
+use wellhead_base::fnv::Fnv;
 use wellhead_base::props::nearest;
 
 /// How the groups and internal topics of queries begin.

@@ -1,7 +1,6 @@
 //! The subject of a certificate as Java writes it (RFC 2253), since Kafka's principals are that
 //! text.
 
-use std::fmt::Write;
 use x509_parser::x509::AttributeTypeAndValue;
 
 /// Java's names of attributes; others are told by their number.
@@ -33,12 +32,8 @@ fn attribute(a: &AttributeTypeAndValue<'_>) -> String {
         _ => {
             // As hexadecimal DER.
             let data = a.attr_value().data;
-            let mut out =
-                format!("{number}=#{:02x}{:02x}", a.attr_value().tag().0, data.len().min(0x7f));
-            for b in data {
-                let _ = write!(out, "{b:02x}");
-            }
-            out
+            let (tag, length) = (a.attr_value().tag().0, data.len().min(0x7f));
+            format!("{number}=#{tag:02x}{length:02x}{}", data_encoding::HEXLOWER.encode(data))
         }
     }
 }

@@ -18,9 +18,7 @@ const REGISTERS: usize = 1 << P;
 
 /// FNV-1a, mixed once more: hashes stand in changelogs, so they must be the same for ever.
 fn hash(bytes: &[u8]) -> u64 {
-    let mut h = bytes
-        .iter()
-        .fold(0xcbf2_9ce4_8422_2325u64, |h, b| (h ^ u64::from(*b)).wrapping_mul(0x0100_0000_01b3));
+    let mut h = wellhead_base::fnv::hash(&[bytes]);
     h = (h ^ (h >> 33)).wrapping_mul(0xff51_afd7_ed55_8ccd);
     h = (h ^ (h >> 33)).wrapping_mul(0xc4ce_b9fe_1a85_ec53);
     h ^ (h >> 33)

@@ -102,6 +102,5 @@ fn first(text: &str) -> String {
 
 /// FNV-1a of 64 bits: names outlive versions, so the hash is one that never changes.
 fn hash(text: &str) -> u64 {
-    text.bytes()
-        .fold(0xcbf2_9ce4_8422_2325, |h, b| (h ^ u64::from(b)).wrapping_mul(0x0100_0000_01b3))
+    wellhead_base::fnv::hash(&[text.as_bytes()])
 }

@@ -20,6 +20,7 @@ use arrow_array::{Array, Int64Array};
 use base64::engine::DecodePaddingMode;
 use base64::engine::general_purpose::{GeneralPurpose, GeneralPurposeConfig, STANDARD};
 use base64::{Engine, alphabet};
+use data_encoding::HEXLOWER_PERMISSIVE;
 use std::sync::Arc;
 use wellhead_base::Result;
 
@@ -111,15 +112,10 @@ pub(super) const TABLE: &[Function] = &[
         |a| {
             a.want(0, &Type::String)?;
             Ok(decode(|s, out| {
-                let digit = |d: u8| (d as char).to_digit(16);
+                let begin = out.len();
+                out.resize(begin + s.len() / 2, 0);
                 s.len() % 2 == 0
-                    && s.as_bytes().chunks_exact(2).all(|d| {
-                        let (Some(high), Some(low)) = (digit(d[0]), digit(d[1])) else {
-                            return false;
-                        };
-                        out.push((high * 16 + low) as u8);
-                        true
-                    })
+                    && HEXLOWER_PERMISSIVE.decode_mut(s.as_bytes(), &mut out[begin..]).is_ok()
             }))
         },
     ),
@@ -161,11 +157,7 @@ fn text_or_bytes(args: &mut Args<'_>, i: usize) -> Result<()> {
     }
 }
 fn digits(bytes: &[u8], out: &mut String) {
-    const DIGITS: &[u8; 16] = b"0123456789abcdef";
-    for x in bytes {
-        out.push(DIGITS[usize::from(x >> 4)] as char);
-        out.push(DIGITS[usize::from(x & 15)] as char);
-    }
+    HEXLOWER_PERMISSIVE.encode_append(bytes, out);
 }
 fn encode(f: fn(&[u8], &mut String)) -> Outcome {
     Outcome::Kernel(

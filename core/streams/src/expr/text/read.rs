@@ -372,18 +372,9 @@ impl<'a> Reader<'a> {
             ast::Value::Boolean(b) => (*b).into(),
             ast::Value::Null => Expr::Lit(Scalar::Null),
             ast::Value::HexStringLiteral(h) => {
-                let digits =
-                    |i: usize| h.get(i..i + 2).and_then(|d| u8::from_str_radix(d, 16).ok());
-                let bytes = h
-                    .len()
-                    .is_multiple_of(2)
-                    .then(|| (0..h.len()).step_by(2).map(digits).collect::<Option<Vec<u8>>>())
-                    .flatten();
-                bytes
-                    .ok_or_else(|| {
-                        self.no(e, format!("X'{h}' is not an even number of hexadecimal digits"))
-                    })?
-                    .into()
+                let no =
+                    |_| self.no(e, format!("X'{h}' is not an even number of hexadecimal digits"));
+                data_encoding::HEXLOWER_PERMISSIVE.decode(h.as_bytes()).map_err(no)?.into()
             }
             other => match string(other) {
                 Some(s) => s.into(),

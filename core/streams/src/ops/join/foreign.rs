@@ -96,12 +96,8 @@ impl<'a> Kept<'a> {
 
 /// FNV-1a: the version stands in changelogs, so it must be the same for ever.
 fn version(wants: Option<&[u8]>, row: &[u8]) -> i64 {
-    let part = |h: u64, bytes: &[u8]| {
-        bytes.iter().fold(h, |h, b| (h ^ u64::from(*b)).wrapping_mul(0x0100_0000_01b3))
-    };
-    let h = part(0xcbf2_9ce4_8422_2325, &[u8::from(wants.is_some())]);
     // The key's encoding says itself where it ends.
-    part(part(h, wants.unwrap_or_default()), row) as i64
+    wellhead_base::fnv::hash(&[&[u8::from(wants.is_some())], wants.unwrap_or_default(), row]) as i64
 }
 /// The version of a row that is not there.
 const GONE: i64 = 0;
