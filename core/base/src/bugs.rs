@@ -1,6 +1,7 @@
-//! Deliberate bugs, which show that the seeded simulation would find such ones. They exist only in builds with the feature `bugs`,
-//! which nothing but the simulation (`tests/sim`) asks for; there one of them is switched on by name while the program runs. In every
-//! other build [`on`] is the constant `false` and the code behind it goes.
+//! Deliberate bugs, which show that the seeded simulation would find such ones. They exist only in
+//! builds with the feature `bugs`, which nothing but the simulation (`tests/sim`) asks for; there
+//! one of them is switched on by name while the program runs. In every other build [`on`] is the
+//! constant `false` and the code behind it goes.
 
 /// Where and what, one for each kind of mistake that costs a log its promises.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -40,7 +41,8 @@ pub enum Bug {
     MetadataBeforeDurable,
     /// The commit journal is written and not synced.
     JournalNotSynced,
-    /// A file of the journal is used again though partitions with entries in it are not synced in their own place.
+    /// A file of the journal is used again though partitions with entries in it are not synced in
+    /// their own place.
     JournalReusedEarly,
     /// A voter answers before its vote is synced.
     VoteNotSynced,
@@ -64,7 +66,8 @@ pub enum Bug {
     CutAtWatermark,
     /// The leader does not look where the follower's last epoch ended.
     DivergenceIgnored,
-    /// A follower gets into the ISR that has the watermark and not the beginning of the leader's epoch (KAFKA-7128).
+    /// A follower gets into the ISR that has the watermark and not the beginning of the leader's
+    /// epoch (KAFKA-7128).
     JoinsBeforeEpoch,
     /// An AlterPartition may name an earlier life of a broker (KIP-903).
     OldBrokerEpoch,
@@ -111,7 +114,8 @@ pub const QUORUM: &[(&str, Bug)] = &[
     ("leads-too-early", Bug::LeadsTooEarly),
 ];
 
-/// Those of a partition's replicas and of the controller, which the simulation of their machines finds (in `state`).
+/// Those of a partition's replicas and of the controller, which the simulation of their machines
+/// finds (in `state`).
 pub const CLUSTER: &[(&str, Bug)] = &[
     ("watermark-without-follower", Bug::WatermarkWithoutFollower),
     ("fetch-before-sync", Bug::FetchBeforeSync),

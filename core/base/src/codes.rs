@@ -1,5 +1,6 @@
-//! Every error code there is: Kafka's (0 and up, -1) and, below -100, librdkafka's for what happens on the client's side.
-//! One table serves the wire, Rust, C, Go and Python: names are Kafka's and librdkafka's without the leading underscore.
+//! Every error code there is: Kafka's (0 and up, -1) and, below -100, librdkafka's for what happens
+//! on the client's side. One table serves the wire, Rust, C, Go and Python: names are Kafka's and
+//! librdkafka's without the leading underscore.
 
 use std::fmt;
 
@@ -11,7 +12,8 @@ macro_rules! codes {
     ($($value:literal $name:ident $retriable:literal $text:literal;)*) => {
         impl Code {
             $(#[doc = $text] pub const $name: Code = Code($value);)*
-            /// Every code: value, name as confluent-kafka spells it, description, whether a retry may help.
+            /// Every code: value, name as confluent-kafka spells it, description, whether a retry
+            /// may help.
             pub const ALL: &'static [(i16, &'static str, &'static str, bool)] = &[
                 $(($value, stringify!($name), $text, $retriable),)*
             ];
@@ -123,7 +125,8 @@ codes! {
     -150 FATAL false "Local: Fatal error";
     -149 INCONSISTENT false "Local: Inconsistent state";
     -148 GAPLESS_GUARANTEE false "Local: Gap-less ordering would not be guaranteed if proceeding";
-    -147 MAX_POLL_EXCEEDED false "Local: Maximum application poll interval (max.poll.interval.ms) exceeded";
+    -147 MAX_POLL_EXCEEDED false
+        "Local: Maximum application poll interval (max.poll.interval.ms) exceeded";
     -146 UNKNOWN_BROKER false "Local: Unknown broker";
     -145 NOT_CONFIGURED false "Local: Functionality not configured";
     -144 FENCED false "Local: This instance has been fenced by a newer instance";
@@ -132,7 +135,8 @@ codes! {
     -141 NOOP false "Local: No operation performed";
     -140 AUTO_OFFSET_RESET false "Local: No offset to automatically reset to";
     -139 LOG_TRUNCATION false "Local: Partition log truncation detected";
-    -138 INVALID_DIFFERENT_RECORD false "Local: an invalid record in the same batch caused the failure of this message too";
+    -138 INVALID_DIFFERENT_RECORD false
+        "Local: an invalid record in the same batch caused the failure of this message too";
     -137 DESTROY_BROKER false "Local: Broker handle destroyed without termination";
     -1 UNKNOWN false "Unknown broker error";
     0 NO_ERROR false "Success";
@@ -153,9 +157,11 @@ codes! {
     15 COORDINATOR_NOT_AVAILABLE true "Broker: Coordinator not available";
     16 NOT_COORDINATOR true "Broker: Not coordinator";
     17 TOPIC_EXCEPTION false "Broker: Invalid topic";
-    18 RECORD_LIST_TOO_LARGE false "Broker: Message batch larger than configured server segment size";
+    18 RECORD_LIST_TOO_LARGE false
+        "Broker: Message batch larger than configured server segment size";
     19 NOT_ENOUGH_REPLICAS true "Broker: Not enough in-sync replicas";
-    20 NOT_ENOUGH_REPLICAS_AFTER_APPEND true "Broker: Message(s) written to insufficient number of in-sync replicas";
+    20 NOT_ENOUGH_REPLICAS_AFTER_APPEND true
+        "Broker: Message(s) written to insufficient number of in-sync replicas";
     21 INVALID_REQUIRED_ACKS false "Broker: Invalid required acks value";
     22 ILLEGAL_GENERATION false "Broker: Specified group generation id is not valid";
     23 INCONSISTENT_GROUP_PROTOCOL false "Broker: Inconsistent group protocol";
@@ -178,28 +184,41 @@ codes! {
     40 INVALID_CONFIG false "Broker: Configuration is invalid";
     41 NOT_CONTROLLER true "Broker: Not controller for cluster";
     42 INVALID_REQUEST false "Broker: Invalid request";
-    43 UNSUPPORTED_FOR_MESSAGE_FORMAT false "Broker: Message format on broker does not support request";
+    43 UNSUPPORTED_FOR_MESSAGE_FORMAT false
+        "Broker: Message format on broker does not support request";
     44 POLICY_VIOLATION false "Broker: Policy violation";
     45 OUT_OF_ORDER_SEQUENCE_NUMBER false "Broker: Broker received an out of order sequence number";
     46 DUPLICATE_SEQUENCE_NUMBER false "Broker: Broker received a duplicate sequence number";
     47 INVALID_PRODUCER_EPOCH false "Broker: Producer attempted an operation with an old epoch";
-    48 INVALID_TXN_STATE false "Broker: Producer attempted a transactional operation in an invalid state";
-    49 INVALID_PRODUCER_ID_MAPPING false "Broker: Producer attempted to use a producer id which is not currently assigned to its transactional id";
-    50 INVALID_TRANSACTION_TIMEOUT false "Broker: Transaction timeout is larger than the maximum value allowed by the broker's max.transaction.timeout.ms";
-    51 CONCURRENT_TRANSACTIONS true "Broker: Producer attempted to update a transaction while another concurrent operation on the same transaction was ongoing";
-    52 TRANSACTION_COORDINATOR_FENCED false "Broker: Indicates that the transaction coordinator sending a WriteTxnMarker is no longer the current coordinator for a given producer";
+    48 INVALID_TXN_STATE false
+        "Broker: Producer attempted a transactional operation in an invalid state";
+    49 INVALID_PRODUCER_ID_MAPPING false
+        "Broker: Producer attempted to use a producer id which is not currently assigned to its \
+         transactional id";
+    50 INVALID_TRANSACTION_TIMEOUT false
+        "Broker: Transaction timeout is larger than the maximum value allowed by the broker's \
+         max.transaction.timeout.ms";
+    51 CONCURRENT_TRANSACTIONS true
+        "Broker: Producer attempted to update a transaction while another concurrent operation on \
+         the same transaction was ongoing";
+    52 TRANSACTION_COORDINATOR_FENCED false
+        "Broker: Indicates that the transaction coordinator sending a WriteTxnMarker is no longer \
+         the current coordinator for a given producer";
     53 TRANSACTIONAL_ID_AUTHORIZATION_FAILED false "Broker: Transactional Id authorization failed";
     54 SECURITY_DISABLED false "Broker: Security features are disabled";
     55 OPERATION_NOT_ATTEMPTED false "Broker: Operation not attempted";
     56 KAFKA_STORAGE_ERROR true "Broker: Disk error when trying to access log file on disk";
-    57 LOG_DIR_NOT_FOUND false "Broker: The user-specified log directory is not found in the broker config";
+    57 LOG_DIR_NOT_FOUND false
+        "Broker: The user-specified log directory is not found in the broker config";
     58 SASL_AUTHENTICATION_FAILED false "Broker: SASL Authentication failed";
     59 UNKNOWN_PRODUCER_ID false "Broker: Unknown Producer Id";
     60 REASSIGNMENT_IN_PROGRESS true "Broker: Partition reassignment is in progress";
     61 DELEGATION_TOKEN_AUTH_DISABLED false "Broker: Delegation Token feature is not enabled";
     62 DELEGATION_TOKEN_NOT_FOUND false "Broker: Delegation Token is not found on server";
-    63 DELEGATION_TOKEN_OWNER_MISMATCH false "Broker: Specified Principal is not valid Owner/Renewer";
-    64 DELEGATION_TOKEN_REQUEST_NOT_ALLOWED false "Broker: Delegation Token requests are not allowed on this connection";
+    63 DELEGATION_TOKEN_OWNER_MISMATCH false
+        "Broker: Specified Principal is not valid Owner/Renewer";
+    64 DELEGATION_TOKEN_REQUEST_NOT_ALLOWED false
+        "Broker: Delegation Token requests are not allowed on this connection";
     65 DELEGATION_TOKEN_AUTHORIZATION_FAILED false "Broker: Delegation Token authorization failed";
     66 DELEGATION_TOKEN_EXPIRED false "Broker: Delegation Token is expired";
     67 INVALID_PRINCIPAL_TYPE false "Broker: Supplied principalType is not supported";
@@ -217,28 +236,39 @@ codes! {
     79 MEMBER_ID_REQUIRED false "Broker: Group member needs a valid member ID";
     80 PREFERRED_LEADER_NOT_AVAILABLE false "Broker: Preferred leader was not available";
     81 GROUP_MAX_SIZE_REACHED false "Broker: Consumer group has reached maximum size";
-    82 FENCED_INSTANCE_ID false "Broker: Static consumer fenced by other consumer with same group.instance.id";
+    82 FENCED_INSTANCE_ID false
+        "Broker: Static consumer fenced by other consumer with same group.instance.id";
     83 ELIGIBLE_LEADERS_NOT_AVAILABLE true "Broker: Eligible partition leaders are not available";
     84 ELECTION_NOT_NEEDED false "Broker: Leader election not needed for topic partition";
     85 NO_REASSIGNMENT_IN_PROGRESS false "Broker: No partition reassignment is in progress";
-    86 GROUP_SUBSCRIBED_TO_TOPIC false "Broker: Deleting offsets of a topic while the consumer group is subscribed to it";
+    86 GROUP_SUBSCRIBED_TO_TOPIC false
+        "Broker: Deleting offsets of a topic while the consumer group is subscribed to it";
     87 INVALID_RECORD false "Broker: Broker failed to validate record";
     88 UNSTABLE_OFFSET_COMMIT true "Broker: There are unstable offsets that need to be cleared";
     89 THROTTLING_QUOTA_EXCEEDED true "Broker: Throttling quota has been exceeded";
-    90 PRODUCER_FENCED false "Broker: There is a newer producer with the same transactionalId which fences the current one";
-    91 RESOURCE_NOT_FOUND false "Broker: Request illegally referred to resource that does not exist";
+    90 PRODUCER_FENCED false
+        "Broker: There is a newer producer with the same transactionalId which fences the current \
+         one";
+    91 RESOURCE_NOT_FOUND false
+        "Broker: Request illegally referred to resource that does not exist";
     92 DUPLICATE_RESOURCE false "Broker: Request illegally referred to the same resource twice";
-    93 UNACCEPTABLE_CREDENTIAL false "Broker: Requested credential would not meet criteria for acceptability";
-    94 INCONSISTENT_VOTER_SET false "Broker: Indicates that the either the sender or recipient of a voter-only request is not one of the expected voters";
+    93 UNACCEPTABLE_CREDENTIAL false
+        "Broker: Requested credential would not meet criteria for acceptability";
+    94 INCONSISTENT_VOTER_SET false
+        "Broker: Indicates that the either the sender or recipient of a voter-only request is not \
+         one of the expected voters";
     95 INVALID_UPDATE_VERSION false "Broker: Invalid update version";
-    96 FEATURE_UPDATE_FAILED false "Broker: Unable to update finalized features due to server error";
-    97 PRINCIPAL_DESERIALIZATION_FAILURE false "Broker: Request principal deserialization failed during forwarding";
+    96 FEATURE_UPDATE_FAILED false
+        "Broker: Unable to update finalized features due to server error";
+    97 PRINCIPAL_DESERIALIZATION_FAILURE false
+        "Broker: Request principal deserialization failed during forwarding";
     98 SNAPSHOT_NOT_FOUND false "Broker: Snapshot not found";
     99 POSITION_OUT_OF_RANGE false "Broker: Position out of range";
     100 UNKNOWN_TOPIC_ID true "Broker: Unknown topic id";
     101 DUPLICATE_BROKER_REGISTRATION false "Broker: Duplicate broker registration";
     102 BROKER_ID_NOT_REGISTERED false "Broker: Broker id not registered";
-    103 INCONSISTENT_TOPIC_ID true "Broker: The log's topic ID did not match the topic ID in the request";
+    103 INCONSISTENT_TOPIC_ID true
+        "Broker: The log's topic ID did not match the topic ID in the request";
     104 INCONSISTENT_CLUSTER_ID false "Broker: Cluster id differs";
     105 TRANSACTIONAL_ID_NOT_FOUND false "Broker: Transactional id not found";
     106 FETCH_SESSION_TOPIC_ID_ERROR true "Broker: Fetch session holds inconsistent topic ids";
@@ -246,15 +276,22 @@ codes! {
     108 NEW_LEADER_ELECTED true "Broker: A new leader was elected";
     109 OFFSET_MOVED_TO_TIERED_STORAGE true "Broker: Offset moved to tiered storage";
     110 FENCED_MEMBER_EPOCH false "Broker: The member epoch is fenced by the group coordinator";
-    111 UNRELEASED_INSTANCE_ID false "Broker: The instance ID is still used by another member in the consumer group";
-    112 UNSUPPORTED_ASSIGNOR false "Broker: The assignor or its version range is not supported by the consumer group";
+    111 UNRELEASED_INSTANCE_ID false
+        "Broker: The instance ID is still used by another member in the consumer group";
+    112 UNSUPPORTED_ASSIGNOR false
+        "Broker: The assignor or its version range is not supported by the consumer group";
     113 STALE_MEMBER_EPOCH false "Broker: The member epoch is stale";
-    114 MISMATCHED_ENDPOINT_TYPE false "Broker: The request was sent to an endpoint of the wrong type";
+    114 MISMATCHED_ENDPOINT_TYPE false
+        "Broker: The request was sent to an endpoint of the wrong type";
     115 UNSUPPORTED_ENDPOINT_TYPE false "Broker: This endpoint type is not supported yet";
     116 UNKNOWN_CONTROLLER_ID false "Broker: This controller ID is not known";
-    117 UNKNOWN_SUBSCRIPTION_ID false "Broker: Client sent a push telemetry request with an invalid or outdated subscription ID";
-    118 TELEMETRY_TOO_LARGE false "Broker: Client sent a push telemetry request larger than the maximum size the broker will accept";
-    119 INVALID_REGISTRATION false "Broker: The controller has considered the broker registration to be invalid";
+    117 UNKNOWN_SUBSCRIPTION_ID false
+        "Broker: Client sent a push telemetry request with an invalid or outdated subscription ID";
+    118 TELEMETRY_TOO_LARGE false
+        "Broker: Client sent a push telemetry request larger than the maximum size the broker will \
+         accept";
+    119 INVALID_REGISTRATION false
+        "Broker: The controller has considered the broker registration to be invalid";
     120 TRANSACTION_ABORTABLE false "Broker: The server encountered an error with the transaction";
     121 INVALID_RECORD_STATE false "Broker: The record state is invalid";
     122 SHARE_SESSION_NOT_FOUND false "Broker: The share session was not found";
@@ -264,7 +301,8 @@ codes! {
     126 DUPLICATE_VOTER false "Broker: The voter is already part of the set of voters";
     127 VOTER_NOT_FOUND false "Broker: The voter is not part of the set of voters";
     128 INVALID_REGULAR_EXPRESSION false "Broker: The regular expression is not valid";
-    129 REBOOTSTRAP_REQUIRED false "Broker: Client metadata is stale, client should rebootstrap to obtain new metadata";
+    129 REBOOTSTRAP_REQUIRED false
+        "Broker: Client metadata is stale, client should rebootstrap to obtain new metadata";
     130 STREAMS_INVALID_TOPOLOGY false "Broker: The supplied topology is invalid";
     131 STREAMS_INVALID_TOPOLOGY_EPOCH false "Broker: The supplied topology epoch is invalid";
     132 STREAMS_TOPOLOGY_FENCED false "Broker: The supplied topology epoch is outdated";

@@ -1,5 +1,6 @@
-//! The seam to the environment: time, randomness and the disk come in through these traits, so that a seeded run repeats.
-//! Nothing outside the rim asks the operating system for any of them (tests/tidy checks it).
+//! The seam to the environment: time, randomness and the disk come in through these traits, so that
+//! a seeded run repeats. Nothing outside the rim asks the operating system for any of them
+//! (tests/tidy checks it).
 
 use std::fmt::Debug;
 use std::io;
@@ -30,7 +31,9 @@ impl Default for SystemClock {
 }
 impl Clock for SystemClock {
     fn wall_ms(&self) -> i64 {
-        std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).map_or(0, |d| d.as_secs() as i64 * 1000 + i64::from(d.subsec_millis()))
+        std::time::SystemTime::now()
+            .duration_since(std::time::UNIX_EPOCH)
+            .map_or(0, |d| d.as_secs() as i64 * 1000 + i64::from(d.subsec_millis()))
     }
     fn mono_ms(&self) -> i64 {
         self.start.elapsed().as_millis() as i64
@@ -103,8 +106,8 @@ pub enum OpenMode {
     CreateNew,
 }
 
-/// The file system below one data directory. All calls block. Implementations: the operating system's (`wellhead-log`), and
-/// the simulated one of the tests, which loses what was not synced.
+/// The file system below one data directory. All calls block. Implementations: the operating
+/// system's (`wellhead-log`), and the simulated one of the tests, which loses what was not synced.
 pub trait Disk: Send + Sync + Debug {
     fn open(&self, path: &Path, mode: OpenMode) -> io::Result<Arc<dyn DiskFile>>;
     fn create_dir_all(&self, path: &Path) -> io::Result<()>;
@@ -121,13 +124,15 @@ pub trait Disk: Send + Sync + Debug {
         true
     }
     fn remove_file(&self, path: &Path) -> io::Result<()>;
-    /// Removes a directory with all in it. Of a link it removes the link, and what it leads to if that is empty.
+    /// Removes a directory with all in it. Of a link it removes the link, and what it leads to if
+    /// that is empty.
     fn remove_dir_all(&self, path: &Path) -> io::Result<()>;
     /// Replaces `to` atomically; durable after `sync_dir` of its parent.
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()>;
     /// Makes the creations, renames and removals in a directory durable.
     fn sync_dir(&self, path: &Path) -> io::Result<()>;
-    /// Takes an exclusive lock, held until the returned file is dropped; `WouldBlock` when another process has it.
+    /// Takes an exclusive lock, held until the returned file is dropped; `WouldBlock` when another
+    /// process has it.
     fn lock(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>>;
 }
 
@@ -142,10 +147,12 @@ pub trait DiskFile: Send + Sync + Debug {
         Ok(self.len()? == 0)
     }
     fn set_len(&self, len: u64) -> io::Result<()>;
-    /// Makes content and length durable (fdatasync). After an error the content must not be trusted and the call not repeated.
+    /// Makes content and length durable (fdatasync). After an error the content must not be trusted
+    /// and the call not repeated.
     fn sync_data(&self) -> io::Result<()>;
-    /// Makes everything durable that was written to the file system of this file before the call, where the system can do that and
-    /// says truly whether anything failed since the file was opened: true. False: the caller syncs each file.
+    /// Makes everything durable that was written to the file system of this file before the call,
+    /// where the system can do that and says truly whether anything failed since the file was
+    /// opened: true. False: the caller syncs each file.
     fn sync_file_system(&self) -> bool {
         false
     }

@@ -1,5 +1,6 @@
-//! The one error that crosses a border: a code (Kafka's, or librdkafka's for what happens on this side), a message for a person,
-//! and what the caller may do about it. Rooms have their own small enums inside and turn them into this at their edge.
+//! The one error that crosses a border: a code (Kafka's, or librdkafka's for what happens on this
+//! side), a message for a person, and what the caller may do about it. Rooms have their own small
+//! enums inside and turn them into this at their edge.
 
 use crate::codes::Code;
 use std::fmt;
@@ -44,7 +45,10 @@ impl Error {
     }
     /// The same error, which tells where it belongs.
     pub fn at(self, topic: impl Into<Arc<str>>, partition: i32, offset: i64) -> Self {
-        Self { place: Some(Box::new(ErrorPlace { topic: topic.into(), partition, offset })), ..self }
+        Self {
+            place: Some(Box::new(ErrorPlace { topic: topic.into(), partition, offset })),
+            ..self
+        }
     }
     /// The partition that it is about; None when it is about none in particular.
     pub fn place(&self) -> Option<&ErrorPlace> {

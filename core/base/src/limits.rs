@@ -1,4 +1,5 @@
-//! Every bound of the engine has its name here. A bound that users may set has its default in the property table instead.
+//! Every bound of the engine has its name here. A bound that users may set has its default in the
+//! property table instead.
 
 /// Kafka's limit of a topic name (`Topic.MAX_NAME_LENGTH`).
 pub const TOPIC_NAME_LEN_MAX: usize = 249;
@@ -12,7 +13,8 @@ pub const READ_AHEAD_BYTES: usize = 64 * 1024;
 pub const IN_FLIGHT_PER_CONNECTION_MAX: usize = 64;
 /// Connections a server accepts (`max.connections`); one more is closed with a log line.
 pub const CONNECTIONS_MAX: usize = 10_000;
-/// Connections from one IPv4 address or one IPv6 network of 64 bits (`max.connections.per.ip`), so that no single host takes all.
+/// Connections from one IPv4 address or one IPv6 network of 64 bits (`max.connections.per.ip`), so
+/// that no single host takes all.
 pub const CONNECTIONS_PER_IP_MAX: usize = 4_000;
 /// Bytes of half-received requests over all connections (`queued.max.request.bytes`).
 pub const QUEUED_REQUEST_BYTES_MAX: usize = 256 * 1024 * 1024;
@@ -22,36 +24,43 @@ pub const HALF_FRAME: std::time::Duration = std::time::Duration::from_secs(30);
 pub const FRAME_BYTES_PER_SECOND_MIN: u64 = 16 * 1024;
 /// Unknown tagged fields in one message; they are skipped and never kept.
 pub const UNKNOWN_TAGS_MAX: usize = 1_024;
-/// Elements of all arrays of one request: topics, partitions, groups, configs. A handler takes some hundred bytes for each, however
-/// short it is on the wire.
+/// Elements of all arrays of one request: topics, partitions, groups, configs. A handler takes some
+/// hundred bytes for each, however short it is on the wire.
 pub const REQUEST_ELEMENTS_MAX: usize = 250_000;
 /// Partitions, topics or groups that our clients name in one request; more go with further ones.
 pub const ELEMENTS_ASKED_MAX: usize = 50_000;
 /// What one compressed batch may decompress to, whatever it claims.
 pub const DECOMPRESSED_BATCH_BYTES_MAX: usize = 256 * 1024 * 1024;
-/// A produced batch that decompresses to more than this is checked piece by piece, so that it takes little memory.
+/// A produced batch that decompresses to more than this is checked piece by piece, so that it takes
+/// little memory.
 pub const OPENED_WHOLE_BYTES_MAX: usize = 4 * 1024 * 1024;
-/// What a broker lets a producer's compressed batch decompress to where it writes it anew (another codec), for which all of it is in
-/// memory: a hundred times its size, and `PRODUCED_BATCH_BYTES_FLOOR` at least.
+/// What a broker lets a producer's compressed batch decompress to where it writes it anew (another
+/// codec), for which all of it is in memory: a hundred times its size, and
+/// `PRODUCED_BATCH_BYTES_FLOOR` at least.
 pub const fn produced_batch_bytes_max(compressed: usize) -> usize {
     let scaled = compressed.saturating_mul(100);
-    let wanted = if scaled > PRODUCED_BATCH_BYTES_FLOOR { scaled } else { PRODUCED_BATCH_BYTES_FLOOR };
+    let wanted =
+        if scaled > PRODUCED_BATCH_BYTES_FLOOR { scaled } else { PRODUCED_BATCH_BYTES_FLOOR };
     if wanted < DECOMPRESSED_BATCH_BYTES_MAX { wanted } else { DECOMPRESSED_BATCH_BYTES_MAX }
 }
 pub const PRODUCED_BATCH_BYTES_FLOOR: usize = 16 * 1024 * 1024;
-/// What a member of a group may say of itself when it joins, for all strategies together. The group's record, which holds it, must
-/// fit the offsets topic's `max.message.bytes`, so that more could not be kept anyway.
+/// What a member of a group may say of itself when it joins, for all strategies together. The
+/// group's record, which holds it, must fit the offsets topic's `max.message.bytes`, so that more
+/// could not be kept anyway.
 pub const GROUP_MEMBER_METADATA_BYTES_MAX: usize = 1024 * 1024;
 /// Brokers that a client believes a cluster to have.
 pub const CLUSTER_BROKERS_MAX: usize = 10_000;
-/// How long a client keeps away from a connection at most because the broker's answer says that a quota was exceeded. A broker holds
-/// back longer by itself: it does not read.
+/// How long a client keeps away from a connection at most because the broker's answer says that a
+/// quota was exceeded. A broker holds back longer by itself: it does not read.
 pub const THROTTLE_MAX: std::time::Duration = std::time::Duration::from_secs(10);
-/// A client opens the compressed batches that it fetched until they come to this much, and further ones when those are read.
+/// A client opens the compressed batches that it fetched until they come to this much, and further
+/// ones when those are read.
 pub const FETCH_DECOMPRESSED_BYTES: usize = 16 * 1024 * 1024;
-/// Records of one batch that a client opens. The smallest record is 7 bytes in the batch and 48 in the client's list.
+/// Records of one batch that a client opens. The smallest record is 7 bytes in the batch and 48 in
+/// the client's list.
 pub const RECORDS_PER_BATCH_MAX: i32 = 4_000_000;
-/// The largest window of a zstd frame that is opened, as a power of two: the format's decoders refuse more by default, Java's too.
+/// The largest window of a zstd frame that is opened, as a power of two: the format's decoders
+/// refuse more by default, Java's too.
 pub const ZSTD_WINDOW_LOG_MAX: u32 = 27;
 /// A thread keeps its zstd context from batch to batch unless a frame made it larger than this.
 pub const ZSTD_CONTEXT_KEPT_BYTES: usize = 8 * 1024 * 1024;
@@ -70,20 +79,23 @@ pub const QUORUM_ENTRIES_MAX: usize = 4_096;
 pub const QUORUM_MEMBERS_MAX: usize = 64;
 /// Listeners that a voter names.
 pub const QUORUM_ADDRESSES_MAX: usize = 16;
-/// The smallest `segment.bytes` a topic may have (Kafka: 1 MiB; ours also for tests, which roll often).
+/// The smallest `segment.bytes` a topic may have (Kafka: 1 MiB; ours also for tests, which roll
+/// often).
 pub const SEGMENT_BYTES_MIN: i64 = 14;
-/// Batches remembered per idempotent producer and partition (Kafka: `ProducerStateEntry.NUM_BATCHES_TO_RETAIN`).
+/// Batches remembered per idempotent producer and partition (Kafka:
+/// `ProducerStateEntry.NUM_BATCHES_TO_RETAIN`).
 pub const PRODUCER_BATCHES_RETAINED: usize = 5;
 /// A request of somebody who has not said who he is, where the listener asks for it (Kafka:
 /// `sasl.server.max.receive.size`).
 pub const STRANGERS_REQUEST_BYTES_MAX: usize = 524_288;
-/// Records of the metadata log that one CreateTopics or CreatePartitions may make: a topic, each of its settings, each partition
-/// (Kafka: `QuorumController.MAX_RECORDS_PER_USER_OP`).
+/// Records of the metadata log that one CreateTopics or CreatePartitions may make: a topic, each of
+/// its settings, each partition (Kafka: `QuorumController.MAX_RECORDS_PER_USER_OP`).
 pub const METADATA_RECORDS_PER_REQUEST_MAX: usize = 10_000;
-/// Length of an offset commit's metadata (`offset.metadata.max.bytes`), as Java counts it: in units of UTF-16.
+/// Length of an offset commit's metadata (`offset.metadata.max.bytes`), as Java counts it: in units
+/// of UTF-16.
 pub const OFFSET_METADATA_BYTES_MAX: usize = 4_096;
-/// How long ListOffsets and DeleteRecords wait for records that are appended and not durable yet, in milliseconds; after it they
-/// answer by the high watermark as it stands.
+/// How long ListOffsets and DeleteRecords wait for records that are appended and not durable yet,
+/// in milliseconds; after it they answer by the high watermark as it stands.
 pub const SETTLE_MS_MAX: u64 = 5_000;
 
 const _: () = assert!(READ_AHEAD_BYTES < REQUEST_BYTES_MAX);

@@ -1,6 +1,7 @@
-//! Locks that threads wait at for long. They keep who waits in the kernel, so a child of a fork finds them free of the threads that did
-//! not come along; `parking_lot` has one table of waiting threads for the whole process, whose memory is gone in a child, and is for
-//! locks that are held for a moment.
+//! Locks that threads wait at for long. They keep who waits in the kernel, so a child of a fork
+//! finds them free of the threads that did not come along; `parking_lot` has one table of waiting
+//! threads for the whole process, whose memory is gone in a child, and is for locks that are held
+//! for a moment.
 //!
 //! As there, a panic of a holder leaves no mark: what is locked is whole at every step.
 
@@ -99,13 +100,22 @@ impl Condvar {
         let lock = guard.held.take().expect(HELD);
         guard.held = Some(self.0.wait(lock).unwrap_or_else(PoisonError::into_inner));
     }
-    pub fn wait_for<T>(&self, guard: &mut MutexGuard<'_, T>, timeout: Duration) -> WaitTimeoutResult {
+    pub fn wait_for<T>(
+        &self,
+        guard: &mut MutexGuard<'_, T>,
+        timeout: Duration,
+    ) -> WaitTimeoutResult {
         let lock = guard.held.take().expect(HELD);
-        let (lock, over) = self.0.wait_timeout(lock, timeout).unwrap_or_else(PoisonError::into_inner);
+        let (lock, over) =
+            self.0.wait_timeout(lock, timeout).unwrap_or_else(PoisonError::into_inner);
         guard.held = Some(lock);
         WaitTimeoutResult(over.timed_out())
     }
-    pub fn wait_until<T>(&self, guard: &mut MutexGuard<'_, T>, until: Instant) -> WaitTimeoutResult {
+    pub fn wait_until<T>(
+        &self,
+        guard: &mut MutexGuard<'_, T>,
+        until: Instant,
+    ) -> WaitTimeoutResult {
         self.wait_for(guard, until.saturating_duration_since(Instant::now()))
     }
 }
@@ -132,7 +142,10 @@ mod tests {
         assert!(thread.join().is_err());
         let mut n = pair.0.lock();
         assert_eq!(*n, 1);
-        assert!(MutexGuard::unlocked(&mut n, || pair.0.try_lock().is_some()) && pair.0.try_lock().is_none());
+        assert!(
+            MutexGuard::unlocked(&mut n, || pair.0.try_lock().is_some())
+                && pair.0.try_lock().is_none()
+        );
         drop(n);
         assert!(pair.1.wait_until(&mut pair.0.lock(), Instant::now()).timed_out());
     }

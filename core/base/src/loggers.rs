@@ -6,7 +6,15 @@ use crate::error::{Error, Result};
 use std::sync::OnceLock;
 
 /// What may be told apart: the targets of log lines, and `root` for all of them.
-pub const NAMES: [&str; 7] = ["root", "wellhead_broker", "wellhead_client", "wellhead_log", "wellhead_net", "wellhead_state", "wellhead_streams"];
+pub const NAMES: [&str; 7] = [
+    "root",
+    "wellhead_broker",
+    "wellhead_client",
+    "wellhead_log",
+    "wellhead_net",
+    "wellhead_state",
+    "wellhead_streams",
+];
 
 /// Levels as Kafka's tools name them, the quietest first; the log has no FATAL and takes it for
 /// ERROR.
@@ -25,16 +33,24 @@ pub fn changed_by(change: impl Fn(&str, Option<&str>) + Send + Sync + 'static) {
 /// Checks a change and, unless it is only tried, makes it.
 pub fn change(name: &str, level: Option<&str>, try_only: bool) -> Result<()> {
     if !NAMES.contains(&name) {
-        return Err(Error::invalid_arg(format!("there is no logger {name}; there are {}", NAMES.join(", "))));
+        return Err(Error::invalid_arg(format!(
+            "there is no logger {name}; there are {}",
+            NAMES.join(", ")
+        )));
     }
     if level.is_none() && name == NAMES[0] {
         return Err(Error::invalid_arg("the level of root can be set and not be removed"));
     }
     if let Some(bad) = level.filter(|l| !LEVELS.contains(l)) {
-        return Err(Error::invalid_arg(format!("{bad} is no level of {name}; there are {}", LEVELS.join(", "))));
+        return Err(Error::invalid_arg(format!(
+            "{bad} is no level of {name}; there are {}",
+            LEVELS.join(", ")
+        )));
     }
     let Some(change) = CHANGE.get() else {
-        return Err(Error::invalid_arg("the levels belong to the program that this broker runs in; change them there"));
+        return Err(Error::invalid_arg(
+            "the levels belong to the program that this broker runs in; change them there",
+        ));
     };
     if !try_only {
         change(name, level);
@@ -53,13 +69,22 @@ mod tests {
         assert!(told(change("root", Some("INFO"), false)).contains("belong to the program"));
         let seen = Arc::new(Mutex::new(Vec::new()));
         let log = seen.clone();
-        changed_by(move |name, level| log.lock().unwrap().push((name.to_owned(), level.map(str::to_owned))));
+        changed_by(move |name, level| {
+            log.lock().unwrap().push((name.to_owned(), level.map(str::to_owned)))
+        });
         assert!(told(change("kafka.server", Some("INFO"), false)).contains("wellhead_broker"));
         assert!(told(change("root", Some("LOUD"), false)).contains("TRACE"));
         assert!(told(change("root", None, false)).contains("not be removed"));
         assert_eq!(told(change("wellhead_log", Some("DEBUG"), true)), "");
         assert!(seen.lock().unwrap().is_empty());
-        assert_eq!(told(change("wellhead_log", Some("DEBUG"), false)) + &told(change("wellhead_log", None, false)), "");
-        assert_eq!(*seen.lock().unwrap(), [("wellhead_log".into(), Some("DEBUG".into())), ("wellhead_log".into(), None)]);
+        assert_eq!(
+            told(change("wellhead_log", Some("DEBUG"), false))
+                + &told(change("wellhead_log", None, false)),
+            ""
+        );
+        assert_eq!(
+            *seen.lock().unwrap(),
+            [("wellhead_log".into(), Some("DEBUG".into())), ("wellhead_log".into(), None)]
+        );
     }
 }

@@ -1,11 +1,14 @@
-//! Counts of what happened, for whoever watches from outside. Lock-free: a few atomic additions each. Does not own: names, units on the
-//! page, who reads them (`broker::admin`).
+//! Counts of what happened, for whoever watches from outside. Lock-free: a few atomic additions
+//! each. Does not own: names, units on the page, who reads them (`broker::admin`).
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
-/// The upper ends of a histogram's buckets, in microseconds. What took longer is in the count alone.
-pub const BUCKETS_US: [u64; 17] =
-    [50, 100, 250, 500, 1_000, 2_500, 5_000, 10_000, 25_000, 50_000, 100_000, 250_000, 500_000, 1_000_000, 2_500_000, 5_000_000, 10_000_000];
+/// The upper ends of a histogram's buckets, in microseconds. What took longer is in the count
+/// alone.
+pub const BUCKETS_US: [u64; 17] = [
+    50, 100, 250, 500, 1_000, 2_500, 5_000, 10_000, 25_000, 50_000, 100_000, 250_000, 500_000,
+    1_000_000, 2_500_000, 5_000_000, 10_000_000,
+];
 
 /// How long something took.
 #[derive(Debug, Default)]
@@ -15,7 +18,8 @@ pub struct Histogram {
     sum_us: AtomicU64,
 }
 
-/// What a histogram held at one moment. Its parts are read one after another: a sum may have a duration that a count does not have yet.
+/// What a histogram held at one moment. Its parts are read one after another: a sum may have a
+/// duration that a count does not have yet.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Durations {
     /// In each bucket alone, not below its upper end in all.
@@ -66,7 +70,11 @@ mod tests {
         }
         let d = h.read();
         assert_eq!((d.count, d.sum_us), (6, 50 + 51 + 10_000_000 + 10_000_001));
-        assert_eq!((d.buckets[0], d.buckets[1], d.buckets[BUCKETS_US.len() - 1]), (3, 1, 1), "the longest is in no bucket");
+        assert_eq!(
+            (d.buckets[0], d.buckets[1], d.buckets[BUCKETS_US.len() - 1]),
+            (3, 1, 1),
+            "the longest is in no bucket"
+        );
         assert_eq!(d.buckets.iter().sum::<u64>(), 5);
     }
 }

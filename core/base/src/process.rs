@@ -1,8 +1,10 @@
-//! Which process this is, where a program forks. A fork copies the memory and the descriptors, and none of the threads: what was made
-//! before it belongs to the parent alone, and the child makes everything anew.
+//! Which process this is, where a program forks. A fork copies the memory and the descriptors, and
+//! none of the threads: what was made before it belongs to the parent alone, and the child makes
+//! everything anew.
 //!
-//! Owns: how many forks lie behind this process, what each process has one of, the list of descriptors that a child must let go. Does
-//! not own: the call that tells a child that it is one, and lets them go (`net/fork.rs`).
+//! Owns: how many forks lie behind this process, what each process has one of, the list of
+//! descriptors that a child must let go. Does not own: the call that tells a child that it is one,
+//! and lets them go (`net/fork.rs`).
 
 use std::os::fd::{AsRawFd, RawFd};
 use std::sync::OnceLock;
@@ -33,8 +35,9 @@ impl Birth {
     }
 }
 
-/// Something that each process has one of. The parent's is never looked at in a child: another thread may have held its locks when the
-/// process forked, and would hold them for ever. It stays in memory, as nobody can end it.
+/// Something that each process has one of. The parent's is never looked at in a child: another
+/// thread may have held its locks when the process forked, and would hold them for ever. It stays
+/// in memory, as nobody can end it.
 pub struct PerProcess<T: 'static> {
     here: OnceLock<T>,
     child: OnceLock<Box<PerProcess<T>>>,
@@ -58,7 +61,8 @@ impl<T> PerProcess<T> {
     pub fn get(&self) -> Option<&T> {
         self.at(Birth::now().0).get()
     }
-    /// Of each process only its own place is touched, and the way there was made by itself or by a parent that had no thread on it.
+    /// Of each process only its own place is touched, and the way there was made by itself or by a
+    /// parent that had no thread on it.
     fn at(&self, forks: u32) -> &OnceLock<T> {
         let mut place = self;
         for _ in 0..forks {
@@ -68,17 +72,21 @@ impl<T> PerProcess<T> {
     }
 }
 
-/// Descriptors up to this number are known; Linux allows no more to a process unless `fs.nr_open` was raised.
+/// Descriptors up to this number are known; Linux allows no more to a process unless `fs.nr_open`
+/// was raised.
 const DESCRIPTORS_MAX: usize = 1 << 20;
 
 /// A bit for each descriptor that is ours.
-static OURS: [AtomicU64; DESCRIPTORS_MAX / 64] = [const { AtomicU64::new(0) }; DESCRIPTORS_MAX / 64];
+static OURS: [AtomicU64; DESCRIPTORS_MAX / 64] =
+    [const { AtomicU64::new(0) }; DESCRIPTORS_MAX / 64];
 /// The words of `OURS` that were ever used.
 static USED: AtomicUsize = AtomicUsize::new(0);
 
-/// The mark of an open descriptor that a forked child must not keep: a lock, a port or a connection would outlive its owner there.
+/// The mark of an open descriptor that a forked child must not keep: a lock, a port or a connection
+/// would outlive its owner there.
 ///
-/// It must be dropped before what it marks is closed, since the number may be somebody else's from then on: [`Ours`] keeps that order.
+/// It must be dropped before what it marks is closed, since the number may be somebody else's from
+/// then on: [`Ours`] keeps that order.
 #[derive(Debug)]
 pub struct Mark(RawFd);
 

@@ -3,7 +3,9 @@
 /// Configuration properties by name, for a broker, a client or a program of streams.
 ///
 /// ```
-/// let properties = wellhead_base::Properties::new().set("bootstrap.servers", "127.0.0.1:9092").set("linger.ms", 5);
+/// let properties = wellhead_base::Properties::new()
+///     .set("bootstrap.servers", "127.0.0.1:9092")
+///     .set("linger.ms", 5);
 /// assert_eq!(properties.get("linger.ms"), Some("5"));
 /// ```
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -42,7 +44,10 @@ impl IntoIterator for Properties {
 
 impl<'a> IntoIterator for &'a Properties {
     type Item = (&'a str, &'a str);
-    type IntoIter = std::iter::Map<std::slice::Iter<'a, (String, String)>, fn(&'a (String, String)) -> (&'a str, &'a str)>;
+    type IntoIter = std::iter::Map<
+        std::slice::Iter<'a, (String, String)>,
+        fn(&'a (String, String)) -> (&'a str, &'a str),
+    >;
     fn into_iter(self) -> Self::IntoIter {
         self.0.iter().map(|(name, value)| (name, value))
     }

@@ -1,5 +1,6 @@
-//! Who a log line is about. A process may have several clients, each with a logger of its own, and a broker, while the engine says what it
-//! has to say to one listener for all of them. So the tasks of a client speak in its name, and the listener asks who speaks.
+//! Who a log line is about. A process may have several clients, each with a logger of its own, and
+//! a broker, while the engine says what it has to say to one listener for all of them. So the tasks
+//! of a client speak in its name, and the listener asks who speaks.
 
 use std::cell::Cell;
 use std::future::Future;
@@ -71,7 +72,8 @@ mod tests {
     fn a_task_speaks_for_its_client_and_only_in_its_turns() {
         let (a, b) = (Speaker::new(), Speaker::new());
         let inner = b.says(async { Speaker::current() });
-        let outer = pin!(a.says(async move { (Speaker::current(), inner.await, Speaker::current()) }));
+        let outer =
+            pin!(a.says(async move { (Speaker::current(), inner.await, Speaker::current()) }));
         let done = outer.poll(&mut Context::from_waker(Waker::noop()));
         assert_eq!(done, Poll::Ready((a, b, a)));
         assert_eq!(Speaker::current(), NOBODY);

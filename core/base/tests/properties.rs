@@ -1,7 +1,8 @@
-//! Holds the property tables against Apache Kafka 4.3.1's own list, tests/vectors/kafka_properties.tsv,
-//! which tests/interop/java/src/ConfigTable.java prints. Owns: what we do differently on purpose, each
-//! with its reason, and the two files that are made from the tables: the rows of properties that have
-//! no effect here, and docs/properties.md. WELLHEAD_REGENERATE=1 writes them anew.
+//! Holds the property tables against Apache Kafka 4.3.1's own list,
+//! tests/vectors/kafka_properties.tsv, which tests/interop/java/src/ConfigTable.java prints. Owns:
+//! what we do differently on purpose, each with its reason, and the two files that are made from
+//! the tables: the rows of properties that have no effect here, and docs/properties.md.
+//! WELLHEAD_REGENERATE=1 writes them anew.
 
 use std::fmt::Write as _;
 use std::path::Path;
@@ -38,11 +39,20 @@ const DIFFERENCES: &[(&str, &str)] = &[
     ("group.max.session.timeout.ms", "a session has a length"),
     ("group.min.session.timeout.ms", "a session has a length"),
     ("listener.security.protocol.map", "it is read at the start"),
-    ("listeners", "a program's own broker needs no port; `wellhead serve` listens on 127.0.0.1:9092"),
-    ("log.cleaner.dedupe.buffer.size", "one compaction needs no more than its keys; it is read at the start"),
+    (
+        "listeners",
+        "a program's own broker needs no port; `wellhead serve` listens on 127.0.0.1:9092",
+    ),
+    (
+        "log.cleaner.dedupe.buffer.size",
+        "one compaction needs no more than its keys; it is read at the start",
+    ),
     ("log.cleaner.io.max.bytes.per.second", "less than a byte a second would never end"),
     ("log.cleanup.policy", "a comma too many does no harm"),
-    ("log.dir", "the directory is named when a broker is opened; `wellhead serve` takes wellhead-data"),
+    (
+        "log.dir",
+        "the directory is named when a broker is opened; `wellhead serve` takes wellhead-data",
+    ),
     ("log.flush.interval.ms", "wellhead.durability decides"),
     ("log.retention.hours", "-1 is the word for no limit, other negative numbers are slips"),
     ("log.retention.minutes", "-1 is the word for no limit, other negative numbers are slips"),
@@ -56,7 +66,10 @@ const DIFFERENCES: &[(&str, &str)] = &[
     ("num.recovery.threads.per.data.dir", "more than 1024 threads recover nothing faster"),
     ("offset.metadata.max.bytes", "a length is not negative"),
     ("offsets.topic.replication.factor", "there is one node"),
-    ("queued.max.request.bytes", "a bound that one machine can hold; one request of the largest size always fits"),
+    (
+        "queued.max.request.bytes",
+        "a bound that one machine can hold; one request of the largest size always fits",
+    ),
     ("replica.selector.class", "a class of somebody's own is Java, and is not run here"),
     ("segment.bytes", "small ones are for trying things out"),
     ("socket.listen.backlog.size", "many clients that start together are let in"),
@@ -87,7 +100,8 @@ struct Kafka {
     kind: String,
     default: String,
     validator: String,
-    /// Of a broker's property: read-only, per-broker, cluster-wide or internal. Of a topic's: the broker's that give its default.
+    /// Of a broker's property: read-only, per-broker, cluster-wide or internal. Of a topic's: the
+    /// broker's that give its default.
     changes: String,
     taken: Vec<String>,
 }
@@ -104,10 +118,22 @@ fn kafka() -> (Vec<String>, Vec<Kafka>) {
     let read = |line: &str| {
         let mut f = line.split('\t').map(str::to_owned);
         let mut next = || f.next().unwrap();
-        let mut k = Kafka { side: next(), name: next(), kind: next(), default: next(), validator: next(), changes: next(), taken: Vec::new() };
+        let mut k = Kafka {
+            side: next(),
+            name: next(),
+            kind: next(),
+            default: next(),
+            validator: next(),
+            changes: next(),
+            taken: Vec::new(),
+        };
         let probed = next();
         let listed = words(&probed[1..]);
-        k.taken = if probed.starts_with('+') { listed } else { probes.iter().filter(|p| !listed.contains(p)).cloned().collect() };
+        k.taken = if probed.starts_with('+') {
+            listed
+        } else {
+            probes.iter().filter(|p| !listed.contains(p)).cloned().collect()
+        };
         k
     };
     (probes.clone(), lines.skip(1).map(read).collect())
@@ -133,19 +159,24 @@ fn our_tables_take_what_kafka_takes() {
     let mut wrong = String::new();
     let mut needless: Vec<&str> = DIFFERENCES.iter().map(|d| d.0).collect();
     for k in all.iter().filter(|k| !k.changes.contains("internal") || k.side == "broker") {
-        let row = if k.side == "broker" { broker::find(&k.name) } else { find(topic::TABLE, &k.name) };
+        let row =
+            if k.side == "broker" { broker::find(&k.name) } else { find(topic::TABLE, &k.name) };
         let Some(p) = row else {
             writeln!(wrong, "{} is unknown", k.name).unwrap();
             continue;
         };
-        let same = |p: &&String| checked(row.unwrap(), p) == k.taken.contains(p) || forgiven(row.unwrap().kind, p);
+        let same = |p: &&String| {
+            checked(row.unwrap(), p) == k.taken.contains(p) || forgiven(row.unwrap().kind, p)
+        };
         // What has no effect is not compared with the others, so that more may be taken.
         let more = |probe: &&String| !p.effect && checked(p, probe);
         let probes = if TOGETHER.contains(&p.name) { &[] } else { &probes[..] };
         let other: Vec<&String> = probes.iter().filter(|p| !same(p) && !more(p)).collect();
         let text = |d: &str| p.check(d).unwrap_or_default();
         let default = text(&k.default) == text(p.default);
-        let live = k.side == "topic" || !p.effect || p.live == matches!(&*k.changes, "per-broker" | "cluster-wide");
+        let live = k.side == "topic"
+            || !p.effect
+            || p.live == matches!(&*k.changes, "per-broker" | "cluster-wide");
         if other.is_empty() && default && live {
             continue;
         }
@@ -168,7 +199,11 @@ fn topics_take_their_defaults_from_where_kafka_takes_them() {
     for k in kafka().1.iter().filter(|k| k.side == "topic" && k.changes != "internal") {
         let ours: Vec<&str> = topic::broker_synonyms(&k.name).iter().map(|s| s.0).collect();
         // The scheduler of flushes is none of ours.
-        let theirs: Vec<&str> = k.changes.split_whitespace().filter(|n| *n != "log.flush.scheduler.interval.ms").collect();
+        let theirs: Vec<&str> = k
+            .changes
+            .split_whitespace()
+            .filter(|n| *n != "log.flush.scheduler.interval.ms")
+            .collect();
         assert_eq!(ours, theirs, "{}", k.name);
     }
 }
@@ -180,15 +215,25 @@ fn fresh(path: &str, text: &str) {
         std::fs::write(&path, text).unwrap();
     }
     let is = std::fs::read_to_string(&path).unwrap_or_default();
-    assert!(is == text, "{} is stale; write it with WELLHEAD_REGENERATE=1 cargo test -p wellhead-base --test properties", path.display());
+    assert!(
+        is == text,
+        "{} is stale; write it with WELLHEAD_REGENERATE=1 cargo test -p wellhead-base --test \
+         properties",
+        path.display()
+    );
 }
 
 /// Kafka's type and validator as one of ours, in Rust.
 fn kind(k: &Kafka) -> String {
-    let list = |words: Vec<String>| format!("&[{}]", words.iter().map(|w| format!("{w:?}")).collect::<Vec<_>>().join(", "));
-    let one_of = |w: &str| if w == w.to_lowercase() { w.to_owned() } else { format!("{}={w}", w.to_lowercase()) };
+    let list = |words: Vec<String>| {
+        format!("&[{}]", words.iter().map(|w| format!("{w:?}")).collect::<Vec<_>>().join(", "))
+    };
+    let one_of = |w: &str| {
+        if w == w.to_lowercase() { w.to_owned() } else { format!("{}={w}", w.to_lowercase()) }
+    };
     let inner = k.validator.split_once('[').and_then(|(_, v)| v.strip_suffix(']')).unwrap_or("");
-    let (lo, hi) = inner.split_once(",...").map_or(("", ""), |(lo, hi)| (lo, hi.trim_start_matches(',')));
+    let (lo, hi) =
+        inner.split_once(",...").map_or(("", ""), |(lo, hi)| (lo, hi.trim_start_matches(',')));
     let whole = |min: i64, max: i64| {
         let bound = |b: &str, other: i64| match b.parse().unwrap_or(other) {
             i64::MIN => "i64::MIN".to_owned(),
@@ -203,13 +248,18 @@ fn kind(k: &Kafka) -> String {
         "INT" => whole(i64::from(i32::MIN), i64::from(i32::MAX)),
         "LONG" => whole(i64::MIN, i64::MAX),
         "DOUBLE" => {
-            let bound = |b: &str, other: &str| b.parse::<f64>().map_or(other.into(), |n| format!("{n:?}"));
+            let bound =
+                |b: &str, other: &str| b.parse::<f64>().map_or(other.into(), |n| format!("{n:?}"));
             format!("Kind::Float({}, {})", bound(lo, "f64::MIN"), bound(hi, "f64::MAX"))
         }
         "PASSWORD" => "Kind::Secret".into(),
-        "LIST" if !inner.is_empty() => format!("Kind::ListOf({})", list(inner.split(", ").map(str::to_owned).collect())),
+        "LIST" if !inner.is_empty() => {
+            format!("Kind::ListOf({})", list(inner.split(", ").map(str::to_owned).collect()))
+        }
         "LIST" => "Kind::List".into(),
-        "STRING" if !inner.is_empty() => format!("Kind::OneOf({})", list(inner.split(", ").map(one_of).collect())),
+        "STRING" if !inner.is_empty() => {
+            format!("Kind::OneOf({})", list(inner.split(", ").map(one_of).collect()))
+        }
         _ => "Kind::Str".into(),
     }
 }
@@ -230,9 +280,20 @@ const fn row(name: &'static str, kind: Kind, default: &'static str) -> Property 
 pub const TABLE: &[Property] = &[
 ",
     );
-    for k in kafka().1.iter().filter(|k| k.side == "broker" && find(broker::TABLE, &k.name).is_none()) {
-        let live = matches!(&*k.changes, "per-broker" | "cluster-wide") && !broker::security_relevant(&k.name);
-        writeln!(text, "    row({:?}, {}, {:?}){},", k.name, kind(k), k.default, if live { ".live()" } else { "" }).unwrap();
+    for k in
+        kafka().1.iter().filter(|k| k.side == "broker" && find(broker::TABLE, &k.name).is_none())
+    {
+        let live = matches!(&*k.changes, "per-broker" | "cluster-wide")
+            && !broker::security_relevant(&k.name);
+        writeln!(
+            text,
+            "    row({:?}, {}, {:?}){},",
+            k.name,
+            kind(k),
+            k.default,
+            if live { ".live()" } else { "" }
+        )
+        .unwrap();
     }
     text.push_str("];\n");
     fresh("core/base/src/props/unused.rs", &text);
@@ -246,7 +307,9 @@ fn values(p: &Property) -> String {
         (lo, hi) if hi.is_empty() => format!("{lo} or more"),
         (lo, hi) => format!("{lo} to {hi}"),
     };
-    let words = |w: &[&str]| w.iter().map(|w| w.rsplit('=').next().unwrap_or(w)).collect::<Vec<_>>().join(", ");
+    let words = |w: &[&str]| {
+        w.iter().map(|w| w.rsplit('=').next().unwrap_or(w)).collect::<Vec<_>>().join(", ")
+    };
     match p.kind {
         Kind::Bool => "true, false".into(),
         Kind::Int(lo, hi) => range(lo, hi),
@@ -262,7 +325,12 @@ fn values(p: &Property) -> String {
 
 fn table(text: &mut String, rows: &[Property], live: bool) {
     let last = if live { " live |" } else { "" };
-    writeln!(text, "| property | values | default |{last} |\n|---|---|---|---|{}", if live { "---|" } else { "" }).unwrap();
+    writeln!(
+        text,
+        "| property | values | default |{last} |\n|---|---|---|---|{}",
+        if live { "---|" } else { "" }
+    )
+    .unwrap();
     let mut rows: Vec<&Property> = rows.iter().filter(|p| p.effect).collect();
     rows.sort_by_key(|p| p.name);
     for p in rows {
@@ -320,7 +388,10 @@ broker runs, as with `kafka-configs.sh --alter`.
     for (name, why) in DIFFERENCES {
         writeln!(text, "| `{name}` | {why} |").unwrap();
     }
-    text.push_str("\n## Without effect\nThese are checked as Kafka checks them and change nothing. What is set of them is said in the log\nat the start, and for a topic when it is set.\n\nTopic:\n");
+    text.push_str(
+        "\n## Without effect\nThese are checked as Kafka checks them and change nothing. What is \
+         set of them is said in the log\nat the start, and for a topic when it is set.\n\nTopic:\n",
+    );
     names(&mut text, topic::TABLE.iter().filter(|p| !p.effect).map(|p| p.name));
     text.push_str("Broker:\n");
     let all = || broker::TABLE.iter().chain(broker::UNUSED).filter(|p| !p.effect).map(|p| p.name);

@@ -1,5 +1,5 @@
-//! Wellhead from Rust: an embedded durable broker, and a producer, a consumer and an admin for it or
-//! for any Kafka cluster.
+//! Wellhead from Rust: an embedded durable broker, and a producer, a consumer and an admin for it
+//! or for any Kafka cluster.
 //!
 //! The clients are always there. `broker` and `streams` are features that are on by default; a
 //! program that only talks to a cluster compiles a third without them:
@@ -15,12 +15,16 @@ pub use wellhead_base::{Code, Error, ErrorPlace, Properties, Result, TopicId};
 pub use wellhead_broker::{Broker, care, raise_open_files_limit};
 pub use wellhead_client::Token;
 /// The clients for programs of futures, on any runtime.
-pub use wellhead_client::aio::{AsyncAdmin, AsyncConsumer, AsyncProducer, Delivery, Received, Written};
+pub use wellhead_client::aio::{
+    AsyncAdmin, AsyncConsumer, AsyncProducer, Delivery, Received, Written,
+};
 pub use wellhead_client::producer::finish_forgotten;
 pub use wellhead_client::{
-    Admin, BrokerMetadata, Consumer, DeliveryReport, Done, Event, GroupMetadata, Loan, Mark, Metadata, OFFSET_BEGINNING, OFFSET_END, OFFSET_INVALID,
-    OFFSET_STORED, OFFSET_TAIL_BASE, Offset, PARTITION_ANY, PartitionMetadata, Persisted, Producer, ProducerRecord, Ready, RecordRef, RecordSet,
-    TimestampType, TopicMetadata, TopicPartition, TopicPartitionOffset, offset_tail,
+    Admin, BrokerMetadata, Consumer, DeliveryReport, Done, Event, GroupMetadata, Loan, Mark,
+    Metadata, OFFSET_BEGINNING, OFFSET_END, OFFSET_INVALID, OFFSET_STORED, OFFSET_TAIL_BASE,
+    Offset, PARTITION_ANY, PartitionMetadata, Persisted, Producer, ProducerRecord, Ready,
+    RecordRef, RecordSet, TimestampType, TopicMetadata, TopicPartition, TopicPartitionOffset,
+    offset_tail,
 };
 pub use wellhead_client::{admin, stats};
 /// Files as people have them, read as columns.

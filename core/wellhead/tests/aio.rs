@@ -9,7 +9,10 @@ use std::task::{Context, Poll, Wake, Waker};
 use std::thread::Thread;
 use std::time::Duration;
 use wellhead::admin::{NewTopic, OffsetSpec, Quota};
-use wellhead::{AsyncAdmin, AsyncConsumer, AsyncProducer, Broker, Code, Event, Offset, ProducerRecord, TopicPartition};
+use wellhead::{
+    AsyncAdmin, AsyncConsumer, AsyncProducer, Broker, Code, Event, Offset, ProducerRecord,
+    TopicPartition,
+};
 
 const LONG: Duration = Duration::from_secs(60);
 
@@ -46,16 +49,32 @@ fn what_is_sent_is_received_and_committed_by_futures() {
     let folder = tempfile::tempdir().unwrap();
     let broker = Broker::open(folder.path(), &[]).unwrap();
     let at = broker.bootstrap_servers();
-    let consumer = || AsyncConsumer::new([("bootstrap.servers", at.as_str()), ("group.id", "g"), ("auto.offset.reset", "earliest")]).unwrap();
+    let consumer = || {
+        AsyncConsumer::new([
+            ("bootstrap.servers", at.as_str()),
+            ("group.id", "g"),
+            ("auto.offset.reset", "earliest"),
+        ])
+        .unwrap()
+    };
     run(async {
         // There is room for ten records: the others wait for it.
-        let p = AsyncProducer::new([("bootstrap.servers", at.as_str()), ("queue.buffering.max.messages", "10"), ("linger.ms", "0")]).unwrap();
+        let p = AsyncProducer::new([
+            ("bootstrap.servers", at.as_str()),
+            ("queue.buffering.max.messages", "10"),
+            ("linger.ms", "0"),
+        ])
+        .unwrap();
         let first = p.send(&ProducerRecord::to("t").key(b"ann").value(b"0")).await.unwrap();
         assert_eq!((first.partition, first.offset), (0, Some(0)));
         for i in 1..50 {
             let value = i.to_string();
             // Whoever gives up waiting has sent it all the same, once there was room for it.
-            while p.enqueue(&ProducerRecord::to("t").key(b"ann").value(value.as_bytes())).map(drop).is_err_and(|e| e.code == Code::QUEUE_FULL) {
+            while p
+                .enqueue(&ProducerRecord::to("t").key(b"ann").value(value.as_bytes()))
+                .map(drop)
+                .is_err_and(|e| e.code == Code::QUEUE_FULL)
+            {
                 p.flush(LONG).await.unwrap();
             }
         }
@@ -98,11 +117,21 @@ fn who_waits_is_woken() {
     let p = AsyncProducer::new([("bootstrap.servers", at.as_str())]).unwrap();
     let send = || run(p.send(&ProducerRecord::text("t", "k", "v"))).unwrap();
     send();
-    let c = AsyncConsumer::new([("bootstrap.servers", at.as_str()), ("group.id", "g"), ("auto.offset.reset", "earliest")]).unwrap();
+    let c = AsyncConsumer::new([
+        ("bootstrap.servers", at.as_str()),
+        ("group.id", "g"),
+        ("auto.offset.reset", "earliest"),
+    ])
+    .unwrap();
     c.subscribe(&["t"]).unwrap();
     let waits = std::thread::spawn({
         let c = c.clone();
-        move || run(async { [c.recv().await, c.recv().await, c.recv().await].map(|r| r.map(|r| r.offset()).map_err(|e| e.code)) })
+        move || {
+            run(async {
+                [c.recv().await, c.recv().await, c.recv().await]
+                    .map(|r| r.map(|r| r.offset()).map_err(|e| e.code))
+            })
+        }
     });
     for read in 1..3 {
         while c.sync().position(&[TopicPartition::new("t", 0)])[0].offset != read {
@@ -116,8 +145,9 @@ fn who_waits_is_woken() {
     assert_eq!(waits.join().unwrap(), [Ok(0), Ok(1), Err(Code::STATE)]);
 }
 
-/// A notebook's cell that is run twice makes its consumer anew, and the old one goes without a word.
-/// The new one waited for the end of that session, which here would be after the test's patience.
+/// A notebook's cell that is run twice makes its consumer anew, and the old one goes without a
+/// word. The new one waited for the end of that session, which here would be after the test's
+/// patience.
 #[test]
 fn a_dropped_member_leaves_its_place_and_commits_nothing() {
     let folder = tempfile::tempdir().unwrap();
@@ -125,9 +155,17 @@ fn a_dropped_member_leaves_its_place_and_commits_nothing() {
     let at = broker.bootstrap_servers();
     let p = AsyncProducer::new([("bootstrap.servers", at.as_str())]).unwrap();
     run(p.send(&ProducerRecord::text("t", "k", "v"))).unwrap();
-    let session = [("session.timeout.ms", "600000"), ("max.poll.interval.ms", "600000"), ("auto.commit.interval.ms", "600000")];
+    let session = [
+        ("session.timeout.ms", "600000"),
+        ("max.poll.interval.ms", "600000"),
+        ("auto.commit.interval.ms", "600000"),
+    ];
     for _ in 0..3 {
-        let pairs = [("bootstrap.servers", at.as_str()), ("group.id", "g"), ("auto.offset.reset", "earliest")];
+        let pairs = [
+            ("bootstrap.servers", at.as_str()),
+            ("group.id", "g"),
+            ("auto.offset.reset", "earliest"),
+        ];
         let c = wellhead::Consumer::new(pairs.into_iter().chain(session)).unwrap();
         c.subscribe(&["t"]).unwrap();
         let found = c.poll(1, LONG).unwrap();
@@ -191,7 +229,8 @@ fn questions_to_the_cluster_are_awaited() {
         let broker = wellhead::aside(move || Broker::open(&dir, &[])).await.unwrap().unwrap();
         let at = broker.bootstrap_servers();
         let admin = AsyncAdmin::new([("bootstrap.servers", at.as_str())]).unwrap();
-        let topic = NewTopic { name: "t".into(), partitions: 1, replication: 1, ..NewTopic::default() };
+        let topic =
+            NewTopic { name: "t".into(), partitions: 1, replication: 1, ..NewTopic::default() };
         for (validate_only, topics) in [(true, 0), (false, 1)] {
             let made = admin.create_topics(std::slice::from_ref(&topic), LONG, validate_only).await;
             assert_eq!(made.unwrap(), [("t".to_owned(), Ok(()))]);
@@ -210,7 +249,8 @@ fn questions_to_the_cluster_are_awaited() {
             times.push(p.send(&record).await.unwrap().timestamp_ms);
         }
 
-        let c = AsyncConsumer::new([("bootstrap.servers", at.as_str()), ("group.id", "g")]).unwrap();
+        let c =
+            AsyncConsumer::new([("bootstrap.servers", at.as_str()), ("group.id", "g")]).unwrap();
         let tp = TopicPartition::new("t", 0);
         assert_eq!(c.metadata(Some("t"), LONG).await.unwrap().topics[0].partitions.len(), 2);
         assert_eq!(c.query_watermarks(&tp, LONG).await.unwrap(), (0, 3));
@@ -223,12 +263,17 @@ fn questions_to_the_cluster_are_awaited() {
         assert_eq!(c.sync().known_offsets(&tp), Some(0..3));
         c.sync().seek_to(&tp, Offset::Beginning).unwrap();
         let first = c.recv().await.unwrap();
-        let committed = async || c.committed(std::slice::from_ref(&tp), LONG).await.unwrap().remove(0);
+        let committed =
+            async || c.committed(std::slice::from_ref(&tp), LONG).await.unwrap().remove(0);
         assert_eq!(committed().await.leader_epoch(), None);
         c.commit(Some(&[first.next()]), LONG).await.unwrap();
-        assert_eq!((committed().await.place(), committed().await.leader_epoch()), (Offset::At(1), Some(0)));
+        assert_eq!(
+            (committed().await.place(), committed().await.leader_epoch()),
+            (Offset::At(1), Some(0))
+        );
 
-        let ends = admin.list_offsets(&[(tp.clone(), OffsetSpec::Latest)], false, LONG).await.unwrap();
+        let ends =
+            admin.list_offsets(&[(tp.clone(), OffsetSpec::Latest)], false, LONG).await.unwrap();
         assert_eq!(ends[0].1.as_ref().unwrap().offset, 3);
         let entity = vec![("client-id".to_owned(), Some("slow".to_owned()))];
         let quotas = [Quota { entity, key: "producer_byte_rate".into(), value: Some(1024.0) }];

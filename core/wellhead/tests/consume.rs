@@ -1,4 +1,5 @@
-//! The consumer against this repository's broker: groups, positions, commits, what a newcomer tries.
+//! The consumer against this repository's broker: groups, positions, commits, what a newcomer
+//! tries.
 #![cfg(feature = "broker")]
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -24,7 +25,13 @@ impl World {
         Consumer::new(pairs).unwrap()
     }
     /// `values` to a partition, in order.
-    fn produce(&self, topic: &str, partition: i32, values: std::ops::Range<u64>, more: &[(&str, &str)]) {
+    fn produce(
+        &self,
+        topic: &str,
+        partition: i32,
+        values: std::ops::Range<u64>,
+        more: &[(&str, &str)],
+    ) {
         let at = self.broker.bootstrap_servers();
         let mut pairs = vec![("bootstrap.servers", at.as_str())];
         pairs.extend_from_slice(more);
@@ -40,7 +47,9 @@ impl World {
             .unwrap();
         }
         assert_eq!(p.flush(LONG), 0);
-        p.poll_reports(10_000, Duration::ZERO).iter().for_each(|r| assert!(r.error.is_none(), "{r:?}"));
+        p.poll_reports(10_000, Duration::ZERO)
+            .iter()
+            .for_each(|r| assert!(r.error.is_none(), "{r:?}"));
     }
 }
 
@@ -53,10 +62,15 @@ fn take(events: Vec<Event>, got: &mut Got) -> Vec<Event> {
                 for r in set.iter() {
                     let v = std::str::from_utf8(r.value.unwrap()).unwrap().parse().unwrap();
                     assert_eq!(
-                        r.headers().map(|(k, v)| (k.to_owned(), v.map(<[u8]>::to_vec))).collect::<Vec<_>>(),
+                        r.headers()
+                            .map(|(k, v)| (k.to_owned(), v.map(<[u8]>::to_vec)))
+                            .collect::<Vec<_>>(),
                         [("a".to_owned(), Some(b"1".to_vec())), ("a".to_owned(), None)]
                     );
-                    assert_eq!((r.timestamp, r.timestamp_type, r.key), (1_000_000 + v as i64, TimestampType::CreateTime, Some(&b"k"[..])));
+                    assert_eq!(
+                        (r.timestamp, r.timestamp_type, r.key),
+                        (1_000_000 + v as i64, TimestampType::CreateTime, Some(&b"k"[..]))
+                    );
                     got.entry(set.partition).or_default().push((r.offset, v));
                 }
             }
@@ -73,7 +87,12 @@ fn read(c: &Consumer, n: usize) -> (Got, Vec<Event>) {
     let (mut got, mut rest, until) = (Got::new(), Vec::new(), Instant::now() + LONG);
     while total(&got) < n {
         rest.extend(take(c.poll(500, Duration::from_millis(200)).unwrap(), &mut got));
-        assert!(Instant::now() < until, "{} of {n}; {rest:?}; assigned {:?}", total(&got), c.assignment());
+        assert!(
+            Instant::now() < until,
+            "{} of {n}; {rest:?}; assigned {:?}",
+            total(&got),
+            c.assignment()
+        );
     }
     (got, rest)
 }
@@ -87,7 +106,12 @@ fn every_codec_comes_back_in_order_and_a_new_group_reads_at_once() {
     let codecs = ["none", "gzip", "snappy", "lz4", "zstd"];
     for (i, codec) in codecs.iter().enumerate() {
         let i = i as u64;
-        w.produce("t", 0, i * 300..(i + 1) * 300, &[("compression.type", codec), ("batch.num.messages", "70")]);
+        w.produce(
+            "t",
+            0,
+            i * 300..(i + 1) * 300,
+            &[("compression.type", codec), ("batch.num.messages", "70")],
+        );
     }
     let started = Instant::now();
     let c = w.consumer(&[("group.id", "g")]);
@@ -106,7 +130,10 @@ fn every_codec_comes_back_in_order_and_a_new_group_reads_at_once() {
     assert_eq!(c.position(&[tp(0)])[0].offset, 1500);
     let done = c.commit(None, LONG).unwrap();
     assert!(done.iter().all(|d| d.error.is_none()), "{done:?}");
-    assert_eq!(c.committed(&[tp(0), tp(1)], LONG).unwrap().iter().map(|o| o.offset).collect::<Vec<_>>(), [1500, OFFSET_INVALID]);
+    assert_eq!(
+        c.committed(&[tp(0), tp(1)], LONG).unwrap().iter().map(|o| o.offset).collect::<Vec<_>>(),
+        [1500, OFFSET_INVALID]
+    );
     assert_eq!(c.query_watermarks(&tp(0), LONG).unwrap(), (0, 1500));
     c.close(LONG).unwrap();
     // The next member goes on from there.
@@ -139,7 +166,9 @@ fn without_a_group_places_are_chosen_by_offset_end_time_and_seek() {
     c.assign(&[tp(0).at(OFFSET_END)]).unwrap();
     let until = Instant::now() + LONG;
     let eof = loop {
-        if let Some(Event::PartitionEof { offset, .. }) = c.poll(10, LONG).unwrap().into_iter().next() {
+        if let Some(Event::PartitionEof { offset, .. }) =
+            c.poll(10, LONG).unwrap().into_iter().next()
+        {
             break offset;
         }
         assert!(Instant::now() < until);
@@ -185,7 +214,8 @@ fn members_share(strategy: &str) {
     for m in &members {
         m.subscribe(&["t"]).unwrap();
     }
-    let sizes = |members: &[Consumer]| members.iter().map(|m| m.assignment().len()).collect::<Vec<_>>();
+    let sizes =
+        |members: &[Consumer]| members.iter().map(|m| m.assignment().len()).collect::<Vec<_>>();
     let mut twice = 0;
     while seen.len() < 600 || sizes(&members) != [1, 1, 1] {
         for m in &members {
@@ -200,7 +230,10 @@ fn members_share(strategy: &str) {
         assert!(Instant::now() < until, "{} records, {:?}", seen.len(), sizes(&members));
     }
     println!("{strategy}: {twice} records came twice");
-    assert_eq!(members[0].rebalance_protocol(), if strategy.starts_with("coop") { "COOPERATIVE" } else { "EAGER" });
+    assert_eq!(
+        members[0].rebalance_protocol(),
+        if strategy.starts_with("coop") { "COOPERATIVE" } else { "EAGER" }
+    );
     // One leaves; the others take over what it had.
     members.pop().unwrap().close(LONG).unwrap();
     while sizes(&members).iter().sum::<usize>() != 3 || sizes(&members).contains(&0) {
@@ -234,7 +267,13 @@ fn a_topic_that_comes_later_and_one_that_matches_are_found_within_a_second_or_so
     plain.subscribe(&["t"]).unwrap();
     let pattern = w.consumer(&[("group.id", "pattern")]);
     pattern.subscribe(&["^t.*"]).unwrap();
-    assert!(plain.poll(1, Duration::from_millis(300)).unwrap().iter().all(|e| matches!(e, Event::Error(_))));
+    assert!(
+        plain
+            .poll(1, Duration::from_millis(300))
+            .unwrap()
+            .iter()
+            .all(|e| matches!(e, Event::Error(_)))
+    );
     w.produce("t", 0, 0..10, &[]);
     let started = Instant::now();
     for c in [&plain, &pattern] {
@@ -260,7 +299,8 @@ fn rebalance_events_wait_for_the_application() {
     };
     assert_eq!(given.len(), 3);
     assert!(c.assignment().is_empty(), "not before the application says so");
-    let moved: Vec<_> = given.iter().map(|o| o.tp().at(if o.partition == 0 { 7 } else { 0 })).collect();
+    let moved: Vec<_> =
+        given.iter().map(|o| o.tp().at(if o.partition == 0 { 7 } else { 0 })).collect();
     c.assign(&moved).unwrap();
     assert_eq!(read(&c, 3).0[&0], [(7, 7), (8, 8), (9, 9)]);
     c.unsubscribe().unwrap();
@@ -299,13 +339,20 @@ fn a_static_member_keeps_its_partitions_through_a_restart_and_commits_go_on() {
     loop {
         match c.poll(1, Duration::from_millis(200)).unwrap().into_iter().next() {
             Some(Event::Committed { error, offsets }) => {
-                assert!(error.is_none() && offsets.iter().any(|o| o.offset == 101), "{error:?} {offsets:?}");
+                assert!(
+                    error.is_none() && offsets.iter().any(|o| o.offset == 101),
+                    "{error:?} {offsets:?}"
+                );
                 break;
             }
             other => assert!(other.is_none() && Instant::now() < until, "{other:?}"),
         }
     }
     assert_eq!(c.commit(None, LONG).unwrap_err().code, Code::NO_OFFSET);
-    assert_eq!(c.group_metadata().unwrap().generation_id, 1, "nobody's partitions were shared anew");
+    assert_eq!(
+        c.group_metadata().unwrap().generation_id,
+        1,
+        "nobody's partitions were shared anew"
+    );
     c.close(LONG).unwrap();
 }

@@ -8,7 +8,8 @@ use wellhead::{Broker, Code, DeliveryReport, Producer, ProducerRecord};
 const LONG: Duration = Duration::from_secs(60);
 
 fn broker(dir: &std::path::Path, listen: Option<&str>) -> Broker {
-    let props: Vec<(String, String)> = listen.map(|l| ("listeners".to_owned(), format!("PLAINTEXT://{l}"))).into_iter().collect();
+    let props: Vec<(String, String)> =
+        listen.map(|l| ("listeners".to_owned(), format!("PLAINTEXT://{l}"))).into_iter().collect();
     Broker::open(dir, &props).unwrap()
 }
 
@@ -28,7 +29,11 @@ fn reports(p: &Producer, n: usize) -> Vec<DeliveryReport> {
 fn embedded_records_get_the_offsets_of_their_order() {
     let dir = tempfile::tempdir().unwrap();
     let b = broker(dir.path(), None);
-    let p = Producer::new([("bootstrap.servers", b.bootstrap_servers()), ("compression.type", "lz4".into())]).unwrap();
+    let p = Producer::new([
+        ("bootstrap.servers", b.bootstrap_servers()),
+        ("compression.type", "lz4".into()),
+    ])
+    .unwrap();
     let started = Instant::now();
     for i in 0..20_000u64 {
         let value = format!("value-{i}");
@@ -87,7 +92,10 @@ fn a_restart_of_the_broker_costs_no_record_and_doubles_none() {
         for (k, token) in r.tokens.iter().enumerate() {
             let at = r.base_offset + k as i64;
             assert!(offsets.insert(at, *token).is_none(), "offset {at} twice");
-            assert!(last.is_none_or(|(t, o)| t + 1 == *token && o < at), "{last:?} then {token} at {at}");
+            assert!(
+                last.is_none_or(|(t, o)| t + 1 == *token && o < at),
+                "{last:?} then {token} at {at}"
+            );
             last = Some((*token, at));
         }
     }
@@ -101,7 +109,9 @@ fn the_first_acknowledgement_comes_soon() {
     let dir = tempfile::tempdir().unwrap();
     let b = broker(dir.path(), None);
     let started = Instant::now();
-    let p = Producer::new([("bootstrap.servers", b.bootstrap_servers()), ("linger.ms", "0".into())]).unwrap();
+    let p =
+        Producer::new([("bootstrap.servers", b.bootstrap_servers()), ("linger.ms", "0".into())])
+            .unwrap();
     p.send(&ProducerRecord::to("first").value(b"x")).unwrap();
     let r = reports(&p, 1);
     assert!(r[0].error.is_none(), "{r:?}");

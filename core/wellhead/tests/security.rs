@@ -1,11 +1,13 @@
-//! Logins, TLS, rights and quotas from a program's side: clients of ours against a broker of ours, by
-//! TCP. What others' clients make of it is in tests/interop.
+//! Logins, TLS, rights and quotas from a program's side: clients of ours against a broker of ours,
+//! by TCP. What others' clients make of it is in tests/interop.
 
 #![cfg(feature = "broker")]
 
 use std::path::Path;
 use std::time::{Duration, Instant};
-use wellhead::admin::{Acl, AclFilter, AlterOp, ConfigChange, ConfigResource, NewTopic, ResourceType};
+use wellhead::admin::{
+    Acl, AclFilter, AlterOp, ConfigChange, ConfigResource, NewTopic, ResourceType,
+};
 use wellhead::{Admin, Broker, Code, Consumer, Event, Producer, ProducerRecord, Result};
 use wellhead_net::http::{Place, Question};
 use wellhead_net::tls;
@@ -22,9 +24,21 @@ fn topic(name: &str) -> NewTopic {
 }
 
 /// What a client is told to log in as this user.
-fn as_user<'a>(broker: &Broker, mechanism: &'a str, user: &'a str, password: &'a str) -> Vec<(&'a str, String)> {
-    let mut all = vec![("bootstrap.servers", broker.listen_addrs()[0].to_string()), ("security.protocol", "sasl_plaintext".into())];
-    all.extend([("sasl.mechanism", mechanism.into()), ("sasl.username", user.into()), ("sasl.password", password.into())]);
+fn as_user<'a>(
+    broker: &Broker,
+    mechanism: &'a str,
+    user: &'a str,
+    password: &'a str,
+) -> Vec<(&'a str, String)> {
+    let mut all = vec![
+        ("bootstrap.servers", broker.listen_addrs()[0].to_string()),
+        ("security.protocol", "sasl_plaintext".into()),
+    ];
+    all.extend([
+        ("sasl.mechanism", mechanism.into()),
+        ("sasl.username", user.into()),
+        ("sasl.password", password.into()),
+    ]);
     all
 }
 
@@ -34,7 +48,8 @@ fn try_both(properties: &[(&str, String)], topic: &str) -> (Result<()>, Result<u
     own.push(("message.timeout.ms", "2000".into()));
     let producer = Producer::new(own.iter().map(|(k, v)| (*k, v.as_str()))).unwrap();
     let sent = producer.send(&ProducerRecord::to(topic).value(b"x")).and_then(|()| {
-        let report = producer.poll_reports(1, SOON).into_iter().next().expect("each record has a report");
+        let report =
+            producer.poll_reports(1, SOON).into_iter().next().expect("each record has a report");
         report.error.map_or(Ok(()), Err)
     });
     let admin = Admin::new(properties.iter().map(|(k, v)| (*k, v.as_str()))).unwrap();
@@ -44,20 +59,38 @@ fn try_both(properties: &[(&str, String)], topic: &str) -> (Result<()>, Result<u
 #[test]
 fn users_log_in_by_each_mechanism_and_strangers_do_not() {
     let dir = tempfile::tempdir().unwrap();
-    let line = "org.apache.kafka.common.security.plain.PlainLoginModule required user_tom=\"toms\";";
-    let broker = open(dir.path(), &[("listeners", "SASL_PLAINTEXT://127.0.0.1:0"), ("listener.name.sasl_plaintext.plain.sasl.jaas.config", line)]);
+    let line =
+        "org.apache.kafka.common.security.plain.PlainLoginModule required user_tom=\"toms\";";
+    let broker = open(
+        dir.path(),
+        &[
+            ("listeners", "SASL_PLAINTEXT://127.0.0.1:0"),
+            ("listener.name.sasl_plaintext.plain.sasl.jaas.config", line),
+        ],
+    );
     // The program that opened the broker needs no login.
     let owner = Admin::new([("bootstrap.servers", broker.embedded_address())]).unwrap();
     owner.create_topics(&[topic("t")], SOON, false).unwrap();
     owner.set_password("ann", "anns", SOON).unwrap();
     for mechanism in ["SCRAM-SHA-256", "SCRAM-SHA-512", "PLAIN"] {
         let (sent, told) = try_both(&as_user(&broker, mechanism, "ann", "anns"), "t");
-        assert!(sent.is_ok() && told.as_ref().is_ok_and(|n| *n == 1), "{mechanism}: {sent:?} {told:?}");
+        assert!(
+            sent.is_ok() && told.as_ref().is_ok_and(|n| *n == 1),
+            "{mechanism}: {sent:?} {told:?}"
+        );
     }
     assert!(try_both(&as_user(&broker, "PLAIN", "tom", "toms"), "t").0.is_ok());
-    for (mechanism, user, password) in [("SCRAM-SHA-256", "ann", "x"), ("SCRAM-SHA-512", "bob", "x"), ("PLAIN", "ann", "x"), ("PLAIN", "tom", "x")] {
+    for (mechanism, user, password) in [
+        ("SCRAM-SHA-256", "ann", "x"),
+        ("SCRAM-SHA-512", "bob", "x"),
+        ("PLAIN", "ann", "x"),
+        ("PLAIN", "tom", "x"),
+    ] {
         let (sent, told) = try_both(&as_user(&broker, mechanism, user, password), "t");
-        assert!(sent.is_err() && told.as_ref().is_err_and(|e| e.code == Code::AUTHENTICATION), "{mechanism} {user}: {sent:?} {told:?}");
+        assert!(
+            sent.is_err() && told.as_ref().is_err_and(|e| e.code == Code::AUTHENTICATION),
+            "{mechanism} {user}: {sent:?} {told:?}"
+        );
     }
     // Without a login nothing is served.
     let plain = vec![("bootstrap.servers", broker.listen_addrs()[0].to_string())];
@@ -73,7 +106,10 @@ fn users_log_in_by_each_mechanism_and_strangers_do_not() {
 #[test]
 fn a_login_that_ends_is_renewed_on_the_same_connection() {
     let dir = tempfile::tempdir().unwrap();
-    let broker = open(dir.path(), &[("listeners", "SASL_PLAINTEXT://127.0.0.1:0"), ("connections.max.reauth.ms", "300")]);
+    let broker = open(
+        dir.path(),
+        &[("listeners", "SASL_PLAINTEXT://127.0.0.1:0"), ("connections.max.reauth.ms", "300")],
+    );
     let owner = Admin::new([("bootstrap.servers", broker.embedded_address())]).unwrap();
     owner.create_topics(&[topic("t")], SOON, false).unwrap();
     owner.set_password("ann", "anns", SOON).unwrap();
@@ -99,7 +135,11 @@ fn a_login_that_ends_is_renewed_on_the_same_connection() {
         }
     }
     for stats in [producer.stats(), consumer.stats()] {
-        assert!(stats.brokers.iter().all(|b| b.disconnects == 0 && b.tx_errors == 0), "{:?}", stats.brokers);
+        assert!(
+            stats.brokers.iter().all(|b| b.disconnects == 0 && b.tx_errors == 0),
+            "{:?}",
+            stats.brokers
+        );
     }
     drop((owner, producer, consumer));
     broker.close().unwrap();
@@ -108,7 +148,10 @@ fn a_login_that_ends_is_renewed_on_the_same_connection() {
 #[test]
 fn what_no_entry_allows_is_refused_from_the_first_entry_on() {
     let dir = tempfile::tempdir().unwrap();
-    let broker = open(dir.path(), &[("listeners", "SASL_PLAINTEXT://127.0.0.1:0"), ("super.users", "User:root;User:boss")]);
+    let broker = open(
+        dir.path(),
+        &[("listeners", "SASL_PLAINTEXT://127.0.0.1:0"), ("super.users", "User:root;User:boss")],
+    );
     let owner = Admin::new([("bootstrap.servers", broker.embedded_address())]).unwrap();
     for name in ["orders", "secrets"] {
         owner.create_topics(&[topic(name)], SOON, false).unwrap();
@@ -127,18 +170,27 @@ fn what_no_entry_allows_is_refused_from_the_first_entry_on() {
         operation,
         permission: 3,
     };
-    let made = owner.create_acls(&[acl("orders", 4, 2), acl("orders", 3, 2), acl("readers", 3, 3)], SOON).unwrap();
+    let made = owner
+        .create_acls(&[acl("orders", 4, 2), acl("orders", 3, 2), acl("readers", 3, 3)], SOON)
+        .unwrap();
     assert!(made.iter().all(Result::is_ok), "{made:?}");
     let (sent, told) = try_both(&of("ann"), "orders");
-    assert!(sent.is_ok() && told.as_ref().is_ok_and(|n| *n == 1), "she sees her own topic alone: {sent:?} {told:?}");
-    assert_eq!(try_both(&of("ann"), "secrets").0.unwrap_err().code, Code::TOPIC_AUTHORIZATION_FAILED);
+    assert!(
+        sent.is_ok() && told.as_ref().is_ok_and(|n| *n == 1),
+        "she sees her own topic alone: {sent:?} {told:?}"
+    );
+    assert_eq!(
+        try_both(&of("ann"), "secrets").0.unwrap_err().code,
+        Code::TOPIC_AUTHORIZATION_FAILED
+    );
     let (sent, told) = try_both(&of("bob"), "orders");
     assert_eq!((sent.unwrap_err().code, told.unwrap()), (Code::TOPIC_AUTHORIZATION_FAILED, 0));
     assert_eq!(try_both(&of("root"), "secrets").1.unwrap(), 2);
     // A member of her group, and of another one.
     for (group, want) in [("readers", None), ("others", Some(Code::GROUP_AUTHORIZATION_FAILED))] {
         let mut properties = of("ann");
-        properties.extend([("group.id", group.to_owned()), ("auto.offset.reset", "earliest".to_owned())]);
+        properties
+            .extend([("group.id", group.to_owned()), ("auto.offset.reset", "earliest".to_owned())]);
         let consumer = Consumer::new(properties.iter().map(|(k, v)| (*k, v.as_str()))).unwrap();
         consumer.subscribe(&["orders"]).unwrap();
         let until = Instant::now() + SOON;
@@ -146,7 +198,9 @@ fn what_no_entry_allows_is_refused_from_the_first_entry_on() {
         while got == Err(None) && Instant::now() < until {
             got = match consumer.poll(1, Duration::from_millis(500)) {
                 Ok(events) if events.iter().any(|e| matches!(e, Event::Records(_))) => Ok(()),
-                Ok(events) => Err(events.iter().find_map(|e| if let Event::Error(e) = e { Some(e.code) } else { None })),
+                Ok(events) => Err(events
+                    .iter()
+                    .find_map(|e| if let Event::Error(e) = e { Some(e.code) } else { None })),
                 Err(e) => Err(Some(e.code)),
             };
         }
@@ -154,10 +208,16 @@ fn what_no_entry_allows_is_refused_from_the_first_entry_on() {
     }
     // Ann may not give rights; after a restart everything is as it was.
     let admin = Admin::new(of("ann").iter().map(|(k, v)| (*k, v.as_str()))).unwrap();
-    assert_eq!(admin.describe_acls(&AclFilter::default(), SOON).unwrap_err().code, Code::CLUSTER_AUTHORIZATION_FAILED);
+    assert_eq!(
+        admin.describe_acls(&AclFilter::default(), SOON).unwrap_err().code,
+        Code::CLUSTER_AUTHORIZATION_FAILED
+    );
     drop((owner, admin));
     broker.close().unwrap();
-    let broker = open(dir.path(), &[("listeners", "SASL_PLAINTEXT://127.0.0.1:0"), ("authorizer.class.name", STANDARD)]);
+    let broker = open(
+        dir.path(),
+        &[("listeners", "SASL_PLAINTEXT://127.0.0.1:0"), ("authorizer.class.name", STANDARD)],
+    );
     let of = |user| as_user(&broker, "SCRAM-SHA-256", user, "pw");
     assert!(try_both(&of("ann"), "orders").0.is_ok() && try_both(&of("bob"), "orders").0.is_err());
     broker.close().unwrap();
@@ -168,7 +228,10 @@ fn tls_by_one_file_on_each_side() {
     let dir = tempfile::tempdir().unwrap();
     let made = Broker::certificate(dir.path(), &["127.0.0.1".into()]).unwrap();
     let identity = made.identity.to_string_lossy().into_owned();
-    let broker = open(dir.path(), &[("listeners", "SSL://127.0.0.1:0"), ("ssl.keystore.location", &identity)]);
+    let broker = open(
+        dir.path(),
+        &[("listeners", "SSL://127.0.0.1:0"), ("ssl.keystore.location", &identity)],
+    );
     let at = broker.listen_addrs()[0].to_string();
     let mut properties = vec![
         ("bootstrap.servers", at.clone()),
@@ -188,15 +251,25 @@ fn tls_by_one_file_on_each_side() {
 #[test]
 fn a_listener_gets_another_certificate_while_the_node_runs() {
     let dir = tempfile::tempdir().unwrap();
-    let made = ["a", "b"].map(|name| Broker::certificate(&dir.path().join(name), &["127.0.0.1".into()]).unwrap());
-    let broker = open(&dir.path().join("a"), &[("listeners", "SSL://127.0.0.1:0"), ("ssl.keystore.location", &made[0].identity.to_string_lossy())]);
+    let made = ["a", "b"]
+        .map(|name| Broker::certificate(&dir.path().join(name), &["127.0.0.1".into()]).unwrap());
+    let broker = open(
+        &dir.path().join("a"),
+        &[
+            ("listeners", "SSL://127.0.0.1:0"),
+            ("ssl.keystore.location", &made[0].identity.to_string_lossy()),
+        ],
+    );
     let sees = |i: usize| {
         let own = [
             ("bootstrap.servers", broker.listen_addrs()[0].to_string()),
             ("security.protocol", "ssl".into()),
             ("ssl.ca.location", made[i].authority.to_string_lossy().into_owned()),
         ];
-        Admin::new(own.iter().map(|(k, v)| (*k, v.as_str()))).unwrap().metadata(None, Duration::from_secs(4)).map(drop)
+        Admin::new(own.iter().map(|(k, v)| (*k, v.as_str())))
+            .unwrap()
+            .metadata(None, Duration::from_secs(4))
+            .map(drop)
     };
     let owner = Admin::new([("bootstrap.servers", broker.embedded_address())]).unwrap();
     let id = owner.metadata(None, SOON).unwrap().brokers[0].id.to_string();
@@ -204,12 +277,18 @@ fn a_listener_gets_another_certificate_while_the_node_runs() {
     let name = "listener.name.ssl.ssl.keystore.location";
     let alter = |node: &str, name: &str, op, value: Option<String>| {
         let change = ConfigChange { name: name.into(), op, value };
-        owner.incremental_alter_configs(&[(of(node), vec![change])], SOON, false).unwrap().remove(0).1
+        owner
+            .incremental_alter_configs(&[(of(node), vec![change])], SOON, false)
+            .unwrap()
+            .remove(0)
+            .1
     };
     assert!(sees(0).is_ok() && sees(1).is_err());
     let refused = alter(&id, name, AlterOp::Set, Some("/nowhere/k.pem".into())).unwrap_err();
     assert!(refused.message().contains("/nowhere/k.pem"), "{refused}");
-    let refused = alter(&id, "listener.name.other.ssl.keystore.location", AlterOp::Set, Some("/k".into())).unwrap_err();
+    let refused =
+        alter(&id, "listener.name.other.ssl.keystore.location", AlterOp::Set, Some("/k".into()))
+            .unwrap_err();
     assert!(refused.message().contains("no listener OTHER"), "{refused}");
     assert!(alter("", name, AlterOp::Set, Some("/k".into())).is_err(), "each node has its own");
     assert!(sees(0).is_ok());
@@ -229,7 +308,11 @@ fn schemas_are_guarded_as_their_topic_is() {
     let dir = tempfile::tempdir().unwrap();
     let made = Broker::certificate(dir.path(), &["127.0.0.1".into()]).unwrap();
     let identity = made.identity.to_string_lossy().into_owned();
-    let own = [("listeners", "SASL_SSL://127.0.0.1:0"), ("ssl.keystore.location", &identity), ("registry.listeners", "127.0.0.1:0")];
+    let own = [
+        ("listeners", "SASL_SSL://127.0.0.1:0"),
+        ("ssl.keystore.location", &identity),
+        ("registry.listeners", "127.0.0.1:0"),
+    ];
     let broker = open(dir.path(), &own);
     let owner = Admin::new([("bootstrap.servers", broker.embedded_address())]).unwrap();
     for user in ["ann", "bob", "eve"] {
@@ -244,13 +327,20 @@ fn schemas_are_guarded_as_their_topic_is() {
         operation,
         permission: 3,
     };
-    assert!(owner.create_acls(&[acl("ann", 4), acl("bob", 3)], SOON).unwrap().iter().all(Result::is_ok));
+    assert!(
+        owner.create_acls(&[acl("ann", 4), acl("bob", 3)], SOON).unwrap().iter().all(Result::is_ok)
+    );
     let url = broker.registry_url().unwrap();
     let authorities = tls::authorities(&std::fs::read(&made.authority).unwrap(), None).unwrap();
-    let trusted = tls::Client::new(&tls::ClientSettings { authorities: Some(authorities), ..Default::default() }).unwrap();
+    let trusted = tls::Client::new(&tls::ClientSettings {
+        authorities: Some(authorities),
+        ..Default::default()
+    })
+    .unwrap();
     let ask = |login: &str, method: &str, path: &str, body: &str| {
         let place = Place::parse(&url.replace("://", &format!("://{login}"))).unwrap();
-        let question = Question { method, path, headers: &[("Content-Type", "application/json")], body };
+        let question =
+            Question { method, path, headers: &[("Content-Type", "application/json")], body };
         let said = place.ask(&question, Some(&trusted)).unwrap();
         (said.status, String::from_utf8(said.body).unwrap())
     };
@@ -261,7 +351,11 @@ fn schemas_are_guarded_as_their_topic_is() {
     assert_eq!(register("ann:pw@"), 200);
     assert_eq!(ask("bob:pw@", "GET", "/subjects", ""), (200, r#"["t"]"#.to_owned()));
     assert_eq!(ask("eve:pw@", "GET", "/subjects", "").0, 403);
-    let why = Place::parse(&url).unwrap().ask(&Question { method: "GET", path: "/subjects", ..Question::default() }, None).err().unwrap();
+    let why = Place::parse(&url)
+        .unwrap()
+        .ask(&Question { method: "GET", path: "/subjects", ..Question::default() }, None)
+        .err()
+        .unwrap();
     assert!(why.contains("SSL_CERT_FILE"), "{why}");
     broker.close().unwrap();
 }
@@ -280,7 +374,12 @@ fn who_takes_more_than_his_quota_is_held_back_and_loses_nothing() {
     };
     owner.alter_quotas(&[quota], SOON).unwrap();
     let took = |client: &str| {
-        let producer = Producer::new([("bootstrap.servers", at.as_str()), ("client.id", client), ("linger.ms", "0")]).unwrap();
+        let producer = Producer::new([
+            ("bootstrap.servers", at.as_str()),
+            ("client.id", client),
+            ("linger.ms", "0"),
+        ])
+        .unwrap();
         let begun = Instant::now();
         for _ in 0..25 {
             producer.send(&ProducerRecord::to("t").value(&[7; 10_000])).unwrap();

@@ -1,4 +1,5 @@
-//! Readers and writers of topics that are made later, deleted and made anew, or get more partitions.
+//! Readers and writers of topics that are made later, deleted and made anew, or get more
+//! partitions.
 #![cfg(feature = "broker")]
 
 use std::time::{Duration, Instant};
@@ -15,12 +16,17 @@ struct World {
 impl World {
     fn new() -> World {
         let dir = tempfile::tempdir().unwrap();
-        let broker = Broker::open(dir.path(), &[("auto.create.topics.enable".to_owned(), "false".to_owned())]).unwrap();
+        let broker = Broker::open(
+            dir.path(),
+            &[("auto.create.topics.enable".to_owned(), "false".to_owned())],
+        )
+        .unwrap();
         let admin = Admin::new([("bootstrap.servers", broker.bootstrap_servers())]).unwrap();
         World { broker, admin, _dir: dir }
     }
     fn make(&self, topic: &str, partitions: i32) {
-        let new = NewTopic { name: topic.to_owned(), partitions, replication: 1, ..NewTopic::default() };
+        let new =
+            NewTopic { name: topic.to_owned(), partitions, replication: 1, ..NewTopic::default() };
         self.admin.create_topics(&[new], LONG, false).unwrap().pop().unwrap().1.unwrap();
     }
     fn delete(&self, topic: &str) {
@@ -55,7 +61,8 @@ fn read(c: &Consumer, n: usize, errors: usize) -> (Vec<String>, Vec<wellhead::Er
         assert!(Instant::now() < until, "{got:?} {told:?}");
         for e in c.poll(100, Duration::from_millis(100)).unwrap() {
             match e {
-                Event::Records(set) => got.extend(set.values().map(|v| String::from_utf8(v.unwrap().to_vec()).unwrap())),
+                Event::Records(set) => got
+                    .extend(set.values().map(|v| String::from_utf8(v.unwrap().to_vec()).unwrap())),
                 Event::Error(e) => told.push(e),
                 _ => {}
             }
@@ -71,12 +78,21 @@ fn an_assigned_partition_is_read_once_it_is_there() {
     let c = w.consumer(&[]);
     c.assign(&[TopicPartition::new("t", 0).at(0), TopicPartition::new("t", 1).at(0)]).unwrap();
     let (_, told) = read(&c, 0, 2);
-    assert!(told.iter().all(|e| e.code == Code::UNKNOWN_TOPIC_OR_PART && e.message().contains("t [")), "{told:?}");
+    assert!(
+        told.iter().all(|e| e.code == Code::UNKNOWN_TOPIC_OR_PART && e.message().contains("t [")),
+        "{told:?}"
+    );
     w.make("t", 1);
     w.write("t", 0, &["one", "two"]);
     assert_eq!(read(&c, 2, 0).0, ["one", "two"]);
     // The other partition comes later still.
-    w.admin.create_partitions(&[("t", 2, Vec::new())], LONG, false).unwrap().pop().unwrap().1.unwrap();
+    w.admin
+        .create_partitions(&[("t", 2, Vec::new())], LONG, false)
+        .unwrap()
+        .pop()
+        .unwrap()
+        .1
+        .unwrap();
     w.write("t", 1, &["three"]);
     let (got, told) = read(&c, 1, 0);
     assert_eq!((got, told.len()), (vec!["three".to_owned()], 0), "it was told once");
@@ -112,7 +128,13 @@ fn added_partitions_reach_a_subscription() {
     c.subscribe(&["t"]).unwrap();
     w.write("t", 0, &["one"]);
     assert_eq!(read(&c, 1, 0).0, ["one"]);
-    w.admin.create_partitions(&[("t", 2, Vec::new())], LONG, false).unwrap().pop().unwrap().1.unwrap();
+    w.admin
+        .create_partitions(&[("t", 2, Vec::new())], LONG, false)
+        .unwrap()
+        .pop()
+        .unwrap()
+        .1
+        .unwrap();
     w.write("t", 1, &["two"]);
     assert_eq!(read(&c, 1, 0).0, ["two"]);
 }

@@ -1,5 +1,6 @@
-//! The one property table: what a broker, a topic and a client can be told, under Kafka's and librdkafka's names. Rust, C, Go,
-//! Python and the command line all read their configuration through it, so a name, a default or a mistake is the same everywhere.
+//! The one property table: what a broker, a topic and a client can be told, under Kafka's and
+//! librdkafka's names. Rust, C, Go, Python and the command line all read their configuration
+//! through it, so a name, a default or a mistake is the same everywhere.
 
 pub mod broker;
 pub mod client;
@@ -16,7 +17,8 @@ pub enum Kind {
     Bool,
     /// A whole number within the bounds, both included.
     Int(i64, i64),
-    /// One number that stands apart (-1 for "no limit"), or a whole number within the bounds behind it.
+    /// One number that stands apart (-1 for "no limit"), or a whole number within the bounds behind
+    /// it.
     IntOr(i64, i64, i64),
     /// A number within the bounds, both included.
     Float(f64, f64),
@@ -59,12 +61,19 @@ pub struct Property {
     pub doc: &'static str,
     /// Whether a broker takes a new value while it runs.
     pub live: bool,
-    /// Whether anything here depends on it. What has none is accepted, since Kafka's files and tools set it, and said aloud.
+    /// Whether anything here depends on it. What has none is accepted, since Kafka's files and
+    /// tools set it, and said aloud.
     pub effect: bool,
 }
 
 impl Property {
-    const fn new(side: Side, name: &'static str, kind: Kind, default: &'static str, doc: &'static str) -> Self {
+    const fn new(
+        side: Side,
+        name: &'static str,
+        kind: Kind,
+        default: &'static str,
+        doc: &'static str,
+    ) -> Self {
         Self { name, aliases: &[], side, kind, default, doc, live: false, effect: true }
     }
     const fn live(self) -> Self {
@@ -76,7 +85,12 @@ impl Property {
 
     /// Checks `value` and returns its canonical text.
     pub fn check(&self, value: &str) -> Result<String> {
-        let bad = |want: &str| Err(Error::invalid_arg(format!("Invalid value for configuration property \"{}\": {value} ({want})", self.name)));
+        let bad = |want: &str| {
+            Err(Error::invalid_arg(format!(
+                "Invalid value for configuration property \"{}\": {value} ({want})",
+                self.name
+            )))
+        };
         let v = value.trim();
         match self.kind {
             Kind::Str | Kind::Secret | Kind::Host => Ok(value.to_owned()),
@@ -95,7 +109,10 @@ impl Property {
             }
             Kind::Replicas => {
                 let whole = |n: &str| n.parse::<u32>().is_ok();
-                let pair = |w: &str| w.split_once(':').is_some_and(|(partition, broker)| whole(partition) && whole(broker));
+                let pair = |w: &str| {
+                    w.split_once(':')
+                        .is_some_and(|(partition, broker)| whole(partition) && whole(broker))
+                };
                 if v == "*" || words(v).all(pair) {
                     Ok(words(v).collect::<Vec<_>>().join(","))
                 } else {
@@ -128,7 +145,8 @@ impl Property {
                         return Ok(to.to_owned());
                     }
                 }
-                let names: Vec<_> = words.iter().map(|w| w.split_once('=').map_or(*w, |(f, _)| f)).collect();
+                let names: Vec<_> =
+                    words.iter().map(|w| w.split_once('=').map_or(*w, |(f, _)| f)).collect();
                 bad(&format!("expected one of {}", names.join(", ")))
             }
         }
@@ -156,9 +174,17 @@ pub fn find<'a>(table: &'a [Property], name: &str) -> Option<&'a Property> {
 
 /// The error for a name that no row has: it offers the nearest one.
 pub fn unknown(tables: &[&[Property]], name: &str) -> Error {
-    let hint = nearest(tables.iter().flat_map(|t| t.iter()).flat_map(|p| std::iter::once(p.name).chain(p.aliases.iter().copied())), name);
+    let hint = nearest(
+        tables
+            .iter()
+            .flat_map(|t| t.iter())
+            .flat_map(|p| std::iter::once(p.name).chain(p.aliases.iter().copied())),
+        name,
+    );
     match hint {
-        Some(h) => Error::invalid_arg(format!("No such configuration property: \"{name}\" (did you mean \"{h}\"?)")),
+        Some(h) => Error::invalid_arg(format!(
+            "No such configuration property: \"{name}\" (did you mean \"{h}\"?)"
+        )),
         None => Error::invalid_arg(format!("No such configuration property: \"{name}\"")),
     }
 }
@@ -181,12 +207,19 @@ pub struct Properties {
 }
 
 impl Properties {
-    /// Reads pairs against `tables`. The first unknown name or wrong value is an error; a later pair replaces an earlier one.
-    pub fn read<K: AsRef<str>, V: AsRef<str>>(tables: &[&'static [Property]], pairs: impl IntoIterator<Item = (K, V)>) -> Result<Self> {
+    /// Reads pairs against `tables`. The first unknown name or wrong value is an error; a later
+    /// pair replaces an earlier one.
+    pub fn read<K: AsRef<str>, V: AsRef<str>>(
+        tables: &[&'static [Property]],
+        pairs: impl IntoIterator<Item = (K, V)>,
+    ) -> Result<Self> {
         let mut set = std::collections::BTreeMap::new();
         for (k, v) in pairs {
             let k = k.as_ref();
-            let p = tables.iter().find_map(|t| find(t, k).or_else(|| client::topics(t, k))).ok_or_else(|| unknown(tables, k))?;
+            let p = tables
+                .iter()
+                .find_map(|t| find(t, k).or_else(|| client::topics(t, k)))
+                .ok_or_else(|| unknown(tables, k))?;
             let value = client::usual(p, v.as_ref());
             // What was written is what a complaint names.
             set.insert(p.name, p.check(&value).or_else(|_| p.check(v.as_ref()))?);
@@ -228,13 +261,31 @@ mod tests {
         assert!(p(Kind::Bool).check("maybe").is_err());
         assert_eq!(p(Kind::Int(-1, 5)).check(" 5 ").unwrap(), "5");
         assert!(p(Kind::Int(-1, 5)).check("6").unwrap_err().to_string().contains("from -1 to 5"));
-        assert_eq!(p(Kind::OneOf(&["smallest=earliest", "earliest"])).check("smallest").unwrap(), "earliest");
+        assert_eq!(
+            p(Kind::OneOf(&["smallest=earliest", "earliest"])).check("smallest").unwrap(),
+            "earliest"
+        );
         assert!(p(Kind::OneOf(&["a", "b"])).check("c").is_err());
         assert_eq!(p(Kind::OneOf(&["org.x.Rack"])).check("org.x.rack").unwrap(), "org.x.Rack");
         assert_eq!(p(Kind::IntOr(-1, 1, 9)).check("-1").unwrap(), "-1");
-        assert!(p(Kind::IntOr(-1, 1, 9)).check("0").unwrap_err().to_string().contains("-1 or a whole number from 1 to 9"));
-        assert_eq!(p(Kind::ListOf(&["compact", "delete"])).check("delete, compact,delete,").unwrap(), "delete,compact");
-        assert!(p(Kind::ListOf(&["compact", "delete"])).check("detele").unwrap_err().to_string().contains("compact, delete"));
+        assert!(
+            p(Kind::IntOr(-1, 1, 9))
+                .check("0")
+                .unwrap_err()
+                .to_string()
+                .contains("-1 or a whole number from 1 to 9")
+        );
+        assert_eq!(
+            p(Kind::ListOf(&["compact", "delete"])).check("delete, compact,delete,").unwrap(),
+            "delete,compact"
+        );
+        assert!(
+            p(Kind::ListOf(&["compact", "delete"]))
+                .check("detele")
+                .unwrap_err()
+                .to_string()
+                .contains("compact, delete")
+        );
         assert_eq!(p(Kind::Replicas).check("0:1, 1:1").unwrap(), "0:1,1:1");
         assert!(p(Kind::Replicas).check("0:1,*").is_err());
     }
@@ -244,7 +295,12 @@ mod tests {
         for table in [client::TABLE, topic::TABLE, broker::TABLE, broker::UNUSED] {
             let mut seen = std::collections::BTreeSet::new();
             for p in table {
-                assert!(p.default.is_empty() || p.check(p.default).is_ok(), "{}: default {}", p.name, p.default);
+                assert!(
+                    p.default.is_empty() || p.check(p.default).is_ok(),
+                    "{}: default {}",
+                    p.name,
+                    p.default
+                );
                 for n in std::iter::once(&p.name).chain(p.aliases) {
                     assert!(seen.insert((p.side as u8, *n)), "{n} stands twice");
                 }
