@@ -65,7 +65,10 @@ const DIFFERENCES: &[(&str, &str)] = &[
     ("node.id", "one node needs no number of its own"),
     ("num.recovery.threads.per.data.dir", "more than 1024 threads recover nothing faster"),
     ("offset.metadata.max.bytes", "a length is not negative"),
-    ("offsets.topic.replication.factor", "there is one node"),
+    (
+        "offsets.topic.replication.factor",
+        "1 on a node alone; unless it is set, up to 3 in a cluster",
+    ),
     (
         "queued.max.request.bytes",
         "a bound that one machine can hold; one request of the largest size always fits",
