@@ -21,6 +21,12 @@ fn what_one_node_has_confirmed_every_other_knows() {
     nodes.add();
     work::brokers(&admin, NODES + 1);
     let urls: Vec<String> = (0..=NODES).map(|i| url(nodes.life(i))).collect();
+    for at in &urls {
+        let subjects =
+            until("an answer", || ask(at, "GET", "/subjects", "").filter(|s| s.0 != 500));
+        assert_eq!(subjects, (200, "[]".into()));
+    }
+    assert!((0..=NODES).all(|i| nodes.life(i).node().topic("_schemas").is_none()), "nobody wrote");
     let client = |(i, at): (usize, &String)| {
         let one = |n: usize| {
             let name = format!("s{i}_{n}");

@@ -108,12 +108,24 @@ impl Cluster {
     /// Whether this node gives way for a partition that it leads, as far as it knows. Not to be
     /// called under the image's lock.
     pub(crate) fn gives_way(&self, topic: &str, partition: i32) -> bool {
-        let in_sync = |local: &Local| {
-            let image = local.metadata.image();
-            let state = image.topic(topic)?.partitions.get(usize::try_from(partition).ok()?)?;
-            (state.leader == self.me).then(|| state.isr.to_vec())
+        !self.rivals(|local| self.in_sync(local, topic, partition)).is_empty()
+    }
+    /// The same a session earlier, for who must not tell what is old: at the first moment at which
+    /// another replica may lead, unless its process has ended.
+    pub(crate) fn perhaps_replaced_in(&self, topic: &str, partition: i32) -> bool {
+        let Some(local) = self.local.upgrade().filter(|_| self.perhaps_replaced()) else {
+            return false;
         };
-        !self.rivals(|local| in_sync(local).unwrap_or_default()).is_empty()
+        let in_sync = self.in_sync(&local, topic, partition);
+        let (looked, state) = (self.touch.missed.load(Ordering::Acquire), self.touch.state.lock());
+        in_sync.iter().any(|id| *id != self.me && !(looked && state.ended.contains(id)))
+    }
+    /// The replicas in sync of a partition that this node leads; of another, none.
+    fn in_sync(&self, local: &Local, topic: &str, partition: i32) -> Vec<i32> {
+        let image = local.metadata.image();
+        let number = usize::try_from(partition).ok();
+        let state = image.topic(topic).zip(number).and_then(|(t, p)| t.partitions.get(p));
+        state.filter(|s| s.leader == self.me).map(|s| s.isr.to_vec()).unwrap_or_default()
     }
     /// The nodes for which it gives way, of the partitions that it leads.
     pub(crate) fn gives_way_to(&self) -> Vec<i32> {

@@ -112,8 +112,8 @@ pub enum Lane {
     Control,
     /// Requests of clients that are passed on to the controller.
     Passed,
-    /// Requests to the schema registry. One that only gets never waits for a change.
-    Schemas { get: bool },
+    /// Requests to the schema registry. Those that change nothing wait for no change.
+    Schemas { changes: bool },
     /// The voters' messages.
     Votes,
     /// Entries of the quorum's log and snapshots, which may take long.

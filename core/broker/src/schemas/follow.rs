@@ -28,9 +28,11 @@ pub fn follow(
     partition: &Partition,
 ) -> Result<(), String> {
     let source = (topic, partition.leader_epoch());
+    let offsets = partition.log.offsets();
+    let end = offsets.map_err(|e| format!("the topic {TOPIC} cannot be read: {e}"))?.high_watermark;
     {
         let followed = followed.read();
-        if followed.source == source && followed.next >= partition.log.high_watermark() {
+        if followed.source == source && followed.next >= end {
             return Ok(());
         }
     }
@@ -39,7 +41,7 @@ pub fn follow(
         *followed = Followed { source, ..Followed::default() };
     }
     followed
-        .read(partition, partition.log.high_watermark())
+        .read(partition, end)
         .inspect_err(|why| tracing::error!("the schema registry stands still: {why}"))
 }
 

@@ -21,17 +21,19 @@ pub const DURABLE: Duration = Duration::from_secs(30);
 const BATCH_BYTES: usize = 256 << 10;
 
 impl Schemas {
-    /// Answers, if this node leads the topic.
+    /// Answers, if this node is the one that decides.
     pub(super) async fn lead(self: &Arc<Self>, question: &Question) -> Result<Answer, Outcome> {
-        let replica = self.led()?;
-        let decision = self.decide(Some(&replica), question).await?;
-        if decision.records.is_empty() {
-            return Ok(decision.answer);
+        if question.may_write {
+            return self.change(question).await;
         }
-        if !question.may_write {
-            return Ok(no_right("write to"));
-        }
-        // Something is to be changed: decided again when nobody else changes anything.
+        let none = self.decider()? == self.local().node_id() && self.local().topic(TOPIC).is_none();
+        let replica = if none { None } else { Some(self.led()?) };
+        let decision = self.decide(replica.as_ref(), question).await?;
+        Ok(if decision.records.is_empty() { decision.answer } else { no_right("write to") })
+    }
+
+    /// Decides when nobody else changes anything.
+    async fn change(self: &Arc<Self>, question: &Question) -> Result<Answer, Outcome> {
         let end = Instant::now() + DURABLE;
         let Ok(_turn) = timeout_at(end, self.turn.lock()).await else {
             return Err(Outcome::Undone("earlier changes are not durable yet".into()));
@@ -58,8 +60,8 @@ impl Schemas {
     fn led(&self) -> Result<Replica, Outcome> {
         let replica = self.replica()?;
         let not_now = |why: &str| Outcome::Undone(format!("node {} {why}", self.local().node_id()));
-        let gives_way = self.membership.cluster().is_some_and(|c| c.gives_way(TOPIC, 0));
-        if gives_way || replica.partition.leads().is_err() {
+        let replaced = self.membership.cluster().is_some_and(|c| c.perhaps_replaced_in(TOPIC, 0));
+        if replaced || replica.partition.leads().is_err() {
             return Err(not_now(&format!("does not lead {TOPIC}, or is cut off from the others")));
         }
         if replica.partition.latest() == Err(Code::OFFSET_NOT_AVAILABLE) {
@@ -101,17 +103,18 @@ impl Schemas {
                      can be set"
                 )))),
                 _ if last >= 0 => Outcome::Unknown(format!("{TOPIC} took a part of it: {e}")),
-                // Another replica leads in a moment.
-                _ if !partition.leads_in(epoch) || partition.others_in_sync() => unwritten(&e),
-                _ => broken(e.to_string()),
+                _ => unwritten(partition, epoch, &e),
             })?;
         }
         Ok(last)
     }
 }
 
-fn unwritten(why: &dyn std::fmt::Display) -> Outcome {
-    Outcome::Undone(format!("the topic {TOPIC} cannot be written: {why}"))
+fn unwritten(partition: &Partition, epoch: i32, why: &dyn std::fmt::Display) -> Outcome {
+    let why = format!("the topic {TOPIC} cannot be written: {why}");
+    // Another replica may lead in a moment.
+    let passes = !partition.leads_in(epoch) || partition.others_in_sync();
+    if passes { Outcome::Undone(why) } else { failed(why) }
 }
 
 /// Waits until all that the log holds is visible, unless the topic can take no change.
@@ -123,8 +126,13 @@ async fn writable(partition: &Partition, epoch: i32, end: Instant) -> Result<(),
         )));
     }
     if !partition.standing().enough() {
-        return Err(unwritten(&"fewer replicas are in sync than its min.insync.replicas"));
+        return Err(Outcome::Undone(format!(
+            "the topic {TOPIC} has fewer replicas in sync than its min.insync.replicas"
+        )));
     }
-    let log_end = partition.log.offsets().map_err(|e| unwritten(&e))?.log_end;
-    partition.visible_of(log_end - 1, epoch, end).await.map_err(|code| unwritten(&code))
+    let log_end = partition.log.offsets().map_err(|e| unwritten(partition, epoch, &e))?.log_end;
+    partition
+        .visible_of(log_end - 1, epoch, end)
+        .await
+        .map_err(|code| unwritten(partition, epoch, &code))
 }

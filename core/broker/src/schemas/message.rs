@@ -25,9 +25,13 @@ pub enum Outcome {
 }
 
 impl Question {
-    /// Whether asking twice does no more than asking once. "Delete the latest" does.
+    /// Whether asking twice does no more than asking once, and has the same answer. Not so: "delete
+    /// the latest", a schema that says which version it is to be, and associations.
     pub fn may_be_repeated(&self) -> bool {
+        const VERSION: &[u8] = b"\"version\"";
         self.method != "DELETE"
+            && !self.target.trim_start_matches('/').starts_with("associations")
+            && !self.body.windows(VERSION.len()).any(|w| w == VERSION)
     }
 
     /// Whether it asks for the schema of an id, which never becomes another.
@@ -111,6 +115,20 @@ mod tests {
         }
         for damaged in [&[][..], &[0], &[0, 7, b'x']] {
             assert!(matches!(Outcome::read(damaged), Outcome::Unknown(_)));
+        }
+    }
+
+    #[test]
+    fn what_would_do_more_the_second_time_is_not_repeated() {
+        for (method, target, body, repeated) in [
+            ("POST", "/subjects/a/versions", r#"{"schema":"{\"name\":\"version\"}"}"#, true),
+            ("PUT", "/config", r#"{"compatibility":"FULL"}"#, true),
+            ("POST", "/subjects/a/versions", r#"{"schema":"\"int\"","version":-1}"#, false),
+            ("POST", "/associations", "{}", false),
+            ("DELETE", "/subjects/a/versions/latest", "", false),
+        ] {
+            let asked = Question { body: body.into(), ..question(method, target) };
+            assert_eq!(asked.may_be_repeated(), repeated, "{method} {target} {body}");
         }
     }
 

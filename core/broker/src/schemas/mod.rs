@@ -38,6 +38,9 @@ const LEADER_WITHIN: Duration = Duration::from_secs(10);
 const ANSWER_WITHIN: Duration = lead::DURABLE.saturating_add(Duration::from_secs(5));
 /// Between two attempts, and two looks at who leads.
 const PAUSE: Duration = Duration::from_millis(50);
+/// How long a node without a controller waits for a leader to tell the schema of an id.
+const BY_ID_WITHIN: Duration = Duration::from_secs(1);
+const FORBIDDEN: u16 = 403;
 
 /// See the module.
 pub(crate) struct Schemas {
@@ -59,7 +62,7 @@ pub(crate) fn refused(status: u16, message: impl Into<String>) -> Answer {
     Refusal { status, code: u32::from(status), message: message.into() }.into()
 }
 pub(crate) fn no_right(to: &str) -> Answer {
-    refused(403, format!("no right to {to} the topic {TOPIC}, where the schemas are"))
+    refused(FORBIDDEN, format!("no right to {to} the topic {TOPIC}, where the schemas are"))
 }
 /// For a task that did not come to its end.
 pub(crate) fn interrupted() -> Answer {
@@ -89,7 +92,7 @@ impl Schemas {
                 Ok(answer) | Err(Outcome::Answered(answer)) => return answer,
                 Err(Outcome::Undone(why)) => why,
                 Err(Outcome::Unknown(why)) => {
-                    unsure = question.method != "GET";
+                    unsure = true;
                     why
                 }
             };
@@ -120,40 +123,54 @@ impl Schemas {
         outcome.write()
     }
 
+    /// First as somebody who may not write: most requests change nothing, also of those that could,
+    /// and they neither wait behind changes nor make the topic.
     async fn attempt(self: &Arc<Self>, question: &Question) -> Result<Answer, Outcome> {
-        if self.membership.starting() {
-            return Err(Outcome::Undone("this node is still starting".into()));
+        let looked = self.ask(&Question { may_write: false, ..question.clone() }).await;
+        match looked {
+            Ok(answer) if answer.status == FORBIDDEN && question.may_write => {}
+            Err(Outcome::Unknown(why)) => return Err(Outcome::Undone(why)),
+            done => return done,
         }
-        let cluster = self.membership.cluster();
         if self.local().topic(TOPIC).is_none() {
-            // A member may not have heard of the topic yet: that it is not there, the controller
-            // alone can say.
-            if cluster.is_none() {
-                let decision = self.decide(None, question).await?;
-                if decision.records.is_empty() {
-                    return Ok(decision.answer);
-                }
-                if !question.may_write {
-                    return Ok(no_right("write to"));
-                }
-            }
             self.make_topic().await?;
         }
-        match (cluster, self.leader()) {
-            (Some(_), None) => Err(Outcome::Undone(format!("no node leads the topic {TOPIC}"))),
-            (Some(cluster), Some(leader)) if leader != cluster.me => {
-                if cluster.quorum.kafkas() || self.local().config.kafka.has(leader) {
-                    self.beside_kafka(leader, question).await
-                } else {
-                    Err(self.pass(cluster, leader, question).await)
-                }
+        self.ask(question).await
+    }
+
+    async fn ask(self: &Arc<Self>, question: &Question) -> Result<Answer, Outcome> {
+        let decider = self.decider()?;
+        match self.membership.cluster().filter(|c| c.me != decider) {
+            None => self.lead(question).await,
+            Some(c) if c.quorum.kafkas() || self.local().config.kafka.has(decider) => {
+                self.beside_kafka(decider, question).await
             }
-            _ => self.lead(question).await,
+            Some(cluster) => match self.pass(cluster, decider, question).await {
+                Outcome::Answered(answer) => Ok(answer),
+                other => Err(other),
+            },
         }
     }
 
-    fn leader(&self) -> Option<i32> {
-        Some(self.local().topic(TOPIC)?.partitions.first()?.leader).filter(|id| *id >= 0)
+    /// The node that leads the topic. That there is no topic, the controller alone knows for sure.
+    fn decider(&self) -> Result<i32, Outcome> {
+        let nobody = |why: &str| Outcome::Undone(why.into());
+        if self.membership.starting() {
+            return Err(nobody("this node is still starting"));
+        }
+        match (self.membership.cluster(), self.local().topic(TOPIC)) {
+            (Some(_), Some(topic)) => {
+                let leader = topic.partitions.first().map(|p| p.leader).filter(|id| *id >= 0);
+                leader.ok_or_else(|| nobody("no node leads the topic of the schemas"))
+            }
+            (Some(cluster), None) if !cluster.quorum.kafkas() => {
+                // This node's own lead may have begun and not be ready yet.
+                let ready = |id: &i32| *id != cluster.me || cluster.is_controller();
+                let controller = cluster.controller().map(|place| place.node).filter(ready);
+                controller.ok_or_else(|| nobody("no node leads the cluster's metadata"))
+            }
+            _ => Ok(self.local().node_id()),
+        }
     }
 
     async fn make_topic(&self) -> Result<(), Outcome> {
@@ -167,22 +184,22 @@ impl Schemas {
         }
     }
 
-    /// Asks the leader, and waits no longer than it leads.
+    /// Asks the node that decides, and waits no longer than it is that one.
     async fn pass(&self, cluster: &Cluster, leader: i32, question: &Question) -> Outcome {
         let Some(place) = cluster.place(leader) else {
-            return Outcome::Undone(format!("node {leader} leads {TOPIC} and has no address"));
+            return Outcome::Undone(format!("node {leader} is to answer and has no address"));
         };
         let message = match question.write() {
             Ok(message) => message,
             Err(e) => return failed(format!("it cannot be passed on to node {leader}: {e}")),
         };
-        let lane = Lane::Schemas { get: question.method == "GET" };
+        let lane = Lane::Schemas { changes: question.may_write };
         let asked = cluster.links.own(Kind::Schemas, &place, lane, message, ANSWER_WITHIN);
         let replaced = async {
-            while self.leader() == Some(leader) && !self.local().stopping() {
+            while self.decider() == Ok(leader) && !self.local().stopping() {
                 // Of another leader a node that is cut off would never hear.
                 if cluster.out_of_touch() && question.is_by_id() {
-                    sleep(Duration::from_secs(1)).await;
+                    sleep(BY_ID_WITHIN).await;
                     break;
                 }
                 sleep(PAUSE).await;
@@ -193,13 +210,13 @@ impl Schemas {
             said = asked => match said {
                 Ok(message) => Outcome::read(&message),
                 Err(LinkError::Refused(why) | LinkError::Stranger(why)) => {
-                    Outcome::Undone(format!("the leader of {TOPIC} cannot be asked: {why}"))
+                    Outcome::Undone(format!("the node that is to answer cannot be asked: {why}"))
                 }
                 Err(LinkError::Lost(why)) => {
-                    Outcome::Unknown(format!("the leader of {TOPIC} gave no answer: {why}"))
+                    Outcome::Unknown(format!("the node that is to answer did not: {why}"))
                 }
             },
-            () = replaced => Outcome::Unknown(format!("node {leader} led {TOPIC} and gave no answer")),
+            () = replaced => Outcome::Unknown(format!("node {leader} was to answer and did not")),
         }
     }
 
