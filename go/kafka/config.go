@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/wellhead-io/wellhead/go/internal/cabi"
+	"github.com/wellhead-io/wellhead/go/internal/spelling"
 )
 
 // ConfigValue is a property's value: bool, an integer, a float, string, fmt.Stringer, a slice of those (joined by commas), and a
@@ -183,7 +184,7 @@ func readConfig(conf *ConfigMap) (*settings, error) {
 func nearestGoKey(name string) string {
 	best, bestAt := "", 6
 	for known := range goDefaults {
-		if d := editDistance(known, name); d < bestAt || d == bestAt && known < best {
+		if d := spelling.Distance(known, name); d < bestAt || d == bestAt && known < best {
 			best, bestAt = known, d
 		}
 	}
@@ -191,26 +192,6 @@ func nearestGoKey(name string) string {
 		return ""
 	}
 	return fmt.Sprintf(" (did you mean %q?)", best)
-}
-
-func editDistance(a, b string) int {
-	row := make([]int, len(b)+1)
-	for j := range row {
-		row[j] = j
-	}
-	for i := range len(a) {
-		diagonal := row[0]
-		row[0] = i + 1
-		for j := range len(b) {
-			cost := diagonal
-			if a[i] != b[j] {
-				cost++
-			}
-			diagonal = row[j+1]
-			row[j+1] = min(cost, row[j]+1, diagonal+1)
-		}
-	}
-	return row[len(b)]
 }
 
 // goKey reads one go. key; a value of the wrong type is an error.

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/wellhead-io/wellhead/go/internal/cabi"
+	"github.com/wellhead-io/wellhead/go/internal/spelling"
 )
 
 // Batch is rows as columns: what functions get and give, and what Table returns.
@@ -298,7 +299,7 @@ func (b *Batch) whole() error {
 func didYouMean(name string, among []string) string {
 	best, bestAt := "", (len(name)+2)/3+1
 	for _, known := range among {
-		if d := distance(strings.ToLower(known), strings.ToLower(name)); d < bestAt {
+		if d := spelling.Distance(strings.ToLower(known), strings.ToLower(name)); d < bestAt {
 			best, bestAt = known, d
 		}
 	}
@@ -306,24 +307,4 @@ func didYouMean(name string, among []string) string {
 		return ""
 	}
 	return fmt.Sprintf("; did you mean %q?", best)
-}
-
-func distance(a, b string) int {
-	row := make([]int, len(b)+1)
-	for j := range row {
-		row[j] = j
-	}
-	for i := range len(a) {
-		diagonal := row[0]
-		row[0] = i + 1
-		for j := range len(b) {
-			cost := diagonal
-			if a[i] != b[j] {
-				cost++
-			}
-			diagonal = row[j+1]
-			row[j+1] = min(cost, row[j]+1, diagonal+1)
-		}
-	}
-	return row[len(b)]
 }
