@@ -1,6 +1,7 @@
 package schemaregistry
 
 import (
+	"context"
 	"sync"
 	"time"
 
@@ -25,6 +26,8 @@ type question[V any] struct {
 	done  chan struct{}
 	value V
 	err   error
+	// Its asker's context ended, which says nothing to the others who wait for it.
+	abandoned bool
 }
 
 // newAnswers remembers `capacity` of them, each for `life`; 0 is all, and for good.
@@ -58,21 +61,44 @@ func (a *answers[K, V]) put(key K, value V) {
 }
 
 // ask returns what is known, and else what `fetch` says, which is remembered unless it failed.
-func (a *answers[K, V]) ask(key K, fetch func() (V, error)) (V, error) {
-	if value, ok := a.get(key); ok {
-		return value, nil
+// The context is the one that ends `fetch`; it ends the wait for another's answer, too.
+func (a *answers[K, V]) ask(ctx context.Context, key K, fetch func() (V, error)) (V, error) {
+	for {
+		if value, ok := a.get(key); ok {
+			return value, nil
+		}
+		q, own := a.join(key)
+		if own {
+			q.value, q.err = fetch()
+			q.abandoned = q.err != nil && ctx.Err() != nil
+			a.settle(key, q)
+			return q.value, q.err
+		}
+		select {
+		case <-q.done:
+			if !q.abandoned {
+				return q.value, q.err
+			}
+		case <-ctx.Done():
+			var none V
+			return none, ctx.Err()
+		}
 	}
-	a.mu.Lock()
-	if q, ok := a.under[key]; ok {
-		a.mu.Unlock()
-		<-q.done
-		return q.value, q.err
-	}
-	q := &question[V]{done: make(chan struct{})}
-	a.under[key] = q
-	a.mu.Unlock()
+}
 
-	q.value, q.err = fetch()
+// join gives the question that is under way, or a new one, which is the caller's own to settle.
+func (a *answers[K, V]) join(key K) (q *question[V], own bool) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if q, ok := a.under[key]; ok {
+		return q, false
+	}
+	q = &question[V]{done: make(chan struct{})}
+	a.under[key] = q
+	return q, true
+}
+
+func (a *answers[K, V]) settle(key K, q *question[V]) {
 	a.mu.Lock()
 	if a.under[key] == q { // Else it was dropped while it was asked for.
 		delete(a.under, key)
@@ -82,7 +108,6 @@ func (a *answers[K, V]) ask(key K, fetch func() (V, error)) (V, error) {
 	}
 	a.mu.Unlock()
 	close(q.done)
-	return q.value, q.err
 }
 
 // drop forgets the answers that `match`, also those under way.

@@ -1,6 +1,7 @@
 package schemaregistry
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"net/url"
@@ -100,7 +101,7 @@ func NewClient(conf *Config) (Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &client{config: conf, service: service}
+	c := &client{ctx: context.Background(), config: conf, service: service}
 	size, latest := conf.CacheCapacity, time.Duration(conf.CacheLatestTTLSecs)*time.Second
 	var errs [6]error
 	c.ids, errs[0] = newAnswers[schemaKey, SchemaMetadata](size, 0)
@@ -110,6 +111,28 @@ func NewClient(conf *Config) (Client, error) {
 	c.latest, errs[4] = newAnswers[string, SchemaMetadata](size, latest)
 	c.latestWith, errs[5] = newAnswers[metadataKey, SchemaMetadata](size, latest)
 	return c, errors.Join(errs[:]...)
+}
+
+// WithContext returns a client whose calls end when the context does: requests, the pauses between
+// their attempts and the wait for an OAuth token. errors.Is then finds the context's error; a
+// change that was asked for may have been made all the same.
+//
+//	id, err := schemaregistry.WithContext(ctx, client).Register("orders-value", schema, false)
+//
+// It is cheap, and the same client in all else: both share connections and what they remember,
+// which is told also after the context's end, and Close of one is Close of both. A serializer that
+// is made with it has that context for good.
+//
+// A program's own AuthenticationHeaderProvider is not interrupted. A mock:// client, which never
+// waits, and a Client that NewClient did not make are returned as they are.
+func WithContext(ctx context.Context, c Client) Client {
+	ours, ok := c.(*client)
+	if !ok {
+		return c
+	}
+	bound := *ours
+	bound.ctx = ctx
+	return &bound
 }
 
 type (
@@ -133,8 +156,9 @@ type (
 	}
 )
 
-// client asks a registry over HTTP.
+// client asks a registry over HTTP. WithContext copies it, so what changes is behind pointers.
 type client struct {
+	ctx        context.Context
 	config     *Config
 	service    *internal.Service
 	ids        *answers[schemaKey, SchemaMetadata]
@@ -147,9 +171,13 @@ type client struct {
 
 func (c *client) Config() *Config { return c.config }
 
+func (c *client) do(method, path string, query url.Values, body, answer any) error {
+	return c.service.Do(c.ctx, method, path, query, body, answer)
+}
+
 // read asks for something that a path has.
 func read[V any](c *client, query url.Values, path ...any) (value V, err error) {
-	err = c.service.Do("GET", internal.Path(path...), query, nil, &value)
+	err = c.do("GET", internal.Path(path...), query, nil, &value)
 	return value, err
 }
 
@@ -169,9 +197,10 @@ func (c *client) Register(subject string, schema SchemaInfo, normalize bool) (in
 func (c *client) RegisterFullResponse(
 	subject string, schema SchemaInfo, normalize bool,
 ) (SchemaMetadata, error) {
-	return orNone(c.ids.ask(keyOf(subject, &schema), func() (said SchemaMetadata, err error) {
+	key := keyOf(subject, &schema)
+	return orNone(c.ids.ask(c.ctx, key, func() (said SchemaMetadata, err error) {
 		path := internal.Path("subjects", subject, "versions")
-		if err = c.service.Do("POST", path, flag("normalize", normalize), &schema, &said); err == nil {
+		if err = c.do("POST", path, flag("normalize", normalize), &schema, &said); err == nil {
 			c.changed(subject)
 		}
 		return whole(said, subject, schema), err
@@ -210,7 +239,7 @@ func (c *client) GetIDFullResponse(
 		// Registered at an older registry, which did not say the version.
 		c.ids.known.Delete(key)
 	}
-	return orNone(c.ids.ask(key, func() (SchemaMetadata, error) {
+	return orNone(c.ids.ask(c.ctx, key, func() (SchemaMetadata, error) {
 		return c.find(subject, &schema, normalize, false)
 	}))
 }
@@ -221,12 +250,13 @@ func (c *client) find(
 ) (said SchemaMetadata, err error) {
 	query := flag("normalize", normalize)
 	query.Set("deleted", strconv.FormatBool(deleted))
-	err = c.service.Do("POST", internal.Path("subjects", subject), query, schema, &said)
+	err = c.do("POST", internal.Path("subjects", subject), query, schema, &said)
 	return whole(said, subject, *schema), err
 }
 
 func (c *client) GetBySubjectAndID(subject string, id int) (SchemaInfo, error) {
-	return c.schemas.ask(schemaPlace{subject: subject, id: id}, func() (SchemaInfo, error) {
+	place := schemaPlace{subject: subject, id: id}
+	return c.schemas.ask(c.ctx, place, func() (SchemaInfo, error) {
 		var query url.Values
 		if subject != "" {
 			query = url.Values{"subject": {subject}}
@@ -237,7 +267,7 @@ func (c *client) GetBySubjectAndID(subject string, id int) (SchemaInfo, error) {
 }
 
 func (c *client) GetByGUID(guid string) (SchemaInfo, error) {
-	return c.schemas.ask(schemaPlace{guid: guid}, func() (SchemaInfo, error) {
+	return c.schemas.ask(c.ctx, schemaPlace{guid: guid}, func() (SchemaInfo, error) {
 		said, err := read[SchemaMetadata](c, nil, "schemas", "guids", guid)
 		return said.SchemaInfo, err
 	})
@@ -248,7 +278,7 @@ func (c *client) GetSubjectsAndVersionsByID(id int) ([]SubjectAndVersion, error)
 }
 
 func (c *client) GetLatestSchemaMetadata(subject string) (SchemaMetadata, error) {
-	return c.latest.ask(subject, func() (SchemaMetadata, error) {
+	return c.latest.ask(c.ctx, subject, func() (SchemaMetadata, error) {
 		return read[SchemaMetadata](c, nil, "subjects", subject, "versions", "latest")
 	})
 }
@@ -266,7 +296,7 @@ func (c *client) GetSchemaMetadataIncludeDeleted(
 	if version < 0 { // The latest, which changes.
 		return fetch()
 	}
-	return c.versions.ask(versionPlace{subject, version, deleted}, fetch)
+	return c.versions.ask(c.ctx, versionPlace{subject, version, deleted}, fetch)
 }
 
 func (c *client) GetLatestWithMetadata(
@@ -277,7 +307,7 @@ func (c *client) GetLatestWithMetadata(
 		return SchemaMetadata{}, err
 	}
 	key := metadataKey{subject, string(text), deleted}
-	return c.latestWith.ask(key, func() (SchemaMetadata, error) {
+	return c.latestWith.ask(c.ctx, key, func() (SchemaMetadata, error) {
 		query := flag("deleted", deleted)
 		for key, value := range metadata {
 			query.Add("key", key)
@@ -298,7 +328,8 @@ func (c *client) GetVersion(subject string, schema SchemaInfo, normalize bool) (
 func (c *client) GetVersionIncludeDeleted(
 	subject string, schema SchemaInfo, normalize bool, deleted bool,
 ) (int, error) {
-	version, err := c.numbers.ask(versionKey{keyOf(subject, &schema), deleted}, func() (int, error) {
+	key := versionKey{keyOf(subject, &schema), deleted}
+	version, err := c.numbers.ask(c.ctx, key, func() (int, error) {
 		said, err := c.find(subject, &schema, normalize, deleted)
 		return said.Version, err
 	})
@@ -328,7 +359,7 @@ func (c *client) deleted(subject string, version int) {
 
 func (c *client) DeleteSubject(subject string, permanent bool) (versions []int, err error) {
 	path := internal.Path("subjects", subject)
-	err = c.service.Do("DELETE", path, flag("permanent", permanent), nil, &versions)
+	err = c.do("DELETE", path, flag("permanent", permanent), nil, &versions)
 	c.deleted(subject, 0)
 	return versions, err
 }
@@ -337,7 +368,7 @@ func (c *client) DeleteSubjectVersion(
 	subject string, version int, permanent bool,
 ) (deleted int, err error) {
 	path := internal.Path("subjects", subject, "versions", version)
-	err = c.service.Do("DELETE", path, flag("permanent", permanent), nil, &deleted)
+	err = c.do("DELETE", path, flag("permanent", permanent), nil, &deleted)
 	c.deleted(subject, max(version, 0))
 	return deleted, err
 }
@@ -354,7 +385,7 @@ func (c *client) fits(schema *SchemaInfo, path string) (bool, error) {
 	var said struct {
 		Fits bool `json:"is_compatible"`
 	}
-	err := c.service.Do("POST", path, nil, schema, &said)
+	err := c.do("POST", path, nil, schema, &said)
 	return said.Fits, err
 }
 
@@ -383,7 +414,7 @@ func (c *client) GetConfig(subject string, defaultToGlobal bool) (ServerConfig, 
 }
 
 func (c *client) UpdateConfig(subject string, update ServerConfig) (said ServerConfig, err error) {
-	err = c.service.Do("PUT", internal.Path("config", subject), nil, &update, &said)
+	err = c.do("PUT", internal.Path("config", subject), nil, &update, &said)
 	return said, err
 }
 
@@ -392,14 +423,14 @@ func (c *client) GetDefaultConfig() (ServerConfig, error) {
 }
 
 func (c *client) UpdateDefaultConfig(update ServerConfig) (said ServerConfig, err error) {
-	err = c.service.Do("PUT", internal.Path("config"), nil, &update, &said)
+	err = c.do("PUT", internal.Path("config"), nil, &update, &said)
 	return said, err
 }
 
 func (c *client) CreateAssociation(
 	association AssociationCreateOrUpdateRequest,
 ) (said AssociationResponse, err error) {
-	err = c.service.Do("POST", internal.Path("associations"), nil, &association, &said)
+	err = c.do("POST", internal.Path("associations"), nil, &association, &said)
 	return said, err
 }
 
@@ -407,7 +438,7 @@ func (c *client) CreateOrUpdateAssociation(
 	association AssociationCreateOrUpdateRequest,
 ) (said AssociationResponse, err error) {
 	path := internal.Path("associations", "resources", association.ResourceID)
-	err = c.service.Do("PUT", path, nil, &association, &said)
+	err = c.do("PUT", path, nil, &association, &said)
 	return said, err
 }
 
@@ -460,7 +491,7 @@ func (c *client) DeleteAssociations(
 	query := filter(resourceType, associationTypes, "", 0, 0)
 	query.Set("cascadeLifecycle", strconv.FormatBool(cascadeLifecycle))
 	path := internal.Path("associations", "resources", resourceID)
-	return c.service.Do("DELETE", path, query, nil, nil)
+	return c.do("DELETE", path, query, nil, nil)
 }
 
 func (c *client) ClearLatestCaches() error {

@@ -204,18 +204,18 @@ func TestALatestVersionIsBelievedForAWhile(t *testing.T) {
 	times := 0
 	ask := func() (int, error) { times++; return times, nil }
 	for range 2 {
-		got, err := known.ask("a", ask)
+		got, err := known.ask(t.Context(), "a", ask)
 		must(t, err)
 		equal(t, got, 1)
 	}
 	known.known.Put("a", answer[int]{value: 1, ends: time.Unix(1, 0)})
-	got, err := known.ask("a", ask)
+	got, err := known.ask(t.Context(), "a", ask)
 	must(t, err)
 	equal(t, got, 2)
-	if _, err = known.ask("b", func() (int, error) { return 0, io.EOF }); err != io.EOF {
+	if _, err = known.ask(t.Context(), "b", func() (int, error) { return 0, io.EOF }); err != io.EOF {
 		t.Fatal(err)
 	}
-	got, err = known.ask("b", ask) // A failure is not remembered.
+	got, err = known.ask(t.Context(), "b", ask) // A failure is not remembered.
 	must(t, err)
 	equal(t, got, 3)
 }

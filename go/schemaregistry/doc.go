@@ -7,5 +7,7 @@
 // Each needs libraries of its own, which only a program that imports the package has. mock:// is a
 // registry in memory, for tests.
 //
+// WithContext gives a client whose calls end when a context does.
+//
 // A refusal of the registry is a *rest.Error. docs/schemas.md has the differences.
 package schemaregistry

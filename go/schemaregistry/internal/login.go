@@ -8,7 +8,6 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
-	"sync"
 	"time"
 
 	"golang.org/x/oauth2"
@@ -124,12 +123,14 @@ func bearer(
 				return nil, missing(source, needed[1])
 			}
 		}
-		return &provided{fixed: who, wait: waits(conf), http: http, from: clientcredentials.Config{
+		from := clientcredentials.Config{
 			ClientID:     conf.BearerAuthClientID,
 			ClientSecret: conf.BearerAuthClientSecret,
 			TokenURL:     conf.BearerAuthIssuerEndpointURL,
 			Scopes:       conf.BearerAuthScopes,
-		}}, nil
+		}
+		turn := make(chan struct{}, 1)
+		return &provided{fixed: who, from: from, http: http, wait: waits(conf), turn: turn}, nil
 	case "UAMI":
 		return nil, errors.New("bearer.auth.credentials.source UAMI is not there: take CUSTOM with " +
 			"an AuthenticationHeaderProvider that asks azidentity.NewManagedIdentityCredential")
@@ -153,18 +154,27 @@ type provided struct {
 	http *http.Client
 	wait backoff
 
-	mu    sync.Mutex
+	// turn is the lock of what follows: a channel, so that a context ends the wait for it.
+	turn  chan struct{}
 	token *oauth2.Token
 	renew time.Time
 }
 
-// GetAuthenticationHeader fetches a token where there is none, or an old one. While the old one is
-// valid a provider that does not answer is no error.
 func (p *provided) GetAuthenticationHeader() (string, error) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
+	return p.authorization(context.Background())
+}
+
+// authorization fetches a token where there is none, or an old one. While the old one is valid a
+// provider that does not answer is no error.
+func (p *provided) authorization(ctx context.Context) (string, error) {
+	select {
+	case p.turn <- struct{}{}:
+		defer func() { <-p.turn }()
+	case <-ctx.Done():
+		return "", fmt.Errorf("no token from %s: %w", p.from.TokenURL, ctx.Err())
+	}
 	if p.token == nil || !p.token.Expiry.IsZero() && !time.Now().Before(p.renew) {
-		fetched, err := p.fetch()
+		fetched, err := p.fetch(ctx)
 		if err == nil {
 			left := time.Until(fetched.Expiry)
 			p.token, p.renew = fetched, time.Now().Add(time.Duration(float64(left)*renewAt))
@@ -175,12 +185,15 @@ func (p *provided) GetAuthenticationHeader() (string, error) {
 	return "Bearer " + p.token.AccessToken, nil
 }
 
-func (p *provided) fetch() (token *oauth2.Token, err error) {
-	ctx := context.WithValue(context.Background(), oauth2.HTTPClient, p.http)
+func (p *provided) fetch(ctx context.Context) (token *oauth2.Token, err error) {
+	ctx = context.WithValue(ctx, oauth2.HTTPClient, p.http)
 	for attempt := 0; ; attempt++ {
-		if token, err = p.from.Token(ctx); err == nil || attempt >= p.wait.retries {
+		token, err = p.from.Token(ctx)
+		if err == nil || attempt >= p.wait.retries && ctx.Err() == nil {
 			return token, err
 		}
-		p.wait.sleep(attempt)
+		if p.wait.sleep(ctx, attempt) != nil {
+			return nil, ended(ctx, err)
+		}
 	}
 }

@@ -2,6 +2,8 @@ package internal
 
 import (
 	"bytes"
+	"cmp"
+	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/json"
@@ -127,10 +129,15 @@ func (b backoff) longest(attempt int) time.Duration {
 	return min(longest, b.max)
 }
 
-func (b backoff) sleep(attempt int) {
+// sleep waits between two attempts. Its error is the context's, which ends the wait.
+func (b backoff) sleep(ctx context.Context, attempt int) error {
 	if longest := b.longest(attempt); longest > 0 {
-		time.Sleep(rand.N(longest))
+		select {
+		case <-time.After(rand.N(longest)):
+		case <-ctx.Done():
+		}
 	}
+	return ctx.Err()
 }
 
 // Path joins the parts of an address below the registry's, each of them escaped.
@@ -143,8 +150,14 @@ func Path(parts ...any) string {
 }
 
 // Do asks for `path`, which Path made, and reads the answer into `answer`. A refusal is a
-// *rest.Error. What may pass in a moment is tried again, at every address in turn.
-func (s *Service) Do(method, path string, query url.Values, body, answer any) error {
+// *rest.Error. What may pass in a moment is tried again, at every address in turn, until the
+// context ends.
+func (s *Service) Do(
+	ctx context.Context, method, path string, query url.Values, body, answer any,
+) error {
+	if err := ctx.Err(); err != nil {
+		return err
+	}
 	var text []byte
 	if body != nil {
 		var err error
@@ -160,23 +173,39 @@ func (s *Service) Do(method, path string, query url.Values, body, answer any) er
 		first := int(s.first.Load())
 		for i := range s.addresses {
 			at := (first + i) % len(s.addresses)
-			again, err := s.ask(s.addresses[at], method, path, text, answer)
+			again, err := s.ask(ctx, s.addresses[at], method, path, text, answer)
 			if !again {
 				s.first.Store(int64(at))
 				return err
+			}
+			if ctx.Err() != nil {
+				// Else calls with little time would never get past an address that keeps silent.
+				s.first.Store(int64((at + 1) % len(s.addresses)))
+				return ended(ctx, cmp.Or(failed, err))
 			}
 			failed = err
 		}
 		if attempt >= s.wait.retries {
 			return failed
 		}
-		s.wait.sleep(attempt)
+		if s.wait.sleep(ctx, attempt) != nil {
+			return ended(ctx, failed)
+		}
 	}
 }
 
+// ended is the context's error. What failed before is in its text alone: nobody is to take it for
+// the registry's last word.
+func ended(ctx context.Context, failed error) error {
+	return fmt.Errorf("%w (%v)", ctx.Err(), failed)
+}
+
 // ask is one attempt at one address, and whether another one may do better.
-func (s *Service) ask(at *url.URL, method, path string, text []byte, answer any) (bool, error) {
-	request, err := http.NewRequest(method, strings.TrimRight(at.String(), "/")+path, nil)
+func (s *Service) ask(
+	ctx context.Context, at *url.URL, method, path string, text []byte, answer any,
+) (bool, error) {
+	address := strings.TrimRight(at.String(), "/") + path
+	request, err := http.NewRequestWithContext(ctx, method, address, nil)
 	if err != nil {
 		return false, err
 	}
@@ -192,7 +221,7 @@ func (s *Service) ask(at *url.URL, method, path string, text []byte, answer any)
 	request.Header.Set("Accept", accepted)
 	request.Header.Set("Confluent-Accept-Unknown-Properties", "true")
 	request.Header.Set("Confluent-Client-Version", "go/"+version)
-	if err := s.signIn(request.Header); err != nil {
+	if err := s.signIn(ctx, request.Header); err != nil {
 		return false, err
 	}
 	response, err := s.http.Do(request)
@@ -221,12 +250,16 @@ func (s *Service) ask(at *url.URL, method, path string, text []byte, answer any)
 	return false, nil
 }
 
-func (s *Service) signIn(header http.Header) error {
+func (s *Service) signIn(ctx context.Context, header http.Header) error {
 	if s.login == nil {
 		return nil
 	}
+	authorization := s.login.GetAuthenticationHeader
+	if tokens, ok := s.login.(*provided); ok { // The one login of ours that waits.
+		authorization = func() (string, error) { return tokens.authorization(ctx) }
+	}
 	for name, ask := range map[string]func() (string, error){
-		"Authorization":              s.login.GetAuthenticationHeader,
+		"Authorization":              authorization,
 		"Confluent-Identity-Pool-Id": s.login.GetIdentityPoolID,
 		"Target-Sr-Cluster":          s.login.GetLogicalCluster,
 	} {

@@ -1,0 +1,186 @@
+package schemaregistry
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/wellhead-io/wellhead/go/schemaregistry/rest"
+)
+
+// patience is how long a test waits for what comes at once; forEverMs is longer than any test.
+const (
+	patience  = time.Minute
+	forEverMs = 1000 * 60 * 60 * 24 * 20
+)
+
+// silentAtFirst starts a server that never answers its first request, and tells when that came.
+func silentAtFirst(t *testing.T, answer string) (url string, asked <-chan struct{}) {
+	var requests atomic.Int32
+	first := make(chan struct{})
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		io.Copy(io.Discard, r.Body)
+		if requests.Add(1) == 1 {
+			close(first)
+			<-t.Context().Done()
+		}
+		w.Header().Set("Content-Type", "application/json")
+		fmt.Fprint(w, answer)
+	}))
+	t.Cleanup(server.Close)
+	return server.URL, first
+}
+
+// patient makes a client whose requests and pauses only a context ends.
+func patient(t *testing.T, conf *Config) Client {
+	t.Helper()
+	conf.RequestTimeoutMs = forEverMs
+	conf.RetriesWaitMs, conf.RetriesMaxWaitMs = forEverMs, forEverMs
+	c, err := NewClient(conf)
+	must(t, err)
+	t.Cleanup(func() { must(t, c.Close()) })
+	return c
+}
+
+// asking asks for a schema on a goroutine of its own.
+func asking(ctx context.Context, c Client, id int) <-chan error {
+	done := make(chan error, 1)
+	go func() {
+		_, err := WithContext(ctx, c).GetBySubjectAndID("", id)
+		done <- err
+	}()
+	return done
+}
+
+func await[T any](t *testing.T, from <-chan T) T {
+	t.Helper()
+	select {
+	case value := <-from:
+		return value
+	case <-time.After(patience):
+		t.Fatal("it still waits")
+		panic("not reached")
+	}
+}
+
+func wantError(t *testing.T, err, want error) {
+	t.Helper()
+	if !errors.Is(err, want) {
+		t.Fatalf("got %v, want %v", err, want)
+	}
+}
+
+// watched is a context that tells when somebody begins to wait with it.
+type watched struct {
+	context.Context
+	once  sync.Once
+	waits chan struct{}
+}
+
+func watch(ctx context.Context) *watched {
+	return &watched{Context: ctx, waits: make(chan struct{})}
+}
+
+func (w *watched) Done() <-chan struct{} {
+	w.once.Do(func() { close(w.waits) })
+	return w.Context.Done()
+}
+
+func TestAContextEndsARequest(t *testing.T) {
+	url, asked := silentAtFirst(t, `{"schema":"\"int\""}`)
+	c := patient(t, NewConfig(url))
+	ctx, cancel := context.WithCancel(t.Context())
+	call := asking(ctx, c, 1)
+	await(t, asked)
+	cancel()
+	wantError(t, await(t, call), context.Canceled)
+
+	// The client itself goes on, and what it learns is known to the other, which asks nothing more.
+	_, err := c.GetBySubjectAndID("", 1)
+	must(t, err)
+	must(t, await(t, asking(ctx, c, 1)))
+	wantError(t, await(t, asking(ctx, c, 2)), context.Canceled)
+}
+
+func TestAnAddressThatUsedUpTheTimeIsNotAskedFirstAgain(t *testing.T) {
+	silent, asked := silentAtFirst(t, `{}`)
+	other, seen := answering(t, 200, `{}`)
+	c := patient(t, NewConfig(silent+","+other))
+	ctx, cancel := context.WithCancel(t.Context())
+	call := asking(ctx, c, 1)
+	await(t, asked)
+	cancel()
+	wantError(t, await(t, call), context.Canceled)
+	equal(t, seen(), []string{})
+	must(t, await(t, asking(t.Context(), c, 1)))
+	equal(t, seen(), []string{"GET /schemas/ids/1"})
+}
+
+func withTokens(url, issuer string) *Config {
+	conf := NewConfig(url)
+	conf.BearerAuthCredentialsSource, conf.BearerAuthIssuerEndpointURL = "OAUTHBEARER", issuer
+	conf.BearerAuthClientID, conf.BearerAuthClientSecret = "id", "secret"
+	conf.BearerAuthLogicalCluster = "cluster"
+	return conf
+}
+
+func TestADeadlineEndsThePauseBetweenAttempts(t *testing.T) {
+	busy, _ := answering(t, 503, `{"error_code":503,"message":"busy"}`)
+	for name, conf := range map[string]*Config{
+		"registry": NewConfig(busy), "tokens": withTokens(busy, busy),
+	} {
+		t.Run(name, func(t *testing.T) {
+			ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
+			defer cancel()
+			err := await(t, asking(ctx, patient(t, conf), 1))
+			wantError(t, err, context.DeadlineExceeded)
+			if refusal := new(rest.Error); errors.As(err, &refusal) {
+				t.Fatalf("%v passes for a refusal", err)
+			}
+		})
+	}
+}
+
+// Who waits for what another has asked for keeps to their own context, whichever ends first.
+func TestAContextEndsNobodyElsesCall(t *testing.T) {
+	for _, what := range []string{"schema", "token"} {
+		t.Run(what, func(t *testing.T) {
+			url, asked := silentAtFirst(t, `{"access_token":"t","schema":"\"int\""}`)
+			conf, id := NewConfig(url), 1
+			if what == "token" {
+				conf, id = withTokens(url, url), 2 // Another schema: only the token is shared.
+			}
+			c := patient(t, conf)
+			firstCtx, cancelFirst := context.WithCancel(t.Context())
+			first := asking(firstCtx, c, 1)
+			await(t, asked)
+
+			ctx, cancel := context.WithCancel(t.Context())
+			hastyCtx, lastCtx := watch(ctx), watch(t.Context())
+			hasty := asking(hastyCtx, c, id)
+			await(t, hastyCtx.waits)
+			cancel()
+			wantError(t, await(t, hasty), context.Canceled)
+
+			last := asking(lastCtx, c, id)
+			await(t, lastCtx.waits)
+			cancelFirst()
+			wantError(t, await(t, first), context.Canceled)
+			must(t, await(t, last))
+		})
+	}
+}
+
+func TestAClientThatNeverWaitsTakesAContextToo(t *testing.T) {
+	c := clientOf(t, NewConfig("mock://"))
+	id, err := WithContext(t.Context(), c).Register("s", SchemaInfo{Schema: `"int"`}, false)
+	must(t, err)
+	must(t, await(t, asking(t.Context(), c, id)))
+}
