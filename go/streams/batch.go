@@ -18,8 +18,10 @@ import (
 // A column's values are one slice, in which a null is zero; Valid tells nulls apart. The slices belong to the batch: they are not
 // shared with the engine, and the ones that the program adds are read when the function returns.
 //
-// Getters panic when there is no such column or it has another type, as a wrong index does; in a function that ends the program with the
-// text. Type tells beforehand.
+// Getters panic when there is no such column or it has another type, as a wrong index does. In a
+// function of MapBatch, Foreach or Process the process lives on: the App fails, and Wait returns
+// the text as an error, as the TestDriver's call does. Elsewhere, for a name that is not sure, Type
+// tells beforehand; Row, Rows and RowsAs take no names and do not panic over one.
 type Batch struct {
 	columns []*cabi.Column
 	rows    int
