@@ -13,19 +13,22 @@ import (
 	"github.com/wellhead-io/wellhead/go/internal/spelling"
 )
 
-// ConfigValue is a property's value: bool, an integer, a float, string, fmt.Stringer, a slice of those (joined by commas), and a
-// ConfigMap for default.topic.config.
+// ConfigValue is a property's value: bool, an integer, a float, string, fmt.Stringer, a slice of
+// those (joined by commas), and a ConfigMap for default.topic.config.
 type ConfigValue interface{}
 
-// ConfigMap holds configuration properties by name. Names are librdkafka's; those that begin with go. belong to this package:
+// ConfigMap holds configuration properties by name. Names are librdkafka's; those that begin with
+// go. belong to this package:
 //
 //	go.delivery.reports (true)              make delivery reports
-//	go.delivery.report.fields (key,value)   what a report carries besides its partition and offset: "all", "none" or a list
+//	go.delivery.report.fields (key,value)   what a report carries besides its partition and
+//	                                        offset: "all", "none" or a list
 //	go.events.channel.size                  of Events(): 1000000 of a producer, 1000 of a consumer
 //	go.produce.channel.size (1000000)       of ProduceChannel()
 //	go.batch.producer (false)               accepted: the producer always batches
 //	go.events.channel.enable (false)        a consumer's events go to Events() instead of Poll
-//	go.application.rebalance.enable (false) AssignedPartitions and RevokedPartitions are events, which the application answers
+//	go.application.rebalance.enable (false) AssignedPartitions and RevokedPartitions are events,
+//	                                        which the application answers
 //	go.logs.channel.enable (false)          log lines go to Logs()
 //	go.logs.channel (nil)                   a chan kafka.LogEvent of yours for them
 type ConfigMap map[string]ConfigValue
@@ -62,7 +65,8 @@ func (m ConfigMap) Set(kv string) error {
 	return m.SetKey(name, value)
 }
 
-// Get returns a property, or the default when it is not set. When the default is not nil the value must have its type.
+// Get returns a property, or the default when it is not set. When the default is not nil the value
+// must have its type.
 func (m ConfigMap) Get(key string, defval ConfigValue) (ConfigValue, error) {
 	if name, ok := strings.CutPrefix(key, topicPrefix); ok {
 		sub, err := m.topicDefaults()
@@ -129,7 +133,8 @@ func valueText(key string, value ConfigValue) (string, error) {
 	return "", errorf(ErrInvalidArg, "property %q cannot have a value of type %T", key, value)
 }
 
-// settings is a ConfigMap taken apart: what this package reads, and what the library reads. The caller's map is not touched.
+// settings is a ConfigMap taken apart: what this package reads, and what the library reads. The
+// caller's map is not touched.
 type settings struct {
 	goKeys ConfigMap
 	props  map[string]string
@@ -168,7 +173,8 @@ func readConfig(conf *ConfigMap) (*settings, error) {
 		}
 		if strings.HasPrefix(name, "go.") {
 			if _, known := goDefaults[name]; !known {
-				return nil, errorf(ErrInvalidArg, "No such configuration property: %q%s", name, nearestGoKey(name))
+				return nil, errorf(ErrInvalidArg, "No such configuration property: %q%s",
+					name, nearestGoKey(name))
 			}
 			s.goKeys[name] = value
 			continue
@@ -235,7 +241,8 @@ func (s *settings) isTrue(name string, defval bool) (bool, error) {
 	case "false", "0", "no", "f", "off":
 		return false, nil
 	}
-	return false, errorf(ErrInvalidArg, "Invalid value %q for configuration property %q: expected true or false", text, name)
+	return false, errorf(ErrInvalidArg,
+		"Invalid value %q for configuration property %q: expected true or false", text, name)
 }
 
 // logs is the channel for log lines, nil when none is wanted.
@@ -248,7 +255,8 @@ func (s *settings) logs() (chan LogEvent, error) {
 	if given != nil {
 		ch, ok := given.(chan LogEvent)
 		if !ok {
-			return nil, errorf(ErrInvalidArg, "go.logs.channel expects type chan kafka.LogEvent, not %T", given)
+			return nil, errorf(ErrInvalidArg,
+				"go.logs.channel expects type chan kafka.LogEvent, not %T", given)
 		}
 		if enabled {
 			return ch, nil

@@ -15,8 +15,9 @@ import (
 
 // Batch is rows as columns: what functions get and give, and what Table returns.
 //
-// A column's values are one slice, in which a null is zero; Valid tells nulls apart. The slices belong to the batch: they are not
-// shared with the engine, and the ones that the program adds are read when the function returns.
+// A column's values are one slice, in which a null is zero; Valid tells nulls apart. The slices
+// belong to the batch: they are not shared with the engine, and the ones that the program adds are
+// read when the function returns.
 //
 // Getters panic when there is no such column or it has another type, as a wrong index does. In a
 // function of MapBatch, Foreach or Process the process lives on: the App fails, and Wait returns
@@ -66,7 +67,8 @@ func (b *Batch) Type(name string) Type {
 func (b *Batch) column(name string, want ...Type) *cabi.Column {
 	c := b.find(name)
 	if c == nil {
-		panic(fmt.Sprintf("there is no column %q among %s%s", name, strings.Join(b.Names(), ", "), didYouMean(name, b.Names())))
+		panic(fmt.Sprintf("there is no column %q among %s%s",
+			name, strings.Join(b.Names(), ", "), didYouMean(name, b.Names())))
 	}
 	if !slices.Contains(want, Type(c.Type)) {
 		panic(fmt.Sprintf("the column %q is of type %s, not %s", name, c.Type, want[0]))
@@ -106,7 +108,8 @@ func (b *Batch) Valid(name string) []bool {
 	return c.Valid
 }
 
-// Value is one value: nil, bool, int64, float64, json.Number (a decimal), string, []byte, time.Time or []any.
+// Value is one value: nil, bool, int64, float64, json.Number (a decimal), string, []byte,
+// time.Time or []any.
 func (b *Batch) Value(name string, row int) any {
 	c := b.find(name)
 	if c == nil {
@@ -188,8 +191,8 @@ func (b *Batch) AddFloats(name string, values []float64, valid []bool) *Batch {
 	return b.add(&cabi.Column{Name: name, Type: string(Float), Floats: values, Valid: valid})
 }
 
-// AddDecimals adds a column of that Decimal type, of texts as "12.50". A text that is no such number, or
-// has more digits, is an error of the function that gives the batch.
+// AddDecimals adds a column of that Decimal type, of texts as "12.50". A text that is no such
+// number, or has more digits, is an error of the function that gives the batch.
 func (b *Batch) AddDecimals(name string, of Type, values []string, valid []bool) *Batch {
 	if err := cabi.CheckDecimals(string(of), values, valid); err != nil && b.err == nil {
 		b.err = fmt.Errorf("the column %q: %w", name, err)
@@ -241,7 +244,10 @@ func flat[T any](values [][]T) (items []T, offsets []int32) {
 
 func (b *Batch) addLists(name string, items *cabi.Column, offsets []int32, valid []bool) *Batch {
 	items.Name = "item"
-	return b.add(&cabi.Column{Name: name, Type: string(List(Type(items.Type))), Items: items, Offsets: offsets, Valid: valid})
+	return b.add(&cabi.Column{
+		Name: name, Type: string(List(Type(items.Type))),
+		Items: items, Offsets: offsets, Valid: valid,
+	})
 }
 
 func (b *Batch) add(c *cabi.Column) *Batch {
@@ -264,7 +270,8 @@ func (b *Batch) add(c *cabi.Column) *Batch {
 	return b
 }
 
-// sizeMax is the most bytes of text, or items of lists, in one column that Arrow's offsets of 32 bits reach.
+// sizeMax is the most bytes of text, or items of lists, in one column that Arrow's offsets of 32
+// bits reach.
 const sizeMax = 1<<31 - 1
 
 func sizeOf(c *cabi.Column) int {
