@@ -5,8 +5,8 @@ from typing import Any, Iterator, NamedTuple, Optional, Sequence, Type, TypeVar
 
 from . import _live, _oauth
 from ._conf import Conf, check_credentials
-from ._model import metadata_of
 from ._wellhead import Batch, KafkaError, KafkaException, Message, TopicPartition, _Consumer, _Producer
+from .admin._metadata import ClusterMetadata, cluster
 
 P = TypeVar("P", bound="Producer")
 C = TypeVar("C", bound="Consumer")
@@ -32,9 +32,9 @@ class Producer(_Producer):
         conf.announce("producer")
         _live.producers.add(self)
 
-    def list_topics(self, topic: Optional[str] = None, timeout: float = -1) -> "ClusterMetadata":
+    def list_topics(self, topic: Optional[str] = None, timeout: float = -1) -> ClusterMetadata:
         """The brokers and topics of the cluster, or one topic."""
-        return metadata_of(self._metadata(topic, timeout))
+        return cluster(self._metadata(topic, timeout))
 
     def cluster_id(self, timeout: float = -1) -> str:
         return self._metadata(None, timeout)[0] or ""
@@ -130,9 +130,9 @@ class Consumer(_Consumer):
         while (batch := self._next_batch(max_rows, timeout, linger)) is not None:
             yield batch
 
-    def list_topics(self, topic: Optional[str] = None, timeout: float = -1) -> "ClusterMetadata":
+    def list_topics(self, topic: Optional[str] = None, timeout: float = -1) -> ClusterMetadata:
         """The brokers and topics of the cluster, or one topic."""
-        return metadata_of(self._metadata(topic, timeout))
+        return cluster(self._metadata(topic, timeout))
 
     def cluster_id(self, timeout: float = -1) -> str:
         return self._metadata(None, timeout)[0] or ""
@@ -153,6 +153,3 @@ class Consumer(_Consumer):
         if exc_type is not None and issubclass(exc_type, Exception) and not self._closed():
             self._work_failed()
         self.close()
-
-
-from .admin._metadata import ClusterMetadata  # noqa: E402 - needed by annotations; admin imports this module

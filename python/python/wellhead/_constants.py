@@ -1,4 +1,13 @@
-"""Numbers of the admin API, under librdkafka's names."""
+"""Special offsets and the numbers of the admin API, under librdkafka's names."""
+
+#: The first record there is.
+OFFSET_BEGINNING: int = -2
+#: The next record that will be written.
+OFFSET_END: int = -1
+#: What the group committed.
+OFFSET_STORED: int = -1000
+#: No offset.
+OFFSET_INVALID: int = -1001
 
 ACL_OPERATION_UNKNOWN = 0
 ACL_OPERATION_ANY = 1

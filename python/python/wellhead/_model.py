@@ -2,13 +2,10 @@
 
 import base64
 from enum import Enum, IntEnum
-from typing import TYPE_CHECKING, Any, Iterable, Iterator, List, Optional, Union, overload
+from typing import Any, Iterable, Iterator, List, Optional, Union, overload
 
 from . import _constants as _c
 from ._wellhead import Message, TopicPartition
-
-if TYPE_CHECKING:
-    from .admin._metadata import ClusterMetadata
 
 
 class OrderedEnum(Enum):
@@ -192,9 +189,3 @@ class Messages:
 
     def __repr__(self) -> str:
         return f"Messages({list(self._records)!r})"
-
-
-def metadata_of(raw: Any) -> "ClusterMetadata":
-    from .admin import _metadata
-
-    return _metadata.cluster(raw)

@@ -2,19 +2,16 @@
 
 from typing import Any, Callable, List, Optional, Tuple
 
-from . import _wellhead
+from . import _constants, _wellhead
+from ._clients import Consumer as Consumer
+from ._clients import Producer as Producer
+from ._constants import OFFSET_BEGINNING, OFFSET_END, OFFSET_INVALID, OFFSET_STORED
 from ._model import Uuid
 from ._partitioners import consistent, fnv1a, murmur2
 from ._wellhead import KafkaError, KafkaException, Message, TopicPartition
+from .admin import NewPartitions as NewPartitions
+from .admin import NewTopic as NewTopic
 
-#: The first record there is.
-OFFSET_BEGINNING: int = -2
-#: The next record that will be written.
-OFFSET_END: int = -1
-#: What the group committed.
-OFFSET_STORED: int = -1000
-#: No offset.
-OFFSET_INVALID: int = -1001
 TIMESTAMP_NOT_AVAILABLE: int = 0
 TIMESTAMP_CREATE_TIME: int = 1
 TIMESTAMP_LOG_APPEND_TIME: int = 2
@@ -48,17 +45,6 @@ def libversion() -> Tuple[str, int]:
 
 
 def __getattr__(name: str) -> Any:
-    # Producer, Consumer, NewTopic and the like live in modules that import this one.
-    if name in ("Producer", "Consumer"):
-        from . import _clients
-
-        return getattr(_clients, name)
-    if name in ("NewTopic", "NewPartitions"):
-        from . import admin
-
-        return getattr(admin, name)
-    from . import _constants
-
     if hasattr(_constants, name):
         return getattr(_constants, name)
     raise AttributeError(f"module 'wellhead.cimpl' has no attribute {name!r}")

@@ -20,6 +20,7 @@ from .._constants import (
     CONFIG_SOURCE_GROUP_CONFIG,
     CONFIG_SOURCE_STATIC_BROKER_CONFIG,
     CONFIG_SOURCE_UNKNOWN_CONFIG,
+    OFFSET_INVALID,
     RESOURCE_ANY,
     RESOURCE_BROKER,
     RESOURCE_GROUP,
@@ -39,7 +40,6 @@ from .._model import (
     TopicPartitionInfo,
 )
 from .._wellhead import KafkaError, KafkaException, TopicPartition, _Admin
-from ..cimpl import OFFSET_INVALID
 from . import _metadata
 from ._calls import Options, expect, partition
 from ._calls import WrongArgument as WrongArgument
