@@ -13,18 +13,22 @@ from ._frame import SchemaId
 from ._model import RegisteredSchema, RuleMode, RulePhase, Schema
 from ._rules import FieldTransformer, Runner
 from ._subjects import SubjectNameStrategyType, strategy_of, topic_subject_name_strategy
-from ._validation import (
-    ValidationRuleExecutor,
-    ValidationRulesExecution,
-    default_validation_rule_executor,
-    violations,
-)
+from ._validation import ValidationRuleExecutor, ValidationRulesExecution, violations
 from .error import SchemaRegistryError
 from .rule_registry import RuleRegistry
 
 Ctx = Optional[SerializationContext]
 Conf = Optional[Dict[str, Any]]
 S = TypeVar("S", bound="_Base")
+
+
+def default_validation_rule_executor() -> ValidationRuleExecutor:
+    """The one for CEL; ValueError where its library is not installed."""
+    try:  # only now: the library is optional, and slow to load
+        from .rules.cel.cel_validator import CelValidator
+    except ImportError as e:
+        raise ValueError(f"{e}; or give an executor in validation.rules.executor") from e
+    return CelValidator()
 
 
 class _Base:

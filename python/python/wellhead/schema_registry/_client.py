@@ -8,6 +8,7 @@ from urllib.parse import quote
 
 from ._cache import Recent, SchemaCache
 from ._drive import blocking, settle
+from ._mock import _AsyncMemory, _Memory
 from ._model import (
     Association,
     AssociationCreateOrUpdateRequest,
@@ -459,8 +460,6 @@ class AsyncSchemaRegistryClient(_Client):
     def new_client(conf: Dict[str, Any]) -> "AsyncSchemaRegistryClient":
         """A client; with the address `mock://`, one whose registry is in memory."""
         if str(conf.get("url")).startswith("mock:"):
-            from ._mock import AsyncMockSchemaRegistryClient
-
             return AsyncMockSchemaRegistryClient(conf)
         return AsyncSchemaRegistryClient(conf)
 
@@ -530,7 +529,17 @@ class SchemaRegistryClient(_Client):
     def new_client(conf: Dict[str, Any]) -> "SchemaRegistryClient":
         """A client; with the address `mock://`, one whose registry is in memory."""
         if str(conf.get("url")).startswith("mock:"):
-            from ._mock import MockSchemaRegistryClient
-
             return MockSchemaRegistryClient(conf)
         return SchemaRegistryClient(conf)
+
+
+class AsyncMockSchemaRegistryClient(AsyncSchemaRegistryClient):
+    """A client whose registry is its own, in memory."""
+
+    _rest = _AsyncMemory
+
+
+class MockSchemaRegistryClient(SchemaRegistryClient):
+    """A client whose registry is its own, in memory."""
+
+    _rest = _Memory

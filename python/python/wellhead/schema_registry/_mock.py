@@ -9,7 +9,6 @@ import uuid
 from typing import Any, Callable, Dict, List, Optional, Tuple
 from urllib.parse import unquote
 
-from ._client import AsyncSchemaRegistryClient, SchemaRegistryClient
 from ._drive import blocking
 from ._fork import PerProcess
 from ._model import Schema
@@ -265,15 +264,3 @@ class _AsyncMemory(_AsyncRestClient):
 class _Memory(_AsyncMemory, _RestClient):
     _is_async = False
     send_request: Any = blocking(_AsyncMemory.send_request)
-
-
-class AsyncMockSchemaRegistryClient(AsyncSchemaRegistryClient):
-    """A client whose registry is its own, in memory."""
-
-    _rest = _AsyncMemory
-
-
-class MockSchemaRegistryClient(SchemaRegistryClient):
-    """A client whose registry is its own, in memory."""
-
-    _rest = _Memory

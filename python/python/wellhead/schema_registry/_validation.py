@@ -68,15 +68,6 @@ def parse_validation_rules(prop_value: Any) -> List[ValidationRule]:
     return [ValidationRule(*map(e.get, names)) for e in entries if isinstance(e, dict)]
 
 
-def default_validation_rule_executor() -> ValidationRuleExecutor:
-    """The one for CEL; ValueError where its library is not installed."""
-    try:
-        from .rules.cel.cel_validator import CelValidator
-    except ImportError as e:
-        raise ValueError(f"{e}; or give an executor in validation.rules.executor") from e
-    return CelValidator()
-
-
 def evaluate_validation_rule(
     executor: ValidationRuleExecutor,
     rule: ValidationRule,

@@ -9,6 +9,7 @@ from ._base import (
     BaseSerializer,
     async_build_serde,
     build_serde,
+    default_validation_rule_executor,
 )
 from ._cache import ParsedSchemaCache
 from ._fields import FieldContext, FieldType
@@ -49,7 +50,6 @@ from ._validation import (
     ValidationRuleError,
     ValidationRuleExecutor,
     ValidationRulesExecution,
-    default_validation_rule_executor,
     evaluate_validation_rule,
     parse_validation_rules,
 )
