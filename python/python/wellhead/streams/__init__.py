@@ -93,6 +93,7 @@ __all__ = [
     "protobuf",
     "quantile",
     "reduce",
+    "registry",
     "session",
     "sliding",
     "stddev",
