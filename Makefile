@@ -171,8 +171,9 @@ wheel: venv ## builds the Python package into build/venv
 install: build ## installs the command with its manual, the C library, header and pkg-config file (PREFIX=/usr/local)
 	@packaging/install.sh $(PREFIX) $(BIN)
 
+RUFF_VERSION := 0.17.8
 # The fuzz targets and the Rust client of the interop tests have lock files of their own, which follow the crates.
-lint: ## formatting and lints of every language; every lock file is up to date
+lint: venv ## formatting and lints of every language; every lock file is up to date
 	cargo fmt --check
 	@for dir in . tests/fuzz tests/interop/rust; do \
 		cargo metadata --locked --quiet --format-version 1 --manifest-path $$dir/Cargo.toml >/dev/null || \
@@ -180,6 +181,9 @@ lint: ## formatting and lints of every language; every lock file is up to date
 	cargo clippy --locked --quiet --all-targets -- -D warnings
 	cargo clippy --locked --quiet -p wellhead-sim -p wellhead-quorum-sim -p wellhead-cluster-sim -- -D warnings
 	@test -z "$$(gofmt -l go examples bench)" || { gofmt -l go examples bench; echo "gofmt would change these"; exit 1; }
+	@$(VENV)/bin/ruff --version 2>/dev/null | grep -qxF 'ruff $(RUFF_VERSION)' || \
+		$(PY) -m pip install -q ruff==$(RUFF_VERSION)
+	$(VENV)/bin/ruff check --quiet --no-cache
 
 bench: build venv-test ## our own benchmarks: record, wire, log by criterion; the whole path in process; one node from outside
 	cargo bench --locked -p wellhead-record -p wellhead-wire -p wellhead-log

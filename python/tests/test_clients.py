@@ -350,7 +350,7 @@ def test_serializing_clients(broker, consumer, topic):
         c.poll(10)
     assert e.value.kafka_message.value() == b"not json" and e.value.code == KafkaError._VALUE_DESERIALIZATION
     assert isinstance(e.value, ConsumeError) and isinstance(e.value, SerializationError)
-    for p in (p, refuses, raw):
+    for p in (p, refuses, raw):  # noqa: B020 - the tuple is made first
         p.close()
 
 

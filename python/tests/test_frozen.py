@@ -75,4 +75,4 @@ def test_a_frozen_program_is_told_what_to_import(monkeypatch):
     monkeypatch.setattr(sys, "frozen", True, raising=False)
     monkeypatch.setitem(sys.modules, "datafusion", None)
     with pytest.raises(ModuleNotFoundError, match="says `import datafusion` itself"):
-        from wellhead._large import datafusion
+        from wellhead._large import datafusion  # noqa: F401 - it raises

@@ -392,7 +392,7 @@ def test_an_exception_is_seen_although_the_cluster_is_away(monkeypatch, caplog):
     with pytest.raises(ZeroDivisionError):
         with wellhead.Producer({"bootstrap.servers": NOWHERE, "message.timeout.ms": 300000}) as p:
             p.produce("t", b"x")
-            1 / 0
+            1 / 0  # noqa: B018 - it raises
     assert "1 records were not delivered" in caplog.text
 
 

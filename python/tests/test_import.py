@@ -34,7 +34,7 @@ def test_a_name_that_comes_later_may_be_the_first(name: str) -> None:
 def test_every_name_is_there_and_no_other() -> None:
     assert said("from wellhead import *; print(table.__module__)") == "wellhead._table"
     with pytest.raises(AttributeError, match="no attribute 'tabel'"):
-        wellhead.tabel
+        wellhead.tabel  # noqa: B018 - it raises
 
 
 def test_the_messages_that_come_with_the_package_can_be_pickled() -> None:

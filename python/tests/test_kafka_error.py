@@ -33,7 +33,7 @@ def test_it_stands_for_its_number():
     assert e == 3 and e == KafkaError(3, "other text") and e != 4 and e < 5 and e <= 3 < KafkaError(4) and not e > 3
     assert e != "3" and e is not None and hash(e) == hash(3) and {3: "x"}[e] == "x" and bool(KafkaError(0))
     with pytest.raises(TypeError):
-        e < "4"
+        e < "4"  # noqa: B015 - it raises
     with pytest.raises(TypeError):
         KafkaError("3")
     assert KafkaError(3).str() == "Broker: Unknown topic or partition" and KafkaError(30_000).str() == "Err-30000?"

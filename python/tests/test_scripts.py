@@ -11,7 +11,7 @@ import wellhead.admin
 import wellhead.aio
 import wellhead.cimpl
 import wellhead.error
-import wellhead.serialization
+import wellhead.serialization  # noqa: F401 - `as_confluent` finds these in sys.modules
 
 SCRIPTS = sorted((Path(__file__).parent / "scripts").glob("*.py"))
 

@@ -126,9 +126,9 @@ def test_expressions_are_not_true_or_false():
     with pytest.raises(TypeError, match="write & for and"):
         bool(col("a") > 1)
     with pytest.raises(TypeError, match="write & for and"):
-        1 < col("a") < 3
+        1 < col("a") < 3  # noqa: B015 - it raises
     with pytest.raises(TypeError, match="no constant"):
-        col("a") == object()
+        col("a") == object()  # noqa: B015 - it raises
     with pytest.raises(TypeError, match="unhashable"):
         {col("a")}
     assert repr((col("a") > 1) & col("b").is_null()) == "<expr ((a > 1) and is_null(b))>"

@@ -70,7 +70,7 @@ def test_an_engine_says_what_it_needs(orders, monkeypatch):
         "select",
         lambda self, *columns: asked.append(columns) or select(self, *columns),
     )
-    d = orders.dataset()
+    d = orders.dataset()  # noqa: F841 - DuckDB finds it by its name
     assert duckdb.sql("SELECT sum(price) FROM d WHERE item = 'tea'").fetchall() == [(4.0,)]
     assert set(asked.pop()) == {"item", "price"}
 
@@ -165,7 +165,7 @@ def test_what_is_not_there(broker):
     with pytest.raises(Exception, match="no-such"):
         polars.DataFrame(wellhead.table("no-such", {"n": int}, bootstrap=broker))
     with pytest.raises(wellhead.KafkaException, match="no-such is not there"):
-        wellhead.table("no-such", bootstrap=broker).columns
+        wellhead.table("no-such", bootstrap=broker).columns  # noqa: B018 - it raises
     assert (
         "no-such"
         not in wellhead.AdminClient({"bootstrap.servers": broker.bootstrap_servers})

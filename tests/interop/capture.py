@@ -7,7 +7,6 @@ Each client of the interop tests produces and reads through a proxy; one exchang
 small one). A line holds client, api_key, version, and the request and response frames in hex, each from its header on."""
 
 import json
-import os
 import socket
 import struct
 import sys

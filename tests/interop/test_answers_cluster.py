@@ -57,7 +57,7 @@ def features(*updates, version=None, **more):
         "UpdateFeatures",
         version,
         FeatureUpdates=[
-            {"Feature": f, "MaxVersionLevel": l, "UpgradeType": u} for f, l, u in updates
+            {"Feature": f, "MaxVersionLevel": n, "UpgradeType": u} for f, n, u in updates
         ],
         ValidateOnly=True,
         **more

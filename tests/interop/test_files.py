@@ -1,6 +1,5 @@
 """Files: Kafka's own tool reads what we write, segment by segment and index by index; and we open a data directory that Kafka wrote."""
 
-import json
 import re
 import shutil
 import signal

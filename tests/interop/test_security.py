@@ -200,7 +200,7 @@ def test_certificates_as_keytool_and_openssl_make_them(tmp_path, jvm, login):
         for module in (ck, wh):
             admin = module.AdminClient({**client, **own})
             admin.create_topics([module.NewTopic(module.__name__, 1)])[module.__name__].result(30)
-            with pytest.raises(Exception):
+            with pytest.raises(Exception):  # noqa: B017 - each module has its own
                 module.AdminClient(client).list_topics(timeout=3)
     finally:
         s.stop()

@@ -6,7 +6,6 @@ import base64
 import io
 import json
 import pathlib
-import subprocess
 import sys
 import tempfile
 

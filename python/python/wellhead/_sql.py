@@ -53,7 +53,8 @@ class Names:
                 if (near := self._around(name)) is not None:
                     return near
                 if name.endswith(FILES):
-                    raise FileNotFoundError(2, f"there is no such file, nor a topic: {e}", name)
+                    why = f"there is no such file, nor a topic: {e}"
+                    raise FileNotFoundError(2, why, name) from e
                 raise
         if name in self._topics:
             return topic

@@ -4,11 +4,10 @@ Every call returns at once with a Future, or with a dict of futures by topic, re
 partition, as confluent-kafka's does.
 """
 
-import threading
 import time
 import warnings
 from concurrent.futures import Future
-from typing import Any, Callable, Dict, Iterable, List, Optional, Set, Tuple, Type, TypeVar, Union
+from typing import Any, Dict, List, Optional, Set, Tuple, Type, TypeVar
 
 from .. import _live, _oauth
 from .._conf import Conf, check_credentials
@@ -39,7 +38,8 @@ from .._model import (
     TopicCollection,
     TopicPartitionInfo,
 )
-from .._wellhead import KafkaError, KafkaException, TopicPartition, _Admin
+from .._wellhead import KafkaError as KafkaError  # programs import it from here, too
+from .._wellhead import KafkaException, TopicPartition, _Admin
 from . import _metadata
 from ._calls import Options, expect, partition
 from ._calls import WrongArgument as WrongArgument

@@ -5,7 +5,7 @@ those for asyncio are the same code; `_drive` says how."""
 
 import random
 import time
-from typing import Any, Awaitable, Callable, Dict, List, NamedTuple, Optional, Tuple, Union
+from typing import Any, Callable, Dict, List, NamedTuple, Optional, Tuple, Union
 from urllib.parse import urlencode, urlsplit, urlunsplit
 
 from ._drive import blocking, settle

@@ -127,7 +127,7 @@ class Frame:
 
     def to_pandas(self) -> Any:
         """A `pandas.DataFrame`. ImportError without pandas and pyarrow."""
-        _large.pandas  # whoever lacks it is told its name and not pyarrow's
+        _large.pandas  # noqa: B018 - whoever lacks it is told its name and not pyarrow's
         return self.to_pyarrow().to_pandas()
 
     def __arrow_c_stream__(self, requested_schema: Optional[object] = None) -> object:
