@@ -1,11 +1,20 @@
-"""`Producer` and `Consumer`: the configuration and what is not per record, over the classes of the engine's border."""
+"""`Producer` and `Consumer`: the configuration and what is not per record, over the classes of the
+engine's border."""
 
 import select
 from typing import Any, Iterator, NamedTuple, Optional, Sequence, Type, TypeVar
 
 from . import _live, _oauth
 from ._conf import Conf, check_credentials
-from ._wellhead import Batch, KafkaError, KafkaException, Message, TopicPartition, _Consumer, _Producer
+from ._wellhead import (
+    Batch,
+    KafkaError,
+    KafkaException,
+    Message,
+    TopicPartition,
+    _Consumer,
+    _Producer,
+)
 from .admin._metadata import ClusterMetadata, cluster
 
 P = TypeVar("P", bound="Producer")
@@ -13,21 +22,34 @@ C = TypeVar("C", bound="Consumer")
 
 
 def _transactional() -> KafkaException:
-    return KafkaException(KafkaError(KafkaError._NOT_CONFIGURED, "The Transactional API requires transactional.id to be configured"))
+    return KafkaException(
+        KafkaError(
+            KafkaError._NOT_CONFIGURED,
+            "The Transactional API requires transactional.id to be configured",
+        )
+    )
 
 
 class Producer(_Producer):
     """Sends records. `Producer({"bootstrap.servers": ...})`, or `Producer(bootstrap_servers=...)`.
 
-    `produce()` queues and returns at once. What became of a record comes to its callback, which runs inside `poll()` or `flush()`.
-    Call `flush()` (or `close()`, or use a `with` block) before the end.
+    `produce()` queues and returns at once. What became of a record comes to its callback, which
+    runs inside `poll()` or `flush()`. Call `flush()` (or `close()`, or use a `with` block) before
+    the end.
     """
 
     def __init__(self, *args: Any, **kwargs: Any) -> None:
         conf = Conf(args, kwargs)
         self._transactional_id = conf.get("transactional.id")
         cb = conf.callbacks
-        self._open(conf.pairs, cb["on_delivery"], (cb["stats_cb"], cb["throttle_cb"]), conf.stats_interval_ms, conf.logger, cb["error_cb"])
+        self._open(
+            conf.pairs,
+            cb["on_delivery"],
+            (cb["stats_cb"], cb["throttle_cb"]),
+            conf.stats_interval_ms,
+            conf.logger,
+            cb["error_cb"],
+        )
         _oauth.serve(conf, self)
         conf.announce("producer")
         _live.producers.add(self)
@@ -40,7 +62,8 @@ class Producer(_Producer):
         return self._metadata(None, timeout)[0] or ""
 
     def set_sasl_credentials(self, username: str, password: str) -> None:
-        """What the next connections log in with, by PLAIN or SCRAM. Other clients have no use for it."""
+        """What the next connections log in with, by PLAIN or SCRAM. Other clients have no use for
+        it."""
         check_credentials(username, password)
         self._set_credentials(username, password)
 
@@ -49,7 +72,9 @@ class Producer(_Producer):
             raise RuntimeError("Producer has been closed")
         if not self._transactional_id:
             raise _transactional()
-        raise KafkaException(KafkaError(KafkaError._NOT_IMPLEMENTED, "transactions are not implemented"))
+        raise KafkaException(
+            KafkaError(KafkaError._NOT_IMPLEMENTED, "transactions are not implemented")
+        )
 
     def init_transactions(self, timeout: float = -1) -> None:
         self._transaction()
@@ -63,13 +88,17 @@ class Producer(_Producer):
     def abort_transaction(self, timeout: float = -1) -> None:
         self._transaction()
 
-    def send_offsets_to_transaction(self, positions: Sequence[TopicPartition], group_metadata: Any, timeout: float = -1) -> None:
+    def send_offsets_to_transaction(
+        self, positions: Sequence[TopicPartition], group_metadata: Any, timeout: float = -1
+    ) -> None:
         self._transaction()
 
     def __enter__(self: P) -> P:
         return self
 
-    def __exit__(self, exc_type: Optional[Type[BaseException]], exc_value: Any, exc_traceback: Any) -> None:
+    def __exit__(
+        self, exc_type: Optional[Type[BaseException]], exc_value: Any, exc_traceback: Any
+    ) -> None:
         if exc_type is None:
             self.close()
         else:
@@ -88,14 +117,22 @@ class ConsumerGroupMetadata(NamedTuple):
 class Consumer(_Consumer):
     """Reads records, alone (`assign`) or in a group (`subscribe`).
 
-    `poll()` gives one message, `consume()` a list, `batches()` columns; `for message in consumer` reads on and on. What was returned is committed in the background
-    (enable.auto.commit) or by `commit()`. Call `close()`, or use a `with` block, so that the group knows at once.
+    `poll()` gives one message, `consume()` a list, `batches()` columns; `for message in consumer`
+    reads on and on. What was returned is committed in the background (enable.auto.commit) or by
+    `commit()`. Call `close()`, or use a `with` block, so that the group knows at once.
     """
 
     def __init__(self, *args: Any, **kwargs: Any) -> None:
         conf = Conf(args, kwargs)
         cb = conf.callbacks
-        self._open(conf.pairs, cb["on_commit"], cb["error_cb"], (cb["stats_cb"], cb["throttle_cb"]), conf.stats_interval_ms, conf.logger)
+        self._open(
+            conf.pairs,
+            cb["on_commit"],
+            cb["error_cb"],
+            (cb["stats_cb"], cb["throttle_cb"]),
+            conf.stats_interval_ms,
+            conf.logger,
+        )
         # After the properties were read: a misspelt group.id is told by its own name.
         if not conf.get("group.id"):
             self._end(0)
@@ -105,7 +142,8 @@ class Consumer(_Consumer):
         _live.consumers.add(self)
 
     def __iter__(self) -> Iterator[Message]:
-        """Every message until the consumer is closed. An error that passes by itself goes to `error_cb`, or to the log; others are raised."""
+        """Every message until the consumer is closed. An error that passes by itself goes to
+        `error_cb`, or to the log; others are raised."""
         arrived = select.poll()
         arrived.register(self._event_fd(), select.POLLIN)
         while True:
@@ -118,14 +156,17 @@ class Consumer(_Consumer):
                 # Not for ever: the log, statistics and other threads' close are looked for.
                 arrived.poll(1000)
 
-    def batches(self, max_rows: int = 32768, timeout: Optional[float] = None, linger: float = 0.1) -> Iterator[Batch]:
-        """Records as columns, for pyarrow, polars, pandas, duckdb: `for batch in consumer.batches(): pyarrow.table(batch)`.
+    def batches(
+        self, max_rows: int = 32768, timeout: Optional[float] = None, linger: float = 0.1
+    ) -> Iterator[Batch]:
+        """Records as columns, for pyarrow, polars, pandas, duckdb:
+        `for batch in consumer.batches(): pyarrow.table(batch)`.
 
-        A batch has at most `max_rows` records; it comes when it is full, or `linger` seconds after its first record. The iteration
-        ends when nothing came for `timeout` seconds (None: never).
+        A batch has at most `max_rows` records; it comes when it is full, or `linger` seconds after
+        its first record. The iteration ends when nothing came for `timeout` seconds (None: never).
 
-        A batch counts as done, and may be committed, when the next one is asked for (or by `commit()`): one that an exception, a
-        `break` or a kill interrupts is read again.
+        A batch counts as done, and may be committed, when the next one is asked for (or by
+        `commit()`): one that an exception, a `break` or a kill interrupts is read again.
         """
         while (batch := self._next_batch(max_rows, timeout, linger)) is not None:
             yield batch
@@ -142,14 +183,17 @@ class Consumer(_Consumer):
         return None if found is None else ConsumerGroupMetadata(*found)
 
     def set_sasl_credentials(self, username: str, password: str) -> None:
-        """What the next connections log in with, by PLAIN or SCRAM. Other clients have no use for it."""
+        """What the next connections log in with, by PLAIN or SCRAM. Other clients have no use for
+        it."""
         check_credentials(username, password)
         self._set_credentials(username, password)
 
     def __enter__(self: C) -> C:
         return self
 
-    def __exit__(self, exc_type: Optional[Type[BaseException]], exc_value: Any, exc_traceback: Any) -> None:
+    def __exit__(
+        self, exc_type: Optional[Type[BaseException]], exc_value: Any, exc_traceback: Any
+    ) -> None:
         if exc_type is not None and issubclass(exc_type, Exception) and not self._closed():
             self._work_failed()
         self.close()

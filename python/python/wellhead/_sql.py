@@ -80,8 +80,8 @@ def sql(
     config: Optional[Mapping[str, Any]] = None,
     **tables: Any,
 ) -> "datafusion.DataFrame":
-    """Asks all of SQL of what topics hold now, as `wellhead sql` does. `pip install "wellhead[sql]"`
-    brings the engine.
+    """Asks all of SQL of what topics hold now, as `wellhead sql` does.
+    `pip install "wellhead[sql]"` brings the engine.
 
         wellhead.sql("SELECT item, sum(price) AS total FROM orders GROUP BY item").to_pandas()
         wellhead.sql("SELECT name, price FROM orders JOIN people ON who = id", people=data_frame)
@@ -89,8 +89,8 @@ def sql(
     A name is a topic's, whose columns are found out from its first records, or one of `tables`:
     what `wellhead.table` gives, where the columns are declared, and data frames and tables of any
     library that speaks Arrow; or a file's, in apostrophes: `FROM 'orders.csv'`. The answer is
-    DataFusion's own: `to_pandas()`, `to_polars()`, `to_pylist()`, `show()`, `write_parquet()` and so
-    on; each of these makes it anew, of what is there then. The other arguments are those of
+    DataFusion's own: `to_pandas()`, `to_polars()`, `to_pylist()`, `show()`, `write_parquet()` and
+    so on; each of these makes it anew, of what is there then. The other arguments are those of
     `wellhead.table`.
     """
     try:

@@ -5,14 +5,16 @@
 
     app = ws.App("fraud", "embedded://./data")
     bids = app.stream("bids", schema={"auction": int, "price": float, "at": "timestamp"}, time="at")
-    hot = bids.filter(col("price") > 100).group_by("auction").window(tumble("10s"), grace="1s").agg(n=count())
+    dear = bids.filter(col("price") > 100)
+    hot = dear.group_by("auction").window(tumble("10s"), grace="1s").agg(n=count())
     hot.to("hot-items", emit="final")
     with app:
         app.wait_running()
         hot.to_polars()
 
-What a program says is a plan; the engine (Rust, columns) runs it on a thread of its own. Expressions are computed there; functions of
-Python get whole batches (`map_batches`). `TestDriver` runs a program without a broker. docs/streams.md tells how it works.
+What a program says is a plan; the engine (Rust, columns) runs it on a thread of its own.
+Expressions are computed there; functions of Python get whole batches (`map_batches`). `TestDriver`
+runs a program without a broker. docs/streams.md tells how it works.
 """
 
 from .._told import LeftOut
