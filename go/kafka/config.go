@@ -10,21 +10,25 @@ import (
 	"strings"
 
 	"github.com/wellhead-io/wellhead/go/internal/cabi"
+	"github.com/wellhead-io/wellhead/go/internal/spelling"
 )
 
-// ConfigValue is a property's value: bool, an integer, a float, string, fmt.Stringer, a slice of those (joined by commas), and a
-// ConfigMap for default.topic.config.
+// ConfigValue is a property's value: bool, an integer, a float, string, fmt.Stringer, a slice of
+// those (joined by commas), and a ConfigMap for default.topic.config.
 type ConfigValue interface{}
 
-// ConfigMap holds configuration properties by name. Names are librdkafka's; those that begin with go. belong to this package:
+// ConfigMap holds configuration properties by name. Names are librdkafka's; those that begin with
+// go. belong to this package:
 //
 //	go.delivery.reports (true)              make delivery reports
-//	go.delivery.report.fields (key,value)   what a report carries besides its partition and offset: "all", "none" or a list
+//	go.delivery.report.fields (key,value)   what a report carries besides its partition and
+//	                                        offset: "all", "none" or a list
 //	go.events.channel.size                  of Events(): 1000000 of a producer, 1000 of a consumer
 //	go.produce.channel.size (1000000)       of ProduceChannel()
 //	go.batch.producer (false)               accepted: the producer always batches
 //	go.events.channel.enable (false)        a consumer's events go to Events() instead of Poll
-//	go.application.rebalance.enable (false) AssignedPartitions and RevokedPartitions are events, which the application answers
+//	go.application.rebalance.enable (false) AssignedPartitions and RevokedPartitions are events,
+//	                                        which the application answers
 //	go.logs.channel.enable (false)          log lines go to Logs()
 //	go.logs.channel (nil)                   a chan kafka.LogEvent of yours for them
 type ConfigMap map[string]ConfigValue
@@ -61,7 +65,8 @@ func (m ConfigMap) Set(kv string) error {
 	return m.SetKey(name, value)
 }
 
-// Get returns a property, or the default when it is not set. When the default is not nil the value must have its type.
+// Get returns a property, or the default when it is not set. When the default is not nil the value
+// must have its type.
 func (m ConfigMap) Get(key string, defval ConfigValue) (ConfigValue, error) {
 	if name, ok := strings.CutPrefix(key, topicPrefix); ok {
 		sub, err := m.topicDefaults()
@@ -128,7 +133,8 @@ func valueText(key string, value ConfigValue) (string, error) {
 	return "", errorf(ErrInvalidArg, "property %q cannot have a value of type %T", key, value)
 }
 
-// settings is a ConfigMap taken apart: what this package reads, and what the library reads. The caller's map is not touched.
+// settings is a ConfigMap taken apart: what this package reads, and what the library reads. The
+// caller's map is not touched.
 type settings struct {
 	goKeys ConfigMap
 	props  map[string]string
@@ -167,7 +173,8 @@ func readConfig(conf *ConfigMap) (*settings, error) {
 		}
 		if strings.HasPrefix(name, "go.") {
 			if _, known := goDefaults[name]; !known {
-				return nil, errorf(ErrInvalidArg, "No such configuration property: %q%s", name, nearestGoKey(name))
+				return nil, errorf(ErrInvalidArg, "No such configuration property: %q%s",
+					name, nearestGoKey(name))
 			}
 			s.goKeys[name] = value
 			continue
@@ -183,7 +190,7 @@ func readConfig(conf *ConfigMap) (*settings, error) {
 func nearestGoKey(name string) string {
 	best, bestAt := "", 6
 	for known := range goDefaults {
-		if d := editDistance(known, name); d < bestAt || d == bestAt && known < best {
+		if d := spelling.Distance(known, name); d < bestAt || d == bestAt && known < best {
 			best, bestAt = known, d
 		}
 	}
@@ -191,26 +198,6 @@ func nearestGoKey(name string) string {
 		return ""
 	}
 	return fmt.Sprintf(" (did you mean %q?)", best)
-}
-
-func editDistance(a, b string) int {
-	row := make([]int, len(b)+1)
-	for j := range row {
-		row[j] = j
-	}
-	for i := range len(a) {
-		diagonal := row[0]
-		row[0] = i + 1
-		for j := range len(b) {
-			cost := diagonal
-			if a[i] != b[j] {
-				cost++
-			}
-			diagonal = row[j+1]
-			row[j+1] = min(cost, row[j]+1, diagonal+1)
-		}
-	}
-	return row[len(b)]
 }
 
 // goKey reads one go. key; a value of the wrong type is an error.
@@ -254,7 +241,8 @@ func (s *settings) isTrue(name string, defval bool) (bool, error) {
 	case "false", "0", "no", "f", "off":
 		return false, nil
 	}
-	return false, errorf(ErrInvalidArg, "Invalid value %q for configuration property %q: expected true or false", text, name)
+	return false, errorf(ErrInvalidArg,
+		"Invalid value %q for configuration property %q: expected true or false", text, name)
 }
 
 // logs is the channel for log lines, nil when none is wanted.
@@ -267,7 +255,8 @@ func (s *settings) logs() (chan LogEvent, error) {
 	if given != nil {
 		ch, ok := given.(chan LogEvent)
 		if !ok {
-			return nil, errorf(ErrInvalidArg, "go.logs.channel expects type chan kafka.LogEvent, not %T", given)
+			return nil, errorf(ErrInvalidArg,
+				"go.logs.channel expects type chan kafka.LogEvent, not %T", given)
 		}
 		if enabled {
 			return ch, nil
