@@ -70,7 +70,7 @@ mod tests {
         let seen = Arc::new(Mutex::new(Vec::new()));
         let log = seen.clone();
         changed_by(move |name, level| {
-            log.lock().unwrap().push((name.to_owned(), level.map(str::to_owned)))
+            log.lock().unwrap().push((name.to_owned(), level.map(str::to_owned)));
         });
         assert!(told(change("kafka.server", Some("INFO"), false)).contains("wellhead_broker"));
         assert!(told(change("root", Some("LOUD"), false)).contains("TRACE"));

@@ -189,6 +189,25 @@ pub fn unknown(tables: &[&[Property]], name: &str) -> Error {
     }
 }
 
+/// How many rows the parts of a table have.
+const fn rows(mut parts: &[&[Property]]) -> usize {
+    let mut count = 0;
+    while let [part, rest @ ..] = parts {
+        (count, parts) = (count + part.len(), rest);
+    }
+    count
+}
+
+/// A table of its parts, which have `N` rows.
+const fn joined<const N: usize>(mut parts: &[&[Property]]) -> [Property; N] {
+    let (mut table, mut at) = ([parts[0][0]; N], 0);
+    while let [part, rest @ ..] = parts {
+        table.split_at_mut(at).1.split_at_mut(part.len()).0.copy_from_slice(part);
+        (at, parts) = (at + part.len(), rest);
+    }
+    table
+}
+
 /// The candidate nearest to `name` by edit distance, when it is near enough to be meant.
 pub fn nearest<'a>(candidates: impl Iterator<Item = &'a str>, name: &str) -> Option<&'a str> {
     let name = name.trim().to_ascii_lowercase().replace('_', ".");

@@ -1,0 +1,455 @@
+//! What a node keeps: topics, their logs, groups and metadata.
+
+use super::*;
+
+pub const ROWS: &[Property] = &[
+    // Topics.
+    row(
+        "auto.create.topics.enable",
+        Kind::Bool,
+        "true",
+        "Whether a topic that a client asks for is made when it does not exist.",
+    ),
+    row(
+        "default.replication.factor",
+        Kind::Int(1, 32_767),
+        "1",
+        "Replicas of a topic that does not say how many.",
+    ),
+    row("delete.topic.enable", Kind::Bool, "true", "Whether topics may be deleted."),
+    row(
+        "num.partitions",
+        Kind::Int(1, INT_MAX),
+        "1",
+        "Partitions of a topic that does not say how many.",
+    ),
+    row(
+        "wellhead.durability",
+        Kind::OneOf(&["fsync", "page-cache"]),
+        "fsync",
+        "The default of topics that do not set wellhead.durability.",
+    )
+    .live(),
+    row(
+        "wellhead.journal.bytes",
+        Kind::Int(0, 1 << 40),
+        "67108864",
+        "Bytes of the commit journal's two files together, once they were filled; 0: no journal, \
+         each partition's files are synced by every group commit.",
+    ),
+    // The log: defaults of topics.
+    row(
+        "compression.gzip.level",
+        Kind::IntOr(-1, 1, 9),
+        "-1",
+        "The default of topics that do not set compression.gzip.level.",
+    )
+    .live(),
+    row(
+        "compression.lz4.level",
+        Kind::Int(1, 17),
+        "9",
+        "The default of topics that do not set compression.lz4.level.",
+    )
+    .live(),
+    row(
+        "compression.type",
+        Kind::OneOf(&["uncompressed", "zstd", "lz4", "snappy", "gzip", "producer"]),
+        "producer",
+        "The default of topics that do not set compression.type.",
+    )
+    .live(),
+    row(
+        "compression.zstd.level",
+        Kind::Int(-131_072, 22),
+        "3",
+        "The default of topics that do not set compression.zstd.level.",
+    )
+    .live(),
+    row(
+        "log.cleaner.backoff.ms",
+        Kind::Int(0, MAX),
+        "15000",
+        "How often logs are checked for compaction, in milliseconds.",
+    )
+    .live(),
+    row(
+        "log.cleaner.dedupe.buffer.size",
+        Kind::Int(1024, MAX),
+        "134217728",
+        "Memory of one compaction's map of keys, in bytes.",
+    ),
+    row(
+        "log.cleaner.delete.retention.ms",
+        Kind::Int(0, MAX),
+        "86400000",
+        "The default of topics that do not set delete.retention.ms.",
+    )
+    .live(),
+    row("log.cleaner.enable", Kind::Bool, "true", "Whether logs are compacted."),
+    row(
+        "log.cleaner.max.compaction.lag.ms",
+        Kind::Int(1, MAX),
+        "9223372036854775807",
+        "The default of topics that do not set max.compaction.lag.ms.",
+    )
+    .live(),
+    row(
+        "log.cleaner.io.max.bytes.per.second",
+        Kind::Float(1.0, f64::MAX),
+        "1.7976931348623157E308",
+        "Compaction reads and writes at most so many bytes a second, over all logs.",
+    )
+    .live(),
+    row(
+        "log.cleaner.min.cleanable.ratio",
+        Kind::Float(0.0, 1.0),
+        "0.5",
+        "The default of topics that do not set min.cleanable.dirty.ratio.",
+    )
+    .live(),
+    row(
+        "log.cleaner.min.compaction.lag.ms",
+        Kind::Int(0, MAX),
+        "0",
+        "The default of topics that do not set min.compaction.lag.ms.",
+    )
+    .live(),
+    row(
+        "log.cleanup.policy",
+        Kind::ListOf(&["delete", "compact"]),
+        "delete",
+        "The default of topics that do not set cleanup.policy.",
+    )
+    .live(),
+    row(
+        "log.flush.interval.messages",
+        Kind::Int(1, MAX),
+        "9223372036854775807",
+        "The default of topics that do not set flush.messages.",
+    )
+    .live(),
+    row(
+        "log.flush.interval.ms",
+        Kind::Int(0, MAX),
+        "9223372036854775807",
+        "The default of topics that do not set flush.ms.",
+    )
+    .live(),
+    row(
+        "log.flush.offset.checkpoint.interval.ms",
+        Kind::Int(0, INT_MAX),
+        "60000",
+        "How often recovery points are written, in milliseconds.",
+    ),
+    row(
+        "log.index.interval.bytes",
+        Kind::Int(0, INT_MAX),
+        "4096",
+        "The default of topics that do not set index.interval.bytes.",
+    )
+    .live(),
+    row(
+        "log.index.size.max.bytes",
+        Kind::Int(4, INT_MAX),
+        "10485760",
+        "The default of topics that do not set segment.index.bytes.",
+    )
+    .live(),
+    row(
+        "log.local.retention.bytes",
+        Kind::Int(-2, MAX),
+        "-2",
+        "The default of topics that do not set local.retention.bytes.",
+    )
+    .live()
+    .without_effect(),
+    row(
+        "log.local.retention.ms",
+        Kind::Int(-2, MAX),
+        "-2",
+        "The default of topics that do not set local.retention.ms.",
+    )
+    .live()
+    .without_effect(),
+    row(
+        "log.message.timestamp.after.max.ms",
+        Kind::Int(0, MAX),
+        "3600000",
+        "The default of topics that do not set message.timestamp.after.max.ms.",
+    )
+    .live(),
+    row(
+        "log.message.timestamp.before.max.ms",
+        Kind::Int(0, MAX),
+        "9223372036854775807",
+        "The default of topics that do not set message.timestamp.before.max.ms.",
+    )
+    .live(),
+    row(
+        "log.message.timestamp.type",
+        Kind::OneOf(&["createtime=CreateTime", "logappendtime=LogAppendTime"]),
+        "CreateTime",
+        "The default of topics that do not set message.timestamp.type.",
+    )
+    .live(),
+    row(
+        "log.preallocate",
+        Kind::Bool,
+        "false",
+        "The default of topics that do not set preallocate.",
+    )
+    .live()
+    .without_effect(),
+    row(
+        "log.retention.bytes",
+        Kind::Int(i64::MIN, MAX),
+        "-1",
+        "The default of topics that do not set retention.bytes.",
+    )
+    .live(),
+    row(
+        "log.retention.check.interval.ms",
+        Kind::Int(1, MAX),
+        "300000",
+        "How often retention is enforced, in milliseconds.",
+    ),
+    row(
+        "log.retention.hours",
+        Kind::IntOr(-1, 1, INT_MAX),
+        "168",
+        "The default of topics that do not set retention.ms, in hours.",
+    ),
+    row(
+        "log.retention.minutes",
+        Kind::IntOr(-1, 1, INT_MAX),
+        "",
+        "As log.retention.hours in minutes; goes before it.",
+    ),
+    row(
+        "log.retention.ms",
+        Kind::IntOr(-1, 1, MAX),
+        "",
+        "As log.retention.minutes in milliseconds; goes before it.",
+    )
+    .live(),
+    row(
+        "log.roll.hours",
+        Kind::Int(1, INT_MAX),
+        "168",
+        "The default of topics that do not set segment.ms, in hours.",
+    ),
+    row(
+        "log.roll.jitter.hours",
+        Kind::Int(0, INT_MAX),
+        "0",
+        "The default of topics that do not set segment.jitter.ms, in hours.",
+    ),
+    row(
+        "log.roll.jitter.ms",
+        Kind::Int(0, MAX),
+        "",
+        "As log.roll.jitter.hours in milliseconds; goes before it.",
+    )
+    .live(),
+    row("log.roll.ms", Kind::Int(1, MAX), "", "As log.roll.hours in milliseconds; goes before it.")
+        .live(),
+    row(
+        "log.segment.bytes",
+        Kind::Int(crate::limits::SEGMENT_BYTES_MIN, INT_MAX),
+        "1073741824",
+        "The default of topics that do not set segment.bytes.",
+    )
+    .live(),
+    row(
+        "log.segment.delete.delay.ms",
+        Kind::Int(0, MAX),
+        "60000",
+        "The default of topics that do not set file.delete.delay.ms.",
+    )
+    .live()
+    .without_effect(),
+    row(
+        "message.max.bytes",
+        Kind::Int(0, INT_MAX),
+        "1048588",
+        "The default of topics that do not set max.message.bytes.",
+    )
+    .live(),
+    row(
+        "min.insync.replicas",
+        Kind::Int(1, INT_MAX),
+        "1",
+        "The default of topics that do not set min.insync.replicas.",
+    )
+    .live(),
+    row(
+        "num.recovery.threads.per.data.dir",
+        Kind::Int(1, 1024),
+        "2",
+        "Threads that recover partitions after an unclean stop.",
+    )
+    .live(),
+    row(
+        "unclean.leader.election.enable",
+        Kind::Bool,
+        "false",
+        "The default of topics that do not set unclean.leader.election.enable.",
+    )
+    .live()
+    .without_effect(),
+    // Kafka's tool that moves partitions sets and removes these.
+    row(
+        "follower.replication.throttled.rate",
+        Kind::Int(0, MAX),
+        "9223372036854775807",
+        "Bytes a second that this node takes for its replicas in \
+         follower.replication.throttled.replicas which are not in sync.",
+    )
+    .live(),
+    row(
+        "leader.replication.throttled.rate",
+        Kind::Int(0, MAX),
+        "9223372036854775807",
+        "Bytes a second that this node gives to replicas not in sync, for its partitions in \
+         leader.replication.throttled.replicas.",
+    )
+    .live(),
+    row(
+        "replica.alter.log.dirs.io.max.bytes.per.second",
+        Kind::Int(0, MAX),
+        "9223372036854775807",
+        "Without effect with one directory.",
+    )
+    .live()
+    .without_effect(),
+    // Producers and fetches.
+    row(
+        "fetch.max.bytes",
+        Kind::Int(1024, INT_MAX),
+        "57671680",
+        "The most bytes that one fetch is answered with, apart from its first batch.",
+    ),
+    row(
+        "max.incremental.fetch.session.cache.slots",
+        Kind::Int(0, INT_MAX),
+        "1000",
+        "Fetch sessions kept.",
+    ),
+    row(
+        "producer.id.expiration.check.interval.ms",
+        Kind::Int(1, INT_MAX),
+        "600000",
+        "How often producers are checked for expiry, in milliseconds.",
+    ),
+    row(
+        "producer.id.expiration.ms",
+        Kind::Int(1, INT_MAX),
+        "86400000",
+        "An idempotent producer is forgotten after this long without an append, in milliseconds.",
+    )
+    .live(),
+    // Groups.
+    row(
+        "group.coordinator.rebalance.protocols",
+        Kind::ListOf(&["classic", "consumer", "share", "streams"]),
+        "classic",
+        "The group protocols that are served; classic is the one there is so far.",
+    )
+    .without_effect(),
+    row(
+        "group.initial.rebalance.delay.ms",
+        Kind::Int(0, INT_MAX),
+        "0",
+        "How long a new group waits for more members, in milliseconds. Kafka's default is 3000; \
+         here a first record does not wait.",
+    ),
+    row(
+        "wellhead.group.gather.ms",
+        Kind::Int(0, 10_000),
+        "75",
+        "When several clients connect at the same time, a new group waits this long after each \
+         member that came, and at most four times as long, in milliseconds. A client on its own \
+         never waits.",
+    ),
+    row(
+        "group.max.session.timeout.ms",
+        Kind::Int(1, INT_MAX),
+        "1800000",
+        "The longest session timeout that a member may ask for, in milliseconds.",
+    ),
+    row("group.max.size", Kind::Int(1, INT_MAX), "2147483647", "Members of one group."),
+    row(
+        "group.min.session.timeout.ms",
+        Kind::Int(1, INT_MAX),
+        "6000",
+        "The shortest session timeout that a member may ask for, in milliseconds.",
+    ),
+    row(
+        "offset.metadata.max.bytes",
+        Kind::Int(0, INT_MAX),
+        "4096",
+        "The longest metadata of an offset commit, in bytes.",
+    ),
+    row(
+        "offsets.commit.timeout.ms",
+        Kind::Int(1, INT_MAX),
+        "5000",
+        "An offset commit that is not durable after this long fails, in milliseconds.",
+    ),
+    row(
+        "offsets.load.buffer.size",
+        Kind::Int(1, INT_MAX),
+        "5242880",
+        "Bytes read at a time while offsets and groups are loaded.",
+    ),
+    row(
+        "offsets.retention.check.interval.ms",
+        Kind::Int(1, MAX),
+        "600000",
+        "How often committed offsets are checked for expiry, in milliseconds.",
+    ),
+    row(
+        "offsets.retention.minutes",
+        Kind::Int(1, INT_MAX),
+        "10080",
+        "Committed offsets of a group without members are kept this long, in minutes.",
+    ),
+    row(
+        "offsets.topic.compression.codec",
+        Kind::Int(0, 4),
+        "0",
+        "The codec of the offsets topic: 0 none, 1 gzip, 2 snappy, 3 lz4, 4 zstd.",
+    ),
+    row(
+        "offsets.topic.num.partitions",
+        Kind::Int(1, INT_MAX),
+        "50",
+        "Partitions of the offsets topic.",
+    ),
+    row(
+        "offsets.topic.replication.factor",
+        Kind::Int(1, 32_767),
+        "1",
+        "Replicas of the offsets topic. Kafka's default is 3.",
+    ),
+    row(
+        "offsets.topic.segment.bytes",
+        Kind::Int(1, INT_MAX),
+        "104857600",
+        "Segment size of the offsets topic, in bytes.",
+    ),
+    // Metadata.
+    row(
+        "metadata.log.max.record.bytes.between.snapshots",
+        Kind::Int(1, MAX),
+        "20971520",
+        "The metadata log is snapshotted after so many bytes.",
+    ),
+    row(
+        "metadata.log.segment.bytes",
+        Kind::Int(14, INT_MAX),
+        "8388608",
+        "Segment size of the metadata log, in bytes.",
+    ),
+];
