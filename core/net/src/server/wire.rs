@@ -146,9 +146,10 @@ async fn shake(
         }
     };
     let of_node = start.client_hello().server_name() == Some(tls::NODES);
-    let tls = if of_node { service.tls_of_nodes().await.unwrap_or(tls) } else { tls };
-    let stream = start.into_stream(tls.0).await?;
+    let of_nodes = if of_node { service.tls_of_nodes().await } else { None };
+    let names_a_user = of_nodes.is_none();
+    let stream = start.into_stream(of_nodes.unwrap_or(tls).0).await?;
     let certificate = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
-    let subject = certificate.and_then(|c| tls::subject(c));
+    let subject = certificate.filter(|_| names_a_user).and_then(|c| tls::subject(c));
     Ok((Wire::Tls { stream: Box::new(stream), ended: false }, Shown { subject }))
 }

@@ -1,6 +1,9 @@
 //! TLS between the nodes of one cluster. Their key follows from the cluster's secret, so that each
 //! has it and nobody hands certificates round: who can use it knows the secret. The listener is the
 //! one that clients use, and the name that is asked for tells nodes from them.
+//!
+//! Invariant: both sides show the key. Anybody can ask for that name, and the listener's own demand
+//! of a client's certificate does not hold for it.
 
 use super::made::of_key;
 use super::verify::Anybody;
@@ -12,9 +15,10 @@ use tokio_rustls::rustls::client::danger::{
     HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier,
 };
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer, ServerName, UnixTime};
+use tokio_rustls::rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use tokio_rustls::rustls::{
-    CertificateError, ClientConfig, DigitallySignedStruct, Error, ServerConfig, SignatureScheme,
-    version,
+    CertificateError, ClientConfig, DigitallySignedStruct, DistinguishedName, Error, ServerConfig,
+    SignatureScheme, version,
 };
 
 /// The name that nodes ask for. Nobody owns names below `internal`.
@@ -39,20 +43,23 @@ impl Nodes {
             .finalize();
         let key = PrivatePkcs8KeyDer::from([&ED25519[..], &seed.into_bytes()].concat());
         let (certificate, public) = of_key(&key, NODES)?;
+        let verifier = Arc::new(OfNode { public, signatures: Anybody(provider()) });
         let said = |e: Error| format!("TLS between nodes: {e}");
         let server = ServerConfig::builder_with_provider(provider())
             .with_protocol_versions(&[&version::TLS13])
             .map_err(said)?;
         let server = server
-            .with_no_client_auth()
-            .with_single_cert(vec![certificate], key.into())
+            .with_client_cert_verifier(verifier.clone())
+            .with_single_cert(vec![certificate.clone()], key.clone_key().into())
             .map_err(said)?;
         let client = ClientConfig::builder_with_provider(provider())
             .with_protocol_versions(&[&version::TLS13])
             .map_err(said)?;
-        let verifier = Arc::new(OfNode { public, signatures: Anybody(provider()) });
-        let client =
-            client.dangerous().with_custom_certificate_verifier(verifier).with_no_client_auth();
+        let client = client
+            .dangerous()
+            .with_custom_certificate_verifier(verifier)
+            .with_client_auth_cert(vec![certificate], key.into())
+            .map_err(said)?;
         Ok(Nodes {
             server: Server(Arc::new(server)),
             client: Client { config: Arc::new(client), name: Some(NODES) },
@@ -67,6 +74,17 @@ struct OfNode {
     signatures: Anybody,
 }
 
+impl OfNode {
+    fn has_key(&self, certificate: &CertificateDer<'_>) -> Result<(), Error> {
+        let (_, read) = x509_parser::parse_x509_certificate(certificate)
+            .map_err(|_| CertificateError::BadEncoding)?;
+        if *read.public_key().subject_public_key.data != *self.public {
+            return Err(CertificateError::ApplicationVerificationFailure.into());
+        }
+        Ok(())
+    }
+}
+
 impl ServerCertVerifier for OfNode {
     fn verify_server_cert(
         &self,
@@ -76,12 +94,40 @@ impl ServerCertVerifier for OfNode {
         _: &[u8],
         _: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        let (_, read) = x509_parser::parse_x509_certificate(end_entity)
-            .map_err(|_| CertificateError::BadEncoding)?;
-        if *read.public_key().subject_public_key.data != *self.public {
-            return Err(CertificateError::ApplicationVerificationFailure.into());
-        }
-        Ok(ServerCertVerified::assertion())
+        self.has_key(end_entity).map(|()| ServerCertVerified::assertion())
+    }
+    fn verify_tls12_signature(
+        &self,
+        m: &[u8],
+        c: &CertificateDer<'_>,
+        s: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        self.signatures.verify_tls12_signature(m, c, s)
+    }
+    fn verify_tls13_signature(
+        &self,
+        m: &[u8],
+        c: &CertificateDer<'_>,
+        s: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        self.signatures.verify_tls13_signature(m, c, s)
+    }
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.signatures.supported_verify_schemes()
+    }
+}
+
+impl ClientCertVerifier for OfNode {
+    fn root_hint_subjects(&self) -> &[DistinguishedName] {
+        &[]
+    }
+    fn verify_client_cert(
+        &self,
+        end_entity: &CertificateDer<'_>,
+        _: &[CertificateDer<'_>],
+        _: UnixTime,
+    ) -> Result<ClientCertVerified, Error> {
+        self.has_key(end_entity).map(|()| ClientCertVerified::assertion())
     }
     fn verify_tls12_signature(
         &self,

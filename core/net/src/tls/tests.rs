@@ -221,6 +221,24 @@ async fn nodes_know_each_other_by_the_clusters_secret() {
     assert!(said.contains("secret"), "{said}");
 }
 
+/// Who asked for the nodes' name needed no certificate, whatever the listener demanded.
+#[tokio::test]
+async fn the_name_of_the_nodes_lets_nobody_in_without_their_key() {
+    let (made, nodes) = (own(), Nodes::of(b"secret").unwrap());
+    let tls = server(&made, ClientAuth::Required, &[&made]);
+    let (echo, _server, port) = listen(Echo { tls, nodes: Some(nodes.server), ..Echo::default() });
+    let another = || identity(own().identity.as_bytes(), None, None).unwrap();
+    for identity in [None, Some(another())] {
+        let settings =
+            ClientSettings { believes_anybody: true, identity, ..ClientSettings::default() };
+        let client = Client { name: Some(NODES), ..Client::new(&settings).unwrap() };
+        talk(port, "127.0.0.1", Some(client)).await.unwrap_err();
+    }
+    assert_eq!(*echo.subjects.lock(), []);
+    talk(port, "127.0.0.1", Some(nodes.client)).await.unwrap();
+    assert_eq!(*echo.subjects.lock(), [None], "a node is no user");
+}
+
 /// Half a handshake holds its place for ten seconds at most, and no other connection.
 #[tokio::test]
 async fn an_unfinished_handshake_holds_up_nobody() {
