@@ -163,7 +163,12 @@ async fn list_portion(
         topics: topics.collect(),
         timeout_ms: timeout.as_millis().min(60_000) as i32,
     };
-    match cluster.call(Target::Node(node), Class::Control, timeout, &request).await {
+    let answer = tokio::select! {
+        biased;
+        answer = cluster.call(Target::Node(node), Class::Control, timeout, &request) => answer,
+        why = cluster.given_up(node) => Err(why),
+    };
+    match answer {
         Ok(r) => {
             let mut answers: HashMap<(String, i32), Result<Listed>> = HashMap::new();
             for t in r.topics {

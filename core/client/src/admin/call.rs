@@ -150,10 +150,17 @@ impl Call {
         make: impl FnOnce(i16) -> R,
     ) -> Result<R::Response> {
         let timeout = self.left().min(self.cluster.cfg.request_timeout);
-        let (_, response) = self
-            .bounded(self.cluster.call_with(target, Class::Control, timeout, i16::MAX, make))
-            .await?;
-        Ok(response)
+        let node = match target {
+            Target::Node(node) => node,
+            Target::Controller => self.cluster.with_cache(|c| c.controller),
+            Target::Any => -1,
+        };
+        let asked = self.cluster.call_with(target, Class::Control, timeout, i16::MAX, make);
+        tokio::select! {
+            biased;
+            answer = self.bounded(asked) => answer.map(|(_, response)| response),
+            why = self.cluster.given_up(node), if node >= 0 => Err(why),
+        }
     }
 
     /// Learns the cluster's brokers and `topics`.

@@ -294,6 +294,21 @@ impl Cluster {
         Ok((version, response))
     }
 
+    /// Ends, with what is to be said, when the cluster goes on without this broker. For who waits
+    /// for its answer: one that stands still or is cut off closes no connection.
+    pub fn given_up(&self, node: i32) -> Work<'_, Error> {
+        Box::pin(async move {
+            loop {
+                tokio::time::sleep(SILENCE).await;
+                let told = self.metadata_once(Some(&[]), false, self.cfg.request_timeout).await;
+                if told.is_ok_and(|m| m.brokers.iter().all(|b| b.id != node)) {
+                    let why = format!("broker {node} gave no answer, and has left the cluster");
+                    return Error::new(Code::TRANSPORT, why);
+                }
+            }
+        })
+    }
+
     // --- metadata ---
 
     /// Asks any broker about topics (None: all), updates the cache and gives the answer. `create`:
