@@ -24,6 +24,8 @@ use wellhead_wire::{Message, Request};
 pub const MECHANISM: &str = "WELLHEAD-NODE";
 /// The name that nodes give themselves in each other's logs.
 pub(super) const CLIENT_ID: &str = "wellhead-node";
+/// What the key of TLS between nodes is derived for.
+pub(crate) const TLS_KEY: &str = "tls";
 /// Raised when an older node would misread a message.
 const VERSION: u8 = 1;
 const HELLO: u8 = 0;
@@ -47,7 +49,7 @@ pub struct Me {
 impl Me {
     /// Both sides of TLS between nodes. Made anew for each connection, which is quick, and rare.
     pub fn tls(&self) -> Result<tls::Nodes, String> {
-        tls::Nodes::of(&self.secret.key("tls"))
+        tls::Nodes::of(&self.secret.key(TLS_KEY))
     }
 
     fn party(&self, nonce: [u8; 32]) -> Party {

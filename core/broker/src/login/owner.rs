@@ -2,6 +2,7 @@
 //! user, and have certificates made. Whoever can read the directory could read its records, too.
 
 use crate::cluster::join;
+use crate::contact::hello::TLS_KEY;
 use crate::contact::secret::Secret;
 use crate::contact::secret_file::read;
 use crate::node::Node;
@@ -100,7 +101,13 @@ pub(crate) fn access(dir: &Path) -> Result<Option<Access>> {
             .map(|(k, v)| (k.to_owned(), v)),
         );
     }
-    if let Some(certificate) = reach.certificate {
+    if reach.certificate.is_some()
+        && let Some(secret) = read(&*real_disk(), dir)?
+    {
+        // Other nodes have other certificates, and all have this.
+        let key = data_encoding::HEXLOWER.encode(&secret.key(TLS_KEY));
+        properties.push(("wellhead.ssl.cluster.key".to_owned(), key));
+    } else if let Some(certificate) = reach.certificate {
         // It is this one and no other, whatever it is called.
         properties.extend(
             [

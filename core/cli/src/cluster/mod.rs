@@ -49,6 +49,10 @@ pub fn run(global: &Global, command: Asked) -> Done {
                 Ok(keepers) => Some(keepers),
                 // A cluster that is too old to say it.
                 Err(e) if e.code == Code::UNSUPPORTED_FEATURE => Some(Default::default()),
+                // The controller is there, and this client cannot get in.
+                Err(e) if matches!(e.code, Code::SSL | Code::AUTHENTICATION) => {
+                    return Err(cluster.failure(&e));
+                }
                 Err(_) => None,
             };
             status(&mut out, &metadata, keepers.as_ref())?;

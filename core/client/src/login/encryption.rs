@@ -5,6 +5,8 @@ use std::path::{Path, PathBuf};
 use wellhead_base::{Code, Error, Result};
 use wellhead_net::tls::{self, Choice, ClientSettings};
 
+const CLUSTER_KEY: &str = "wellhead.ssl.cluster.key";
+
 fn file(name: &str, path: &str) -> Result<Vec<u8>> {
     std::fs::read(path).map_err(|e| Error::new(Code::INVALID_ARG, format!("{name}={path}: {e}")))
 }
@@ -23,6 +25,11 @@ pub(crate) fn encryption(props: &impl Texts) -> Result<Option<tls::Client>> {
         }
     }
     let bad = |name: &str, why: String| Error::new(Code::SSL, format!("{name}: {why}"));
+    if let Some(key) = props.given(CLUSTER_KEY) {
+        let key = data_encoding::HEXLOWER_PERMISSIVE.decode(key.as_bytes());
+        let key = key.map_err(|_| bad(CLUSTER_KEY, "expected hexadecimal digits".into()))?;
+        return tls::Nodes::of(&key).map(|n| Some(n.client)).map_err(|e| bad(CLUSTER_KEY, e));
+    }
     let key_password = props.given("ssl.key.password");
     let mut settings = ClientSettings {
         believes_anybody: props.text("enable.ssl.certificate.verification") == "false",

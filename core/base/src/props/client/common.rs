@@ -243,6 +243,15 @@ pub const ROWS: &[Property] = &[
          default whom this machine trusts.",
     ),
     row(Client, "ssl.ca.pem", &[], Str, "", "Those certificates themselves, as PEM."),
+    row(
+        Client,
+        "wellhead.ssl.cluster.key",
+        &[],
+        Secret,
+        "",
+        "For the owner of a node's directory: the key by which the nodes of its cluster know each \
+         other, in hexadecimal. It stands in the place of every other property of TLS.",
+    ),
     row(Client, "ssl.ca.certificate.stores", &[], Str, "Root", "Not used with plaintext."),
     row(Client, "ssl.certificate.location", &[], Str, "", "File with this client's certificate."),
     row(Client, "ssl.certificate.pem", &[], Str, "", "This client's certificate itself, as PEM."),
