@@ -173,6 +173,7 @@ pub fn _load<'py>(
         shape: Shape { key, time, format },
         options: settings,
         partitions,
+        replicas: None,
         again,
         properties,
         producer: Vec::new(),

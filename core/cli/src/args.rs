@@ -410,6 +410,10 @@ pub struct Sql {
     /// nowhere]
     #[arg(long, value_name = "DIR")]
     pub state_dir: Option<PathBuf>,
+    /// Replicas of the topics that are made, also of those that keep a query's state [default: the
+    /// broker's default.replication.factor]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(i32).range(1..=32_767))]
+    pub replication_factor: Option<i32>,
     /// Where the schemas of Avro, Protobuf and JSON are registered [default: $WELLHEAD_REGISTRY;
     /// with --data its own]
     #[arg(short = 'r', long, value_name = "URL")]

@@ -278,16 +278,7 @@ fn parse_topic(s: &str) -> Result<(&str, Vec<i32>)> {
 }
 
 fn reset(cluster: &Cluster, admin: &Admin, out: &mut Out, args: &Reset) -> Done {
-    let time = args
-        .to_datetime
-        .as_deref()
-        .map(|t| {
-            time::parse(t).ok_or_else(|| {
-                Failure::new(format!("\"{t}\" is no time"))
-                    .hint("Write it like 2026-01-31T12:00:00Z.")
-            })
-        })
-        .transpose()?;
+    let time = args.to_datetime.as_deref().map(time::given).transpose()?;
     let wanted: Vec<(&str, Vec<i32>)> =
         args.topic.iter().map(|t| parse_topic(t)).collect::<Result<_>>()?;
     // A group that has never committed may be given its first offsets.

@@ -34,7 +34,7 @@ pub fn parse(given: &[String]) -> Result<Range> {
             )
         };
         if let Some(t) = text.strip_prefix("e@") {
-            range.end_time = Some(time::parse(t).ok_or_else(bad)?);
+            range.end_time = Some(time::given(t)?);
             continue;
         }
         let start = match text.as_str() {
@@ -42,7 +42,7 @@ pub fn parse(given: &[String]) -> Result<Range> {
             "end" | "latest" => Start::End,
             "stored" => Start::Stored,
             t => match t.strip_prefix("s@") {
-                Some(t) => Start::Time(time::parse(t).ok_or_else(bad)?),
+                Some(t) => Start::Time(time::given(t)?),
                 None => match t.parse::<i64>() {
                     // `-0` is the last none.
                     Ok(n) if t.starts_with('-') => Start::Last(n.checked_neg().ok_or_else(bad)?),

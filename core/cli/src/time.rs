@@ -1,15 +1,34 @@
 //! Times as people type them: UTC unless they say otherwise, without a time zone database.
 
+use crate::fail::{Failure, Result};
+use crate::tell::note;
 use wellhead::streams::calendar;
+
+/// Fewer milliseconds than these lie before March 1973: more likely they are seconds, or a date.
+const EARLY_MS: i64 = 100_000_000_000;
+
+/// The time that an argument names. Says how a number is taken that looks like something else.
+pub fn given(text: &str) -> Result<i64> {
+    const FORMS: &str = "Write it like 2026-01-31, 2026-01-31T12:00:00Z or 2026-01-31T13:00+01:00.";
+    let ms =
+        parse(text).ok_or_else(|| Failure::new(format!("\"{text}\" is no time")).hint(FORMS))?;
+    if (1..EARLY_MS).contains(&ms) && !text.contains('-') {
+        let mut taken = Vec::new();
+        calendar::write(ms, &mut taken);
+        let taken = String::from_utf8_lossy(&taken);
+        note(format_args!("{text} is taken as milliseconds since 1970: {taken}. {FORMS}"));
+    }
+    Ok(ms)
+}
 
 /// Milliseconds since the epoch from digits, or from a date and perhaps a time: `2026-01-31`,
 /// `2026-01-31T12:00`, `2026-01-31 12:00:00.250+02:00`. Without a zone it is UTC.
-pub fn parse(s: &str) -> Option<i64> {
+fn parse(s: &str) -> Option<i64> {
     let s = s.trim();
     if !s.is_empty() && s.bytes().all(|b| b.is_ascii_digit()) {
         return s.parse().ok();
     }
-    calendar::parse_typed(s)
+    calendar::parse_typed(s.strip_suffix("UTC").unwrap_or(s))
 }
 
 #[cfg(test)]
@@ -30,6 +49,7 @@ mod tests {
             ("2023-11-14T16:43:20-0530", 1_700_000_000_000),
             ("2024-02-29T00:00", 1_709_164_800_000),
             ("2024-2-29 0:0:0", 1_709_164_800_000),
+            ("2024-02-29 00:00:00 UTC", 1_709_164_800_000),
             ("2024-02-29Z", 1_709_164_800_000),
             ("2024-02-29T", 1_709_164_800_000),
             ("2024-02-29T2+02", 1_709_164_800_000),

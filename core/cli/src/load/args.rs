@@ -37,6 +37,9 @@ pub struct Load {
     /// Partitions of a topic that is made [default: the broker's num.partitions]
     #[arg(long, short = 'p', value_name = "N", value_parser = clap::value_parser!(i32).range(1..))]
     pub partitions: Option<i32>,
+    /// Replicas of a topic that is made [default: the broker's default.replication.factor]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(i32).range(1..=32_767))]
+    pub replication_factor: Option<i32>,
     /// Compress the records: gzip, snappy, lz4, zstd
     #[arg(short = 'z', value_name = "CODEC")]
     pub codec: Option<String>,

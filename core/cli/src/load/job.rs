@@ -31,12 +31,24 @@ pub struct Job {
     pub options: Options,
     /// Of a topic that is made.
     pub partitions: Option<i32>,
+    pub replicas: Option<i32>,
     /// Files that are in the topic already are loaded once more.
     pub again: bool,
     /// The clients' properties, and those of the producer alone, which go before.
     pub properties: Vec<(String, String)>,
     pub producer: Vec<(String, String)>,
     pub timeout: Duration,
+}
+
+impl Job {
+    /// What is made of a file's rows, as a part of its mark. A registry has several addresses.
+    fn made_of_rows(&self) -> String {
+        let mut shape = self.shape.clone();
+        if let Some(Format::Registered(r)) = &mut shape.format {
+            r.registry.clear();
+        }
+        format!("{shape:?} {:?}", Options { strict: false, ..self.options.clone() })
+    }
 }
 
 pub enum Input {
@@ -103,7 +115,8 @@ impl Outcome {
         let text = |t: &str| Scalar::String(t.to_owned());
         let mut with = vec![("format".to_owned(), text(format))];
         if let Some(Format::Registered(r)) = &self.format {
-            with.push(("registry".to_owned(), text(&without_login(&r.registry))));
+            let shown: Vec<String> = r.registry.split(',').map(without_login).collect();
+            with.push(("registry".to_owned(), text(&shown.join(","))));
         }
         if self.columns.iter().any(key) {
             with.push(("key_format".to_owned(), text("text")));
@@ -164,7 +177,7 @@ fn topic(admin: &Admin, job: &Job) -> Result<(String, usize, bool)> {
     let new = NewTopic {
         name: job.topic.clone(),
         partitions: job.partitions.unwrap_or(-1),
-        replication: -1,
+        replication: job.replicas.unwrap_or(-1),
         configs,
         ..NewTopic::default()
     };
@@ -237,8 +250,7 @@ pub fn run(job: &Job, inputs: Vec<Input>, watch: &mut dyn Watch) -> Result<Outco
         }
         let (id, partitions, made) = about.as_ref().expect("it was asked for just now");
         outcome.made = *made;
-        let shape =
-            format!("{:?} {:?}", job.shape, Options { strict: false, ..job.options.clone() });
+        let shape = job.made_of_rows();
         let book = match path.as_deref().and_then(|p| mark(p, &shape)) {
             // Without its offsets a load is one that cannot go on later, and no failure.
             Some(mark) => Book::open(&admin, &job.topic, id, *partitions, mark, job.timeout).ok(),

@@ -162,6 +162,7 @@ pub fn run(global: &Global, args: &Load) -> Done {
         shape: Shape { key: args.key.clone(), time: args.time.clone(), format },
         options,
         partitions: args.partitions,
+        replicas: args.replication_factor,
         again: args.again,
         properties: cluster.properties(&[]),
         producer,

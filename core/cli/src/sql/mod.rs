@@ -48,6 +48,7 @@ pub fn run(global: &Global, args: &Sql) -> Done {
         .or_else(|| embedded.as_ref().and_then(Broker::registry_url));
     let mut session = Session::new(cluster, json, signals.clone(), args.state_dir.clone())?;
     session.catalog.registry = registry;
+    session.queries.replicas = args.replication_factor.unwrap_or(-1);
     let done = match script {
         None => {
             // Files can be asked without a broker.

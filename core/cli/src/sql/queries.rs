@@ -26,6 +26,8 @@ pub const PREFIX: &str = "wellhead-sql-";
 pub struct Queries {
     cluster: Cluster,
     state_dir: Option<PathBuf>,
+    /// Of the topics that the session makes; -1: the broker's default.
+    pub replicas: i32,
     running: Vec<Running>,
 }
 
@@ -82,7 +84,7 @@ fn sink(plan: &Plan) -> String {
 
 impl Queries {
     pub fn new(cluster: Cluster, state_dir: Option<PathBuf>) -> Queries {
-        Queries { cluster, state_dir, running: Vec::new() }
+        Queries { cluster, state_dir, replicas: -1, running: Vec::new() }
     }
     pub fn count(&self) -> usize {
         self.running.len()
@@ -128,12 +130,13 @@ impl Queries {
         let into = sink(&plan);
         // The same statement over the same topics is the same program, with its state and its place
         // in them.
-        let mut config = Config::new(format!("{PREFIX}{:016x}", hash(&plan.to_json())), "");
+        let mut config = Config::new(format!("{PREFIX}{:016x}", mark(&plan.to_json())), "");
         config.client = self.cluster.properties(&[]);
         config.state_dir.clone_from(&self.state_dir);
         // Rows are to be seen soon, and nobody waits for them in masses here.
         config.commit_interval_ms = 200;
         config.former = former;
+        config.replication = self.replicas;
         let app = App::start(&plan, Functions::default(), config)?;
         if let Err(e) = app.wait_running(self.cluster.timeout) {
             let _ = app.stop(self.cluster.timeout);
@@ -278,8 +281,16 @@ impl Queries {
 }
 
 /// The name of a program's group outlives versions of this one.
-fn hash(text: &str) -> u64 {
+fn mark(plan: &str) -> u64 {
     let mut hash = Fnv::default();
-    hash.write(text.as_bytes());
+    // A registry is the same at each of its addresses.
+    let mut rest = plan;
+    while let Some((before, address)) = rest.split_once(r#"{"registry":""#)
+        && let Some((_, after)) = address.split_once(r#"","subject":"#)
+    {
+        hash.write(before.as_bytes());
+        rest = after;
+    }
+    hash.write(rest.as_bytes());
     hash.finish()
 }

@@ -294,7 +294,7 @@ impl Session {
         let new = NewTopic {
             name: name.to_owned(),
             partitions,
-            replication: -1,
+            replication: self.queries.replicas,
             configs,
             ..NewTopic::default()
         };
