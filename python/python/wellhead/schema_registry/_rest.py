@@ -156,6 +156,9 @@ class _AsyncRestClient:
             raise TypeError(f"expected a dict such as {{'url': 'http://...'}}, not {conf!r}")
         given = dict(conf)
         self.base_urls = _urls(given)
+        # Which of them answered last, and is asked first. No lock: a round reads it once, and
+        # whatever another thread writes is as good a place to begin.
+        self._first = 0
         context = _tls(given)
         login = _login(given, self.base_urls[0])
         self.auth = login
@@ -221,25 +224,7 @@ class _AsyncRestClient:
             headers["Confluent-Accept-Unknown-Properties"] = "true"
         if self.bearer_auth_credentials_source:
             await settle(self.handle_bearer_auth(headers))
-        failed: List[str] = []
-        cause: Optional[BaseException] = None
-        response: Optional[Response] = None
-        base_url = ""
-        for base_url in self.base_urls:
-            try:
-                response = await self._ask(base_url, url, method, headers, content, query)
-            except ERRORS as e:
-                response, cause = None, e
-                failed.append(f"{_shown(base_url)}: {str(e) or type(e).__name__}")
-                continue
-            if not is_retriable(response.status_code):
-                break
-        if response is None:
-            attempts = f"{self.max_retries + 1} attempts" if self.max_retries else "1 attempt"
-            raise RegistryUnreachableError(
-                f"no schema registry answers after {attempts} ({'; '.join(failed)}). Is it "
-                "running, and is url right?"
-            ) from cause
+        base_url, response = await self._ask(url, method, headers, content, query)
         if not is_success(response.status_code):
             raise _refused(response, base_url)
         if response.status_code == 204 or not response.content:
@@ -257,28 +242,45 @@ class _AsyncRestClient:
 
     async def _ask(
         self,
-        base_url: str,
         url: str,
         method: str,
         headers: Dict[str, str],
         content: Optional[str],
         query: Optional[Dict[str, Any]],
-    ) -> Response:
-        """One address, until it answers for good or `max.retries` is over."""
-        at = f"{base_url}/{url.lstrip('/')}"
+    ) -> Tuple[str, Response]:
+        """Who answered, and what. Each address in turn, with a pause after a whole round, until
+        one answers for good or `max.retries` is over."""
         attempt = 0
         while True:
-            last = attempt >= self.max_retries
-            try:
-                response: Response = await settle(
-                    self._request(method, url=at, headers=headers, content=content, params=query)
-                )
-            except ERRORS:
-                if last:
-                    raise
-            else:
-                if last or not is_retriable(response.status_code):
-                    return response
+            failed: List[str] = []
+            cause: Optional[BaseException] = None
+            passing: Optional[Tuple[str, Response]] = None
+            first = self._first
+            for i in (*range(first, len(self.base_urls)), *range(first)):
+                base_url = self.base_urls[i]
+                at = f"{base_url}/{url.lstrip('/')}"
+                try:
+                    response: Response = await settle(
+                        self._request(
+                            method, url=at, headers=headers, content=content, params=query
+                        )
+                    )
+                except ERRORS as e:
+                    cause = e
+                    failed.append(f"{_shown(base_url)}: {str(e) or type(e).__name__}")
+                    continue
+                if not is_retriable(response.status_code):
+                    self._first = i
+                    return base_url, response
+                passing = base_url, response
+            if attempt >= self.max_retries:
+                if passing is not None:
+                    return passing
+                attempts = f"{attempt + 1} attempts" if attempt else "1 attempt"
+                raise RegistryUnreachableError(
+                    f"no schema registry answers after {attempts} ({'; '.join(failed)}). Is it "
+                    "running, and is url right?"
+                ) from cause
             wait = full_jitter(self.retries_wait_ms, self.retries_max_wait_ms, attempt) / 1000
             await settle(self._sleep(wait))
             attempt += 1
