@@ -280,6 +280,25 @@ func TestAttempts(t *testing.T) {
 	}
 }
 
+// The next address is asked without a pause, and first from then on, even if it refuses.
+func TestTheAddressThatAnsweredIsAskedFirst(t *testing.T) {
+	for _, status := range []int{200, 404} {
+		var hungUp atomic.Int64
+		dead := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
+			hungUp.Add(1)
+			panic(http.ErrAbortHandler)
+		}))
+		t.Cleanup(dead.Close)
+		live, asked := answering(t, status, `{}`)
+		spare, spared := answering(t, 200, `{}`)
+		c := patient(t, NewConfig(dead.URL+","+live+","+spare))
+		for id := range 3 {
+			equal(t, await(t, asking(t.Context(), c, id+1)) == nil, status == 200)
+		}
+		equal(t, []int{int(hungUp.Load()), len(asked()), len(spared())}, []int{1, 3, 0})
+	}
+}
+
 // ownLogin is a login of the program's own.
 type ownLogin struct{}
 
