@@ -80,6 +80,14 @@ def test_a_record_that_a_replica_did_not_confirm_may_be_in_the_topic(tmp_path):
         assert told.returncode == 1 and "1 of them may be in the topic" in told.stderr, told
 
 
+def test_doctor_asks_each_node_itself(tmp_path):
+    with cluster(tmp_path, 2, "-c", "broker.session.timeout.ms=600000") as nodes:
+        assert "gives no answer" not in at(nodes.all[0], "doctor").stdout
+        nodes.all[1].process.send_signal(signal.SIGSTOP)
+        doctor = at(nodes.all[0], "doctor")
+        assert doctor.returncode == 1 and "broker 2 takes connections" in doctor.stdout, doctor
+
+
 def test_an_address_that_keeps_silent_is_not_waited_for(server):
     """A listener whose queue is full drops what comes. In turn these would take minutes."""
     with socket.create_server(("127.0.0.1", 0), backlog=0) as full:

@@ -7,7 +7,7 @@ use crate::global::Global;
 use std::net::ToSocketAddrs;
 use std::time::{Duration, Instant};
 use wellhead::admin::{ConfigResource, ResourceType};
-use wellhead::{Admin, Metadata};
+use wellhead::{Admin, Code, Error, Metadata};
 
 pub fn listeners(found: &mut Findings, listeners: &str, advertised: Option<&str>) {
     let open = listeners.split(',').map(str::trim).find(|l| !is_loopback(host(l)));
@@ -66,20 +66,20 @@ pub fn cluster(found: &mut Findings, global: &Global) {
             );
         };
     }
+    let mut advice = "Something listens there that is no Kafka-protocol broker, or wants TLS.";
     let answered = cluster.admin().and_then(|admin| {
         let begun = Instant::now();
-        let metadata = admin.metadata(None, cluster.timeout).map_err(|e| cluster.failure(&e))?;
+        let metadata = admin.metadata(None, cluster.timeout).map_err(|e| {
+            if e.code == Code::AUTHENTICATION {
+                advice = "Look at the user, the password and the mechanism.";
+            }
+            cluster.failure(&e)
+        })?;
         Ok((admin, metadata, begun.elapsed()))
     });
     let (admin, metadata, took) = match answered {
         Ok(all) => all,
-        Err(e) => {
-            return found.problem(
-                ABOUT,
-                e.to_string(),
-                "Something listens there that is no Kafka-protocol broker, or wants TLS.",
-            );
-        }
+        Err(e) => return found.problem(ABOUT, e.to_string(), advice),
     };
     found.ok(
         ABOUT,
@@ -91,18 +91,19 @@ pub fn cluster(found: &mut Findings, global: &Global) {
             metadata.topics.len()
         ),
     );
-    advertised(found, &cluster, &metadata);
+    advertised(found, &cluster, &admin, &metadata);
     controller(found, &metadata);
     partitions(found, &metadata);
     durability(found, &cluster, &admin, metadata.originating_broker.id);
 }
 
 /// Whether each broker is reached where it says that it is.
-fn advertised(found: &mut Findings, cluster: &Cluster, metadata: &Metadata) {
+fn advertised(found: &mut Findings, cluster: &Cluster, admin: &Admin, metadata: &Metadata) {
     let far = !cluster
         .bootstrap
         .split(',')
         .all(|a| is_loopback(host(a.trim())) || a.trim().starts_with("embedded:"));
+    let patience = cluster.timeout.min(Duration::from_secs(5));
     for b in metadata.brokers.iter().filter(|b| b.port > 0) {
         let address = format!("{}:{}", b.host, b.port);
         if is_anywhere(&b.host) || (far && is_loopback(&b.host)) {
@@ -113,7 +114,7 @@ fn advertised(found: &mut Findings, cluster: &Cluster, metadata: &Metadata) {
                 format!("broker {} says that it is at {address}", b.id),
                 advice,
             );
-        } else if let Err(e) = try_connect(&address, cluster.timeout.min(Duration::from_secs(5))) {
+        } else if let Err(e) = try_connect(&address, patience) {
             let unknown = (b.host.as_str(), b.port as u16).to_socket_addrs().is_err();
             let advice = if unknown {
                 "That name is not known here: advertised.listeners must be a name that clients \
@@ -126,10 +127,25 @@ fn advertised(found: &mut Findings, cluster: &Cluster, metadata: &Metadata) {
                 format!("broker {} says that it is at {address}, and from here: {e}", b.id),
                 advice,
             );
+        } else if let Some(e) = unanswered(admin, b.id, patience) {
+            found.problem(
+                "advertised address",
+                format!("broker {} takes connections at {address}, and gives no answer: {e}", b.id),
+                "Its process stands still, or this client does not get in there.",
+            );
         } else {
             found.ok("advertised address", format!("{address} is reached"));
         }
     }
+}
+
+/// Why this very broker gives no answer. A refusal for want of a right is one.
+fn unanswered(admin: &Admin, broker: i32, patience: Duration) -> Option<Error> {
+    let resource = ConfigResource { kind: ResourceType::Broker, name: broker.to_string() };
+    let told = admin.describe_configs(&[resource], patience);
+    let why = told.map_or_else(Some, |mut all| all.pop()?.1.err())?;
+    let silent = [Code::TIMED_OUT, Code::UNKNOWN_BROKER, Code::SSL, Code::AUTHENTICATION];
+    silent.contains(&why.code).then_some(why)
 }
 
 fn controller(found: &mut Findings, metadata: &Metadata) {
