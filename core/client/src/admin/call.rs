@@ -151,15 +151,18 @@ impl Call {
     ) -> Result<R::Response> {
         let timeout = self.left().min(self.cluster.cfg.request_timeout);
         let node = match target {
-            Target::Node(node) => node,
-            Target::Controller => self.cluster.with_cache(|c| c.controller),
-            Target::Any => -1,
+            Target::Node(node) => Some(node),
+            // Any broker is asked in the place of one that has no address.
+            Target::Controller => {
+                self.cluster.with_cache(|c| c.address(c.controller).map(|_| c.controller))
+            }
+            Target::Any => None,
         };
         let asked = self.cluster.call_with(target, Class::Control, timeout, i16::MAX, make);
         tokio::select! {
             biased;
             answer = self.bounded(asked) => answer.map(|(_, response)| response),
-            why = self.cluster.given_up(node), if node >= 0 => Err(why),
+            why = self.cluster.given_up(node.unwrap_or(-1)), if node.is_some() => Err(why),
         }
     }
 

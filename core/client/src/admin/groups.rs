@@ -73,7 +73,7 @@ pub(super) async fn list(
 
 /// After an error that another coordinator may not have, it is asked for anew; one that is not in
 /// the metadata comes or goes.
-fn of_coordinator(cluster: &Cluster, group: &str, e: Error) -> Error {
+pub(super) fn of_coordinator(cluster: &Cluster, group: &str, e: Error) -> Error {
     let e = if e.code == Code::UNKNOWN_BROKER {
         Error::new(Code::COORDINATOR_NOT_AVAILABLE, e.message())
     } else {

@@ -1,6 +1,7 @@
 //! Members of a group that somebody else takes out of it.
 
 use super::call::outcome;
+use super::groups::of_coordinator;
 use super::{Admin, Outcomes, once};
 use crate::cluster::Target;
 use std::time::Duration;
@@ -23,6 +24,7 @@ impl Admin {
         self.run("removing members of a group", timeout, |call| async move {
             call.know_brokers().await?;
             let node = call.coordinator(&group).await?;
+            let moved = |e| of_coordinator(&call.cluster, &group, e);
             let mut out = Vec::with_capacity(members.len());
             // One by one: old brokers take no more.
             for id in members {
@@ -41,11 +43,11 @@ impl Admin {
                     }
                     request
                 };
-                let answer = call.request(Target::Node(node), make).await?;
+                let answer = call.request(Target::Node(node), make).await.map_err(moved)?;
                 let code = answer.members.first().map_or(answer.error_code, |m| {
                     if answer.error_code == 0 { m.error_code } else { answer.error_code }
                 });
-                out.push((id, outcome(code, None)));
+                out.push((id, outcome(code, None).map_err(moved)));
             }
             Ok(out)
         })

@@ -301,7 +301,7 @@ impl Cluster {
             loop {
                 tokio::time::sleep(SILENCE).await;
                 let told = self.metadata_once(Some(&[]), false, self.cfg.request_timeout).await;
-                if told.is_ok_and(|m| m.brokers.iter().all(|b| b.id != node)) {
+                if told.is_ok() && self.broker(node).is_none() {
                     let why = format!("broker {node} gave no answer, and has left the cluster");
                     return Error::new(Code::TRANSPORT, why);
                 }
