@@ -47,8 +47,16 @@ pub struct Door {
     pub connection: Duration,
     /// The certificate that is shown now; None for plain HTTP.
     pub tls: Option<Box<dyn Fn() -> Option<tls::Server> + Send + Sync>>,
-    /// The client's address is among the request's extensions.
+    /// The [`Client`] is among the request's extensions.
     pub answer: Box<dyn Fn(Request<Incoming>) -> Answering + Send + Sync>,
+}
+
+/// Who is at the other side of a connection.
+#[derive(Clone)]
+pub struct Client {
+    pub address: IpAddr,
+    /// Of the certificate that it has shown.
+    pub subject: Option<String>,
 }
 
 /// Binds the listener's first address and answers on it until the task is aborted, its connections
@@ -105,21 +113,24 @@ impl<S: AsyncRead + AsyncWrite + Send + Unpin> Socket for S {}
 
 async fn greet(door: &Arc<Door>, stream: TcpStream, from: SocketAddr) {
     let on_loopback = stream.local_addr().is_ok_and(|a| a.ip().is_loopback());
+    let client = |subject| Client { address: from.ip(), subject };
     let Some(tls) = &door.tls else {
-        return serve(door, Box::new(stream), from, on_loopback).await;
+        return serve(door, Box::new(stream), client(None), on_loopback).await;
     };
     let Some(tls) = tls() else { return };
     match tokio::time::timeout(door.head, tls::accept(&tls, stream)).await {
-        Ok(Ok(stream)) => serve(door, Box::new(stream), from, on_loopback).await,
+        Ok(Ok((stream, subject))) => {
+            serve(door, Box::new(stream), client(subject), on_loopback).await;
+        }
         Ok(Err(why)) => tracing::debug!("{from} asks for {}: {why}", door.what),
         Err(_) => {}
     }
 }
 
-async fn serve(door: &Arc<Door>, stream: Box<dyn Socket>, from: SocketAddr, on_loopback: bool) {
+async fn serve(door: &Arc<Door>, stream: Box<dyn Socket>, from: Client, on_loopback: bool) {
     let of = door.clone();
     let service = service_fn(move |mut request: Request<Incoming>| {
-        request.extensions_mut().insert(from);
+        request.extensions_mut().insert(from.clone());
         let foreign = on_loopback && !request.headers().get(HOST).is_none_or(is_this_machine);
         let answer: Answering = if foreign {
             let why = "This listens on this machine's own address; ask for it by localhost or its \

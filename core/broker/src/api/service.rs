@@ -35,6 +35,8 @@ impl Service for NodeService {
         };
         match (door, &peer.subject) {
             (Some(door), _) if door.sasl => peer.must_log_in(),
+            // A node, or the owner of one.
+            _ if peer.key_of_nodes => peer.is(operator()),
             (Some(door), Some(subject)) => peer.is(Principal::user(&door.rules.apply(subject))),
             _ => {}
         }

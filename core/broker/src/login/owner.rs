@@ -31,6 +31,9 @@ struct Reach {
     port: u16,
     /// The node's certificate as PEM, whoever has signed it.
     certificate: Option<String>,
+    /// Under Apache Kafka's controllers the directory's secret is not the node's.
+    #[serde(default)]
+    under_kafka: bool,
 }
 
 /// What a client's configuration takes to reach the node of a directory as its owner.
@@ -64,6 +67,7 @@ pub(crate) fn tell(dir: &Path, node: &Node) {
             host: s.host.clone(),
             port: s.port,
             certificate,
+            under_kafka: node.cluster().is_some_and(|c| c.quorum.kafkas()),
         }
     });
     let path = dir.join(ACCESS);
@@ -102,6 +106,7 @@ pub(crate) fn access(dir: &Path) -> Result<Option<Access>> {
         );
     }
     if reach.certificate.is_some()
+        && !reach.under_kafka
         && let Some(secret) = read(&*real_disk(), dir)?
     {
         // Other nodes have other certificates, and all have this.

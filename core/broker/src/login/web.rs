@@ -1,17 +1,17 @@
 //! Who asks by HTTP, and the certificate that he is shown: users log in there with the passwords
-//! that they have for Kafka's protocol, by HTTP's Basic. Does not own: what is answered
-//! (`registry`, `admin`).
+//! that they have for Kafka's protocol, by HTTP's Basic; where nobody logs in, a client is who its
+//! certificate says. Does not own: what is answered (`registry`, `admin`).
 
+use crate::http::Client;
 use crate::listeners::Listener;
 use crate::node::Node;
 use crate::security::Door;
 use crate::security::rights::{Need, Rights};
 use hyper::Request;
 use hyper::header::AUTHORIZATION;
-use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use wellhead_auth::acl::{Kind, Operation};
-use wellhead_auth::basic;
+use wellhead_auth::{Principal, basic};
 use wellhead_net::tls;
 
 const NEEDS: &[Need] = &[(Operation::Read, Kind::Topic), (Operation::Write, Kind::Topic)];
@@ -37,16 +37,22 @@ pub(crate) async fn let_in<B>(
     request: &Request<B>,
     guarded: bool,
 ) -> Result<Rights, &'static str> {
+    let client = request.extensions().get::<Client>();
+    let from = client.map(|c| c.address);
+    let rights = |who| Ok(node.config.authorizer.rights_of(&node.metadata, who, from, NEEDS));
     if !guarded {
-        return Ok(Rights::all());
+        // As at the listener whose certificate was shown.
+        let door = node.config.doors.iter().find(|door| door.tls().is_some());
+        let named = door.zip(client.and_then(|c| c.subject.as_ref()));
+        let user = named.map(|(door, subject)| Principal::user(&door.rules.apply(subject)));
+        return rights(user.unwrap_or_else(Principal::anonymous));
     }
     let said = request
         .headers()
         .get(AUTHORIZATION)
         .ok_or("log in with a user of this node, by HTTP's Basic authentication")?;
-    let from: Option<IpAddr> = request.extensions().get::<SocketAddr>().map(SocketAddr::ip);
     let words = said.to_str().ok().and_then(basic::read);
     let who =
         super::by_basic(node, from, words).await.ok_or("the name or the password is wrong")?;
-    Ok(node.config.authorizer.rights_of(&node.metadata, who, from, NEEDS))
+    rights(who)
 }

@@ -84,6 +84,8 @@ pub struct Peer {
     pub listener: usize,
     /// The subject of the certificate that the client has shown.
     pub subject: Option<String>,
+    /// It has shown the key that follows from the cluster's secret (`tls::Nodes`).
+    pub key_of_nodes: bool,
     /// Who it is, as far as that is known.
     principal: RwLock<Principal>,
     /// It has yet to say who it is.
@@ -119,6 +121,7 @@ impl Peer {
             local,
             listener,
             subject: None,
+            key_of_nodes: false,
             principal,
             stranger,
             until_ms: AtomicI64::new(i64::MAX),

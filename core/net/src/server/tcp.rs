@@ -81,7 +81,7 @@ async fn serve_tcp(
     };
     let id = shared.next_id.fetch_add(1, Ordering::Relaxed);
     let mut peer = Peer::new(id, Endpoint::Tcp(remote), Endpoint::Tcp(local), listener);
-    peer.subject = shown.subject;
+    (peer.subject, peer.key_of_nodes) = (shown.subject, shown.key_of_nodes);
     let peer = Arc::new(peer);
     shared.service.connected(&peer);
     // The socket closes when what there is to say of it has been said.

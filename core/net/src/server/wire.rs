@@ -46,6 +46,8 @@ pub(super) enum Wire {
 pub(super) struct Shown {
     /// The subject of its certificate.
     pub subject: Option<String>,
+    /// It has the key of the nodes.
+    pub key_of_nodes: bool,
 }
 
 impl Wire {
@@ -147,9 +149,9 @@ async fn shake(
     };
     let of_node = start.client_hello().server_name() == Some(tls::NODES);
     let of_nodes = if of_node { service.tls_of_nodes().await } else { None };
-    let names_a_user = of_nodes.is_none();
+    let key_of_nodes = of_nodes.is_some();
     let stream = start.into_stream(of_nodes.unwrap_or(tls).0).await?;
     let certificate = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
-    let subject = certificate.filter(|_| names_a_user).and_then(|c| tls::subject(c));
-    Ok((Wire::Tls { stream: Box::new(stream), ended: false }, Shown { subject }))
+    let subject = certificate.filter(|_| !key_of_nodes).and_then(|c| tls::subject(c));
+    Ok((Wire::Tls { stream: Box::new(stream), ended: false }, Shown { subject, key_of_nodes }))
 }

@@ -45,7 +45,7 @@ impl Nodes {
 pub async fn accept(
     server: &Server,
     _: tokio::net::TcpStream,
-) -> Result<tokio::net::TcpStream, String> {
+) -> Result<(tokio::net::TcpStream, Option<String>), String> {
     match server.0 {}
 }
 pub(crate) fn over(_: TcpStream, _: &str, _: Option<&Client>) -> Result<TcpStream, String> {

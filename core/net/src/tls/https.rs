@@ -22,14 +22,19 @@ pub(crate) fn over(
 }
 
 /// The server's side. The error is for the log.
+/// Also gives the subject of the client's certificate.
 pub async fn accept(
     server: &Server,
     stream: tokio::net::TcpStream,
-) -> Result<tokio_rustls::server::TlsStream<tokio::net::TcpStream>, String> {
-    tokio_rustls::TlsAcceptor::from(server.0.clone()).accept(stream).await.map_err(|e| {
-        words::failed_at_server(&e)
-            .unwrap_or_else(|| "the connection ended before the TLS handshake did".to_owned())
-    })
+) -> Result<(tokio_rustls::server::TlsStream<tokio::net::TcpStream>, Option<String>), String> {
+    let stream =
+        tokio_rustls::TlsAcceptor::from(server.0.clone()).accept(stream).await.map_err(|e| {
+            words::failed_at_server(&e)
+                .unwrap_or_else(|| "the connection ended before the TLS handshake did".to_owned())
+        })?;
+    let certificate = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
+    let subject = certificate.and_then(|c| super::subject(c));
+    Ok((stream, subject))
 }
 
 /// Why the exchange failed.
