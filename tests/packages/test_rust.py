@@ -12,8 +12,8 @@ from stranger import REPO, at_home, one, run, serving
 CRATES = {
     "": 70,
     "broker": 100,
-    "streams": 130,
-    "broker,streams": 150,
+    "streams": 131,
+    "broker,streams": 151,
     "broker,streams,tls": 225,
     "broker,sql": 290,
 }
