@@ -19,7 +19,6 @@ test -x "$tools/bin/pip" || "${PYTHON:-python3}" -m venv "$tools"
 "$tools/bin/pip" install -q maturin==1.16.0
 rm -rf "$out"
 mkdir -p "$out"
-export CARGO_ZIGBUILD_PYTHON_PATH=$PWD/packaging/zig.sh
 cd python
 
 # maturin OPTION...: quietly, unless it fails.
@@ -47,8 +46,4 @@ for target in "${targets[@]}"; do
     # A Python without its global lock takes no abi3 wheel. Only the module is compiled again.
     maturin "${cross[@]}" --interpreter python3.14t
 done
-# There is none for every Python; the wheel is 4 % larger then.
-if "$tools/bin/pip" install -q --only-binary :all: deflate==0.9.0; then
-    "$tools/bin/python" ../packaging/repack.py "$out"/*.whl
-fi
 ls -sh "$out"

@@ -15,7 +15,7 @@ use std::cell::Cell;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError, mpsc};
 use std::time::{Duration, Instant};
-use wellhead_base::{Code, Erased, Result};
+use wellhead_base::{Code, Result};
 
 /// The longest wait without a look at signals.
 pub const SLICE: Duration = Duration::from_millis(100);
@@ -142,10 +142,6 @@ pub fn run<T: Send + 'static>(
     py: Python<'_>,
     work: impl FnOnce() -> T + Send + 'static,
 ) -> PyResult<T> {
-    run_erased(py, Box::new(|| Erased::new(work()))).map(Erased::take)
-}
-
-fn run_erased(py: Python<'_>, work: Box<dyn FnOnce() -> Erased + Send>) -> PyResult<Erased> {
     let (tx, rx) = mpsc::sync_channel(1);
     std::thread::Builder::new()
         .name("wellhead-call".into())

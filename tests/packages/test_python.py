@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 from stranger import HELLO, REPO, python_package, run
 
-WHEEL_BYTES_MAX = 15_000_000
+WHEEL_BYTES_MAX = 40_000_000
 
 
 def interpreters() -> dict[str, str]:

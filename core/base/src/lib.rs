@@ -4,7 +4,6 @@
 pub mod bugs;
 pub mod codes;
 pub mod env;
-pub mod erased;
 pub mod error;
 pub mod fnv;
 pub mod ids;
@@ -19,7 +18,6 @@ pub mod props;
 pub mod speaker;
 
 pub use codes::Code;
-pub use erased::Erased;
 pub use error::{Error, ErrorPlace, Result};
 pub use ids::TopicId;
 pub use properties::Properties;

@@ -20,8 +20,6 @@ impl Blocking {
         runtime: &Handle,
         f: impl FnOnce() -> T + Send + 'static,
     ) -> JoinHandle<T> {
-        // In a box, tokio's task is compiled once for each kind of answer, not for each caller.
-        let f: Box<dyn FnOnce() -> T + Send> = Box::new(f);
         match self {
             Blocking::Threads => runtime.spawn_blocking(f),
             Blocking::Inline => runtime.spawn(async move { f() }),

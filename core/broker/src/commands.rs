@@ -10,15 +10,15 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use tokio::task::JoinHandle;
 use wellhead_base::env::Rng;
-use wellhead_base::{Code, Erased, Error, Result, TopicId};
+use wellhead_base::{Code, Error, Result, TopicId};
 use wellhead_state::image::{self, CreateTopics, CreatedTopic, Decision, Image, NewTopic, Record};
-
-/// What decides a change of the metadata.
-type Command = Box<dyn FnOnce(&Image, &mut Rng) -> Decision<Erased> + Send>;
 
 /// Runs a command on the metadata, durably, and what follows from it: configs of open logs, files
 /// of deleted topics. Goes on when the caller goes away.
-pub(crate) async fn run(membership: &Arc<Membership>, decide: Command) -> Result<Erased> {
+pub(crate) async fn run<R: Send + 'static>(
+    membership: &Arc<Membership>,
+    decide: impl FnOnce(&Image, &mut Rng) -> Decision<R> + Send + 'static,
+) -> Result<R> {
     let runtime = &membership.local.runtime;
     let membership = membership.clone();
     let task = runtime.spawn(async move {
@@ -46,14 +46,6 @@ pub(crate) async fn run(membership: &Arc<Membership>, decide: Command) -> Result
             .await
     });
     task.await.unwrap_or_else(|_| Err(Error::new(Code::UNKNOWN, "the broker is stopping")))
-}
-
-/// A command of any answer as [`run`] takes it, which is thus compiled once; [`Erased::take`] gives
-/// the answer back.
-pub(crate) fn erased<R: Send + 'static>(
-    decide: impl FnOnce(&Image, &mut Rng) -> Decision<R> + Send + 'static,
-) -> Command {
-    Box::new(|image, rng| decide(image, rng).map(Erased::new))
 }
 
 /// Puts aside whatever lies where partitions are about to be made. It is nobody's: what a
@@ -125,8 +117,7 @@ pub(crate) async fn create_topics(
     membership: &Arc<Membership>,
     command: CreateTopics,
 ) -> Result<Vec<CreatedTopic>> {
-    let decide = erased(move |image, rng| image.create_topics(&command, rng));
-    run(membership, decide).await.map(Erased::take)
+    run(membership, move |image, rng| image.create_topics(&command, rng)).await
 }
 
 fn new_topic(local: &Local, name: String) -> NewTopic {

@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use std::sync::OnceLock;
 use tokio::runtime::{Builder, Handle, Runtime};
 use wellhead_base::process::{Birth, PerProcess};
-use wellhead_base::{Code, Erased, Error};
+use wellhead_base::{Code, Error};
 
 #[derive(Default)]
 struct Shared {
@@ -56,8 +56,7 @@ pub async fn aside_on<T: Send + 'static>(
     runtime: &Handle,
     call: impl FnOnce() -> T + Send + 'static,
 ) -> wellhead_base::Result<T> {
-    let call: Box<dyn FnOnce() -> Erased + Send> = Box::new(|| Erased::new(call()));
-    let done = runtime.spawn_blocking(call).await.map(Erased::take);
+    let done = runtime.spawn_blocking(call).await;
     done.map_err(|e| Error::new(Code::DESTROY, format!("the call did not end: {e}")))
 }
 

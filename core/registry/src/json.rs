@@ -4,7 +4,6 @@
 //!
 //! Owns: reading with a bound on depth, writing. Does not own: what the members mean.
 
-use crate::order;
 use std::collections::HashMap;
 use std::fmt::Write;
 
@@ -87,7 +86,7 @@ impl Json {
             Json::Object(members) => {
                 let mut members: Vec<_> =
                     members.iter().map(|(n, v)| (n.clone(), v.sorted())).collect();
-                order::sort(&mut members, |a, b| a.0.cmp(&b.0));
+                members.sort_by(|a, b| a.0.cmp(&b.0));
                 Json::Object(members)
             }
             other => other.clone(),

@@ -15,7 +15,6 @@ mod json;
 mod json_schema;
 mod lookup;
 mod model;
-mod order;
 mod protobuf;
 mod query;
 mod record;

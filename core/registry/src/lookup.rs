@@ -4,7 +4,6 @@
 use crate::format::{AVRO, Schema};
 use crate::json::Json;
 use crate::model::{CONFLUENT_VERSION, Metadata, Reference, Rules, guid, int_of, text_of};
-use crate::order;
 use crate::record::Version;
 use crate::refusal::{Granted, bad_request, invalid_schema};
 use crate::settings::Config;
@@ -86,7 +85,7 @@ impl State {
                 .map_err(|why| wrong(format!("it cannot be kept as a .proto file: {why}")))?;
         }
         if normalize {
-            order::sort(&mut references, |a, b| {
+            references.sort_by(|a, b| {
                 (&a.subject, a.version).cmp(&(&b.subject, b.version))
             });
             references.dedup();

@@ -2,7 +2,6 @@
 //! requests, answers and records share, and the hash that is a schema's guid.
 
 use crate::json::{Json, Members};
-use crate::order;
 use std::collections::{BTreeMap, BTreeSet};
 use wellhead_base::md5::md5;
 
@@ -69,11 +68,11 @@ pub fn int_of(json: &Json, name: &str) -> Result<Option<i32>, String> {
 
 fn texts(json: Option<&Json>) -> BTreeSet<String> {
     let items = json.map_or(&[][..], Json::items);
-    order::set(items.iter().filter_map(|t| t.as_str().map(str::to_owned)))
+    items.iter().filter_map(|t| t.as_str().map(str::to_owned)).collect::<BTreeSet<_>>()
 }
 fn pairs(json: Option<&Json>) -> BTreeMap<String, String> {
     let members = json.map_or(&[][..], Json::members);
-    order::map(members.iter().filter_map(|(n, _)| Some((n.clone(), text_of(json?, n)?))))
+    members.iter().filter_map(|(n, _)| Some((n.clone(), text_of(json?, n)?))).collect::<BTreeMap<_, _>>()
 }
 fn object<'a>(pairs: impl IntoIterator<Item = (&'a String, Json)>) -> Option<Json> {
     let members: Vec<_> = pairs.into_iter().map(|(n, v)| (n.clone(), v)).collect();

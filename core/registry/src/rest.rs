@@ -1,13 +1,14 @@
 //! The interface that Confluent's clients speak: which path asks for what. Owns: paths, parameters,
 //! bodies. Does not own: sockets (the broker's), what is decided (`change`, `lookup`).
 
+use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use crate::answer::{self, Answer};
 use crate::change::{Decision, Ways};
 use crate::format::{AVRO, JSON, PROTOBUF};
 use crate::json::{Json, Members};
 use crate::lookup::asked;
 use crate::model::{guid_text, read_guid};
-use crate::order;
 use crate::protobuf::is_descriptor;
 use crate::query::{Query, address};
 use crate::refusal::{self, Granted, bad_request, invalid_schema, no_such_method, no_such_path};
@@ -315,7 +316,7 @@ impl Call<'_> {
             "referencedby" => self.get(|| {
                 let stored = self.find(subject, number, true)?;
                 let referring = self.state.referring(&stored.subject, stored.version.version);
-                let ids = order::set(referring.filter(|s| self.wanted(s.deleted)).map(|s| s.id));
+                let ids = referring.filter(|s| self.wanted(s.deleted)).map(|s| s.id).collect::<BTreeSet<_>>();
                 Ok(Json::List(
                     self.query
                         .page(ids.into_iter(), SCHEMAS_MAX)

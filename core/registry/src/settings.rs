@@ -3,7 +3,6 @@
 use crate::compat::{self, Level};
 use crate::json::{Json, Members};
 use crate::model::{Metadata, Rules, text_of};
-use crate::order;
 
 /// What requests call `compatibilityLevel`.
 const ASKED: &str = "compatibility";
@@ -67,7 +66,7 @@ impl Config {
                 self.0.extend(general.get(name).map(|v| (name, v.clone())));
             }
         }
-        order::sort_by_key(&mut self.0, |(n, _)| NAMES.iter().position(|m| m == n));
+        self.0.sort_by_key(|(n, _)| NAMES.iter().position(|m| m == n));
         self
     }
 
@@ -107,7 +106,7 @@ impl Config {
     pub fn with_level(mut self) -> Config {
         if self.get(LEVEL).is_none() {
             self.0.push((LEVEL, Json::text(compat::DEFAULT.name)));
-            order::sort_by_key(&mut self.0, |(n, _)| NAMES.iter().position(|m| m == n));
+            self.0.sort_by_key(|(n, _)| NAMES.iter().position(|m| m == n));
         }
         self
     }

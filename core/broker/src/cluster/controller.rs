@@ -19,7 +19,7 @@ use tokio::sync::MutexGuard;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 use wellhead_base::env::Rng;
-use wellhead_base::{Code, Erased, Error, Result};
+use wellhead_base::{Code, Error, Result};
 use wellhead_quorum::{Batch, Refused};
 use wellhead_state::controller::{At, Controller};
 use wellhead_state::image::{Decision, Image, Record};
@@ -31,9 +31,6 @@ const TICK: Duration = Duration::from_millis(250);
 const FOLLOWED_WITHIN: Duration = Duration::from_secs(1);
 /// A process that runs takes a connection within this time.
 const LOOK_WAIT: Duration = Duration::from_secs(1);
-
-/// What decides a change of the metadata, with what only the controller knows.
-type Command = Box<dyn FnOnce(&mut Controller, At, &Image, &mut Rng) -> Decision<Erased> + Send>;
 
 /// What this node knows and others do not, while it leads the quorum.
 pub struct Lead {
@@ -62,12 +59,6 @@ impl Cluster {
         self: &Arc<Self>,
         command: impl FnOnce(&mut Controller, At, &Image, &mut Rng) -> Decision<R> + Send + 'static,
     ) -> Result<R> {
-        let command: Command = Box::new(|controller, at, image, rng| {
-            command(controller, at, image, rng).map(Erased::new)
-        });
-        self.decide_aside(command).await.map(Erased::take)
-    }
-    async fn decide_aside(self: &Arc<Self>, command: Command) -> Result<Erased> {
         let local = self.local.upgrade().ok_or_else(stopping)?;
         let cluster = self.clone();
         let task = local.runtime.spawn(async move { cluster.decide_now(command).await });
@@ -104,7 +95,10 @@ impl Cluster {
         }
     }
 
-    async fn decide_now(&self, command: Command) -> Result<Erased> {
+    async fn decide_now<R>(
+        &self,
+        command: impl FnOnce(&mut Controller, At, &Image, &mut Rng) -> Decision<R>,
+    ) -> Result<R> {
         let mut lead = self.turn().await?;
         let Some(term) = self.quorum.leads() else {
             *lead = None;

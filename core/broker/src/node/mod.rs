@@ -29,7 +29,7 @@ use std::ops::Deref;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use wellhead_base::env::{Clock, Rng};
-use wellhead_base::{Erased, Result};
+use wellhead_base::{Result};
 use wellhead_net::{Endpoint, Peer};
 use wellhead_state::image::{
     self, CreateTopics, CreatedTopic, Decision, DeleteTopic, DeletedTopic, Image, PartitionChange,
@@ -146,7 +146,7 @@ impl Node {
         self: &Arc<Self>,
         decide: impl FnOnce(&Image, &mut Rng) -> Decision<R> + Send + 'static,
     ) -> Result<R> {
-        commands::run(&self.membership, commands::erased(decide)).await.map(Erased::take)
+        commands::run(&self.membership, decide).await
     }
 
     /// Makes the topics of these names that do not exist, as Kafka does when a client asks for one;

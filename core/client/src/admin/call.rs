@@ -4,14 +4,14 @@
 //! Invariants: no request waits longer than the call; an outcome that is final is never asked for
 //! again.
 
-use crate::cluster::{Class, Cluster, Target, Work};
+use crate::cluster::{Class, Cluster, Target};
 use std::collections::HashMap;
 use std::future::Future;
 use std::hash::Hash;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinSet;
-use wellhead_base::{Code, Erased, Error, Result};
+use wellhead_base::{Code, Error, Result};
 use wellhead_wire::Request;
 
 /// What a request may take longer than the call, so that its own error is told rather than that of
@@ -20,8 +20,6 @@ const TIMER_SLACK: Duration = Duration::from_millis(20);
 
 /// Outcomes, each with the place of its item.
 type Rows<T> = Vec<(usize, Result<T>)>;
-/// Asks once about the items that are open.
-type Ask<'a, 'b> = dyn FnMut(Call, Vec<usize>) -> Work<'a, Result<Rows<Erased>>> + Send + 'b;
 
 #[derive(Clone)]
 pub(super) struct Call {
@@ -113,11 +111,10 @@ where
     T: Send + 'static,
     F: Future<Output = Vec<T>> + Send + 'static,
 {
-    let erased = |ask: F| -> Work<'static, Erased> { Box::pin(async { Erased::new(ask.await) }) };
-    let mut set: JoinSet<Erased> = asks.into_iter().map(erased).collect();
+    let mut set: JoinSet<Vec<T>> = asks.into_iter().collect();
     let mut out = Vec::new();
     while let Some(rows) = set.join_next().await {
-        out.extend(rows.map(Erased::take::<Vec<T>>).unwrap_or_default());
+        out.extend(rows.unwrap_or_default());
     }
     out
 }
@@ -256,29 +253,16 @@ impl Call {
 
     /// Asks about `count` items until each has its final outcome or the time is up; only those that
     /// are open are asked for again. A failure of all without any outcome is the call's error.
-    pub async fn each<'a, T, F>(
+    pub async fn each<T, F>(
         &mut self,
         count: usize,
         mut ask: impl FnMut(Call, Vec<usize>) -> F + Send,
     ) -> Result<Vec<Result<T>>>
     where
         T: Send + 'static,
-        F: Future<Output = Result<Rows<T>>> + Send + 'a,
+        F: Future<Output = Result<Rows<T>>> + Send,
     {
-        let mut ask = move |call, open| -> Work<'a, Result<Rows<Erased>>> {
-            let rows = ask(call, open);
-            let erased = |(i, row): (usize, Result<T>)| (i, row.map(Erased::new));
-            Box::pin(async move { Ok(rows.await?.into_iter().map(erased).collect()) })
-        };
-        let done = self.each_erased(count, &mut ask).await?;
-        Ok(done.into_iter().map(|row| row.map(Erased::take)).collect())
-    }
-    async fn each_erased(
-        &mut self,
-        count: usize,
-        ask: &mut Ask<'_, '_>,
-    ) -> Result<Vec<Result<Erased>>> {
-        let mut done: Vec<Option<Result<Erased>>> =
+        let mut done: Vec<Option<Result<T>>> =
             std::iter::repeat_with(|| None).take(count).collect();
         loop {
             let open: Vec<usize> = (0..count).filter(|&i| done[i].is_none()).collect();

@@ -42,7 +42,7 @@ use wellhead_base::env::{Clock, SystemClock};
 use wellhead_base::limits::{CLUSTER_BROKERS_MAX, ELEMENTS_ASKED_MAX};
 use wellhead_base::process::Birth;
 use wellhead_base::speaker::Speaker;
-use wellhead_base::{Code, Erased, Error, Result};
+use wellhead_base::{Code, Error, Result};
 use wellhead_net::{Address, NetError};
 use wellhead_wire::messages::metadata_request::MetadataRequestTopic;
 use wellhead_wire::messages::{FindCoordinatorRequest, MetadataRequest, MetadataResponse};
@@ -78,7 +78,7 @@ pub(crate) enum Class {
 
 pub(crate) const NO_BOOTSTRAP: &str = "bootstrap.servers is not set: no broker to begin with";
 
-/// A future of any type: see `Erased` for why.
+/// A boxed future.
 pub(crate) type Work<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
 pub(crate) struct Cluster {
@@ -141,9 +141,6 @@ impl Cluster {
         timeout: Duration,
         work: impl Future<Output = Result<T>> + Send + 'static,
     ) -> Result<T> {
-        self.wait_for(timeout, Box::pin(async { work.await.map(Erased::new) })).map(Erased::take)
-    }
-    fn wait_for(&self, timeout: Duration, work: Work<'static, Result<Erased>>) -> Result<Erased> {
         self.here()?;
         let (tx, rx) = std::sync::mpsc::sync_channel(1);
         let mut closed = self.closed.subscribe();

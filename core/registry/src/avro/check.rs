@@ -1,8 +1,8 @@
 //! Whether data of one schema can be read with another, as Avro resolves them: names and aliases,
 //! promotions, unions, defaults, symbols. Each thing in the way is said with its place.
 
+use std::collections::BTreeSet;
 use super::{Avro, Field, Named, Node, Plain, Shape};
-use crate::order;
 use crate::sides::Sides;
 use std::collections::HashMap;
 
@@ -225,8 +225,8 @@ impl<'a> Checker<'a> {
         else {
             return Vec::new();
         };
-        let known = order::set(symbols);
-        let missing = order::set(written.iter().filter(|s| !known.contains(s)).map(|s| &**s));
+        let known = symbols.iter().collect::<BTreeSet<_>>();
+        let missing = written.iter().filter(|s| !known.contains(s)).map(|s| &**s).collect::<BTreeSet<_>>();
         if missing.is_empty() || default.is_some() {
             return Vec::new();
         }

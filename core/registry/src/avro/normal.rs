@@ -3,7 +3,6 @@
 
 use super::{Avro, Node, Plain, Properties, Shape};
 use crate::json::Json;
-use crate::order;
 
 /// Logical types of the plain types that they are on.
 const LOGICAL: [(&str, &str); 14] = [
@@ -29,13 +28,13 @@ impl Avro {
         node(&mut all.root);
         for named in all.named.values_mut() {
             named.doc = named.doc.take().filter(|d| !d.is_empty());
-            order::sort_by_key(&mut named.aliases, super::Name::full);
+            named.aliases.sort_by_key(super::Name::full);
             let type_ = if matches!(named.shape, Shape::Fixed { .. }) { "fixed" } else { "" };
             properties(type_, &mut named.properties);
             let Shape::Record { error, fields } = &mut named.shape else { continue };
             *error = false;
             for field in fields {
-                order::sort(&mut field.aliases, Ord::cmp);
+                field.aliases.sort();
                 properties("", &mut field.properties);
                 field.default = field.default.take().map(|d| default(&field.node, d));
                 node(&mut field.node);
@@ -70,7 +69,7 @@ fn default(of: &Node, value: Json) -> Json {
 }
 
 fn properties(type_: &str, given: &mut Properties) {
-    order::sort(given, |a, b| a.0.cmp(&b.0));
+    given.sort_by(|a, b| a.0.cmp(&b.0));
     given.iter_mut().for_each(|(_, v)| *v = v.sorted());
     let of = |name: &str| given.iter().find(|(n, _)| n == name).map(|(_, v)| v.clone());
     let Some(Json::Text(logical)) = of("logicalType") else { return };
@@ -93,5 +92,5 @@ fn properties(type_: &str, given: &mut Properties) {
         }
     }
     // Stable, so that the others stay by name.
-    order::sort_by_key(given, |(n, _)| first.iter().position(|f| f == n).unwrap_or(first.len()));
+    given.sort_by_key(|(n, _)| first.iter().position(|f| f == n).unwrap_or(first.len()));
 }

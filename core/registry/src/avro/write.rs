@@ -3,7 +3,6 @@
 
 use super::{Avro, NESTED_MAX, Name, Named, Node, Properties, Shape};
 use crate::json::{Fractions, Json, quote};
-use crate::order;
 use std::collections::BTreeSet;
 use std::fmt::Write;
 
@@ -39,9 +38,9 @@ impl Avro {
     pub fn likeness(&self) -> Result<String, String> {
         let mut plain = self.clone();
         for named in plain.named.values_mut() {
-            order::sort(&mut named.aliases, Ord::cmp);
+            named.aliases.sort();
             if let Shape::Record { fields, .. } = &mut named.shape {
-                fields.iter_mut().for_each(|f| order::sort(&mut f.aliases, Ord::cmp));
+                fields.iter_mut().for_each(|f| f.aliases.sort());
             }
         }
         Ok(Json::read(&plain.resolved()?)?.sorted().to_text(Fractions::Double))

@@ -1,9 +1,9 @@
 //! Whether messages of one file can be read with another: fields by their numbers, types by the
 //! groups that share a form on the wire, members of a oneof by what they could be before.
 
+use std::collections::BTreeSet;
 use super::names::{Names, Type, entry};
 use super::{Field, Kind, Label, Message, Proto};
-use crate::order;
 use crate::sides::Sides;
 use std::collections::{BTreeMap, HashSet};
 
@@ -168,7 +168,7 @@ fn by_number(m: &Message) -> BTreeMap<i32, (&Field, Option<&str>)> {
     let plain = m.fields.iter().map(|f| (f.number, (f, None)));
     let within =
         m.oneofs.iter().flat_map(|o| o.fields.iter().map(|f| (f.number, (f, Some(&*o.name)))));
-    order::map(plain.chain(within))
+    plain.chain(within).collect::<BTreeMap<_, _>>()
 }
 
 impl<'a> Checker<'a> {
@@ -185,7 +185,7 @@ impl<'a> Checker<'a> {
     }
 
     fn messages(&mut self, old: &'a [Message], new: &'a [Message]) {
-        let by_name = order::map(new.iter().map(|m| (&*m.name, m)));
+        let by_name = new.iter().map(|m| (&*m.name, m)).collect::<BTreeMap<_, _>>();
         for message in old {
             self.scope.push(message.name.clone());
             self.within(&[&message.name], |c| match by_name.get(&*message.name) {
@@ -209,9 +209,9 @@ impl<'a> Checker<'a> {
         self.oneofs(new, &before);
         // A oneof of which nothing is left was taken away on purpose.
         let left = before.iter().filter(|(n, _)| after.contains_key(n));
-        let left = order::set(left.filter_map(|(_, (_, o))| *o));
-        let there = order::set(new.oneofs.iter().map(|o| &*o.name));
-        let numbers = order::set(before.keys().chain(after.keys()).copied());
+        let left = left.filter_map(|(_, (_, o))| *o).collect::<BTreeSet<_>>();
+        let there = new.oneofs.iter().map(|o| &*o.name).collect::<BTreeSet<_>>();
+        let numbers = before.keys().chain(after.keys()).copied().collect::<BTreeSet<_>>();
         for number in numbers {
             let place = number.to_string();
             match (before.get(&number), after.get(&number)) {
@@ -245,7 +245,7 @@ impl<'a> Checker<'a> {
                 .fields
                 .iter()
                 .filter_map(|f| before.get(&f.number).map(|(_, o)| o.ok_or(f.number)));
-            let groups = order::set(came);
+            let groups = came.into_iter().collect::<BTreeSet<_>>();
             if groups.len() > 1 {
                 let single = groups.iter().filter(|g| g.is_err()).count();
                 let kind = if single > 1 {

@@ -8,7 +8,6 @@ use super::{
     Call, Constant, Enum, Extend, Field, File, Group, Kind, Label, Message, NESTED_MAX, Oneof,
     Service, Setting, Span, Value,
 };
-use crate::order;
 
 type Read<T> = Result<T, String>;
 
@@ -193,7 +192,7 @@ fn message(bytes: &[u8], proto3: bool, depth: usize) -> Read<Message> {
     }
     m.oneofs.retain(|o| !o.fields.is_empty());
     // Numbers that are reserved stand before names.
-    order::sort_by_key(&mut m.reserved, |r| matches!(r[..], [Span::Name(_)]));
+    m.reserved.sort_by_key(|r| matches!(r[..], [Span::Name(_)]));
     Ok(m)
 }
 

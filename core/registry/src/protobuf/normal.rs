@@ -3,7 +3,6 @@
 
 use super::names::{Names, entry};
 use super::{Extend, Field, File, Group, Kind, Message, Oneof, Setting, Span, Value};
-use crate::order;
 
 type Normal<T> = Result<T, String>;
 
@@ -12,7 +11,7 @@ pub fn file(file: &File, names: &Names<'_>) -> Normal<File> {
     let mut all = file.clone();
     all.syntax = all.syntax.filter(|s| s == "proto3");
     for imports in [&mut all.imports, &mut all.public_imports] {
-        order::sort(imports, Ord::cmp);
+        imports.sort();
         imports.dedup();
     }
     options(&mut all.options);
@@ -60,7 +59,7 @@ pub fn without_extensions(file: &File) -> File {
 /// By name; those of one name that set members of the same value are one.
 fn options(all: &mut Vec<Setting>) {
     let mut out: Vec<Setting> = Vec::with_capacity(all.len());
-    order::sort(all, |a, b| a.name.cmp(&b.name));
+    all.sort_by(|a, b| a.name.cmp(&b.name));
     for mut setting in all.drain(..) {
         if setting.own {
             setting.value = members_of(setting.value);
@@ -70,7 +69,7 @@ fn options(all: &mut Vec<Setting>) {
                 if *name == setting.name =>
             {
                 before.extend(more);
-                order::sort(before, |a, b| a.0.cmp(&b.0));
+                before.sort_by(|a, b| a.0.cmp(&b.0));
             }
             (_, value) => out.push(Setting { value, ..setting }),
         }
@@ -84,7 +83,7 @@ fn members_of(value: Value) -> Value {
         Value::Member(inner) => members_of(Value::Map(vec![(inner.name, members_of(inner.value))])),
         Value::Map(mut members) => {
             members.retain(|(_, v)| *v != Value::List(Vec::new()));
-            order::sort(&mut members, |a, b| a.0.cmp(&b.0));
+            members.sort_by(|a, b| a.0.cmp(&b.0));
             let single = |v| match v {
                 Value::List(mut items) if items.len() == 1 => {
                     items.pop().map_or(Value::List(items), members_of)
@@ -112,7 +111,7 @@ fn spans(all: &mut Vec<Vec<Span>>) {
         Span::Name(name) => (i32::MAX, name.clone()),
         Span::One(first) | Span::Range(first, _) => (*first, String::new()),
     };
-    order::sort_by_key(&mut single, key);
+    single.sort_by_key(key);
     all.extend(single.into_iter().map(|s| vec![s]));
 }
 
@@ -131,7 +130,7 @@ fn members(
         spans(&mut e.reserved);
         options(&mut e.options);
         e.constants.iter_mut().for_each(|c| options(&mut c.options));
-        order::sort(&mut e.constants, |a, b| (a.number, &a.name).cmp(&(b.number, &b.name)));
+        e.constants.sort_by(|a, b| (a.number, &a.name).cmp(&(b.number, &b.name)));
     }
     Ok(())
 }
@@ -146,14 +145,14 @@ fn message(m: &mut Message, scope: &str, names: &Names<'_>) -> Normal<()> {
         fields(of, scope, names)?;
         groups(within, scope, names)?;
     }
-    order::sort_by_key(&mut m.oneofs, |o| o.fields.first().map(|f| f.number));
+    m.oneofs.sort_by_key(|o| o.fields.first().map(|f| f.number));
     groups(&mut m.groups, scope, names)?;
     let extensions = std::mem::take(&mut m.extensions);
     m.extensions = extensions
         .into_iter()
         .flat_map(|(s, o)| s.into_iter().map(move |s| (vec![s], o.clone())))
         .collect();
-    order::sort_by_key(&mut m.extensions, |(s, _)| match s.first() {
+    m.extensions.sort_by_key(|(s, _)| match s.first() {
         Some(Span::One(first) | Span::Range(first, _)) => *first,
         _ => i32::MAX,
     });
@@ -162,12 +161,12 @@ fn message(m: &mut Message, scope: &str, names: &Names<'_>) -> Normal<()> {
 }
 
 fn groups(all: &mut [Group], scope: &str, names: &Names<'_>) -> Normal<()> {
-    order::sort_by_key(all, |g| g.number);
+    all.sort_by_key(|g| g.number);
     all.iter_mut().try_for_each(|g| fields(&mut g.fields, scope, names))
 }
 
 fn fields(all: &mut [Field], scope: &str, names: &Names<'_>) -> Normal<()> {
-    order::sort_by_key(all, |f| f.number);
+    all.sort_by_key(|f| f.number);
     for f in all {
         options(&mut f.options);
         f.kind = names.full(scope, &f.kind)?;

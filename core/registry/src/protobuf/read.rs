@@ -5,7 +5,6 @@ use super::{
     Call, Constant, Enum, Extend, Field, File, Group, Kind, Label, Message, NESTED_MAX, NUMBER_MAX,
     Oneof, Service, Setting, Span, Value,
 };
-use crate::order;
 
 type Read<T> = Result<T, String>;
 
@@ -80,7 +79,7 @@ impl Reader {
             .map(|m| &m.name)
             .chain(file.enums.iter().map(|e| &e.name))
             .collect();
-        order::sort(&mut names, Ord::cmp);
+        names.sort();
         match names.windows(2).find(|w| w[0] == w[1]) {
             Some(twice) => Err(format!("{} is defined twice", twice[0])),
             None => Ok(file),
