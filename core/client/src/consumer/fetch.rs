@@ -6,7 +6,7 @@
 //! who leads, and what they name is read there, while this one is still waited for.
 
 use super::inner::{Inner, lock};
-use super::records::{Fetched, Open};
+use super::records::{Aborted, Fetched, Open};
 use super::session::{Ends, FetchSession, Want};
 use super::state::{Answer, Doubt};
 use crate::cluster::{Class, Link, SILENCE, Target};
@@ -455,7 +455,7 @@ fn answer_of(
         } else {
             frame.bytes.slice(p.range.clone())
         },
-        aborted: if cfg.read_committed { p.aborted().collect() } else { Vec::new() },
+        aborted: Aborted::new(p.aborted().filter(|_| cfg.read_committed)),
         check_crcs: cfg.check_crcs,
         open: Open::default(),
     };
@@ -484,7 +484,7 @@ fn nothing_new(
         partition: tp.partition,
         offset,
         records: bytes::Bytes::new(),
-        aborted: Vec::new(),
+        aborted: Aborted::default(),
         check_crcs: false,
         open: Open::default(),
     };

@@ -121,7 +121,7 @@ impl RecordSet {
             partition,
             offset: 0,
             records: batches,
-            aborted: Vec::new(),
+            aborted: Aborted::default(),
             check_crcs: true,
             open: Open::default(),
         });
@@ -230,12 +230,24 @@ pub(crate) struct Fetched {
     /// Records before it are not wanted: they only share a batch with the first that is.
     pub offset: i64,
     pub records: Bytes,
-    /// Aborted transactions (producer id, first offset) by first offset, for readers of committed
-    /// records.
-    pub aborted: Vec<(i64, i64)>,
+    /// Empty unless the consumer reads committed records only.
+    pub aborted: Aborted,
     pub check_crcs: bool,
     /// Of the part that was read already.
     pub open: Open,
+}
+
+/// The aborted transactions of a fetch response: (producer id, first offset), by first offset.
+#[derive(Debug, Default)]
+pub(crate) struct Aborted(Vec<(i64, i64)>);
+
+impl Aborted {
+    /// Takes any order. Apache Kafka lists them in the order of their abort markers.
+    pub fn new(transactions: impl IntoIterator<Item = (i64, i64)>) -> Aborted {
+        let mut sorted: Vec<_> = transactions.into_iter().collect();
+        sorted.sort_unstable_by_key(|&(_, first_offset)| first_offset);
+        Aborted(sorted)
+    }
 }
 
 /// Transactions at some point of a share.
@@ -412,14 +424,9 @@ impl Decoder<'_> {
         if self.fetched.check_crcs {
             b.verify_crc()?;
         }
-        while let Some((producer, first)) = self
-            .fetched
-            .aborted
-            .get(self.open.begun)
-            .copied()
-            .filter(|(_, first)| *first <= b.last_offset())
+        while let Some(&(producer, first_offset)) = self.fetched.aborted.0.get(self.open.begun)
+            && first_offset <= b.last_offset()
         {
-            let _ = first;
             self.open.aborted.insert(producer);
             self.open.begun += 1;
         }
@@ -575,7 +582,7 @@ mod tests {
             partition: 3,
             offset,
             records: records.into(),
-            aborted: Vec::new(),
+            aborted: Aborted::default(),
             check_crcs: true,
             open: Open::default(),
         }
@@ -707,29 +714,69 @@ mod tests {
         }
     }
 
+    fn transactional(base_offset: i64, producer_id: i64, value: &str) -> Vec<u8> {
+        let mut b = BatchBuilder::new(BuilderOptions {
+            base_offset,
+            producer_id,
+            producer_epoch: 0,
+            base_sequence: 0,
+            transactional: true,
+            ..BuilderOptions::default()
+        });
+        b.append(0, None, Some(value.as_bytes()), wellhead_record::NO_HEADERS)
+            .expect("a small record");
+        b.finish().expect("a batch")
+    }
+
+    fn marker(offset: i64, producer_id: i64, commit: bool) -> Vec<u8> {
+        let mut batch = EndTxnMarker { commit, coordinator_epoch: 0 }.to_batch(producer_id, 0, 0);
+        wellhead_record::set_base_offset(&mut batch, offset);
+        batch
+    }
+
+    /// Three producers interleave transactions at random. The aborted ones are listed as Apache
+    /// Kafka lists them: in marker order, and only those that end at or after the fetch offset.
+    #[test]
+    fn interleaved_transactions_give_only_committed_records() {
+        for seed in 0..200 {
+            let mut rng = wellhead_base::env::Rng::seeded(seed);
+            let mut open: [Vec<i64>; 3] = Default::default();
+            let (mut log, mut committed, mut aborted) = (Vec::new(), Vec::new(), Vec::new());
+            while log.len() < 30 || open.iter().any(|offsets| !offsets.is_empty()) {
+                let (offset, producer) = (log.len() as i64, rng.below(3) as i64);
+                let offsets = &mut open[producer as usize];
+                if offset < 30 && (offsets.is_empty() || rng.below(2) == 0) {
+                    offsets.push(offset);
+                    log.push(transactional(offset, producer, "v"));
+                } else if let Some(&first_offset) = offsets.first() {
+                    let commit = rng.below(2) == 0;
+                    if commit {
+                        committed.append(offsets);
+                    } else {
+                        aborted.push((producer, first_offset, offset));
+                        offsets.clear();
+                    }
+                    log.push(marker(offset, producer, commit));
+                }
+            }
+            let from = rng.below(20) as i64;
+            let mut f = fetched(from, log[from as usize..].concat());
+            f.aborted = Aborted::new(aborted.iter().filter(|t| t.2 >= from).map(|t| (t.0, t.1)));
+            let read: Vec<i64> = values(&f.decode().sets).iter().map(|r| r.0).collect();
+            committed.retain(|offset| *offset >= from);
+            committed.sort_unstable();
+            assert_eq!(read, committed, "seed {seed}");
+        }
+    }
+
     #[test]
     fn aborted_transactions_are_left_out_until_their_marker() {
-        let transactional = |base_offset, producer_id, v: &str| {
-            let mut b = BatchBuilder::new(BuilderOptions {
-                base_offset,
-                producer_id,
-                producer_epoch: 0,
-                base_sequence: 0,
-                transactional: true,
-                ..BuilderOptions::default()
-            });
-            b.append(0, None, Some(v.as_bytes()), wellhead_record::NO_HEADERS)
-                .expect("a small record");
-            b.finish().expect("a batch")
-        };
-        let mut abort = EndTxnMarker { commit: false, coordinator_epoch: 0 }.to_batch(7, 0, 0);
-        wellhead_record::set_base_offset(&mut abort, 2);
         let mut all = transactional(0, 7, "aborted");
         all.extend(transactional(1, 8, "other"));
-        all.extend(abort);
+        all.extend(marker(2, 7, false));
         all.extend(transactional(3, 7, "next"));
         let mut f = fetched(0, all);
-        f.aborted = vec![(7, 0)];
+        f.aborted = Aborted::new([(7, 0)]);
         let Decoded { sets, damage, .. } = f.decode();
         assert!(damage.is_none(), "{damage:?}");
         assert_eq!(values(&sets), [(1, "other".to_owned()), (3, "next".to_owned())]);

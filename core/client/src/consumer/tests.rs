@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::cluster::tests::{FakeBroker, answer};
+use crate::consumer::records::Aborted;
 use crate::types::OFFSET_INVALID;
 use parking_lot::{Condvar, Mutex};
 use rustix::event::{PollFd, PollFlags, Timespec};
@@ -171,7 +172,7 @@ fn with_large_batches(name: &str, batches: i64) -> (FakeBroker, Consumer) {
         partition: 0,
         offset: 0,
         records: bytes.into(),
-        aborted: Vec::new(),
+        aborted: Aborted::default(),
         check_crcs: true,
         open: records::Open::default(),
     };

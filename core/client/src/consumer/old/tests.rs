@@ -2,6 +2,7 @@
 //! is wrong with others.
 
 use crate::consumer::RecordSet;
+use crate::consumer::records::Aborted;
 use crate::types::TimestampType;
 use bytes::Bytes;
 use serde_json::Value;
@@ -92,7 +93,7 @@ fn damaged_messages_end_in_an_error_or_in_records() {
                 partition: 0,
                 offset: 0,
                 records: harmed.into(),
-                aborted: Vec::new(),
+                aborted: Aborted::default(),
                 check_crcs: false,
                 open: super::super::records::Open::default(),
             };

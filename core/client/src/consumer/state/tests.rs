@@ -4,7 +4,7 @@ use super::fetched::Todo;
 use super::*;
 use crate::cluster::{PartitionInfo, TopicInfo};
 use crate::config::Config;
-use crate::consumer::records::{Fetched, Open, RecordSet};
+use crate::consumer::records::{Aborted, Fetched, Open, RecordSet};
 use crate::consumer::{Event, Loan};
 use crate::types::{OFFSET_BEGINNING, OFFSET_END, OFFSET_STORED};
 use std::sync::Arc;
@@ -30,7 +30,7 @@ fn answer(code: Code, base_offset: i64, n: usize) -> Answer {
         partition: 0,
         offset: base_offset,
         records: records.into(),
-        aborted: vec![],
+        aborted: Aborted::default(),
         check_crcs: true,
         open: Open::default(),
     };

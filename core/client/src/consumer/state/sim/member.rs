@@ -4,7 +4,7 @@
 use super::{Broker, Dice, Fault};
 use crate::config::{Config, ConsumerConfig};
 use crate::consumer::cursor::{Place, Start};
-use crate::consumer::records::{Fetched, Open};
+use crate::consumer::records::{Aborted, Fetched, Open};
 use crate::consumer::state::{Answer, State, Step};
 use crate::consumer::{Event, Loan};
 use crate::types::{TopicPartition, TopicPartitionOffset};
@@ -255,7 +255,7 @@ impl Member {
                 partition: tp.partition,
                 offset: want.offset,
                 records: b.finish().expect("a batch").into(),
-                aborted: Vec::new(),
+                aborted: Aborted::default(),
                 check_crcs: false,
                 open: Open::default(),
             };
