@@ -14,10 +14,13 @@ use std::time::Duration;
 use tokio::task::JoinHandle;
 use wellhead_log::{LogConfig, PartitionLog};
 use wellhead_quorum::QUORUM_TOPIC;
-use wellhead_state::image::METADATA_TOPIC;
+use wellhead_state::image::{METADATA_TOPIC, OFFSETS_TOPIC};
 
 /// Files with keys and certificates are looked at so often.
 const KEYS_LOOK: Duration = Duration::from_secs(10);
+/// Missing partition folders get a log line each, up to this many.
+const MISSING_LOGGED_MAX: usize = 100;
+
 /// Starts the tasks. They end when they are aborted.
 pub fn start(node: &Arc<Node>) -> Vec<JoinHandle<()>> {
     let every = |period: fn(&Node) -> Duration, work: fn(&Node)| {
@@ -39,6 +42,7 @@ pub fn start(node: &Arc<Node>) -> Vec<JoinHandle<()>> {
         tasks.push(node.runtime.spawn(compactions(node.clone())));
     }
     say_strays(node);
+    report_missing(node);
     // A member tells its controller (`cluster::places`).
     if node.dirs.several() && !node.member() {
         let noting = node.clone();
@@ -97,6 +101,24 @@ fn say_strays(node: &Node) {
             first = strays[0],
             "the data directory holds partitions of topics that do not exist; they are left alone"
         );
+    }
+}
+
+/// Reports the partitions that held durable records and have no folder. A request for such a
+/// partition fails, but nothing requests those of internal topics: ListGroups would leave out the
+/// groups of a lost `__consumer_offsets` folder without a word.
+fn report_missing(node: &Node) {
+    let missing = node.dirs.partitions_missing(&node.metadata.image());
+    for (topic, partition) in missing.iter().take(MISSING_LOGGED_MAX) {
+        let lost = if topic == OFFSETS_TOPIC { "groups and committed offsets" } else { "records" };
+        tracing::error!(
+            "the folder {topic}-{partition} is missing, so its {lost} are unavailable. Stop the \
+             node and restore the folder; `wellhead doctor --data DIR` lists the options"
+        );
+    }
+    if missing.len() > MISSING_LOGGED_MAX {
+        let more = missing.len() - MISSING_LOGGED_MAX;
+        tracing::error!("{more} more partition folders are missing");
     }
 }
 

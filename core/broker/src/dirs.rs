@@ -480,6 +480,20 @@ impl Dirs {
     pub fn partitions_on_disk(&self) -> Vec<(String, i32)> {
         self.online().flat_map(|(_, log)| log.partitions_on_disk()).collect()
     }
+    /// The partitions of this node that held durable records and have no folder in any directory,
+    /// sorted, so that internal topics come before most others.
+    pub fn partitions_missing(&self, image: &Image) -> Vec<(String, i32)> {
+        let me = image.settings().node_id;
+        let mut missing: Vec<_> = self.online().flat_map(|d| d.1.partitions_missing()).collect();
+        missing.retain(|(topic, i)| {
+            let hosted = image.topic(topic).and_then(|t| t.partitions.get(*i as usize));
+            hosted.is_some_and(|p| p.replicas.contains(&me))
+                && !self.online().any(|(_, log)| log.has(topic, *i))
+        });
+        missing.sort_unstable();
+        missing.dedup();
+        missing
+    }
     /// Each was closed cleanly the last time, or is new.
     pub fn was_clean(&self) -> bool {
         self.online().all(|(_, log)| log.was_clean())

@@ -32,14 +32,23 @@ enum Node {
     File(Arc<OverFile>),
 }
 
-/// A file as it is below, with what was written over it.
+/// What was written over a file of the disk below. It holds no descriptor: a journal replay writes
+/// to more files than a process may have open.
 #[derive(Debug)]
 struct OverFile {
-    below: Option<Arc<dyn DiskFile>>,
+    /// Where the file is on the disk below; a rename here does not change that.
+    below: Option<PathBuf>,
     over: Mutex<Over>,
 }
 
-#[derive(Debug, Default)]
+/// An open file, with a descriptor of the file below for as long as the caller keeps it.
+#[derive(Debug)]
+struct Handle {
+    below: Option<Arc<dyn DiskFile>>,
+    file: Arc<OverFile>,
+}
+
+#[derive(Debug)]
 struct Over {
     len: u64,
     /// Bytes of the file below that still count.
@@ -72,7 +81,10 @@ impl Disk for Overlay {
             Some(_) if mode == OpenMode::CreateNew => {
                 return Err(io::ErrorKind::AlreadyExists.into());
             }
-            Some(Node::File(f)) => return Ok(f.clone()),
+            Some(Node::File(file)) => {
+                let below = file.below.as_ref().map(|p| self.below.open(p, OpenMode::Read));
+                return Ok(Arc::new(Handle { below: below.transpose()?, file: file.clone() }));
+            }
             Some(Node::Dir) => return Err(io::ErrorKind::IsADirectory.into()),
             None => {}
         }
@@ -84,27 +96,27 @@ impl Disk for Overlay {
         } else {
             Err(io::ErrorKind::NotFound.into())
         };
-        let file = match (there, mode) {
+        let (below, len) = match (there, mode) {
             (Ok(_), OpenMode::CreateNew) => return Err(io::ErrorKind::AlreadyExists.into()),
             (Ok(f), _) => {
                 let len = f.len()?;
-                OverFile {
-                    below: Some(f),
-                    over: Mutex::new(Over { len, below_len: len, writes: Vec::new() }),
-                }
+                (Some(f), len)
             }
             (Err(e), OpenMode::Create | OpenMode::CreateNew)
                 if e.kind() == io::ErrorKind::NotFound =>
             {
-                OverFile { below: None, over: Mutex::default() }
+                (None, 0)
             }
             (Err(e), _) => return Err(e),
         };
-        let file = Arc::new(file);
+        let file = Arc::new(OverFile {
+            below: below.is_some().then(|| path.to_owned()),
+            over: Mutex::new(Over { len, below_len: len, writes: Vec::new() }),
+        });
         if mode != OpenMode::Read {
             changes.here.insert(path.to_owned(), Node::File(file.clone()));
         }
-        Ok(file)
+        Ok(Arc::new(Handle { below, file }))
     }
     fn create_dir_all(&self, path: &Path) -> io::Result<()> {
         let mut changes = self.changes.lock();
@@ -171,9 +183,9 @@ impl Disk for Overlay {
     }
 }
 
-impl DiskFile for OverFile {
+impl DiskFile for Handle {
     fn read_at(&self, buf: &mut [u8], offset: u64) -> io::Result<usize> {
-        let over = self.over.lock();
+        let over = self.file.over.lock();
         let n = buf.len().min(over.len.saturating_sub(offset) as usize);
         let buf = &mut buf[..n];
         buf.fill(0);
@@ -192,16 +204,16 @@ impl DiskFile for OverFile {
         Ok(n)
     }
     fn write_all_at(&self, buf: &[u8], offset: u64) -> io::Result<()> {
-        let mut over = self.over.lock();
+        let mut over = self.file.over.lock();
         over.len = over.len.max(offset + buf.len() as u64);
         over.writes.push((offset, buf.to_vec()));
         Ok(())
     }
     fn len(&self) -> io::Result<u64> {
-        Ok(self.over.lock().len)
+        Ok(self.file.over.lock().len)
     }
     fn set_len(&self, len: u64) -> io::Result<()> {
-        let mut over = self.over.lock();
+        let mut over = self.file.over.lock();
         (over.len, over.below_len) = (len, over.below_len.min(len));
         over.writes.retain_mut(|(at, bytes)| {
             bytes.truncate(len.saturating_sub(*at) as usize);

@@ -101,10 +101,12 @@ impl Shards {
             return;
         }
         // All of them are there before the first request, so that a list of groups waits for every
-        // one.
-        let on_disk =
-            local.dirs.partitions_on_disk().into_iter().filter(|(t, _)| t == OFFSETS_TOPIC);
-        let shards: Vec<_> = on_disk
+        // one. A shard whose folder is missing fails to load, and so does a list of groups.
+        let mut stored = local.dirs.partitions_on_disk();
+        stored.extend(local.dirs.partitions_missing(&local.metadata.image()));
+        let shards: Vec<_> = stored
+            .into_iter()
+            .filter(|(t, _)| t == OFFSETS_TOPIC)
             .filter_map(|(_, p)| self.shard(local, p).ok())
             .filter(|s| s.begin_load(&self.shared))
             .collect();
