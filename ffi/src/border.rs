@@ -124,6 +124,17 @@ pub unsafe fn text<'a>(ptr: *const u8, len: usize, what: &str) -> Result<&'a str
     std::str::from_utf8(bytes).map_err(|_| Error::invalid_arg(format!("{what} is not UTF-8")))
 }
 
+/// A length that may stand for null: None for -1, and an error for any other negative number.
+#[inline]
+pub fn nullable_len(len: impl Into<i64>, what: &str) -> Result<Option<usize>> {
+    match len.into() {
+        -1 => Ok(None),
+        len => usize::try_from(len).map(Some).map_err(|_| {
+            Error::invalid_arg(format!("the length of {what} is {len}; only -1 may be negative"))
+        }),
+    }
+}
+
 /// Where a result goes. Checked before the work is done, so that nothing is made that nobody can
 /// have.
 pub struct Out<T>(*mut T);

@@ -3,7 +3,7 @@
 #![allow(unsafe_code)]
 
 use crate::batch::{Batch, wh_partition, wh_view};
-use crate::border::{Out, array, border, text, wh_error};
+use crate::border::{Out, array, border, nullable_len, text, wh_error};
 use crate::handle::{self, Object};
 use std::sync::Arc;
 use wellhead::{TopicPartition, TopicPartitionOffset};
@@ -86,9 +86,10 @@ pub unsafe fn partitions(
                 range_text(arena, p.topic_offset, u64::from(p.topic_len), "a topic's name")?;
             let mut out = TopicPartitionOffset::new(topic, p.partition, p.offset);
             out.leader_epoch = p.leader_epoch;
-            if let Ok(len) = u64::try_from(p.metadata_len) {
+            if let Some(len) = nullable_len(p.metadata_len, "an offset's metadata")? {
                 out.metadata = Some(
-                    range_text(arena, p.metadata_offset, len, "an offset's metadata")?.to_owned(),
+                    range_text(arena, p.metadata_offset, len as u64, "an offset's metadata")?
+                        .to_owned(),
                 );
             }
             Ok(out)

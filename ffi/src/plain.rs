@@ -6,7 +6,7 @@
 //! the functions that take a length.
 #![allow(unsafe_code)]
 
-use crate::border::{array, border, wh_error};
+use crate::border::{array, border, nullable_len, wh_error};
 use crate::handle;
 use std::ffi::{CStr, CString, c_char, c_void};
 use std::sync::OnceLock;
@@ -54,17 +54,17 @@ unsafe fn ended<'a>(text: *const c_char, what: &str) -> Result<&'a str> {
     text.to_str().map_err(|_| Error::invalid_arg(format!("{what} is not UTF-8")))
 }
 
-/// The caller's bytes: null is null, a negative length that of a text up to its zero.
+/// The caller's bytes: null is null, a length of -1 that of a text up to its zero.
 ///
 /// # Safety
-/// As `ended` for a negative length, else as `border::array`.
+/// As `ended` for a length of -1, else as `border::array`.
 unsafe fn bytes<'a>(data: *const c_void, len: i64, what: &str) -> Result<Option<&'a [u8]>> {
-    match usize::try_from(len) {
+    match nullable_len(len, what)? {
         _ if data.is_null() && len <= 0 => Ok(None),
         // SAFETY: the caller's promise (tested: table.c, plain.c).
-        Ok(len) => unsafe { array(data.cast::<u8>(), len, what) }.map(Some),
+        Some(len) => unsafe { array(data.cast::<u8>(), len, what) }.map(Some),
         // SAFETY: not null; the caller's promise (tested: plain.c).
-        Err(_) => Ok(Some(unsafe { CStr::from_ptr(data.cast()) }.to_bytes())),
+        None => Ok(Some(unsafe { CStr::from_ptr(data.cast()) }.to_bytes())),
     }
 }
 

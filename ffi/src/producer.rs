@@ -2,7 +2,7 @@
 #![allow(unsafe_code)]
 
 use crate::batch::{Batch, wh_view};
-use crate::border::{Out, array, array_mut, border, flags, timeout, wh_error};
+use crate::border::{Out, array, array_mut, border, flags, nullable_len, timeout, wh_error};
 use crate::handle::{self, Object};
 use crate::lists::{Answer, properties, range, range_text, wh_property};
 use crate::log;
@@ -11,7 +11,8 @@ use wellhead::{Event, Producer, ProducerRecord};
 use wellhead_base::{Code, Error, Result};
 
 /// One record to send. Its bytes lie together at `data_offset` of the arena: key, value, headers
-/// (as in wh_record); a length of -1 means null and takes no bytes. 64 bytes.
+/// (as in wh_record); a length of -1 means null and takes no bytes, and any other negative length
+/// is INVALID_ARG. 64 bytes.
 #[repr(C)]
 #[derive(Clone, Copy, Default, Debug)]
 #[allow(non_camel_case_types)]
@@ -140,12 +141,12 @@ fn send_one<'a>(
             range_text(arena, r.topic_offset, u64::from(r.topic_len), "the topic")?,
         );
     }
-    let (key_len, value_len) =
-        (u64::from(r.key_len.max(0) as u32), u64::from(r.value_len.max(0) as u32));
-    let all =
-        range(arena, r.data_offset, key_len + value_len + u64::from(r.headers_len), "a record")?;
-    let (key, rest) = all.split_at(key_len as usize);
-    let (value, rest) = rest.split_at(value_len as usize);
+    let key_len = nullable_len(r.key_len, "the key")?;
+    let value_len = nullable_len(r.value_len, "the value")?;
+    let len = (key_len.unwrap_or(0) + value_len.unwrap_or(0)) as u64 + u64::from(r.headers_len);
+    let all = range(arena, r.data_offset, len, "a record")?;
+    let (key, rest) = all.split_at(key_len.unwrap_or(0));
+    let (value, rest) = rest.split_at(value_len.unwrap_or(0));
     headers.clear();
     if r.header_count > 0 || !rest.is_empty() {
         read_headers(rest, r.header_count, headers)?;
@@ -153,8 +154,8 @@ fn send_one<'a>(
     let record = ProducerRecord {
         topic: topic.2,
         partition: r.partition,
-        key: (r.key_len >= 0).then_some(key),
-        value: (r.value_len >= 0).then_some(value),
+        key: key_len.and(Some(key)),
+        value: value_len.and(Some(value)),
         headers,
         timestamp_ms: r.timestamp,
         token: r.token,
@@ -173,11 +174,12 @@ fn read_headers<'a>(
         let (lens, after) = rest.split_at_checked(8).ok_or_else(bad)?;
         let name_len = u32::from_ne_bytes([lens[0], lens[1], lens[2], lens[3]]) as usize;
         let value_len = i32::from_ne_bytes([lens[4], lens[5], lens[6], lens[7]]);
+        let value_len = nullable_len(value_len, "a header's value")?;
         let (name, after) = after.split_at_checked(name_len).ok_or_else(bad)?;
-        let (value, after) = after.split_at_checked(value_len.max(0) as usize).ok_or_else(bad)?;
+        let (value, after) = after.split_at_checked(value_len.unwrap_or(0)).ok_or_else(bad)?;
         let name = std::str::from_utf8(name)
             .map_err(|_| Error::invalid_arg("a header's name is not UTF-8"))?;
-        out.push((name, (value_len >= 0).then_some(value)));
+        out.push((name, value_len.and(Some(value))));
         rest = after;
     }
     if rest.is_empty() { Ok(()) } else { Err(bad()) }

@@ -335,6 +335,9 @@ static void every_bad_argument(const world *w) {
         {.topic_len = 1, .key_len = -1, .value_len = -1, .headers_len = 8},
         {.topic_len = 1, .key_len = -1, .value_len = -1, .header_count = UINT32_MAX, .headers_len = 16},
         {.topic_len = 1, .key_len = INT32_MIN, .value_len = INT32_MIN, .headers_len = 1},
+        /* Only -1 means null. */
+        {.topic_len = 1, .key_len = -1, .value_len = -2},
+        {.topic_len = 1, .key_len = -2, .value_len = -1},
     };
     enum { SENDS = sizeof outside_sends / sizeof outside_sends[0] };
     int16_t results[SENDS] = {0};
@@ -343,6 +346,17 @@ static void every_bad_argument(const world *w) {
         CHECK(results[i] == INVALID_ARG);
     const wh_send header = {.topic_len = 1, .data_offset = 4, .key_len = -1, .value_len = -1, .header_count = 1, .headers_len = 8};
     CHECK(wh_producer_send_batch(producer, huge_header, 12, &header, 1, results, &err) == PARTIAL && results[0] == INVALID_ARG);
+    const int32_t minus_two[3] = {0, 0, -2};
+    uint8_t negative_header[12];
+    memcpy(negative_header, minus_two, sizeof minus_two);
+    negative_header[0] = 't';
+    CHECK(wh_producer_send_batch(producer, negative_header, 12, &header, 1, results, &err)
+          == PARTIAL && results[0] == INVALID_ARG);
+    CHECK(wh_producer_send(producer, "t", "key", -2, "value", -1, 0, &err) == INVALID_ARG);
+    CHECK(wh_producer_send(producer, "t", "key", -1, NULL, -2, 0, &err) == INVALID_ARG);
+    const wh_partition negative_metadata = {.topic_len = 1, .metadata_len = -2};
+    CHECK(wh_consumer_store_offsets(consumer, &negative_metadata, 1, T, 1, &err) == INVALID_ARG
+          && strstr(err.message, "metadata") != NULL);
 
     /* Nothing at all is no error. */
     OK(wh_producer_send_batch(producer, NULL, 0, NULL, 0, NULL, &err));
