@@ -33,6 +33,7 @@ pub unsafe extern "C" fn wh_driver_new(
     err: *mut wh_error,
 ) -> i32 {
     border(err, || {
+        crate::log::listen();
         // SAFETY: the caller's promise (tested: table.c, streams.c).
         let (plan, counts, registered, out) = unsafe {
             (

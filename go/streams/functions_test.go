@@ -267,13 +267,6 @@ func TestMistakesAreNamed(t *testing.T) {
 		{"a table by another column", func(b *Builder) {
 			source(b).SelectKey("side").Join(b.Table("x", leftFields, Key("k")), On("auction")).To("out")
 		}, []string{"joined by their keys", "select_key"}},
-		{"a table within a time", func(b *Builder) {
-			source(b).SelectKey("side").Join(b.Table("x", leftFields, Key("k")), Within(time.Second)).To("out")
-		}, []string{"for two streams"}},
-		{"grace without a window", func(b *Builder) { source(b).GroupBy("side").Grace(time.Second).Agg(Count("n")).To("out") }, []string{"grace needs a window"}},
-		{"a number of partitions", func(b *Builder) {
-			source(b).SelectKey("side").Repartition(-1).To("out")
-		}, []string{"-1 partitions"}},
 		{"a window", func(b *Builder) { source(b).GroupBy("side").Window(Tumble(0)).Agg(Count("n")).To("out") }, []string{"window"}},
 		{"the first of two", func(b *Builder) { source(b).Select("a b").Filter("c d").To("out") }, []string{"a b"}},
 	} {
@@ -288,6 +281,26 @@ func TestMistakesAreNamed(t *testing.T) {
 			_, err = b.Start(kafka.ConfigMap{"bootstrap.servers": "embedded:nobody"})
 			wantText(t, err, c.says...)
 		})
+	}
+}
+
+// Release 0.1.0 ignored these options and gave correct results, so such programs still run.
+func TestOptionsWithoutEffect(t *testing.T) {
+	b := New("options")
+	bids := b.Stream("bids", bidFields).SelectKey("side").Repartition(-1)
+	bids.Join(b.Table("sides", leftFields, Key("k")), Within(time.Second)).To("joined")
+	bids.GroupBy("side").Grace(time.Second).Agg(Count("n")).To("counts")
+	d := driverOf(t, b)
+	if err := d.PipeString("sides", "buy", `{}`, time.UnixMilli(0)); err != nil {
+		t.Fatal(err)
+	}
+	if err := d.PipeString("bids", "", `{"side":"buy"}`, time.UnixMilli(0)); err != nil {
+		t.Fatal(err)
+	}
+	for _, topic := range []string{"joined", "counts"} {
+		if records, err := d.ReadAll(topic); err != nil || len(records) != 1 {
+			t.Errorf("%s has %d records, not 1: %v", topic, len(records), err)
+		}
 	}
 }
 

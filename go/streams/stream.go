@@ -113,10 +113,7 @@ func (s *Stream) ToTable() *Table { return &Table{s.at.then("to_table")} }
 // Repartition moves rows to the partition of their key among n, or as many as there are with 0. The engine does it where it is needed.
 func (s *Stream) Repartition(n int) *Stream {
 	spec := object{}
-	if n < 0 {
-		s.at.b.mistake("a stream cannot have %d partitions", n)
-	}
-	if n > 0 {
+	if n != 0 {
 		spec["partitions"] = n
 	}
 	return &Stream{s.at.then(object{"repartition": spec})}

@@ -377,6 +377,7 @@ impl TestDriver {
         process: Given,
         partitions: BTreeMap<String, i32>,
     ) -> PyResult<Self> {
+        log::listen();
         let raised = Raised::default();
         let functions = functions(map, foreach, process, &raised);
         let plan = Plan::from_json(plan).map_err(|e| raise(&e))?;

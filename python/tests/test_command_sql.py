@@ -121,3 +121,21 @@ def test_without_an_engine(data):
     done = run(data, CREATED + "SELECT DISTINCT who FROM orders", none)
     assert done.returncode != 0 and "pip install" in done.stderr, done.stderr
     assert "wellhead[sql]" in done.stderr
+
+
+def test_without_an_engine_the_queries_of_the_first_release_are_answered(data):
+    none = "sys.modules['datafusion'] = None"
+    script = """
+        CREATE STREAM sales (who string KEY, n int, at timestamp)
+          WITH (timestamp = 'at', partitions = 1);
+        CREATE TABLE people (id string KEY, name string, since timestamp)
+          WITH (timestamp = 'since', partitions = 1);
+        INSERT INTO people VALUES ('ann', 'Ann', 1);
+        INSERT INTO sales VALUES ('ann', 7, 1000), ('ann', 5, 12000);
+        SELECT who, sum(n) AS s FROM sales GROUP BY who, TUMBLE(at, '10s');
+        SELECT name, n FROM sales JOIN people p ON sales.who = p.id WHERE n = 7;
+        SELECT count(*) AS c FROM sales;
+        EXPLAIN SELECT n FROM sales"""
+    (first, second, joined, counted, *plan), said = ask(data, script, none)
+    assert (first["s"], second["s"], joined["name"], counted["c"]) == (7, 5, "Ann", 2)
+    assert "sales" in str(plan) and "wellhead[sql]" in said

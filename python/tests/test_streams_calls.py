@@ -52,14 +52,6 @@ def test_a_topic_that_is_not_written_is_no_proof_that_nothing_came():
     assert len(driver.read_all("alert")) == 1 and driver.read("alert") is None
 
 
-def test_options_that_do_not_belong():
-    app = App("options")
-    rows = app.stream("in", schema=ROW, key="word")
-    cities = app.global_table("cities", schema={"name": str})
-    with pytest.raises(ValueError, match="grace is for two streams"):
-        rows.join(cities, on="word", grace="10s")
-
-
 def test_the_last_whole_minute_can_be_asked_for():
     app = App("minutes")
     counts = app.stream("in", schema=ROW).group_by("word").window(tumble("1m")).agg(n=count())

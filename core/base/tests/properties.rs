@@ -143,7 +143,8 @@ fn kafka() -> (Vec<String>, Vec<Kafka>) {
 }
 
 fn checked(p: &Property, value: &str) -> bool {
-    p.check(value).is_ok()
+    // A value with a warning is accepted only for programs of release 0.1.0.
+    p.check(value).is_ok() && p.warning(value).is_none()
 }
 
 /// Words in other capitals and the many ways to say yes are understood here; Kafka refuses them.
@@ -378,8 +379,11 @@ fn the_reference_is_fresh() {
 
 The names are Apache Kafka 4.3's. A broker takes its properties from `wellhead serve --config FILE`
 (Kafka's `server.properties` as it is) or `-c NAME=VALUE`, and from the arguments of `Broker` in a
-program. A wrong value and an unknown name are refused. *Live* ones can also be changed while the
-broker runs, as with `kafka-configs.sh --alter`.
+program. *Live* ones can also be changed while the broker runs, as with `kafka-configs.sh --alter`.
+
+A wrong value and an unknown name are refused. The exceptions are values with which release 0.1.0
+ran: a gzip level or a retention of 0 applies with a warning, and a wrong value of a property that
+0.1.0 ignored is ignored with a warning.
 
 ## Broker
 ",

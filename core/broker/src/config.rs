@@ -64,6 +64,10 @@ pub struct Config {
 /// Classes that would refuse some topics and settings.
 const POLICIES: [&str; 2] = ["create.topic.policy.class.name", "alter.config.policy.class.name"];
 
+/// Prefixes of the properties that limit authenticated sessions.
+const AUTHENTICATION: [&str; 3] =
+    ["connections.max.reauth.", "connection.failed.authentication.", "delegation.token."];
+
 impl Config {
     /// Reads Kafka's broker properties. An unknown or wrong one is an error. What Kafka knows and
     /// nothing here depends on is said in the log, in one line.
@@ -71,7 +75,7 @@ impl Config {
         pairs: impl IntoIterator<Item = (K, V)>,
     ) -> Result<Config> {
         let (mut kept, mut idle) = (Vec::new(), std::collections::BTreeSet::new());
-        let mut of_listeners = security::Texts::default();
+        let (mut of_listeners, mut invalid) = (security::Texts::default(), Vec::new());
         for (name, value) in pairs {
             let (name, value) = (name.as_ref().trim(), value.as_ref().trim());
             let known = broker::look_up(name, value)?;
@@ -80,7 +84,13 @@ impl Config {
                 continue;
             }
             match known {
-                Known::Row(p) if p.effect => {}
+                Known::Row(p) if p.effect => {
+                    p.warning(value).inspect(|warning| tracing::warn!("{warning}"));
+                }
+                Known::Invalid(p) => {
+                    invalid.extend(p.check(value).err().map(|e| (p.name, e)));
+                    continue;
+                }
                 Known::Row(p) if POLICIES.contains(&p.name) => {}
                 Known::Row(p) => drop(idle.insert(p.name.to_owned())),
                 Known::Listener => {
@@ -96,6 +106,14 @@ impl Config {
         }
         let properties = Properties::read(&[broker::TABLE, broker::UNUSED], kept)?;
         let config = Self::of(properties, &of_listeners)?;
+        let authenticates = config.listeners.iter().any(|l| l.protocol.sasl);
+        for (name, error) in invalid {
+            // Release 0.1.0 had no SASL, and a default must not replace a limit on sessions.
+            if authenticates && AUTHENTICATION.iter().any(|prefix| name.starts_with(prefix)) {
+                return Err(error);
+            }
+            tracing::warn!("{}. The value is ignored", error.message());
+        }
         config.say_what_is_idle(&idle.into_iter().collect::<Vec<_>>());
         Ok(config)
     }
@@ -110,10 +128,9 @@ impl Config {
             inter_broker: read.text("inter.broker.listener.name"),
         };
         if read.text("process.roles") == "controller" {
-            return Err(Error::invalid_arg(
-                "process.roles=controller asks for a node without clients; this node is its own \
-                 controller, so leave that one out and start its broker",
-            ));
+            tracing::warn!(
+                "process.roles=controller has no effect: every node is both broker and controller"
+            );
         }
         if !read.text("config.providers").is_empty() {
             return Err(Error::invalid_arg(
@@ -123,6 +140,9 @@ impl Config {
         }
         let given = |name: &str| Some(read.text(name)).filter(|t| !t.is_empty());
         let admission = admission(|name| read.text(name))?;
+        if refuses_all(&admission) {
+            tracing::warn!("{REFUSES_ALL}");
+        }
         let listeners = listeners::read(&texts)?;
         let doors: Vec<Door> = listeners
             .iter()
@@ -218,6 +238,10 @@ impl Config {
     /// Takes note of properties that were changed while the node runs, or before it was started.
     pub fn changed(&self, image: &Image) {
         match admission(|name| text_now(self, image, name)) {
+            // Nobody could connect to undo it.
+            Ok(new) if refuses_all(&new) => {
+                tracing::warn!("the bounds of connections stay as they were: {REFUSES_ALL}");
+            }
             Ok(new) => *self.admission.write() = Arc::new(new),
             Err(e) => tracing::warn!("the bounds of connections stay as they were: {e}"),
         }
@@ -267,6 +291,13 @@ impl Reading<'_> {
     }
 }
 
+const REFUSES_ALL: &str = "max.connections.per.ip=0 refuses every TCP connection unless \
+                           max.connections.per.ip.overrides lists addresses";
+
+fn refuses_all(admission: &Admission) -> bool {
+    admission.per_ip_max == 0 && admission.per_ip_overrides.is_empty()
+}
+
 /// The bounds of connections, from the texts of their properties.
 fn admission(text: impl Fn(&str) -> String) -> Result<Admission> {
     let number = |name: &str| text(name).parse::<usize>().unwrap_or(usize::MAX);
@@ -274,12 +305,6 @@ fn admission(text: impl Fn(&str) -> String) -> Result<Admission> {
         number("max.connections.per.ip"),
         connections_per_ip(&text("max.connections.per.ip.overrides"))?,
     );
-    if per_ip_max == 0 && per_ip_overrides.is_empty() {
-        return Err(Error::invalid_arg(
-            "max.connections.per.ip=0 lets nobody connect unless max.connections.per.ip.overrides \
-             names who may",
-        ));
-    }
     let per_second = u32::try_from(number("max.connection.creation.rate")).unwrap_or(u32::MAX);
     Ok(Admission {
         connections_max: number("max.connections"),

@@ -122,12 +122,12 @@ pub fn read(texts: &Texts) -> Result<Vec<Listener>> {
         for a in &advertised {
             a.name.as_deref().map_or(Ok(()), |n| known("advertised.listeners", &a.text, n))?;
         }
-        if !texts.inter_broker.is_empty() {
-            known(
-                "inter.broker.listener.name",
-                &texts.inter_broker,
-                &texts.inter_broker.trim().to_ascii_uppercase(),
-            )?;
+        // Release 0.1.0 ignored this property.
+        let name = texts.inter_broker.trim().to_ascii_uppercase();
+        if !name.is_empty()
+            && let Err(e) = known("inter.broker.listener.name", &texts.inter_broker, &name)
+        {
+            tracing::warn!("{}. The value is ignored", e.message());
         }
     }
     let mut seen: BTreeMap<Option<String>, usize> = BTreeMap::new();
@@ -386,6 +386,6 @@ mod tests {
         }
         let wrong =
             Texts { inter_broker: "INTERNAL".into(), ..texts("PLAINTEXT://127.0.0.1:1", "", "") };
-        assert!(read(&wrong).unwrap_err().message().contains("inter.broker.listener.name"));
+        assert_eq!(read(&wrong).expect("release 0.1.0 started with it").len(), 1);
     }
 }

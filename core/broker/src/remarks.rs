@@ -10,12 +10,14 @@ use wellhead_state::image::{Record, Resource};
 pub fn remarks(records: &[Record]) -> Vec<String> {
     let mut idle: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
     let mut emptied: BTreeSet<(&str, &str)> = BTreeSet::new();
+    let mut warnings: BTreeSet<String> = BTreeSet::new();
     for r in records {
         let Record::Config { resource, name, value: Some(value) } = r else { continue };
         let (row, owner) = match resource {
             Resource::Topic(t) => (props::find(topic::TABLE, name), t.as_str()),
             Resource::Broker(_) => (broker::find(name), ""),
         };
+        warnings.extend(row.and_then(|p| p.warning(value)));
         if row.is_some_and(|p| !p.effect && p.default != value) {
             idle.entry(owner).or_default().insert(name);
         }
@@ -25,7 +27,7 @@ pub fn remarks(records: &[Record]) -> Vec<String> {
             emptied.insert((name, owner));
         }
     }
-    let mut out = Vec::new();
+    let mut out = Vec::from_iter(warnings);
     if let Some(topic) = idle.keys().next() {
         let all: BTreeSet<&str> = idle.values().flatten().copied().collect();
         let whose = match (topic.is_empty(), idle.len()) {

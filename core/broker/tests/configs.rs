@@ -145,7 +145,7 @@ fn what_kafka_changes_live_changes_here() {
         assert_eq!(c.alter(BROKER, "1", name, Some(value)).0, Code::INVALID_REQUEST, "{name}");
     }
     for (name, value) in
-        [("log.retention.ms", "0"), ("log.cleanup.policy", "detele"), ("no.such.thing", "1")]
+        [("log.retention.ms", "-2"), ("log.cleanup.policy", "detele"), ("no.such.thing", "1")]
     {
         assert_eq!(c.alter(BROKER, "1", name, Some(value)).0, Code::INVALID_CONFIG, "{name}");
     }
@@ -179,17 +179,21 @@ fn a_topics_settings_are_checked_and_unknown_ones_can_go() {
         .unwrap();
     assert_eq!(made.topics[0].error_code, 0);
     assert_eq!(c.alter(TOPIC, "t", "no.such.thing", None), DONE);
-    for (name, value) in [
-        ("remote.storage.enable", "true"),
-        ("cleanup.policy", "detele"),
-        ("compression.gzip.level", "0"),
-        ("leader.replication.throttled.replicas", "some"),
-        ("retention.ms", "-2"),
-    ] {
+    for (name, value) in
+        [("cleanup.policy", "detele"), ("compression.gzip.level", "10"), ("retention.ms", "-2")]
+    {
         let (code, said) = c.alter(TOPIC, "t", name, Some(value));
         assert!(code == Code::INVALID_CONFIG && said.contains(name), "{name}: {said}");
     }
-    assert_eq!(c.alter(TOPIC, "t", "retention.ms", Some("0")), DONE);
+    // Release 0.1.0 accepted these, and the broker warns of them.
+    for (name, value) in [
+        ("retention.ms", "0"),
+        ("remote.storage.enable", "true"),
+        ("compression.gzip.level", "0"),
+        ("leader.replication.throttled.replicas", "some"),
+    ] {
+        assert_eq!(c.alter(TOPIC, "t", name, Some(value)), DONE, "{name}");
+    }
 }
 
 #[test]

@@ -114,7 +114,7 @@ fn check(pair: &Pair) -> std::result::Result<String, String> {
     let comment = value.find(" #").or_else(|| value.find("\t#"));
     let known = broker::look_up(name, value);
     if let Some(at) = comment
-        && (known.is_err() || name.contains("log.dir"))
+        && (matches!(known, Err(_) | Ok(Known::Invalid(_))) || name.contains("log.dir"))
     {
         return Err(format!(
             "\"{}\" would be part of {name}; a comment needs a line of its own",
@@ -122,7 +122,7 @@ fn check(pair: &Pair) -> std::result::Result<String, String> {
         ));
     }
     match known {
-        Ok(Known::Row(p)) => Ok(p.name.to_owned()),
+        Ok(Known::Row(p) | Known::Invalid(p)) => Ok(p.name.to_owned()),
         Ok(Known::Foreign | Known::Listener) => Ok(name.clone()),
         Err(e) => Err(e.message().to_owned()),
     }

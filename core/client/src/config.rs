@@ -173,17 +173,13 @@ impl Config {
         self.props.is_set(name)
     }
 
-    /// Two values that were both given and cannot both be meant. A default gives way instead.
-    fn contradiction(&self, one: &str, other: &str, why: &str) -> Result<()> {
-        let text = |name: &str| format!("{name}={}", self.text(name));
+    /// Warns of two values that were both given and contradict each other; a default gives way
+    /// silently. It is no error, since release 0.1.0 ran such programs correctly.
+    fn contradiction(&self, one: &str, other: &str, outcome: &str) {
         if self.is_set(one) && self.is_set(other) {
-            return Err(Error::invalid_arg(format!(
-                "{} and {} contradict each other: {why}",
-                text(one),
-                text(other)
-            )));
+            let text = |name: &str| format!("{name}={}", self.text(name));
+            tracing::warn!("{} and {} contradict each other: {outcome}", text(one), text(other));
         }
-        Ok(())
     }
 
     pub fn cluster(&self) -> Result<ClusterConfig> {
@@ -191,8 +187,8 @@ impl Config {
             self.contradiction(
                 "reconnect.backoff.ms",
                 "reconnect.backoff.max.ms",
-                "the first pause is longer than the longest",
-            )?;
+                "every pause is reconnect.backoff.ms",
+            );
         }
         let protocol = self.text("security.protocol");
         let tls = protocol.ends_with("ssl");
@@ -290,18 +286,18 @@ impl Config {
             self.contradiction(
                 "message.timeout.ms",
                 "linger.ms",
-                "each record would fail before its batch is sent",
-            )?;
+                "batches linger for half of message.timeout.ms, so that records do not expire",
+            );
             linger = lives as f64 / 2.0;
         }
         if self.flag("enable.gapless.guarantee") && !idempotent {
             let why = excluded.unwrap_or("enable.idempotence=true");
-            return Err(Error::invalid_arg(format!("enable.gapless.guarantee=true needs {why}")));
+            tracing::warn!("enable.gapless.guarantee=true has no effect: it needs {why}");
         }
         Ok(ProducerConfig {
             acks,
             idempotent,
-            gapless: self.flag("enable.gapless.guarantee"),
+            gapless: idempotent && self.flag("enable.gapless.guarantee"),
             in_flight_max: asked_in_flight.min(in_flight_bound),
             retries: u32::try_from(retries).unwrap_or(u32::MAX),
             request_timeout_ms: self.int("request.timeout.ms") as i32,
@@ -355,8 +351,8 @@ impl Config {
             self.contradiction(
                 "fetch.max.bytes",
                 "message.max.bytes",
-                "a fetch would have less room than a record",
-            )?;
+                "a batch larger than fetch.max.bytes is fetched alone",
+            );
         }
         let (session, poll) = (self.int("session.timeout.ms"), self.int("max.poll.interval.ms"));
         if poll < session {
@@ -484,22 +480,21 @@ mod tests {
     }
 
     #[test]
-    fn values_that_contradict_each_other_are_refused_and_defaults_give_way() {
+    fn values_that_contradict_each_other_are_resolved() {
         let read = |pairs: &[(&str, &str)]| {
             let c = Config::read(pairs.iter().copied())?;
             c.cluster()?;
             c.consumer()?;
             c.producer()
         };
-        for pairs in [
-            [("message.timeout.ms", "10"), ("linger.ms", "10")],
-            [("reconnect.backoff.ms", "500"), ("reconnect.backoff.max.ms", "100")],
-            [("fetch.max.bytes", "2000"), ("message.max.bytes", "3000")],
-            [("enable.gapless.guarantee", "true"), ("acks", "1")],
-            [("enable.gapless.guarantee", "true"), ("enable.idempotence", "false")],
-        ] {
-            let e = read(&pairs).expect_err(pairs[0].0);
-            assert!(e.message().contains(pairs[0].0) && e.code == Code::INVALID_ARG, "{e}");
+        let lingering = read(&[("message.timeout.ms", "10"), ("linger.ms", "10")]).unwrap();
+        assert_eq!(lingering.linger_us, 5000);
+        read(&[("fetch.max.bytes", "2000"), ("message.max.bytes", "3000")]).unwrap();
+        let backoff = [("reconnect.backoff.ms", "500"), ("reconnect.backoff.max.ms", "100")];
+        let cluster = Config::read(backoff).unwrap().cluster().unwrap();
+        assert_eq!(cluster.reconnect_backoff.after(3), 500);
+        for other in [("acks", "1"), ("enable.idempotence", "false")] {
+            assert!(!read(&[("enable.gapless.guarantee", "true"), other]).unwrap().gapless);
         }
         for pair in [
             ("reconnect.backoff.ms", "20000"),

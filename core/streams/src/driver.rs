@@ -61,6 +61,7 @@ impl TestDriver {
         partitions: &BTreeMap<String, i32>,
     ) -> Result<TestDriver> {
         let checked = Arc::new(plan.check()?);
+        checked.log_warnings();
         let counts: BTreeMap<String, i32> = checked
             .sources()
             .map(|(_, s)| (s.topic.clone(), partitions.get(&s.topic).copied().unwrap_or(1)))

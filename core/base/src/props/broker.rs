@@ -6,7 +6,7 @@ mod network;
 mod records;
 
 pub use super::unused::TABLE as UNUSED;
-use super::{Kind, Property, Side, joined, rows};
+use super::{Kind, Property, Side, joined, rows, tolerated};
 use crate::error::{Error, Result};
 
 const MAX: i64 = i64::MAX;
@@ -35,6 +35,7 @@ const FORMER: &[&str] = &[
     "log.message.downconversion.enable",
     "log.message.format.version",
     "log4j.",
+    "log4j2.",
     "metrics.",
     "offsets.commit.required.acks",
     "password.encoder.",
@@ -60,17 +61,21 @@ pub enum Known {
     Row(&'static Property),
     /// Of an older Kafka, or of a plug-in: without effect, and nobody knows which values it takes.
     Foreign,
+    /// A row with an invalid value that release 0.1.0 ignored. The default applies, with a warning.
+    Invalid(&'static Property),
 }
 
 /// Finds a property and checks its value; an empty one is how server.properties says "not set".
 /// Refuses what nobody knows, and what would change who may connect or what they may do: starting
 /// without that would not be what was asked for.
 pub fn look_up(name: &str, value: &str) -> Result<Known> {
+    let checked = |p: &'static Property, ignorable: bool| match p.check(value) {
+        Err(_) if value.is_empty() => Ok(Known::Row(p)),
+        Err(_) if ignorable => Ok(Known::Invalid(p)),
+        outcome => outcome.map(|_| Known::Row(p)),
+    };
     if let Some(p) = super::find(TABLE, name) {
-        if !value.is_empty() {
-            p.check(value)?;
-        }
-        return Ok(Known::Row(p));
+        return checked(p, tolerated::ignored_by_first_release(p));
     }
     if let Some((_, _, property)) = of_listener(name) {
         if !value.is_empty() {
@@ -89,10 +94,7 @@ pub fn look_up(name: &str, value: &str) -> Result<Known> {
         )));
     }
     if let Some(p) = unused {
-        if !value.is_empty() {
-            p.check(value)?;
-        }
-        return Ok(Known::Row(p));
+        return checked(p, true);
     }
     let former = |f: &&str| if f.ends_with('.') { name.starts_with(*f) } else { name == *f };
     if FORMER.iter().any(former) || security_relevant(name) || plug_in(name) {
@@ -173,6 +175,7 @@ mod tests {
         let said = |name: &str, value: &str| match look_up(name, value) {
             Ok(Known::Row(p)) => p.name.to_owned(),
             Ok(Known::Foreign) => "foreign".into(),
+            Ok(Known::Invalid(_)) => "invalid".into(),
             Ok(Known::Listener) => "listener".into(),
             Err(e) => e.message().to_owned(),
         };
@@ -185,7 +188,9 @@ mod tests {
         assert_eq!(said("listener.name.external.ssl.keystore.location", "/k"), "listener");
         assert_eq!(said("listener.name.external.ssl.engine.factory.class", ""), "foreign");
         for (name, value, part) in [
-            ("num.io.threads", "0", "from 1 to"),
+            ("num.partitions", "0", "from 1 to"),
+            ("num.io.threads", "0", "invalid"),
+            ("replica.selector.class", "com.example.Mine", "invalid"),
             ("num.io.thread", "8", "num.io.threads"),
             ("ssl.engine.factory.class", "x.Y", "not supported"),
             ("listener.name.external.ssl.engine.factory.class", "x.Y", "not supported"),

@@ -4,7 +4,7 @@
 //! worked on everything that was there, and that what an answer leaves out is told behind it. With
 //! EMIT it reads topics for itself, by the streams engine, and leaves nothing behind. Without, it
 //! is a question that ends: the engine that `answer_by` was given answers it, or that of the
-//! feature `sql`, and where neither is there the streams engine, as far as it gives what SQL does.
+//! feature `sql`, and where neither is there the streams engine.
 //! How rows look is `print`'s.
 
 use super::mistake::Outcome;
@@ -138,24 +138,32 @@ impl Questions {
         Ok(())
     }
 
-    /// What the streams engine gives as SQL does: rows that are read one by one, and groups of them
-    /// without a window.
+    /// Answers with the streams engine, as release 0.1.0 answered every SELECT.
     fn by_streams(&self, question: &Question, catalog: &Catalog, queries: &mut Queries) -> Outcome {
-        let no = || {
+        let no_engine = || {
             Error::invalid_arg(
-                "this command was built without the engine of questions that end: `pip install \
-                 wellhead[sql]` brings one, and with EMIT CHANGES a query goes on and needs none",
+                "this query needs the SQL engine: `pip install wellhead[sql]` installs it. A query \
+                 with EMIT CHANGES runs continuously and does not need it",
             )
         };
-        let Ok(Statement::Select(q)) = sql::parse_one(&question.text) else {
-            return Err(no().into());
+        let q = match sql::parse_one(&question.text) {
+            Ok(Statement::Select(q)) => q,
+            Ok(explain @ Statement::Explain(_)) => {
+                return match catalog.clone().execute(&mut Plan::default(), &explain)? {
+                    Answer::Text(text) => Ok(print::plan(self.json, &text)?),
+                    _ => Ok(()),
+                };
+            }
+            _ => return Err(no_engine().into()),
         };
         let aggregates = |i: &Item| matches!(i, Item::Expr { expr, .. } if sql::aggregates(expr));
-        if q.window.is_some()
-            || !q.joins.is_empty()
-            || (q.group_by.is_empty() && q.items.iter().any(aggregates))
-        {
-            return Err(no().into());
+        let ungrouped = q.group_by.is_empty() && q.items.iter().any(aggregates);
+        if q.window.is_some() || !q.joins.is_empty() || ungrouped {
+            note(
+                "answered by the streams engine: joins follow event time, windows drop late rows, \
+                 and an aggregate of no rows has no row. `pip install wellhead[sql]` gives \
+                 standard SQL results",
+            );
         }
         self.select(&q, catalog, queries)
     }

@@ -127,13 +127,7 @@ fn check_value(row: &Property, value: &str) -> Result<String, Error> {
             row.name
         )));
     }
-    let checked = row.check(value).map_err(|_| invalid_config(value_message(row, value)))?;
-    if row.name == "remote.storage.enable" && checked == "true" {
-        return Err(invalid_config(
-            "remote.storage.enable=true asks for tiered storage, which this broker does not have",
-        ));
-    }
-    Ok(checked)
+    row.check(value).map_err(|_| invalid_config(value_message(row, value)))
 }
 
 /// Kafka's words for a value that does not parse or is out of bounds.

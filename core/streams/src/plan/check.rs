@@ -21,7 +21,7 @@ struct Checker<'p> {
     of_plan: Vec<usize>,
     materialized: HashMap<usize, usize>,
     names: names::Names,
-    /// Options that do not belong to their node are mistakes.
+    /// Refuses options with which release 0.1.0 gave wrong results.
     strict: bool,
 }
 
@@ -140,13 +140,11 @@ impl Checker<'_> {
                 let right = self.input(node, 1)?;
                 self.join(id, input, right, j)?
             }
-            NodeOp::Repartition { partitions: Some(n) } if *n < 1 => {
-                return Err(Error::invalid_arg(format!(
-                    "rows are moved to 1 partition or more, not to {n}"
-                )));
+            NodeOp::Repartition { partitions: Some(0) } => {
+                return Err(Error::invalid_arg("rows are moved to 1 partition or more, not to 0"));
             }
             NodeOp::Repartition { partitions } => {
-                self.moved(id, input, schema.key_len(), *partitions, None)?
+                self.moved(id, input, schema.key_len(), partitions.filter(|n| *n > 0), None)?
             }
             NodeOp::Sink(s) => {
                 writable(s, &schema)?;
@@ -288,14 +286,10 @@ impl Checker<'_> {
                 )));
             }
         }
-        if self.strict
-            && s.kind == SourceKind::Global
-            && (s.from_latest || s.idle_after_ms.is_some())
-        {
-            return Err(Error::invalid_arg(
-                "a global table is read whole and has no event time: from_latest and idle_after \
-                 are for others",
-            ));
+        let mut s = s.clone();
+        if s.kind == SourceKind::Global {
+            // It is read whole and has no event time (`Checked::warnings`).
+            (s.from_latest, s.idle_after_ms) = (false, None);
         }
         if s.kind != SourceKind::Stream && s.key.is_empty() {
             return Err(Error::invalid_arg(format!(

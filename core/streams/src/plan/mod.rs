@@ -9,6 +9,7 @@ mod check;
 mod checked;
 mod describe;
 mod names;
+mod warnings;
 
 pub use aggregated::Agg;
 pub(crate) use check::{dead_letter_fields, sink_columns, sink_key_format};
@@ -254,8 +255,8 @@ impl Plan {
         }
         Ok(plan)
     }
-    /// A plan that a program ran, perhaps of an earlier release: options that were passed over then
-    /// are no mistake now. For `Checked::diff`, not to be run.
+    /// A plan that a program ran, perhaps of an earlier release: options that gave wrong results
+    /// then are accepted. For `Checked::diff`, not to be run.
     pub fn check_earlier(text: &str) -> Result<Checked> {
         Self::read(text)?.checked(false)
     }

@@ -280,6 +280,7 @@ impl App {
             begin_at_the_end(&mut plan);
         }
         let plan = Arc::new(plan.check()?);
+        plan.log_warnings();
         for remark in clients.ignored(&config.application) {
             tracing::warn!("{}: {remark}", config.application);
         }

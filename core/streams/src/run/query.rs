@@ -56,6 +56,7 @@ fn with_output(plan: &Plan, node: NodeId) -> Result<(Arc<Checked>, Kind, Arc<Sch
     let mut plan = plan.clone();
     let (shape, schema) = {
         let checked = plan.check()?;
+        checked.log_warnings();
         let at = *checked
             .of_plan
             .get(node)

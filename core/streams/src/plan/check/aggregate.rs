@@ -15,7 +15,7 @@ impl Checker<'_> {
     pub(super) fn aggregate(&mut self, id: NodeId, input: usize, a: &Aggregate) -> Result<usize> {
         let from = self.nodes[input].clone();
         let table = from.shape == Kind::Table;
-        self.aggregate_options(a, table)?;
+        Self::aggregate_options(a, table)?;
         let span = span(a)?;
         let mut by = Vec::new();
         for name in &a.by {
@@ -59,7 +59,7 @@ impl Checker<'_> {
     }
 
     /// `table`: its input is one.
-    fn aggregate_options(&self, a: &Aggregate, table: bool) -> Result<()> {
+    fn aggregate_options(a: &Aggregate, table: bool) -> Result<()> {
         if a.columns.is_empty() {
             return Err(Error::invalid_arg(
                 "an aggregate needs at least one column, as n = count()",
@@ -67,26 +67,6 @@ impl Checker<'_> {
         }
         if table && a.window.is_some() {
             return Err(Error::invalid_arg("a table has no windows: its rows are what holds now"));
-        }
-        if self.strict && a.window.is_none() && a.grace_ms > 0 {
-            return Err(Error::invalid_arg(
-                "grace needs a window: without one no row is ever late",
-            ));
-        }
-        for (name, g) in a.columns.iter().filter(|_| self.strict) {
-            let of = |function: &str| {
-                Err(Error::invalid_arg(format!(
-                    "\"{name}\": {}() does not take what is {function}()'s",
-                    g.function
-                )))
-            };
-            match g.function.as_str() {
-                f if f != "quantile" && g.param.is_some() => return of("quantile"),
-                f if !matches!(f, "reduce" | "string_agg") && g.reduce.is_some() => {
-                    return of("reduce");
-                }
-                _ => {}
-            }
         }
         if a.emit == Emit::Final && a.window.is_none() {
             return Err(Error::invalid_arg(

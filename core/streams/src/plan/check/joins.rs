@@ -22,10 +22,12 @@ impl Checker<'_> {
             return Err(Error::invalid_arg("the windows of a join are not negative"));
         }
         if self.strict {
-            Self::only_options(&l, &r, j)?;
+            Self::joined_by_key(&l, &r, j)?;
         }
         let schema = joined_schema(&l.schema, &r.schema, &j.prefix)?;
-        let kind = NodeKind::Plan(NodeOp::Join(j.clone()));
+        // A global table is looked up at once, whatever the grace period (`Checked::warnings`).
+        let grace_ms = j.grace_ms.filter(|_| r.shape != Kind::Global);
+        let kind = NodeKind::Plan(NodeOp::Join(Join { grace_ms, ..j.clone() }));
         let out = |inputs: [usize; 2],
                    shape: Kind,
                    located: Option<usize>,
@@ -105,22 +107,9 @@ impl Checker<'_> {
         })
     }
 
-    /// An option that this kind of join does not have would be a wish that nobody hears.
-    fn only_options(l: &CheckedNode, r: &CheckedNode, j: &Join) -> Result<()> {
-        let two_streams = (l.shape, r.shape) == (Kind::Stream, Kind::Stream);
+    /// A stream-table join uses the key. Ignoring `on` would join the wrong rows.
+    fn joined_by_key(l: &CheckedNode, r: &CheckedNode, j: &Join) -> Result<()> {
         let with_table = (l.shape, r.shape) == (Kind::Stream, Kind::Table);
-        if !two_streams && (j.before_ms, j.after_ms) != (0, 0) {
-            return Err(Error::invalid_arg(
-                "within, before and after are for two streams: a table has one row of a key, \
-                 whatever its time",
-            ));
-        }
-        if !two_streams && !with_table && j.grace_ms.is_some_and(|g| g > 0) {
-            return Err(Error::invalid_arg(
-                "grace is for two streams, and for a stream with a table that is not global: no \
-                 other join waits",
-            ));
-        }
         let key = || l.schema.key_fields().iter().map(|f| Expr::Col(f.name.clone()));
         if with_table && j.on.as_ref().is_some_and(|on| !on.iter().cloned().eq(key())) {
             return Err(Error::invalid_arg(

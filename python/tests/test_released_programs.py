@@ -1,0 +1,60 @@
+"""Programs that release 0.1.0 ran with correct results still run. Options without effect, and
+functions whose meaning changed, get a warning."""
+
+import pytest
+
+STREAMS = """
+    from wellhead.streams import App, TestDriver
+    app = App("released")
+    people = app.global_table("people", schema={"name": str}, key="id")
+    orders = app.stream("orders", schema={"n": int}, key="id")
+    %s.to("out")
+    driver = TestDriver(app)
+    driver.pipe("people", {"name": "Ann"}, key="a")
+    driver.pipe("orders", {"n": 100}, key="a")
+    print(driver.values("out"))
+"""
+
+CLIENT = """
+    import sys, wellhead
+    with wellhead.Broker(sys.argv[1], **%r) as broker:
+        conf = {"bootstrap.servers": broker.bootstrap_servers, **%r}
+        with wellhead.Producer(conf) as producer:
+            producer.produce("t", "value")
+        with wellhead.Consumer({**conf, "group.id": "g", "auto.offset.reset": "earliest"}) as c:
+            c.subscribe(["t"])
+            print(c.poll(60).value().decode())
+"""
+
+
+@pytest.mark.parametrize(
+    "program, result, warning",
+    [
+        ('orders.join(people, grace="1s")', "'name': 'Ann'", "grace has no effect"),
+        ('orders.select(l="log(n)")', "'l': 2.0", "log10(x) or ln(x)"),
+    ],
+)
+def test_streams(python, program, result, warning):
+    done = python(STREAMS % program)
+    assert result in done.stdout and warning in done.stderr, done
+
+
+@pytest.mark.parametrize(
+    "broker, client",
+    [
+        ({}, {"fetch.max.bytes": 1_000_000, "message.max.bytes": 10_000_000}),
+        ({}, {"reconnect.backoff.ms": 500, "reconnect.backoff.max.ms": 100}),
+        ({}, {"message.timeout.ms": 60_000, "linger.ms": 60_000}),
+        ({}, {"enable.gapless.guarantee": True, "acks": 1}),
+        ({"compression.gzip.level": 0, "compression.type": "gzip"}, {}),
+        ({"replica.selector.class": "com.example.Selector"}, {}),
+        ({"num.io.threads": 0}, {}),
+        ({"process.roles": "controller"}, {}),
+        ({"max.connections.per.ip": 0}, {}),
+    ],
+    ids=lambda properties: next(iter(properties), ""),
+)
+def test_properties(python, tmp_path, broker, client):
+    done = python(CLIENT % (broker, client), tmp_path / "data")
+    assert done.stdout == "value\n", done
+    assert next(iter(broker or client)) in done.stderr, done
