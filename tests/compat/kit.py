@@ -154,10 +154,11 @@ def everything(address: str) -> dict[str, Any]:
     groups = {}
     for name in group_names(admin):
         group = admin.describe_consumer_groups([name])[name].result()
+        at = f"{group.coordinator.host}:{group.coordinator.port}"
         groups[name] = {
             "state": group.state.name,
             "members": sorted(m.group_instance_id or m.client_id for m in group.members),
-            "offsets": {p: list(o) for p, o in wire.committed(address, name).items()},
+            "offsets": {p: list(o) for p, o in wire.committed(at, name).items()},
         }
     return {
         "cluster": meta.cluster_id,
@@ -213,9 +214,9 @@ def start_sql(address: str, script: Path, state: Path) -> "subprocess.Popen[byte
     return subprocess.Popen([str(c) for c in command], stderr=subprocess.DEVNULL)
 
 
-def run_sql(address: str, script: Path, state: Path) -> None:
+def run_sql(address: str, script: Path, state: Path, *more: str) -> None:
     """Runs queries over all that is there."""
-    run(WELLHEAD, "sql", "-b", address, "--state-dir", state, "--timeout", 50, "-f", script)
+    run(WELLHEAD, "sql", "-b", address, "--state-dir", state, "--timeout", 50, *more, "-f", script)
 
 
 def run_python(address: str, state: Path) -> None:

@@ -57,7 +57,7 @@ def create(address: str, name: str, partitions: int = 1, **config: Any) -> None:
     """`segment_bytes=500` sets segment.bytes. Records are kept for ever if nothing else is said."""
     given = {k.replace("_", "."): str(v) for k, v in {"retention_ms": -1, **config}.items()}
     admin = AdminClient({"bootstrap.servers": address})
-    wait(admin.create_topics([NewTopic(name, partitions, 1, config=given)]))
+    wait(admin.create_topics([NewTopic(name, partitions, -1, config=given)]))
 
 
 def configure(address: str, kind: ResourceType, name: str, key: str, value: int) -> None:

@@ -7,15 +7,24 @@ in a commit that says why.
 
 import json
 import sys
+import tempfile
 from collections.abc import Callable
 from pathlib import Path
 
 import read_c
 import read_command
+import read_meaning
 import read_rust
 from kit import CHECKOUT, HERE, WELLHEAD, run
 
 LISTS = HERE / "names"
+GO_PACKAGES = ["kafka", "streams", "schemaregistry"] + [
+    f"schemaregistry/{name}"
+    for name in (
+        *("rest", "cache", "rules/cel", "rules/jsonata", "serde"),
+        *("serde/avro", "serde/avrov2", "serde/jsonschema", "serde/protobuf"),
+    )
+]
 
 Names = dict[str, str]
 
@@ -26,8 +35,17 @@ def python() -> Names:
 
 
 def go(checkout: Path = CHECKOUT) -> Names:
-    folders = [checkout / "go/kafka", checkout / "go/streams"]
-    return lines(run("go", "run", HERE / "read_go.go", *folders))
+    folders = [checkout / "go" / package for package in GO_PACKAGES]
+    names = lines(run("go", "run", HERE / "read_go.go", *folders))
+    names["kafka.Version"] = names["kafka.Version"].split(" =")[0]  # each release has its own value
+    return names
+
+
+def meaning() -> Names:
+    """The results of expressions: a name alone does not hold what a function computes."""
+    expressions = sorted({*load("meaning.txt"), *read_meaning.offered(CHECKOUT)})
+    with tempfile.TemporaryDirectory() as folder:
+        return read_meaning.read(WELLHEAD, expressions, Path(folder) / "data")
 
 
 #: How each list is read from this checkout.
@@ -37,6 +55,7 @@ READ: dict[str, Callable[[], Names]] = {
     "c.txt": lambda: read_c.read(CHECKOUT / "ffi/include/wellhead.h"),
     "go.txt": go,
     "rust.txt": lambda: read_rust.read(CHECKOUT),
+    "meaning.txt": meaning,
     "tables.txt": lambda: lines(run(WELLHEAD.with_name("compat-tables"))),
 }
 

@@ -12,6 +12,8 @@ import kit
 from kit import WELLHEAD, Server, differences, until
 from test_data import FIXTURES, Json, unpack
 
+pytestmark = pytest.mark.cluster
+
 
 def spread(address: str, brokers: set[int]) -> bool:
     """Whether each partition is in sync on exactly these nodes, and one of them leads it."""

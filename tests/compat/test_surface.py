@@ -40,7 +40,8 @@ def test_python_is_used_as_before(tmp_path: Path) -> None:
 
 def test_c_is_used_as_before(tmp_path: Path) -> None:
     program, include = tmp_path / "user", CHECKOUT / "ffi/include"
-    libraries = [WELLHEAD.with_name("libwellhead_c.a"), *SYSTEM_LIBRARIES]
+    (tmp_path / "libwellhead.so").symlink_to(WELLHEAD.with_name("libwellhead_c.so"))
+    libraries = [tmp_path / "libwellhead.so", f"-Wl,-rpath,{tmp_path}", *SYSTEM_LIBRARIES]
     run("cc", "-std=c11", "-I", include, PROGRAMS / "user.c", *libraries, "-o", program)
     run(program, tmp_path / "data")
 
@@ -72,7 +73,7 @@ def renamed(to: Path, files: list[str], old: str, new: str) -> Path:
 
 def test_another_name_is_noticed(tmp_path: Path) -> None:
     c = renamed(tmp_path / "c", ["ffi/include/wellhead.h"], "wh_batch_free(", "wh_batch_drop(")
-    go = renamed(tmp_path / "go", ["go/streams", "go/kafka"], ") SubscribeTopics(", ") Follow(")
+    go = renamed(tmp_path / "go", ["go/streams", "go/schemaregistry", "go/kafka"], ") SubscribeTopics(", ") Follow(")
     rust = renamed(tmp_path / "rust", ["core"], "pub fn alter_group_offsets(", "pub fn f(")
     command = tmp_path / "wellhead"
     command.write_text(f'#!/bin/sh\n{WELLHEAD} "$@" | sed s/--state-dir/--dir/\n')

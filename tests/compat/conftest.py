@@ -1,0 +1,7 @@
+"""The tiers of the compatibility tests."""
+
+import pytest
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    config.addinivalue_line("markers", "cluster: starts three nodes; CI runs it after `make test`")
