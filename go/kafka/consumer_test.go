@@ -466,11 +466,9 @@ func TestWrongPort(t *testing.T) {
 	if l := <-logs; l.Message == "" || l.Name != c.String() {
 		t.Error(l)
 	}
-	started := time.Now()
-	if err := c.Close(); err != nil {
-		t.Log(err)
-	}
-	if took := time.Since(started); took > 8*time.Second {
-		t.Error(took)
-	}
+	returns(t, func() {
+		if err := c.Close(); err != nil {
+			t.Log(err)
+		}
+	})
 }

@@ -102,6 +102,21 @@ func next(t testing.TB, c *Consumer) *Message {
 	return m
 }
 
+// returns fails the test if the call hangs.
+func returns(t testing.TB, call func()) {
+	t.Helper()
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		call()
+	}()
+	select {
+	case <-done:
+	case <-time.After(patience):
+		t.Fatal("the call did not return")
+	}
+}
+
 func must(t testing.TB, err error) {
 	t.Helper()
 	if err != nil {

@@ -186,11 +186,8 @@ func TestFlush(t *testing.T) {
 	b := testBroker(t)
 	p := testProducer(t, b, ConfigMap{"linger.ms": 60_000})
 	// Nobody has asked for Events(): their reports do not hold the flush up. And a flush does not linger.
-	started := time.Now()
+	// fill gives up before linger.ms has passed.
 	fill(t, p, "flushed", 0, 0, 100)
-	if time.Since(started) > 20*time.Second {
-		t.Error("the flush lingered")
-	}
 	// Who asks for them later has them all.
 	events := p.Events()
 	for i := range 100 {
@@ -200,6 +197,7 @@ func TestFlush(t *testing.T) {
 	}
 	// Asked for and not read, they do.
 	must(t, p.Produce(&Message{TopicPartition: to("flushed", 0)}, nil))
+	started := time.Now()
 	for p.Flush(50) != 1 || p.Len() != 1 || len(events) != 1 {
 		if time.Since(started) > patience {
 			t.Fatal(p.Len(), len(events))
@@ -281,11 +279,7 @@ func TestCloseWithMessagesUnderWay(t *testing.T) {
 		must(t, p.Produce(&Message{TopicPartition: to("lost", 0)}, nil))
 		must(t, p.Produce(&Message{TopicPartition: to("lost", 0)}, unread))
 	}
-	started := time.Now()
-	p.Close()
-	if took := time.Since(started); took > 5*time.Second {
-		t.Error(took)
-	}
+	returns(t, p.Close) // long before the messages time out
 	for range events {
 	}
 }

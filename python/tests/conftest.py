@@ -138,3 +138,8 @@ def read(consumer, n, seconds=30):
             assert m.error() is None, m.error()
         out += got
     return out
+
+
+def mypy_cache(name, fallback):
+    """A cache folder that outlives the run. Checking the package anew takes most of a minute."""
+    return os.path.join(os.environ.get("WELLHEAD_CACHE", fallback), f"mypy-{name}")

@@ -249,18 +249,16 @@ conf = {"bootstrap.servers": b.bootstrap_servers}
 p = wellhead.Producer(conf)
 p.produce("t", b"x"), p.flush(30)
 more = {"group.instance.id": sys.argv[3]} if sys.argv[3] else {}
-group = {"group.id": "g", "auto.offset.reset": "earliest", "session.timeout.ms": 45000}
+group = {"group.id": "g", "auto.offset.reset": "earliest", "session.timeout.ms": 300_000}
 c = wellhead.Consumer({**conf, **group, **more})
 c.subscribe(["t"])
-began = time.monotonic()
-m = c.poll(60)
-print(m is not None, time.monotonic() - began < 30, flush=True)
+print(c.poll(60) is not None, flush=True)
 os._exit(0)
 """
     for listen, instance in (("", ""), ("127.0.0.1:0", ""), ("", "first"), ("", "second")):
         for _ in range(2):
             out = python(script, tmp_path / "data", listen, instance, timeout=120)
-            assert out.stdout == "True True\n", (listen, instance, out.stdout, out.stderr)
+            assert out.stdout == "True\n", (listen, instance, out.stdout, out.stderr)
 
 
 def test_a_reloader_is_named(tmp_path, monkeypatch):
@@ -352,24 +350,19 @@ if __name__ == "__main__":
 
 
 def test_many_clients_end_in_the_time_of_one(python):
-    """Without their cluster each producer took 5 s and each consumer 1 s, one after the other."""
+    """Without a cluster each client waits 1.5 s. In turn they would outlast the script's limit."""
     script = f"""
-import time, wellhead
+import wellhead
 conf = {{"bootstrap.servers": {NOWHERE!r}}}
 wellhead._live.EXIT_FLUSH_S = 1.5
-producers = [wellhead.Producer(conf) for _ in range(20)]
+producers = [wellhead.Producer(conf) for _ in range(80)]
 for p in producers: p.produce("t", b"x")
-consumers = [wellhead.Consumer({{**conf, "group.id": "g"}}) for _ in range(20)]
+consumers = [wellhead.Consumer({{**conf, "group.id": "g"}}) for _ in range(80)]
 for c in consumers: c.subscribe(["t"])
-began = time.monotonic()
 wellhead._live.end()
-print(time.monotonic() - began < 15)
 """
-    out = python(script)
-    assert out.stdout == "True\n" and "20 records were not delivered" in out.stderr, (
-        out.stdout,
-        out.stderr,
-    )
+    out = python(script, timeout=60)
+    assert out.returncode == 0 and "80 records were not delivered" in out.stderr, out.stderr
 
 
 def test_a_consumer_says_goodbye_to_nobody_for_seconds_only(tmp_path):

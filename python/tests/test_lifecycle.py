@@ -168,7 +168,7 @@ def test_ctrl_c_ends_every_wait(python, what):
 import asyncio, time, wellhead
 from wellhead.aio import AsyncConsumer, AsyncProducer
 NOWHERE = {NOWHERE!r}
-nconf = {{"bootstrap.servers": NOWHERE, "group.id": "g"}}
+nconf = {{"bootstrap.servers": NOWHERE, "group.id": "g", "session.timeout.ms": 300_000}}
 tp = wellhead.TopicPartition("t", 0, 0)
 def consumer(): return wellhead.Consumer(nconf)
 def say(): print("waiting", flush=True)
@@ -183,12 +183,11 @@ wellhead._live.EXIT_FLUSH_S = 0
     assert p.stdout.readline() == "waiting\n", p.communicate()
     time.sleep(0.3)  # into the wait
     p.send_signal(signal.SIGINT)
-    started = time.time()
-    assert p.stdout.readline() == "interrupted\n", p.communicate()
-    # A second is what it takes; the rest is for a machine that has other things to do.
-    assert time.time() - started < 3
-    out, err = p.communicate(timeout=60)
-    assert p.returncode == 0, (p.returncode, out, err)
+    try:
+        out, err = p.communicate(timeout=50)  # the wait itself would last for minutes
+    finally:
+        p.kill()
+    assert (p.returncode, out) == (0, "interrupted\n"), (p.returncode, out, err)
 
 
 # --- closes under load ---

@@ -44,7 +44,7 @@ PRODUCER = 'p = wellhead.Producer({"bootstrap.servers": NOWHERE}%s); p.produce("
     ],
     ids=["poll", "consume", "batches", "producer-poll", "flush", "list_topics"],
 )
-def test_ctrl_c_answers_within_a_second(python, tmp_path, before, wait):
+def test_ctrl_c_interrupts_a_wait(python, tmp_path, before, wait):
     script = (
         START
         + f"""
@@ -62,24 +62,29 @@ wellhead._live.EXIT_FLUSH_S = 0
     assert p.stdout.readline() == "waiting\n", p.communicate()
     time.sleep(0.3)  # into the wait
     p.send_signal(signal.SIGINT)
-    started = time.time()
-    assert p.stdout.readline() == "interrupted\n", p.communicate()
-    # A second is what it takes; the rest is for a machine that has other things to do.
-    assert time.time() - started < 3
-    out, err = p.communicate(timeout=20)
-    assert p.returncode == 0, (p.returncode, out, err)
+    try:
+        out, err = p.communicate(timeout=50)  # the wait itself would last for minutes
+    finally:
+        p.kill()
+    assert (p.returncode, out) == (0, "interrupted\n"), (p.returncode, out, err)
 
 
-def test_the_gil_is_released_while_waiting(broker):
-    c = Consumer({"bootstrap.servers": broker.bootstrap_servers, "group.id": "gil"})
-    waiting = threading.Thread(target=c.poll, args=(3.0,))
-    waiting.start()
-    ticks, longest, last = 0, 0.0, time.perf_counter()
-    while waiting.is_alive():
-        now = time.perf_counter()
-        longest, last, ticks = max(longest, now - last), now, ticks + 1
-    c.close()
-    assert ticks > 1_000 and longest < 2, (ticks, longest)
+def test_the_gil_is_released_while_waiting(consumer, fill, topic):
+    fill(topic, 0)
+    c, got = consumer(), []
+    c.subscribe([topic])
+    waiting = threading.Thread(target=lambda: got.append(c.poll(60)))
+    interval = sys.getswitchinterval()
+    # From here on this thread runs only when the other one releases the GIL.
+    sys.setswitchinterval(1000)
+    try:
+        waiting.start()
+        assert not got
+    finally:
+        sys.setswitchinterval(interval)
+    fill(topic, 1)
+    waiting.join()
+    assert got[0].value() == b"v0"
 
 
 def test_threads_may_share_a_producer(broker, consumer, topic):
@@ -163,6 +168,7 @@ c.close()
 def test_the_end_with_live_clients_delivers_what_was_not_flushed(python, broker, consumer, topic):
     script = """
 import sys, wellhead
+wellhead._live.EXIT_FLUSH_S = 3600  # the end must not wait it out
 p = wellhead.Producer({"bootstrap.servers": sys.argv[1], "linger.ms": 300})
 c = wellhead.Consumer({"bootstrap.servers": sys.argv[1], "group.id": "ending"})
 c.subscribe([sys.argv[2]])
@@ -171,10 +177,8 @@ pending = a.create_topics([wellhead.admin.NewTopic(sys.argv[2] + "-later", 1, 1)
 for i in range(100):
     p.produce(sys.argv[2], b"%d" % i, on_delivery=lambda e, m: print("a callback at the end"))
 """
-    started = time.time()
     out = python(script, broker.listen, topic)
     assert (out.returncode, out.stdout) == (0, ""), (out.returncode, out.stderr)
-    assert time.time() - started < 10
     c = consumer()
     c.subscribe([topic])
     got = c.consume(100, 10)

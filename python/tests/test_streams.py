@@ -4,6 +4,7 @@ import datetime as dt
 import json
 
 import pytest
+from conftest import mypy_cache
 
 import wellhead.streams as ws
 from wellhead.streams import (
@@ -739,7 +740,7 @@ def test_a_program_is_checked(tmp_path):
 
     def mypy(text):
         (tmp_path / "program.py").write_text(text)
-        args = ["mypy", "--strict", "--python-version", "3.10", "--cache-dir", str(tmp_path / "cache"), "program.py"]
+        args = ["mypy", "--strict", "--python-version", "3.10", "--cache-dir", mypy_cache("streams", tmp_path), "program.py"]
         return subprocess.run([sys.executable, "-m", *args], capture_output=True, text=True, cwd=tmp_path)
 
     out = mypy(

@@ -5,6 +5,7 @@ import sys
 from pathlib import Path
 
 import wellhead
+from conftest import mypy_cache
 
 PACKAGE = Path(wellhead.__file__).parent
 
@@ -14,7 +15,7 @@ def mypy(*args, cwd):
 
 
 def test_the_package_is_typed(tmp_path):
-    out = mypy("mypy", "--strict", "--cache-dir", str(tmp_path), "-p", "wellhead", cwd=tmp_path)
+    out = mypy("mypy", "--strict", "--cache-dir", mypy_cache("package", tmp_path), "-p", "wellhead", cwd=tmp_path)
     assert out.returncode == 0, out.stdout + out.stderr
 
 
@@ -46,10 +47,10 @@ for b in c.batches():
     print(len(b), b[0].value())
 """
     )
-    out = mypy("mypy", "--strict", "--python-version", "3.10", "--cache-dir", str(tmp_path / "cache"), "program.py", cwd=tmp_path)
+    out = mypy("mypy", "--strict", "--python-version", "3.10", "--cache-dir", mypy_cache("program", tmp_path), "program.py", cwd=tmp_path)
     assert out.returncode == 0, out.stdout + out.stderr
     (tmp_path / "program.py").write_text('from wellhead import Producer\nProducer({}).produce(5)\n')
-    out = mypy("mypy", "--strict", "--cache-dir", str(tmp_path / "cache"), "program.py", cwd=tmp_path)
+    out = mypy("mypy", "--strict", "--cache-dir", mypy_cache("program", tmp_path), "program.py", cwd=tmp_path)
     assert out.returncode == 1 and "incompatible type" in out.stdout
     assert (PACKAGE / "py.typed").exists()
 

@@ -137,12 +137,11 @@ def test_a_client_without_an_address_is_made_and_says_so(caplog):
     assert caplog.text.count("bootstrap.servers is not set") == 3
     t = TopicPartition("t", 0, 5)
     # librdkafka's codes, at once in place of after its time-outs.
-    began = time.monotonic()
-    assert {code_of(lambda k=k: k.list_topics(timeout=60)) for k in (p, c, a)} == {KafkaError._TRANSPORT}
-    assert code_of(lambda: c.get_watermark_offsets(t, timeout=60)) == code_of(lambda: c.offsets_for_times([t], timeout=60)) == KafkaError._ALL_BROKERS_DOWN
-    assert code_of(lambda: c.committed([t], timeout=60)) == KafkaError._TIMED_OUT
-    assert code_of(lambda: a.create_topics([NewTopic("t", 1, 1)])["t"].result(60)) == KafkaError._TIMED_OUT
-    assert time.monotonic() - began < 50
+    day = 86_400
+    assert {code_of(lambda k=k: k.list_topics(timeout=day)) for k in (p, c, a)} == {KafkaError._TRANSPORT}
+    assert code_of(lambda: c.get_watermark_offsets(t, timeout=day)) == code_of(lambda: c.offsets_for_times([t], timeout=day)) == KafkaError._ALL_BROKERS_DOWN
+    assert code_of(lambda: c.committed([t], timeout=day)) == KafkaError._TIMED_OUT
+    assert code_of(lambda: a.create_topics([NewTopic("t", 1, 1)])["t"].result(50)) == KafkaError._TIMED_OUT
     c.subscribe(["t"])
     # It was a message with an error, again and again.
     assert c.poll(0.5) is None and c.consume(1, 0.2) == []
@@ -182,20 +181,20 @@ def test_nobody_calls_what_is_closed_or_was_never_made():
 
 @pytest.mark.parametrize("what", ["produce", "poll", "consume", "flush"])
 def test_ctrl_c_ends_a_long_wait(what):
-    conf = {"bootstrap.servers": NOWHERE}
+    conf = {"bootstrap.servers": NOWHERE, "message.timeout.ms": 0}
     client = Producer(conf) if what in ("produce", "flush", "poll") else Consumer({**conf, "group.id": "g"})
     if what in ("produce", "flush"):
         client.produce("t", b"x")
-    began = time.monotonic()
     main = threading.main_thread().ident
     timer = threading.Timer(0.3, lambda: signal.pthread_kill(main, signal.SIGINT))
+    # A shell starts background commands with the signal ignored.
+    signal.signal(signal.SIGINT, signal.default_int_handler)
     timer.start()
     try:
         with pytest.raises(KeyboardInterrupt):
-            {"consume": lambda: client.consume(10, 600), "poll": lambda: client.poll(600)}.get(what, lambda: client.flush(600))()
+            {"consume": lambda: client.consume(10), "poll": lambda: client.poll(-1)}.get(what, client.flush)()
     finally:
         timer.cancel()
-    assert time.monotonic() - began < 300
     if isinstance(client, Producer):
         client.purge()
     client.close()

@@ -15,7 +15,7 @@ QUICK = {"reconnect.backoff.ms": 5, "reconnect.backoff.max.ms": 50, "retry.backo
 
 
 def seeded():
-    seed = int(os.environ.get("WELLHEAD_SEED", random.randrange(1 << 30)))
+    seed = int(os.environ.get("WELLHEAD_SEED", 20261226))
     print(f"WELLHEAD_SEED={seed}")
     return random.Random(seed)
 

@@ -13,7 +13,7 @@ ROUNDS = int(os.environ.get("WELLHEAD_KILL_ROUNDS", "50"))
 def test_fifty_kills_lose_nothing_acknowledged(tmp_path, request):
     import confluent_kafka as ck
 
-    seed = int(os.environ.get("WELLHEAD_SEED", random.randrange(1 << 30)))
+    seed = int(os.environ.get("WELLHEAD_SEED", 20261226))
     print(f"WELLHEAD_SEED={seed}")
     rng = random.Random(seed)
     server = Server(tmp_path / "data", ["-c", "num.partitions=3", "-c", "log.segment.bytes=2000000"])

@@ -682,19 +682,17 @@ fn a_silent_member_is_out_and_one_that_waits_is_answered() {
     let first = a.call(
         3,
         &JoinGroupRequest {
-            session_timeout_ms: 200,
-            rebalance_timeout_ms: 60_000,
+            session_timeout_ms: 3_000,
+            rebalance_timeout_ms: i32::MAX,
             ..join_request("g", "", None)
         },
     );
     assert_eq!(a.sync("g", &first.member_id, 1, &[(&first.member_id, "x")]).error_code, 0);
     // The second one waits for the first, which never joins again: its session ends before its
     // rebalance timeout.
-    let started = Instant::now();
     b.send_join("g", "");
     let r = b.joined();
     assert_eq!((r.generation_id, r.members.len()), (2, 1));
-    assert!(started.elapsed() < STUCK);
     assert_eq!(a.beat("g", &first.member_id, 1), Code::UNKNOWN_MEMBER_ID);
 }
 
@@ -706,15 +704,10 @@ fn closing_answers_members_that_wait_and_does_not_wait_for_them() {
     a.alone("g");
     b.send_join("g", "");
     node.client().wait_for_state("g", "PreparingRebalance");
-    let started = Instant::now();
     node.broker.as_ref().expect("running").close().expect("a clean end");
-    assert!(started.elapsed() < Duration::from_secs(4), "closing took {:?}", started.elapsed());
-    if let Some(frame) = b.end.responses.blocking_recv() {
-        let r = decode_response::<JoinGroupResponse>(&frame.into_bytes().expect("bytes"), 9)
-            .expect("a response")
-            .1;
-        assert_eq!(Code(r.error_code), Code::COORDINATOR_NOT_AVAILABLE);
-    }
+    // A close that waited for the member would drop the connection after its grace period.
+    let response = b.receive::<JoinGroupRequest>(9);
+    assert_eq!(Code(response.error_code), Code::COORDINATOR_NOT_AVAILABLE);
 }
 
 #[test]
@@ -775,21 +768,21 @@ fn many_groups_commit_at_once_and_every_acknowledged_offset_is_there_after_a_cra
     }
 }
 
-/// The whole way of a new consumer on a new node, printed: coordinator, join, sync, first fetch
-/// position.
+/// By default a new group has no initial delay, and a member that starts alone waits for no others.
 #[test]
-fn a_new_group_is_quick() {
-    let node = Node::start(&[]);
-    let mut c = node.client();
+fn a_new_group_starts_without_a_delay() {
+    let node = Node::start(&[("wellhead.group.gather.ms", "10000")]);
+    let (mut c, mut observer) = (node.client(), node.client());
     c.create("t", 1);
-    let started = Instant::now();
     assert_eq!(c.find("g"), 0);
-    let found = started.elapsed();
-    c.alone("g");
+    c.send_join("g", "");
+    // A group that waited would be seen in PreparingRebalance first.
+    let mut states = std::iter::repeat_with(|| observer.describe("g").group_state);
+    let first = states.find(|state| state != "Dead" && state != "Empty");
+    assert_eq!(first.as_deref(), Some("CompletingRebalance"));
+    let member = c.joined().member_id;
+    assert_eq!(c.sync("g", &member, 1, &[(&member, "x")]).error_code, 0);
     assert_eq!(c.committed("g", "t"), -1);
-    let all = started.elapsed();
-    println!("coordinator {found:?}, joined and synced {all:?}");
-    assert!(all < Duration::from_secs(2), "a new group took {all:?}");
 }
 
 /// Members that start at the same moment are one generation: without waiting, the first would be

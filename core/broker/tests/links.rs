@@ -109,15 +109,10 @@ fn who_is_silent_is_lost_and_not_refused() {
     let silent = TcpListener::bind("127.0.0.1:0").unwrap();
     runtime().unwrap().block_on(async {
         let links = Links::of(me);
-        let began = Instant::now();
         let e = topics(&links, &place(silent.local_addr().unwrap()), Duration::from_millis(50))
             .await
             .unwrap_err();
-        assert!(
-            matches!(&e, LinkError::Lost(why) if why.contains("50 ms"))
-                && began.elapsed() < Duration::from_secs(3),
-            "{e:?}"
-        );
+        assert!(matches!(&e, LinkError::Lost(why) if why.contains("50 ms")), "{e:?}");
         // One of its addresses refuses, the other one is silent: nobody has proven to be dead.
         let refusing = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
         let both =

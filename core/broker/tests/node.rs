@@ -426,13 +426,11 @@ fn a_waiting_fetch_is_woken_by_the_append_and_not_by_its_deadline() {
     let node = Node::start(&[]);
     let (mut reader, mut writer) = (node.client(), node.client());
     writer.create("t", 1, &[]);
-    let request = FetchRequest { max_wait_ms: 20_000, ..fetch_request(0, -1, &[("t", 0, 0)]) };
+    let request = FetchRequest { max_wait_ms: i32::MAX, ..fetch_request(0, -1, &[("t", 0, 0)]) };
     reader.send(12, &request);
-    let begun = Instant::now();
     writer.produce("t", 0, &["a"]);
     let r = reader.receive::<FetchRequest>(12);
     assert_eq!(records(r.responses[0].partitions[0].records.as_ref()), [(0, "a".into())]);
-    assert!(begun.elapsed() < Duration::from_secs(10), "{:?}", begun.elapsed());
     // Without an append it is answered at its deadline, and empty.
     let request = FetchRequest { max_wait_ms: 30, ..fetch_request(0, -1, &[("t", 0, 1)]) };
     let begun = Instant::now();

@@ -113,15 +113,20 @@ fn every_codec_comes_back_in_order_and_a_new_group_reads_at_once() {
             &[("compression.type", codec), ("batch.num.messages", "70")],
         );
     }
-    let started = Instant::now();
-    let c = w.consumer(&[("group.id", "g")]);
+    // The first record must not wait for any of these, which are longer than the test waits.
+    let c = w.consumer(&[
+        ("group.id", "g"),
+        ("session.timeout.ms", "300000"),
+        ("heartbeat.interval.ms", "100000"),
+        ("fetch.error.backoff.ms", "300000"),
+    ]);
     c.subscribe(&["t"]).unwrap();
     let mut got = Got::new();
     while got.is_empty() {
-        take(c.poll(1, LONG).unwrap(), &mut got);
+        let events = c.poll(1, LONG).unwrap();
+        assert!(!events.is_empty(), "the first record did not come");
+        take(events, &mut got);
     }
-    println!("a new group's first record after {:?}", started.elapsed());
-    assert!(started.elapsed() < Duration::from_secs(2), "{:?}", started.elapsed());
     assert_eq!(total(&got), 1, "poll keeps to its bound");
     while total(&got) < 1500 {
         take(c.poll(1000, LONG).unwrap(), &mut got);
@@ -275,12 +280,10 @@ fn a_topic_that_comes_later_and_one_that_matches_are_found_within_a_second_or_so
             .all(|e| matches!(e, Event::Error(_)))
     );
     w.produce("t", 0, 0..10, &[]);
-    let started = Instant::now();
+    // `read` gives up long before the periodic metadata refresh of five minutes.
     for c in [&plain, &pattern] {
         assert_eq!(read(c, 10).0[&0].len(), 10);
     }
-    println!("found after {:?}", started.elapsed());
-    assert!(started.elapsed() < Duration::from_secs(5), "{:?}", started.elapsed());
 }
 
 #[test]

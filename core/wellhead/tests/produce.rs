@@ -104,17 +104,22 @@ fn a_restart_of_the_broker_costs_no_record_and_doubles_none() {
     p.close(LONG);
 }
 
+/// Each back-off is longer than the test waits.
 #[test]
-fn the_first_acknowledgement_comes_soon() {
+fn the_first_acknowledgement_waits_for_no_back_off() {
     let dir = tempfile::tempdir().unwrap();
     let b = broker(dir.path(), None);
-    let started = Instant::now();
-    let p =
-        Producer::new([("bootstrap.servers", b.bootstrap_servers()), ("linger.ms", "0".into())])
-            .unwrap();
+    let servers = b.bootstrap_servers();
+    let p = Producer::new([
+        ("bootstrap.servers", servers.as_str()),
+        ("linger.ms", "0"),
+        ("retry.backoff.ms", "300000"),
+        ("retry.backoff.max.ms", "300000"),
+        ("reconnect.backoff.ms", "300000"),
+        ("reconnect.backoff.max.ms", "300000"),
+    ])
+    .unwrap();
     p.send(&ProducerRecord::to("first").value(b"x")).unwrap();
     let r = reports(&p, 1);
     assert!(r[0].error.is_none(), "{r:?}");
-    println!("first acknowledgement after {:?}", started.elapsed());
-    assert!(started.elapsed() < Duration::from_secs(2), "{:?}", started.elapsed());
 }

@@ -204,10 +204,8 @@ fn records_are_deleted_up_to_an_offset() {
 fn many_partitions_are_one_command_and_no_files() {
     let mut node = Node::start(&[]);
     let mut c = node.client();
-    let begun = Instant::now();
     c.create("many", 5000, &[]);
-    assert!(begun.elapsed() < Duration::from_secs(5), "{:?}", begun.elapsed());
-    assert!(!node.dir.path().join("many-0").exists());
+    assert!((0..5000).all(|p| !node.dir.path().join(format!("many-{p}")).exists()));
     c.produce("many", 4999, &["x"]);
     drop(c);
     node.restart(&[]);

@@ -55,6 +55,8 @@ use wellhead_wire::{APIS, Reader, Request, RequestHeader};
 
 /// Long enough for any busy machine; nothing waits for its end.
 const LONG: Duration = Duration::from_secs(30);
+/// For a call that must end for another reason than its timeout.
+const NEVER: Duration = Duration::from_secs(86_400);
 /// For calls that are to run out of time.
 const SHORT: Duration = Duration::from_millis(300);
 
@@ -317,12 +319,11 @@ fn created_topics_have_their_own_outcomes_and_only_open_ones_are_asked_for_again
         replication: 9,
         name: "given".into(),
     };
-    let began = Instant::now();
+    // It must not wait for more partitions than the assignment has.
     let rows = s
         .admin
-        .create_topics(&[new_topic("late"), new_topic("there"), given], LONG, false)
+        .create_topics(&[new_topic("late"), new_topic("there"), given], NEVER, false)
         .unwrap();
-    assert!(began.elapsed() < LONG / 2, "more partitions were waited for than there are");
     assert_eq!(
         told(&rows),
         ["late: ok", "there: TOPIC_ALREADY_EXISTS Topic 'there' already exists.", "given: ok"]
@@ -344,10 +345,8 @@ fn created_topics_have_their_own_outcomes_and_only_open_ones_are_asked_for_again
         ("retention.ms", Some("7"))
     );
     let (_, first) = &asked[0];
-    assert!(
-        !first.validate_only && first.timeout_ms > 20_000 && first.timeout_ms <= 30_000,
-        "{first:?}"
-    );
+    let sent = Duration::from_millis(first.timeout_ms as u64);
+    assert!(!first.validate_only && sent > LONG && sent <= NEVER, "{first:?}");
     assert_eq!(asked[1].1.topics[0].name, "late");
 }
 
@@ -366,9 +365,7 @@ fn a_created_topic_is_waited_for_until_it_has_leaders() {
     assert!(s.asked()[1].1.validate_only);
     // It was created, even if it does not show in time.
     s.fleet.map.lock().leaderless = usize::MAX;
-    let began = Instant::now();
     assert_eq!(told(&s.admin.create_topics(&[new_topic("a")], SHORT, false).unwrap()), ["a: ok"]);
-    assert!(began.elapsed() < LONG / 2);
 }
 
 #[test]
@@ -757,7 +754,6 @@ fn what_is_open_at_the_end_is_timed_out_with_what_was_waited_for() {
         let results = r.resources.iter().map(|r| row(r.resource_type, &r.resource_name)).collect();
         (node == 1).then(|| DescribeConfigsResponse { results, ..Default::default() })
     });
-    let began = Instant::now();
     let rows = s
         .admin
         .describe_configs(
@@ -773,7 +769,6 @@ fn what_is_open_at_the_end_is_timed_out_with_what_was_waited_for() {
             && e.message().contains("no answer"),
         "{e}"
     );
-    assert!(began.elapsed() < LONG / 2);
 }
 
 #[test]
@@ -812,12 +807,10 @@ fn closing_cancels_what_is_under_way() {
         None
     });
     let other = s.admin.clone();
-    let waiting = std::thread::spawn(move || other.describe_groups(&["g"], LONG));
+    let waiting = std::thread::spawn(move || other.describe_groups(&["g"], NEVER));
     rx.recv_timeout(LONG).unwrap();
-    let began = Instant::now();
     s.admin.close();
     assert_eq!(waiting.join().unwrap().unwrap_err().code, Code::DESTROY);
-    assert!(began.elapsed() < LONG / 2);
     assert_eq!(s.admin.describe_cluster(LONG).unwrap_err().code, Code::STATE);
     assert!(!s.admin.inner.cluster.is_closed(), "the connections are another client's");
     s.admin.close();

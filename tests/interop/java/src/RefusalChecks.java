@@ -58,11 +58,12 @@ class RefusalChecks {
 
     private static void refuse(Map<String, Checks.Body> all, String what, Class<? extends Exception> kind, Attempt attempt) {
         all.put(PREFIX + what, c -> {
-            long begin = System.nanoTime();
             Exception e = Checks.fails(kind, () -> attempt.run(c));
-            Duration took = Duration.ofNanos(System.nanoTime() - begin);
-            // Half of the shortest time-out there is: not a measure of speed, but of whether one was waited for.
-            Checks.holds(took.toMillis() < 15_000, "it was said after " + took + " only: " + e);
+            // A client that retries a refusal ends with a time-out in place of it.
+            for (Throwable t = e; t != null; t = t.getCause()) {
+                boolean late = t instanceof org.apache.kafka.common.errors.TimeoutException;
+                Checks.holds(!late || kind.isInstance(t), "it waited for a time-out: " + e);
+            }
             Checks.holds(e.getMessage() != null && !e.getMessage().isBlank(), "an error without words");
             System.out.println(e.getMessage());
         });
