@@ -21,7 +21,7 @@ REPO = Path(__file__).resolve().parents[1]
 MODULE = "github.com/wellhead-io/wellhead/go"
 # A repository of its own: a clone of the sources need not carry the libraries of every release.
 LIBRARIES = "github.com/wellhead-io/wellhead-go-lib"
-BUILT = ("internal/cabi/lib", "internal/cabi/include", "internal/cabi/stamp.h")
+BUILT = [f"internal/cabi/{name}" for name in ("lib", "include", "stamp.h", "built.go")]
 
 HEADER = """\
 //go:build cgo
@@ -82,6 +82,7 @@ def main_module(to: Path, platforms: list[str]) -> None:
     (cabi / "include").mkdir()
     shutil.copy(REPO / "ffi" / "include" / "wellhead.h", cabi / "include")
     (cabi / "link_static.go").unlink()
+    (cabi / "link_checkout.go").unlink()
     (cabi / "header.go").write_text(HEADER)
     with (to / "go.mod").open("a") as mod:
         for platform in platforms:

@@ -12,7 +12,9 @@ install -D -m 755 "$built/libwellhead_c.so" "$to/lib/libwellhead.so"
 packaging/library.sh "$built/libwellhead_c.a" "$to/lib/libwellhead.a"
 install -D -m 644 ffi/include/wellhead.h "$to/include/wellhead.h"
 mkdir -p "$to/lib/pkgconfig" "$to/share/man/man1"
-sed "s|@VERSION@|$version|" ffi/wellhead.pc.in >"$to/lib/pkgconfig/wellhead.pc"
+for pc in wellhead.pc wellhead-static.pc; do
+    sed "s|@VERSION@|$version|" "ffi/$pc.in" >"$to/lib/pkgconfig/$pc"
+done
 
 # The command writes its own completions and manual. Another machine's cannot run here: then
 # WELLHEAD names one that does.

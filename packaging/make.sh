@@ -31,9 +31,10 @@ echo "$name.tar.gz: any Linux with glibc $glibc or newer"
 
 if command -v dpkg-deb >/dev/null; then
     deb=$out/deb
+    deb_version=$(tr - '~' <<<"$version") # 0.3.0~dev sorts before 0.3.0
     mkdir "$deb"
     cp -r "$out/$name" "$deb/usr"
-    rm -r "$deb/usr/share/wellhead" "$deb/usr/lib/libwellhead.a"
+    rm -r "$deb/usr/share/wellhead"
     mv "$deb/usr/share/zsh/site-functions" "$deb/usr/share/zsh/vendor-completions"
     gzip -9n "$deb"/usr/share/man/man1/*
     install -D -m 644 packaging/wellhead.service "$deb/usr/lib/systemd/system/wellhead.service"
@@ -42,7 +43,7 @@ if command -v dpkg-deb >/dev/null; then
     echo /etc/wellhead/server.properties >"$deb/DEBIAN/conffiles"
     cat >"$deb/DEBIAN/control" <<CONTROL
 Package: wellhead
-Version: $version
+Version: $deb_version
 Architecture: $deb_arch
 Maintainer: The Wellhead developers <developers@wellhead.invalid>
 Depends: libc6 (>= $glibc), libgcc-s1
@@ -61,9 +62,9 @@ echo "Start the broker with: systemctl enable --now wellhead"
 POSTINST
     chmod 755 "$deb/DEBIAN/postinst"
     dpkg-deb -Zxz -z1 --root-owner-group --build "$deb" \
-        "$out/wellhead_${version}_$deb_arch.deb" >/dev/null
+        "$out/wellhead_${deb_version}_$deb_arch.deb" >/dev/null
     rm -r "$deb"
-    echo "wellhead_${version}_$deb_arch.deb: Debian or Ubuntu with glibc $glibc or newer"
+    echo "wellhead_${deb_version}_$deb_arch.deb: Debian or Ubuntu with glibc $glibc or newer"
 else
     echo "no .deb: this machine has no dpkg-deb"
 fi

@@ -5,7 +5,8 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 new=${1:?the new version, as 0.2.0}
-[[ $new =~ ^[0-9]+\.[0-9]+\.[0-9]+$ ]] || { echo "$new is no version such as 0.2.0" >&2; exit 1; }
+[[ $new =~ ^[0-9]+\.[0-9]+\.[0-9]+(-dev)?$ ]] ||
+    { echo "$new is not a version such as 0.2.0 or 0.3.0-dev" >&2; exit 1; }
 sed -i -E "s/^(version = )\"[^\"]+\"/\1\"$new\"/
     s/^(wellhead[a-z-]* = .*version = )\"[^\"]+\"/\1\"$new\"/" Cargo.toml
 sed -i -E "s/^(const Version = )\".+\"/\1\"$new\"/" go/kafka/version.go

@@ -14,7 +14,7 @@ if [ $# = 0 ]; then
     targets=({x86_64,aarch64}-unknown-linux-{gnu,musl})
 fi
 
-tools=$PWD/build/wheel-tools
+tools=${WELLHEAD_CACHE:-$PWD/build}/wheel-tools
 test -x "$tools/bin/pip" || "${PYTHON:-python3}" -m venv "$tools"
 "$tools/bin/pip" install -q maturin==1.16.0
 rm -rf "$out"

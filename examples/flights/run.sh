@@ -3,6 +3,7 @@
 # usage: run.sh serve|embedded|HOST:PORT DATA BIN PYTHON FLIGHTS_GO
 # serve: against `wellhead serve`; embedded: one process (the Rust program) opens the broker and listens for the others;
 # HOST:PORT: against that Kafka. Both servers are started on a free port with a data directory of their own, and ended.
+# REPLAY=1 also reads the departures back with consumer groups and by replay.
 set -euo pipefail
 mode=$1 data=$2 bin=$3 python=$4 flights_go=$5
 here=$(cd "$(dirname "$0")" && pwd)
@@ -28,7 +29,12 @@ if [ -n "$server" ]; then
 fi
 echo "== Go produces the departures, keyed by carrier, to $bootstrap"
 "$flights_go" -bootstrap "$bootstrap" -data "$data"
-echo "== Python reads them in a group, then by replay"
+echo "== Python aggregates them in windows of one day per carrier"
+"$python" "$here/python/windows.py" --bootstrap "$bootstrap"
+echo "== Rust reads the windows and checks them against the CSV"
+"$bin/flights" windows "$bootstrap" "$data/flights.csv"
+[ -n "${REPLAY:-}" ] || exit 0
+echo "== Python reads the departures in a group, then by replay"
 "$python" "$here/python/flights.py" --bootstrap "$bootstrap" --csv "$data/flights.csv"
 echo "== Rust reads them in a group, then by replay"
 "$bin/flights" read "$bootstrap" "$data/flights.csv"

@@ -763,7 +763,8 @@ typedef struct wh_function {
 } wh_function;
 
 // One record to send. Its bytes lie together at `data_offset` of the arena: key, value, headers
-// (as in wh_record); a length of -1 means null and takes no bytes. 64 bytes.
+// (as in wh_record); a length of -1 means null and takes no bytes, and any other negative length
+// is INVALID_ARG. 64 bytes.
 typedef struct wh_send {
   // Comes back in the report.
   uint64_t token;
@@ -840,6 +841,9 @@ int32_t wh_admin_close(uint64_t admin, struct wh_error *err);
 
 // The library's version, as text that lives for ever.
 const char *wh_version(void);
+
+// The git commit that the library was built from, or "unknown". The text is never freed.
+const char *wh_commit(void);
 
 // Opens the broker of a data directory, which is made when it is not there, and starts it.
 // Properties have Kafka's broker names; without `listeners` it takes no port and is reached in

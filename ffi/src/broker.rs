@@ -8,13 +8,20 @@ use crate::lists::{Answer, properties, wh_property};
 use crate::log;
 use std::ffi::c_char;
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 use wellhead::Broker;
 
 /// The library's version, as text that lives for ever.
 #[unsafe(no_mangle)]
 pub extern "C" fn wh_version() -> *const c_char {
     concat!(env!("CARGO_PKG_VERSION"), "\0").as_ptr().cast()
+}
+
+/// The git commit that the library was built from, or "unknown". The text is never freed.
+#[unsafe(no_mangle)]
+pub extern "C" fn wh_commit() -> *const c_char {
+    static COMMIT: LazyLock<String> = LazyLock::new(|| format!("{}\0", wellhead::COMMIT));
+    COMMIT.as_ptr().cast()
 }
 
 /// Opens the broker of a data directory, which is made when it is not there, and starts it.
@@ -43,6 +50,7 @@ pub unsafe extern "C" fn wh_broker_open(
             )
         };
         log::listen();
+        wellhead_base::build_info::set_commit(wellhead::COMMIT);
         let opened = Broker::open(Path::new(dir), &props)?;
         out.put(handle::insert(Object::Broker(Arc::new(opened)))?);
         Ok(())

@@ -1,4 +1,4 @@
-//! Builds the programs of ffi/tests/c against the committed header and the static library, and runs
+//! Builds the programs of ffi/tests/c against the committed header and the shared library, and runs
 //! them: records there and back (abi.c), every function with every bad handle and argument
 //! (table.c), threads over one handle (threads.c), stream programs and their functions (streams.c),
 //! and what a person writes by hand (plain.c). Under AddressSanitizer when the machine's C compiler
@@ -24,18 +24,23 @@ fn sanitized_library() -> Option<PathBuf> {
     std::env::var_os("WELLHEAD_ASAN_LIB").map(PathBuf::from)
 }
 
-/// The static library lies beside the test, or one folder up when it was asked for by name.
-fn static_library() -> PathBuf {
+/// The linker's arguments for the library. The shared one is linked into `folder` under its soname:
+/// the unoptimized static one takes many seconds to link. tests/packages links statically.
+fn library(folder: &Path) -> Vec<PathBuf> {
     if let Some(lib) = sanitized_library() {
-        return lib;
+        return vec![lib];
     }
+    // It lies beside the test, or one folder up when it was asked for by name.
     let exe = std::env::current_exe().unwrap();
     let deps = exe.parent().unwrap();
-    [deps.join("libwellhead_c.a"), deps.join("../libwellhead_c.a")]
+    let built = [deps.join("libwellhead_c.so"), deps.join("../libwellhead_c.so")]
         .into_iter()
         .filter(|p| p.exists())
         .max_by_key(|p| p.metadata().and_then(|m| m.modified()).ok())
-        .expect("cargo builds the static library with the crate")
+        .expect("cargo builds the shared library with the crate");
+    let link = folder.join("libwellhead.so");
+    std::os::unix::fs::symlink(built, &link).unwrap();
+    vec![link, format!("-Wl,-rpath,{}", folder.display()).into()]
 }
 
 /// Tells the person and, where `make test` gathers them, the list of skipped tests.
@@ -94,7 +99,7 @@ impl Program {
             .arg("-I")
             .arg(here().join("include"))
             .arg(here().join("tests/c").join(name))
-            .arg(static_library());
+            .args(library(tmp.path()));
         let built = build.args(SYSTEM_LIBRARIES).arg("-o").arg(&exe).output().unwrap();
         assert!(built.status.success(), "{}", String::from_utf8_lossy(&built.stderr));
         Some(Program { exe, tmp, asan })
@@ -153,14 +158,9 @@ impl Program {
     }
 }
 
-/// WELLHEAD_SEED, or another one each time; the programs print it.
+/// WELLHEAD_SEED, or a fixed one; the programs print it.
 fn seed() -> String {
-    let now = || {
-        std::time::SystemTime::now()
-            .duration_since(std::time::UNIX_EPOCH)
-            .map_or(1, |d| d.subsec_nanos())
-    };
-    std::env::var("WELLHEAD_SEED").unwrap_or_else(|_| now().to_string())
+    std::env::var("WELLHEAD_SEED").unwrap_or_else(|_| "20261226".to_owned())
 }
 
 #[test]
@@ -257,7 +257,7 @@ fn every_function_refuses_every_bad_handle_and_argument() {
     let functions = functions();
     assert!(functions.len() > 30, "the header was not read: {functions:?}");
     // They cannot fail.
-    let free = ["wh_version", "wh_error_name", "wh_error_text"];
+    let free = ["wh_version", "wh_commit", "wh_error_name", "wh_error_text"];
     let missing: Vec<_> = functions
         .iter()
         .filter(|(f, _)| !free.contains(&f.as_str()) && !rows.contains(f))

@@ -41,6 +41,9 @@ func LibraryVersion() (int, string) {
 	return 0x020e01ff, "2.14.1 (wellhead " + cabi.Version() + ")"
 }
 
+// LibraryCommit is the git commit that the linked library was built from, or "unknown".
+func LibraryCommit() string { return cabi.Commit() }
+
 // LogLevel is how much the library writes to standard error.
 type LogLevel uint32
 

@@ -8,25 +8,32 @@
 #![allow(clippy::unused_self, clippy::type_complexity)]
 
 mod admin;
+#[cfg(feature = "full")]
 mod answers;
 mod arrow;
 mod batch;
 mod broker;
+#[cfg(feature = "full")]
 mod command;
 mod consumer;
+#[cfg(feature = "full")]
 mod copy;
 mod end;
 mod errors;
 mod exit;
+#[cfg(feature = "full")]
 mod files;
 mod follow;
 mod frame;
 mod handle;
+#[cfg(feature = "full")]
 mod load;
 mod log;
 mod message;
+#[cfg(feature = "full")]
 mod nulls;
 mod producer;
+#[cfg(feature = "full")]
 mod sql;
 mod stats;
 mod streams;
@@ -48,6 +55,7 @@ mod _wellhead {
     use super::batch::Batch;
     #[pymodule_export]
     use super::broker::Broker;
+    #[cfg(feature = "full")]
     #[pymodule_export]
     use super::command::_command;
     #[pymodule_export]
@@ -56,12 +64,14 @@ mod _wellhead {
     use super::end::_end_clients;
     #[pymodule_export]
     use super::exit::_leaving;
+    #[cfg(feature = "full")]
     #[pymodule_export]
     use super::files::Files;
     #[pymodule_export]
     use super::follow::Following;
     #[pymodule_export]
     use super::frame::Frame;
+    #[cfg(feature = "full")]
     #[pymodule_export]
     use super::load::_load;
     #[pymodule_export]
@@ -70,6 +80,7 @@ mod _wellhead {
     use super::message::Message;
     #[pymodule_export]
     use super::producer::Producer;
+    #[cfg(feature = "full")]
     #[pymodule_export]
     use super::sql::{_compute, _panes, _sql_names, _sql_ready};
     #[pymodule_export]
@@ -88,7 +99,9 @@ mod _wellhead {
 
     #[pymodule_init]
     fn init(m: &Bound<'_, PyModule>) -> PyResult<()> {
-        m.add("__version__", env!("CARGO_PKG_VERSION"))?;
+        m.add("__version__", wellhead::VERSION)?;
+        m.add("__commit__", wellhead::COMMIT)?;
+        wellhead_base::build_info::set_commit(wellhead::COMMIT);
         errors::register(m)
     }
 }

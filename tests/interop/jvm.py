@@ -1,13 +1,14 @@
 """Java for the interop tests: Kafka's jars by Maven, our checks compiled against them, and the
 processes that run them.
 
-Jars and classes lie under build/java and are made once per machine and content. `Jvm` is one
+Jars and classes lie in the cache folder and are made once per machine and content. `Jvm` is one
 process in which Kafka's command line tools and our checks (java/src) run one after the other;
 `Kafka` is an Apache Kafka of one node."""
 
 import fcntl
 import hashlib
 import json
+import os
 import shutil
 import signal
 import socket
@@ -18,14 +19,14 @@ from pathlib import Path
 from conftest import REPO, need
 
 HERE = Path(__file__).resolve().parent / "java"
-BUILD = REPO / "build" / "java"
+BUILD = Path(os.environ.get("WELLHEAD_CACHE", REPO / "build")) / "java"
 LOGGING = ["-Dorg.slf4j.simpleLogger.defaultLogLevel=warn"]
 # Short runs: the second compiler would take more time than it saves.
 FAST = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xshare:auto"]
 
 
 def _made(name: str, sources, make) -> Path:
-    """The folder build/java/NAME-HASH of what `sources` hold now, made by `make(folder)` when it is
+    """The folder java/NAME-HASH of what `sources` hold now, made by `make(folder)` when it is
     not there."""
     key = hashlib.sha256(b"".join(p.read_bytes() for p in sources)).hexdigest()[:16]
     BUILD.mkdir(parents=True, exist_ok=True)

@@ -68,8 +68,9 @@ def test_the_go_client(kafka):
 
 def test_the_rust_client(kafka):
     cargo = need("cargo")
-    # Without -p, so that it is built of the same crates as the other tests.
-    command = [cargo, "test", "--locked", "--quiet", "--test", "it", "--", "--ignored", "against_kafka"]
+    # With --workspace, so that it is the binary of the test build.
+    command = [cargo, "test", "--locked", "--quiet", "--workspace", "--test", "it", "--"]
+    command += ["--ignored", "against_kafka"]
     r = subprocess.run(command, cwd=REPO, env=at(kafka), capture_output=True, text=True, timeout=1800)
     assert r.returncode == 0 and "3 passed" in r.stdout, (r.stdout + r.stderr)[-4000:]
 
@@ -107,10 +108,11 @@ def test_the_command(kafka):
 
 def test_the_flights_in_every_language(kafka):
     data, flights_go = os.environ["WELLHEAD_DATA"], os.environ["WELLHEAD_FLIGHTS_GO"]
-    command = [str(REPO / "examples/flights/run.sh"), kafka.address, data, os.path.dirname(WELLHEAD), sys.executable, flights_go]
+    command = ["env", "REPLAY=1", str(REPO / "examples/flights/run.sh"), kafka.address, data, os.path.dirname(WELLHEAD), sys.executable, flights_go]
     r = subprocess.run(command, capture_output=True, text=True, timeout=400)
     assert r.returncode == 0, (r.stdout + r.stderr)[-1500:]
-    assert r.stdout.count("336776") + r.stdout.count("336,776") >= 3, r.stdout[-1500:]
+    assert r.stdout.count("336776") + r.stdout.count("336,776") >= 4, r.stdout[-1500:]
+    assert "with 336776 flights, equal those of the CSV" in r.stdout, r.stdout[-1500:]
 
 
 def test_streams_give_the_same_there(kafka):
@@ -118,3 +120,24 @@ def test_streams_give_the_same_there(kafka):
     command = [sys.executable, "-m", "pytest", "-q", "-p", "no:cacheprovider", "tests/test_nexmark.py", "-k", "against_a_broker"]
     r = subprocess.run(command, cwd=REPO / "python", env=at(kafka), capture_output=True, text=True, timeout=400)
     assert r.returncode == 0 and "1 passed" in r.stdout, r.stdout[-4000:]
+
+
+def test_interleaved_aborted_transactions_are_not_read(kafka):
+    """Kafka lists aborted transactions in the order of their markers: here the later one first."""
+    from confluent_kafka import Producer
+
+    conf = {"bootstrap.servers": kafka.address}
+    first, second = (Producer({**conf, "transactional.id": name}) for name in ("first", "second"))
+    for producer in (first, second):
+        producer.init_transactions(120)
+        producer.begin_transaction()
+        producer.produce("interleaved", "aborted", partition=0)
+        assert producer.flush(60) == 0
+    # A producer's next record is accepted only after the marker of its last transaction.
+    for producer in (second, first):
+        producer.abort_transaction(60)
+        producer.begin_transaction()
+        producer.produce("interleaved", "committed", partition=0)
+        producer.commit_transaction(60)
+    records = read("wellhead", kafka.address, "interleaved", 2, "interleaved")
+    assert [value for _, value, _ in records] == [b"committed"] * 2

@@ -88,9 +88,10 @@ def test_flights_end_to_end(mode):
     import sys
 
     data, flights_go = os.environ["WELLHEAD_DATA"], os.environ["WELLHEAD_FLIGHTS_GO"]
-    r = subprocess.run([str(REPO / "examples/flights/run.sh"), mode, data, str(Path(WELLHEAD).parent), sys.executable, flights_go], capture_output=True, text=True, timeout=300)
+    r = subprocess.run(["env", "REPLAY=1", str(REPO / "examples/flights/run.sh"), mode, data, str(Path(WELLHEAD).parent), sys.executable, flights_go], capture_output=True, text=True, timeout=300)
     assert r.returncode == 0, (r.stdout + r.stderr)[-1500:]
-    assert r.stdout.count("336776") + r.stdout.count("336,776") >= 3, r.stdout[-1500:]
+    assert r.stdout.count("336776") + r.stdout.count("336,776") >= 4, r.stdout[-1500:]
+    assert "with 336776 flights, equal those of the CSV" in r.stdout, r.stdout[-1500:]
 
 
 def test_logs_are_followed_into_a_topic(server, tmp_path):

@@ -71,6 +71,10 @@ def run(
     return done.stdout
 
 
+def commit() -> str:
+    return run(["git", "rev-parse", "HEAD"], cwd=REPO)[:12]
+
+
 @contextmanager
 def serving(command: Words, data: str | Path, *more: str | Path) -> Iterator[str]:
     """The address of a broker that `command` runs."""

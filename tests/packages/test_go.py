@@ -8,7 +8,7 @@ import tarfile
 from pathlib import Path
 
 import pytest
-from stranger import MADE, REPO, at_home, one, read, run, serving, skip
+from stranger import MADE, REPO, at_home, commit, one, read, run, serving, skip
 
 MODULE = "github.com/wellhead-io/wellhead/go"
 
@@ -77,21 +77,48 @@ def test_a_program_links_with_the_installed_library(sdk: Path, tmp_path: Path) -
         assert read(command, "my-topic", address) == "Hello Kafka!\n"
 
 
+def test_a_git_address_links_with_the_installed_library(sdk: Path, tmp_path: Path) -> None:
+    """`go get` from git, then `go build` without a tag. The tarball has `make install`'s layout."""
+    if not shutil.which("pkg-config"):
+        skip("packages for Go: pkg-config is not installed")
+    env: dict[str, str | Path] = {
+        "PKG_CONFIG_PATH": sdk / "lib" / "pkgconfig",
+        "GOPRIVATE": "github.com/wellhead-io/*",
+        "GOMODCACHE": tmp_path / "modules",
+        "GOFLAGS": "-modcacherw",
+        # Git reads this checkout in place of the repository's public address.
+        "GIT_CONFIG_COUNT": "1",
+        "GIT_CONFIG_KEY_0": f"url.{REPO.as_uri()}.insteadOf",
+        "GIT_CONFIG_VALUE_0": "https://github.com/wellhead-io/wellhead",
+        "GIT_ALLOW_PROTOCOL": "file",
+    }
+    command = [sdk / "bin" / "wellhead"]
+    with serving(command, tmp_path / "data") as address:
+        program = tmp_path / "hello"
+        program.mkdir()
+        text = at_home(REPO / "examples/hello/go/producer/main.go", address)
+        (program / "main.go").write_text(text)
+        go(program, env, "mod init hello", f"get {MODULE}/kafka@{commit()}", "build")
+        assert "libwellhead" not in run(["ldd", program / "hello"])
+        run([program / "hello"])
+        assert read(command, "my-topic", address) == "Hello Kafka!\n"
+
+
 def test_what_is_missing_is_said(tmp_path: Path) -> None:
     """The sources as git has them, without a library; and any of them without cgo."""
     if not shutil.which("go"):
         skip("packages for Go: go is not installed")
     bare = tmp_path / "go"
-    built = shutil.ignore_patterns("lib", "include", "stamp.h")
+    built = shutil.ignore_patterns("lib", "include", "stamp.h", "built.go")
     shutil.copytree(REPO / "go", bare, ignore=built)
 
     def refused(cgo: str) -> str:
-        env = {**os.environ, "CGO_ENABLED": cgo}
+        env = {**os.environ, "CGO_ENABLED": cgo, "PKG_CONFIG_LIBDIR": str(tmp_path)}
         done = subprocess.run(
             ["go", "build", "./kafka"], cwd=bare, env=env, capture_output=True, text=True
         )
         assert done.returncode != 0
         return done.stderr
 
-    assert "install the library and build with -tags dynamic" in refused("1")
+    assert "wellhead-static" in refused("1")
     assert "set_CGO_ENABLED_1_and_have_a_C_compiler" in refused("0")

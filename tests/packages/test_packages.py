@@ -10,6 +10,8 @@ from pathlib import Path
 import pytest
 from stranger import MADE, REPO, at_home, one, run, serving, skip, there_and_back
 
+COMMAND_BYTES_MAX = 120_000_000
+
 
 @pytest.fixture(scope="module")
 def unpacked(tmp_path_factory: pytest.TempPathFactory) -> Path:
@@ -22,6 +24,7 @@ def unpacked(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 def test_the_tarball_runs_where_it_was_unpacked(unpacked: Path, tmp_path: Path) -> None:
+    assert (unpacked / "bin" / "wellhead").stat().st_size < COMMAND_BYTES_MAX
     there_and_back([unpacked / "bin" / "wellhead"], tmp_path / "data")
     for file in (
         "bash-completion/completions/wellhead",

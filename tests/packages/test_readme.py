@@ -25,6 +25,7 @@ def command(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return folder / "bin" / "wellhead"
 
 
+@pytest.mark.sources
 @pytest.mark.parametrize("page", PAGES, ids=["main", "python"])
 def test_python_runs(page: Path, tmp_path: Path) -> None:
     """One after the other, as in a notebook."""
@@ -55,6 +56,7 @@ def test_sql_runs(command: Path, tmp_path: Path) -> None:
     assert "ann" in said and "10" in said
 
 
+@pytest.mark.sources
 def test_whole_programs_are_the_examples() -> None:
     """Those are compiled and run by other tests."""
     examples = [p.read_text() for p in (REPO / "examples" / "hello").rglob("*.*")]

@@ -5,7 +5,7 @@ import tarfile
 from pathlib import Path
 
 import pytest
-from stranger import REPO, at_home, one, run, serving
+from stranger import REPO, at_home, commit, one, run, serving
 
 #: The most crates that a program compiles with these features of the facade; the README has the
 #: same numbers. Who adds a crate to the clients has a reason.
@@ -27,6 +27,7 @@ def published() -> list[str]:
     return [word for name in names for word in ("-p", name)]
 
 
+@pytest.mark.sources
 @pytest.mark.parametrize("features", CRATES)
 def test_a_program_compiles_what_it_needs(features: str) -> None:
     tree = run(
@@ -39,6 +40,7 @@ def test_a_program_compiles_what_it_needs(features: str) -> None:
     assert len(crates) <= CRATES[features], sorted(crates)
 
 
+@pytest.mark.sources
 def test_every_crate_can_be_packaged(tmp_path: Path) -> None:
     """With all that it names. `test_every_package_compiles` builds them."""
     options: list[str | Path] = [
@@ -75,3 +77,6 @@ def test_a_program_names_a_git_address(tmp_path: Path) -> None:
         (program / "src" / "main.rs").write_text(text)
         env = {"CARGO_TARGET_DIR": tmp_path / "target"}
         assert run(["cargo", "run", "-q"], cwd=program, env=env, seconds=7200) == "Hello Kafka!\n"
+    main = 'fn main() { print!("{}", wellhead::COMMIT) }'
+    (program / "src" / "main.rs").write_text(main)
+    assert run(["cargo", "run", "-q"], cwd=program, env=env) == commit()

@@ -7,7 +7,7 @@ import tomllib
 from pathlib import Path
 
 import pytest
-from stranger import REPO, one, python_package, run
+from stranger import REPO, commit, one, python_package, run
 
 MANIFEST = tomllib.loads((REPO / "Cargo.toml").read_text())
 VERSION = MANIFEST["workspace"]["package"]["version"]
@@ -22,6 +22,7 @@ def unpacked(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return folder
 
 
+@pytest.mark.sources
 def test_the_sources_agree() -> None:
     """Cargo wants the version beside the path of each crate of ours; Go has a constant."""
     ours = MANIFEST["workspace"]["dependencies"]
@@ -35,10 +36,11 @@ def test_the_sources_agree() -> None:
 
 
 def test_the_command_and_the_library_tell_it(unpacked: Path) -> None:
-    assert run([unpacked / "bin" / "wellhead", "--version"]).split() == ["wellhead", VERSION]
-    told = ctypes.CDLL(str(unpacked / "lib" / "libwellhead.so")).wh_version
-    told.restype = ctypes.c_char_p
-    assert told().decode() == VERSION
+    printed = run([unpacked / "bin" / "wellhead", "--version"])
+    assert printed == f"wellhead {VERSION} ({commit()})\n"
+    library = ctypes.CDLL(str(unpacked / "lib" / "libwellhead.so"))
+    library.wh_version.restype = library.wh_commit.restype = ctypes.c_char_p
+    assert (library.wh_version().decode(), library.wh_commit().decode()) == (VERSION, commit())
     described = (unpacked / "lib" / "pkgconfig" / "wellhead.pc").read_text()
     assert f"\nVersion: {VERSION}\n" in described
 
@@ -46,11 +48,12 @@ def test_the_command_and_the_library_tell_it(unpacked: Path) -> None:
 def test_the_python_package_tells_it() -> None:
     import wellhead
 
-    assert wellhead.__version__ == VERSION
-    assert python_package("*.whl").name.split("-")[1] == VERSION
-    assert python_package("*.tar.gz").name == f"wellhead-{VERSION}.tar.gz"
+    assert (wellhead.__version__, wellhead.__commit__) == (VERSION, commit())
+    pep_440 = VERSION.replace("-dev", ".dev0")
+    assert python_package("*.whl").name.split("-")[1] == pep_440
+    assert python_package("*.tar.gz").name == f"wellhead-{pep_440}.tar.gz"
 
 
 def test_every_package_has_it_in_its_name() -> None:
-    assert one("*.deb").name.split("_")[1] == VERSION
+    assert one("*.deb").name.split("_")[1] == VERSION.replace("-", "~")
     assert {p.name for p in one("go").rglob("*.zip")} == {f"v{VERSION}.zip"}

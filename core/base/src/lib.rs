@@ -2,6 +2,7 @@
 //! seam to the environment (clock, randomness, disk). Pure: no threads, no files, no sockets.
 
 pub mod bugs;
+pub mod build_info;
 pub mod codes;
 pub mod env;
 pub mod error;

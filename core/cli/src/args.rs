@@ -7,7 +7,7 @@ use std::path::PathBuf;
 #[derive(Parser, Debug)]
 #[command(
     name = "wellhead",
-    version,
+    version = wellhead::VERSION_AND_COMMIT,
     about = "A durable Kafka-protocol broker in one small binary, and the tools to use it or any \
              Kafka cluster",
     propagate_version = true,

@@ -49,6 +49,7 @@ where
     I: IntoIterator<Item = T>,
     T: Into<OsString> + Clone,
 {
+    wellhead_base::build_info::set_commit(wellhead::COMMIT);
     let cli = match args::read(args) {
         Ok(cli) => cli,
         Err(e) => {

@@ -27,7 +27,7 @@ pub fn run(args: &Serve) -> Done {
     // Whoever started this may have closed its end; a server goes on.
     let _ = out.line(&format!(
         "wellhead {} listens on {listens}{}, data in {}, durability {}",
-        env!("CARGO_PKG_VERSION"),
+        wellhead::VERSION_AND_COMMIT,
         others.concat(),
         data.display(),
         plan.durability

@@ -383,7 +383,8 @@ fn completions_are_printed() {
         assert!(text(&o, &[shell], 0).contains("wellhead"));
     }
     let o = Command::new(BIN).arg("--version").output().expect("it runs");
-    assert_eq!(text(&o, &[], 0).trim(), concat!("wellhead ", env!("CARGO_PKG_VERSION")));
+    let version = env!("CARGO_PKG_VERSION");
+    assert_eq!(text(&o, &[], 0).trim(), format!("wellhead {version} ({})", wellhead::COMMIT));
     let o = Command::new(BIN).arg("serv").output().expect("it runs");
     assert_eq!(o.status.code(), Some(2));
     assert!(

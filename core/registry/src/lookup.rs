@@ -85,9 +85,7 @@ impl State {
                 .map_err(|why| wrong(format!("it cannot be kept as a .proto file: {why}")))?;
         }
         if normalize {
-            references.sort_by(|a, b| {
-                (&a.subject, a.version).cmp(&(&b.subject, b.version))
-            });
+            references.sort_by(|a, b| (&a.subject, a.version).cmp(&(&b.subject, b.version)));
             references.dedup();
         }
         let likeness = schema.likeness().map_err(wrong)?;

@@ -72,7 +72,10 @@ fn texts(json: Option<&Json>) -> BTreeSet<String> {
 }
 fn pairs(json: Option<&Json>) -> BTreeMap<String, String> {
     let members = json.map_or(&[][..], Json::members);
-    members.iter().filter_map(|(n, _)| Some((n.clone(), text_of(json?, n)?))).collect::<BTreeMap<_, _>>()
+    members
+        .iter()
+        .filter_map(|(n, _)| Some((n.clone(), text_of(json?, n)?)))
+        .collect::<BTreeMap<_, _>>()
 }
 fn object<'a>(pairs: impl IntoIterator<Item = (&'a String, Json)>) -> Option<Json> {
     let members: Vec<_> = pairs.into_iter().map(|(n, v)| (n.clone(), v)).collect();

@@ -1,8 +1,6 @@
 //! The interface that Confluent's clients speak: which path asks for what. Owns: paths, parameters,
 //! bodies. Does not own: sockets (the broker's), what is decided (`change`, `lookup`).
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
 use crate::answer::{self, Answer};
 use crate::change::{Decision, Ways};
 use crate::format::{AVRO, JSON, PROTOBUF};
@@ -14,6 +12,7 @@ use crate::query::{Query, address};
 use crate::refusal::{self, Granted, bad_request, invalid_schema, no_such_method, no_such_path};
 use crate::state::{State, Stored};
 use crate::subject::{self, ANY, DEFAULT};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// The most schemas that one answer lists.
@@ -316,7 +315,10 @@ impl Call<'_> {
             "referencedby" => self.get(|| {
                 let stored = self.find(subject, number, true)?;
                 let referring = self.state.referring(&stored.subject, stored.version.version);
-                let ids = referring.filter(|s| self.wanted(s.deleted)).map(|s| s.id).collect::<BTreeSet<_>>();
+                let ids = referring
+                    .filter(|s| self.wanted(s.deleted))
+                    .map(|s| s.id)
+                    .collect::<BTreeSet<_>>();
                 Ok(Json::List(
                     self.query
                         .page(ids.into_iter(), SCHEMAS_MAX)

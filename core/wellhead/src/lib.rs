@@ -10,6 +10,15 @@
 //! [`AsyncAdmin`] and `streams::run::AsyncApp`, and await any other such call, as the opening of a
 //! broker, by [`aside`].
 
+/// The version of Wellhead.
+pub const VERSION: &str = env!("CARGO_PKG_VERSION");
+/// The first 12 digits of the git commit that this build was made from, or "unknown". The variable
+/// `WELLHEAD_COMMIT` sets it where the sources have no git history.
+pub const COMMIT: &str = env!("WELLHEAD_BUILD_COMMIT");
+/// Both for people: `0.2.0 (3541cc91a7e0)`.
+pub const VERSION_AND_COMMIT: &str =
+    concat!(env!("CARGO_PKG_VERSION"), " (", env!("WELLHEAD_BUILD_COMMIT"), ")");
+
 pub use wellhead_base::{Code, Error, ErrorPlace, Properties, Result, TopicId};
 #[cfg(feature = "broker")]
 pub use wellhead_broker::{Broker, care, raise_open_files_limit};

@@ -1,6 +1,11 @@
-//! The flights in Rust. `flights read BOOTSTRAP CSV` reads the topic `flights` in a group and once more by replay from an offset,
-//! prints the delays per carrier and checks both against the CSV. `flights broker DIR` is the embedded variant's host: it opens a
-//! broker in this process, listens on a free port, prints the address, and runs until it is told to stop.
+//! The flights in Rust.
+//!
+//! - `flights windows BOOTSTRAP CSV` reads the daily windows and checks them against the CSV.
+//! - `flights read BOOTSTRAP CSV` reads the topic `flights` in a group and again by replay from an
+//!   offset, and checks the delays per carrier against the CSV.
+//! - `flights broker DIR` opens a broker in this process on a free port, and prints its address.
+
+mod windows;
 
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -132,8 +137,9 @@ fn main() {
     let args: Vec<String> = std::env::args().skip(1).collect();
     let outcome = match args.iter().map(String::as_str).collect::<Vec<_>>()[..] {
         ["read", bootstrap, path] => run_reader(bootstrap, path),
+        ["windows", bootstrap, path] => windows::check(bootstrap, path),
         ["broker", dir] => run_broker(dir),
-        _ => Err("usage: flights read BOOTSTRAP FLIGHTS.CSV | flights broker DIR".into()),
+        _ => Err("usage: flights windows|read BOOTSTRAP FLIGHTS.CSV | flights broker DIR".into()),
     };
     if let Err(e) = outcome {
         eprintln!("flights: {e}");

@@ -148,7 +148,7 @@ static void canary(const char *kind, uint64_t broker, uint64_t producer) {
 int main(int argc, char **argv) {
     if (argc != 2 && argc != 3)
         return 2;
-    CHECK(strlen(wh_version()) > 0);
+    CHECK(strlen(wh_version()) > 0 && strlen(wh_commit()) > 0);
     char address[4096];
     uint64_t broker = open_broker(argv[1]);
     copy_bootstrap(broker, address, sizeof address);

@@ -265,6 +265,9 @@ func properties(props []Property) (*C.wh_property, C.size_t) {
 // Version is the library's.
 func Version() string { return C.GoString(C.wh_version()) }
 
+// Commit is the git commit of the library.
+func Commit() string { return C.GoString(C.wh_commit()) }
+
 // SetLogLevel sets how much the library writes to standard error.
 func SetLogLevel(level uint32) *Error {
 	var e C.wh_error

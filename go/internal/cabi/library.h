@@ -4,7 +4,7 @@
 
 #if defined(__has_include)
 #if !__has_include("wellhead.h")
-#error "the C library of wellhead is not here. In a clone: run `make lib` at its top. Elsewhere: install the library and build with -tags dynamic"
+#error "the C library of wellhead is missing: run `make install`, or `make lib` in a checkout"
 #endif
 #endif
 #include "wellhead.h"

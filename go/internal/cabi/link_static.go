@@ -1,11 +1,11 @@
-//go:build cgo && !dynamic
+//go:build cgo && !dynamic && !wellhead_checkout
 
 package cabi
 
-// The library that `make lib` built becomes a part of the program.
+// The static library, found by pkg-config: the one of `make lib` in a checkout, else the one of
+// `make install`.
 
 /*
-#cgo CFLAGS: -I${SRCDIR}/include
-#cgo LDFLAGS: ${SRCDIR}/lib/libwellhead.a -lm -ldl -lpthread -lrt
+#cgo pkg-config: wellhead-static
 */
 import "C"

@@ -68,6 +68,8 @@ _LATER = {
 }
 
 __version__: str = _wellhead.__version__
+#: The git commit that this build was made from, or "unknown".
+__commit__: str = _wellhead.__commit__
 
 __all__ = [
     "AcknowledgeType",

@@ -61,11 +61,13 @@ __all__ = [
     "_forked",
     "_leaving",
     "__version__",
+    "__commit__",
     "KafkaError",
     "KafkaException",
 ]
 
 __version__: str
+__commit__: str
 
 class KafkaError(Exception):
     _BAD_MSG: int

@@ -122,13 +122,13 @@ impl Collector for Page {
 impl Page {
     fn node(&self, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
         let alone = |v| vec![(Labels::new(), v)];
-        let version = env!("CARGO_PKG_VERSION");
+        let (version, commit) = (env!("CARGO_PKG_VERSION"), wellhead_base::build_info::commit());
         let families = [
             Family {
                 name: "wellhead_build_info",
-                help: "The version that runs",
+                help: "The version and git commit of this node",
                 unit: None,
-                rows: vec![(vec![("version", version)], Value::Gauge(1))],
+                rows: vec![(vec![("version", version), ("commit", commit)], Value::Gauge(1))],
             },
             Family {
                 name: "wellhead_uptime",

@@ -28,8 +28,8 @@ use parking_lot::Mutex;
 use std::ops::Deref;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use wellhead_base::Result;
 use wellhead_base::env::{Clock, Rng};
-use wellhead_base::{Result};
 use wellhead_net::{Endpoint, Peer};
 use wellhead_state::image::{
     self, CreateTopics, CreatedTopic, Decision, DeleteTopic, DeletedTopic, Image, PartitionChange,

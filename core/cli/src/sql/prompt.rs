@@ -197,7 +197,7 @@ pub fn run(session: &mut Session) -> Done {
         .map_err(|e| Failure::new(format!("Cannot start threads: {e}")))?;
     tell(format_args!(
         "wellhead sql {} at {}. Statements end with ; and help shows them.",
-        env!("CARGO_PKG_VERSION"),
+        wellhead::VERSION_AND_COMMIT,
         session.bootstrap()
     ));
     loop {

@@ -1,9 +1,9 @@
 //! Whether data of one schema can be read with another, as Avro resolves them: names and aliases,
 //! promotions, unions, defaults, symbols. Each thing in the way is said with its place.
 
-use std::collections::BTreeSet;
 use super::{Avro, Field, Named, Node, Plain, Shape};
 use crate::sides::Sides;
+use std::collections::BTreeSet;
 use std::collections::HashMap;
 
 /// Pairs of types within each other: types that go round in circles of different lengths make many.
@@ -226,7 +226,8 @@ impl<'a> Checker<'a> {
             return Vec::new();
         };
         let known = symbols.iter().collect::<BTreeSet<_>>();
-        let missing = written.iter().filter(|s| !known.contains(s)).map(|s| &**s).collect::<BTreeSet<_>>();
+        let missing =
+            written.iter().filter(|s| !known.contains(s)).map(|s| &**s).collect::<BTreeSet<_>>();
         if missing.is_empty() || default.is_some() {
             return Vec::new();
         }

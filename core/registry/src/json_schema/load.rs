@@ -1,9 +1,9 @@
 //! From JSON to nodes. Owns: which keywords make which part, and where references lead. A schema
 //! with several parts (a type and an enum, say) is all of them.
 
-use std::collections::BTreeMap;
 use super::{Array, How, Id, JsonSchema, Node, Number, Object, Rest, Shape, Text};
 use crate::json::{Fractions, Json};
+use std::collections::BTreeMap;
 use std::collections::{HashMap, HashSet};
 
 type Load<T> = Result<T, String>;
@@ -274,13 +274,19 @@ impl<'a> Loader<'a> {
 
     fn object(&mut self, file: usize, json: &'a Json) -> Load<Shape> {
         let mut object = Object {
-            properties: self.children(file, json, "properties")?.into_iter().collect::<BTreeMap<_, _>>(),
+            properties: self
+                .children(file, json, "properties")?
+                .into_iter()
+                .collect::<BTreeMap<_, _>>(),
             required: texts(json, "required")?,
             patterns: self.children(file, json, "patternProperties")?,
             additional: self.rest(file, json.get("additionalProperties")),
             unevaluated: json.get("unevaluatedProperties").map(|s| self.child(file, s)),
             size: limits(json, ["minProperties", "maxProperties"])?,
-            needs_schema: self.children(file, json, "dependentSchemas")?.into_iter().collect::<BTreeMap<_, _>>(),
+            needs_schema: self
+                .children(file, json, "dependentSchemas")?
+                .into_iter()
+                .collect::<BTreeMap<_, _>>(),
             ..Object::default()
         };
         for needs in [json.get("dependencies"), json.get("dependentRequired")].into_iter().flatten()

@@ -1,10 +1,10 @@
 //! Whether messages of one file can be read with another: fields by their numbers, types by the
 //! groups that share a form on the wire, members of a oneof by what they could be before.
 
-use std::collections::BTreeSet;
 use super::names::{Names, Type, entry};
 use super::{Field, Kind, Label, Message, Proto};
 use crate::sides::Sides;
+use std::collections::BTreeSet;
 use std::collections::{BTreeMap, HashSet};
 
 /// Messages within each other, by their place or by an import.

@@ -1,0 +1,204 @@
+"""Runs test suites in one pool of processes and reports their times. `make` calls it.
+
+    run.py SUITE...    runs the suites of `SUITES`, and adds each test's time to build/test-times
+    run.py --slowest   lists the 20 slowest tests of build/test-times
+
+Most tests wait for a server, so the pool has more slots than the machine has cores. WELLHEAD_JOBS
+sets their number.
+"""
+
+import json
+import os
+import re
+import signal
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor, as_completed
+from dataclasses import dataclass, field
+from pathlib import Path
+
+REPO = Path(__file__).resolve().parents[2]
+TIMES = REPO / "build" / "test-times"
+SLOTS = int(os.environ.get("WELLHEAD_JOBS", (os.cpu_count() or 1) + 2))
+#: A job that takes this long hangs.
+JOB_SECONDS_MAX = 40 * 60
+#: The lines in which libtest, pytest and `go test -v` give the time of a test.
+TIME_LINES = [
+    re.compile(r"^test (?P<name>\S+) \.\.\. \w+ <(?P<seconds>[\d.]+)s>", re.M),
+    re.compile(r"^(?P<seconds>[\d.]+)s call +(?P<name>.+)$", re.M),
+    re.compile(r"^--- \w+: (?P<name>\S+) \((?P<seconds>[\d.]+)s\)", re.M),
+]
+#: Rust test targets of the suite `faults`: real processes and networks, hostile peers, voters.
+FAULT_TARGETS = ("faults", "processes", "hostile", "wellhead-quorum-sim")
+
+#: The process groups of the jobs that run, for Ctrl-C.
+running: set[int] = set()
+
+
+@dataclass
+class Job:
+    name: str
+    command: list[str]
+    folder: Path = REPO
+    env: dict[str, str] = field(default_factory=dict)
+
+
+@dataclass
+class Outcome:
+    job: Job
+    passed: bool
+    seconds: float
+    cpu_seconds: float
+    output: str
+
+
+def rust_binaries() -> Iterator[tuple[str, Job]]:
+    """Each test binary of the test build, with the name of its target."""
+    build = ["cargo", "build", *os.environ["WELLHEAD_TEST_BUILD"].split(), "--message-format=json"]
+    messages = subprocess.run(build, cwd=REPO, check=True, stdout=subprocess.PIPE).stdout
+    for message in map(json.loads, messages.splitlines()):
+        if message.get("executable") and message["profile"]["test"]:
+            folder, target = Path(message["manifest_path"]).parent, message["target"]["name"]
+            # libtest prints times only behind its unstable flag.
+            command = [message["executable"], "-Zunstable-options", "--report-time"]
+            env = {"RUSTC_BOOTSTRAP": "1", "CARGO_MANIFEST_DIR": str(folder)}
+            yield target, Job(f"{folder.relative_to(REPO)} {target}", command, folder, env)
+
+
+def rust() -> list[Job]:
+    docs = Job("doc tests", ["cargo", "test", "--locked", "--quiet", "--workspace", "--doc"])
+    return [*(job for target, job in rust_binaries() if target not in FAULT_TARGETS), docs]
+
+
+def pytest(name: str, workers: int, *selection: str, folder: Path = REPO) -> list[Job]:
+    parallel = ["-n", str(workers), "--dist", "loadfile"] if workers > 1 else []
+    options = ["-q", "-p", "no:cacheprovider", "--durations=20", *parallel]
+    return [Job(name, [sys.executable, "-m", "pytest", *options, *selection], folder)]
+
+
+def shell(name: str, script: str, folder: Path = REPO) -> Job:
+    return Job(name, ["sh", "-ec", script], folder)
+
+
+def go() -> list[Job]:
+    examples = """go vet ./...
+        go run ./streams/go/wordcount ../README.md ../LICENSE
+        go run ./streams/go/account
+        go run ./streams/go/flights -data "$WELLHEAD_DATA" -rows 20000"""
+    tests = "go vet ./...; GODEBUG=cgocheck=1 go test -race -count=1 -v ./..."
+    return [shell("go", tests, REPO / "go"), shell("go examples", examples, REPO / "examples")]
+
+
+def simulations() -> list[Job]:
+    """SEEDS seeds from FROM, with the binaries in WELLHEAD_SIM_DIR."""
+    seeds, first = int(os.environ["SEEDS"]), os.environ["FROM"]
+    folder = Path(os.environ["WELLHEAD_SIM_DIR"])
+    counts = {"cluster-sim": seeds, "sim": seeds, "quorum-sim": seeds // 20 + 1}
+    return [
+        Job(f"{name}, {n} seeds", [f"{folder}/wellhead-{name}", "--seeds", str(n), "--from", first])
+        for name, n in counts.items()
+    ]
+
+
+SUITES: dict[str, Callable[[], list[Job]]] = {
+    "rust": rust,
+    "python": lambda: pytest("python", 3, "tests", folder=REPO / "python"),
+    "go": go,
+    "compat": lambda: pytest("compat", 1, "tests/compat", "-m", "not cluster"),
+    "compat-cluster": lambda: pytest("compat of clusters", 1, "tests/compat", "-m", "cluster"),
+    "sources": lambda: pytest("package sources", 1, "tests/packages", "-m", "sources"),
+    "packages": lambda: pytest("packages", 1, "tests/packages"),
+    "interop": lambda: pytest("interop", 3, "tests/interop/" + os.environ.get("ONLY", "")),
+    "faults": lambda: [job for target, job in rust_binaries() if target in FAULT_TARGETS],
+    "sim": simulations,
+}
+
+
+def end_group(group: int) -> None:
+    try:
+        os.killpg(group, signal.SIGKILL)
+    except ProcessLookupError:
+        pass
+
+
+def run(job: Job) -> Outcome:
+    began = time.monotonic()
+    with tempfile.TemporaryFile() as log:
+        process = subprocess.Popen(
+            job.command,
+            cwd=job.folder,
+            env={**os.environ, **job.env},
+            stdin=subprocess.DEVNULL,
+            stdout=log,
+            stderr=log,
+            process_group=0,
+        )
+        running.add(process.pid)
+        while not (ended := os.wait4(process.pid, os.WNOHANG))[0]:
+            if time.monotonic() - began > JOB_SECONDS_MAX:
+                os.write(log.fileno(), f"\nKilled after {JOB_SECONDS_MAX} s\n".encode())
+                end_group(process.pid)
+            time.sleep(0.05)
+        _, status, usage = ended
+        process.returncode = os.waitstatus_to_exitcode(status)
+        end_group(process.pid)  # servers that a failed test left behind
+        running.discard(process.pid)
+        log.seek(0)
+        output = log.read().decode(errors="replace")
+    seconds, cpu_seconds = time.monotonic() - began, usage.ru_utime + usage.ru_stime
+    return Outcome(job, process.returncode == 0, seconds, cpu_seconds, output)
+
+
+def report(outcome: Outcome) -> None:
+    if not outcome.passed:
+        lines = outcome.output.splitlines()
+        print("\n".join(s for s in lines if not re.match(r"\s*(=== |--- PASS|test .* ok\b)", s)))
+    verdict = "ok" if outcome.passed else "FAILED"
+    times = f"{outcome.seconds:6.1f} s ({outcome.cpu_seconds:5.1f} s CPU)"
+    passed = max(map(int, re.findall(r"(\d+) passed", outcome.output)), default=0)
+    count = f" ({passed} passed)" if passed else ""
+    print(f"{verdict:6} {times}  {outcome.job.name}{count}", flush=True)
+    with TIMES.open("a") as file:
+        for test in (m for line in TIME_LINES for m in line.finditer(outcome.output)):
+            file.write(f"{test['seconds']}\t{outcome.job.name}: {test['name']}\n")
+
+
+def slowest() -> None:
+    rows = (line.split("\t", 1) for line in TIMES.read_text().splitlines())
+    print("The 20 slowest tests:")
+    for seconds, name in sorted(((float(s), name) for s, name in rows), reverse=True)[:20]:
+        print(f"{seconds:7.1f} s  {name}")
+
+
+def main(names: list[str]) -> int:
+    if names == ["--slowest"]:
+        slowest()
+        return 0
+    if not names or not set(names) <= set(SUITES):
+        sys.exit(f"{__doc__}\nSuites: {' '.join(SUITES)}")
+    # A shell starts background commands with SIGINT ignored, which the Ctrl-C tests would inherit.
+    for number in (signal.SIGINT, signal.SIGTERM):
+        signal.signal(number, signal.default_int_handler)
+    # Jobs start in this order, so the longest suites are named first.
+    jobs = [job for name in names for job in SUITES[name]()]
+    failed = []
+    with ThreadPoolExecutor(SLOTS) as pool:
+        try:
+            for future in as_completed([pool.submit(run, job) for job in jobs]):
+                report(outcome := future.result())
+                if not outcome.passed:
+                    failed.append(outcome.job.name)
+        finally:
+            pool.shutdown(wait=False, cancel_futures=True)
+            for group in list(running):
+                end_group(group)
+    if failed:
+        print(f"Failed: {', '.join(failed)}")
+    return bool(failed)
+
+
+if __name__ == "__main__":
+    sys.exit(main(sys.argv[1:]))
