@@ -137,8 +137,10 @@ pub struct Command {
 }
 
 fn program() -> PathBuf {
-    let path = std::env::var_os("WELLHEAD_BIN").map(PathBuf::from).filter(|p| p.exists());
-    path.expect("WELLHEAD_BIN must name the command; `make test-cluster` builds it and says so")
+    // Cargo puts the command one folder above the tests.
+    let built = || std::env::current_exe().ok().map(|exe| exe.with_file_name("../wellhead"));
+    let path = std::env::var_os("WELLHEAD_BIN").map(PathBuf::from).or_else(built);
+    path.filter(|p| p.exists()).expect("the command is not built: run `make test-cluster`")
 }
 
 impl Life for Process {

@@ -18,7 +18,7 @@ from make_cluster import add_user, avro, make_guards, make_schemas, register
 from make_topics import create, send
 from wire import FAR_MS, PATIENCE_S
 
-pytestmark = pytest.mark.cluster
+pytestmark = pytest.mark.upgrade
 
 PARTITIONS = 6
 #: Built by `make released`.

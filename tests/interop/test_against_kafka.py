@@ -10,6 +10,7 @@ import time
 
 import pytest
 from conftest import REPO, WELLHEAD, need
+from jvm import Kafka
 
 CODECS = ["none", "gzip", "snappy", "lz4", "zstd"]
 
@@ -122,11 +123,20 @@ def test_streams_give_the_same_there(kafka):
     assert r.returncode == 0 and "1 passed" in r.stdout, r.stdout[-4000:]
 
 
-def test_interleaved_aborted_transactions_are_not_read(kafka):
+@pytest.fixture
+def own_kafka(jvm, tmp_path):
+    """test_files.py serves the shared Kafka's directory, which must have no aborted transaction."""
+    kafka = Kafka(tmp_path / "kafka")
+    kafka.start(jvm)
+    yield kafka
+    kafka.stop()
+
+
+def test_interleaved_aborted_transactions_are_not_read(own_kafka):
     """Kafka lists aborted transactions in the order of their markers: here the later one first."""
     from confluent_kafka import Producer
 
-    conf = {"bootstrap.servers": kafka.address}
+    conf = {"bootstrap.servers": own_kafka.address}
     first, second = (Producer({**conf, "transactional.id": name}) for name in ("first", "second"))
     for producer in (first, second):
         producer.init_transactions(120)
@@ -139,5 +149,5 @@ def test_interleaved_aborted_transactions_are_not_read(kafka):
         producer.begin_transaction()
         producer.produce("interleaved", "committed", partition=0)
         producer.commit_transaction(60)
-    records = read("wellhead", kafka.address, "interleaved", 2, "interleaved")
+    records = read("wellhead", own_kafka.address, "interleaved", 2, "interleaved")
     assert [value for _, value, _ in records] == [b"committed"] * 2

@@ -73,8 +73,15 @@ def rust() -> list[Job]:
     return [*(job for target, job in rust_binaries() if target not in FAULT_TARGETS), docs]
 
 
+def faults() -> list[Job]:
+    jobs = dict(rust_binaries())
+    return [jobs[target] for target in FAULT_TARGETS]
+
+
 def pytest(name: str, workers: int, *selection: str, folder: Path = REPO) -> list[Job]:
-    parallel = ["-n", str(workers), "--dist", "loadfile"] if workers > 1 else []
+    # Files share servers, so each worker takes its files in the order of a serial run.
+    by_file = ["--dist", "loadfile", "--no-loadscope-reorder"]
+    parallel = ["-n", str(workers), *by_file] if workers > 1 else []
     options = ["-q", "-p", "no:cacheprovider", "--durations=20", *parallel]
     return [Job(name, [sys.executable, "-m", "pytest", *options, *selection], folder)]
 
@@ -107,12 +114,13 @@ SUITES: dict[str, Callable[[], list[Job]]] = {
     "rust": rust,
     "python": lambda: pytest("python", 3, "tests", folder=REPO / "python"),
     "go": go,
-    "compat": lambda: pytest("compat", 1, "tests/compat", "-m", "not cluster"),
+    "compat": lambda: pytest("compat", 1, "tests/compat", "-m", "not (cluster or upgrade)"),
     "compat-cluster": lambda: pytest("compat of clusters", 1, "tests/compat", "-m", "cluster"),
+    "upgrade": lambda: pytest("rolling upgrade", 1, "tests/compat", "-m", "upgrade"),
     "sources": lambda: pytest("package sources", 1, "tests/packages", "-m", "sources"),
     "packages": lambda: pytest("packages", 1, "tests/packages"),
     "interop": lambda: pytest("interop", 3, "tests/interop/" + os.environ.get("ONLY", "")),
-    "faults": lambda: [job for target, job in rust_binaries() if target in FAULT_TARGETS],
+    "faults": faults,
     "sim": simulations,
 }
 

@@ -9,9 +9,10 @@ import time
 from wellhead.streams import App, count, tumble
 from wellhead.streams import functions as F
 
-#: A record's value is a line of flights.csv. "NA" stands for a missing number, so all are text.
+#: A record's key is the carrier, and its value a line of flights.csv. "NA" stands for a missing
+#: number, so the columns are read as text.
 COLUMNS = """year month day dep_time sched_dep_time dep_delay arr_time sched_arr_time arr_delay
-    carrier flight tailnum origin dest air_time distance hour minute time_hour""".split()
+    airline flight tailnum origin dest air_time distance hour minute time_hour""".split()
 SCHEMA = {**dict.fromkeys(COLUMNS, "string"), "time_hour": "timestamp"}
 
 
