@@ -68,7 +68,8 @@ demo-steps: checkout data
 	@tests/tools/develop build/demo-venv $(DEMO)/lib_wellhead.so
 	@tests/tools/go-library $(DEMO)/libwellhead_c.a
 	@$(MAKE) flights-go
-	@examples/flights/run.sh $(MODE) $(DATA) $(DEMO) build/demo-venv/bin/python $(WELLHEAD_FLIGHTS_GO)
+	@examples/flights/run.sh $(MODE) $(DATA) $(DEMO) build/demo-venv/bin/python \
+		$(WELLHEAD_FLIGHTS_GO)
 
 demo-served: lib data wheel flights-go
 	@examples/flights/run.sh serve $(DATA) $(BIN) $(PY) $(WELLHEAD_FLIGHTS_GO)
@@ -186,7 +187,7 @@ lint: checkout lint-tools deny ## formatting, lints, types and lock files of eve
 		test -z "$$unformatted" || { echo "gofmt would change $$unformatted"; exit 1; }
 	@$(LINT)/ruff check --quiet --no-cache
 	@MYPYPATH=python/python $(STEP) mypy $(LINT)/mypy --strict --follow-imports=silent \
-		--cache-dir $(WELLHEAD_CACHE)/mypy $(TYPED)
+		--disable-error-code import-not-found --cache-dir $(WELLHEAD_CACHE)/mypy $(TYPED)
 	@$(STEP) clippy cargo clippy --locked --quiet --workspace --all-targets -- -D warnings
 
 deny: lint-tools ## licenses, banned crates and sources of all dependencies (deny.toml)

@@ -6,7 +6,6 @@ import logging
 import pickle
 import signal
 import threading
-import time
 
 import pytest
 from conftest import NOWHERE

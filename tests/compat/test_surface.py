@@ -73,7 +73,8 @@ def renamed(to: Path, files: list[str], old: str, new: str) -> Path:
 
 def test_another_name_is_noticed(tmp_path: Path) -> None:
     c = renamed(tmp_path / "c", ["ffi/include/wellhead.h"], "wh_batch_free(", "wh_batch_drop(")
-    go = renamed(tmp_path / "go", ["go/streams", "go/schemaregistry", "go/kafka"], ") SubscribeTopics(", ") Follow(")
+    packages = ["go/streams", "go/schemaregistry", "go/kafka"]
+    go = renamed(tmp_path / "go", packages, ") SubscribeTopics(", ") Follow(")
     rust = renamed(tmp_path / "rust", ["core"], "pub fn alter_group_offsets(", "pub fn f(")
     command = tmp_path / "wellhead"
     command.write_text(f'#!/bin/sh\n{WELLHEAD} "$@" | sed s/--state-dir/--dir/\n')

@@ -40,9 +40,11 @@ pub fn check(bootstrap: &str, csv_path: &str) -> Anyhow<()> {
 
 /// Reads the topic to its end. A later record of a window replaces the earlier ones.
 fn read(bootstrap: &str) -> Anyhow<Windows> {
-    let consumer = Consumer::new([("bootstrap.servers", bootstrap), ("enable.partition.eof", "true")])?;
+    let properties = [("bootstrap.servers", bootstrap), ("enable.partition.eof", "true")];
+    let consumer = Consumer::new(properties)?;
     let metadata = consumer.metadata(Some(TOPIC), TIMEOUT)?;
-    let mut unread: BTreeSet<i32> = metadata.topics.iter().flat_map(|t| &t.partitions).map(|p| p.id).collect();
+    let partitions = metadata.topics.iter().flat_map(|t| &t.partitions);
+    let mut unread: BTreeSet<i32> = partitions.map(|p| p.id).collect();
     let from_start = |&p: &i32| TopicPartition::new(TOPIC, p).at(OFFSET_BEGINNING);
     consumer.assign(&unread.iter().map(from_start).collect::<Vec<_>>())?;
 
