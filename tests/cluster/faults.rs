@@ -3,7 +3,7 @@
 //! makes namespaces. What one fault leaves behind in a client may show only with the next:
 //! `WELLHEAD_FAULTS_SEED=n` draws another order.
 
-use std::time::{Duration, Instant};
+use std::time::Instant;
 use wellhead_base::env::Rng;
 use wellhead_client::Admin;
 use wellhead_cluster_tests::net::{self, CLIENTS, Isolated, Net, SMALL_DISK};
