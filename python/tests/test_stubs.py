@@ -15,7 +15,8 @@ def mypy(*args, cwd):
 
 
 def test_the_package_is_typed(tmp_path):
-    out = mypy("mypy", "--strict", "--cache-dir", mypy_cache("package", tmp_path), "-p", "wellhead", cwd=tmp_path)
+    cache = mypy_cache("package", tmp_path)
+    out = mypy("mypy", "--strict", "--cache-dir", cache, "-p", "wellhead", cwd=tmp_path)
     assert out.returncode == 0, out.stdout + out.stderr
 
 
@@ -47,10 +48,11 @@ for b in c.batches():
     print(len(b), b[0].value())
 """
     )
-    out = mypy("mypy", "--strict", "--python-version", "3.10", "--cache-dir", mypy_cache("program", tmp_path), "program.py", cwd=tmp_path)
+    strict = ["mypy", "--strict", "--cache-dir", mypy_cache("program", tmp_path)]
+    out = mypy(*strict, "--python-version", "3.10", "program.py", cwd=tmp_path)
     assert out.returncode == 0, out.stdout + out.stderr
     (tmp_path / "program.py").write_text('from wellhead import Producer\nProducer({}).produce(5)\n')
-    out = mypy("mypy", "--strict", "--cache-dir", mypy_cache("program", tmp_path), "program.py", cwd=tmp_path)
+    out = mypy(*strict, "program.py", cwd=tmp_path)
     assert out.returncode == 1 and "incompatible type" in out.stdout
     assert (PACKAGE / "py.typed").exists()
 
@@ -73,5 +75,6 @@ async def commits(c: Consumer, a: AsyncConsumer, b: Batch, either: bool) -> None
     assert_type(b.commit(either), Done | None)
 """
     )
-    out = mypy("mypy", "--strict", "program.py", cwd=tmp_path)
+    cache = mypy_cache("program", tmp_path)
+    out = mypy("mypy", "--strict", "--cache-dir", cache, "program.py", cwd=tmp_path)
     assert out.returncode == 0, out.stdout + out.stderr

@@ -188,10 +188,11 @@ def test_ctrl_c_ends_a_long_wait(what):
     timer = threading.Timer(0.3, lambda: signal.pthread_kill(main, signal.SIGINT))
     # A shell starts background commands with the signal ignored.
     signal.signal(signal.SIGINT, signal.default_int_handler)
-    timer.start()
+    waits = {"consume": lambda: client.consume(10), "poll": lambda: client.poll(-1)}
     try:
         with pytest.raises(KeyboardInterrupt):
-            {"consume": lambda: client.consume(10), "poll": lambda: client.poll(-1)}.get(what, client.flush)()
+            timer.start()
+            waits.get(what, lambda: client.flush())()
     finally:
         timer.cancel()
     if isinstance(client, Producer):
