@@ -66,14 +66,17 @@ where
     }
 }
 
-/// Log lines go to standard error: those of a server, and of any command that WELLHEAD_LOG asks for
-/// them.
+/// What commands other than `serve` log by default: warnings about the user's own client properties
+/// and queries. They report everything else themselves.
+const USAGE_WARNINGS: &str = "wellhead_client::config=warn,wellhead_streams::plan::warnings=warn";
+
+/// Log lines go to standard error; WELLHEAD_LOG selects them.
 fn log(command: &Command) {
     let wanted = std::env::var("WELLHEAD_LOG").ok();
     let format = match command {
         Command::Serve(a) => a.log_format.unwrap_or_default(),
         _ if wanted.is_some() => LogFormat::Text,
-        _ => return,
+        _ => return logging::start(LogFormat::Text, Some(USAGE_WARNINGS)),
     };
     logging::start(format, wanted.as_deref());
 }
