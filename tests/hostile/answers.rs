@@ -117,8 +117,10 @@ fn read_one(c: &Consumer, proxy: &Proxy) -> Result<(), Error> {
             // The group gave it a partition that there is not. It waits for that one to come, as it was told.
             return Err(Error::new(Code::UNKNOWN_PARTITION, format!("assigned {:?}", c.assignment())));
         }
-        if proxy.words().starts_with("API 14 ") && c.assignment().is_empty() && began.elapsed() > 2 * CALL {
-            // Or none, which members of large groups get too.
+        let assigns = ["API 11 ", "API 14 "].iter().any(|api| proxy.words().starts_with(api));
+        if assigns && c.assignment().is_empty() && began.elapsed() > 2 * CALL {
+            // Or none, which members of large groups get too. So does a leader whose JoinGroup
+            // response names another leader or sets skip_assignment.
             return Err(Error::new(Code::NO_OFFSET, "nothing is assigned"));
         }
     }
