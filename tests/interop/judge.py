@@ -197,6 +197,11 @@ def ask(api, version=None, /, save=None, only=None, patient=True, **body):
     return Ask(api, version, body, save, only, patient)
 
 
+def kept_topic(name, partitions=1, **configs):
+    """A topic for records of 1970, which a retention check during the test would delete."""
+    return topic(name, partitions, retention_ms=-1, **configs)
+
+
 def topic(name, partitions=1, **configs):
     """Makes a topic and waits until the broker leads it."""
 

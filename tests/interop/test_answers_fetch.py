@@ -2,7 +2,7 @@
 judge.py has the rules."""
 
 import pytest
-from judge import Saved, ask, both, gone, judge, records, topic, with_wanted
+from judge import Saved, ask, both, gone, judge, records, kept_topic as topic, with_wanted
 
 LOG = [b"x" * 100, b"y" * 100]
 

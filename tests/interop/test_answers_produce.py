@@ -4,7 +4,7 @@ judge.py has the rules."""
 import time
 
 import pytest
-from judge import Saved, ask, batch, both, judge, topic, with_wanted
+from judge import Saved, ask, batch, both, judge, kept_topic as topic, with_wanted
 
 SERVED = range(3, 14)
 GOOD = batch([b"1", b"2"])

@@ -184,11 +184,11 @@ def run(program: Path, name: str, node) -> str:
     create = [WELLHEAD, "topic", "create", number, "--bootstrap", node.plain]
     subprocess.run(create, check=True, capture_output=True, timeout=60)
     pattern = "/".join(f"^{part}$" for part in name.split("/"))
-    args = [program, "-test.run", pattern, "-test.v", "-test.timeout", "150s"]
+    args = [program, "-test.run", pattern, "-test.v", "-test.timeout", "600s"]
     # With this they only log a call that is back 50 ms late.
     env = {**os.environ, "CI": "1"}
     try:
-        r = subprocess.run(args, cwd=folder, env=env, capture_output=True, text=True, timeout=200)
+        r = subprocess.run(args, cwd=folder, env=env, capture_output=True, text=True, timeout=650)
     except subprocess.TimeoutExpired:
         return "it did not end"
     passed = r.returncode == 0 and f"--- PASS: {name} " in r.stdout

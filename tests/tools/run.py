@@ -104,8 +104,13 @@ def simulations() -> list[Job]:
     seeds, first = int(os.environ["SEEDS"]), os.environ["FROM"]
     folder = Path(os.environ["WELLHEAD_SIM_DIR"])
     counts = {"cluster-sim": seeds, "sim": seeds, "quorum-sim": seeds // 20 + 1}
+    # They run on a virtual clock, so they leave the cores to tests that have real timeouts.
+    nice = ["nice", "-n", "10"]
     return [
-        Job(f"{name}, {n} seeds", [f"{folder}/wellhead-{name}", "--seeds", str(n), "--from", first])
+        Job(
+            f"{name}, {n} seeds",
+            [*nice, f"{folder}/wellhead-{name}", "--seeds", str(n), "--from", first],
+        )
         for name, n in counts.items()
     ]
 
