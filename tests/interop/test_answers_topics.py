@@ -2,7 +2,7 @@
 has the rules of the comparison."""
 
 import pytest
-from judge import Saved, ask, both, gone, judge, records, topic, with_wanted
+from judge import Saved, ask, both, gone, judge, records, kept_topic as topic, with_wanted
 
 
 def new(name, partitions=1, factor=1, **more):
