@@ -141,5 +141,5 @@ def read(consumer, n, seconds=30):
 
 
 def mypy_cache(name, fallback):
-    """A cache folder that outlives the run. Checking the package anew takes most of a minute."""
+    """A cache folder that outlives the run. An uncached check takes most of a minute."""
     return os.path.join(os.environ.get("WELLHEAD_CACHE", fallback), f"mypy-{name}")

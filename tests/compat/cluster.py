@@ -148,8 +148,8 @@ class Cluster:
         status = [self.binary, "cluster", "status", "--json", "-b", self.address]
 
         def vote() -> bool:
-            told = subprocess.run(status, capture_output=True, text=True).stdout
-            return len(json.loads(told or "{}").get("voters") or []) == len(NODES)
+            output = subprocess.run(status, capture_output=True, text=True).stdout
+            return len(json.loads(output or "{}").get("voters") or []) == len(NODES)
 
         until("all nodes vote", vote)
         for node in self.running:

@@ -142,8 +142,8 @@ def make_topics(c: Cluster) -> Json:
     c.settle()
     producer = wire.new_producer(c.address)
     for sequence in range(0, 8, 2):
-        told = wire.produce(c.leader("numbered"), "numbered", producer, sequence, [b"a", b"b"])
-        assert told == (0, sequence), told
+        result = wire.produce(c.leader("numbered"), "numbered", producer, sequence, [b"a", b"b"])
+        assert result == (0, sequence), result
     return {"producer_id": producer, "next_sequence": 8}
 
 

@@ -238,7 +238,7 @@ impl Config {
     /// Takes note of properties that were changed while the node runs, or before it was started.
     pub fn changed(&self, image: &Image) {
         match admission(|name| text_now(self, image, name)) {
-            // Nobody could connect to undo it.
+            // No admin client could connect to undo this setting.
             Ok(new) if refuses_all(&new) => {
                 tracing::warn!("the bounds of connections stay as they were: {REFUSES_ALL}");
             }
