@@ -72,6 +72,9 @@ type Producer struct {
 
 	produceMax     int
 	produceChannel chan *Message
+	// Whenever runProduceChannel waits, it offers here how many messages it holds: 0 or 1. Closed
+	// when it ends.
+	held chan int
 }
 
 type reportFields struct{ key, value, headers bool }
@@ -295,6 +298,12 @@ func (p *Producer) awake() {
 // context ends.
 func (p *Producer) ProduceContext(ctx context.Context, msg *Message,
 	deliveryChan chan Event) error {
+	return p.produceWaiting(ctx, msg, deliveryChan, nil)
+}
+
+// produceWaiting is ProduceContext that offers a 1 on held, which may be nil, while it waits.
+func (p *Producer) produceWaiting(ctx context.Context, msg *Message, deliveryChan chan Event,
+	held chan<- int) error {
 	err := p.Produce(msg, deliveryChan)
 	for {
 		if e, ok := err.(Error); !ok || e.code != ErrQueueFull {
@@ -307,6 +316,7 @@ func (p *Producer) ProduceContext(ctx context.Context, msg *Message,
 		}
 		select {
 		case <-changed:
+		case held <- 1:
 		case <-p.done:
 			return errClosed
 		case <-ctx.Done():
@@ -341,24 +351,27 @@ func (p *Producer) ProduceChannel() chan *Message {
 	if p.produceChannel == nil {
 		p.produceChannel = make(chan *Message, p.produceMax)
 		if !p.closed.Load() {
+			p.held = make(chan int)
 			p.routines.Add(1)
-			go p.runProduceChannel(p.produceChannel)
+			go p.runProduceChannel(p.produceChannel, p.held)
 		}
 	}
 	return p.produceChannel
 }
 
-func (p *Producer) runProduceChannel(messages chan *Message) {
+func (p *Producer) runProduceChannel(messages chan *Message, held chan<- int) {
 	defer p.routines.Done()
+	defer close(held)
 	for {
 		select {
+		case held <- 0:
 		case <-p.done:
 			return
 		case m, open := <-messages:
 			if !open {
 				return
 			}
-			err := p.ProduceContext(context.Background(), m, nil)
+			err := p.produceWaiting(context.Background(), m, nil, held)
 			if err != nil && m != nil && !p.closed.Load() && p.forward {
 				report := *m
 				report.TopicPartition.Error = err
@@ -374,8 +387,16 @@ func (p *Producer) runProduceChannel(messages chan *Message) {
 // reports that nobody has read, once somebody asked for Events().
 func (p *Producer) Len() int {
 	p.mu.Lock()
+	n, held := p.lenLocked(), p.held
+	p.mu.Unlock()
+	if n > 0 || held == nil {
+		return n
+	}
+	// A message that has left ProduceChannel and is not yet queued is in neither count.
+	n = <-held
+	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.lenLocked()
+	return n + p.lenLocked()
 }
 
 func (p *Producer) lenLocked() int {
@@ -432,8 +453,9 @@ func (p *Producer) flush(ctx context.Context, deadline time.Time) (int, error) {
 	defer again.Stop()
 	for {
 		changed := p.watch()
+		left := p.Len()
 		p.mu.Lock()
-		left, inside := p.lenLocked(), p.count
+		inside := p.count
 		p.mu.Unlock()
 		if left == 0 || p.closed.Load() {
 			return left, nil

@@ -214,6 +214,23 @@ func TestFlush(t *testing.T) {
 	}
 }
 
+// If Len missed a message on its way from the channel to the queue, Flush would return before it
+// is sent, and Close would drop it.
+func TestAMessageCountsFromTheMomentItIsPutOnProduceChannel(t *testing.T) {
+	p := testProducer(t, testBroker(t), ConfigMap{"linger.ms": 0})
+	events := p.Events()
+	for i := range 50 {
+		p.ProduceChannel() <- &Message{TopicPartition: to("counted", 0)}
+		if p.Len() == 0 || p.Flush(0) == 0 {
+			t.Fatalf("message %d is not counted", i)
+		}
+		must(t, (<-events).(*Message).TopicPartition.Error)
+		if left := p.Flush(-1); left != 0 {
+			t.Fatalf("%d left after the report of message %d", left, i)
+		}
+	}
+}
+
 func TestProduceChannel(t *testing.T) {
 	b := testBroker(t)
 	p := testProducer(t, b, ConfigMap{"go.produce.channel.size": 10})
