@@ -366,18 +366,21 @@ wellhead._live.end()
 
 
 def test_a_consumer_says_goodbye_to_nobody_for_seconds_only(tmp_path):
+    errors = []
     with wellhead.Broker(tmp_path, listen="127.0.0.1:0") as b:
         conf = {"bootstrap.servers": b.listen, "group.id": "g", "auto.offset.reset": "earliest"}
         with wellhead.Producer(conf) as p:
             p.produce("t", b"x")
-        c = wellhead.Consumer(conf)
+        conf["auto.commit.interval.ms"] = 3_600_000
+        c = wellhead.Consumer({**conf, "on_commit": lambda error, _: errors.append(error)})
         c.subscribe(["t"])
         while (m := c.poll(30)) is None or m.error():
             pass
-    began = time.monotonic()
+    # If a step waited for the broker, close() would raise after its own timeout.
     c.close()
-    # Its commit is given up after 5 s, its goodbye after 5 more; it was 30.
-    assert time.monotonic() - began < 20
+    assert [e.str() for e in errors] == [
+        "no broker could be reached for 5 s while the consumer closed"
+    ]
 
 
 def test_an_exception_is_seen_although_the_cluster_is_away(monkeypatch, caplog):
