@@ -129,8 +129,8 @@ pub unsafe extern "C" fn wh_driver_advance_wall(
 
 /// The next records that were written to a topic, at most `max_records`, in the order of writing:
 /// rows of the records table, without headers, their offset -1. Nothing: the handle is 0.
-/// UNKNOWN_TOPIC_OR_PART (3) for a topic that the plan does not write, so that a misspelt name is
-/// no proof that nothing was written.
+/// UNKNOWN_TOPIC_OR_PART (3) for a misspelling of a topic that the plan writes; other topics that
+/// it does not write are empty, with a warning.
 ///
 /// # Safety
 /// Pointers are valid for their lengths; `batch` points to a uint64_t, `view` is null or points to

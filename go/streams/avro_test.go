@@ -82,3 +82,18 @@ func TestALengthOfTimeIsKeptOrRefused(t *testing.T) {
 		}
 	}
 }
+
+func TestABoundIsRoundedDownToMilliseconds(t *testing.T) {
+	for d, want := range map[time.Duration]string{
+		time.Second / 3: `"before_ms":333`,
+		5:               "no whole number of milliseconds",
+	} {
+		b := New("odd")
+		fields := Fields{{"k", String}, {"a", Int}}
+		b.Stream("l", fields, Key("k")).Join(b.Stream("r", fields, Key("k")), Within(d)).To("out")
+		plan, err := b.Plan()
+		if got := fmt.Sprintf("%s %v", plan, err); !strings.Contains(got, want) {
+			t.Error(d, got)
+		}
+	}
+}

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"log/slog"
 	"sort"
 	"strconv"
 	"strings"
@@ -286,6 +287,17 @@ type notWhole time.Duration
 
 func (n notWhole) Error() string {
 	return fmt.Sprintf("%v is no whole number of milliseconds", time.Duration(n))
+}
+
+// bound is a grace period, a join's bound or an idle time. As in release 0.1.0, a fraction of a
+// millisecond is cut off. Less than a millisecond is still refused: its unit was forgotten.
+func bound(d time.Duration) span {
+	whole := d.Truncate(time.Millisecond)
+	if whole == d || whole == 0 {
+		return span(d)
+	}
+	slog.Warn(fmt.Sprintf("wellhead: %v is rounded down to %v", d, whole))
+	return span(whole)
 }
 
 func (s span) millis() (int64, error) {

@@ -100,15 +100,15 @@ func (d *TestDriver) AdvanceWall(by time.Duration) error {
 	if err != nil {
 		return err
 	}
-	ms, err := span(by).millis()
+	ms, err := bound(by).millis()
 	if err != nil {
 		return kafka.NewError(kafka.ErrInvalidArg, err.Error(), false)
 	}
 	return d.calls.errorOf(cabi.DriverAdvanceWall(h, ms))
 }
 
-// Read is the next record that was written to a topic; nil when there is none. It is an error when the program does not write the
-// topic, so that a misspelt name is no proof that nothing came.
+// Read is the next record that was written to a topic; nil when there is none. A misspelling of a
+// topic that the program writes is an error; other topics that it does not write are empty.
 func (d *TestDriver) Read(topic string) (*Record, error) {
 	all, err := d.read(topic, 1)
 	if len(all) == 0 {

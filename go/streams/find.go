@@ -7,7 +7,9 @@ import (
 	"encoding/json"
 	"fmt"
 	"iter"
+	"log/slog"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/wellhead-io/wellhead/go/internal/cabi"
@@ -88,14 +90,27 @@ func (f finder) one(t Queryable, key KeyOf) (*Batch, error) {
 	if least > 2 && names[least-1] == "window_end" && names[least-2] == "window_start" {
 		least--
 	}
-	if len(key) < least || len(key) > len(names) {
-		text := fmt.Sprintf("the key has the columns %s, and %d value(s) were given: "+
-			"Range gives all rows whose key begins with some",
-			strings.Join(names[:least], ", "), len(key))
-		return nil, kafka.NewError(kafka.ErrInvalidArg, text, false)
+	problem := fmt.Sprintf("the key has the columns %s, and %d value(s) were given: "+
+		"Range gives all rows whose key begins with some",
+		strings.Join(names[:least], ", "), len(key))
+	if len(key) == 0 || len(key) > len(names) {
+		return nil, kafka.NewError(kafka.ErrInvalidArg, problem, false)
 	}
-	return f.rows(t, keys{From: plain(key), To: plain(key), Limit: 1})
+	if len(key) >= least {
+		return f.rows(t, keys{From: plain(key), To: plain(key), Limit: 1})
+	}
+	// Release 0.1.0 answered a partial key that matches at most one row.
+	b, err := f.rows(t, keys{From: plain(key), To: plain(key), Limit: 2})
+	if err == nil && b.Len() > 1 {
+		return nil, kafka.NewError(kafka.ErrInvalidArg, problem, false)
+	}
+	partialKeyWarning.Do(func() {
+		slog.Warn("wellhead: Get will fail once several rows match: " + problem)
+	})
+	return b, err
 }
+
+var partialKeyWarning sync.Once
 
 func (f finder) get(t Queryable, key KeyOf) (map[string]any, error) {
 	b, err := f.one(t, key)

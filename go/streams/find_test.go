@@ -36,10 +36,11 @@ func TestKeysRangesAndPages(t *testing.T) {
 	if row, err := d.Get(windows, "ann", time.UnixMilli(10_000)); err != nil || row["n"] != int64(1) {
 		t.Error(row, err)
 	}
-	// Also while there is one row of that name: it would work until the second.
-	for _, part := range []string{"ann", "bob"} {
-		_, err = d.Get(windows, part)
-		wantText(t, err, "user, window_start", "Range")
+	_, err = d.Get(windows, "ann")
+	wantText(t, err, "user, window_start", "Range")
+	// As in release 0.1.0, a partial key finds its only row.
+	if row, err := d.Get(windows, "bob"); err != nil || row["n"] != int64(1) {
+		t.Error(row, err)
 	}
 	_, err = d.Get(users, 5)
 	wantText(t, err, "no value of the key's column id")

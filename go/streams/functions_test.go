@@ -307,6 +307,7 @@ func TestOptionsWithoutEffect(t *testing.T) {
 func TestDriverArguments(t *testing.T) {
 	b := New("arguments")
 	table := b.Stream("bids", bidFields).GroupBy("side").Agg(Count("n"))
+	table.To("counts")
 	d := driverOf(t, b)
 	wantText(t, d.PipeString("bidz", "", "{}", time.UnixMilli(0)), "bidz", "bids")
 	if err := d.PipeTo("bids", 1, nil, nil, time.UnixMilli(0)); err == nil {
@@ -315,7 +316,10 @@ func TestDriverArguments(t *testing.T) {
 	if _, err := d.Table(New("other").Table("x", Fields{{"k", String}, {"v", String}}, Key("k"))); err == nil {
 		t.Error("that is another builder's")
 	}
-	_, err := d.Read("nothing")
+	if r, err := d.Read("nothing"); r != nil || err != nil {
+		t.Error(r, err)
+	}
+	_, err := d.Read("count")
 	wantCode(t, err, kafka.ErrUnknownTopicOrPart)
 	if _, err := NewTestDriver(b, Partitions("bids", 0)); err == nil {
 		t.Error("no partition")

@@ -165,7 +165,7 @@ func (g *Grouped) Agg(columns ...Agg) *Table {
 		}
 		list = append(list, [2]any{c.name, spec})
 	}
-	spec := object{"by": g.by, "grace_ms": span(g.grace), "columns": list, "emit": g.emit}
+	spec := object{"by": g.by, "grace_ms": bound(g.grace), "columns": list, "emit": g.emit}
 	if g.window != nil {
 		spec["window"] = g.window.spec
 	}

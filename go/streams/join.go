@@ -14,20 +14,24 @@ type joinSpec struct {
 
 // Within, of two streams, which need it, or Before or After: the right row is at most so much earlier or later than the left one.
 func Within(d time.Duration) JoinOption {
-	return func(j *joinSpec) { j.op["before_ms"], j.op["after_ms"] = span(d), span(d) }
+	return func(j *joinSpec) { j.op["before_ms"], j.op["after_ms"] = bound(d), bound(d) }
 }
 
 // Before, of two streams: the right row may be so much earlier.
 func Before(d time.Duration) JoinOption {
-	return func(j *joinSpec) { j.op["before_ms"] = span(d) }
+	return func(j *joinSpec) { j.op["before_ms"] = bound(d) }
 }
 
 // After, of two streams: the right row may be so much later.
-func After(d time.Duration) JoinOption { return func(j *joinSpec) { j.op["after_ms"] = span(d) } }
+func After(d time.Duration) JoinOption {
+	return func(j *joinSpec) { j.op["after_ms"] = bound(d) }
+}
 
 // Grace, of two streams: how late a row may be. Of a stream and a table: how long (event time) rows wait, so that they see the table as it
 // was at their time.
-func Grace(d time.Duration) JoinOption { return func(j *joinSpec) { j.op["grace_ms"] = span(d) } }
+func Grace(d time.Duration) JoinOption {
+	return func(j *joinSpec) { j.op["grace_ms"] = bound(d) }
+}
 
 // On are the left side's expressions that are looked up in the right side's key: for a global table, and for two tables by a foreign key.
 // A stream joins another and a table by its own key, which SelectKey changes.

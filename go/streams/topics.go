@@ -75,7 +75,7 @@ func EventTime(column string) SourceOption {
 
 // IdleAfter lets event time go on by itself when no record came for so long.
 func IdleAfter(d time.Duration) SourceOption {
-	return sourceOption(func(s *sourceSpec) { s.op["idle_after_ms"] = span(d) })
+	return sourceOption(func(s *sourceSpec) { s.op["idle_after_ms"] = bound(d) })
 }
 
 // FromLatest begins with new records where nothing was committed yet, not with the first.

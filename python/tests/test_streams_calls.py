@@ -1,6 +1,7 @@
 """What a program of streams refuses or tells at once: calls of its own functions, wrong properties, options that do not belong."""
 
 import json
+import time
 
 import pytest
 
@@ -42,7 +43,7 @@ def test_a_wrong_property_is_told_by_start(group, properties, says):
         app.start()
 
 
-def test_a_topic_that_is_not_written_is_no_proof_that_nothing_came():
+def test_a_topic_that_is_not_written_is_no_proof_that_nothing_came(caplog):
     app = App("alerts")
     app.stream("in", schema=ROW).filter("n > 10").to("alert")
     driver = TestDriver(app)
@@ -50,6 +51,12 @@ def test_a_topic_that_is_not_written_is_no_proof_that_nothing_came():
     with pytest.raises(KeyError, match="did you mean alert"):
         driver.read_all("alerts")
     assert len(driver.read_all("alert")) == 1 and driver.read("alert") is None
+    # As in release 0.1.0, a test may assert that an unrelated topic stays empty.
+    assert driver.read_all("dead-letters") == []
+    deadline = time.monotonic() + 60
+    while "reading dead-letters never returns a record" not in caplog.text:
+        assert time.monotonic() < deadline, "the warning is missing"
+        time.sleep(0.01)
 
 
 def test_the_last_whole_minute_can_be_asked_for():

@@ -6,7 +6,7 @@ import datetime as dt
 import pytest
 
 from wellhead.streams import App, Frame, TestDriver, col, count, lit, tumble
-from wellhead.streams._times import ms, time_ms
+from wellhead.streams._times import bound_ms, ms, time_ms
 
 np = pytest.importorskip("numpy")
 pd = pytest.importorskip("pandas")
@@ -103,6 +103,13 @@ def test_a_length_that_milliseconds_cannot_say_is_refused():
         with pytest.raises(ValueError, match="size.*no whole number of milliseconds"):
             ms(odd, "size")
     assert ms(np.timedelta64(2000, "us"), "size") == 2 and ms("0.1s", "size") == 100
+
+
+def test_a_bound_is_rounded_down_with_a_warning(caplog):
+    assert bound_ms(dt.timedelta(seconds=1) / 3, "grace") == 333
+    assert "grace: 0:00:00.333333 is rounded down to 333 ms" in caplog.text
+    with pytest.raises(ValueError, match="grace.*no whole number of milliseconds"):
+        bound_ms(dt.timedelta(microseconds=5), "grace")
 
 
 def test_no_time_is_null_for_rows_and_a_mistake_elsewhere():

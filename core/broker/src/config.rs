@@ -239,7 +239,7 @@ impl Config {
     pub fn changed(&self, image: &Image) {
         match admission(|name| text_now(self, image, name)) {
             // No admin client could connect to undo this setting.
-            Ok(new) if refuses_all(&new) => {
+            Ok(new) if refuses_all(&new) && !refuses_all(&self.admission()) => {
                 tracing::warn!("the bounds of connections stay as they were: {REFUSES_ALL}");
             }
             Ok(new) => *self.admission.write() = Arc::new(new),

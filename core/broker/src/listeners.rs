@@ -111,7 +111,7 @@ pub fn read(texts: &Texts) -> Result<Vec<Listener>> {
                    one for clients";
         return Err(bad("listeners", &texts.listeners, why));
     }
-    let protocols = protocols(&texts.protocols)?;
+    let protocols = protocols(&texts.protocols, &listeners)?;
     // Without a name everything may be meant.
     if !listeners.is_empty() && listeners.iter().all(|l| l.name.is_some()) {
         let names: Vec<&str> = listeners.iter().filter_map(|l| l.name.as_deref()).collect();
@@ -159,20 +159,27 @@ fn bad(property: &str, text: &str, why: &str) -> Error {
 }
 
 /// Which protocol each name stands for. A protocol's own name stands for it unless the map says
-/// otherwise.
-fn protocols(map: &str) -> Result<BTreeMap<String, Protocol>> {
-    let names = Protocol::ALL.map(|(name, _)| name);
+/// otherwise. A malformed entry is an error if it could be meant for one of the `listeners`, which
+/// must not fall back to plaintext. Others get a warning: release 0.1.0 ignored this property.
+fn protocols(map: &str, listeners: &[Entry]) -> Result<BTreeMap<String, Protocol>> {
+    let names = Protocol::ALL.map(|(name, _)| name).join(", ");
     let mut out: BTreeMap<String, Protocol> =
         Protocol::ALL.into_iter().map(|(name, p)| (name.to_owned(), p)).collect();
     for pair in items(map) {
-        let refused = |why: &str| bad("listener.security.protocol.map", pair, why);
-        let (name, protocol) =
-            pair.rsplit_once(':').ok_or_else(|| refused("expected NAME:PROTOCOL"))?;
-        let protocol = Protocol::find(&protocol.trim().to_ascii_uppercase());
-        let protocol = protocol.ok_or_else(|| {
-            refused(&format!("expected one of {} behind the colon", names.join(", ")))
-        })?;
-        out.insert(name.trim().to_ascii_uppercase(), protocol);
+        let upper = pair.to_ascii_uppercase();
+        let why = match upper.rsplit_once(':').map(|(n, p)| (n.trim(), Protocol::find(p.trim()))) {
+            Some((name, Some(protocol))) => {
+                out.insert(name.to_owned(), protocol);
+                continue;
+            }
+            Some(_) => format!("expected one of {names} behind the colon"),
+            None => "expected NAME:PROTOCOL".to_owned(),
+        };
+        let error = bad("listener.security.protocol.map", pair, &why);
+        if listeners.iter().filter_map(|l| l.name.as_deref()).any(|name| upper.starts_with(name)) {
+            return Err(error);
+        }
+        tracing::warn!("{}. No listener uses this entry, so it is ignored", error.message());
     }
     Ok(out)
 }
@@ -369,8 +376,9 @@ mod tests {
     fn mistakes_say_what_is_missing() {
         for (listeners, advertised, map, part) in [
             ("EXTERNAL://:1", "", "", "add EXTERNAL:PLAINTEXT"),
-            ("PLAINTEXT://:1", "", "EXTERNAL:TLS", "SASL_SSL behind the colon"),
-            ("PLAINTEXT://:1", "", "EXTERNAL", "NAME:PROTOCOL"),
+            ("EXTERNAL://:1", "", "EXTERNAL:TLS", "SASL_SSL behind the colon"),
+            ("PLAINTEXT://:1", "", "plaintext:TLS", "SASL_SSL behind the colon"),
+            ("PLAINTEXT://:1", "", "PLAINTEXT=SSL", "NAME:PROTOCOL"),
             (
                 "PLAINTEXT://:1",
                 "EXTERNAL://h:1",
@@ -387,5 +395,7 @@ mod tests {
         let wrong =
             Texts { inter_broker: "INTERNAL".into(), ..texts("PLAINTEXT://127.0.0.1:1", "", "") };
         assert_eq!(read(&wrong).expect("release 0.1.0 started with it").len(), 1);
+        let unused = texts("PLAINTEXT://127.0.0.1:1", "", "EXTERNAL:TLS,OTHER");
+        assert_eq!(read(&unused).expect("release 0.1.0 started with it").len(), 1);
     }
 }

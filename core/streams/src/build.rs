@@ -286,7 +286,7 @@ impl Source {
     }
     /// Event time goes on by itself when no record comes for so long.
     pub fn idle_after(mut self, d: Duration) -> Source {
-        self.0.idle_after_ms = Some(ms(d));
+        self.0.idle_after_ms = Some(bound_ms(d));
         self
     }
     /// Without a committed offset begin with new records, not with the first.
@@ -306,6 +306,16 @@ fn ms(d: Duration) -> i64 {
         return plan::NOT_WHOLE;
     }
     i64::try_from(d.as_millis()).unwrap_or(i64::MAX)
+}
+/// A grace period, a join's bound or an idle time. As in release 0.1.0, a fraction of a millisecond
+/// is cut off. Less than a millisecond is still refused.
+fn bound_ms(d: Duration) -> i64 {
+    let whole = Duration::new(d.as_secs(), d.subsec_millis() * 1_000_000);
+    if whole == d || whole.is_zero() {
+        return ms(d);
+    }
+    tracing::warn!("{d:?} is rounded down to {whole:?}");
+    ms(whole)
 }
 pub fn tumbling(size: Duration) -> Window {
     Window::Tumbling { size_ms: ms(size) }
@@ -600,9 +610,9 @@ impl Stream {
     }
     pub fn join_stream(&self, right: &Stream, how: How, within: Within) -> Stream {
         let j = Join {
-            before_ms: ms(within.before),
-            after_ms: ms(within.after),
-            grace_ms: Some(ms(within.grace)),
+            before_ms: bound_ms(within.before),
+            after_ms: bound_ms(within.after),
+            grace_ms: Some(bound_ms(within.grace)),
             ..plain_join(how)
         };
         Stream(self.0.join(&right.0, j))
@@ -612,7 +622,7 @@ impl Stream {
     }
     /// Rows wait so long (event time) for the table and see it as it was at their time.
     pub fn join_table_after(&self, right: &Table, how: How, grace: Duration) -> Stream {
-        Stream(self.0.join(&right.0, Join { grace_ms: Some(ms(grace)), ..plain_join(how) }))
+        Stream(self.0.join(&right.0, Join { grace_ms: Some(bound_ms(grace)), ..plain_join(how) }))
     }
     /// Looks the expressions up in a global table's key.
     pub fn join_global<E: IntoExpr>(
@@ -721,7 +731,7 @@ impl Grouped {
     }
     /// How late a row may be.
     pub fn grace(mut self, d: Duration) -> Grouped {
-        self.spec.grace_ms = ms(d);
+        self.spec.grace_ms = bound_ms(d);
         self
     }
     pub fn emit(mut self, e: Emit) -> Grouped {

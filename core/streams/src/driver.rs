@@ -184,8 +184,8 @@ impl TestDriver {
     /// The next record that was written to a topic.
     ///
     /// # Panics
-    /// When the plan does not write the topic: a test that nothing goes there would be green for
-    /// ever. `take` gives an error instead.
+    /// When the name looks like a misspelling of a topic that the plan writes: a test that nothing
+    /// goes there would always pass. `take` gives an error instead.
     pub fn read(&mut self, topic: &str) -> Option<Record> {
         self.take(topic, 1).unwrap_or_else(|e| panic!("{}", e.message())).pop()
     }
@@ -197,7 +197,8 @@ impl TestDriver {
         self.take(topic, usize::MAX).unwrap_or_else(|e| panic!("{}", e.message()))
     }
     /// The next records that were written to a topic, at most so many. An error
-    /// (UNKNOWN_TOPIC_OR_PART) when the plan does not write it.
+    /// (UNKNOWN_TOPIC_OR_PART) for a misspelt name; other topics that the plan does not write are
+    /// empty, with a warning.
     pub fn take(&mut self, topic: &str, max: usize) -> Result<Vec<Record>> {
         Ok(self.take_with_headers(topic, max)?.into_iter().map(|(r, _)| r).collect())
     }
@@ -215,14 +216,17 @@ impl TestDriver {
         }
         topics.sort_unstable();
         topics.dedup();
-        let near =
-            nearest(topic, &topics).map(|n| format!("; did you mean {n}?")).unwrap_or_default();
         let writes = if topics.is_empty() {
             "writes no topic".to_owned()
         } else {
             format!("does not write {topic}, but {}", topics.join(", "))
         };
-        Err(Error::new(Code::UNKNOWN_TOPIC_OR_PART, format!("the plan {writes}{near}")))
+        let Some(near) = nearest(topic, &topics) else {
+            tracing::warn!("reading {topic} never returns a record: the plan {writes}");
+            return Ok(Vec::new());
+        };
+        let text = format!("the plan {writes}; did you mean {near}?");
+        Err(Error::new(Code::UNKNOWN_TOPIC_OR_PART, text))
     }
     /// What a table of the plan holds.
     pub fn table(&mut self, node: usize) -> Result<Chunk> {

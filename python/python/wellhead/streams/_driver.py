@@ -13,7 +13,7 @@ from ._formats import format_name
 from ._frame import Frame
 from . import _find
 from ._stream import _Rows
-from ._times import Duration, is_moment, is_span, moment_ms, ms, span_ms, time_ms
+from ._times import Duration, bound_ms, is_moment, is_span, moment_ms, span_ms, time_ms
 
 _NUMBERS = {"int64": ">q", "int32": ">i", "double": ">d"}
 
@@ -69,7 +69,7 @@ class TestDriver:
     def advance_time(self, to: Union[int, _dt.datetime, Duration]) -> None:
         """Event time is at least `to` (milliseconds since 1970, a datetime), or goes on by a duration ("10s"): what is closed by then goes out."""
         if isinstance(to, str) or is_span(to):
-            self._time += ms(to, "to")
+            self._time += bound_ms(to, "to")
         else:
             self._time = max(self._time, time_ms(to, "to"))
         self._last = self._time
@@ -77,10 +77,12 @@ class TestDriver:
 
     def advance_wall(self, by: Duration) -> None:
         """The wall clock goes on: timers, and sources that count as idle."""
-        self._driver.advance_wall(ms(by, "by"))
+        self._driver.advance_wall(bound_ms(by, "by"))
 
     def read(self, topic: str) -> Optional[Record]:
-        """The next record that the program wrote to a topic, or None. KeyError for a topic that it does not write."""
+        """The next record that the program wrote to a topic, or None.
+
+        A misspelling of a topic that it writes is a KeyError; other topics are empty."""
         found = self._driver.read(topic)
         if found is None:
             return None

@@ -8,7 +8,7 @@ from ._expr import Expr, call, column_expr, condition_json, lit, named
 from ._formats import FormatLike, sink_format
 from ._frame import Frame, native
 from ._process import State
-from ._times import Duration, ms
+from ._times import Duration, bound_ms
 from ._types import SchemaLike, fields
 from ._windows import Window, window_json
 from .functions import Aggregation
@@ -305,9 +305,9 @@ class Stream(_Rows):
                 raise ValueError('two streams are joined by time: write within="10s" (or before=, after=)')
             if by is not None:
                 left, right = left._keyed(by), other._keyed(by)
-            around = 0 if within is None else ms(within, "within")
-            join["before_ms"] = around if before is None else ms(before, "before")
-            join["after_ms"] = around if after is None else ms(after, "after")
+            around = 0 if within is None else bound_ms(within, "within")
+            join["before_ms"] = around if before is None else bound_ms(before, "before")
+            join["after_ms"] = around if after is None else bound_ms(after, "after")
         else:
             for word, t in times.items():
                 if t is not None:
@@ -317,7 +317,7 @@ class Stream(_Rows):
             elif by is not None:
                 left = left._keyed(by)
         if grace is not None:
-            join["grace_ms"] = ms(grace, "grace")
+            join["grace_ms"] = bound_ms(grace, "grace")
         return Stream(self._app, left._push({"join": join}, right, name=name))
 
     def _keyed(self, by: Sequence[ColumnLike]) -> "Stream":
@@ -443,7 +443,7 @@ class Grouped:
     def window(self, window: Window, grace: Duration = "0s") -> "Grouped":
         """Groups per window of event time. A row that comes more than `grace` after its window's end is late: see `Table.late`."""
         window_json(window)
-        return Grouped(self._rows, self._by, window, ms(grace, "grace"))
+        return Grouped(self._rows, self._by, window, bound_ms(grace, "grace"))
 
     def agg(
         self, *aggregations: Union[Aggregation, Mapping[str, Aggregation]], emit: Optional[str] = None, name: Optional[str] = None, **columns: Aggregation

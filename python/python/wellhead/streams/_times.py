@@ -8,6 +8,7 @@ numpy is not needed, and not loaded.
 import datetime as _dt
 import math
 import operator
+import logging
 import re
 import sys
 from fractions import Fraction
@@ -150,6 +151,17 @@ def ms(value: Any, what: str) -> int:
     if abs(total - round(total)) > 1e-3:
         raise ValueError(f'{what}: "{value}" is no whole number of milliseconds')
     return round(total)
+
+
+def bound_ms(value: Any, what: str) -> int:
+    """A grace period, a join's bound or an idle time. As in release 0.1.0, a timedelta's fraction
+    of a millisecond is cut off. Less than a millisecond is still refused."""
+    if isinstance(value, _dt.timedelta) and not _whole(value):
+        whole = value // _dt.timedelta(milliseconds=1)
+        if whole > 0:
+            logging.getLogger("wellhead").warning(f"{what}: {value} is rounded down to {whole} ms")
+            return whole
+    return ms(value, what)
 
 
 def time_ms(value: Any, what: str = "time") -> int:
