@@ -11,6 +11,10 @@ export FROM ?= 0
 PREFIX ?= /usr/local
 MODE ?= embedded
 
+ifneq ($(words $(CURDIR) $(WELLHEAD_CACHE) $(CARGO_TARGET_DIR)),3)
+$(error make cannot build in paths with spaces: move the checkout, or set WELLHEAD_CACHE)
+endif
+
 STEP := $(CURDIR)/tests/tools/step
 DATA := $(WELLHEAD_CACHE)/flights
 BIN := $(CARGO_TARGET_DIR)/release
@@ -61,7 +65,9 @@ flights-go:
 demo: ## flights from Go, through windows in Python, to Rust (MODE=embedded|serve|HOST:PORT)
 	@$(STEP) "make demo" $(MAKE) $(if $(filter serve,$(MODE)),demo-served,demo-steps)
 
-demo-steps: checkout data
+demo-steps: checkout
+	@tests/tools/preflight
+	@$(MAKE) data
 	@echo "Building the broker, the clients and streams, once for all three languages."
 	@$(STEP) "demo build" cargo build --locked --profile demo --no-default-features \
 		-p wellhead-ffi -p wellhead-python -p wellhead-examples --lib --bin flights
@@ -100,6 +106,7 @@ test-packages-python:
 	@$(STEP) "Python packages" tests/tools/cached-venv tests/tools/requirements.txt build/packages
 
 test-setup:
+	@tests/tools/preflight
 	@$(MAKE) -j3 test-build test-packages-python data 2> >(grep -v 'jobserver' >&2)
 	@tests/tools/develop build/test-venv $(DEBUG)/lib_wellhead.so build/packages
 	@tests/tools/go-library $(DEBUG)/libwellhead_c.so
