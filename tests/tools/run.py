@@ -95,7 +95,8 @@ def go() -> list[Job]:
         go run ./streams/go/wordcount ../README.md ../LICENSE
         go run ./streams/go/account
         go run ./streams/go/flights -data "$WELLHEAD_DATA" -rows 20000"""
-    tests = "go vet ./...; GODEBUG=cgocheck=1 go test -race -count=1 -v ./..."
+    # With the same flag, vet and the tests share the compiled dependencies.
+    tests = "go vet -race ./...; GODEBUG=cgocheck=1 go test -race -count=1 -v ./..."
     return [shell("go", tests, REPO / "go"), shell("go examples", examples, REPO / "examples")]
 
 
@@ -192,9 +193,13 @@ def main(names: list[str]) -> int:
         return 0
     if not names or not set(names) <= set(SUITES):
         sys.exit(f"{__doc__}\nSuites: {' '.join(SUITES)}")
-    # A shell starts background commands with SIGINT ignored, which the Ctrl-C tests would inherit.
-    for number in (signal.SIGINT, signal.SIGTERM):
+    # Background commands ignore SIGINT and SIGQUIT, and `nohup` ignores SIGHUP. Children inherit an
+    # ignored signal, so the tests that send one would hang; a handler is reset for them.
+    under_nohup = signal.getsignal(signal.SIGHUP) == signal.SIG_IGN
+    for number in (signal.SIGINT, signal.SIGQUIT, signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, signal.default_int_handler)
+    if under_nohup:
+        signal.signal(signal.SIGHUP, lambda *_: None)
     # Jobs start in this order, so the longest suites are named first.
     jobs = [job for name in names for job in SUITES[name]()]
     failed = []
