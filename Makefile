@@ -6,8 +6,8 @@ MAKEFLAGS += --no-print-directory
 export WELLHEAD_CACHE ?= $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/wellhead
 export CARGO_TARGET_DIR ?= $(WELLHEAD_CACHE)/target
 export PYTHON ?= python3
-export SEEDS ?= 2000
-export FROM ?= 0
+SEEDS ?= 2000
+FROM ?= 0
 PREFIX ?= /usr/local
 MODE ?= embedded
 
@@ -31,7 +31,6 @@ SIMS := -p wellhead-sim -p wellhead-quorum-sim -p wellhead-cluster-sim
 export WELLHEAD_TEST_BUILD := --locked --quiet --workspace --lib --bins --tests
 export WELLHEAD_DATA := $(DATA)
 export WELLHEAD_FLIGHTS_GO := $(CURDIR)/build/flights-go
-export WELLHEAD_SIM_DIR := $(SIM)
 RUN := env WELLHEAD_BIN=$(DEBUG)/wellhead $(TEST_PY) tests/tools/run.py
 RUN_RELEASE := env WELLHEAD_BIN=$(BIN)/wellhead $(PY) tests/tools/run.py
 
@@ -96,7 +95,7 @@ test: ## Rust, Python, Go, compatibility and a few simulation seeds
 	@$(STEP) "make test" $(MAKE) test-steps
 
 test-steps: test-setup
-	@SEEDS=10 WELLHEAD_SIM_DIR=$(DEBUG) $(STEP) tests $(RUN) python go compat rust sim sources
+	@$(STEP) tests $(RUN) python go compat rust sim sources
 	@$(MAKE) skips
 
 test-build: checkout
@@ -131,8 +130,8 @@ test-interop: test-setup flights-go ## foreign clients, Apache Kafka, kill -9 [O
 
 interop: test-interop
 
-test-integration: test-setup flights-go sims ## what CI adds: interop, faults, 2,000 seeds
-	@$(STEP) "integration tests" $(RUN) interop faults compat-cluster sim
+test-integration: test-setup flights-go ## what CI adds: interop, faults, 2,000 seeds
+	@$(STEP) "integration tests" $(RUN) interop seeds faults compat-cluster
 	@$(MAKE) skips
 
 # The last release's command, for the rolling upgrade.

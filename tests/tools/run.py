@@ -33,6 +33,8 @@ TIME_LINES = [
 ]
 #: Rust test targets of the suite `faults`: real processes and networks, hostile peers, voters.
 FAULT_TARGETS = ("faults", "processes", "hostile", "wellhead-quorum-sim")
+#: Simulations run on a virtual clock, so they leave the cores to tests that have real timeouts.
+NICE = ["nice", "-n", "10"]
 
 #: The process groups of the jobs that run, for Ctrl-C.
 running: set[int] = set()
@@ -101,18 +103,11 @@ def go() -> list[Job]:
 
 
 def simulations() -> list[Job]:
-    """SEEDS seeds from FROM, with the binaries in WELLHEAD_SIM_DIR."""
-    seeds, first = int(os.environ["SEEDS"]), os.environ["FROM"]
-    folder = Path(os.environ["WELLHEAD_SIM_DIR"])
-    counts = {"cluster-sim": seeds, "sim": seeds, "quorum-sim": seeds // 20 + 1}
-    # They run on a virtual clock, so they leave the cores to tests that have real timeouts.
-    nice = ["nice", "-n", "10"]
+    """Ten seeds on the test build."""
+    folder = Path(os.environ["WELLHEAD_BIN"]).parent
     return [
-        Job(
-            f"{name}, {n} seeds",
-            [*nice, f"{folder}/wellhead-{name}", "--seeds", str(n), "--from", first],
-        )
-        for name, n in counts.items()
+        Job(f"{name}, {n} seeds", [*NICE, f"{folder}/wellhead-{name}", "--seeds", str(n)])
+        for name, n in {"cluster-sim": 10, "sim": 10, "quorum-sim": 1}.items()
     ]
 
 
@@ -128,6 +123,8 @@ SUITES: dict[str, Callable[[], list[Job]]] = {
     "interop": lambda: pytest("interop", 3, "tests/interop/" + os.environ.get("ONLY", "")),
     "faults": faults,
     "sim": simulations,
+    # With its build, whose last crates would leave a core idle if they were compiled beforehand.
+    "seeds": lambda: [Job("make sim", [*NICE, "make", "sim"])],
 }
 
 
