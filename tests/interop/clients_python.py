@@ -1,6 +1,7 @@
 """The Python clients, in this process: confluent-kafka, kafka-python, aiokafka, and ours, which has confluent-kafka's interface."""
 
 import asyncio
+import logging
 import threading
 
 
@@ -161,6 +162,9 @@ class KafkaPython(Client):
         import kafka
         import kafka.admin
 
+        # A failed test then shows the consumer's joins, assignments and offset resets.
+        for name in ("kafka.consumer", "kafka.coordinator"):
+            logging.getLogger(name).setLevel(logging.INFO)
         self.kafka = kafka
         self.admin = kafka.KafkaAdminClient(bootstrap_servers=address)
 
@@ -259,14 +263,18 @@ class KafkaPython(Client):
 
 
 class KafkaPythonMember:
-    #: A poll of kafka-python 3.0.12 that ends between its JoinGroup and the answer to its SyncGroup forgets the assignment: the member has joined, reads nothing and sends no heartbeat until its
-    #: session ends. So no poll is so short that a join may not fit in, also on a busy machine; one that finds records returns at once.
+    #: A poll without an assignment leaves time for the join.
     SHORTEST = 2
 
     def __init__(self, client, consumer):
         self.client, self.consumer = client, consumer
 
     def poll(self, seconds):
+        # kafka-python 3.0.12 drops the assignment of a rejoin that a poll's timeout interrupts. It
+        # then neither reads nor sends heartbeats, so it has to join again.
+        coordinator = self.consumer._coordinator
+        if coordinator.rejoining and not coordinator.need_rejoin():
+            coordinator.request_rejoin()
         # Once it is a member it stays within the time that the test gives it, as far as its group is not rebalancing, which it does not tell.
         seconds = seconds if self.consumer.assignment() else self.SHORTEST
         got = self.client.ask(self.consumer.poll, timeout_ms=int(seconds * 1000))
