@@ -62,11 +62,10 @@ flights-go:
 # ---- Demos
 
 demo: ## flights from Go, through windows in Python, to Rust (MODE=embedded|serve|HOST:PORT)
+	@tests/tools/preflight
 	@$(STEP) "make demo" $(MAKE) $(if $(filter serve,$(MODE)),demo-served,demo-steps)
 
-demo-steps: checkout
-	@tests/tools/preflight
-	@$(MAKE) data
+demo-steps: checkout data
 	@echo "Building the broker, the clients and streams, once for all three languages."
 	@$(STEP) "demo build" cargo build --locked --profile demo --no-default-features \
 		-p wellhead-ffi -p wellhead-python -p wellhead-examples --lib --bin flights
@@ -91,6 +90,7 @@ demo-logs: build ## follows log files into a topic and tails them from another p
 # ---- Tests on the test build
 
 test: ## Rust, Python, Go, compatibility and a few simulation seeds
+	@tests/tools/preflight
 	@mkdir -p build; rm -f build/skipped build/test-times
 	@$(STEP) "make test" $(MAKE) test-steps
 
@@ -105,7 +105,6 @@ test-packages-python:
 	@$(STEP) "Python packages" tests/tools/cached-venv tests/tools/requirements.txt build/packages
 
 test-setup:
-	@tests/tools/preflight
 	@$(MAKE) -j3 test-build test-packages-python data 2> >(grep -v 'jobserver' >&2)
 	@tests/tools/develop build/test-venv $(DEBUG)/lib_wellhead.so build/packages
 	@tests/tools/go-library $(DEBUG)/libwellhead_c.so
