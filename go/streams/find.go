@@ -90,14 +90,14 @@ func (f finder) one(t Queryable, key KeyOf) (*Batch, error) {
 	if least > 2 && names[least-1] == "window_end" && names[least-2] == "window_start" {
 		least--
 	}
+	if len(key) > 0 && len(key) >= least && len(key) <= len(names) {
+		return f.rows(t, keys{From: plain(key), To: plain(key), Limit: 1})
+	}
 	problem := fmt.Sprintf("the key has the columns %s, and %d value(s) were given: "+
 		"Range gives all rows whose key begins with some",
 		strings.Join(names[:least], ", "), len(key))
 	if len(key) == 0 || len(key) > len(names) {
 		return nil, kafka.NewError(kafka.ErrInvalidArg, problem, false)
-	}
-	if len(key) >= least {
-		return f.rows(t, keys{From: plain(key), To: plain(key), Limit: 1})
 	}
 	// Release 0.1.0 answered a partial key that matches at most one row.
 	b, err := f.rows(t, keys{From: plain(key), To: plain(key), Limit: 2})
