@@ -28,7 +28,13 @@ TEST_PY := $(CURDIR)/build/test-venv/bin/python
 PACKAGES := -p wellhead-cli -p wellhead-ffi -p wellhead-examples
 SIMS := -p wellhead-sim -p wellhead-quorum-sim -p wellhead-cluster-sim
 
-export WELLHEAD_TEST_BUILD := --locked --quiet --workspace --lib --bins --tests
+export WELLHEAD_TEST_CARGO := --locked --quiet --workspace
+export WELLHEAD_TEST_TARGETS := --lib --bins --tests
+# With WITH_CLIPPY=1 the test build also lints, so it needs the examples and benchmarks too.
+ifdef WITH_CLIPPY
+WELLHEAD_TEST_CARGO += --config .cargo/with-clippy.toml
+WELLHEAD_TEST_TARGETS += --examples --bench=*
+endif
 export WELLHEAD_DATA := $(DATA)
 export WELLHEAD_FLIGHTS_GO := $(CURDIR)/build/flights-go
 RUN := env WELLHEAD_BIN=$(DEBUG)/wellhead $(TEST_PY) tests/tools/run.py
@@ -99,7 +105,8 @@ test-steps: test-setup
 	@$(MAKE) skips
 
 test-build: checkout
-	@$(STEP) "test build" cargo build $(filter-out $(if $(CI),,--quiet),$(WELLHEAD_TEST_BUILD))
+	@$(STEP) "test build" cargo build $(filter-out $(if $(CI),,--quiet),$(WELLHEAD_TEST_CARGO)) \
+		$(WELLHEAD_TEST_TARGETS)
 
 test-packages-python:
 	@$(STEP) "Python packages" tests/tools/cached-venv tests/tools/requirements.txt build/packages
@@ -182,8 +189,11 @@ TYPED := tests/tools/run.py examples/flights/python/windows.py
 lint-tools:
 	@$(STEP) "lint tools" tests/tools/cached-venv tests/tools/requirements-lint.txt build/lint
 
+lint: checkout lint-sources ## formatting, lints, types and lock files of every language
+	@$(STEP) clippy cargo clippy --locked --quiet --workspace --all-targets -- -D warnings
+
 # The fuzz targets and the Rust client of the interop tests have lock files of their own.
-lint: checkout lint-tools deny ## formatting, lints, types and lock files of every language
+lint-sources: lint-tools deny
 	@cargo fmt --check
 	@for dir in . tests/fuzz tests/interop/rust; do \
 		cargo metadata --locked --quiet --format-version 1 --manifest-path $$dir/Cargo.toml \
@@ -193,7 +203,6 @@ lint: checkout lint-tools deny ## formatting, lints, types and lock files of eve
 	@$(LINT)/ruff check --quiet --no-cache
 	@MYPYPATH=python/python $(STEP) mypy $(LINT)/mypy --strict --follow-imports=silent \
 		--disable-error-code import-not-found --cache-dir $(WELLHEAD_CACHE)/mypy $(TYPED)
-	@$(STEP) clippy cargo clippy --locked --quiet --workspace --all-targets -- -D warnings
 
 deny: lint-tools ## licenses, banned crates and sources of all dependencies (deny.toml)
 	@PATH=$(LINT):$$PATH cargo deny --locked --log-level error check --hide-inclusion-graph \

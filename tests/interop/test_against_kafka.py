@@ -69,8 +69,9 @@ def test_the_go_client(kafka):
 
 def test_the_rust_client(kafka):
     cargo = need("cargo")
-    # With --workspace, so that it is the binary of the test build.
-    command = [cargo, "test", "--locked", "--quiet", "--workspace", "--test", "it", "--"]
+    # With the options of the test build, so that its binary is used.
+    options = os.environ.get("WELLHEAD_TEST_CARGO", "--locked --quiet --workspace").split()
+    command = [cargo, "test", *options, "--test", "it", "--"]
     command += ["--ignored", "against_kafka"]
     r = subprocess.run(command, cwd=REPO, env=at(kafka), capture_output=True, text=True, timeout=1800)
     assert r.returncode == 0 and "3 passed" in r.stdout, (r.stdout + r.stderr)[-4000:]

@@ -57,12 +57,19 @@ class Outcome:
     output: str
 
 
+def cargo(command: str, *options: str) -> list[str]:
+    """A Cargo command that shares the artifacts of the test build."""
+    return ["cargo", command, *os.environ["WELLHEAD_TEST_CARGO"].split(), *options]
+
+
 def rust_binaries() -> Iterator[tuple[str, Job]]:
     """Each test binary of the test build, with the name of its target."""
-    build = ["cargo", "build", *os.environ["WELLHEAD_TEST_BUILD"].split(), "--message-format=json"]
+    build = cargo("build", *os.environ["WELLHEAD_TEST_TARGETS"].split(), "--message-format=json")
     messages = subprocess.run(build, cwd=REPO, check=True, stdout=subprocess.PIPE).stdout
     for message in map(json.loads, messages.splitlines()):
-        if message.get("executable") and message["profile"]["test"]:
+        if not message.get("executable") or message["target"]["kind"] == ["bench"]:
+            continue
+        if message["profile"]["test"]:
             folder, target = Path(message["manifest_path"]).parent, message["target"]["name"]
             # libtest prints times only behind its unstable flag.
             command = [message["executable"], "-Zunstable-options", "--report-time"]
@@ -71,7 +78,7 @@ def rust_binaries() -> Iterator[tuple[str, Job]]:
 
 
 def rust() -> list[Job]:
-    docs = Job("doc tests", ["cargo", "test", "--locked", "--quiet", "--workspace", "--doc"])
+    docs = Job("doc tests", cargo("test", "--doc"))
     return [*(job for target, job in rust_binaries() if target not in FAULT_TARGETS), docs]
 
 
