@@ -187,6 +187,31 @@ fn at_the_end(o: &Output) -> BTreeMap<Option<String>, String> {
     all
 }
 
+#[test]
+fn late_table_updates_join_the_same_in_one_chunk_as_in_two() {
+    let (p, _) = plan(Recipe {
+        filter: false,
+        rekey: false,
+        join: 3,
+        how: 0,
+        window: 5,
+        function: 0,
+        last_filter: false,
+    });
+    let value = Some((0, 0));
+    // The deletion and the last update are older than the grace period.
+    let rows = [
+        (2, 1, value, 116),
+        (0, 1, value, 120),
+        (0, 0, value, 122),
+        (2, 1, None, 106),
+        (2, 1, value, 104),
+    ];
+    let (singly, chunked) = (run(&p, &rows, None), run(&p, &rows, Some(&[1])));
+    assert_eq!(singly.records.len(), 1);
+    assert_eq!(singly.records, chunked.records);
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(256))]
     #[test]

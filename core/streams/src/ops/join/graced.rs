@@ -154,9 +154,15 @@ impl Graced {
                 versions.push((NEVER, Some(values.get(o as usize).to_vec())));
             }
             let place = versions.partition_point(|(from, _)| *from <= time);
-            versions.insert(place, (time, new.map(|n| values.get(n as usize).to_vec())));
-            self.recent.insert((time, key.to_vec()));
+            let row = new.map(|n| values.get(n as usize));
+            versions.insert(place, (time, row.map(<[u8]>::to_vec)));
             self.dirty_keys.insert(key.to_vec());
+            if time <= self.horizon() {
+                // Before the chunk's next change, or results would depend on where chunks end.
+                self.prune(key, row);
+            } else {
+                self.recent.insert((time, key.to_vec()));
+            }
         }
     }
     /// Forgets versions that nothing can ask for any more.
@@ -164,17 +170,22 @@ impl Graced {
         let horizon = self.horizon();
         while self.recent.first().is_some_and(|(t, _)| *t <= horizon) {
             let (_, key) = self.recent.pop_first().expect("there is a first");
-            let Some(versions) = self.versions.get_mut(&key) else { continue };
-            let asked = versions.iter().rposition(|(from, _)| *from <= horizon).unwrap_or(0);
-            versions.drain(..asked);
-            self.dirty_keys.insert(key.clone());
-            // The last one stays only where the table has another, as after rows out of order.
-            if let [(from, row)] = &versions[..]
-                && *from <= horizon
-                && row.as_deref() == table.and_then(|t| t.get(&key)).map(|e| e.row)
-            {
-                self.versions.remove(&key);
-            }
+            self.prune(&key, table.and_then(|t| t.get(&key)).map(|e| e.row));
+        }
+    }
+    /// Drops a key's versions that were replaced before the horizon. `current` is the table's row.
+    fn prune(&mut self, key: &[u8], current: Option<&[u8]>) {
+        let horizon = self.horizon();
+        let Some(versions) = self.versions.get_mut(key) else { return };
+        let asked = versions.iter().rposition(|(from, _)| *from <= horizon).unwrap_or(0);
+        versions.drain(..asked);
+        self.dirty_keys.insert(key.to_vec());
+        // The last one stays only where the table has another, as after rows out of order.
+        if let [(from, row)] = &versions[..]
+            && *from <= horizon
+            && row.as_deref() == current
+        {
+            self.versions.remove(key);
         }
     }
 }
