@@ -35,6 +35,8 @@ ifdef WITH_CLIPPY
 WELLHEAD_TEST_CARGO += --config .cargo/with-clippy.toml
 WELLHEAD_TEST_TARGETS += --examples --bench=*
 endif
+# As in .cargo/config.toml: the runner starts the test binaries without Cargo.
+export PROPTEST_RNG_SEED ?= 1
 export WELLHEAD_DATA := $(DATA)
 export WELLHEAD_FLIGHTS_GO := $(CURDIR)/build/flights-go
 RUN := env WELLHEAD_BIN=$(DEBUG)/wellhead $(TEST_PY) tests/tools/run.py
@@ -256,6 +258,7 @@ soak: build sim-bugs soak-border hostile ## ten times the seeds, more kills, lea
 	@$(SIM)/wellhead-sim --seeds 20000 --from 2000
 	@$(SIM)/wellhead-quorum-sim --seeds 1000 --from 101
 	@$(SIM)/wellhead-cluster-sim --seeds 5000 --from 2000
+	export PROPTEST_RNG_SEED=$$RANDOM; echo "seed $$PROPTEST_RNG_SEED"; $(MAKE) test-rust
 	cd python && WELLHEAD_ORACLE_SEEDS=1000:200 WELLHEAD_KILL_ROUNDS=50 \
 		$(PY) -m pytest -q tests/test_oracle.py tests/test_nexmark.py
 	WELLHEAD_SEED=$$RANDOM WELLHEAD_FAULT_ROUNDS=60 WELLHEAD_KILL_ROUNDS=300 \
