@@ -514,7 +514,7 @@ def test_a_broker_that_comes_back_elsewhere_is_found(tmp_path):
     conf = {
         "bootstrap.servers": ",".join(addresses),
         "reconnect.backoff.max.ms": 600_000,
-        "reconnect.backoff.ms": 60_000,
+        "reconnect.backoff.ms": 600_000,
     }
     with wellhead.Producer(conf) as p:
         for i in (0, 1, 0):
@@ -522,6 +522,4 @@ def test_a_broker_that_comes_back_elsewhere_is_found(tmp_path):
             p.produce("t", b"x")
             assert p.flush(1.5) == 1
             with wellhead.Broker(tmp_path, listen=addresses[i]):
-                began = time.monotonic()
                 assert p.flush(60) == 0, i
-                assert time.monotonic() - began < 30

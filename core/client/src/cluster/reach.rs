@@ -45,6 +45,7 @@ impl Slot {
 /// An address that could not be reached.
 struct Pause {
     failures: u32,
+    since_ms: i64,
     until_ms: i64,
     why: NetError,
 }
@@ -129,21 +130,22 @@ impl Reach {
         now_ms: i64,
         after: impl FnOnce(u32) -> u64,
     ) {
-        let outage = self.standing().is_empty();
         let mut pauses = self.pauses.lock();
         let failures = pauses.get(address).map_or(0, |p| p.failures) + 1;
-        let pause = if outage { after(failures).min(OUTAGE_PAUSE_MAX_MS) } else { after(failures) };
-        pauses.insert(
-            address.clone(),
-            Pause { failures, until_ms: now_ms + pause as i64, why: why.clone() },
-        );
+        let until_ms = now_ms + after(failures) as i64;
+        let pause = Pause { failures, since_ms: now_ms, until_ms, why: why.clone() };
+        pauses.insert(address.clone(), pause);
     }
-    /// How many milliseconds the address is left alone from now on, and why.
+    /// How many milliseconds the address is left alone from now on, and why. An outage also
+    /// shortens a pause that began before it.
     fn pause(&self, address: &Address, now_ms: i64) -> Option<(u64, NetError)> {
-        let pauses = self.pauses.lock();
-        let p = pauses.get(address)?;
-        let left = u64::try_from(p.until_ms - now_ms).ok().filter(|ms| *ms > 0)?;
-        Some((left, p.why.clone()))
+        let (since_ms, mut until_ms, why) =
+            self.pauses.lock().get(address).map(|p| (p.since_ms, p.until_ms, p.why.clone()))?;
+        if self.standing().is_empty() {
+            until_ms = until_ms.min(since_ms + OUTAGE_PAUSE_MAX_MS as i64);
+        }
+        let left = u64::try_from(until_ms - now_ms).ok().filter(|ms| *ms > 0)?;
+        Some((left, why))
     }
 }
 
@@ -292,8 +294,10 @@ impl Cluster {
             if !patient {
                 return fail(why);
             }
+            // An outage may begin meanwhile.
+            let step = Duration::from_millis(left.min(OUTAGE_PAUSE_MAX_MS));
             tokio::select! {
-                () = tokio::time::sleep(Duration::from_millis(left)) => {}
+                () = tokio::time::sleep(step) => {}
                 _ = made.changed() => {}
             }
         }
@@ -479,6 +483,15 @@ mod tests {
                 && reach.pause(&a, 0).is_none()
                 && reach.pause(&b, 0).is_some()
         );
+    }
+
+    #[test]
+    fn an_outage_shortens_a_pause_that_began_before_it() {
+        let (reach, a) = (Reach::default(), Address::Tcp { host: "a".into(), port: 1 });
+        let long = Pause { failures: 1, since_ms: 0, until_ms: 60_000, why: NetError::Closed };
+        reach.pauses.lock().insert(a.clone(), long);
+        assert_eq!(reach.pause(&a, 0).map(|p| p.0), Some(OUTAGE_PAUSE_MAX_MS));
+        assert!(reach.pause(&a, OUTAGE_PAUSE_MAX_MS as i64).is_none());
     }
 
     /// Its first address was waited for although metadata had named the new one.
