@@ -44,16 +44,27 @@ fn as_user<'a>(
 
 /// The outcome of one record, and of one question about topics.
 fn try_both(properties: &[(&str, String)], topic: &str) -> (Result<()>, Result<usize>) {
+    try_within(properties, topic, SOON)
+}
+/// The same for a client that cannot connect, whose record fails only by its timeout.
+fn try_refused(properties: &[(&str, String)], topic: &str) -> (Result<()>, Result<usize>) {
+    try_within(properties, topic, Duration::from_secs(2))
+}
+fn try_within(
+    properties: &[(&str, String)],
+    topic: &str,
+    timeout: Duration,
+) -> (Result<()>, Result<usize>) {
     let mut own = properties.to_vec();
-    own.push(("message.timeout.ms", "2000".into()));
+    own.push(("message.timeout.ms", timeout.as_millis().to_string()));
     let producer = Producer::new(own.iter().map(|(k, v)| (*k, v.as_str()))).unwrap();
     let sent = producer.send(&ProducerRecord::to(topic).value(b"x")).and_then(|()| {
-        let report =
-            producer.poll_reports(1, SOON).into_iter().next().expect("each record has a report");
+        let reports = producer.poll_reports(1, timeout + SOON);
+        let report = reports.into_iter().next().expect("each record has a report");
         report.error.map_or(Ok(()), Err)
     });
     let admin = Admin::new(properties.iter().map(|(k, v)| (*k, v.as_str()))).unwrap();
-    (sent, admin.metadata(None, Duration::from_secs(4)).map(|m| m.topics.len()))
+    (sent, admin.metadata(None, timeout * 2).map(|m| m.topics.len()))
 }
 
 #[test]
@@ -86,7 +97,7 @@ fn users_log_in_by_each_mechanism_and_strangers_do_not() {
         ("PLAIN", "ann", "x"),
         ("PLAIN", "tom", "x"),
     ] {
-        let (sent, told) = try_both(&as_user(&broker, mechanism, user, password), "t");
+        let (sent, told) = try_refused(&as_user(&broker, mechanism, user, password), "t");
         assert!(
             sent.is_err() && told.as_ref().is_err_and(|e| e.code == Code::AUTHENTICATION),
             "{mechanism} {user}: {sent:?} {told:?}"
@@ -94,7 +105,7 @@ fn users_log_in_by_each_mechanism_and_strangers_do_not() {
     }
     // Without a login nothing is served.
     let plain = vec![("bootstrap.servers", broker.listen_addrs()[0].to_string())];
-    let (sent, told) = try_both(&plain, "t");
+    let (sent, told) = try_refused(&plain, "t");
     assert!(sent.is_err() && told.is_err());
     // And who owns the directory needs no user.
     let (user, password) = Broker::owner_login(dir.path()).unwrap();
@@ -241,9 +252,9 @@ fn tls_by_one_file_on_each_side() {
     let (sent, told) = try_both(&properties, "t");
     assert!(sent.is_ok() && told.is_ok(), "{sent:?} {told:?}");
     properties.pop();
-    let told = try_both(&properties, "t").1.unwrap_err();
+    let told = try_refused(&properties, "t").1.unwrap_err();
     assert!(told.code == Code::SSL && told.message().contains("ssl.ca.location"), "{told}");
-    let told = try_both(&[("bootstrap.servers", at)], "t").1.unwrap_err();
+    let told = try_refused(&[("bootstrap.servers", at)], "t").1.unwrap_err();
     assert!(told.message().contains("security.protocol=ssl"), "{told}");
     broker.close().unwrap();
 }
