@@ -84,10 +84,10 @@ fn users_log_in_by_each_mechanism_and_strangers_do_not() {
     owner.create_topics(&[topic("t")], SOON, false).unwrap();
     owner.set_password("ann", "anns", SOON).unwrap();
     for mechanism in ["SCRAM-SHA-256", "SCRAM-SHA-512", "PLAIN"] {
-        let (sent, told) = try_both(&as_user(&broker, mechanism, "ann", "anns"), "t");
+        let (sent, listed) = try_both(&as_user(&broker, mechanism, "ann", "anns"), "t");
         assert!(
-            sent.is_ok() && told.as_ref().is_ok_and(|n| *n == 1),
-            "{mechanism}: {sent:?} {told:?}"
+            sent.is_ok() && listed.as_ref().is_ok_and(|n| *n == 1),
+            "{mechanism}: {sent:?} {listed:?}"
         );
     }
     assert!(try_both(&as_user(&broker, "PLAIN", "tom", "toms"), "t").0.is_ok());
@@ -97,16 +97,16 @@ fn users_log_in_by_each_mechanism_and_strangers_do_not() {
         ("PLAIN", "ann", "x"),
         ("PLAIN", "tom", "x"),
     ] {
-        let (sent, told) = try_refused(&as_user(&broker, mechanism, user, password), "t");
+        let (sent, listed) = try_refused(&as_user(&broker, mechanism, user, password), "t");
         assert!(
-            sent.is_err() && told.as_ref().is_err_and(|e| e.code == Code::AUTHENTICATION),
-            "{mechanism} {user}: {sent:?} {told:?}"
+            sent.is_err() && listed.as_ref().is_err_and(|e| e.code == Code::AUTHENTICATION),
+            "{mechanism} {user}: {sent:?} {listed:?}"
         );
     }
     // Without a login nothing is served.
     let plain = vec![("bootstrap.servers", broker.listen_addrs()[0].to_string())];
-    let (sent, told) = try_refused(&plain, "t");
-    assert!(sent.is_err() && told.is_err());
+    let (sent, listed) = try_refused(&plain, "t");
+    assert!(sent.is_err() && listed.is_err());
     // And who owns the directory needs no user.
     let (user, password) = Broker::owner_login(dir.path()).unwrap();
     assert!(try_both(&as_user(&broker, "SCRAM-SHA-512", &user, &password), "t").0.is_ok());
@@ -185,17 +185,17 @@ fn what_no_entry_allows_is_refused_from_the_first_entry_on() {
         .create_acls(&[acl("orders", 4, 2), acl("orders", 3, 2), acl("readers", 3, 3)], SOON)
         .unwrap();
     assert!(made.iter().all(Result::is_ok), "{made:?}");
-    let (sent, told) = try_both(&of("ann"), "orders");
+    let (sent, listed) = try_both(&of("ann"), "orders");
     assert!(
-        sent.is_ok() && told.as_ref().is_ok_and(|n| *n == 1),
-        "she sees her own topic alone: {sent:?} {told:?}"
+        sent.is_ok() && listed.as_ref().is_ok_and(|n| *n == 1),
+        "she sees her own topic alone: {sent:?} {listed:?}"
     );
     assert_eq!(
         try_both(&of("ann"), "secrets").0.unwrap_err().code,
         Code::TOPIC_AUTHORIZATION_FAILED
     );
-    let (sent, told) = try_both(&of("bob"), "orders");
-    assert_eq!((sent.unwrap_err().code, told.unwrap()), (Code::TOPIC_AUTHORIZATION_FAILED, 0));
+    let (sent, listed) = try_both(&of("bob"), "orders");
+    assert_eq!((sent.unwrap_err().code, listed.unwrap()), (Code::TOPIC_AUTHORIZATION_FAILED, 0));
     assert_eq!(try_both(&of("root"), "secrets").1.unwrap(), 2);
     // A member of her group, and of another one.
     for (group, want) in [("readers", None), ("others", Some(Code::GROUP_AUTHORIZATION_FAILED))] {
@@ -249,13 +249,13 @@ fn tls_by_one_file_on_each_side() {
         ("security.protocol", "ssl".into()),
         ("ssl.ca.location", made.authority.to_string_lossy().into_owned()),
     ];
-    let (sent, told) = try_both(&properties, "t");
-    assert!(sent.is_ok() && told.is_ok(), "{sent:?} {told:?}");
+    let (sent, listed) = try_both(&properties, "t");
+    assert!(sent.is_ok() && listed.is_ok(), "{sent:?} {listed:?}");
     properties.pop();
-    let told = try_refused(&properties, "t").1.unwrap_err();
-    assert!(told.code == Code::SSL && told.message().contains("ssl.ca.location"), "{told}");
-    let told = try_refused(&[("bootstrap.servers", at)], "t").1.unwrap_err();
-    assert!(told.message().contains("security.protocol=ssl"), "{told}");
+    let listed = try_refused(&properties, "t").1.unwrap_err();
+    assert!(listed.code == Code::SSL && listed.message().contains("ssl.ca.location"), "{listed}");
+    let listed = try_refused(&[("bootstrap.servers", at)], "t").1.unwrap_err();
+    assert!(listed.message().contains("security.protocol=ssl"), "{listed}");
     broker.close().unwrap();
 }
 
