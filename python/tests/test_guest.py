@@ -4,7 +4,6 @@ programs that just end."""
 import os
 import signal
 import sys
-import time
 
 import pytest
 from conftest import NOWHERE
