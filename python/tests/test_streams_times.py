@@ -108,6 +108,10 @@ def test_a_length_that_milliseconds_cannot_say_is_refused():
 def test_a_bound_is_rounded_down_with_a_warning(caplog):
     assert bound_ms(dt.timedelta(seconds=1) / 3, "grace") == 333
     assert "grace: 0:00:00.333333 is rounded down to 333 ms" in caplog.text
+    assert [bound_ms(t, "grace") for t in ("1.5ms", "0.3333s", "0s", "2s")] == [2, 333, 0, 2000]
+    assert "grace: 1.5ms is rounded to 2 ms" in caplog.text
+    with pytest.raises(ValueError, match="grace.*no whole number of milliseconds"):
+        bound_ms("0.2ms", "grace")
     with pytest.raises(ValueError, match="grace.*no whole number of milliseconds"):
         bound_ms(dt.timedelta(microseconds=5), "grace")
 

@@ -136,6 +136,13 @@ def ms(value: Any, what: str) -> int:
             f'{what}: a duration is a text like "10s", "500ms" or "1h30m", or a timedelta; '
             f"not {value!r}"
         )
+    total = _text_ms(value, what)
+    if abs(total - round(total)) > 1e-3:
+        raise ValueError(f'{what}: "{value}" is no whole number of milliseconds')
+    return round(total)
+
+
+def _text_ms(value: str, what: str) -> float:
     at, total = 0, 0.0
     while at < len(value):
         m = _PART.match(value, at)
@@ -148,14 +155,17 @@ def ms(value: Any, what: str) -> int:
         raise ValueError(
             f'{what}: "{value}" is no duration like "10s", "500ms" or "1h30m" (ms, s, m, h, d, w)'
         )
-    if abs(total - round(total)) > 1e-3:
-        raise ValueError(f'{what}: "{value}" is no whole number of milliseconds')
-    return round(total)
+    return total
 
 
 def bound_ms(value: Any, what: str) -> int:
     """A grace period, a join's bound or an idle time. As in release 0.1.0, a timedelta's fraction
-    of a millisecond is cut off. Less than a millisecond is still refused."""
+    of a millisecond is cut off and a text's is rounded. What would become 0 is still refused."""
+    if isinstance(value, str):
+        exact = _text_ms(value, what)
+        if (whole := round(exact)) > 0 and abs(exact - whole) > 1e-3:
+            logging.getLogger("wellhead").warning(f"{what}: {value} is rounded to {whole} ms")
+            return whole
     if isinstance(value, _dt.timedelta) and not _whole(value):
         whole = value // _dt.timedelta(milliseconds=1)
         if whole > 0:
