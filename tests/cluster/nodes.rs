@@ -136,7 +136,8 @@ pub struct Command {
     pub more: Vec<String>,
 }
 
-fn program() -> PathBuf {
+/// The path of the command.
+pub fn program() -> PathBuf {
     // Cargo puts the command one folder above the tests.
     let built = || std::env::current_exe().ok().map(|exe| exe.with_file_name("../wellhead"));
     let path = std::env::var_os("WELLHEAD_BIN").map(PathBuf::from).or_else(built);

@@ -32,7 +32,7 @@ TIME_LINES = [
     re.compile(r"^--- \w+: (?P<name>\S+) \((?P<seconds>[\d.]+)s\)", re.M),
 ]
 #: Rust test targets of the suite `faults`: real processes and networks, hostile peers, voters.
-FAULT_TARGETS = ("faults", "processes", "hostile", "wellhead-quorum-sim")
+FAULT_TARGETS = ("operations", "faults", "processes", "hostile", "wellhead-quorum-sim")
 #: Simulations run on a virtual clock, so they leave the cores to tests that have real timeouts.
 NICE = ["nice", "-n", "10"]
 

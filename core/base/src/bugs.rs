@@ -81,6 +81,20 @@ pub enum Bug {
     FailedDirectoryLeads,
     /// A leader whose log is deleted says that all epochs ended at its start.
     GoneLogAnswers,
+    /// A replica fills the offsets that its log has lost with an empty batch.
+    ReplicaFillsGap,
+    /// An election trusts eligibility alone, and followers truncate to match the winner.
+    ElectionIgnoresLogs,
+    /// A damaged replica is not reported to the controller.
+    DamageNotReported,
+    /// Replication ignores the topic defaults in the nodes' properties.
+    NodeDefaultsIgnored,
+    /// The quorum's leader does not resend entries that a restored voter had acknowledged.
+    RestoredVoterIgnored,
+    /// A node that crashed during its first join begins the quorum with empty metadata.
+    FirstJoinForgetsTopics,
+    /// A controller that no majority reaches keeps its role.
+    UnreachableControllerStays,
 }
 
 /// Those of one node, by the name that switches them on.

@@ -16,12 +16,13 @@ use crate::metadata::Metadata;
 use crate::partitions::{Partition, Partitions};
 use crate::remarks::remarks;
 use parking_lot::Mutex;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use wellhead_base::env::{Clock, Rng};
+use wellhead_base::meter::Counter;
 use wellhead_base::{Code, Error, Result, TopicId};
 use wellhead_log::LogConfig;
 use wellhead_state::image::{Image, Record, Resource, Topic};
@@ -33,6 +34,7 @@ pub struct Local {
     pub dirs: Dirs,
     pub metadata: Metadata,
     pub partitions: Partitions,
+    pub repairs: RepairMeters,
     /// The process's runtime.
     pub runtime: Handle,
     pub(crate) blocking: Blocking,
@@ -51,6 +53,16 @@ pub struct Local {
     home: OnceLock<String>,
     /// Where other nodes find it.
     spots: Mutex<Vec<Spot>>,
+}
+
+/// What replica repair and the scrub have done since the start.
+#[derive(Default)]
+pub struct RepairMeters {
+    /// Replicas that are damaged now.
+    pub damaged: AtomicU64,
+    /// Damaged replicas that were truncated, to be fetched again.
+    pub repaired: Counter,
+    pub scrubbed_bytes: Counter,
 }
 
 /// What a node is made of.
@@ -78,6 +90,7 @@ impl Local {
             dirs,
             metadata,
             partitions: Partitions::default(),
+            repairs: RepairMeters::default(),
             runtime,
             blocking,
             rng: Mutex::new(rng),

@@ -1,5 +1,8 @@
 //! What may be typed.
 
+pub mod recover;
+pub mod token;
+
 use crate::global::{Global, pair};
 use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 use std::path::PathBuf;
@@ -185,11 +188,9 @@ pub struct Grant {
 #[derive(Subcommand, Debug)]
 pub enum Cluster {
     /// Print the token with which other nodes join the one that has its data here
-    Token {
-        /// The node's data directory [default: ./wellhead-data]
-        #[arg(long, value_name = "DIR")]
-        data: Option<PathBuf>,
-    },
+    Token(token::Token),
+    /// Recover a cluster from a surviving node after a majority was lost, or from a copy
+    Recover(recover::Recover),
     /// Show the nodes, and what would be lost if one more of them died
     Status,
     /// Spread replicas and leaders evenly; without --execute only the plan is shown

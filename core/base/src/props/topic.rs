@@ -206,8 +206,7 @@ pub const TABLE: &[Property] = &[
         Kind::Bool,
         "false",
         "Whether a replica that is not in sync may lead, at the price of acknowledged records.",
-    )
-    .without_effect(),
+    ),
     row(
         "wellhead.durability",
         Kind::OneOf(&["fsync", "page-cache"]),

@@ -14,7 +14,6 @@ pub const TABLE: &[Property] = &[
     row("alter.config.policy.class.name", Kind::Str, ""),
     row("alter.log.dirs.replication.quota.window.num", Kind::Int(1, 2147483647), "11"),
     row("alter.log.dirs.replication.quota.window.size.seconds", Kind::Int(1, 2147483647), "1"),
-    row("auto.leader.rebalance.enable", Kind::Bool, "true"),
     row("background.threads", Kind::Int(1, 2147483647), "10").live(),
     row("client.quota.callback.class", Kind::Str, ""),
     row("controlled.shutdown.enable", Kind::Bool, "true"),

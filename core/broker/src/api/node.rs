@@ -43,6 +43,10 @@ pub(super) fn handle(node: &Arc<Node>, context: RequestContext, message: Bytes) 
         }
         return to_the_end(node, &context, node.join(peer.clone(), message));
     }
+    if context.version() == Kind::ReplicaReport as i16 {
+        let Some((from, cluster)) = peer.node.get().zip(node.cluster()) else { return stranger() };
+        return to_the_end(node, &context, cluster.clone().receive_report(*from, message));
+    }
     if context.version() == Kind::Schemas as i16 {
         if peer.node.get().is_none() {
             return stranger();

@@ -2,14 +2,14 @@
 //! it stops. Owns: when. Does not own: what follows (`state::controller`).
 
 use super::{Cluster, join, places, roles, room};
-use crate::config::Config;
+use crate::config::{Config, registration_levels};
 use crate::listeners::Spot;
 use crate::local::Local;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::time::Instant;
 use wellhead_base::{Code, Error, Result, TopicId};
-use wellhead_state::image::{levels, levels_under_kafka};
+use wellhead_state::image::levels_under_kafka;
 use wellhead_wire::messages::broker_registration_request::{Feature, Listener};
 use wellhead_wire::messages::{BrokerHeartbeatRequest, BrokerRegistrationRequest};
 
@@ -131,14 +131,18 @@ async fn register(cluster: &Arc<Cluster>) -> Result<i64> {
         cluster_id: local.dirs.cluster_id().to_owned(),
         incarnation_id: local.incarnation,
         listeners: local.spots().iter().map(endpoint).collect(),
-        features: if cluster.quorum.kafkas() { levels_under_kafka() } else { levels() }
-            .into_iter()
-            .map(|l| Feature {
-                name: l.feature,
-                min_supported_version: l.min,
-                max_supported_version: l.max,
-            })
-            .collect(),
+        features: if cluster.quorum.kafkas() {
+            levels_under_kafka()
+        } else {
+            registration_levels(&local.config)
+        }
+        .into_iter()
+        .map(|l| Feature {
+            name: l.feature,
+            min_supported_version: l.min,
+            max_supported_version: l.max,
+        })
+        .collect(),
         rack: local.config.rack.clone(),
         is_migrating_zk_broker: false,
         log_dirs: local

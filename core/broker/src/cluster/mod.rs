@@ -21,6 +21,7 @@ mod life;
 mod membership;
 mod places;
 mod presence;
+mod repair;
 mod roles;
 mod room;
 mod touch;
@@ -138,7 +139,7 @@ impl Cluster {
         Ok(Self::of(membership, Links::new(local)?, Keepers::Ours(quorum)))
     }
 
-    fn of(membership: &Membership, links: Links, quorum: Keepers) -> Arc<Cluster> {
+    fn of(membership: &Arc<Membership>, links: Links, quorum: Keepers) -> Arc<Cluster> {
         let local = &membership.local;
         let cluster = Arc::new(Cluster {
             contact: Arc::new(Contact::new(local, links, quorum)),
@@ -153,6 +154,7 @@ impl Cluster {
         local.config.changed(&local.metadata.image());
         membership.set_cluster(cluster.clone());
         roles::all(membership);
+        cluster.tasks.lock().push(repair::spawn(membership));
         cluster
     }
 

@@ -58,6 +58,8 @@ pub(crate) enum Kind {
     Join = 1,
     /// A request to the schema registry, for `Schemas::passed_on`.
     Schemas = 2,
+    /// A node's report on its replicas' logs, for the controller.
+    ReplicaReport = 3,
 }
 
 /// A node and where it can be reached, the best first.

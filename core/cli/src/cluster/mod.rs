@@ -2,18 +2,19 @@
 
 pub mod moving;
 mod plan;
+mod recover;
+mod token;
 
 use crate::args::Cluster as Asked;
-use crate::connect::{Cluster, DATA};
+use crate::connect::Cluster;
 use crate::fail::{Done, Failure};
 use crate::global::Global;
 use crate::output::Out;
 use crate::tell::note;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::PathBuf;
 use std::time::Duration;
-use wellhead::{Broker, Code, Metadata, TopicMetadata};
+use wellhead::{Code, Metadata, TopicMetadata};
 
 /// Topics that are named where there are more.
 const NAMED_MAX: usize = 5;
@@ -23,16 +24,8 @@ const VOTERS_WITHIN: Duration = Duration::from_secs(5);
 pub fn run(global: &Global, command: Asked) -> Done {
     let mut out = Out::stdout(global.json);
     match command {
-        Asked::Token { data } => {
-            let data = data.unwrap_or_else(|| PathBuf::from(DATA));
-            let token = Broker::cluster_token(&data)?;
-            note(
-                "Whoever has this token can join the cluster and read everything in it. On the \
-                 other machine:",
-            );
-            note("  WELLHEAD_TOKEN=... wellhead serve --listen HOST:9092 --join THIS-HOST:9092");
-            if out.json { out.value(&json!({ "token": token }))? } else { out.line(&token)? }
-        }
+        Asked::Token(args) => token::run(&mut out, args)?,
+        Asked::Recover(args) => recover::run(&mut out, args)?,
         Asked::Status => {
             let cluster = Cluster::new(global);
             let admin = cluster.admin()?;

@@ -19,6 +19,8 @@
 mod directories;
 mod isr;
 mod moves;
+pub mod reconcile;
+mod recovery;
 #[cfg(test)]
 mod tests;
 
@@ -33,13 +35,8 @@ pub use moves::Move;
 /// Apache Kafka's brokers give signs of life every 2 s, and may be silent for so long (Kafka:
 /// `broker.session.timeout.ms`).
 const KAFKAS_SESSION_MS: i64 = 9_000;
-/// How often preferred leaders are looked at (Kafka: `leader.imbalance.check.interval.seconds`).
-const BALANCE_MS: i64 = 300_000;
 /// Whose last heartbeat is older than this is looked after, and again after as long.
 const SILENCE_MS: i64 = 1_000;
-/// From which share of a broker's partitions on, in percent, that are led elsewhere.
-const IMBALANCE_PERCENT: usize = 10;
-
 /// What one registration may name of each kind, and how long a name may be: all nodes keep it.
 const ITEMS_MAX: usize = 256;
 const TEXT_MAX: usize = 1_000;
@@ -121,7 +118,8 @@ pub struct Controller {
     session_ms: i64,
     contacts: BTreeMap<i32, Contact>,
     looked_ms: i64,
-    balance_ms: i64,
+    /// What the convergence step remembers between ticks.
+    reconciler: reconcile::Reconciler,
     /// Why a broker was refused last.
     refused: BTreeMap<i32, Error>,
 }
@@ -143,7 +141,7 @@ impl Controller {
             session_ms,
             contacts: image.nodes().map(contact).collect(),
             looked_ms: now_ms,
-            balance_ms: now_ms + BALANCE_MS,
+            reconciler: reconcile::Reconciler::default(),
             refused: BTreeMap::new(),
         }
     }
@@ -414,7 +412,7 @@ impl Controller {
     /// When [`Self::on_time`] is to be called next. Silence counts only while somebody listened, so
     /// that this is often.
     pub fn wake_at(&self) -> i64 {
-        (self.looked_ms + self.session_ms / 4).min(self.balance_ms)
+        self.looked_ms + self.session_ms / 4
     }
 
     /// Sessions that are over, and now and then the preferred leaders.
@@ -432,9 +430,8 @@ impl Controller {
                 && self.contacts.get(&b.id).is_none_or(|c| at.now_ms - c.heard_ms > self.session(b))
         };
         let mut records = fence(image, image.nodes().filter(silent));
-        if records.is_empty() && at.now_ms >= self.balance_ms {
-            self.balance_ms = at.now_ms + BALANCE_MS;
-            records = moves::preferred(image, IMBALANCE_PERCENT);
+        if records.is_empty() {
+            records.extend(image.raise_feature_level());
         }
         Decision { records, response: () }
     }
@@ -483,6 +480,7 @@ fn with_settled(image: &Image, mut records: Vec<Record>, lost: Lost) -> Vec<Reco
     for r in &records {
         next.replay(r).expect("a record that was made from this image fits it");
     }
+    records.extend(next.raise_feature_level());
     records.extend(next.settle_all(lost));
     records
 }

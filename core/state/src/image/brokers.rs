@@ -8,6 +8,7 @@
 //! States of a registration: fenced (it holds replicas and is in no ISR) → active → stopping (its
 //! leaders move) → fenced. A new incarnation begins fenced, with a higher epoch.
 
+use super::features::WELLHEAD_VERSION;
 use super::{Image, Partition, Record, ReplayError};
 use std::sync::Arc;
 use wellhead_base::TopicId;
@@ -107,6 +108,7 @@ impl Image {
         };
         self.features
             .iter()
+            .filter(|(name, _)| *name != WELLHEAD_VERSION.0 || !known(KAFKAS, 1))
             .find(|(name, level)| !known(name, **level))
             .map(|(name, level)| (name.as_str(), *level))
     }

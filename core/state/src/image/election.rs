@@ -51,6 +51,8 @@ pub struct Next {
     pub lost: Option<i32>,
     /// Its files are gone, too: it is not even the last resort.
     pub damaged: bool,
+    /// The replica with the most complete log, which an unclean election prefers.
+    pub candidate: Option<i32>,
 }
 
 /// What a broker may have lost, as far as its own word or its registration says it.
@@ -99,6 +101,7 @@ impl Next {
             election: Election::Any,
             lost: None,
             damaged: false,
+            candidate: None,
         }
     }
 

@@ -5,6 +5,10 @@
 use super::{Broker, Decision, Image, Levels, METADATA_VERSION, Record, refuse};
 use wellhead_base::{Code, Error};
 
+/// Our own feature and its newest level. The controller raises it once every node of ours supports
+/// it; older nodes cannot register after that. Apache Kafka's brokers are exempt.
+pub const WELLHEAD_VERSION: (&str, i16) = ("wellhead.version", 1);
+
 /// Kafka's features that are not here: they can be switched off, as they are.
 const SWITCHED_OFF: [&str; 5] = [
     "group.version",
@@ -24,7 +28,11 @@ pub fn levels() -> Vec<Levels> {
         min: 0,
         max: i16::MAX,
     });
-    std::iter::once(Levels { feature: name.to_owned(), min: 1, max: newest }).chain(off).collect()
+    let ours = Levels { feature: WELLHEAD_VERSION.0.to_owned(), min: 0, max: WELLHEAD_VERSION.1 };
+    [Levels { feature: name.to_owned(), min: 1, max: newest }, ours]
+        .into_iter()
+        .chain(off)
+        .collect()
 }
 
 /// What it says to Apache Kafka's controllers. Groups of KIP-848 and transactions would be led
@@ -67,6 +75,21 @@ pub struct FeatureUpdate {
 }
 
 impl Image {
+    /// The finalized level of `wellhead.version`: 0 while a node of release 2 may be a member.
+    pub fn feature_level(&self) -> i16 {
+        self.features.get(WELLHEAD_VERSION.0).copied().unwrap_or(0)
+    }
+
+    /// The record that raises `wellhead.version`, once all registered nodes support that.
+    pub fn raise_feature_level(&self) -> Option<Record> {
+        let (name, level) = WELLHEAD_VERSION;
+        // A first node stays at level 0, so that a node of the previous release can still join it.
+        let supported =
+            self.nodes().len() > 1 && self.nodes().all(|b| b.kafkas() || b.knows(name, level));
+        (supported && self.feature_level() < level)
+            .then(|| Record::Feature { name: name.to_owned(), level })
+    }
+
     /// The features that are known here. A log without a record yet will begin with the newest
     /// level.
     pub fn features(&self) -> [Feature; 1] {

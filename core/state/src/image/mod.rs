@@ -19,6 +19,7 @@ mod access;
 mod brokers;
 mod codec;
 mod configs;
+mod controller_state;
 mod election;
 mod features;
 mod names;
@@ -496,6 +497,7 @@ impl Image {
                     .by_id
                     .remove(id)
                     .ok_or_else(|| ReplayError(format!("no topic {id} to remove")))?;
+                self.remove_topic_state(*id);
                 if let Some(topic) = self.topics.remove(&name) {
                     self.partition_count -= topic.partitions.len();
                 }

@@ -296,8 +296,28 @@ pub const ROWS: &[Property] = &[
         "false",
         "The default of topics that do not set unclean.leader.election.enable.",
     )
-    .live()
-    .without_effect(),
+    .live(),
+    row(
+        "auto.leader.rebalance.enable",
+        Kind::Bool,
+        "true",
+        "Whether leadership returns to a partition's first replica once that is in sync.",
+    ),
+    row(
+        "wellhead.scrub.bytes.per.second",
+        Kind::Int(0, i64::MAX),
+        "4194304",
+        "How fast a node of a cluster reads its replicas to verify their checksums; 0 disables \
+         the scrub.",
+    )
+    .live(),
+    row(
+        "wellhead.scrub.interval.ms",
+        Kind::Int(1, i64::MAX),
+        "86400000",
+        "The pause between two passes of the scrub, in milliseconds.",
+    )
+    .live(),
     // Kafka's tool that moves partitions sets and removes these.
     row(
         "follower.replication.throttled.rate",

@@ -1,0 +1,166 @@
+//! The one resolver of settings: which source (topic, broker, cluster, file, default) gives a
+//! property its value. The log, the replicas and DescribeConfigs all read through it.
+use super::Config;
+use wellhead_base::props::{self, Property, broker, topic};
+use wellhead_log::{Cleanup, Compression, Durability, LogConfig};
+use wellhead_state::image::{Image, Levels, Topic, levels};
+
+/// Where a config's value comes from; the numbers are Kafka's
+/// (`DescribeConfigsResponse.ConfigSource`).
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[repr(i8)]
+pub enum Source {
+    Topic = 1,
+    DynamicBroker = 2,
+    DynamicDefaultBroker = 3,
+    StaticBroker = 4,
+    Default = 5,
+}
+
+/// One place that gives a value: the property's name there, what it says there, the place, and what
+/// that means for the property that was asked about, whose unit may be another.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Synonym {
+    pub name: &'static str,
+    pub text: String,
+    pub source: Source,
+    pub value: String,
+}
+
+impl Synonym {
+    fn new(name: &'static str, text: &str, source: Source) -> Synonym {
+        Synonym { name, text: text.to_owned(), source, value: text.to_owned() }
+    }
+}
+
+/// Every place that gives a topic property a value, the strongest first; the last is its default.
+pub fn topic_synonyms(
+    config: &Config,
+    image: &Image,
+    topic: Option<&Topic>,
+    p: &'static Property,
+) -> Vec<Synonym> {
+    let mut out = Vec::new();
+    if let Some(value) = topic.and_then(|t| t.configs.get(p.name)) {
+        out.push(Synonym::new(p.name, value, Source::Topic));
+    }
+    for (name, factor) in topic::broker_synonyms(p.name) {
+        let row = props::find(broker::TABLE, name)
+            .expect("a test of base holds that synonyms are broker properties");
+        for mut s in broker_synonyms(config, image, row) {
+            s.value = scaled(&s.text, *factor);
+            out.push(s);
+        }
+    }
+    // Every dynamic one goes before every static one, whatever their units, and the default of the
+    // broker comes last.
+    out.sort_by_key(|s| s.source as i8);
+    if out.last().is_none_or(|s| s.source != Source::Default) {
+        out.push(Synonym::new(p.name, p.default, Source::Default));
+    }
+    out
+}
+
+/// Every place that gives a broker property a value, the strongest first; the last is its default
+/// where it has one.
+pub fn broker_synonyms(config: &Config, image: &Image, p: &'static Property) -> Vec<Synonym> {
+    let mut out = Vec::new();
+    if let Some(value) = image.broker_configs(Some(config.node_id)).and_then(|c| c.get(p.name)) {
+        out.push(Synonym::new(p.name, value, Source::DynamicBroker));
+    }
+    if let Some(value) = image.broker_configs(None).and_then(|c| c.get(p.name)) {
+        out.push(Synonym::new(p.name, value, Source::DynamicDefaultBroker));
+    }
+    if let Some(value) = config.given(p.name) {
+        out.push(Synonym::new(p.name, value, Source::StaticBroker));
+    }
+    if !p.default.is_empty() {
+        out.push(Synonym::new(p.name, p.default, Source::Default));
+    }
+    out
+}
+
+/// The text of a broker property that may be changed while the node runs, as it is at the moment.
+/// `name` must be in the table.
+pub fn text_now(config: &Config, image: &Image, name: &str) -> String {
+    let property = broker::find(name).expect("it is in the table");
+    broker_synonyms(config, image, property).into_iter().next().map(|s| s.value).unwrap_or_default()
+}
+
+/// The same as a whole number; -1 where it has none.
+pub fn int_now(config: &Config, image: &Image, name: &str) -> i64 {
+    text_now(config, image, name).parse().unwrap_or(-1)
+}
+
+/// The same of a number of milliseconds.
+pub fn millis_now(config: &Config, image: &Image, name: &str) -> std::time::Duration {
+    std::time::Duration::from_millis(int_now(config, image, name).max(0) as u64)
+}
+
+/// Hours or minutes as milliseconds; -1 (no limit) stays.
+fn scaled(value: &str, factor: i64) -> String {
+    match value.parse::<i64>() {
+        Ok(n) if n >= 0 && factor != 1 => n.saturating_mul(factor).to_string(),
+        _ => value.to_owned(),
+    }
+}
+
+/// The log configuration of a topic (None: of a topic that sets nothing).
+pub fn log_config(config: &Config, image: &Image, topic: Option<&Topic>) -> LogConfig {
+    let text = |name: &str| -> String {
+        let row = props::find(topic::TABLE, name).expect("named below, and a test reads them all");
+        topic_synonyms(config, image, topic, row)
+            .into_iter()
+            .next()
+            .map(|s| s.value)
+            .unwrap_or_default()
+    };
+    let default = LogConfig::default();
+    let int = |name: &str| text(name).parse::<i64>().unwrap_or(-1);
+    let policy = text("cleanup.policy");
+    let level = |name: &str, none: i64| Some(int(name)).filter(|n| *n != none).map(|n| n as i32);
+    LogConfig {
+        segment_bytes: int("segment.bytes").max(1) as u64,
+        segment_ms: int("segment.ms").max(1),
+        segment_jitter_ms: int("segment.jitter.ms").max(0),
+        segment_index_bytes: int("segment.index.bytes").max(12) as u64,
+        index_interval_bytes: int("index.interval.bytes").max(0) as u64,
+        max_message_bytes: int("max.message.bytes").max(0) as u64,
+        retention_bytes: int("retention.bytes"),
+        retention_ms: int("retention.ms"),
+        cleanup: Cleanup {
+            delete: policy.split(',').any(|p| p.trim() == "delete"),
+            compact: policy.split(',').any(|p| p.trim() == "compact"),
+        },
+        min_cleanable_dirty_ratio: text("min.cleanable.dirty.ratio")
+            .parse()
+            .unwrap_or(default.min_cleanable_dirty_ratio),
+        min_compaction_lag_ms: int("min.compaction.lag.ms").max(0),
+        max_compaction_lag_ms: int("max.compaction.lag.ms").max(1),
+        delete_retention_ms: int("delete.retention.ms").max(0),
+        compression: match text("compression.type").as_str() {
+            "uncompressed" => Compression::Uncompressed,
+            "gzip" => Compression::Gzip(level("compression.gzip.level", -1)),
+            "snappy" => Compression::Snappy,
+            "lz4" => Compression::Lz4(level("compression.lz4.level", 9)),
+            "zstd" => Compression::Zstd(level("compression.zstd.level", 3)),
+            _ => Compression::Producer,
+        },
+        log_append_time: text("message.timestamp.type") == "LogAppendTime",
+        timestamp_before_max_ms: int("message.timestamp.before.max.ms").max(0),
+        timestamp_after_max_ms: int("message.timestamp.after.max.ms").max(0),
+        producer_id_expiration_ms: int_now(config, image, "producer.id.expiration.ms"),
+        durability: if text("wellhead.durability") == "page-cache" {
+            Durability::PageCache
+        } else {
+            Durability::Fsync
+        },
+        flush_messages: int("flush.messages").max(1),
+        flush_ms: int("flush.ms").max(0),
+    }
+}
+
+/// The features that this node registers with.
+pub(crate) fn registration_levels(_config: &Config) -> Vec<Levels> {
+    levels()
+}

@@ -1,0 +1,8 @@
+//! Clusters of real processes, handled as an operator would: deployed, damaged, restored, scaled.
+
+mod harness;
+mod monitoring;
+mod recovery;
+mod replicas;
+mod scaling;
+mod startup;
