@@ -153,6 +153,13 @@ pub const NODES: &[(&str, Bug)] = &[
     ("divergence-ignored", Bug::DivergenceIgnored),
     ("move-drops-copies", Bug::MoveDropsCopies),
     ("gone-log-answers", Bug::GoneLogAnswers),
+    ("replica-fills-gap", Bug::ReplicaFillsGap),
+    ("election-ignores-logs", Bug::ElectionIgnoresLogs),
+    ("damage-not-reported", Bug::DamageNotReported),
+    ("node-defaults-ignored", Bug::NodeDefaultsIgnored),
+    ("restored-voter-ignored", Bug::RestoredVoterIgnored),
+    ("first-join-forgets-topics", Bug::FirstJoinForgetsTopics),
+    ("unreachable-controller-stays", Bug::UnreachableControllerStays),
 ];
 
 #[cfg(feature = "bugs")]

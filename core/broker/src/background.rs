@@ -12,12 +12,16 @@ use std::path::Path;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::task::JoinHandle;
-use wellhead_log::{LogConfig, PartitionLog};
+use tokio::time::Instant;
+use wellhead_log::{LogConfig, PartitionLog, ScrubCursor};
 use wellhead_quorum::QUORUM_TOPIC;
 use wellhead_state::image::{METADATA_TOPIC, OFFSETS_TOPIC};
 
 /// Files with keys and certificates are looked at so often.
 const KEYS_LOOK: Duration = Duration::from_secs(10);
+/// How often the scrub checks whether a pass is due, and how much it reads at once.
+const SCRUB_CHECK: Duration = Duration::from_secs(60);
+const SCRUB_STEP_BYTES: u64 = 1 << 20;
 /// Missing partition folders get a log line each, up to this many.
 const MISSING_LOGGED_MAX: usize = 100;
 
@@ -41,6 +45,7 @@ pub fn start(node: &Arc<Node>) -> Vec<JoinHandle<()>> {
     if node.config.bool("log.cleaner.enable") {
         tasks.push(node.runtime.spawn(compactions(node.clone())));
     }
+    tasks.push(node.runtime.spawn(scrub(node.clone())));
     say_strays(node);
     report_missing(node);
     // A member tells its controller (`cluster::places`).
@@ -108,7 +113,10 @@ fn say_strays(node: &Node) {
 /// partition fails, but nothing requests those of internal topics: ListGroups would leave out the
 /// groups of a lost `__consumer_offsets` folder without a word.
 fn report_missing(node: &Node) {
-    let missing = node.dirs.partitions_missing(&node.metadata.image());
+    let image = node.metadata.image();
+    let mut missing = node.dirs.partitions_missing(&image);
+    // Replica repair reports and restores the others.
+    missing.retain(|(t, p)| image.partition(t, *p).is_some_and(|p| p.replicas.len() == 1));
     for (topic, partition) in missing.iter().take(MISSING_LOGGED_MAX) {
         let lost = if topic == OFFSETS_TOPIC { "groups and committed offsets" } else { "records" };
         tracing::error!(
@@ -129,7 +137,9 @@ fn logs(node: &Node, wanted: impl Fn(&LogConfig) -> bool) -> Vec<Arc<PartitionLo
         let image = node.metadata.image();
         image
             .topics()
-            .filter(|t| wanted(&log_config(&node.config, &image, Some(t))))
+            .filter(|t| {
+                node.is_current(&image) && wanted(&log_config(&node.config, &image, Some(t)))
+            })
             .map(|t| t.name.clone())
             .collect()
     };
@@ -201,6 +211,39 @@ async fn compactions(node: Arc<Node>) {
     }
 }
 
+/// Verifies a cluster member's logs at the pace of `wellhead.scrub.bytes.per.second`.
+async fn scrub(node: Arc<Node>) {
+    let setting = |name| int_now(&node.config, &node.metadata.image(), name).max(0) as u64;
+    let mut finished: Option<Instant> = None;
+    loop {
+        let interval = Duration::from_millis(setting("wellhead.scrub.interval.ms"));
+        tokio::time::sleep(interval.clamp(Duration::from_millis(10), SCRUB_CHECK)).await;
+        if !node.member() || finished.is_some_and(|at| at.elapsed() < interval) {
+            continue;
+        }
+        let finding = node.clone();
+        let mut all =
+            node.spawn_blocking(move || logs(&finding, |_| true)).await.unwrap_or_default();
+        // A node that restarts often must not verify the same few logs each time.
+        let first = node.rng.lock().below(all.len().max(1) as u64) as usize;
+        all.rotate_left(first);
+        for log in all {
+            let mut cursor = ScrubCursor::default();
+            while let rate @ 1.. = setting("wellhead.scrub.bytes.per.second") {
+                let log = log.clone();
+                let step =
+                    node.spawn_blocking(move || (log.scrub(&mut cursor, SCRUB_STEP_BYTES), cursor));
+                finished = Some(Instant::now());
+                // The log reports its damage itself.
+                let Ok((Ok(Some(bytes)), next)) = step.await else { break };
+                cursor = next;
+                node.repairs.scrubbed_bytes.add(bytes);
+                tokio::time::sleep(pause(bytes, rate as f64)).await;
+            }
+        }
+    }
+}
+
 /// How long so many bytes keep the cleaner busy at this rate a second. A day at most, since the
 /// rate may change.
 fn pause(bytes: u64, rate: f64) -> Duration {
@@ -209,7 +252,14 @@ fn pause(bytes: u64, rate: f64) -> Duration {
 
 /// One step of one log: the bytes that it read and wrote, and whether there is more to do.
 fn compact(node: &Node, log: &PartitionLog) -> (u64, bool) {
-    match log.compact(node.clock.wall_ms()) {
+    // With a full ISR every replica has what is visible. Otherwise one may lack any tombstone.
+    let visible = log.high_watermark();
+    let in_sync = node
+        .metadata
+        .image()
+        .partition(log.topic(), log.partition())
+        .is_some_and(|p| p.isr.len() == p.replicas.len());
+    match log.compact_replica(node.clock.wall_ms(), if in_sync { visible } else { 0 }) {
         Ok(done) => {
             if done.ran {
                 let (before, after) = (done.bytes_before, done.bytes_after);

@@ -21,7 +21,7 @@ use wellhead_base::env::{Clock, Disk, Rng};
 use wellhead_base::meter::Durations;
 use wellhead_base::{Code, Error, Result, TopicId};
 use wellhead_log::{LogConfig, LogDir, LogDirOptions, LogError, PartitionLog, glance};
-use wellhead_state::image::{Image, METADATA_TOPIC, Partition};
+use wellhead_state::image::{Image, METADATA_TOPIC, Partition, Topic};
 
 /// The directories that a node is to open.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -471,6 +471,19 @@ impl Dirs {
             if others.is_empty() { Ok(()) } else { log.clear(&others) }
         })
     }
+    /// Whether a folder with this partition's name belongs to a topic with another id.
+    pub fn has_namesake(&self, disk: &dyn Disk, topic: &Topic, partition: i32) -> bool {
+        self.online().filter(|(_, log)| log.has(&topic.name, partition)).any(|(path, _)| {
+            let id = glance::topic_id(disk, &path.join(format!("{}-{partition}", topic.name)));
+            matches!(id, Ok(Some(id)) if id != topic.id)
+        })
+    }
+
+    /// Grows whenever a partition is found damaged.
+    pub fn damage_events(&self) -> u64 {
+        self.online().map(|(_, log)| log.damage_events()).sum()
+    }
+
     /// Deletes topics (name, id and number of partitions) from each directory; see
     /// `LogDir::delete`.
     pub fn delete(&self, topics: &[(Arc<str>, TopicId, usize)]) -> Result<(), LogError> {

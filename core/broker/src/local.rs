@@ -35,6 +35,8 @@ pub struct Local {
     pub metadata: Metadata,
     pub partitions: Partitions,
     pub repairs: RepairMeters,
+    /// Orders role changes: the metadata and replica repair both apply them.
+    pub(crate) assigning: Mutex<()>,
     /// The process's runtime.
     pub runtime: Handle,
     pub(crate) blocking: Blocking,
@@ -91,6 +93,7 @@ impl Local {
             metadata,
             partitions: Partitions::default(),
             repairs: RepairMeters::default(),
+            assigning: Mutex::default(),
             runtime,
             blocking,
             rng: Mutex::new(rng),
@@ -128,7 +131,7 @@ impl Local {
         }
     }
     /// What [`Self::fail`] was told, and when.
-    pub(crate) fn failure(&self) -> watch::Receiver<Option<Error>> {
+    pub fn failure(&self) -> watch::Receiver<Option<Error>> {
         self.failure.subscribe()
     }
 
@@ -150,6 +153,13 @@ impl Local {
     /// A partition that is opened from now on waits to be told its role.
     pub(crate) fn expect_roles(&self) {
         self.roles_told.store(true, Ordering::Release);
+    }
+
+    /// Whether the image has caught up with this process's registration. Before that a member may
+    /// be replaying the past, which must not change any partition's files.
+    pub(crate) fn is_current(&self, image: &Image) -> bool {
+        !self.dirs.of_member()
+            || image.node(self.node_id()).is_some_and(|b| b.incarnation == self.incarnation)
     }
 
     /// The topic of this name.
@@ -217,6 +227,12 @@ impl Local {
             if !state.replicas.contains(&self.config.node_id) {
                 return Err(Code::NOT_LEADER_FOR_PARTITION);
             }
+            // Opening would set aside the folder of a later topic with the same name.
+            if !self.is_current(image)
+                && self.dirs.has_namesake(&**self.metadata.disk(), topic, partition)
+            {
+                return Err(Code::NOT_LEADER_FOR_PARTITION);
+            }
             // It leads nothing until `cluster::roles` says so.
             self.partitions.get_or_open_idle(topic.id, partition, state.leader_epoch, open)
         } else {
@@ -228,7 +244,7 @@ impl Local {
         })
     }
 
-    fn log_config(&self, image: &Image, topic: &Topic) -> LogConfig {
+    pub(crate) fn log_config(&self, image: &Image, topic: &Topic) -> LogConfig {
         log_config(&self.config, image, Some(topic))
     }
 
@@ -241,6 +257,7 @@ impl Local {
         let mut topics = std::collections::BTreeSet::new();
         for r in records {
             match r {
+                _ if r.is_bookkeeping() => {}
                 Record::Config { resource: Resource::Broker(_), .. } => all = true,
                 Record::Config { resource: Resource::Topic(name), .. } => {
                     topics.insert(name.as_str());

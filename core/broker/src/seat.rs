@@ -48,6 +48,10 @@ pub(crate) struct State {
     /// Where the log of the leader of this epoch starts. This one's follows when what lies below is
     /// synced; the leader does not say it again until there is something new.
     pub told_start: (i32, i64),
+    /// It has been in the ISR under a leader since it was opened.
+    pub was_in_sync: bool,
+    /// It may have been away for longer than tombstones are kept; see `Partition::missed_deletes`.
+    pub may_be_stale: bool,
 }
 
 /// See the module.
@@ -74,6 +78,8 @@ impl Seat {
                 replica: Replica::Idle { watermark: 0 },
                 partition_epoch: -1,
                 told_start: (-1, 0),
+                was_in_sync: false,
+                may_be_stale: false,
             }),
             following: Mutex::new(()),
             visible,

@@ -72,6 +72,67 @@ pub(crate) fn damages(
     Ok((found, next))
 }
 
+/// Where the undamaged beginning of a log ends.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Prefix {
+    /// The index of its last segment, and how many bytes of that belong to it.
+    pub segment: usize,
+    pub bytes: u64,
+    pub end: i64,
+}
+
+/// The batches before the first damage and before `limit`; None if there are none. Segments that
+/// begin below `compacted_below` may end before the next one begins.
+pub(crate) fn intact_prefix(
+    segments: &[Segment],
+    compacted_below: i64,
+    limit: i64,
+) -> Result<Option<Prefix>, LogError> {
+    let (mut prefix, mut previous) = (None, None);
+    for (i, s) in segments.iter().enumerate() {
+        let file = s.log.open()?;
+        let (mut scan, mut order) = (CrcScan::new(&*file, 0, s.size()), Order::new(s.base));
+        loop {
+            match scan.next(0) {
+                Ok(None) => break,
+                // No checksum covers offset and epoch, so either batch may be the wrong one.
+                Ok(Some((_, h))) if !order.admits(&h) => return Ok(previous),
+                Ok(Some((pos, h))) if h.next_offset() <= limit => {
+                    previous =
+                        prefix.replace(Prefix { segment: i, bytes: pos + h.len, end: order.next });
+                }
+                Ok(Some(_)) | Err(_) => return Ok(prefix),
+            }
+        }
+        match segments.get(i + 1) {
+            Some(next) if next.base < order.next => return Ok(previous),
+            Some(next) if next.base > order.next && s.base >= compacted_below => break,
+            _ => {}
+        }
+    }
+    Ok(prefix)
+}
+
+/// Checks that offsets rise and leader epochs do not fall within a segment.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Order {
+    pub next: i64,
+    epoch: i32,
+}
+
+impl Order {
+    pub(crate) fn new(base: i64) -> Self {
+        Self { next: base, epoch: i32::MIN }
+    }
+    pub(crate) fn admits(&mut self, h: &Header) -> bool {
+        let ordered = h.base_offset >= self.next && h.leader_epoch >= self.epoch;
+        if ordered {
+            *self = Self { next: h.next_offset(), epoch: h.leader_epoch };
+        }
+        ordered
+    }
+}
+
 fn header_at(file: &dyn DiskFile, pos: u64, end: u64) -> Option<Header> {
     let mut head = [0; HEADER_LEN];
     if end - pos < HEADER_LEN as u64 {

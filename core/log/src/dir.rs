@@ -110,7 +110,14 @@ impl LogDir {
             .flatten()
             .map_or(-1, |text| files::broker_epoch(&text));
         // First of all: it may make directories.
-        let mut replayed = replay::replay(&*disk, &*lock, path, was_clean, options.journal_key)?;
+        let replay = || replay::replay(&*disk, &*lock, path, was_clean, options.journal_key);
+        let mut replayed = match replay() {
+            Err(e @ LogError::Corrupt { .. }) if options.replicated => {
+                replay::abandon(&*disk, path, &e)?;
+                replay()?
+            }
+            other => other?,
+        };
         let mut on_disk = HashSet::new();
         let mut unfinished = Vec::new();
         for (name, is_dir) in disk.read_dir(path).map_err(|e| LogError::io("listing", path, e))? {
@@ -273,6 +280,11 @@ impl LogDir {
         leave(shared, &there, Leaving::DeletedLater)?;
         // Also of those whose folders were lost.
         shared.store.points.forget(&names)
+    }
+
+    /// Grows whenever a partition gets a [`PartitionLog::defect`].
+    pub fn damage_events(&self) -> u64 {
+        self.store().damage_events.get()
     }
 
     /// What was found wrong since the directory was opened, in the order in which it was found.
@@ -489,6 +501,12 @@ impl Drop for Handle {
 }
 
 impl Directory for DirShared {
+    fn reopen(&self, name: &str, repaired: bool) {
+        DirShared::reopen(self, name, repaired);
+    }
+    fn set_aside(&self, partition: Arc<PartitionLog>) -> Result<(), LogError> {
+        leave(self, &[partition], Leaving::Damaged)
+    }
     fn settle(&self, partition: &Arc<Syncer>, sync: bool) -> Result<(), LogError> {
         DirShared::settle(self, [partition], sync)
     }

@@ -45,6 +45,9 @@ impl Epochs {
         self.entries.push((epoch, offset));
         true
     }
+    pub(crate) fn recent(&self, count: usize) -> &[(i32, i64)] {
+        &self.entries[self.entries.len().saturating_sub(count)..]
+    }
     pub(crate) fn latest(&self) -> Option<i32> {
         self.entries.last().map(|e| e.0)
     }

@@ -46,6 +46,19 @@ impl LogError {
             _ => None,
         }
     }
+    /// Whether the files are at fault, and not a shortage of space or descriptors.
+    pub(crate) fn is_defect(&self) -> bool {
+        use io::ErrorKind::{NotFound, PermissionDenied, UnexpectedEof};
+        const EIO: i32 = 5;
+        match self {
+            Self::Corrupt { .. } => true,
+            Self::Io { source, .. } => {
+                matches!(source.kind(), NotFound | PermissionDenied | UnexpectedEof)
+                    || source.raw_os_error() == Some(EIO)
+            }
+            _ => false,
+        }
+    }
     pub(crate) fn io(what: &str, path: &Path, e: io::Error) -> Self {
         Self::Io { what: what.into(), path: path.to_owned(), source: Arc::new(e) }
     }

@@ -326,6 +326,17 @@ pub(crate) fn remove_if_there(disk: &dyn Disk, path: &Path) -> Result<(), LogErr
     }
 }
 
+/// Renames a file to `NAME.damaged-N` with a free number, not durably yet.
+pub(crate) fn keep_damaged(disk: &dyn Disk, path: &Path) -> Result<(), LogError> {
+    let name = |n| {
+        let mut name = path.as_os_str().to_owned();
+        name.push(format!(".damaged-{n}"));
+        PathBuf::from(name)
+    };
+    let free = (0..u32::MAX).map(name).find(|p| !disk.exists(p)).expect("some number is free");
+    disk.rename(path, &free).map_err(|e| LogError::io("renaming", path, e))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -63,10 +63,11 @@ impl Findings {
     }
 
     /// Logs a finding, and keeps it for whoever asks. One that was told already is not told again.
-    pub(crate) fn tell(&self, finding: Finding) {
+    /// True for a new one.
+    pub(crate) fn tell(&self, finding: Finding) -> bool {
         let mut kept = self.0.lock();
         if kept.contains(&finding) {
-            return;
+            return false;
         }
         let way_out = finding.way_out.as_ref().map(|w| format!("; {w}")).unwrap_or_default();
         let how =
@@ -80,5 +81,13 @@ impl Findings {
         if kept.len() < KEPT_MAX {
             kept.push(finding);
         }
+        true
+    }
+
+    /// Forgets the findings of a partition that was repaired.
+    pub(crate) fn forget(&self, topic: &str, partition: i32) {
+        self.0
+            .lock()
+            .retain(|f| f.partition.as_ref().is_none_or(|p| (&*p.0, p.1) != (topic, partition)));
     }
 }

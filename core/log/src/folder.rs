@@ -17,6 +17,15 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use wellhead_base::TopicId;
+use wellhead_base::bugs::{self, Bug};
+
+/// Why a replica differs from what it once held.
+#[derive(Debug, Clone)]
+pub struct Defect {
+    pub error: LogError,
+    /// Records from this offset on must be fetched again, though their checksums may match.
+    pub distrust_from: Option<i64>,
+}
 
 pub(crate) struct Folder {
     pub store: Arc<Store>,
@@ -32,6 +41,7 @@ pub(crate) struct Folder {
     /// at once.
     elsewhere: OnceLock<bool>,
     failed: OnceLock<LogError>,
+    defect: Mutex<Option<Defect>>,
     deleted: AtomicBool,
 }
 
@@ -56,6 +66,7 @@ impl Folder {
             config: RwLock::new(Arc::new(config)),
             elsewhere: OnceLock::new(),
             failed: OnceLock::new(),
+            defect: Mutex::new(None),
             deleted: AtomicBool::new(false),
         }
     }
@@ -143,8 +154,29 @@ impl Folder {
     }
     pub(crate) fn fail(&self, e: LogError) -> LogError {
         self.report(&e);
-        let _ = self.failed.set(e.clone());
+        if self.failed.set(e.clone()).is_ok() {
+            self.mark_defect(e.clone(), None);
+        }
         e
+    }
+
+    /// Whether other nodes may have what this partition lacks, so that no gap may be filled.
+    pub(crate) fn has_peers(&self) -> bool {
+        self.store.options.replicated
+            && !self.store.sole_replicas.lock().contains(&self.dir_name)
+            && !bugs::on(Bug::ReplicaFillsGap)
+    }
+    pub(crate) fn defect(&self) -> Option<Defect> {
+        self.defect.lock().clone()
+    }
+    pub(crate) fn clear_defect(&self) {
+        *self.defect.lock() = None;
+    }
+    pub(crate) fn mark_defect(&self, error: LogError, distrust_from: Option<i64>) {
+        let mut known = self.defect.lock();
+        let defect = known.get_or_insert(Defect { error, distrust_from });
+        defect.distrust_from = defect.distrust_from.into_iter().chain(distrust_from).min();
+        self.store.damage_events.add(1);
     }
     /// Makes a finding of an error that keeps the partition from being read or written.
     pub(crate) fn report(&self, e: &LogError) {
@@ -152,6 +184,10 @@ impl Folder {
         // Without some of it the metadata would say of others what is not so.
         let passable = damaged && self.topic() != METADATA;
         let way_out = match e {
+            LogError::Corrupt { .. } if passable && self.has_peers() => {
+                "the node fetches it again from another replica. If there is none, restore the \
+                 folder while the node is down, or go on without what is damaged"
+            }
             LogError::Corrupt { .. } if passable => {
                 "restore the partition's folder from a copy while the node is down, or go on \
                  without what is damaged"
@@ -164,7 +200,7 @@ impl Folder {
             // Of an offset, or of the whole directory, which says so itself.
             _ => return,
         };
-        self.store.findings.tell(Finding {
+        let new = self.store.findings.tell(Finding {
             severity: Severity::OutOfService,
             partition: Some((self.topic().to_owned(), self.partition())),
             path: e.path().unwrap_or(self.path()).to_owned(),
@@ -172,11 +208,20 @@ impl Folder {
             way_out: Some(way_out.into()),
             passable,
         });
+        // What a repair has examined and found intact is not new, and starts no further one.
+        if new && e.is_defect() {
+            self.mark_defect(e.clone(), None);
+        }
     }
 
     /// The error of a read that found damage at `offset`, with that in it, and reported.
     pub(crate) fn damaged_at(&self, offset: i64, e: LogError) -> LogError {
-        let LogError::Corrupt { path, what } = e else { return e };
+        let LogError::Corrupt { path, what } = e else {
+            if e.is_defect() {
+                self.report(&e);
+            }
+            return e;
+        };
         let e = LogError::Corrupt {
             path,
             what: format!("offset {offset} cannot be read: {what}").into(),

@@ -25,6 +25,8 @@ pub(crate) enum Leaving {
     DeletedLater,
     /// They stay under another name.
     Aside,
+    /// The same, for a replica that will be fetched again.
+    Damaged,
 }
 
 /// Takes the partitions out of the directory. Every later call on them fails with `Gone`. Gives the
@@ -50,7 +52,8 @@ pub(crate) fn leave(
     if leaving.is_empty() {
         return Ok(());
     }
-    let have_files: Vec<bool> = leaving.iter().map(|p| p.end_use()).collect();
+    let have_files: Vec<bool> =
+        leaving.iter().map(|p| p.end_use() || how == Leaving::Damaged).collect();
     let keys: Vec<_> = leaving.iter().map(|p| (p.topic().to_owned(), p.partition())).collect();
     // First what the checkpoints say: the void leaves a folder without its last bytes, should it
     // come back after a power cut. On a full disk they stay until the files are gone.
@@ -86,7 +89,7 @@ pub(crate) fn leave(
     match how {
         Leaving::Deleted => gone.iter().for_each(|folder| shared.trash.remove_folder(folder)),
         Leaving::DeletedLater => shared.trash.throw_away(gone),
-        Leaving::Aside => {}
+        Leaving::Aside | Leaving::Damaged => {}
     }
     done.and_then(|()| if forgotten.is_err() { store.points.forget(&keys) } else { Ok(()) })
 }
@@ -100,6 +103,10 @@ fn rename_away(store: &Store, p: &Folder, how: Leaving) -> Result<Option<PathBuf
             .ok()
             .flatten();
     let id = known.unwrap_or(p.topic_id());
+    if how == Leaving::Damaged {
+        store.put_aside(p.topic(), p.partition(), id, "the replica is fetched again")?;
+        return Ok(None);
+    }
     if how == Leaving::Aside {
         store.put_aside(p.topic(), p.partition(), id, "no topic has it any more")?;
         return Ok(None);

@@ -4,12 +4,13 @@
 
 use crate::batch::{CrcScan, Header};
 use crate::config::{CommitMode, LogConfig, LogDirOptions};
-use crate::damage::{Damage, damages};
+use crate::damage::{Damage, damages, intact_prefix};
 use crate::dir::LogDir;
 use crate::error::LogError;
 use crate::files::remove_if_there;
 use crate::findings::METADATA;
 use crate::gap::{copy_path, empty_batch, keep_copy};
+use crate::marker;
 use crate::overlay::Overlay;
 use crate::segment::{Segment, file_name, parse_name};
 use std::io;
@@ -150,6 +151,14 @@ impl Partition<'_> {
         let mut segments = Vec::with_capacity(bases.len());
         for base in bases {
             segments.push(Segment::existing(&store.pool, &self.path, base, 0)?);
+        }
+        // A cluster member replaces what is given up here if another replica has it.
+        let member = self.dir.meta_properties()?.get("wellhead.format").is_some_and(|f| f != "1");
+        if member && self.act {
+            disk.create_dir_all(&self.path).map_err(|e| LogError::io("making", &self.path, e))?;
+            let earlier = marker::read(disk, &self.path).ok().flatten();
+            let intact = intact_prefix(&segments, 0, i64::MAX)?.map_or(0, |prefix| prefix.end);
+            marker::write(disk, &self.path, Some(earlier.map_or(intact, |e| e.min(intact))))?;
         }
         if segments.iter().all(|s| s.size() == 0) {
             return self.begin_at(durable, &segments);

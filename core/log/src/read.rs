@@ -236,7 +236,7 @@ impl Reader {
 
     /// Whether `next` begins where the sealed `segment` ends. Compaction leaves gaps; without it
     /// records are missing, and reading on behind them would not tell anybody.
-    fn goes_on(&self, segment: &Segment, next: &Segment) -> Result<(), LogError> {
+    pub(crate) fn goes_on(&self, segment: &Segment, next: &Segment) -> Result<(), LogError> {
         let end = segment.ends_at()?;
         if end == next.base
             || self.folder.config().cleanup.compact

@@ -9,11 +9,12 @@
 
 use crate::checkpoint as names;
 use crate::error::LogError;
-use crate::files::remove_if_there;
+use crate::files::{keep_damaged, remove_if_there};
 use crate::journal::{
     DATA, DATA_HEADER, ENTRY_HEADER, FILE_HEADER, FILE_MAGIC, FILES, GROUP_HEADER, GROUP_MAGIC,
     PAGE, SYNC_ALL_FROM, VOID, file_header,
 };
+use crate::marker;
 use crate::naming::parse_dir_name;
 use crate::segment::file_name;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -137,6 +138,24 @@ pub(crate) fn replay(
         }
     }
     Ok(out)
+}
+
+/// Sets a cluster member's damaged journal aside, after marking every partition as incomplete.
+pub(crate) fn abandon(disk: &dyn Disk, root: &Path, why: &LogError) -> Result<(), LogError> {
+    tracing::error!(
+        "{} is damaged. The commit journal is set aside, and this node fetches the newest records \
+         from the other replicas",
+        why.path().unwrap_or(root).display()
+    );
+    for (name, is_dir) in disk.read_dir(root).map_err(|e| LogError::io("listing", root, e))? {
+        if is_dir && name.to_str().and_then(parse_dir_name).is_some() {
+            marker::write(disk, &root.join(name), None)?;
+        }
+    }
+    for path in FILES.map(|f| root.join(f)).iter().filter(|p| disk.exists(p)) {
+        keep_damaged(disk, path)?;
+    }
+    disk.sync_dir(root).map_err(|e| LogError::io("syncing", root, e))
 }
 
 /// The groups that are not old, in their order, and the sequence after everything that the files

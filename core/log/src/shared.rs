@@ -68,6 +68,16 @@ impl DirShared {
         self.partitions.lock().remove(name);
         self.store.remove(name);
     }
+    /// The next use of this partition reads its files again.
+    pub(crate) fn reopen(&self, name: &str, repaired: bool) {
+        let mut open = self.partitions.lock();
+        if repaired {
+            self.store.remove(name);
+            self.store.made(name);
+        }
+        open.remove(name);
+    }
+
     /// How many partitions that have a directory were not loaded.
     pub(crate) fn not_loaded(&self) -> usize {
         let open = self.partitions.lock();

@@ -22,6 +22,7 @@ use std::sync::{Arc, OnceLock};
 use wellhead_base::TopicId;
 use wellhead_base::env::{Clock, Disk, DiskFile, OpenMode};
 use wellhead_base::lock::Mutex;
+use wellhead_base::meter::Counter;
 
 pub(crate) struct Store {
     pub path: PathBuf,
@@ -32,6 +33,10 @@ pub(crate) struct Store {
     pub points: Points,
     pub findings: Findings,
     pub room: Room,
+    /// How often a partition was found damaged.
+    pub damage_events: Counter,
+    /// Folders that have no other replica, in a directory that is `replicated`.
+    pub sole_replicas: Mutex<HashSet<String>>,
     /// Directories found at open or made since.
     on_disk: Mutex<HashSet<String>>,
     /// Partitions that the journal's replay could not restore, or whose name something else has, by
@@ -75,6 +80,8 @@ impl Store {
             path: path.to_owned(),
             pool: FilePool::new(disk.clone(), options.open_files_max),
             findings: Findings::default(),
+            damage_events: Counter::default(),
+            sole_replicas: Mutex::default(),
             room: Room::new(path.to_owned(), disk.clone(), clock.clone()),
             was_clean: opened.was_clean || opened.on_disk.is_empty(),
             suspect: disk.exists(&path.join(files::SYNC_FAILED)),
@@ -103,6 +110,7 @@ impl Store {
     pub(crate) fn remove(&self, name: &str) {
         self.on_disk.lock().remove(name);
         self.damaged.lock().remove(name);
+        self.sole_replicas.lock().remove(name);
     }
     /// Why a partition's files are not what the journal said they are.
     pub(crate) fn damage(&self, name: &str) -> Option<LogError> {

@@ -1,5 +1,5 @@
 //! DeleteRecords: moves the start of partitions forward, up to what is visible or becomes so while
-//! it waits.
+//! it waits. The answer waits until the ISR has done the same (KIP-107).
 
 use super::request::{Body, RequestContext};
 use crate::node::Node;
@@ -7,6 +7,8 @@ use crate::partitions::Unsettled;
 use crate::security::rights::Rights;
 use std::collections::HashSet;
 use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::Instant;
 use wellhead_auth::acl::Operation;
 use wellhead_base::Code;
 use wellhead_net::Answer;
@@ -42,14 +44,41 @@ pub(super) fn handle(
     let node = node.clone();
     // Files are removed and a checkpoint is synced: not on a worker of the runtime.
     Ok(context.alone(async move {
+        let deadline = Instant::now() + Duration::from_millis(request.timeout_ms.max(0) as u64);
         unsettled.settle().await;
         let blocking = node.clone();
-        let topics = node
+        let mut topics = node
             .spawn_blocking(move || delete(&blocking, &request, &rights))
             .await
             .unwrap_or_default();
+        for topic in &mut topics {
+            for p in topic.partitions.iter_mut().filter(|p| p.error_code == 0) {
+                if let Err(code) = replicated(&node, &topic.name, p, deadline).await {
+                    (p.error_code, p.low_watermark) = (code.get(), -1);
+                }
+            }
+        }
         DeleteRecordsResponse { throttle_time_ms: 0, topics }
     }))
+}
+
+async fn replicated(
+    node: &Node,
+    topic: &str,
+    result: &DeleteRecordsPartitionResult,
+    deadline: Instant,
+) -> Result<(), Code> {
+    const POLL: Duration = Duration::from_millis(5);
+    while !node
+        .partition(topic, result.partition_index)?
+        .deleted_everywhere(result.low_watermark)?
+    {
+        if Instant::now() >= deadline || node.stopping() {
+            return Err(Code::REQUEST_TIMED_OUT);
+        }
+        tokio::time::sleep(POLL).await;
+    }
+    Ok(())
 }
 
 fn delete(

@@ -418,7 +418,10 @@ fn read(node: &Node, granted: &Granted, limits: &Limits) -> Vec<Fetched> {
 
 /// The entry's partition, looked up the first time.
 fn find(node: &Node, e: &mut Entry) -> Result<Arc<Partition>, Code> {
-    if let Some(handle) = e.handle.upgrade() {
+    // A repair replaces a damaged partition.
+    if let Some(handle) =
+        e.handle.upgrade().filter(|p| p.leads().is_ok() || p.log.defect().is_none())
+    {
         return Ok(handle);
     }
     let found = if e.topic.id.is_zero() {
@@ -556,6 +559,14 @@ fn unread(
     }
     if let ReadError::Log(error) = error {
         partition.log.report(error);
+        // An intact replica takes over in a moment (`cluster::repair`), so the reader retries.
+        let replaceable = partition.others_in_sync() || partition.leads().is_err();
+        if replaceable
+            && partition.log.defect().is_some()
+            && node.metadata.image().feature_level() > 0
+        {
+            return Header::of(e, Code::NOT_LEADER_FOR_PARTITION);
+        }
     }
     // Kafka's word for a damaged log: consumers tell their application, where they would wait out a
     // storage error.

@@ -3,10 +3,12 @@
 //! (`replicas`).
 
 use super::Membership;
+use crate::config::{rules, warn_of_overruled_settings};
 use crate::local::Local;
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use wellhead_base::TopicId;
+use wellhead_log::LogConfig;
 use wellhead_quorum::QUORUM_TOPIC;
 use wellhead_state::image::{Image, METADATA_TOPIC, OFFSETS_TOPIC, Record, Resource, Role, Topic};
 
@@ -18,9 +20,10 @@ type Removed = (Arc<str>, TopicId, usize);
 /// What a partition's replica here must know. Nobody leads as long as this life of the broker is
 /// not registered: what the metadata say of it is about an earlier one, and others may lead since.
 fn role(local: &Local, image: &Image, topic: &Topic, partition: i32) -> Option<Role> {
-    let mut role = image.role(topic, partition)?;
+    let mut role = image.role_under(topic, partition, &rules(&local.config, image, topic))?;
     let ours = image.node(local.node_id()).is_some_and(|b| b.incarnation == local.incarnation);
-    if !ours && !image.alone() {
+    // A founder goes on leading; a member that replays the founder's past does not.
+    if !ours && (local.dirs.of_member() || !image.alone()) {
         role.leader = -1;
     }
     Some(role)
@@ -120,7 +123,9 @@ pub(super) fn changed(membership: &Membership, records: &[Record]) {
                 Record::Config { resource: Resource::Topic(name), .. } => {
                     keys.extend(image.topic(name).map(|t| of_topic(t)).unwrap_or_default());
                 }
+                _ if r.is_bookkeeping() => {}
                 Record::Config { resource: Resource::Broker(_), .. }
+                | Record::Feature { .. }
                 | Record::ClearEligible { .. } => everything = true,
                 Record::Broker(b) if b.id == local.node_id() => everything = true,
                 Record::Broker(b) => drop(brokers.insert(b.id)),
@@ -132,6 +137,9 @@ pub(super) fn changed(membership: &Membership, records: &[Record]) {
         }
         if let Some(cluster) = membership.cluster().filter(|_| !brokers.is_empty()) {
             cluster.registered(&image);
+        }
+        if everything && local.is_current(&image) {
+            warn_of_overruled_settings(&local.config, &image);
         }
         if everything || !brokers.is_empty() {
             let me = local.node_id();
@@ -149,20 +157,26 @@ pub(super) fn changed(membership: &Membership, records: &[Record]) {
     tell(membership, &keys);
 }
 
-fn tell(membership: &Membership, keys: &BTreeSet<Key>) {
+pub(super) fn tell(membership: &Membership, keys: &BTreeSet<Key>) {
     let Membership { local, shards, .. } = membership;
     let (me, now_ms) = (local.node_id(), local.clock.mono_ms());
     let mut mine = Vec::new();
+    let _assigning = local.assigning.lock();
+    let current = local.is_current(&local.metadata.image());
+    let mut config: Option<(TopicId, LogConfig)> = None;
     for (id, partition) in keys {
         let found = {
             let image = local.metadata.image();
+            if config.as_ref().is_none_or(|(of, _)| of != id) {
+                config = image.topic_by_id(*id).map(|t| (*id, local.log_config(&image, t)));
+            }
             image
                 .topic_by_id(*id)
                 .and_then(|t| Some((t.name.clone(), role(local, &image, t, *partition)?)))
         };
         let Some((name, role)) = found else { continue };
         if !role.replicas.contains(&me) {
-            if let Some(left) = local.partitions.remove(*id, *partition) {
+            if current && let Some(left) = local.partitions.remove(*id, *partition) {
                 tracing::info!(
                     "{name}-{partition} has moved to other nodes: its files are deleted here"
                 );
@@ -182,6 +196,10 @@ fn tell(membership: &Membership, keys: &BTreeSet<Key>) {
             Ok(p) => {
                 let (leads, epoch) = (role.leader == me, role.leader_epoch);
                 let as_before = p.leads().is_ok() == leads && p.leader_epoch() == epoch;
+                // The log and its role must agree on durability, also after a snapshot.
+                if let Some((_, config)) = &config {
+                    p.log.set_config(config.clone());
+                }
                 p.assign(now_ms, me, role);
                 if name.as_ref() == OFFSETS_TOPIC && !as_before {
                     if leads {
@@ -192,6 +210,7 @@ fn tell(membership: &Membership, keys: &BTreeSet<Key>) {
                 }
                 mine.push((*id, *partition));
             }
+            Err(_) if !current => {}
             Err(code) => tracing::error!("{name}-{partition} cannot take part: {code}"),
         }
     }

@@ -3,7 +3,9 @@
 use super::Config;
 use wellhead_base::props::{self, Property, broker, topic};
 use wellhead_log::{Cleanup, Compression, Durability, LogConfig};
-use wellhead_state::image::{Image, Levels, Topic, levels};
+use wellhead_state::image::{
+    Image, Levels, REPLICATION_SETTINGS, Rules, Topic, declared_defaults, levels,
+};
 
 /// Where a config's value comes from; the numbers are Kafka's
 /// (`DescribeConfigsResponse.ConfigSource`).
@@ -65,13 +67,25 @@ pub fn topic_synonyms(
 /// where it has one.
 pub fn broker_synonyms(config: &Config, image: &Image, p: &'static Property) -> Vec<Synonym> {
     let mut out = Vec::new();
-    if let Some(value) = image.broker_configs(Some(config.node_id)).and_then(|c| c.get(p.name)) {
+    // In our own quorum these count only through the default that all nodes agreed on.
+    let agreed = REPLICATION_SETTINGS.contains(&p.name)
+        && !image.alone()
+        && config.kafka_controllers.is_empty();
+    let of_broker = image.broker_configs(Some(config.node_id)).and_then(|c| c.get(p.name));
+    if let Some(value) = of_broker.filter(|_| !agreed) {
         out.push(Synonym::new(p.name, value, Source::DynamicBroker));
     }
     if let Some(value) = image.broker_configs(None).and_then(|c| c.get(p.name)) {
         out.push(Synonym::new(p.name, value, Source::DynamicDefaultBroker));
     }
-    if let Some(value) = config.given(p.name) {
+    if agreed {
+        let value = image.agreed_default(p.name).unwrap_or(p.default);
+        if of_broker.is_some_and(|own| own == value) && out.is_empty() {
+            out.push(Synonym::new(p.name, value, Source::DynamicBroker));
+        } else if value != p.default || config.given(p.name) == Some(value) {
+            out.push(Synonym::new(p.name, value, Source::StaticBroker));
+        }
+    } else if let Some(value) = config.given(p.name) {
         out.push(Synonym::new(p.name, value, Source::StaticBroker));
     }
     if !p.default.is_empty() {
@@ -107,14 +121,7 @@ fn scaled(value: &str, factor: i64) -> String {
 
 /// The log configuration of a topic (None: of a topic that sets nothing).
 pub fn log_config(config: &Config, image: &Image, topic: Option<&Topic>) -> LogConfig {
-    let text = |name: &str| -> String {
-        let row = props::find(topic::TABLE, name).expect("named below, and a test reads them all");
-        topic_synonyms(config, image, topic, row)
-            .into_iter()
-            .next()
-            .map(|s| s.value)
-            .unwrap_or_default()
-    };
+    let text = |name: &str| topic_value(config, image, topic, name);
     let default = LogConfig::default();
     let int = |name: &str| text(name).parse::<i64>().unwrap_or(-1);
     let policy = text("cleanup.policy");
@@ -160,7 +167,116 @@ pub fn log_config(config: &Config, image: &Image, topic: Option<&Topic>) -> LogC
     }
 }
 
-/// The features that this node registers with.
-pub(crate) fn registration_levels(_config: &Config) -> Vec<Levels> {
-    levels()
+/// What the replicas of a topic go by.
+pub(crate) fn rules(config: &Config, image: &Image, topic: &Topic) -> Rules {
+    Rules::read(|name| Some(topic_value(config, image, Some(topic), name)))
+}
+
+fn topic_value(config: &Config, image: &Image, topic: Option<&Topic>, name: &str) -> String {
+    let row = props::find(topic::TABLE, name).expect("callers name rows of the table");
+    topic_synonyms(config, image, topic, row)
+        .into_iter()
+        .next()
+        .map(|s| s.value)
+        .unwrap_or_default()
+}
+
+/// The features that this node registers with, and its defaults for replicated topics.
+pub(crate) fn registration_levels(config: &Config) -> Vec<Levels> {
+    levels().into_iter().chain(declared_defaults(Rules::read(|name| config.given(name)))).collect()
+}
+
+/// Warns of this node's replication settings that the cluster does not apply.
+pub(crate) fn warn_of_overruled_settings(config: &Config, image: &Image) {
+    for name in REPLICATION_SETTINGS {
+        let dynamic = image.broker_configs(Some(config.node_id)).and_then(|c| c.get(name));
+        let used = text_now(config, image, name);
+        if let Some(own) = dynamic.map(String::as_str).or(config.given(name))
+            && own != used
+            && image.nodes().len() > 1
+        {
+            tracing::warn!(
+                "this node has {name}={own}, but the cluster uses {used}: a cluster-wide setting \
+                 comes first, then the safest value of all nodes, once all run release 0.3"
+            );
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use wellhead_base::TopicId;
+    use wellhead_base::props::Kind;
+    use wellhead_state::image::{Broker, Record, Resource, Settings};
+
+    /// A valid value other than the default.
+    fn sample(p: &Property) -> String {
+        let numbers = ["2", "7200000", "0.25", "true", "false", "*"];
+        let choices = match p.kind {
+            Kind::OneOf(all) | Kind::ListOf(all) => all,
+            _ => &numbers,
+        };
+        let valid = choices.iter().find(|v| **v != p.default && p.check(v).is_ok());
+        valid.unwrap_or_else(|| panic!("no sample of {}", p.name)).to_string()
+    }
+
+    /// Two nodes with the same configuration and the topic `t`.
+    fn cluster(config: &Config, settings: Vec<Record>) -> Image {
+        let node = |id| {
+            Record::Broker(Broker {
+                id,
+                incarnation: TopicId::ZERO,
+                epoch: 0,
+                endpoints: Vec::new(),
+                features: registration_levels(config),
+                rack: None,
+                fenced: false,
+                stopping: false,
+                directories: Vec::new(),
+            })
+        };
+        let topic = Record::Topic { name: "t".into(), id: TopicId([1; 16]) };
+        let own = Settings {
+            cluster_id: "c".into(),
+            node_id: config.node_id,
+            default_partitions: 1,
+            default_replication_factor: 1,
+        };
+        let mut image =
+            Image::restore(own, &[vec![node(1), node(2), topic], settings].concat()).unwrap();
+        image.replay(&image.raise_feature_level().unwrap()).unwrap();
+        for record in image.agree_on_defaults() {
+            image.replay(&record).unwrap();
+        }
+        image
+    }
+
+    #[test]
+    fn log_replicas_controller_and_describe_configs_agree_on_each_setting_from_each_source() {
+        for p in topic::TABLE.iter().filter(|p| p.effect) {
+            let value = sample(p);
+            let set = |resource, name: &str| Record::Config {
+                resource,
+                name: name.into(),
+                value: Some(value.clone()),
+            };
+            let resolve = |source, file: Option<&str>, settings| {
+                let config = Config::read(file.map(|name| (name, &value))).unwrap();
+                let image = cluster(&config, settings);
+                let topic = image.topic("t").unwrap();
+                let shown = topic_synonyms(&config, &image, Some(topic), p).remove(0);
+                assert_eq!((&shown.value, shown.source), (&value, source), "{}", p.name);
+                assert_eq!(rules(&config, &image, topic), image.rules(topic), "{}", p.name);
+                (log_config(&config, &image, Some(topic)), image.rules(topic))
+            };
+            let expected =
+                resolve(Source::Topic, None, vec![set(Resource::Topic("t".into()), p.name)]);
+            let Some((name, 1)) = topic::broker_synonyms(p.name).first().copied() else { continue };
+            let of = |broker: &str| set(Resource::Broker(broker.into()), name);
+            assert_eq!(resolve(Source::DynamicBroker, None, vec![of("1"), of("2")]), expected);
+            assert_eq!(resolve(Source::DynamicDefaultBroker, None, vec![of("")]), expected);
+            assert_eq!(resolve(Source::StaticBroker, Some(name), Vec::new()), expected);
+        }
+    }
 }

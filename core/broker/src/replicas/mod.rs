@@ -21,7 +21,7 @@ use std::sync::atomic::Ordering;
 use wellhead_base::Code;
 use wellhead_base::bugs::{self, Bug};
 use wellhead_log::{AppendError, LogError, PartitionLog};
-use wellhead_record::BatchRef;
+use wellhead_record::{BatchRef, Batches};
 use wellhead_state::image::Role;
 use wellhead_state::replica::{Ends, EpochEnd, Fetch, Fetched, Proposal, Replica, Step};
 
@@ -83,8 +83,10 @@ impl Partition {
                     self.log.noted_watermark()
                 };
                 state.replica = Replica::Idle { watermark: known.min(ends(&self.log).appended) };
+                state.may_be_stale = ends(&self.log).appended > 0;
             }
             state.partition_epoch = role.partition_epoch;
+            state.was_in_sync |= role.leader >= 0 && role.isr.contains(&me);
             // Before the log is measured: what the leader before appends from now on is refused.
             let fenced = self.log.fence(epoch);
             let begins = state.replica.assign(now_ms, me, role, ends(&self.log));
@@ -143,6 +145,7 @@ impl Partition {
         };
         // The follower may know of an append before its hook has run.
         leader.wrote(Ends { appended: written.appended, durable: written.durable });
+        leader.starts_at(self.log.log_start_offset());
         let answer = leader.fetch(now_ms, fetch, |_| ours)?;
         let moved = show(&self.log, leader.watermark());
         drop(state);
@@ -173,6 +176,17 @@ impl Partition {
             leader.latest()?;
         }
         self.log.offsets().map(|o| o.high_watermark).map_err(|e| e.code())
+    }
+
+    /// Whether every replica that could be elected has deleted the records below `offset`.
+    pub(crate) fn deleted_everywhere(&self, offset: i64) -> Result<bool, Code> {
+        match &mut self.seat.state.lock().replica {
+            Replica::Leader(leader) => {
+                leader.starts_at(offset);
+                Ok(leader.deleted_everywhere(offset))
+            }
+            _ => self.leads().map(|()| true),
+        }
     }
 
     // ---- as a follower ----
@@ -210,30 +224,70 @@ impl Partition {
 
     /// Takes the leader's answer: cuts the log, or appends and takes on the watermark. An answer of
     /// another leader than the one that is followed now changes nothing.
-    pub fn told(&self, _now_ms: i64, told: Told<'_>) -> Result<(), AppendError> {
+    pub fn told(&self, wall_ms: i64, told: Told<'_>) -> Result<(), AppendError> {
         let one = self.seat.following.lock();
-        let taken = self.take(told);
+        let taken = self.take(wall_ms, told);
         drop(one);
         self.seat.visible.wake();
         taken
     }
 
-    fn take(&self, told: Told<'_>) -> Result<(), AppendError> {
+    /// Whether the leader has compacted records that this replica never saw, after an absence in
+    /// which tombstones could expire. Keys that they deleted would live on here. Tombstones are
+    /// kept while a replica is out of sync, but a restored or repaired one has gone back in time.
+    fn missed_deletes(&self, wall_ms: i64, mut next: i64, records: &[u8]) -> bool {
+        let config = self.log.config();
+        let stale = || {
+            let state = self.seat.state.lock();
+            state.may_be_stale && !state.was_in_sync
+        };
+        let compacted = |batch: BatchRef<'_>| {
+            let from = std::mem::replace(&mut next, batch.last_offset() + 1);
+            i64::from(batch.record_count()) < next - from
+        };
+        if !config.cleanup.compact
+            || !stale()
+            || !Batches::new(records).map_while(Result::ok).any(compacted)
+        {
+            return false;
+        }
+        self.seat.state.lock().may_be_stale = false;
+        let newest = self.log.max_timestamp_offset().ok().flatten().map_or(0, |t| t.timestamp);
+        wall_ms.saturating_sub(newest) >= config.delete_retention_ms
+    }
+
+    fn take(&self, wall_ms: i64, told: Told<'_>) -> Result<(), AppendError> {
         let epoch = told.leader_epoch;
         let offsets = self.log.offsets()?;
-        let ours = end_of(&self.log, told.diverges.map_or(-1, |theirs| theirs.epoch))?;
-        let step = match &mut self.seat.state.lock().replica {
-            Replica::Follower(f) => f.answered(
-                epoch,
-                told.diverges.map_or(Fetched::Matches, Fetched::Diverges),
-                ends(&self.log),
-                |_| ours,
-            ),
-            _ => Step::Ignore,
+        let (step, watermark) = match &mut self.seat.state.lock().replica {
+            Replica::Follower(f) if self.log.defect().is_none() => {
+                let answer = told.diverges.map_or(Fetched::Matches, Fetched::Diverges);
+                let ours = |of| end_of(&self.log, of).unwrap_or(EpochEnd { epoch: -1, end: -1 });
+                let watermark = f.watermark();
+                (f.answered(epoch, answer, ends(&self.log), ours), watermark)
+            }
+            _ => return Ok(()),
         };
         match step {
             Step::Ignore => return Ok(()),
-            Step::Cut(offset) => return self.log.cut(offset, epoch),
+            Step::Refuse(offset) => return Err(refusal(offset, watermark)),
+            Step::Cut(offset) => {
+                self.log.cut(offset, epoch)?;
+                if let Some(kept) = told.diverges.map(|d| d.end).filter(|end| *end < watermark) {
+                    tracing::warn!(
+                        "{}-{}: after an unclean election, {} committed record(s) from offset \
+                         {kept} on are truncated",
+                        self.log.topic(),
+                        self.log.partition(),
+                        watermark - kept
+                    );
+                }
+                return Ok(());
+            }
+            Step::Append if self.missed_deletes(wall_ms, offsets.log_end, told.records) => {
+                self.log.distrust("it is older than delete.retention.ms and may lack tombstones");
+                return Ok(());
+            }
             Step::Append => {}
         }
         let empty = offsets.log_start == offsets.log_end;
@@ -262,6 +316,16 @@ impl Partition {
         drop(state);
         Ok(self.log.raise_start(told.log_start)?)
     }
+}
+
+fn refusal(offset: i64, watermark: i64) -> AppendError {
+    let message = format!(
+        "the leader lacks {} committed record(s) from offset {offset} on, so this replica keeps \
+         its log and stays out of the ISR. Copy its folder to save them, then set \
+         unclean.leader.election.enable=true on the topic until it has truncated",
+        watermark - offset
+    );
+    AppendError { code: Code::FAIL, message, record_errors: Vec::new() }
 }
 
 /// Where an epoch ended in this log.

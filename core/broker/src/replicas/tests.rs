@@ -530,3 +530,23 @@ fn a_follower_shows_what_it_knows_to_be_visible_and_a_leader_names_who_has_it() 
     c.settle();
     assert_eq!(readable(&c), [Ok(1), leads, Ok(1)]);
 }
+
+#[test]
+fn a_deletion_counts_once_the_isr_has_it_on_disk() {
+    let mut c = Cluster::new(&[1, 2, 3]);
+    for value in ["a", "b", "c"] {
+        c.leader().produce(value).unwrap();
+    }
+    c.settle();
+    c.leader().p().log.delete_records(2).unwrap();
+    for follower in [2, 2, 3, 3] {
+        assert_eq!(c.leader().p().deleted_everywhere(2), Ok(false));
+        c.fetch(follower, 1 << 20);
+    }
+    assert_eq!(c.leader().p().deleted_everywhere(2), Ok(true));
+    c.brokers[1].kill();
+    c.brokers[1].start();
+    assert_eq!(c.broker(2).p().log.log_start_offset(), 2);
+    c.change(|r| r.isr = vec![1]);
+    assert_eq!(c.leader().p().deleted_everywhere(2), Ok(false), "an eligible replica may lag");
+}

@@ -145,6 +145,8 @@ impl Fetcher {
         match word {
             Word::Follow(key) => {
                 let follow = self.follows.entry(key).or_default();
+                // A repair replaces the partition.
+                follow.partition = Weak::new();
                 follow.failures = 0;
                 if let Some(until) = follow.until.take() {
                     self.pauses.remove(&(until, key));
@@ -216,7 +218,7 @@ impl Fetcher {
                 Err(_) => return self.pause(key, PAUSE_DISK),
             },
         };
-        if partition.log.full() {
+        if partition.log.full() || partition.log.defect().is_some() {
             // Its leader is not to count on it.
             return self.pause(key, PAUSE_MAX);
         }
@@ -381,7 +383,7 @@ impl Fetcher {
             log_start: news.log_start,
             records: &mut records[whole],
         };
-        if let Err(e) = partition.told(self.rim.clock.mono_ms(), told) {
+        if let Err(e) = partition.told(self.rim.clock.wall_ms(), told) {
             return self.refused(key, &partition, &e);
         }
         // Whoever is in the ISR is never below the watermark.
@@ -425,7 +427,7 @@ impl Fetcher {
             log_start: news.log_start,
             records: &mut [],
         };
-        if let Err(e) = partition.told(self.rim.clock.mono_ms(), told) {
+        if let Err(e) = partition.told(self.rim.clock.wall_ms(), told) {
             // Whatever is wrong with the log, its next records meet it, too.
             tracing::debug!(
                 topic = partition.log.topic(),
@@ -442,7 +444,7 @@ impl Fetcher {
             return self.fail(key);
         }
         let failures = self.failed(key);
-        if failures == 1 {
+        if failures == 1 || failures > PASSING_FAILURES {
             let (topic, number) = (partition.log.topic(), key.1);
             tracing::error!(
                 topic,

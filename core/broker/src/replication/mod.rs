@@ -12,7 +12,7 @@ mod flight;
 mod isr;
 mod sources;
 
-use crate::config::Config;
+use crate::config::{Config, rules};
 use crate::contact::Contact;
 use crate::contact::links::{Lane, LinkError, Place};
 use crate::local::Local;
@@ -106,7 +106,7 @@ impl Replication {
             let mut page_cache = (TopicId::ZERO, false);
             partitions
                 .iter()
-                .map(|key| (*key, Part::of(&image, local.node_id(), *key, &mut page_cache)))
+                .map(|key| (*key, Part::of(&image, &local.config, *key, &mut page_cache)))
                 .collect()
         };
         for (key, part) in parts {
@@ -155,10 +155,11 @@ impl Part {
     /// `page_cache` is the class of the topic that was looked at last.
     fn of(
         image: &Image,
-        me: i32,
+        config: &Config,
         (topic, partition): Key,
         page_cache: &mut (TopicId, bool),
     ) -> Part {
+        let me = config.node_id;
         let Some(topic) = image.topic_by_id(topic) else { return Part::Nothing };
         let Some(p) = usize::try_from(partition).ok().and_then(|i| topic.partitions.get(i)) else {
             return Part::Nothing;
@@ -170,7 +171,7 @@ impl Part {
             return Part::Leads { short: p.isr.len() < p.replicas.len() || p.recovering };
         }
         if page_cache.0 != topic.id {
-            *page_cache = (topic.id, image.rules(topic).page_cache);
+            *page_cache = (topic.id, rules(config, image, topic).page_cache);
         }
         Part::Follows(Source {
             leader: p.leader,

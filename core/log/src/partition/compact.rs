@@ -55,6 +55,8 @@ struct KeyMap {
     max: usize,
     /// Everything below this offset is in the map.
     end: i64,
+    /// Tombstones from this offset on stay, since a replica may not have them yet.
+    keep_tombstones_from: i64,
 }
 impl KeyMap {
     fn hash(&self, key: &[u8]) -> u128 {
@@ -77,6 +79,15 @@ impl PartitionLog {
     /// Compacts the log if its policy asks for it and it is due. Takes long; for a background
     /// thread.
     pub fn compact(&self, now_ms: i64) -> Result<Compacted, LogError> {
+        self.compact_replica(now_ms, i64::MAX)
+    }
+
+    /// The same, but no tombstone at or above `keep_tombstones_from` expires.
+    pub fn compact_replica(
+        &self,
+        now_ms: i64,
+        keep_tombstones_from: i64,
+    ) -> Result<Compacted, LogError> {
         let config = self.config();
         if !config.cleanup.compact {
             return Ok(Compacted::default());
@@ -91,7 +102,7 @@ impl PartitionLog {
         self.flush_to(plan.end)?;
         self.take_durable_snapshot()?;
         self.dir.checkpoint()?;
-        let map = self.map_keys(&plan)?;
+        let map = KeyMap { keep_tombstones_from, ..self.map_keys(&plan)? };
         let producers: HashMap<i64, i64> = {
             let log = self.log()?;
             log.producers()
@@ -196,6 +207,7 @@ impl PartitionLog {
             last: HashMap::new(),
             max,
             end: plan.first_dirty,
+            keep_tombstones_from: i64::MAX,
         };
         let (mut scratch, mut keys) = (Vec::new(), Vec::new());
         for s in &plan.cleanable {
@@ -490,7 +502,8 @@ fn clean_batch(
         return Ok(Cleaned::Same);
     }
     let horizon = batch.delete_horizon_ms();
-    let expired = horizon.is_some_and(|h| now_ms >= h);
+    let expired =
+        horizon.is_some_and(|h| now_ms >= h) && batch.last_offset() < map.keep_tombstones_from;
     let (mut kept, mut tombstones) = (0u64, false);
     let keep = |key: Option<&[u8]>, has_value: bool, offset: i64| {
         offset >= map.end

@@ -10,12 +10,14 @@
 //! - [`Reader`]: where in the files an offset or a time is
 //!
 //! The files beside this one are the calls by their purpose: `read`, `replica`, `retain`,
-//! `compact`.
+//! `compact`, `scrub`, `repair`.
 
 pub(crate) mod compact;
 mod read;
+pub(crate) mod repair;
 mod replica;
 pub(crate) mod retain;
+pub(crate) mod scrub;
 mod told;
 
 use crate::append::{self, AppendInfo, Appended};
@@ -46,6 +48,10 @@ pub(crate) trait Directory: Send + Sync {
     fn commit_now(&self) -> Result<usize, LogError>;
     /// Writes a checkpoint. The caller holds no state lock.
     fn checkpoint(&self) -> Result<(), LogError>;
+    /// Forgets the open partition, so that the next use reads its files again.
+    fn reopen(&self, name: &str, repaired: bool);
+    /// Takes the partition out and keeps its folder under another name.
+    fn set_aside(&self, partition: Arc<PartitionLog>) -> Result<(), LogError>;
     /// Takes the partition out and removes its files.
     fn delete(&self, partition: Arc<PartitionLog>) -> Result<(), LogError>;
 }
@@ -106,7 +112,12 @@ impl PartitionLog {
     }
     /// Takes effect with the next append, roll, retention or compaction.
     pub fn set_config(&self, config: LogConfig) {
+        let reclassified = self.config().durability != config.durability;
         self.folder.set_config(config);
+        if reclassified && self.is_loaded() && self.log().is_ok_and(|log| log.has_files()) {
+            // Under `fsync` replicas wait for what `page-cache` left unsynced.
+            self.syncer.request_sync(false);
+        }
     }
     /// Called after the high watermark moved or the log failed, with no lock of this crate held:
     /// from the commit thread, or under class `page-cache` by who appends. It must be quick and

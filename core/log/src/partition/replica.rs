@@ -72,12 +72,30 @@ impl PartitionLog {
         log.check_fence(epoch)?;
         Ok(self.begin_anew(&mut log, offset)?)
     }
-    /// As a follower: the leader's log starts at `offset`. Said on disk by the next checkpoint;
-    /// until then the leader says it again.
+    /// As a follower: the leader's log starts at `offset`. The new start is durable on return,
+    /// since the next fetch acknowledges it.
     pub fn raise_start(&self, offset: i64) -> Result<(), LogError> {
-        self.load()?;
-        self.syncer.raise_start(offset);
+        let offsets = self.offsets()?;
+        let offset = offset.min(offsets.high_watermark);
+        if offset > offsets.log_start {
+            self.flush_to(offset)?;
+            self.record_start(offset)?;
+            self.syncer.raise_start(offset);
+        }
         Ok(())
+    }
+
+    pub(super) fn record_start(&self, offset: i64) -> Result<(), LogError> {
+        let points = &self.folder.store.points;
+        if points.log_start(self.topic(), self.partition()) < offset {
+            points.set_log_start(self.topic(), self.partition(), offset)?;
+        }
+        Ok(())
+    }
+
+    /// The last `count` leader epochs with their first offsets, ascending.
+    pub fn recent_epochs(&self, count: usize) -> Result<Vec<(i32, i64)>, LogError> {
+        Ok(self.log()?.epochs().recent(count).to_vec())
     }
 
     /// As a follower: appends what the leader of `epoch` sent, whole batches, which keep their

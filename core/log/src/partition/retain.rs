@@ -134,9 +134,7 @@ impl PartitionLog {
         if before <= view.log_start {
             // Retention may have moved it here, and that its segments are gone may not be durable
             // yet.
-            if self.folder.store.points.log_start(self.topic(), self.partition()) < before {
-                self.folder.store.points.set_log_start(self.topic(), self.partition(), before)?;
-            }
+            self.record_start(before)?;
             return Ok(view.log_start);
         }
         // On disk before the answer: records that somebody was told are gone must not come back.
@@ -175,6 +173,11 @@ impl PartitionLog {
     ) -> Result<Retained, LogError> {
         if count > 0 {
             self.settle(true)?;
+            let start = self.syncer.view().segments.get(count).map(|s| s.base);
+            // Tells a restart that they were not lost. On a full disk they go nevertheless.
+            if let Some(start) = start.filter(|_| self.folder.has_peers()) {
+                let _ = self.record_start(start);
+            }
         }
         let dropped = log.drop_first(&self.syncer, count)?;
         drop(log);

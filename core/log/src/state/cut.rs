@@ -137,6 +137,7 @@ impl Log {
             segments = Arc::new(vec![segment]);
         }
         self.end = offset;
+        self.epochs = Epochs::default();
         self.producers = Producers::default();
         syncer.install_empty(segments, end);
         Ok(())

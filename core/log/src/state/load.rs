@@ -13,6 +13,7 @@ use crate::error::LogError;
 use crate::files::{LogFile, read_derived, remove_if_there, replace};
 use crate::folder::Folder;
 use crate::gap::{self, RESTORE};
+use crate::marker;
 use crate::naming::is_partitions;
 use crate::producers::Producers;
 use crate::recover;
@@ -42,6 +43,12 @@ pub(crate) fn load(p: &Folder) -> Result<(Log, View, i64), LogError> {
     };
     if !topic_id_fits(p)? {
         return Ok(fresh());
+    }
+    if p.store.options.replicated
+        && let Some(from) = marker::read(disk, p.path())?
+    {
+        let what = format!("records from offset {from} on were given up");
+        p.mark_defect(LogError::corrupt(p.path(), what), Some(from));
     }
     let listing: Vec<String> = entries
         .into_iter()
@@ -88,7 +95,7 @@ pub(crate) fn load(p: &Folder) -> Result<(Log, View, i64), LogError> {
     };
 
     let mut log = Log { end, dir_made: true, ..Log::default() };
-    load_epochs(p, &mut log, &segments, last.as_ref(), recovered.as_ref())?;
+    let first_epoch_start = load_epochs(p, &mut log, &segments, last.as_ref(), recovered.as_ref())?;
     // Snapshots of later days know of batches that are not there.
     let there = end;
     if end < recovery_point {
@@ -100,6 +107,12 @@ pub(crate) fn load(p: &Folder) -> Result<(Log, View, i64), LogError> {
                 ),
             ));
         }
+        if p.has_peers() {
+            let what = format!(
+                "it ends at offset {end}, though records below {recovery_point} were durable"
+            );
+            return Err(LogError::corrupt(p.path(), what));
+        }
         end = gap::leave_out(
             p,
             &mut segments,
@@ -109,12 +122,14 @@ pub(crate) fn load(p: &Folder) -> Result<(Log, View, i64), LogError> {
         )?;
         log.end = end;
     }
-    // After an unclean stop retention may have come between.
-    if !p.store.unclean()
+    // After an unclean stop retention may have come between; a replica records its start first.
+    if (!p.store.unclean() || p.has_peers())
         && let Some(start) =
-            log.epochs.start().map(|s| s.max(start_noted)).filter(|s| *s < segments[0].base)
+            first_epoch_start.map(|s| s.max(start_noted)).filter(|s| *s < segments[0].base)
     {
         gap::say_first_missing(p, start, segments[0].base);
+        let what = format!("the records before offset {} are missing", segments[0].base);
+        p.mark_defect(LogError::corrupt(p.path(), what), Some(start));
     }
     let snapshots = snapshots_up_to(p, &listing, there)?;
     // Perhaps the oldest is the one that a compaction relied on.
@@ -326,14 +341,15 @@ fn clean_end(
     Ok(Some((end, last)))
 }
 
-/// The epochs in the checkpoint if they fit the log, else those in the batches.
+/// The epochs in the checkpoint if they fit the log, else those in the batches. Returns where the
+/// checkpoint says that the log begins.
 fn load_epochs(
     p: &Folder,
     log: &mut Log,
     segments: &[Arc<Segment>],
     last: Option<&Header>,
     recovered: Option<&recover::Recovered>,
-) -> Result<(), LogError> {
+) -> Result<Option<i64>, LogError> {
     let all = || -> Result<Epochs, LogError> {
         let mut e = Epochs::default();
         for s in segments {
@@ -353,6 +369,7 @@ fn load_epochs(
     {
         epochs = None;
     }
+    let start = epochs.as_ref().and_then(Epochs::start);
     let scanned_all = recovered.is_some_and(|r| r.from_start);
     log.epochs = match epochs {
         Some(mut e) => {
@@ -383,7 +400,7 @@ fn load_epochs(
             e
         }
     };
-    Ok(())
+    Ok(start)
 }
 
 /// Producer state at the log end: the newest good snapshot, and the batches after it.

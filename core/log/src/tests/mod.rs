@@ -11,6 +11,7 @@ mod found;
 mod hostile;
 mod journal;
 mod opened;
+mod repair;
 mod replica;
 mod retention;
 mod util;

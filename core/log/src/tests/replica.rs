@@ -12,7 +12,7 @@ use wellhead_base::env::Rng;
 use wellhead_record::{BatchBuilder, BuilderOptions, NO_HEADERS};
 
 /// A leader's batch of records named after their offsets.
-fn led(base_offset: i64, records: i64, leader_epoch: i32) -> Vec<u8> {
+pub(super) fn led(base_offset: i64, records: i64, leader_epoch: i32) -> Vec<u8> {
     let mut b = BatchBuilder::new(BuilderOptions {
         base_offset,
         leader_epoch,
@@ -28,7 +28,7 @@ fn offsets(p: &PartitionLog) -> (i64, i64, i64) {
     let o = p.offsets().unwrap();
     (o.log_start, o.high_watermark, o.log_end)
 }
-fn in_memory(sim: &SimDisk) -> Fixture {
+pub(super) fn in_memory(sim: &SimDisk) -> Fixture {
     let options =
         LogDirOptions { commit: CommitMode::Manual, replicated: true, ..LogDirOptions::default() };
     Fixture::on(sim.disk(), PathBuf::from("/data"), options, None)

@@ -75,27 +75,6 @@ impl Controller {
         let response = asked.iter().map(alter).collect();
         Decision { records, response: Ok(response) }
     }
-
-    /// A replica whose files are damaged, on its broker's own word: it holds nothing that counts
-    /// from now on.
-    pub fn damaged(
-        &self,
-        image: &Image,
-        sender: (i32, i64),
-        topic: TopicId,
-        partition: i32,
-    ) -> Decision<Result<(), Error>> {
-        let decide = || {
-            let id = known(image, sender)?.id;
-            let (t, p) = find(image, topic, partition)?;
-            let next = Next { lost: Some(id), damaged: true, ..Next::of(p) };
-            Ok(image.settle(t.id, partition, p, &image.rules(t), next))
-        };
-        match decide() {
-            Ok(record) => Decision { records: record.into_iter().collect(), response: Ok(()) },
-            Err(e) => Decision { records: Vec::new(), response: Err(e) },
-        }
-    }
 }
 
 pub(super) fn find(

@@ -31,6 +31,7 @@ use wellhead_base::{Code, Error, TopicId};
 pub use directories::Placed;
 pub use isr::{AlterPartition, Altered};
 pub use moves::Move;
+pub use recovery::{DamageReport, LogReport, Recovered};
 
 /// Apache Kafka's brokers give signs of life every 2 s, and may be silent for so long (Kafka:
 /// `broker.session.timeout.ms`).
@@ -120,6 +121,7 @@ pub struct Controller {
     looked_ms: i64,
     /// What the convergence step remembers between ticks.
     reconciler: reconcile::Reconciler,
+    recovery: recovery::Recovery,
     /// Why a broker was refused last.
     refused: BTreeMap<i32, Error>,
 }
@@ -142,6 +144,7 @@ impl Controller {
             contacts: image.nodes().map(contact).collect(),
             looked_ms: now_ms,
             reconciler: reconcile::Reconciler::default(),
+            recovery: recovery::Recovery::default(),
             refused: BTreeMap::new(),
         }
     }
@@ -188,6 +191,7 @@ impl Controller {
         let lost = match known {
             Some(b) if !broker.directories.is_empty() && others(b) => Lost::All(b.id),
             _ if orderly => Lost::Nothing,
+            Some(b) if (0..b.epoch).contains(&new.previous_epoch) => Lost::Restored(b.id),
             _ => Lost::Pages(new.id),
         };
         let back_at = broker.fenced.then_some(at.offset);
@@ -415,7 +419,7 @@ impl Controller {
         self.looked_ms + self.session_ms / 4
     }
 
-    /// Sessions that are over, and now and then the preferred leaders.
+    /// Fences brokers whose sessions are over, and updates the feature level and agreed defaults.
     pub fn on_time(&mut self, at: At, image: &Image) -> Decision<()> {
         // This process stood still: what was sent meanwhile has not been read yet.
         let gap = at.now_ms - self.looked_ms;
@@ -430,9 +434,12 @@ impl Controller {
                 && self.contacts.get(&b.id).is_none_or(|c| at.now_ms - c.heard_ms > self.session(b))
         };
         let mut records = fence(image, image.nodes().filter(silent));
-        if records.is_empty() {
-            records.extend(image.raise_feature_level());
+        let outdated =
+            image.raise_feature_level().is_some() || !image.agree_on_defaults().is_empty();
+        if records.is_empty() && outdated {
+            records = with_settled(image, records, Lost::Nothing);
         }
+        self.recovery.forget_elected(image);
         Decision { records, response: () }
     }
 
@@ -453,10 +460,12 @@ impl Controller {
             return no(Code::INVALID_REQUEST, why);
         }
         self.contacts.remove(&id);
-        Decision {
-            records: vec![Record::RemoveBroker { id, epoch: broker.epoch }],
-            response: Ok(()),
+        let mut records = vec![Record::RemoveBroker { id, epoch: broker.epoch }];
+        let key = format!("node/{id}/decommissioning");
+        if image.controller_state(&key).is_some() {
+            records.push(Record::controller_state(key, None));
         }
+        Decision { records, response: Ok(()) }
     }
 }
 
@@ -480,7 +489,14 @@ fn with_settled(image: &Image, mut records: Vec<Record>, lost: Lost) -> Vec<Reco
     for r in &records {
         next.replay(r).expect("a record that was made from this image fits it");
     }
-    records.extend(next.raise_feature_level());
+    let follow_ups: [fn(&Image) -> Vec<Record>; 2] =
+        [|image| Vec::from_iter(image.raise_feature_level()), Image::agree_on_defaults];
+    for follow_up in follow_ups {
+        for r in follow_up(&next) {
+            next.replay(&r).expect("a record that was made from this image fits it");
+            records.push(r);
+        }
+    }
     records.extend(next.settle_all(lost));
     records
 }

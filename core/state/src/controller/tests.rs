@@ -1,6 +1,8 @@
 //! The controller, by small scripts: what it refuses, and what follows from brokers that come and
 //! go.
 
+mod recovery;
+
 use super::*;
 use crate::image::{
     AlterConfig, AlterOp, AlterResource, CreateTopics, Election, FeatureUpdate, METADATA_VERSION,
@@ -602,19 +604,6 @@ fn a_power_cut_takes_from_apache_kafkas_brokers_what_another_class_keeps() {
     assert_eq!(c.state("synced"), (1, vec![1], vec![2]));
     join(&mut c, 21);
     assert_eq!(c.state("synced"), (1, vec![1], vec![]));
-}
-
-#[test]
-fn damaged_files_count_for_nothing() {
-    let mut c = Cluster::of(2);
-    c.topic("t", &[1, 2], TWO);
-    let (id, epoch) = (c.image.topic("t").unwrap().id, c.image.node(1).unwrap().epoch);
-    assert_eq!(
-        c.run(|c, _, image| c.damaged(image, (1, epoch + 1), id, 0)).unwrap_err().code,
-        Code::STALE_BROKER_EPOCH
-    );
-    c.run(|c, _, image| c.damaged(image, (1, epoch), id, 0)).unwrap();
-    assert_eq!(c.state("t"), (2, vec![2], vec![]));
 }
 
 #[test]

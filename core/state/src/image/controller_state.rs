@@ -14,14 +14,16 @@ impl Record {
         Record::Config { resource: Resource::Broker(RESOURCE.to_owned()), name: key.into(), value }
     }
 
-    /// The key, if this record changes the controller's state.
-    pub fn controller_state_key(&self) -> Option<&str> {
-        match self {
-            Record::Config { resource: Resource::Broker(r), name, .. } if r == RESOURCE => {
-                Some(name)
-            }
-            _ => None,
-        }
+    /// Records that the leader of this epoch may lack committed records, which allows followers
+    /// to truncate below their high watermark.
+    pub fn unclean_election(topic: TopicId, partition: i32, leader_epoch: i32) -> Record {
+        Record::controller_state(unclean_key(topic, partition), Some(leader_epoch.to_string()))
+    }
+
+    /// Whether this record changes controller state that no setting depends on.
+    pub fn is_bookkeeping(&self) -> bool {
+        matches!(self, Record::Config { resource: Resource::Broker(r), name, .. }
+            if r == RESOURCE && !name.starts_with("default/"))
     }
 }
 
@@ -29,6 +31,13 @@ impl Image {
     /// A value of the controller's state.
     pub fn controller_state(&self, key: &str) -> Option<&str> {
         self.brokers.get(RESOURCE)?.get(key).map(String::as_str)
+    }
+
+    /// The leader epoch that the partition's last unclean election began; -1 without one.
+    pub fn unclean_epoch(&self, topic: TopicId, partition: i32) -> i32 {
+        self.controller_state(&unclean_key(topic, partition))
+            .and_then(|e| e.parse().ok())
+            .unwrap_or(-1)
     }
 
     pub(super) fn remove_topic_state(&mut self, topic: TopicId) {
@@ -39,4 +48,8 @@ impl Image {
             self.brokers.remove(RESOURCE);
         }
     }
+}
+
+fn unclean_key(topic: TopicId, partition: i32) -> String {
+    format!("topic/{topic}/unclean-epoch/{partition}")
 }

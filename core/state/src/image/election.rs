@@ -14,7 +14,7 @@
 
 use super::{Broker, Image, Partition, PartitionChange, Record, Topic};
 use crate::bugs::{self, Bug};
-use wellhead_base::{TopicId, props};
+use wellhead_base::TopicId;
 
 /// Which leader is wanted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -51,7 +51,7 @@ pub struct Next {
     pub lost: Option<i32>,
     /// Its files are gone, too: it is not even the last resort.
     pub damaged: bool,
-    /// The replica with the most complete log, which an unclean election prefers.
+    /// The replica with the most complete log, from `controller::recovery`.
     pub candidate: Option<i32>,
 }
 
@@ -63,6 +63,8 @@ pub enum Lost {
     Pages(i32),
     /// Everything: none of its directories is there any more.
     All(i32),
+    /// An unknown amount: its directory is a copy from before its last run.
+    Restored(i32),
 }
 
 /// What a node must know of a partition to lead or to follow, as of one offset of the metadata log.
@@ -79,6 +81,9 @@ pub struct Role {
     pub recovering: bool,
     /// The replicas that may be in the ISR now, with their broker epochs.
     pub able: Vec<(i32, i64)>,
+    /// A follower whose last record has at least this epoch never truncates below its high
+    /// watermark: no election since then was unclean. None where that is not known.
+    pub protected_from_epoch: Option<i32>,
 }
 
 impl Rules {
@@ -125,26 +130,33 @@ impl Next {
 }
 
 impl Image {
-    /// The rules of a topic: its own settings, then the cluster-wide ones, then the defaults. A
-    /// node's own properties have no say, since all nodes must come to the same.
+    /// The rules of a topic: its own settings, then the cluster-wide ones, then the defaults that
+    /// the nodes agreed on.
     pub fn rules(&self, topic: &Topic) -> Rules {
-        let text = |name: &str| {
-            let everywhere = self.broker_configs(None).and_then(|c| c.get(name));
-            let default =
-                || props::topic::TABLE.iter().find(|p| p.name == name).map_or("", |p| p.default);
-            topic.configs.get(name).or(everywhere).map_or_else(default, String::as_str).to_owned()
-        };
-        Rules {
-            min_isr: text("min.insync.replicas").parse().unwrap_or(1),
-            page_cache: text("wellhead.durability") == "page-cache",
-            unclean: text("unclean.leader.election.enable") == "true",
-        }
+        Rules::read(|name| {
+            let dynamic = topic.configs.get(name).or_else(|| self.broker_configs(None)?.get(name));
+            dynamic.map(String::as_str).or_else(|| self.agreed_default(name))
+        })
+    }
+
+    /// Whether an election outside the ISR compares the replicas' logs. Apache Kafka's brokers and
+    /// nodes of release 2 do not report theirs.
+    pub fn compares_logs(&self, p: &Partition) -> bool {
+        self.feature_level() > 0
+            && p.replicas.len() > 1
+            && !p.replicas.iter().any(|b| self.node(*b).is_some_and(Broker::kafkas))
+            && !bugs::on(Bug::ElectionIgnoresLogs)
     }
 
     /// What this partition's replicas must know.
     pub fn role(&self, topic: &Topic, partition: i32) -> Option<Role> {
+        self.role_under(topic, partition, &self.rules(topic))
+    }
+
+    /// The same with rules that the caller has resolved.
+    pub fn role_under(&self, topic: &Topic, partition: i32, rules: &Rules) -> Option<Role> {
         let p = topic.partitions.get(usize::try_from(partition).ok()?)?;
-        let rules = self.rules(topic);
+        let protected = self.compares_logs(p) && !rules.unclean;
         Some(Role {
             leader: p.leader,
             leader_epoch: p.leader_epoch,
@@ -154,6 +166,7 @@ impl Image {
             min_isr: rules.min_isr_of(&p.replicas, &p.adding),
             page_cache: rules.page_cache,
             recovering: p.recovering,
+            protected_from_epoch: protected.then(|| self.unclean_epoch(topic.id, partition)),
             able: p
                 .replicas
                 .iter()
@@ -198,7 +211,15 @@ impl Image {
         };
         let mut eligible = eligible_beside(&isr);
 
-        let can = |b: &i32| able(b) && (isr.contains(b) || isr.is_empty() && eligible.contains(b));
+        // With an empty ISR the election waits for the comparison of the logs, unless it is forced.
+        let waits = self.compares_logs(p) && next.election != Election::Unclean;
+        let candidate = next.candidate.filter(|b| able(b) && next.replicas.contains(b));
+        let returns = |b: &i32| match candidate {
+            // It has at least what the eligible replicas have.
+            Some(best) => *b == best && (waits || eligible.contains(b)),
+            None => !waits && eligible.contains(b),
+        };
+        let can = |b: &i32| able(b) && (isr.contains(b) || isr.is_empty() && returns(b));
         let first = next.replicas.iter().copied().find(can);
         let wanted = if next.election == Election::Preferred {
             next.replicas.first().copied()
@@ -216,10 +237,14 @@ impl Image {
                 && next.replicas.contains(b)
         });
         let asked = next.election == Election::Unclean || rules.unclean;
-        let unclean =
-            || last.or_else(|| next.replicas.iter().copied().filter(|_| asked).find(able));
+        let unclean = || {
+            candidate
+                .or(last)
+                .or_else(|| next.replicas.iter().copied().filter(|_| asked).find(able))
+        };
         let (leader, torn) = match clean {
             Some(b) => (b, false),
+            None if waits => (-1, false),
             None => unclean().map_or((-1, false), |b| (b, true)),
         };
         if torn {
@@ -239,6 +264,8 @@ impl Image {
 
         // Who no longer holds the partition learns it by the epoch.
         let fewer = p.replicas.iter().any(|b| !next.replicas.contains(b));
+        // The leader must forget how far a damaged replica had fetched, or it proposes it again.
+        let forgets = next.damaged && leader >= 0;
         let changed = |new: Vec<i32>, old: &[i32]| (new != old).then_some(new);
         // Who stays has it where it was; the record names the directory of each replica.
         let directories = (*next.replicas != *p.replicas)
@@ -249,8 +276,8 @@ impl Image {
             isr: changed(isr, &p.isr),
             eligible: changed(eligible, &p.eligible),
             last_known: changed(last_known, &p.last_known),
-            leader: (leader != p.leader || torn || fewer).then_some(leader),
-            recovering: (next.recovering != p.recovering).then_some(next.recovering),
+            leader: (leader != p.leader || torn || fewer || forgets).then_some(leader),
+            recovering: (torn || next.recovering != p.recovering).then_some(next.recovering),
             replicas: changed(next.replicas, &p.replicas),
             adding: changed(next.adding, &p.adding),
             removing: changed(next.removing, &p.removing),
@@ -274,6 +301,7 @@ impl Image {
             for (i, p) in topic.partitions.iter().enumerate() {
                 let lost_by = match lost {
                     Lost::Pages(b) if pages(b) => Some(b),
+                    Lost::Restored(b) if self.compares_logs(p) || pages(b) => Some(b),
                     Lost::All(b) => Some(b),
                     _ => None,
                 };

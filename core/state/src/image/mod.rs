@@ -20,6 +20,7 @@ mod brokers;
 mod codec;
 mod configs;
 mod controller_state;
+mod defaults;
 mod election;
 mod features;
 mod names;
@@ -46,6 +47,7 @@ pub use access::{AlterUser, NewPassword, OWNER};
 pub use brokers::{Broker, Endpoint, Levels};
 pub use codec::{CodecError, Entry, decode, encode_records};
 pub use configs::{AlterConfig, AlterOp, AlterResource, NewConfigs, Resource, ResourceResult};
+pub use defaults::{REPLICATION_SETTINGS, declared_defaults};
 pub use election::{Election, Lost, Next, Role, Rules};
 pub use features::{Feature, FeatureUpdate, UpgradeType, levels, levels_under_kafka};
 pub use quotas::{AlterQuota, Entity, Rate};
@@ -637,6 +639,10 @@ impl Image {
         };
         let state = state.ok_or_else(missing)?;
         state.change(change);
+        let (unclean, epoch) = (change.recovering == Some(true), state.leader_epoch);
+        if unclean && self.feature_level() > 0 {
+            self.replay(&Record::unclean_election(change.topic, change.partition, epoch))?;
+        }
         Ok(())
     }
 

@@ -17,6 +17,9 @@ pub enum Step {
     Cut(i64),
     /// The answer is of another leader epoch, or does not fit this log: ask again.
     Ignore,
+    /// The leader lacks committed records from this offset on, though its election was clean.
+    /// The log stays as it is.
+    Refuse(i64),
 }
 
 #[derive(Debug)]
@@ -27,6 +30,7 @@ pub struct Follower {
     watermark: i64,
     /// This leader has found the log equal to its own.
     matched: bool,
+    protected_from_epoch: Option<i32>,
 }
 
 impl Follower {
@@ -37,11 +41,13 @@ impl Follower {
             page_cache: role.page_cache,
             watermark,
             matched: false,
+            protected_from_epoch: role.protected_from_epoch,
         }
     }
     /// Another state of the partition within the same leader epoch: its class may have changed.
     pub fn assign(&mut self, role: &Role) {
         self.page_cache = role.page_cache;
+        self.protected_from_epoch = role.protected_from_epoch;
     }
     pub fn leader(&self) -> i32 {
         self.leader
@@ -90,6 +96,12 @@ impl Follower {
         }
         if !(0..ends.appended).contains(&cut) {
             return Step::Ignore;
+        }
+        // The leader's end decides, not the cut: compaction can move this log's epoch boundaries.
+        // Where the older epochs end before this log does, it has records of a protected one.
+        let protected = |from: i32| from <= 0 || (0..ends.appended).contains(&end_of(from - 1).end);
+        if theirs.end < self.watermark && self.protected_from_epoch.is_some_and(protected) {
+            return Step::Refuse(theirs.end);
         }
         self.watermark = self.watermark.min(cut);
         Step::Cut(cut)

@@ -77,6 +77,8 @@ pub struct Leader {
     /// A refusal: the ISR is asked for as it is, so that no late copy of the proposal counts.
     take_back: bool,
     quiet_until_ms: i64,
+    /// A follower joins the ISR only when it has deleted the records below this offset, too.
+    log_start: i64,
 }
 
 impl Leader {
@@ -94,6 +96,7 @@ impl Leader {
             asked_ms: None,
             take_back: false,
             quiet_until_ms: 0,
+            log_start: -1,
         };
         leader.assign(now_ms, role);
         leader
@@ -136,6 +139,19 @@ impl Leader {
     pub fn wrote(&mut self, ends: Ends) {
         self.ends = ends;
         self.advance();
+    }
+
+    /// The log starts at this offset now.
+    pub fn starts_at(&mut self, offset: i64) {
+        self.log_start = self.log_start.max(offset);
+    }
+
+    /// Whether no replica that could be elected still has records below `offset` (KIP-107). Below
+    /// `min.insync.replicas` there are eligible replicas outside the ISR.
+    pub fn deleted_everywhere(&self, offset: i64) -> bool {
+        let mut electable = self.role.isr.iter().chain(&self.proposed);
+        self.writable().is_ok()
+            && electable.all(|b| self.followers.get(b).is_none_or(|f| f.log_start >= offset))
     }
 
     /// Whether acks=all can be promised for new records; if not, nothing is to be appended for it.
@@ -245,6 +261,7 @@ impl Leader {
                 && life
                 && begun
                 && held.end >= self.watermark
+                && (held.log_start >= self.log_start || self.role.protected_from_epoch.is_none())
                 && keeps_up(held)
         };
         let wanted = |b: &i32| match self.followers.get(b) {

@@ -6,6 +6,7 @@ use wellhead_base::Code;
 /// Broker 1 leads 1, 2 and 3; each broker's epoch is ten times its id.
 fn role(isr: &[i32], min_isr: usize) -> Role {
     Role {
+        protected_from_epoch: None,
         leader: 1,
         leader_epoch: 5,
         partition_epoch: 7,
@@ -199,4 +200,23 @@ fn a_reader_is_sent_to_the_replica_in_sync_that_has_the_most() {
     );
     l.assign(2, Role { partition_epoch: 8, ..role(&[1, 2], 1) });
     assert_eq!([serves(&l, 8), serves(&l, 9)], [Some(2), None], "broker 3 may lag behind any time");
+}
+
+#[test]
+fn committed_records_are_truncated_only_after_an_unclean_election() {
+    // Epoch 3 has the offsets up to 4 here, and epoch 4 those up to 9.
+    let own = |epoch| match epoch {
+        ..=3 => EpochEnd { epoch, end: 4 },
+        4 => EpochEnd { epoch, end: 9 },
+        _ => EpochEnd { epoch: -1, end: -1 },
+    };
+    let step = |protected_from_epoch, end| {
+        let mut f = Follower::new(&Role { protected_from_epoch, ..role(&[1], 1) }, 7);
+        f.answered(5, Fetched::Diverges(EpochEnd { epoch: 4, end }), ends(9, 9), own)
+    };
+    assert_eq!(step(Some(-1), 7), Step::Cut(7));
+    assert_eq!(step(Some(-1), 6), Step::Refuse(6));
+    assert_eq!(step(Some(4), 6), Step::Refuse(6), "its records are newer than that election");
+    assert_eq!(step(Some(5), 6), Step::Cut(6));
+    assert_eq!(step(None, 6), Step::Cut(6));
 }

@@ -458,7 +458,7 @@ impl Node {
                 match follower
                     .answered(leader_epoch, answer, part.log.ends(), |epoch| part.log.end_of(epoch))
                 {
-                    Step::Ignore => {}
+                    Step::Ignore | Step::Refuse(_) => {}
                     // Its disk takes neither.
                     Step::Cut(_) if failed => {}
                     Step::Append if failed && !records.is_empty() => {}

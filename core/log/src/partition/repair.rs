@@ -1,0 +1,174 @@
+//! Truncates a damaged replica to its intact beginning, so that the rest can be fetched again.
+//! Nothing is deleted: the segments from the damage on stay as `NAME.log.damaged-N`, and a folder
+//! without any intact record is renamed.
+//!
+//! The caller has made sure that nothing is appended and that no election counts on this replica.
+//! A crash at any step leaves a log that is still damaged, or a prefix of the old one.
+
+use super::PartitionLog;
+use crate::checkpoint::LEADER_EPOCHS;
+use crate::damage::{Prefix, intact_prefix};
+use crate::error::LogError;
+use crate::files::{keep_damaged, remove_if_there};
+use crate::folder::Defect;
+use crate::marker;
+use crate::segment::{Segment, file_name, parse_name};
+use parking_lot::MutexGuard;
+use std::path::PathBuf;
+use wellhead_base::env::OpenMode;
+
+const COPY_BYTES: u64 = 1 << 20;
+
+/// What a repair keeps. Retention and compaction wait for as long as it exists.
+pub struct RepairPlan<'a> {
+    log: &'a PartitionLog,
+    segments: Vec<Segment>,
+    prefix: Option<Prefix>,
+    cleaning: MutexGuard<'a, ()>,
+}
+
+impl PartitionLog {
+    /// What was found damaged or missing, by loading, reading or scrubbing the log.
+    pub fn defect(&self) -> Option<Defect> {
+        self.folder.defect()
+    }
+
+    /// Declares that the whole replica must be fetched again.
+    pub fn distrust(&self, why: &str) {
+        self.folder.mark_defect(LogError::corrupt(self.path(), why), Some(0));
+    }
+
+    /// There is no other replica, so missing records are handled as on a single node. True when
+    /// this object is closed and the partition must be opened again.
+    pub fn accept_gaps(&self) -> Result<bool, LogError> {
+        let (store, name) = (&self.folder.store, self.folder.dir_name());
+        if self.is_loaded() {
+            if self.defect().is_some_and(|d| d.distrust_from.is_some()) {
+                marker::remove(&*store.disk, self.path())?;
+                self.folder.clear_defect();
+            }
+            return Ok(false);
+        }
+        let first =
+            store.sole_replicas.lock().insert(name.to_owned()) && self.folder.mark_deleted();
+        if first {
+            self.dir.reopen(name, false);
+        }
+        Ok(first)
+    }
+
+    /// The slow half of a repair: reads the log up to its first damage, and copies the intact part
+    /// of that segment.
+    pub fn plan_repair(&self) -> Result<RepairPlan<'_>, LogError> {
+        let cleaning = self.cleaning.lock();
+        let store = &self.folder.store;
+        let names = match store.disk.read_dir(self.path()) {
+            Ok(names) => names,
+            Err(e)
+                if matches!(
+                    e.kind(),
+                    std::io::ErrorKind::NotFound | std::io::ErrorKind::NotADirectory
+                ) =>
+            {
+                Vec::new()
+            }
+            Err(e) => return Err(LogError::io("listing", self.path(), e)),
+        };
+        let mut bases: Vec<i64> =
+            names.iter().filter_map(|n| parse_name(n.0.to_str()?, "log")).collect();
+        bases.sort_unstable();
+        let open = |base: &i64| Segment::existing(&store.pool, self.path(), *base, 0);
+        let segments = bases.iter().map(open).collect::<Result<Vec<_>, _>>()?;
+        let compacted_below = store.points.cleaner_point(self.topic(), self.partition());
+        let limit = self.defect().and_then(|d| d.distrust_from).unwrap_or(i64::MAX);
+        let start = store.points.log_start(self.topic(), self.partition());
+        let expected = self.syncer.view().segments.first().map(|s| s.base);
+        let head_missing = expected.is_some_and(|base| bases.first() > Some(&base));
+        let prefix = intact_prefix(&segments, compacted_below, limit)?;
+        let prefix = prefix.filter(|p| p.end > start && !head_missing);
+        let plan = RepairPlan { log: self, segments, prefix, cleaning };
+        plan.copy_prefix()?;
+        Ok(plan)
+    }
+}
+
+impl RepairPlan<'_> {
+    /// Changes the files, and returns the offset from which the replica fetches again. The log is
+    /// closed afterwards, also after an error: open the partition again.
+    pub fn apply(self) -> Result<i64, LogError> {
+        let log = self.log;
+        let Some(prefix) = self.prefix else {
+            drop(self.cleaning);
+            log.folder.store.findings.forget(log.topic(), log.partition());
+            return log.dir.set_aside(log.this.upgrade().ok_or(LogError::Gone)?).map(|()| 0);
+        };
+        log.settle(true)?;
+        if !log.folder.mark_deleted() {
+            return Err(LogError::Gone);
+        }
+        log.end_use();
+        let done = self.truncate(prefix);
+        log.dir.reopen(log.folder.dir_name(), done.is_ok());
+        log.syncer.wake_all();
+        done.map(|()| prefix.end)
+    }
+
+    fn copy_path(&self, segment: &Segment) -> PathBuf {
+        self.log.path().join(file_name(segment.base, "log.tmp"))
+    }
+
+    fn copy_prefix(&self) -> Result<(), LogError> {
+        let Some(Prefix { segment, bytes, .. }) = self.prefix else { return Ok(()) };
+        let segment = &self.segments[segment];
+        if bytes == segment.size() {
+            return Ok(());
+        }
+        let (input, path) = (segment.log.open()?, self.copy_path(segment));
+        let copy = || {
+            let output = self.log.folder.store.disk.open(&path, OpenMode::Create)?;
+            output.set_len(0)?;
+            let mut buffer = Vec::new();
+            for at in (0..bytes).step_by(COPY_BYTES as usize) {
+                buffer.resize((bytes - at).min(COPY_BYTES) as usize, 0);
+                input.read_exact_at(&mut buffer, at)?;
+                output.write_all_at(&buffer, at)?;
+            }
+            output.sync_data()
+        };
+        copy().map_err(|e| LogError::io("writing", &path, e))
+    }
+
+    fn truncate(&self, prefix: Prefix) -> Result<(), LogError> {
+        let (store, folder) = (&self.log.folder.store, self.log.path());
+        let (disk, topic, partition) = (&*store.disk, self.log.topic(), self.log.partition());
+        let sync = || disk.sync_dir(folder).map_err(|e| LogError::io("syncing", folder, e));
+        // Loading takes the log for durable, also what `page-cache` had left unsynced.
+        for s in &self.segments[..=prefix.segment] {
+            let synced = s.log.open()?.sync_data();
+            synced.map_err(|e| store.go_offline(&LogError::io("syncing", s.log.path(), e)))?;
+        }
+        for (i, s) in self.segments.iter().enumerate().skip(prefix.segment).rev() {
+            s.retire();
+            for suffix in ["index", "timeindex"] {
+                remove_if_there(disk, &folder.join(file_name(s.base, suffix)))?;
+            }
+            if i > prefix.segment || prefix.bytes < s.size() {
+                store.findings.forget(topic, partition);
+                keep_damaged(disk, s.log.path())?;
+                if i == prefix.segment {
+                    let copy = self.copy_path(s);
+                    disk.rename(&copy, s.log.path())
+                        .map_err(|e| LogError::io("renaming", &copy, e))?;
+                }
+            }
+            sync()?;
+        }
+        if store.points.cleaner_point(topic, partition) > prefix.end {
+            store.points.set_cleaner_point(topic, partition, prefix.end)?;
+        }
+        store.points.lower_recovery_point(topic, partition, prefix.end)?;
+        remove_if_there(disk, &folder.join(LEADER_EPOCHS))?;
+        marker::remove(disk, folder)?;
+        sync()
+    }
+}

@@ -1,0 +1,93 @@
+//! The scrub and the repair of a damaged replica.
+
+use super::replica::{in_memory, led};
+use super::util::*;
+use crate::sim::SimDisk;
+use crate::*;
+use std::path::Path;
+use std::sync::Arc;
+
+const RECORDS: i64 = 30;
+
+fn open(dir: &LogDir) -> Arc<PartitionLog> {
+    log(dir, LogConfig { segment_bytes: 400, ..LogConfig::default() })
+}
+
+fn catch_up(p: &PartitionLog) {
+    for offset in p.log_end_offset()..RECORDS {
+        p.follow(&mut led(offset, 1, 1), 1).unwrap();
+        p.flush().unwrap();
+    }
+}
+
+/// Scrubs the log, and repairs it if that finds a defect.
+fn heal(dir: &LogDir) -> Result<Option<i64>, LogError> {
+    let (p, mut cursor) = (open(dir), ScrubCursor::default());
+    while let Ok(Some(_)) = p.scrub(&mut cursor, 100) {}
+    p.defect().map(|_| p.plan_repair()?.apply()).transpose()
+}
+
+/// A closed directory in which the segment with offset 12, or the last one, was changed.
+fn damaged(last: bool, change: fn(&mut Vec<u8>)) -> SimDisk {
+    let sim = SimDisk::new();
+    let dir = in_memory(&sim).open();
+    catch_up(&open(&dir));
+    assert_eq!(heal(&dir).unwrap(), None);
+    dir.close().unwrap();
+    let mut segments = sim.files();
+    segments.retain(|p| p.extension().is_some_and(|e| e == "log"));
+    sim.damage(&segments[if last { segments.len() - 1 } else { 2 }], change);
+    sim
+}
+
+#[test]
+fn a_repair_survives_a_power_cut_at_every_step() {
+    let expected: Vec<String> = (0..RECORDS).map(|n| format!("{n} of 1")).collect();
+    let faults: [fn(&mut Vec<u8>); 3] = [|b| b[220] ^= 1, |b| b.truncate(200), Vec::clear];
+    for (fault, last) in faults.into_iter().flat_map(|f| [(f, false), (f, true)]) {
+        for steps in 0.. {
+            let sim = damaged(last, fault);
+            let dir = in_memory(&sim).open();
+            sim.power_off_at(sim.changes() + steps);
+            let repaired = heal(&dir);
+            let finished = !sim.is_off();
+            drop(dir);
+            sim.power_cut(steps);
+            let dir = in_memory(&sim).open();
+            heal(&dir).unwrap();
+            assert!((10..RECORDS).contains(&open(&dir).log_end_offset()), "after {steps} steps");
+            catch_up(&open(&dir));
+            assert_eq!(values(&open(&dir)), expected, "after {steps} steps");
+            if finished {
+                assert!(repaired.unwrap().is_some());
+                break;
+            }
+        }
+    }
+}
+
+#[test]
+fn only_a_sole_replica_goes_on_behind_a_gap() {
+    let sim = damaged(true, |b| b.truncate(200));
+    let dir = in_memory(&sim).open();
+    assert!(matches!(open(&dir).load(), Err(LogError::Corrupt { .. })));
+    assert!(open(&dir).accept_gaps().unwrap());
+    assert_eq!(open(&dir).log_end_offset(), RECORDS);
+}
+
+#[test]
+fn a_damaged_journal_marks_every_replica_until_it_is_repaired() {
+    let sim = SimDisk::new();
+    let dir = in_memory(&sim).open();
+    catch_up(&open(&dir));
+    drop(dir);
+    sim.kill();
+    let journal = Path::new("/data").join(crate::journal::FILES[0]);
+    sim.damage(&journal, |b| b[1] ^= 1);
+    for _ in 0..2 {
+        assert!(open(&in_memory(&sim).open()).load().is_err());
+    }
+    let dir = in_memory(&sim).open();
+    assert_eq!(heal(&dir).unwrap(), Some(RECORDS));
+    assert_eq!(heal(&dir).unwrap(), None);
+}

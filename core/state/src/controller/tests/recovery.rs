@@ -1,0 +1,153 @@
+//! Damaged replicas, elections by logs, agreed defaults and the feature level.
+use super::*;
+use crate::image::{Rules, declared_defaults, levels};
+
+/// Restarts a broker with these features.
+fn start_with(
+    c: &mut Cluster,
+    id: i32,
+    previous_epoch: i64,
+    features: Vec<Levels>,
+) -> Result<i64, Code> {
+    c.die(id);
+    let new = Register {
+        cluster_id: "c".into(),
+        id,
+        incarnation: TopicId([c.offset as u8 + 100; 16]),
+        endpoints: Vec::new(),
+        features,
+        rack: None,
+        directories: Vec::new(),
+        previous_epoch,
+    };
+    let epoch = c.run(|c, at, image| c.register(at, image, new)).map_err(|e| e.code)?;
+    c.beat(id, false);
+    Ok(epoch)
+}
+
+fn start(c: &mut Cluster, id: i32) {
+    start_with(c, id, -1, levels()).unwrap();
+}
+
+fn upgraded(configs: &[(&str, &str)]) -> Cluster {
+    let mut c = Cluster::of(3);
+    (1..=3).for_each(|id| start(&mut c, id));
+    c.topic("t", &[1, 2, 3], configs);
+    c
+}
+
+/// All brokers are down, and only the third is eligible.
+fn stopped() -> Cluster {
+    let mut c = upgraded(&[]);
+    (1..=3).for_each(|id| c.die(id));
+    assert_eq!(c.state("t"), (-1, vec![], vec![3]));
+    c
+}
+
+fn topic_id(c: &Cluster) -> TopicId {
+    c.image.topic("t").unwrap().id
+}
+
+/// Returns the leader after the report.
+fn report(c: &mut Cluster, id: i32, high_watermark: i64, end: i64, epochs: &[(i32, i64)]) -> i32 {
+    let log = LogReport {
+        topic: topic_id(c),
+        partition: 0,
+        leader_epoch: c.p("t").leader_epoch,
+        end,
+        high_watermark,
+        epochs: epochs.to_vec(),
+        verified: false,
+    };
+    let sender = (id, c.image.node(id).unwrap().epoch);
+    c.run(|c, at, image| c.report_replicas(at, image, sender, &[], vec![log])).unwrap();
+    c.p("t").leader
+}
+
+fn damage(c: &mut Cluster, id: i32, readable: bool) -> bool {
+    let report = DamageReport { topic: topic_id(c), partition: 0, readable };
+    let epoch = c.image.node(id).unwrap().epoch;
+    let mut send = |epoch| {
+        c.run(|c, at, image| c.report_replicas(at, image, (id, epoch), &[report], Vec::new()))
+    };
+    assert_eq!(send(epoch + 1).unwrap_err().code, Code::STALE_BROKER_EPOCH);
+    send(epoch).unwrap().released[0]
+}
+
+#[test]
+fn a_damaged_replica_leaves_the_isr_and_the_elr_unless_it_is_the_last_readable_one() {
+    let mut c = upgraded(TWO);
+    assert!(damage(&mut c, 3, true));
+    assert_eq!((c.state("t"), c.p("t").leader_epoch), ((1, vec![1, 2], vec![]), 1));
+    assert!(damage(&mut c, 1, true));
+    assert_eq!(c.state("t"), (2, vec![2], vec![]));
+    assert!(!damage(&mut c, 2, true));
+    assert!(damage(&mut c, 2, false));
+    assert_eq!(c.state("t"), (-1, vec![], vec![]));
+}
+
+#[test]
+fn a_log_that_extends_the_eligible_one_wins_cleanly() {
+    let mut c = stopped();
+    (1..=3).for_each(|id| start(&mut c, id));
+    assert_eq!(report(&mut c, 3, 5, 5, &[(0, 0)]), -1);
+    assert_eq!(report(&mut c, 1, 0, 8, &[(0, 0)]), -1);
+    assert_eq!(report(&mut c, 2, 0, 9, &[(0, 0), (1, 8)]), 2);
+    assert_eq!(c.image.unclean_epoch(topic_id(&c), 0), -1);
+}
+
+#[test]
+fn a_divergent_log_wins_only_with_committed_records() {
+    for (high_watermark, winner) in [(4, 3), (9, 2)] {
+        let mut c = stopped();
+        (1..=3).for_each(|id| start(&mut c, id));
+        report(&mut c, 1, 0, 2, &[(0, 0)]);
+        report(&mut c, 2, high_watermark, 9, &[(0, 0), (1, 4)]);
+        assert_eq!(report(&mut c, 3, 4, 6, &[(0, 0)]), winner);
+    }
+}
+
+#[test]
+fn an_election_needs_an_eligible_replica_and_waits_for_the_others_for_a_bounded_time() {
+    let mut c = stopped();
+    start(&mut c, 2);
+    report(&mut c, 2, 4, 4, &[(0, 0)]);
+    c.now += 100 * SESSION_MS;
+    assert_eq!(report(&mut c, 2, 4, 4, &[(0, 0)]), -1);
+    assert_eq!(c.controller.best_replica(&c.image, topic_id(&c), 0), Some(2));
+    start(&mut c, 3);
+    assert_eq!(report(&mut c, 3, 5, 5, &[(0, 0)]), -1);
+    c.now += 2 * SESSION_MS;
+    assert_eq!(report(&mut c, 3, 5, 5, &[(0, 0)]), 3);
+}
+
+#[test]
+fn after_a_restore_of_the_only_eligible_replica_all_logs_are_compared() {
+    let mut c = stopped();
+    start_with(&mut c, 3, 0, levels()).unwrap();
+    start(&mut c, 1);
+    report(&mut c, 3, 5, 5, &[(0, 0)]);
+    report(&mut c, 1, 7, 7, &[(0, 0)]);
+    c.now += 100 * SESSION_MS;
+    assert_eq!(report(&mut c, 1, 7, 7, &[(0, 0)]), -1);
+    start(&mut c, 2);
+    assert_eq!(report(&mut c, 2, 7, 9, &[(0, 0)]), 2);
+    let restored = Image::restore(c.image.settings().clone(), &c.image.snapshot()).unwrap();
+    assert_eq!(restored.unclean_epoch(topic_id(&c), 0), c.p("t").leader_epoch);
+}
+
+#[test]
+fn the_safest_defaults_apply_once_all_nodes_are_upgraded() {
+    let rules = |min_isr, page_cache, unclean| Rules { min_isr, page_cache, unclean };
+    let mut c = Cluster::of(2);
+    c.topic("t", &[1, 2], &[]);
+    let mut declare = |id, own| {
+        let features = levels().into_iter().chain(declared_defaults(own)).collect();
+        start_with(&mut c, id, -1, features).unwrap();
+        (c.image.feature_level(), c.image.rules(c.image.topic("t").unwrap()))
+    };
+    assert_eq!(declare(1, rules(2, true, true)), (0, rules(1, false, false)));
+    assert_eq!(declare(2, rules(1, true, false)), (1, rules(2, true, false)));
+    assert_eq!(declare(2, rules(1, false, true)), (1, rules(2, false, true)));
+    assert_eq!(c.register(3, 3, -1), Err(Code::UNSUPPORTED_VERSION));
+}

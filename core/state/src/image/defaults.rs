@@ -1,0 +1,85 @@
+//! The cluster's defaults for the topic settings on which all replicas and the controller must
+//! agree.
+//!
+//! Each node declares the values of its properties when it registers. The controller records the
+//! safest of them, so that editing the nodes' files one at a time never gives two answers.
+use super::{Broker, Image, Levels, Record, Rules};
+use crate::bugs::{self, Bug};
+
+const MIN_ISR: &str = "min.insync.replicas";
+const DURABILITY: &str = "wellhead.durability";
+const UNCLEAN: &str = "unclean.leader.election.enable";
+/// The settings behind [`Rules`]. Topics and brokers use the same names.
+pub const REPLICATION_SETTINGS: [&str; 3] = [MIN_ISR, DURABILITY, UNCLEAN];
+
+impl Rules {
+    /// Reads the three settings; one without a value has its default.
+    pub fn read<T: AsRef<str>>(value: impl Fn(&'static str) -> Option<T>) -> Self {
+        let is = |name, wanted: &str| value(name).is_some_and(|v| v.as_ref() == wanted);
+        Self {
+            min_isr: value(MIN_ISR).and_then(|v| v.as_ref().parse().ok()).unwrap_or(1),
+            page_cache: is(DURABILITY, "page-cache"),
+            unclean: is(UNCLEAN, "true"),
+        }
+    }
+
+    /// The text of a setting, unless it has its default.
+    fn value(self, name: &str) -> Option<String> {
+        match name {
+            MIN_ISR => (self.min_isr > 1).then(|| self.min_isr.to_string()),
+            DURABILITY => self.page_cache.then(|| "page-cache".to_owned()),
+            _ => self.unclean.then(|| "true".to_owned()),
+        }
+    }
+
+    fn safest(self, other: Self) -> Self {
+        Self {
+            min_isr: self.min_isr.max(other.min_isr),
+            page_cache: self.page_cache && other.page_cache,
+            unclean: self.unclean && other.unclean,
+        }
+    }
+}
+
+/// A node's values as features `default/NAME=VALUE`: a registration has no other room for them.
+pub fn declared_defaults(own: Rules) -> impl Iterator<Item = Levels> {
+    REPLICATION_SETTINGS.into_iter().filter_map(move |name| {
+        Some(Levels { feature: format!("{}={}", key(name), own.value(name)?), min: 0, max: 0 })
+    })
+}
+
+fn key(name: &str) -> String {
+    format!("default/{name}")
+}
+
+impl Image {
+    /// The value that the nodes' own settings give one of [`REPLICATION_SETTINGS`].
+    pub fn agreed_default(&self, name: &str) -> Option<&str> {
+        self.controller_state(&key(name)).filter(|_| !bugs::on(Bug::NodeDefaultsIgnored))
+    }
+
+    /// The records that bring the agreed defaults up to date.
+    pub fn agree_on_defaults(&self) -> Vec<Record> {
+        let declared = self.nodes().filter(|b| !b.kafkas()).map(|b| self.declared_by(b));
+        // A leader of release 2 would not apply them, while the controller relied on it.
+        let Some(agreed) = declared.reduce(Rules::safest).filter(|_| self.feature_level() > 0)
+        else {
+            return Vec::new();
+        };
+        let changed = |name| {
+            let (key, value) = (key(name), agreed.value(name));
+            (self.controller_state(&key) != value.as_deref())
+                .then(|| Record::controller_state(key, value))
+        };
+        REPLICATION_SETTINGS.into_iter().filter_map(changed).collect()
+    }
+
+    fn declared_by(&self, broker: &Broker) -> Rules {
+        Rules::read(|name| {
+            let dynamic = self.broker_configs(Some(broker.id)).and_then(|c| c.get(name));
+            let prefix = format!("{}=", key(name));
+            let in_file = || broker.features.iter().find_map(|l| l.feature.strip_prefix(&prefix));
+            dynamic.map(String::as_str).or_else(in_file)
+        })
+    }
+}
