@@ -1,12 +1,18 @@
-//! Who administers the cluster: makes the topics, moves partitions and leaders, and has one topic come and go.
+//! Who administers the cluster: makes the topics, moves partitions and leaders, and has one topic
+//! come and go.
 
 use crate::line::{Line, Said, decode};
 use crate::world::World;
 use wellhead_base::Code;
-use wellhead_wire::messages::alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
+use wellhead_wire::messages::alter_partition_reassignments_request::{
+    ReassignablePartition, ReassignableTopic,
+};
 use wellhead_wire::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use wellhead_wire::messages::delete_topics_request::DeleteTopicState;
-use wellhead_wire::messages::{AlterPartitionReassignmentsRequest, CreateTopicsRequest, DeleteTopicsRequest, ElectLeadersRequest};
+use wellhead_wire::messages::{
+    AlterPartitionReassignmentsRequest, CreateTopicsRequest, DeleteTopicsRequest,
+    ElectLeadersRequest,
+};
 
 const CREATE: i16 = 7;
 const MOVE: i16 = 0;
@@ -20,7 +26,13 @@ pub const TOPICS: [(&str, i32, &str); 2] = [("a", 2, "2"), ("b", 1, "1")];
 const PASSING: &str = "passing";
 
 fn topic(name: &str, partitions: i32, configs: Vec<CreatableTopicConfig>) -> CreateTopicsRequest {
-    let topic = CreatableTopic { name: name.into(), num_partitions: partitions, replication_factor: 3, assignments: Vec::new(), configs };
+    let topic = CreatableTopic {
+        name: name.into(),
+        num_partitions: partitions,
+        replication_factor: 3,
+        assignments: Vec::new(),
+        configs,
+    };
     CreateTopicsRequest { topics: vec![topic], timeout_ms: 2_000, validate_only: false }
 }
 
@@ -45,13 +57,19 @@ impl Admin {
         }
         let Some(line) = &mut self.line else { return Ok(()) };
         if !self.asked {
-            let config = |name: &str, value: String| CreatableTopicConfig { name: name.into(), value: Some(value) };
+            let config = |name: &str, value: String| CreatableTopicConfig {
+                name: name.into(),
+                value: Some(value),
+            };
             let class = if world.plan.page_cache { "page-cache" } else { "fsync" };
-            let configs = vec![
+            let mut configs = vec![
                 config("min.insync.replicas", (*min_isr).into()),
                 config("segment.bytes", world.plan.segment_bytes.to_string()),
                 config("wellhead.durability", class.into()),
             ];
+            let inherited =
+                |name: &str, value| world.plan.properties.contains(&(name.into(), value));
+            configs.retain(|c| !inherited(&c.name, c.value.clone().unwrap_or_default()));
             self.asked = line.send(CREATE, &topic(name, *partitions, configs))?;
             return Ok(());
         }
@@ -72,8 +90,8 @@ impl Admin {
         Ok(())
     }
 
-    /// Asks for another set of replicas for a partition, for the preferred leaders, or for a topic to come or
-    /// go. What becomes of it is seen in the end.
+    /// Asks for another set of replicas for a partition, for the preferred leaders, or for a topic
+    /// to come or go. What becomes of it is seen in the end.
     pub fn disturb(&mut self, world: &mut World) -> Result<(), String> {
         let nodes = world.machines.len() as u64;
         let slot = world.rng.below(nodes) as usize;
@@ -85,7 +103,8 @@ impl Admin {
             replicas.reverse();
         }
         let elects = world.rng.below(3) == 0;
-        let (name, index, now) = (world.parts[part].topic.clone(), world.parts[part].index, world.now_ms);
+        let (name, index, now) =
+            (world.parts[part].topic.clone(), world.parts[part].index, world.now_ms);
         let passes = world.rng.below(4) == 0;
         let comes = world.rng.below(2) == 0;
         let Some(mut line) = world.line(slot) else { return Ok(()) };
@@ -96,19 +115,41 @@ impl Admin {
                 line.send(CREATE, &topic(PASSING, 2, Vec::new()))?;
             } else {
                 let gone = DeleteTopicState { name: Some(PASSING.into()), ..Default::default() };
-                line.send(DELETE, &DeleteTopicsRequest { topics: vec![gone], topic_names: Vec::new(), timeout_ms: 1_000 })?;
+                line.send(
+                    DELETE,
+                    &DeleteTopicsRequest {
+                        topics: vec![gone],
+                        topic_names: Vec::new(),
+                        timeout_ms: 1_000,
+                    },
+                )?;
             }
             self.line = Some(line);
             return Ok(());
         }
         world.trace.line(|| format!("{now} {name}-{index} to {replicas:?}, elects {elects}"));
         if elects {
-            line.send(ELECT, &ElectLeadersRequest { election_type: 0, topic_partitions: None, timeout_ms: 1_000 })?;
+            line.send(
+                ELECT,
+                &ElectLeadersRequest {
+                    election_type: 0,
+                    topic_partitions: None,
+                    timeout_ms: 1_000,
+                },
+            )?;
         } else {
             world.mark("moves asked for");
-            let partitions = vec![ReassignablePartition { partition_index: index, replicas: Some(replicas) }];
+            let partitions =
+                vec![ReassignablePartition { partition_index: index, replicas: Some(replicas) }];
             let topics = vec![ReassignableTopic { name, partitions }];
-            line.send(MOVE, &AlterPartitionReassignmentsRequest { timeout_ms: 1_000, topics, ..Default::default() })?;
+            line.send(
+                MOVE,
+                &AlterPartitionReassignmentsRequest {
+                    timeout_ms: 1_000,
+                    topics,
+                    ..Default::default()
+                },
+            )?;
         }
         // Kept, as the request would else go with its connection.
         self.line = Some(line);

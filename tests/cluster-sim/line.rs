@@ -1,5 +1,5 @@
-//! A client's connection to one node, by whole frames. It ends with the node's life; what was under way
-//! then may have happened or not.
+//! A client's connection to one node, by whole frames. It ends with the node's life; what was under
+//! way then may have happened or not.
 
 use bytes::Bytes;
 use wellhead_net::in_process::ClientEnd;
@@ -26,14 +26,17 @@ impl Line {
     /// False: the node took nothing, and the connection is of no use any more.
     pub fn send<R: Request>(&mut self, version: i16, request: &R) -> Result<bool, String> {
         self.next_id += 1;
-        let frame = encode_request(request, version, self.next_id, Some("client")).map_err(|e| format!("a request: {e}"))?;
+        let frame = encode_request(request, version, self.next_id, Some("client"))
+            .map_err(|e| format!("a request: {e}"))?;
         Ok(self.end.requests.try_send(frame).is_ok())
     }
     /// The next answer, in the order of the requests.
     pub fn answer(&mut self) -> Result<Said, String> {
         use tokio::sync::mpsc::error::TryRecvError;
         match self.end.responses.try_recv() {
-            Ok(frame) => frame.into_bytes().map(Said::Answer).map_err(|e| format!("an answer: {e}")),
+            Ok(frame) => {
+                frame.into_bytes().map(Said::Answer).map_err(|e| format!("an answer: {e}"))
+            }
             Err(TryRecvError::Empty) => Ok(Said::Nothing),
             Err(TryRecvError::Disconnected) => Ok(Said::Closed),
         }
@@ -41,5 +44,7 @@ impl Line {
 }
 
 pub fn decode<R: Request>(bytes: &Bytes, version: i16) -> Result<R::Response, String> {
-    decode_response::<R::Response>(bytes, version).map(|r| r.1).map_err(|e| format!("a response cannot be read: {e}"))
+    decode_response::<R::Response>(bytes, version)
+        .map(|r| r.1)
+        .map_err(|e| format!("a response cannot be read: {e}"))
 }

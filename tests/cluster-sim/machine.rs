@@ -1,6 +1,6 @@
-//! One machine: a disk, two clocks, and now and then a process with a whole node on them. Each life has a
-//! runtime of its own with one thread and a clock that stands still between steps. What the command does
-//! around a node is done here: who it is before it starts, the order of start and end.
+//! One machine: a disk, two clocks, and now and then a process with a whole node on them. Each life
+//! has a runtime of its own with one thread and a clock that stands still between steps. What the
+//! command does around a node is done here: who it is before it starts, the order of start and end.
 
 use crate::net::{Dialing, PORT, Wire, host};
 use crate::plan::Plan;
@@ -21,7 +21,7 @@ use wellhead_log::{CommitMode, glance};
 use wellhead_net::in_process::{self, ClientEnd};
 use wellhead_net::{Address, Server, ServerOptions};
 
-const DATA: &str = "/data";
+pub const DATA: &str = "/data";
 /// At the beginning of every run.
 pub const WALL_MS: i64 = 1_700_000_000_000;
 /// Requests under way at an orderly end may take so long.
@@ -83,7 +83,17 @@ impl Machine {
         let clock = Arc::new(SimClock::default());
         clock.mono_ms.store(1_000_000, Ordering::Relaxed);
         let disk = SimDisk::new();
-        Self { slot, disk, clock, life: None, down_until: 0, dark: false, paused_until: 0, owed_ms: 0, stuck_until: 0 }
+        Self {
+            slot,
+            disk,
+            clock,
+            life: None,
+            down_until: 0,
+            dark: false,
+            paused_until: 0,
+            owed_ms: 0,
+            stuck_until: 0,
+        }
     }
 
     /// Notes the cluster's secret on the disk, as `--join` with a token does it.
@@ -100,7 +110,8 @@ impl Machine {
         write().map_err(|e: std::io::Error| format!("the secret: {e}"))
     }
 
-    /// Starts the process; it is up some steps later. `cluster` is what it joins if it is nobody yet.
+    /// Starts the process; it is up some steps later. `cluster` is what it joins if it is nobody
+    /// yet.
     pub fn start(
         &mut self,
         seed: u64,
@@ -111,15 +122,24 @@ impl Machine {
         rng: &mut Rng,
     ) -> Result<(), String> {
         let text = |e: &dyn std::fmt::Display| e.to_string();
-        let runtime = Builder::new_current_thread().enable_time().start_paused(true).build().map_err(|e| text(&e))?;
+        let runtime = Builder::new_current_thread()
+            .enable_time()
+            .start_paused(true)
+            .build()
+            .map_err(|e| text(&e))?;
         let context = runtime.enter();
         let id = (self.slot + 1).to_string();
-        let own = [("node.id".to_owned(), id), ("listeners".to_owned(), format!("{}:{PORT}", host(self.slot)))];
-        let mut config = Config::read(plan.properties.iter().cloned().chain(own)).map_err(|e| text(&e))?;
+        let own = [
+            ("node.id".to_owned(), id),
+            ("listeners".to_owned(), format!("{}:{PORT}", host(self.slot))),
+        ];
+        let mut config =
+            Config::read(plan.properties.iter().cloned().chain(own)).map_err(|e| text(&e))?;
         if let Some(cluster) = cluster {
             let others = (0..plan.nodes).filter(|o| *o != self.slot);
             config.join = others.map(|o| Address::Tcp { host: host(o), port: PORT }).collect();
-            let known = glance::meta_properties(&*self.disk.disk(), Path::new(DATA)).map_err(|e| text(&e))?;
+            let known = glance::meta_properties(&*self.disk.disk(), Path::new(DATA))
+                .map_err(|e| text(&e))?;
             if !known.contains_key("cluster.id") {
                 config.joins = Some(cluster.to_owned());
             }
@@ -135,17 +155,32 @@ impl Machine {
             dial: Arc::new(Wire { me: self.slot, dialings: dialings.clone() }),
         };
         let node = Node::open(Path::new(DATA), config, env).map_err(|e| text(&e))?;
-        let server = Arc::new(Server::new(Arc::new(NodeService(node.clone())), ServerOptions::default(), runtime.handle().clone()));
+        let server = Arc::new(Server::new(
+            Arc::new(NodeService(node.clone())),
+            ServerOptions::default(),
+            runtime.handle().clone(),
+        ));
         // The process may run several seeds at once.
         let name = format!("sim-{seed}-{:?}-{life}", std::thread::current().id());
         server.listen_in_process(in_process::listen(&name).map_err(|e| text(&e))?);
         let shared = Arc::new(Shared::default());
-        runtime.spawn(commits(node.clone(), shared.clone(), Rng::seeded(rng.next_u64()), plan.sync_ms));
+        runtime.spawn(commits(
+            node.clone(),
+            shared.clone(),
+            Rng::seeded(rng.next_u64()),
+            plan.sync_ms,
+        ));
         let (starting, told, home) = (node.clone(), shared.clone(), name.clone());
-        let spot = Spot { listener: "PLAINTEXT".into(), host: Some(host(self.slot)), port: PORT, protocol: 0 };
+        let spot = Spot {
+            listener: "PLAINTEXT".into(),
+            host: Some(host(self.slot)),
+            port: PORT,
+            protocol: 0,
+        };
         runtime.spawn(async move {
             let listening = starting.listens(&home, vec![spot]).await;
-            *lock(&told.started) = Some(listening.map(|()| starting.start()).map_err(|e| e.to_string()));
+            *lock(&told.started) =
+                Some(listening.map(|()| starting.start()).map_err(|e| e.to_string()));
         });
         drop(context);
         self.life = Some(Life { node, name, server, shared, up: false, stopping: false, runtime });
@@ -220,6 +255,13 @@ impl Machine {
     /// The wall clock jumps: it is off by so much from now on.
     pub fn jump(&self, by_ms: i64) {
         self.clock.skew_ms.store(by_ms, Ordering::Relaxed);
+    }
+
+    /// Runs a task in the node's process.
+    pub fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+        if let Some(life) = &self.life {
+            life.runtime.spawn(task);
+        }
     }
 
     /// The node, once it is up.

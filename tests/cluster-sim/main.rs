@@ -1,6 +1,6 @@
-//! The seeded simulation of a whole cluster: three or four real nodes, their clients, and everything that
-//! goes wrong between them. It runs seeds; `--bugs` shows that deliberate bugs are found. Each seed is one
-//! thread's work and repeats.
+//! The seeded simulation of a whole cluster: three or four real nodes, their clients, and
+//! everything that goes wrong between them. It runs seeds; `--bugs` shows that deliberate bugs are
+//! found. Each seed is one thread's work and repeats.
 
 mod admin;
 mod history;
@@ -11,8 +11,10 @@ mod offsets;
 mod plan;
 mod producer;
 mod reader;
+#[rustfmt::skip] // formatted with its own crate
 #[path = "../quorum/seeds.rs"]
 mod seeds;
+#[rustfmt::skip] // formatted with its own crate
 #[path = "../sim/trace.rs"]
 mod trace;
 mod world;
@@ -49,8 +51,13 @@ fn main() -> ExitCode {
     };
     let fine = match a.mode.as_str() {
         "trace" => {
-            let filter = tracing_subscriber::EnvFilter::new("info,openraft=off,wellhead_broker=debug");
-            tracing_subscriber::fmt().without_time().with_ansi(false).with_env_filter(filter).init();
+            let filter =
+                tracing_subscriber::EnvFilter::new("info,openraft=off,wellhead_broker=debug");
+            tracing_subscriber::fmt()
+                .without_time()
+                .with_ansi(false)
+                .with_env_filter(filter)
+                .init();
             let run = run(a.from, true);
             println!("{run:?}");
             run.result.is_ok()

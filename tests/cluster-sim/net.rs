@@ -1,5 +1,6 @@
-//! The network between the nodes: connections that carry what is sent in its order, late, and stand still
-//! while a link is cut. A process that ends closes its connections; one whose machine loses power does not.
+//! The network between the nodes: connections that carry what is sent in its order, late, and stand
+//! still while a link is cut. A process that ends closes its connections; one whose machine loses
+//! power does not.
 
 use crate::seeds::lock;
 use crate::trace::Trace;
@@ -36,7 +37,11 @@ pub struct Wire {
 }
 
 impl Dial for Wire {
-    fn dial(&self, to: &Address, _: Option<tls::Client>) -> BoxFuture<'static, Result<Connection, NetError>> {
+    fn dial(
+        &self,
+        to: &Address,
+        _: Option<tls::Client>,
+    ) -> BoxFuture<'static, Result<Connection, NetError>> {
         let (answer, answered) = oneshot::channel();
         let name = to.to_string();
         lock(&self.dialings).push(Dialing { from: self.me, to: to.clone(), answer });
@@ -67,7 +72,11 @@ impl Way {
         self.queue.push_back((self.last, bytes));
     }
     /// Hands over what has arrived. False: nobody takes it any more.
-    fn arrive(&mut self, now_ms: i64, mut take: impl FnMut(Bytes) -> Result<(), TrySendError<Bytes>>) -> bool {
+    fn arrive(
+        &mut self,
+        now_ms: i64,
+        mut take: impl FnMut(Bytes) -> Result<(), TrySendError<Bytes>>,
+    ) -> bool {
         while self.queue.front().is_some_and(|(at, _)| *at <= now_ms) {
             let Some((_, bytes)) = self.queue.pop_front() else { break };
             match take(bytes) {
@@ -102,6 +111,8 @@ pub struct Net {
     pipes: Vec<Pipe>,
     /// From, to.
     pub cut: BTreeSet<(usize, usize)>,
+    /// Connections to this machine stall, while those that it opens work.
+    pub firewalled: Option<usize>,
 }
 
 impl Net {
@@ -109,7 +120,16 @@ impl Net {
     pub fn connect(&mut self, from: usize, to: usize, server: ClientEnd) -> ClientEnd {
         let (requests, asks) = mpsc::channel(QUEUE_MAX);
         let (tells, responses) = mpsc::channel(QUEUE_MAX);
-        self.pipes.push(Pipe { from, to, asks, tells, server, there: Way::default(), back: Way::default(), silent: false });
+        self.pipes.push(Pipe {
+            from,
+            to,
+            asks,
+            tells,
+            server,
+            there: Way::default(),
+            back: Way::default(),
+            silent: false,
+        });
         ClientEnd { requests, responses }
     }
 
@@ -136,7 +156,9 @@ impl Net {
                 match p.server.responses.try_recv() {
                     Ok(frame) => match frame.into_bytes() {
                         Ok(bytes) => {
-                            trace.line(|| format!("{now_ms} {}>{} answers {}", p.to, p.from, bytes.len()));
+                            trace.line(|| {
+                                format!("{now_ms} {}>{} answers {}", p.to, p.from, bytes.len())
+                            });
                             p.back.send(bytes, now_ms, delay_ms, rng);
                         }
                         // The file was on a disk that is off by now.
@@ -145,16 +167,19 @@ impl Net {
                     Err(e) => break e == TryRecvError::Disconnected,
                 }
             };
-            if p.silent {
+            if p.silent || !own && self.firewalled == Some(p.to) {
                 return true;
             }
             let (there, back) = (!cut.contains(&(p.from, p.to)), !cut.contains(&(p.to, p.from)));
-            let served = !there || p.there.arrive(now_ms, |bytes| p.server.requests.try_send(bytes));
+            let served =
+                !there || p.there.arrive(now_ms, |bytes| p.server.requests.try_send(bytes));
             let told = !back
                 || p.back.arrive(now_ms, |bytes| {
                     p.tells.try_send(Frame::from(bytes)).map_err(|e| match e {
                         // A frame of one piece comes back as it was.
-                        TrySendError::Full(frame) => TrySendError::Full(frame.into_bytes().unwrap_or_default()),
+                        TrySendError::Full(frame) => {
+                            TrySendError::Full(frame.into_bytes().unwrap_or_default())
+                        }
                         TrySendError::Closed(_) => TrySendError::Closed(Bytes::new()),
                     })
                 });
@@ -167,7 +192,10 @@ impl Net {
 
     /// The machine lost its power: nothing that it had sent arrives, and nobody is told.
     pub fn silence(&mut self, slot: usize) {
-        self.pipes.iter_mut().filter(|p| p.from == slot || p.to == slot).for_each(|p| p.silent = true);
+        self.pipes
+            .iter_mut()
+            .filter(|p| p.from == slot || p.to == slot)
+            .for_each(|p| p.silent = true);
     }
     /// The machine is back, and knows nothing of its connections: they end.
     pub fn reset(&mut self, slot: usize) {

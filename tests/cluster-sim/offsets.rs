@@ -1,10 +1,12 @@
-//! A group without members that commits ever larger offsets, and asks for them. An acknowledged commit is never
-//! taken back, whoever coordinates the group by then.
+//! A group without members that commits ever larger offsets, and asks for them. An acknowledged
+//! commit is never taken back, whoever coordinates the group by then.
 
 use crate::line::{Line, Said, decode};
 use crate::world::World;
 use wellhead_base::{Code, TopicId};
-use wellhead_wire::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
+use wellhead_wire::messages::offset_commit_request::{
+    OffsetCommitRequestPartition, OffsetCommitRequestTopic,
+};
 use wellhead_wire::messages::offset_fetch_request::OffsetFetchRequestTopic;
 use wellhead_wire::messages::{FindCoordinatorRequest, OffsetCommitRequest, OffsetFetchRequest};
 
@@ -38,8 +40,8 @@ impl Offsets {
         (self.line, self.asked, self.coordinator) = (None, Asked::Nothing, None);
     }
 
-    /// It waits for each answer as long as the connection lasts: a commit that it had given up could else be
-    /// written behind a later one.
+    /// It waits for each answer as long as the connection lasts: a commit that it had given up
+    /// could else be written behind a later one.
     pub fn turn(&mut self, world: &mut World) -> Result<(), String> {
         let topic = world.parts[0].topic.clone();
         if self.asked != Asked::Nothing {
@@ -49,7 +51,9 @@ impl Offsets {
             return Ok(());
         }
         if self.line.is_none() {
-            let slot = self.coordinator.unwrap_or_else(|| world.rng.below(world.machines.len() as u64) as usize);
+            let slot = self
+                .coordinator
+                .unwrap_or_else(|| world.rng.below(world.machines.len() as u64) as usize);
             self.line = world.line(slot);
         }
         let Some(line) = &mut self.line else {
@@ -68,13 +72,26 @@ impl Offsets {
                 committed_leader_epoch: -1,
                 committed_metadata: None,
             };
-            let topics = vec![OffsetCommitRequestTopic { name: topic, topic_id: TopicId::ZERO, partitions: vec![p] }];
-            let request = OffsetCommitRequest { group_id: GROUP.into(), generation_id_or_member_epoch: -1, topics, ..Default::default() };
+            let topics = vec![OffsetCommitRequestTopic {
+                name: topic,
+                topic_id: TopicId::ZERO,
+                partitions: vec![p],
+            }];
+            let request = OffsetCommitRequest {
+                group_id: GROUP.into(),
+                generation_id_or_member_epoch: -1,
+                topics,
+                ..Default::default()
+            };
             line.send(COMMIT, &request)?
         } else {
             self.asked = Asked::Fetch(self.acknowledged);
-            let topics = Some(vec![OffsetFetchRequestTopic { name: topic, partition_indexes: vec![0] }]);
-            line.send(FETCH, &OffsetFetchRequest { group_id: GROUP.into(), topics, ..Default::default() })?
+            let topics =
+                Some(vec![OffsetFetchRequestTopic { name: topic, partition_indexes: vec![0] }]);
+            line.send(
+                FETCH,
+                &OffsetFetchRequest { group_id: GROUP.into(), topics, ..Default::default() },
+            )?
         };
         if !taken {
             self.again();
@@ -100,11 +117,16 @@ impl Offsets {
             Asked::Who => {
                 let r = decode::<FindCoordinatorRequest>(&bytes, FIND)?;
                 self.again();
-                self.coordinator = usize::try_from(r.node_id - 1).ok().filter(|_| r.error_code == 0);
+                self.coordinator =
+                    usize::try_from(r.node_id - 1).ok().filter(|_| r.error_code == 0);
             }
             Asked::Commit(offset) => {
                 let r = decode::<OffsetCommitRequest>(&bytes, COMMIT)?;
-                let code = r.topics.first().and_then(|t| t.partitions.first()).map_or(Code::FAIL, |p| Code(p.error_code));
+                let code = r
+                    .topics
+                    .first()
+                    .and_then(|t| t.partitions.first())
+                    .map_or(Code::FAIL, |p| Code(p.error_code));
                 if code == Code::NO_ERROR {
                     self.acknowledged = self.acknowledged.max(offset);
                     world.mark("offsets committed");
@@ -119,12 +141,19 @@ impl Offsets {
                     self.again();
                     return Ok(());
                 };
-                // Who is cut off, or stood still, may not know yet that another one coordinates the group.
+                // Who is cut off, or stood still, may not know yet that another one coordinates the
+                // group.
                 if p.committed_offset < known && world.calm() {
-                    return Err(format!("offset {known} was committed, and machine {slot} says {}", p.committed_offset));
+                    return Err(format!(
+                        "offset {known} was committed, and machine {slot} says {}",
+                        p.committed_offset
+                    ));
                 }
                 if p.committed_offset > self.tried {
-                    return Err(format!("machine {slot} says that offset {} was committed, and nobody did", p.committed_offset));
+                    return Err(format!(
+                        "machine {slot} says that offset {} was committed, and nobody did",
+                        p.committed_offset
+                    ));
                 }
                 world.mark("offsets read");
             }

@@ -1,4 +1,5 @@
-//! What one seed may meet: classes of faults are switched on or off, so that each seed goes deep into a few.
+//! What one seed may meet: classes of faults are switched on or off, so that each seed goes deep
+//! into a few.
 
 use wellhead_base::env::Rng;
 
@@ -24,6 +25,14 @@ pub struct Plan {
     pub moves: u64,
     /// A wall clock jumps.
     pub jumps: u64,
+    /// One machine's files are damaged, lost or restored from a backup.
+    pub disk_faults: u64,
+    /// The first node crashes, or one of its writes fails, while the second joins it.
+    pub troubled_join: bool,
+    /// At the end one node accepts no connections, while its own still work.
+    pub one_way: bool,
+    /// The nodes' properties give the topics their durability and `min.insync.replicas`.
+    pub node_defaults: bool,
     // The network, and the machines' steps.
     pub delay_ms: u64,
     pub step_ms: u64,
@@ -34,7 +43,7 @@ pub struct Plan {
     /// Milliseconds from one batch of a producer to the next.
     pub batch_ms: u64,
     pub segment_bytes: u64,
-    /// The topics are of that class. Then no machine loses its power: what was acknowledged may be lost so.
+    /// The topics are of that class. Then a power cut is one of the `disk_faults`.
     pub page_cache: bool,
     pub properties: Vec<(String, String)>,
 }
@@ -42,7 +51,9 @@ pub struct Plan {
 impl Plan {
     pub fn draw(seed: u64) -> Self {
         let mut rng = Rng::seeded(seed ^ 0xc1a5_7e12);
-        let mut rate = |percent: u64, most: u64| if rng.below(100) < percent { 1 + rng.below(most) } else { 0 };
+        let mut rate = |percent: u64, most: u64| {
+            if rng.below(100) < percent { 1 + rng.below(most) } else { 0 }
+        };
         let mut plan = Self {
             nodes: 3,
             faults_ms: 8_000,
@@ -56,6 +67,10 @@ impl Plan {
             stops: rate(40, 400),
             moves: rate(40, 800),
             jumps: rate(20, 300),
+            disk_faults: rate(50, 1_500),
+            troubled_join: rate(25, 1) > 0,
+            one_way: rate(6, 1) > 0,
+            node_defaults: rate(30, 1) > 0,
             delay_ms: 1 + rate(60, 12),
             step_ms: 2 + rate(80, 6),
             sync_ms: 1 + rate(60, 12),
@@ -84,6 +99,12 @@ impl Plan {
         set("replica.socket.timeout.ms", 500 + rng.below(1_000));
         set("wellhead.journal.bytes", [0, 131_072, 4 << 20][rng.below(3) as usize]);
         set("num.recovery.threads.per.data.dir", 1);
+        set("wellhead.scrub.interval.ms", 1_000 + rng.below(4_000));
+        if plan.node_defaults {
+            set("min.insync.replicas", 2);
+            let class = if plan.page_cache { "page-cache" } else { "fsync" };
+            plan.properties.push(("wellhead.durability".into(), class.into()));
+        }
         plan
     }
 }

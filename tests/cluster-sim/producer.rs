@@ -1,5 +1,5 @@
-//! An idempotent producer that writes to one partition with acks=all and never gives up: each batch goes out
-//! again until it is acknowledged, in order.
+//! An idempotent producer that writes to one partition with acks=all and never gives up: each batch
+//! goes out again until it is acknowledged, in order.
 
 use crate::history::Sent;
 use crate::line::{Line, Said, decode};
@@ -61,7 +61,8 @@ impl Producer {
         self.open.is_empty()
     }
 
-    /// What was under way may have been written or not: all of it goes out again, by another connection.
+    /// What was under way may have been written or not: all of it goes out again, by another
+    /// connection.
     fn again(&mut self) {
         (self.line, self.flying, self.asks_id) = (None, 0, false);
     }
@@ -70,19 +71,24 @@ impl Producer {
     pub fn turn(&mut self, world: &mut World, quiet: bool) -> Result<(), String> {
         let now = world.now_ms;
         self.hear(world)?;
-        if self.line.is_some() && (self.flying > 0 || self.asks_id) && now > self.since + PATIENCE_MS {
+        if self.line.is_some()
+            && (self.flying > 0 || self.asks_id)
+            && now > self.since + PATIENCE_MS
+        {
             world.mark("connections given up");
             self.again();
         }
         if !quiet && self.id >= 0 && now >= self.next_at {
-            // The first batch goes alone: a broker takes any sequence of a producer that it does not know.
+            // The first batch goes alone: a broker takes any sequence of a producer that it does
+            // not know.
             let room = if self.known { world.plan.in_flight } else { 1 };
             if self.open.len() < room {
                 self.make(world);
             }
             self.next_at = now + 1 + world.rng.below(world.plan.batch_ms) as i64;
         }
-        if self.line.is_none() && (self.id < 0 || !self.open.is_empty()) && world.rng.below(4) == 0 {
+        if self.line.is_none() && (self.id < 0 || !self.open.is_empty()) && world.rng.below(4) == 0
+        {
             self.line = world.line_to_leader(self.part);
             self.since = now;
         }
@@ -96,12 +102,15 @@ impl Producer {
         for _ in 0..=world.rng.below(4) {
             let id = world.sent.len() as u64;
             world.sent.push(Sent { producer: self.me, index: self.next_index });
-            b.append(world.wall_ms(), None, Some(&id.to_be_bytes()), wellhead_record::NO_HEADERS).expect("it is small");
+            b.append(world.wall_ms(), None, Some(&id.to_be_bytes()), wellhead_record::NO_HEADERS)
+                .expect("it is small");
             self.next_index += 1;
             ids.push(id);
         }
         let (now, sequence) = (world.now_ms, self.next_sequence);
-        world.trace.line(|| format!("{now} producer {} on {}: {ids:?} from sequence {sequence}", self.me, self.part));
+        world.trace.line(|| {
+            format!("{now} producer {} on {}: {ids:?} from sequence {sequence}", self.me, self.part)
+        });
         self.next_sequence += ids.len() as i32;
         self.open.push_back(Batch { ids, bytes: b.finish().expect("it has records") });
     }
@@ -112,7 +121,14 @@ impl Producer {
         if self.id < 0 {
             if !self.asks_id {
                 self.asks_id = true;
-                taken = line.send(INIT, &InitProducerIdRequest { transactional_id: None, transaction_timeout_ms: 1000, ..Default::default() })?;
+                taken = line.send(
+                    INIT,
+                    &InitProducerIdRequest {
+                        transactional_id: None,
+                        transaction_timeout_ms: 1000,
+                        ..Default::default()
+                    },
+                )?;
             }
         } else {
             while taken && self.flying < self.open.len() {
@@ -120,9 +136,21 @@ impl Producer {
                     self.since = world.now_ms;
                 }
                 let part = &world.parts[self.part];
-                let data = PartitionProduceData { index: part.index, records: Some(self.open[self.flying].bytes.clone().into()) };
-                let topic = TopicProduceData { name: part.topic.clone(), topic_id: TopicId::ZERO, partition_data: vec![data] };
-                let request = ProduceRequest { transactional_id: None, acks: -1, timeout_ms: 1_000, topic_data: vec![topic] };
+                let data = PartitionProduceData {
+                    index: part.index,
+                    records: Some(self.open[self.flying].bytes.clone().into()),
+                };
+                let topic = TopicProduceData {
+                    name: part.topic.clone(),
+                    topic_id: TopicId::ZERO,
+                    partition_data: vec![data],
+                };
+                let request = ProduceRequest {
+                    transactional_id: None,
+                    acks: -1,
+                    timeout_ms: 1_000,
+                    topic_data: vec![topic],
+                };
                 taken = line.send(PRODUCE, &request)?;
                 self.flying += 1;
             }
@@ -149,12 +177,18 @@ impl Producer {
                 Said::Answer(bytes) => {
                     self.since = world.now_ms;
                     let r = decode::<ProduceRequest>(&bytes, PRODUCE)?;
-                    let Some(p) = r.responses.first().and_then(|t| t.partition_responses.first()) else {
+                    let Some(p) = r.responses.first().and_then(|t| t.partition_responses.first())
+                    else {
                         return Err("a produce response leaves out its partition".into());
                     };
                     let code = Code(p.error_code);
                     let (part, now) = (self.part, world.now_ms);
-                    world.trace.line(|| format!("{now} producer {} on {part}: {code:?} at {}", self.me, p.base_offset));
+                    world.trace.line(|| {
+                        format!(
+                            "{now} producer {} on {part}: {code:?} at {}",
+                            self.me, p.base_offset
+                        )
+                    });
                     if code == Code::NO_ERROR {
                         let batch = self.open.pop_front().ok_or("an answer to nothing")?;
                         self.flying -= 1;

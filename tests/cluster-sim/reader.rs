@@ -1,5 +1,5 @@
-//! A reader of one partition: it fetches from whoever leads, record after record. What it has read must never
-//! be out of range anywhere.
+//! A reader of one partition: it fetches from whoever leads, record after record. What it has read
+//! must never be out of range anywhere.
 
 use crate::history::read;
 use crate::line::{Line, Said, decode};
@@ -37,11 +37,23 @@ impl Reader {
         let Some(since) = self.asked_at else {
             let part = &world.parts[self.part];
             let bytes = [1, 300, 1 << 20][world.rng.below(3) as usize];
-            let p = FetchPartition { partition: part.index, fetch_offset: self.position, partition_max_bytes: bytes, ..Default::default() };
-            let topic = FetchTopic { topic: part.topic.clone(), partitions: vec![p], ..Default::default() };
+            let p = FetchPartition {
+                partition: part.index,
+                fetch_offset: self.position,
+                partition_max_bytes: bytes,
+                ..Default::default()
+            };
+            let topic =
+                FetchTopic { topic: part.topic.clone(), partitions: vec![p], ..Default::default() };
             let wait_ms = world.rng.below(100) as i32;
-            let request =
-                FetchRequest { max_wait_ms: wait_ms, min_bytes: 1, max_bytes: 1 << 20, session_epoch: -1, topics: vec![topic], ..Default::default() };
+            let request = FetchRequest {
+                max_wait_ms: wait_ms,
+                min_bytes: 1,
+                max_bytes: 1 << 20,
+                session_epoch: -1,
+                topics: vec![topic],
+                ..Default::default()
+            };
             if line.send(FETCH, &request)? {
                 self.asked_at = Some(world.now_ms);
             } else {
@@ -67,7 +79,10 @@ impl Reader {
                     Code::NO_ERROR => {}
                     Code::OFFSET_OUT_OF_RANGE => {
                         let name = world.parts[self.part].name();
-                        return Err(format!("{name}: all before {} was read, and machine {slot} says that it is out of range", self.position));
+                        return Err(format!(
+                            "{name}: all before {} was read, and machine {slot} says that it is out of range",
+                            self.position
+                        ));
                     }
                     _ => {
                         self.again();
@@ -77,13 +92,25 @@ impl Reader {
                 let (records, next) = read(&p.records.unwrap_or_default())?;
                 let (now, at) = (world.now_ms, self.position);
                 world.trace.line(|| {
-                    format!("{now} reader {} at {at}: {} records of machine {slot}, watermark {}", self.part, records.len(), p.high_watermark)
+                    format!(
+                        "{now} reader {} at {at}: {} records of machine {slot}, watermark {}",
+                        self.part,
+                        records.len(),
+                        p.high_watermark
+                    )
                 });
                 for (offset, id) in records {
                     if offset >= p.high_watermark {
-                        return Err(format!("{}: machine {slot} serves offset {offset} above its watermark", world.parts[self.part].name()));
+                        return Err(format!(
+                            "{}: machine {slot} serves offset {offset} above its watermark",
+                            world.parts[self.part].name()
+                        ));
                     }
-                    world.parts[self.part].observe(&format!("machine {slot}, asked by a reader,"), offset, id)?;
+                    world.parts[self.part].observe(
+                        &format!("machine {slot}, asked by a reader,"),
+                        offset,
+                        id,
+                    )?;
                 }
                 self.position = next.unwrap_or(self.position).max(self.position);
                 world.mark("pages read");

@@ -1,5 +1,8 @@
-//! One seed: machines, the network between them, their clients, what goes wrong, and the checks after each
-//! step.
+//! One seed: machines, the network between them, their clients, what goes wrong, and the checks
+//! after each step.
+
+mod disk_faults;
+mod scenarios;
 
 use crate::admin::{Admin, TOPICS};
 use crate::history::{Part, Sent, read};
@@ -52,6 +55,7 @@ pub struct World {
     ends: Vec<Vec<(i64, bool)>>,
     /// When last somebody was cut off or stood still.
     disturbed_at: i64,
+    disk_faults: disk_faults::DiskFaults,
 }
 
 pub type Step<T = ()> = Result<T, String>;
@@ -59,7 +63,8 @@ pub type Step<T = ()> = Result<T, String>;
 impl World {
     pub fn new(seed: u64, plan: Plan, trace: Trace) -> Self {
         let machines: Vec<Machine> = (0..plan.nodes).map(Machine::new).collect();
-        let parts: Vec<Part> = TOPICS.iter().flat_map(|(name, n, _)| (0..*n).map(|i| Part::new(name, i))).collect();
+        let parts: Vec<Part> =
+            TOPICS.iter().flat_map(|(name, n, _)| (0..*n).map(|i| Part::new(name, i))).collect();
         Self {
             trace,
             marks: Marks::new(),
@@ -77,6 +82,7 @@ impl World {
             cluster: None,
             producer_ids: BTreeSet::new(),
             disturbed_at: 0,
+            disk_faults: disk_faults::DiskFaults::new(seed as usize % plan.nodes),
             plan,
         }
     }
@@ -96,15 +102,23 @@ impl World {
         let (mut admin, mut offsets) = (Admin::default(), Offsets::new());
         self.begin(&mut admin)?;
         let count = self.plan.producers;
-        let mut producers: Vec<Producer> = (0..count).map(|n| Producer::new(n, n % self.parts.len())).collect();
+        let mut producers: Vec<Producer> =
+            (0..count).map(|n| Producer::new(n, n % self.parts.len())).collect();
         let mut readers: Vec<Reader> = (0..self.parts.len()).map(Reader::new).collect();
         let until = self.now_ms + self.plan.faults_ms;
         while self.now_ms < until {
             self.step()?;
             self.clients(&mut producers, &mut readers, &mut offsets, false)?;
-            self.go_wrong(&mut admin)?;
+            if self.damage_disks() {
+                self.go_wrong(&mut admin)?;
+            }
         }
-        self.settle(&mut producers, &mut readers, &mut offsets)
+        self.settle(&mut producers, &mut readers, &mut offsets)?;
+        if self.plan.one_way {
+            self.firewall_one_node()?;
+            self.settle(&mut producers, &mut readers, &mut offsets)?;
+        }
+        Ok(())
     }
 
     /// The first node, then the others, which join it; then the topics.
@@ -113,14 +127,24 @@ impl World {
         while self.machines[0].node().is_none() {
             self.step()?;
         }
+        if self.plan.troubled_join {
+            self.prepare_troubled_join()?;
+        }
         self.cluster = self.machines[0].node().map(|n| n.dirs.cluster_id().to_owned());
         for slot in 1..self.machines.len() {
             self.start(slot)?;
         }
+        if self.plan.troubled_join {
+            self.finish_troubled_join()?;
+        }
         let count = self.machines.len();
         while self.now_ms < BEGIN_MS {
             self.step()?;
-            let all = self.machines.iter().all(|m| m.node().is_some_and(|n| n.metadata.image().nodes().filter(|b| b.active()).count() == count));
+            let all = self.machines.iter().all(|m| {
+                m.node().is_some_and(|n| {
+                    n.metadata.image().nodes().filter(|b| b.active()).count() == count
+                })
+            });
             if all {
                 admin.create(self)?;
                 if admin.ready() {
@@ -132,7 +156,13 @@ impl World {
         Err(format!("no cluster after {BEGIN_MS} ms: {}", self.standing()))
     }
 
-    fn clients(&mut self, producers: &mut [Producer], readers: &mut [Reader], offsets: &mut Offsets, quiet: bool) -> Step {
+    fn clients(
+        &mut self,
+        producers: &mut [Producer],
+        readers: &mut [Reader],
+        offsets: &mut Offsets,
+        quiet: bool,
+    ) -> Step {
         producers.iter_mut().try_for_each(|p| p.turn(self, quiet))?;
         readers.iter_mut().try_for_each(|r| r.turn(self))?;
         offsets.turn(self)
@@ -141,12 +171,20 @@ impl World {
     // ---- machines ----
 
     fn start(&mut self, slot: usize) -> Step {
+        self.apply_disk_fault(slot)?;
         self.lives += 1;
         self.net.reset(slot);
         self.looked[slot].fill(0);
         let cluster = self.cluster.clone();
         let machine = &mut self.machines[slot];
-        let started = machine.start(self.seed, self.lives, cluster.as_deref(), &self.plan, &self.dialings, &mut self.rng);
+        let started = machine.start(
+            self.seed,
+            self.lives,
+            cluster.as_deref(),
+            &self.plan,
+            &self.dialings,
+            &mut self.rng,
+        );
         self.trace.line(|| format!("{} start {slot}: {started:?}", self.now_ms));
         match started {
             Err(_) if machine.disk.is_off() => {
@@ -175,11 +213,20 @@ impl World {
         if machine.alive() && machine.disk.is_off() {
             self.mark("crashes in the middle of a write");
             self.end(slot, true);
+        } else if let Some(why) = machine.node().and_then(|n| n.failure().borrow().clone()) {
+            // Its service manager starts it again.
+            self.trace.line(|| format!("{} machine {slot} exits: {why}", self.now_ms));
+            self.mark("nodes that exit by themselves");
+            self.end(slot, false);
         } else if let Some(ended) = machine.ended() {
             self.trace.line(|| format!("{} machine {slot} has stopped: {ended:?}", self.now_ms));
             self.mark("orderly ends");
             self.end(slot, false);
-            ended.map_err(|e| format!("machine {slot} does not stop in order: {e}"))?;
+            // A stop reports damage that is not repaired yet.
+            let damage = |e: &String| self.disk_faults.has_hit(slot) && e.contains("is damaged");
+            if !ended.as_ref().is_err_and(damage) {
+                ended.map_err(|e| format!("machine {slot} does not stop in order: {e}"))?;
+            }
         } else if !machine.alive() && self.cluster.is_some() && self.now_ms >= machine.down_until {
             self.start(slot)?;
         }
@@ -210,9 +257,15 @@ impl World {
     fn dialed(&mut self, Dialing { from, to, answer }: Dialing) {
         let slot = match &to {
             Address::Embedded(_) => Some(from),
-            Address::Tcp { host: name, .. } | Address::Tls { host: name, .. } => (0..self.machines.len()).find(|s| host(*s) == *name),
+            Address::Tcp { host: name, .. } | Address::Tls { host: name, .. } => {
+                (0..self.machines.len()).find(|s| host(*s) == *name)
+            }
         };
-        let Some(slot) = slot.filter(|s| *s == from || self.net.open(from, *s) && self.net.open(*s, from)) else { return };
+        let Some(slot) =
+            slot.filter(|s| *s == from || self.net.open(from, *s) && self.net.open(*s, from))
+        else {
+            return;
+        };
         let machine = &self.machines[slot];
         if !machine.alive() && machine.dark {
             return;
@@ -232,12 +285,19 @@ impl World {
         let asked = self.rng.below(count as u64) as usize;
         let any = self.rng.below(10) == 0;
         let part = &self.parts[part];
-        let known = |n: &Arc<wellhead_broker::Node>| n.metadata.image().partition(&part.topic, part.index).map(|p| p.leader);
-        let leader = self.machines[asked].node().and_then(known).and_then(|id| usize::try_from(id - 1).ok());
+        let known = |n: &Arc<wellhead_broker::Node>| {
+            n.metadata.image().partition(&part.topic, part.index).map(|p| p.leader)
+        };
+        let leader =
+            self.machines[asked].node().and_then(known).and_then(|id| usize::try_from(id - 1).ok());
         self.line(leader.filter(|l| *l < count && !any).unwrap_or(asked))
     }
     pub fn new_producer(&mut self, id: i64) -> Step<i64> {
-        if self.producer_ids.insert(id) { Ok(id) } else { Err(format!("producer id {id} was given out twice")) }
+        if self.producer_ids.insert(id) {
+            Ok(id)
+        } else {
+            Err(format!("producer id {id} was given out twice"))
+        }
     }
     /// Nobody was cut off or stood still for a while.
     pub fn calm(&self) -> bool {
@@ -251,8 +311,10 @@ impl World {
         let step = self.plan.step_ms.div_ceil(2);
         let mut happens = |rate: u64| self.rng.below(1_000_000) < rate * step;
         let p = &self.plan;
-        let (kill, cut, black, crash) = (happens(p.kills), happens(p.power_cuts), happens(p.blackouts), happens(p.crashes));
-        let (pause, isolate, stick, stop) = (happens(p.pauses), happens(p.isolations), happens(p.stuck_disks), happens(p.stops));
+        let (kill, cut, black, crash) =
+            (happens(p.kills), happens(p.power_cuts), happens(p.blackouts), happens(p.crashes));
+        let (pause, isolate, stick, stop) =
+            (happens(p.pauses), happens(p.isolations), happens(p.stuck_disks), happens(p.stops));
         let (moves, jump, heal) = (happens(p.moves), happens(p.jumps), happens(700));
         let count = self.machines.len();
         let slot = self.rng.below(count as u64) as usize;
@@ -261,7 +323,9 @@ impl World {
             self.net.cut.clear();
             self.trace.line(|| format!("{now} all links work"));
         }
-        if !self.net.cut.is_empty() || self.machines.iter().any(|m| now < m.paused_until || now < m.stuck_until) {
+        if !self.net.cut.is_empty()
+            || self.machines.iter().any(|m| now < m.paused_until || now < m.stuck_until)
+        {
             self.disturbed_at = now;
         }
         if isolate {
@@ -310,9 +374,17 @@ impl World {
         Ok(())
     }
 
+    fn end_faults(&mut self) {
+        self.net.cut.clear();
+        for m in &mut self.machines {
+            (m.paused_until, m.stuck_until, m.down_until) = (0, 0, 0);
+        }
+    }
+
     // ---- checks ----
 
-    /// What a node shows as visible is what everybody else sees there, and nobody else leads in its epoch.
+    /// What a node shows as visible is what everybody else sees there, and nobody else leads in its
+    /// epoch.
     fn look(&mut self, slot: usize) -> Step {
         let Some(node) = self.machines[slot].node().cloned() else { return Ok(()) };
         for (i, part) in self.parts.iter_mut().enumerate() {
@@ -324,20 +396,42 @@ impl World {
             let standing = held.standing();
             if standing.leads() {
                 part.leads(standing.leader_epoch(), slot)?;
+                let image = node.metadata.image();
+                let alone =
+                    image.partition(&part.topic, part.index).is_some_and(|p| p.isr.len() < 2);
+                if part.topic == TOPICS[0].0 && alone && standing.enough() {
+                    return Err(format!(
+                        "{}: acks=all works below min.insync.replicas",
+                        part.name()
+                    ));
+                }
             }
             let now = (held.log.ends().map_or(0, |e| e.appended), standing.leads());
             let before = std::mem::replace(&mut self.ends[slot][i], now);
             if now.0 < before.0 || now.1 != before.1 {
                 let (at, name, epoch) = (self.now_ms, part.name(), standing.leader_epoch());
-                self.trace.line(|| format!("{at} machine {slot} has {name} to {} (was {}), leads {} in {epoch}", now.0, before.0, now.1));
+                self.trace.line(|| {
+                    format!(
+                        "{at} machine {slot} has {name} to {} (was {}), leads {} in {epoch}",
+                        now.0, before.0, now.1
+                    )
+                });
             }
-            let at = self.looked[slot][i];
+            // What a repair fetches again is checked again.
+            let at = self.looked[slot][i].min(now.0);
+            self.looked[slot][i] = at;
             if held.log.high_watermark() <= at {
                 continue;
             }
-            let Ok(slice) = held.log.read(at, LOOK_BYTES, ReadUpTo::HighWatermark, true) else { continue };
+            let Ok(slice) = held.log.read(at, LOOK_BYTES, ReadUpTo::HighWatermark, true) else {
+                continue;
+            };
             let Ok(bytes) = slice.to_bytes() else { continue };
-            let (records, next) = read(&bytes).map_err(|e| format!("{} on machine {slot}: {e}", part.name()))?;
+            let (records, next) =
+                read(&bytes).map_err(|e| format!("{} on machine {slot}: {e}", part.name()))?;
+            if next.is_some_and(|next| next - at > records.len() as i64) {
+                return Err(format!("{} has a hole after {at} on machine {slot}", part.name()));
+            }
             for (offset, id) in records {
                 part.observe(&format!("machine {slot}"), offset, id)?;
             }
@@ -347,21 +441,28 @@ impl World {
     }
 
     /// Nothing goes wrong any more: everything must be whole again.
-    fn settle(&mut self, producers: &mut [Producer], readers: &mut [Reader], offsets: &mut Offsets) -> Step {
+    fn settle(
+        &mut self,
+        producers: &mut [Producer],
+        readers: &mut [Reader],
+        offsets: &mut Offsets,
+    ) -> Step {
         self.trace.line(|| format!("{} quiet", self.now_ms));
-        self.net.cut.clear();
-        for m in &mut self.machines {
-            (m.paused_until, m.stuck_until, m.down_until) = (0, 0, 0);
-        }
+        self.end_faults();
         let until = self.now_ms + QUIET_MS;
         let before: Vec<u64> = producers.iter().map(|p| p.acknowledged).collect();
         let mut quiet = false;
         while self.now_ms < until {
             self.step()?;
             self.clients(producers, readers, offsets, quiet)?;
-            // All partitions take writes again. From here on nobody makes up more, so that there is an end.
+            // All partitions take writes again. From here on nobody makes up more, so that there is
+            // an end.
             quiet = quiet || producers.iter().zip(&before).all(|(p, b)| p.acknowledged > *b);
-            if quiet && producers.iter().all(Producer::idle) && self.whole() && readers.iter().zip(&self.parts).all(|(r, p)| r.position == p.seen()) {
+            if quiet
+                && producers.iter().all(Producer::idle)
+                && self.whole()
+                && readers.iter().zip(&self.parts).all(|(r, p)| r.position == p.seen())
+            {
                 let epochs: usize = self.parts.iter().map(Part::epochs).sum();
                 *self.marks.entry("leader epochs").or_default() += epochs as u64;
                 let now = self.now_ms;
@@ -369,8 +470,12 @@ impl World {
                 return self.parts.iter().try_for_each(|p| p.complete(&self.sent));
             }
         }
-        let open: Vec<usize> = producers.iter().enumerate().filter(|(_, p)| !p.idle()).map(|(i, _)| i).collect();
-        Err(format!("not whole again after {QUIET_MS} ms, quiet {quiet}, producers {open:?} wait: {}", self.standing()))
+        let open: Vec<usize> =
+            producers.iter().enumerate().filter(|(_, p)| !p.idle()).map(|(i, _)| i).collect();
+        Err(format!(
+            "not whole again after {QUIET_MS} ms, quiet {quiet}, producers {open:?} wait: {}",
+            self.standing()
+        ))
     }
 
     /// All nodes take part, all replicas are in sync and have the same, and all images are one.
@@ -380,26 +485,58 @@ impl World {
             return false;
         }
         let first = nodes[0].metadata.image();
-        let in_sync = |p: &wellhead_state::image::Partition| p.leader >= 0 && p.isr.len() == p.replicas.len() && p.adding.is_empty();
-        let healthy = |i: &Image| i.nodes().all(|b| b.active()) && i.topics().all(|t| t.partitions.iter().all(in_sync));
+        let in_sync = |p: &wellhead_state::image::Partition| {
+            p.leader >= 0 && p.isr.len() == p.replicas.len() && p.adding.is_empty()
+        };
+        let healthy = |i: &Image| {
+            i.nodes().all(|b| b.active()) && i.topics().all(|t| t.partitions.iter().all(in_sync))
+        };
         // Whose ids of producers these are is noted as each node's own.
-        let content =
-            |i: &Image| (i.next_producer_id(), i.snapshot().into_iter().filter(|r| !matches!(r, Record::ProducerIds { .. })).collect::<Vec<_>>());
-        let same =
-            |n: &Arc<wellhead_broker::Node>| n.metadata.applied() == nodes[0].metadata.applied() && content(&n.metadata.image()) == content(&first);
+        let content = |i: &Image| {
+            (
+                i.next_producer_id(),
+                i.snapshot()
+                    .into_iter()
+                    .filter(|r| !matches!(r, Record::ProducerIds { .. }))
+                    .collect::<Vec<_>>(),
+            )
+        };
+        let same = |n: &Arc<wellhead_broker::Node>| {
+            n.metadata.applied() == nodes[0].metadata.applied()
+                && content(&n.metadata.image()) == content(&first)
+        };
         let equal = |part: &Part| {
-            let held = nodes.iter().filter_map(|n| n.partitions.get(first.topic(&part.topic)?.id, part.index));
-            let mut held = held.filter(|h| !h.log.offsets().is_ok_and(|o| o.high_watermark == o.log_end && o.log_end == part.seen()));
+            let held = nodes
+                .iter()
+                .filter_map(|n| n.partitions.get(first.topic(&part.topic)?.id, part.index));
+            let mut held = held.filter(|h| {
+                !h.log
+                    .offsets()
+                    .is_ok_and(|o| o.high_watermark == o.log_end && o.log_end == part.seen())
+            });
             held.next().is_none()
         };
         // Nothing is left of a topic that is gone, nor of a replica that has moved.
         let tidy = |n: &Arc<wellhead_broker::Node>| {
             let here = |(topic, index): (String, i32)| {
-                topic == METADATA_TOPIC || topic == QUORUM_TOPIC || first.partition(&topic, index).is_some_and(|p| p.replicas.contains(&n.node_id()))
+                topic == METADATA_TOPIC
+                    || topic == QUORUM_TOPIC
+                    || first
+                        .partition(&topic, index)
+                        .is_some_and(|p| p.replicas.contains(&n.node_id()))
             };
             n.dirs.partitions_on_disk().into_iter().all(here)
         };
-        healthy(&first) && nodes[1..].iter().all(|n| same(n)) && self.parts.iter().all(equal) && nodes.iter().all(|n| tidy(n))
+        // Each replica was read to its end, so that none is damaged or missing.
+        let verified = |(i, part): (usize, &Part)| {
+            let read = |id: &i32| self.looked[*id as usize - 1][i] == part.seen();
+            first.partition(&part.topic, part.index).is_some_and(|p| p.replicas.iter().all(read))
+        };
+        healthy(&first)
+            && self.parts.iter().enumerate().all(verified)
+            && nodes[1..].iter().all(|n| same(n))
+            && self.parts.iter().all(equal)
+            && nodes.iter().all(|n| tidy(n))
     }
 
     /// Prints the batches of all replicas, for who looks at one seed.
@@ -415,8 +552,18 @@ impl World {
                 let bytes = slice.to_bytes().unwrap_or_default();
                 let Ok((records, Some(next))) = read(&bytes) else { break };
                 for b in Batches::new(&bytes).map_while(Result::ok) {
-                    let ids: Vec<u64> = records.iter().filter(|(o, _)| (b.base_offset()..=b.last_offset()).contains(o)).map(|r| r.1).collect();
-                    println!("  {} epoch {}, producer {} from {}: {ids:?}", b.base_offset(), b.leader_epoch(), b.producer_id(), b.base_sequence());
+                    let ids: Vec<u64> = records
+                        .iter()
+                        .filter(|(o, _)| (b.base_offset()..=b.last_offset()).contains(o))
+                        .map(|r| r.1)
+                        .collect();
+                    println!(
+                        "  {} epoch {}, producer {} from {}: {ids:?}",
+                        b.base_offset(),
+                        b.leader_epoch(),
+                        b.producer_id(),
+                        b.base_sequence()
+                    );
                 }
                 at = next;
             }
@@ -431,9 +578,19 @@ impl World {
             let brokers: Vec<i32> = image.nodes().filter(|b| b.active()).map(|b| b.id).collect();
             let parts = self.parts.iter().filter_map(|p| {
                 let found = image.partition(&p.topic, p.index)?;
-                let held = n.partitions.get(image.topic(&p.topic)?.id, p.index).and_then(|h| h.log.offsets().ok());
+                let held = n
+                    .partitions
+                    .get(image.topic(&p.topic)?.id, p.index)
+                    .and_then(|h| h.log.offsets().ok());
                 let ends = held.map(|o| (o.high_watermark, o.log_end));
-                Some(format!("{} {}@{} isr {:?} of {:?} at {ends:?}", p.name(), found.leader, found.leader_epoch, found.isr, found.replicas))
+                Some(format!(
+                    "{} {}@{} isr {:?} of {:?} at {ends:?}",
+                    p.name(),
+                    found.leader,
+                    found.leader_epoch,
+                    found.isr,
+                    found.replicas
+                ))
             });
             let parts: Vec<String> = parts.collect();
             let leads = n.cluster().is_some_and(|c| c.is_controller());

@@ -71,7 +71,7 @@ fn a_damaged_replica_is_fetched_again_without_a_reader() {
     edit(&folder, 0, |b| b[70] ^= 1);
     wait_for("bit rot on the running leader", || content(&folder) == intact);
     assert!(c.node(id).log().contains("t-0 is fetched again from offset"));
-    assert_eq!(c.read("t"), Vec::from_iter(0..400));
+    assert_eq!(c.read("t"), (0..400).collect::<Vec<_>>());
 }
 
 #[test]
@@ -84,7 +84,7 @@ fn a_reader_gets_past_a_damaged_leader_whose_bytes_are_kept() {
     let damaged = fs::read(&segment).unwrap();
     c.node(id).start();
     wait_leads(&c, id);
-    assert_eq!(c.read("t"), Vec::from_iter(0..300));
+    assert_eq!(c.read("t"), (0..300).collect::<Vec<_>>());
     let kept = segment.with_extension("log.damaged-0");
     wait_for("the segment is set aside", || fs::read(&kept).is_ok_and(|b| b == damaged));
     c.wait_in_sync("t", 3);
@@ -96,9 +96,9 @@ fn the_last_leader_comes_back_from_a_backup_and_loses_the_election() {
     let (data, backup) = (c.node(3).data.clone(), c.dir.path().join("backup"));
     for (from, clean) in [(300, true), (400, false)] {
         if clean {
-            c.node(3).stop()
+            c.node(3).stop();
         } else {
-            c.node(3).kill()
+            c.node(3).kill();
         }
         copy_dir(&data, &backup);
         c.node(3).start();
@@ -110,7 +110,7 @@ fn the_last_leader_comes_back_from_a_backup_and_loses_the_election() {
         (1..=3).rev().for_each(|id| c.node(id).start());
         (1..=3).for_each(|id| c.node(id).wait_ready());
         c.wait_in_sync("t", 3);
-        assert_eq!(c.read("t"), Vec::from_iter(0..from + 100));
+        assert_eq!(c.read("t"), (0..from + 100).collect::<Vec<_>>());
     }
 }
 
@@ -130,7 +130,7 @@ fn replication_follows_the_nodes_properties() {
     assert!(!refused.ok && refused.stderr.contains("sync"), "{refused:?}");
     c.run("topic alter t -c min.insync.replicas=1");
     c.write("t", 20..30);
-    assert_eq!(c.read("t"), Vec::from_iter(0..30));
+    assert_eq!(c.read("t"), (0..30).collect::<Vec<_>>());
 }
 
 #[test]
@@ -149,7 +149,7 @@ fn an_unclean_election_is_logged_with_the_number_of_lost_records() {
     c.node(replicas[0]).start();
     let line = "20 committed record(s) from offset 10 on are truncated";
     wait_for(line, || c.node(replicas[0]).log().contains(line));
-    assert_eq!(c.read("t"), Vec::from_iter(0..10));
+    assert_eq!(c.read("t"), (0..10).collect::<Vec<_>>());
 }
 
 #[test]
