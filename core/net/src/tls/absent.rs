@@ -69,6 +69,15 @@ pub fn authorities(_: &[u8], _: Option<&str>) -> Result<Vec<Certificate>, String
 pub fn revoked(_: &[u8]) -> Result<Vec<Revocations>, String> {
     Err(WHY.into())
 }
+pub fn authority_key() -> Result<String, String> {
+    Err(WHY.into())
+}
+pub fn covers(_: &[u8], _: &str) -> bool {
+    false
+}
+pub fn issue(_: &[String], _: &str) -> Result<Made, String> {
+    Err(WHY.into())
+}
 pub fn make(_: &[String]) -> Result<Made, String> {
     Err(WHY.into())
 }

@@ -6,14 +6,16 @@ use rcgen::{
     KeyUsagePurpose, PublicKeyData, date_time_ymd,
 };
 use std::time::{SystemTime, UNIX_EPOCH};
-use tokio_rustls::rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer};
+use tokio_rustls::rustls::client::verify_server_name;
+use tokio_rustls::rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer, ServerName};
+use tokio_rustls::rustls::server::ParsedCertificate;
 
 /// For so many years they are good.
 const YEARS: i32 = 10;
 
 /// Texts in PEM.
 pub struct Made {
-    /// For clients (`ssl.ca.location`). Its key is not kept: nobody can sign with it again.
+    /// For clients (`ssl.ca.location`).
     pub authority: String,
     /// The broker's certificate and its private key.
     pub identity: String,
@@ -21,6 +23,26 @@ pub struct Made {
 
 /// Makes a certificate for these names and addresses.
 pub fn make(names: &[String]) -> Result<Made, String> {
+    issue(names, &authority_key()?)
+}
+
+/// A new private key for a certificate authority, in PEM.
+pub fn authority_key() -> Result<String, String> {
+    let key = KeyPair::generate().map_err(|e| format!("a key cannot be generated: {e}"))?;
+    Ok(key.serialize_pem())
+}
+
+/// Whether a client that connects to `host` accepts the names in this certificate (DER).
+pub fn covers(certificate: &[u8], host: &str) -> bool {
+    let certificate = CertificateDer::from(certificate);
+    let Ok(name) = ServerName::try_from(host) else { return false };
+    ParsedCertificate::try_from(&certificate).is_ok_and(|c| verify_server_name(&c, &name).is_ok())
+        || super::old::named(&certificate, &name)
+}
+
+/// Issues a certificate for these names and addresses. The authority's subject follows from its
+/// key, so clients that trust an earlier certificate of that authority accept this one.
+pub fn issue(names: &[String], authority_key: &str) -> Result<Made, String> {
     let said = |e: rcgen::Error| format!("a certificate cannot be made: {e}");
     let now_s = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |d| d.as_secs());
     let year = 1970 + (now_s / 31_556_952) as i32;
@@ -32,7 +54,7 @@ pub fn make(names: &[String]) -> Result<Made, String> {
         p.distinguished_name.push(DnType::CommonName, called);
         Ok::<_, String>(p)
     };
-    let signs = KeyPair::generate().map_err(said)?;
+    let signs = KeyPair::from_pem(authority_key).map_err(said)?;
     // Two of one name would be taken for each other, and then refused.
     let mark = data_encoding::HEXLOWER.encode(&signs.der_bytes()[signs.der_bytes().len() - 4..]);
     let mut authority = params(Vec::new(), &format!("Wellhead's own authority {mark}"))?;

@@ -44,7 +44,7 @@ pub(crate) use {
 pub use {
     https::accept,
     keys::{Identity, authorities, identity, out_of_time, own_certificate, revoked},
-    made::{Made, make},
+    made::{Made, authority_key, covers, issue, make},
     nodes::{NODES, Nodes},
     sides::{Certificate, Client, Revocations, Server},
     subject::subject,

@@ -32,20 +32,35 @@ pub const ROWS: &[Property] = &[
         "controller.listener.names",
         Kind::List,
         "",
-        "Listeners that are for controllers and are not opened.",
+        "Listeners that serve no clients. They are opened only for nodes that join through \
+         controller.quorum.voters or controller.quorum.bootstrap.servers.",
+    ),
+    row(
+        "controller.quorum.voters",
+        Kind::List,
+        "",
+        "ID@HOST:PORT of two or more nodes: the seed list, unless wellhead.join is set. The \
+         cluster chooses its voters itself.",
+    ),
+    row(
+        "controller.quorum.bootstrap.servers",
+        Kind::List,
+        "",
+        "HOST:PORT of two or more nodes: the seed list, unless wellhead.join or \
+         controller.quorum.voters is set.",
     ),
     row(
         "inter.broker.listener.name",
         Kind::Str,
         "",
-        "Which listener brokers would use among themselves; it must be one of them.",
+        "The listener on which nodes connect to each other; without it they try each in turn.",
     ),
     row(
         "wellhead.join",
         Kind::List,
         "",
-        "HOST:PORT of nodes of the cluster that this one joins, comma-separated; its directory \
-         must be empty.",
+        "The seed list: HOST:PORT of nodes of the cluster, comma-separated. An empty directory \
+         joins them; if all of them are empty, they form a new cluster.",
     ),
     row(
         "wellhead.kafka.nodes",
@@ -72,7 +87,13 @@ pub const ROWS: &[Property] = &[
         "wellhead.cluster.token",
         Kind::Secret,
         "",
-        "What `wellhead cluster token` printed on a node of the cluster to join.",
+        "The cluster's token, as printed by `wellhead cluster token`.",
+    ),
+    row(
+        "wellhead.cluster.token.file",
+        Kind::Str,
+        "",
+        "A file that holds the cluster's token; read unless wellhead.cluster.token is set.",
     ),
     row(
         "replica.fetch.wait.max.ms",
@@ -148,7 +169,7 @@ pub const ROWS: &[Property] = &[
         "process.roles",
         Kind::ListOf(&["broker", "controller"]),
         "",
-        "What Kafka's process would be; broker must be among them.",
+        "Kafka's roles. Every node is both broker and controller, whatever this says.",
     ),
     row(
         "broker.rack",
