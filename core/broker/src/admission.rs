@@ -1,24 +1,28 @@
-//! The answers to nodes that want to join or leave (`cluster::join` asks). Owns: ids of new nodes,
-//! who is let in, the first node's change from alone to member. Does not own: who votes
-//! (`cluster::voters`), the proof that the other side has the cluster's token (`contact`).
+//! Answers the join protocol (`cluster::join`). Owns: the ids of new nodes, admission to the
+//! quorum, replacement of a member's directory, and the first node's change from standalone to
+//! member. Does not own: who votes (`cluster::voters`), authentication (`contact`).
 
-use crate::cluster::join::{Ask, Moved, Told, addresses, member};
+use crate::cluster::join::{
+    Applicant, JoinRequest, JoinResponse, Moved, addresses, copy_refusal, find_running,
+    inter_broker, member, shared_settings,
+};
 use crate::cluster::{Cluster, possible, voters};
+use crate::contact::links::Place;
 use crate::listeners::Spot;
-use crate::node::Node;
+use crate::node::{Node, ReservedId};
 use bytes::Bytes;
 use futures_core::future::BoxFuture;
 use std::net::IpAddr;
 use std::sync::Arc;
 use wellhead_base::{Code, Error, Result, TopicId};
 use wellhead_net::{Address, Endpoint, Peer};
+use wellhead_quorum::Member;
 
-/// An id that was told is not told to another for so long.
-const GIVEN_MS: i64 = 60_000;
+/// An assigned id is reserved for so long.
+const RESERVATION_MS: i64 = 60_000;
 
 impl Node {
-    /// Answers a node that has proven to have the cluster's token. The bytes are [`Ask`] and
-    /// [`Told`].
+    /// Answers the [`JoinRequest`] of a peer that has proven the cluster's secret.
     pub(crate) fn join(
         self: &Arc<Self>,
         peer: Arc<Peer>,
@@ -26,58 +30,78 @@ impl Node {
     ) -> BoxFuture<'static, Bytes> {
         let node = self.clone();
         Box::pin(async move {
-            let told = match serde_json::from_slice::<Ask>(&request) {
-                Ok(ask) => node.answer(&peer, ask).await,
-                Err(e) => Told::No {
-                    why: format!("this node cannot read what a node of another version asks: {e}"),
-                },
+            let response = match serde_json::from_slice(&request) {
+                Ok(request) => node.answer(&peer, request).await,
+                Err(e) => Err(Error::invalid_arg(format!(
+                    "this node cannot read what a node of another version asks: {e}"
+                ))),
             };
-            serde_json::to_vec(&told).unwrap_or_default().into()
+            let failed = |e: Error| match e.code {
+                Code::NOT_CONTROLLER | Code::REQUEST_TIMED_OUT => JoinResponse::wait(e.to_string()),
+                _ => JoinResponse::refused(e.to_string()),
+            };
+            response.unwrap_or_else(failed).encode()
         })
     }
 
-    async fn answer(self: &Arc<Self>, peer: &Peer, ask: Ask) -> Told {
-        let cluster = match self.cluster() {
-            Some(cluster) => cluster.clone(),
-            None if self.member() => {
-                return Told::Wait {
-                    why: "the node there is still starting".to_owned(),
-                    moved: Moved::new(),
-                };
+    async fn answer(self: &Arc<Self>, peer: &Peer, request: JoinRequest) -> Result<JoinResponse> {
+        let incarnation = self.incarnation.to_string();
+        match request {
+            JoinRequest::Identify => Ok(JoinResponse::Running { incarnation }),
+            // Its own address is in its seed list. That connection may be over loopback, so it
+            // says nothing about the host of a wildcard listener.
+            JoinRequest::Admit(applicant)
+                if applicant.incarnation.as_ref() == Some(&incarnation)
+                    && matches!(peer.remote, Endpoint::Tcp(_)) =>
+            {
+                Ok(JoinResponse::Running { incarnation })
             }
-            None => match self.become_first(peer).await {
-                Ok(cluster) => cluster,
-                Err(e) => return Told::No { why: e.to_string() },
-            },
-        };
-        if !cluster.is_controller() {
-            if let Ask::LetIn { directory, spots, .. } = &ask {
-                cluster
-                    .note_moves(Moved::from([(directory.clone(), seen_from(spots, &peer.remote))]));
+            JoinRequest::Admit(applicant) if applicant.returning && !self.member() => {
+                self.called_by_own_cluster();
+                Ok(JoinResponse::wait("a node's directory is from before the cluster was formed"))
             }
-            let moved = cluster.moves(seen_from(&self.spots(), &peer.local));
-            return match cluster.controller().filter(|p| p.node != cluster.me) {
-                Some(place) => {
-                    Told::Ask { spots: place.addresses.iter().filter_map(spot).collect(), moved }
+            JoinRequest::Admit(applicant) => {
+                self.admit(&*self.cluster_for(peer).await?, peer, &applicant).await
+            }
+            JoinRequest::AssignId { node, preferred, spots } => {
+                let cluster = self.cluster_for(peer).await?;
+                if let Some(redirect) = self.redirect(&cluster, peer) {
+                    return Ok(redirect);
                 }
-                None => Told::Wait {
-                    why: "no node leads the cluster's metadata at the moment".to_owned(),
-                    moved,
-                },
-            };
+                let applicant = member(-1, TopicId::ZERO, &seen_from(&spots, &peer.remote));
+                let node = self.assign_id(&cluster, node, preferred, &applicant).await?;
+                Ok(JoinResponse::Assigned { cluster: self.dirs.cluster_id().to_owned(), node })
+            }
         }
-        let told = match ask {
-            Ask::Who { node } => Ok(self.who(&cluster, node)),
-            Ask::LetIn { node, directory, spots } => {
-                self.let_in(&cluster, peer, node, &directory, spots).await
+    }
+
+    async fn cluster_for(self: &Arc<Self>, peer: &Peer) -> Result<Arc<Cluster>> {
+        match self.cluster() {
+            Some(cluster) => Ok(cluster.clone()),
+            None if self.member() || self.spots().is_empty() => {
+                Err(Error::new(Code::NOT_CONTROLLER, "the node there is still starting"))
             }
-            Ask::LetGo { node } => self.let_go(&cluster, node).await,
-        };
-        told.unwrap_or_else(|e| match e.code {
-            Code::NOT_CONTROLLER | Code::REQUEST_TIMED_OUT => {
-                Told::Wait { why: e.to_string(), moved: Moved::new() }
+            None => self.become_first(peer).await,
+        }
+    }
+
+    /// The response of a node that cannot decide; None on a controller that a majority follows.
+    fn redirect(&self, cluster: &Cluster, peer: &Peer) -> Option<JoinResponse> {
+        if cluster.is_controller() && cluster.quorum.followed() {
+            return None;
+        }
+        let spots = seen_from(&self.spots(), &peer.local);
+        let moved = cluster
+            .moves(inter_broker(&spots, self.config.inter_broker_listener.as_deref()).to_vec());
+        Some(match cluster.quorum.leader().filter(|l| l.node_id != cluster.me) {
+            Some(leader) => {
+                let spots = Place::of_member(&leader).addresses.iter().filter_map(spot).collect();
+                JoinResponse::Redirect { spots, moved }
             }
-            _ => Told::No { why: e.to_string() },
+            None => JoinResponse::Wait {
+                why: "no node leads the cluster's metadata at the moment".to_owned(),
+                moved,
+            },
         })
     }
 
@@ -93,21 +117,15 @@ impl Node {
             return Ok(cluster.clone());
         }
         let spots = seen_from(&self.spots(), &peer.local);
-        for s in &spots {
-            reachable(s, &peer.remote).map_err(|why| {
-                Error::invalid_arg(format!(
-                    "{why}. Start that node with --listen HOST:PORT, where HOST is a name or \
-                     address that the others reach"
-                ))
-            })?;
-        }
+        let for_nodes = inter_broker(&spots, self.config.inter_broker_listener.as_deref());
+        any_reachable(for_nodes, &peer.remote)?;
         self.set_spots(spots.clone());
         // First of all: a crash from here on leaves a member, which begins where it stopped.
         self.blocking
             .in_place(|| self.dirs.join())
             .map_err(|e| Error::new(e.code(), e.to_string()))?;
         let cluster =
-            Cluster::open(&self.membership, member(self.node_id(), self.directory_id, &spots))
+            Cluster::open(&self.membership, member(self.node_id(), self.directory_id, for_nodes))
                 .await?;
         drop(turn);
         tracing::info!("this node is the first of cluster {}", self.dirs.cluster_id());
@@ -115,112 +133,167 @@ impl Node {
         Ok(cluster)
     }
 
-    fn who(&self, cluster: &Cluster, wanted: Option<i32>) -> Told {
+    /// The id of an empty directory: its `node.id`, that of the member whose address it has, or a
+    /// free one.
+    async fn assign_id(
+        &self,
+        cluster: &Cluster,
+        configured: Option<i32>,
+        preferred: Option<i32>,
+        applicant: &Member,
+    ) -> Result<i32> {
         let status = cluster.quorum.status();
-        let mut taken: Vec<i32> =
-            status.voters.iter().chain(&status.learners).map(|m| m.node_id).collect();
+        let address = main_address(applicant);
+        let predecessor = status.members().find(|m| match configured {
+            Some(id) => m.node_id == id,
+            None => address.is_some() && main_address(m) == address,
+        });
+        if let Some(old) = predecessor {
+            self.check_down(cluster, old).await?;
+            return Ok(old.node_id);
+        }
+        let mut taken: Vec<i32> = status.members().map(|m| m.node_id).collect();
         taken.extend(self.metadata.image().nodes().map(|b| b.id));
-        let mut given = self.given_ids.lock();
-        let now = self.clock.mono_ms();
-        given.retain(|(_, until)| *until > now);
-        taken.extend(given.iter().map(|(id, _)| *id));
-        let node = match wanted {
-            Some(id) if taken.contains(&id) || self.config.kafka.has(id) => {
-                return Told::No {
-                    why: format!(
-                        "node {id} is another one already: leave node.id out, and the cluster \
-                         gives a free one"
-                    ),
-                };
-            }
-            Some(id) => id,
-            None => {
-                let next = taken.iter().max().map_or(1, |m| m.saturating_add(1));
-                // Apache Kafka's brokers choose theirs themselves.
-                (next..=i32::MAX).find(|id| !self.config.kafka.has(*id)).unwrap_or(next)
-            }
-        };
-        given.push((node, now + GIVEN_MS));
-        Told::You { cluster: self.dirs.cluster_id().to_owned(), node }
+        let mut reserved = self.reserved_ids.lock();
+        let now_ms = self.clock.mono_ms();
+        // A node that asks again, after a crash or a lost response, gives up its reservation.
+        reserved.retain(|r| r.until_ms > now_ms && (address.is_none() || r.address != address));
+        taken.extend(reserved.iter().map(|r| r.id));
+        // Apache Kafka's brokers choose their ids themselves.
+        let free = |id: &i32| !taken.contains(id) && !self.config.kafka.has(*id);
+        let next = taken.iter().max().map_or(1, |id| id.saturating_add(1));
+        let id = configured
+            .or(preferred.filter(free))
+            .or_else(|| (next..=i32::MAX).chain(1..next).find(free))
+            .unwrap_or(next);
+        if !free(&id) {
+            return Err(Error::invalid_arg(format!(
+                "node {id} is another one already: leave node.id out, and the cluster gives a free \
+                 one"
+            )));
+        }
+        reserved.push(ReservedId { id, address, until_ms: now_ms + RESERVATION_MS });
+        Ok(id)
     }
 
-    async fn let_in(
-        self: &Arc<Self>,
-        cluster: &Arc<Cluster>,
-        peer: &Peer,
-        id: i32,
-        directory: &str,
-        spots: Vec<Spot>,
-    ) -> Result<Told> {
-        let no = |why: String| Ok(Told::No { why });
-        let Some(directory) = TopicId::parse(directory) else {
-            return no("the node's directory has no id".to_owned());
-        };
-        let spots = seen_from(&spots, &peer.remote);
-        if spots.is_empty() {
-            return no("a node of a cluster listens somewhere: start it with --listen HOST:PORT"
-                .to_owned());
-        }
-        for s in &spots {
-            if let Err(why) = reachable(s, &peer.remote) {
-                return no(format!(
-                    "{why}. Start the new node with --listen HOST:PORT, where HOST is a name or \
-                     address that the others reach"
-                ));
-            }
-        }
-        let status = cluster.quorum.status();
-        let known = || status.voters.iter().chain(&status.learners);
-        if let Some(other) = known().find(|m| m.node_id == id && m.directory_id != directory) {
-            return no(format!(
-                "node {id} had another directory ({}). If its disk was lost, take it out first: \
-                 wellhead cluster leave --node {id}; else start this one with an empty directory \
-                 and without node.id",
-                other.directory_id
+    /// Succeeds if another directory may take this member's id.
+    async fn check_down(&self, cluster: &Cluster, old: &Member) -> Result<()> {
+        let id = old.node_id;
+        if let Some(address) = running_at(cluster, old).await {
+            return Err(Error::new(
+                Code::DUPLICATE_BROKER_REGISTRATION,
+                format!(
+                    "node {id} is running at {address} with another data directory. Stop it to \
+                     replace it, or start this node with an empty directory, and its own node.id \
+                     and advertised address"
+                ),
             ));
         }
-        let new = member(id, directory, &spots);
-        if known().all(|m| *m != new) {
-            if let Err(why) = cluster.links.find(&addresses(&spots)).await {
-                return no(format!(
+        if self.metadata.image().node(id).is_some_and(|b| !b.fenced) {
+            let why = format!("node {id} can be replaced once its session has expired");
+            return Err(Error::new(Code::REQUEST_TIMED_OUT, why));
+        }
+        Ok(())
+    }
+
+    async fn admit(
+        &self,
+        cluster: &Cluster,
+        peer: &Peer,
+        applicant: &Applicant,
+    ) -> Result<JoinResponse> {
+        let fatal = |why: String| Ok(JoinResponse::Refused { why, fatal: true });
+        let directory = TopicId::parse(&applicant.directory)
+            .ok_or_else(|| Error::invalid_arg("the node's directory has no id"))?;
+        let (id, spots) = (applicant.node, seen_from(&applicant.spots, &peer.remote));
+        let for_nodes = inter_broker(&spots, applicant.inter_broker_listener.as_deref());
+        let new = member(id, directory, for_nodes);
+        let status = cluster.quorum.status();
+        let recorded = status.members().find(|m| m.directory_id == directory);
+        if let Some(other) = recorded.map(|m| m.node_id).filter(|other| *other != id) {
+            return fatal(format!(
+                "this data directory belongs to node {other}: start it with node.id={other}"
+            ));
+        }
+        // Every node checks this, because each would send the original's traffic to the copy.
+        if let Some(old) = recorded.filter(|old| **old != new)
+            && cluster.moved_to(old) != addresses(for_nodes)
+            && let Some(original) = original_of(cluster, old, applicant).await
+        {
+            return fatal(copy_refusal(id, &original));
+        }
+        if let Some(redirect) = self.redirect(cluster, peer) {
+            cluster.note_moves(Moved::from([(applicant.directory.clone(), for_nodes.to_vec())]));
+            return Ok(redirect);
+        }
+        let replaced = status.members().find(|m| m.node_id == id && m.directory_id != directory);
+        if let Some(old) = replaced {
+            // At the same address it is a disk that was not mounted for a while.
+            if applicant.returning && recorded.is_none() && main_address(old) != main_address(&new)
+            {
+                return fatal(format!(
+                    "this directory's node id now belongs to {old}: start this node with an empty \
+                     directory"
+                ));
+            }
+            match self.check_down(cluster, old).await {
+                Err(e) if e.code == Code::DUPLICATE_BROKER_REGISTRATION => {
+                    return fatal(e.message().to_owned());
+                }
+                down => down?,
+            }
+        }
+        if recorded != Some(&new) {
+            any_reachable(for_nodes, &peer.remote)?;
+            cluster.links.find(&addresses(for_nodes)).await.map_err(|why| {
+                Error::invalid_arg(format!(
                     "the cluster cannot reach this node where it says that it is: {why}. Start it \
                      with --listen HOST:PORT, or advertised.listeners, where HOST is a name or \
                      address that the others reach"
+                ))
+            })?;
+            cluster.quorum.add(new.clone()).await.map_err(refused)?;
+        }
+        let mut warnings = self.differences(applicant);
+        if let Some(old) = replaced {
+            // The new directory is a learner: it has none of the old one's votes or log, and
+            // `voters` promotes it once it has caught up.
+            cluster.quorum.remove(old).await.map_err(refused)?;
+            let warning = format!(
+                "{new} replaces directory {}. Its replicas are refilled from the other nodes; \
+                 records that had no other replica exist only on the old disk",
+                old.directory_id
+            );
+            tracing::warn!("{warning}");
+            warnings.push(warning);
+        }
+        let remark = (!warnings.is_empty()).then(|| warnings.join(". "));
+        Ok(JoinResponse::Admitted { spots, remark })
+    }
+
+    /// Warnings on where the applicant's configuration differs from the controller's.
+    fn differences(&self, applicant: &Applicant) -> Vec<String> {
+        let mut warnings = Vec::new();
+        for (name, ours) in shared_settings(&self.config) {
+            if let Some(theirs) = applicant.settings.get(&name).filter(|value| **value != ours) {
+                warnings.push(format!(
+                    "{name} is {theirs} on node {} and {ours} on node {}: set the same value on \
+                     all nodes, or it changes with the controller",
+                    applicant.node,
+                    self.node_id()
                 ));
             }
-            cluster.quorum.add(new).await.map_err(refused)?;
         }
-        let ours = self.spots();
-        let hidden = ours.iter().find(|o| spots.iter().all(|s| s.listener != o.listener));
-        let remark = hidden.map(|o| {
+        let missing = |ours: &Spot| applicant.spots.iter().all(|s| s.listener != ours.listener);
+        warnings.extend(self.spots().into_iter().find(missing).map(|ours| {
             format!(
                 "clients that come by the listener {} of the other nodes do not see this one, \
                  which has none of that name: start it as the others are, with --tls and --login \
                  where they have them",
-                o.listener
+                ours.listener
             )
-        });
-        Ok(Told::In { spots, remark })
-    }
-
-    async fn let_go(self: &Arc<Self>, cluster: &Arc<Cluster>, id: i32) -> Result<Told> {
-        let held = self
-            .metadata
-            .image()
-            .topics()
-            .flat_map(|t| &t.partitions)
-            .filter(|p| p.replicas.contains(&id))
-            .count();
-        if held > 0 {
-            return Ok(Told::No {
-                why: format!(
-                    "node {id} still has replicas of {held} partition(s): they have to move to \
-                     other nodes first"
-                ),
-            });
-        }
-        self.take_out(cluster, id).await?;
-        Ok(Told::Gone)
+        }));
+        warnings
     }
 
     /// Takes out a node that was stopped and holds nothing, with its vote.
@@ -237,6 +310,47 @@ impl Node {
         let there = self.metadata.image().nodes().filter(|b| b.active()).map(|b| b.id).collect();
         voters::let_go(&cluster.quorum, &member, &there).await.map_err(refused)
     }
+}
+
+/// Where a process with this member's directory answers.
+async fn running_at(cluster: &Cluster, member: &Member) -> Option<Address> {
+    let (links, place) = (cluster.links.as_guest(), Place::of_member(member));
+    let found = find_running(&links, &place.addresses, |p| p.directory == member.directory_id);
+    found.await.map(|(_, address)| address)
+}
+
+/// Where another process than the applicant runs with the same directory id.
+async fn original_of(cluster: &Cluster, old: &Member, applicant: &Applicant) -> Option<Address> {
+    let own = applicant.incarnation.as_ref()?;
+    let address = running_at(cluster, old).await?;
+    match JoinRequest::Identify.send(&cluster.links.as_guest(), &address).await.ok()? {
+        JoinResponse::Running { incarnation } if incarnation == *own => None,
+        _ => Some(address),
+    }
+}
+
+/// The host and port that identify a node. Several nodes may advertise the same `localhost` port.
+fn main_address(member: &Member) -> Option<(String, u16)> {
+    let address = member.addresses.iter().min_by_key(|a| is_loopback(&a.host))?;
+    (address.port != 0).then(|| (address.host.to_ascii_lowercase(), address.port))
+}
+
+fn is_loopback(host: &str) -> bool {
+    host.eq_ignore_ascii_case("localhost")
+        || host.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback())
+}
+
+/// Other nodes need one listener that they can reach; the rest may be for local clients.
+fn any_reachable(spots: &[Spot], other: &Endpoint) -> Result<()> {
+    let mut why = "a node of a cluster listens somewhere".to_owned();
+    for spot in spots {
+        let Err(unreachable) = reachable(spot, other) else { return Ok(()) };
+        why = unreachable;
+    }
+    Err(Error::invalid_arg(format!(
+        "{why}. Start that node with --listen HOST:PORT, where HOST is a name or address that the \
+         others reach"
+    )))
 }
 
 fn refused(e: wellhead_quorum::Refused) -> Error {
@@ -282,16 +396,12 @@ fn seen_from(spots: &[Spot], end: &Endpoint) -> Vec<Spot> {
 
 /// A node that tells a loopback address is found by this machine alone.
 fn reachable(spot: &Spot, other: &Endpoint) -> std::result::Result<(), String> {
-    let local = |host: &str| {
-        host.eq_ignore_ascii_case("localhost")
-            || host.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback())
-    };
     let far = match other {
         Endpoint::Tcp(a) => !a.ip().to_canonical().is_loopback(),
         Endpoint::Embedded(_) => false,
     };
     match &spot.host {
-        Some(host) if far && local(host) => Err(format!(
+        Some(host) if far && is_loopback(host) => Err(format!(
             "a node says that it is at {host}:{}, where only its own machine finds it",
             spot.port
         )),

@@ -4,17 +4,19 @@
 
 use crate::admin;
 use crate::blocking::Blocking;
-use crate::cluster::join;
-use crate::config::{Config, Listener};
+use crate::cluster::join::{self, block_on};
+use crate::config::Config;
+use crate::contact::address_file;
+use crate::contact::hello::Me;
 use crate::dial::Sockets;
 use crate::listeners::Spot;
+use crate::listeners::bind::{listen, listen_error};
 use crate::login::owner::{self, Access, Certificate};
 use crate::node::{Node, NodeService};
 use crate::open::Env;
 use crate::registry;
 use parking_lot::Mutex;
 use std::collections::HashSet;
-use std::future::Future;
 use std::net::{SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
@@ -51,6 +53,7 @@ pub struct Broker {
 /// What runs until the broker is closed.
 struct Running {
     server: Server,
+    controller_server: Option<Server>,
     tasks: Vec<JoinHandle<()>>,
 }
 
@@ -58,6 +61,9 @@ impl Running {
     async fn end(self, node: &Arc<Node>, grace: Duration) -> Result<(), LogError> {
         node.hand_over().await;
         node.begin_stop();
+        if let Some(server) = &self.controller_server {
+            server.stop(Duration::ZERO).await;
+        }
         self.server.stop(grace).await;
         node.close(&self.tasks).await
     }
@@ -123,6 +129,7 @@ impl Broker {
             server_options(&node.config),
             runtime.clone(),
         );
+        node.start_probation();
         let opened = (|| {
             let name = canonical(dir);
             server.listen_in_process(in_process::listen(&name)?);
@@ -133,8 +140,12 @@ impl Broker {
                 listening.extend(bound);
             }
             let (here, home) = (node.clone(), name.clone());
-            wait(&runtime, async move { here.listens(&home, spots).await })?;
+            block_on(&runtime, async move { here.listens(&home, spots).await })?;
             owner::tell(dir, &node);
+            // A member of our quorum records its addresses once it is admitted with them.
+            if node.cluster().is_none_or(|c| c.quorum.kafkas()) {
+                address_file::write(&node);
+            }
             let admin = node
                 .config
                 .admin
@@ -147,16 +158,16 @@ impl Broker {
                 .iter()
                 .map(|l| registry::listen(&node, l))
                 .collect::<Result<Vec<_>>>()?;
-            Ok((name, listening, admin, registries))
+            Ok((name, listening, admin, registries, serve_controller_listeners(&node)?))
         })();
-        let (name, listening, admin, registries) = match opened {
+        let (name, listening, admin, registries, controller_server) = match opened {
             Ok(parts) => parts,
             Err(e) => {
                 // Leave everything as it was found: the names and ports that were to be had, and
                 // the directory.
                 let (closing, stop) =
                     (node.clone(), async move { server.stop(Duration::ZERO).await });
-                let _ = wait(&runtime, async move {
+                let _ = block_on(&runtime, async move {
                     stop.await;
                     if let Some(cluster) = closing.cluster() {
                         cluster.close().await;
@@ -176,7 +187,7 @@ impl Broker {
         let (registries, answering): (Vec<_>, Vec<_>) = registries.into_iter().unzip();
         tasks.extend(answering);
         let registry = registries.first().copied();
-        let running = Arc::new(Mutex::new(Some(Running { server, tasks })));
+        let running = Arc::new(Mutex::new(Some(Running { server, controller_server, tasks })));
         // It ends with the node, which it does not own.
         let (tell, failed) = watch::channel(None);
         runtime.spawn(end_when_failed(Arc::downgrade(&node), Arc::downgrade(&running), tell));
@@ -199,14 +210,16 @@ impl Broker {
                 tokio::time::sleep(Duration::from_millis(10)).await;
             }
         };
-        let _ = wait(runtime, async move { Ok(tokio::time::timeout(JOINED_WITHIN, there).await) });
+        let _ =
+            block_on(runtime, async move { Ok(tokio::time::timeout(JOINED_WITHIN, there).await) });
     }
 
     /// Looks at data directories and leaves them as they are: the error with which [`Self::open`]
     /// would refuse them with these properties, or what it would warn of, a sentence each. One that
     /// is not there yet is fine; one that a broker has open is an error.
     pub fn inspect(dir: &Path, properties: &[(String, String)]) -> Result<Vec<String>> {
-        let config = Config::read(properties.iter().map(|(k, v)| (k, v)))?;
+        let mut config = Config::read(properties.iter().map(|(k, v)| (k, v)))?;
+        join::adopt_node_id(dir, &mut config)?;
         let clock: Arc<dyn Clock> = Arc::new(SystemClock::default());
         Node::inspect(dir, &config, &real_disk(), &clock, Rng::seeded(seed()?))
     }
@@ -215,6 +228,19 @@ impl Broker {
     /// or not. Made once; whoever has it can join the cluster and read everything in it.
     pub fn cluster_token(dir: &Path) -> Result<String> {
         join::token(dir)
+    }
+
+    /// The token of a cluster that does not exist yet. Empty nodes that share it and a seed list
+    /// (`wellhead.join`) form that cluster.
+    pub fn new_cluster_token() -> Result<String> {
+        join::new_token()
+    }
+
+    /// `HOST:PORT` of the first listener that the node in `dir` last advertised.
+    pub fn last_address(dir: &Path) -> Option<String> {
+        let Spot { host, port, .. } = address_file::read(&*real_disk(), dir).into_iter().next()?;
+        let host = host.unwrap_or_else(|| "localhost".to_owned());
+        Some(wellhead_net::Address::Tcp { host, port }.to_string())
     }
 
     /// Name and password by which the owner of a data directory logs in at its node where clients
@@ -227,7 +253,7 @@ impl Broker {
     pub fn owner_access(dir: &Path) -> Result<Option<Access>> {
         owner::access(dir)
     }
-    /// Where the node in `dir` has a certificate for these names; it is made if there is none.
+    /// Where the node in `dir` has a certificate for these names; it is issued if there is none.
     pub fn certificate(dir: &Path, names: &[String]) -> Result<Certificate> {
         owner::certificate(dir, names)
     }
@@ -319,16 +345,18 @@ impl std::fmt::Debug for Broker {
     }
 }
 
-/// Runs `work` on the runtime and blocks until it is done.
-fn wait<T: Send + 'static>(
-    runtime: &Handle,
-    work: impl Future<Output = Result<T>> + Send + 'static,
-) -> Result<T> {
-    let (done, wait) = std::sync::mpsc::sync_channel(1);
-    runtime.spawn(async move {
-        let _ = done.send(work.await);
-    });
-    wait.recv().map_err(|_| Error::new(Code::FAIL, "the runtime ended meanwhile"))?
+/// Seeds from Kafka's quorum properties are controller listeners, so joining nodes call there.
+fn serve_controller_listeners(node: &Arc<Node>) -> Result<Option<Server>> {
+    let listeners = &node.config.controller_listeners;
+    if listeners.is_empty() {
+        return Ok(None);
+    }
+    let (asked, answering) = (node.clone(), node.clone());
+    let Some(me) = block_on(&node.runtime, async move { Me::of(&asked).await })? else {
+        return Ok(None);
+    };
+    let handler = move |peer, request| answering.join(peer, request);
+    Ok(Some(join::serve_joins(me, listeners, &node.runtime, handler)?.0))
 }
 
 fn seed() -> Result<u64> {
@@ -408,7 +436,7 @@ fn connections_fitting(wanted: usize, open_files: usize) -> usize {
 /// A port that somebody has is the commonest reason not to start: it is told before the data
 /// directory is recovered for nothing.
 fn ports_free(config: &Config) -> Result<()> {
-    for l in &config.listeners {
+    for l in config.listeners.iter().chain(&config.controller_listeners) {
         for address in l.addresses.iter().filter(|a| a.port() != 0) {
             match TcpListener::bind(address) {
                 Err(e) if e.kind() == std::io::ErrorKind::AddrInUse => {
@@ -420,57 +448,6 @@ fn ports_free(config: &Config) -> Result<()> {
         }
     }
     Ok(())
-}
-
-/// Binds every address of the listener's host: `localhost` is often two. The first must work; the
-/// others are a courtesy.
-fn listen(server: &Server, number: usize, listener: &Listener) -> Result<Vec<SocketAddr>> {
-    let mut bound: Vec<SocketAddr> = Vec::new();
-    let mut first_error = None;
-    for address in &listener.addresses {
-        let mut address = *address;
-        if let Some(first) = bound.first() {
-            // With port 0 the others take the port that the first one got.
-            address.set_port(first.port());
-        }
-        match server.listen_tcp_as(number, address) {
-            Ok(a) => bound.push(a),
-            Err(e) => {
-                tracing::debug!("cannot listen on {address}: {e}");
-                first_error.get_or_insert(e);
-            }
-        }
-    }
-    match first_error {
-        Some(e) if bound.is_empty() => Err(listen_error(&listener.text, &e)),
-        // In use on one of the addresses: a client that tries that one first would reach somebody
-        // else.
-        Some(e) if e.kind() == std::io::ErrorKind::AddrInUse => {
-            Err(listen_error(&listener.text, &e))
-        }
-        _ => Ok(bound),
-    }
-}
-
-fn listen_error(text: &str, e: &std::io::Error) -> Error {
-    match e.kind() {
-        std::io::ErrorKind::AddrInUse => Error::new(
-            Code::CONFLICT,
-            format!(
-                "cannot listen on {text}: the port is in use, perhaps by another broker; stop that \
-                 one or choose another port"
-            ),
-        ),
-        std::io::ErrorKind::PermissionDenied => Error::new(
-            Code::INVALID_ARG,
-            format!("cannot listen on {text}: not permitted; ports below 1024 need privileges"),
-        ),
-        std::io::ErrorKind::AddrNotAvailable => Error::new(
-            Code::INVALID_ARG,
-            format!("cannot listen on {text}: this machine does not have that address"),
-        ),
-        _ => Error::new(Code::INVALID_ARG, format!("cannot listen on {text}: {e}")),
-    }
 }
 
 /// An address that a client on this machine can connect to.

@@ -4,6 +4,7 @@
 //! image).
 
 mod resolve;
+pub(crate) mod seeds;
 
 pub use crate::listeners::Listener;
 use crate::listeners::{self, Protocol, Texts};
@@ -32,8 +33,14 @@ pub struct Config {
     /// Where the metadata end with which it goes on without Apache Kafka's controllers: the offset
     /// of the next record, and an epoch.
     pub takes_over: Option<(i64, i32)>,
-    /// Nodes of the cluster to join.
+    /// The seed list.
     pub join: Vec<Address>,
+    /// The property that `join` comes from.
+    pub(crate) seed_property: &'static str,
+    /// Listeners that answer joining nodes and nobody else.
+    pub(crate) controller_listeners: Vec<Listener>,
+    /// `inter.broker.listener.name`, if it names one of `listeners`.
+    pub(crate) inter_broker_listener: Option<String>,
     /// Apache Kafka's brokers that may take part.
     pub kafka: KafkaNodes,
     /// Apache Kafka's controllers, where this node is a broker of theirs.
@@ -116,6 +123,8 @@ impl Config {
             }
             tracing::warn!("{}. The value is ignored", error.message());
         }
+        let unused = |name: &&str| config.given(name).is_some() && *name != config.seed_property;
+        idle.extend(seeds::KAFKA_QUORUM.into_iter().filter(unused).map(str::to_owned));
         config.say_what_is_idle(&idle.into_iter().collect::<Vec<_>>());
         Ok(config)
     }
@@ -182,20 +191,17 @@ impl Config {
             &read.text("super.users"),
             read.bool("allow.everyone.if.no.acl.found"),
         )?;
-        let mut join = Address::parse_list(&read.text("wellhead.join"))?;
-        if listeners.first().is_some_and(|l| l.protocol.tls) {
-            // The nodes of a cluster speak alike.
-            for a in &mut join {
-                if let Address::Tcp { host, port } = a {
-                    *a = Address::Tls { host: std::mem::take(host), port: *port };
-                }
-            }
-        }
+        let inter_broker_name = Some(texts.inter_broker.trim().to_ascii_uppercase());
+        let inter_broker = listeners.iter().find(|l| l.name == inter_broker_name);
+        let seeds = seeds::Seeds::read(&read, &texts, &listeners, inter_broker)?;
         Ok(Config {
             node_id: read.int("node.id") as i32,
             joins: None,
             takes_over: None,
-            join,
+            join: seeds.addresses,
+            seed_property: seeds.property,
+            controller_listeners: seeds.controller_listeners,
+            inter_broker_listener: inter_broker.and_then(|l| l.name.clone()),
             kafka_controllers: Address::parse_list(&read.text(kafka_nodes::CONTROLLERS))?,
             kafka: KafkaNodes::read(&read.text(kafka_nodes::PROPERTY), read.int("node.id") as i32)?,
             auto_create_topics: read.bool("auto.create.topics.enable"),

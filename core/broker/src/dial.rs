@@ -1,7 +1,10 @@
 //! How a node reaches another one: the seam between what nodes say to each other and what carries
 //! it. In production it is `net`; the simulation of a whole cluster brings a network that fails.
 
+pub(crate) mod interfaces;
+
 use futures_core::future::BoxFuture;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, UdpSocket};
 use std::time::Duration;
 use wellhead_net::{Address, ConnectOptions, Connection, NetError, tls};
 
@@ -14,6 +17,17 @@ pub trait Dial: Send + Sync {
         to: &Address,
         tls: Option<tls::Client>,
     ) -> BoxFuture<'static, Result<Connection, NetError>>;
+
+    /// The address of this machine from which a connection to `to` would come; None if there is no
+    /// route.
+    fn source_address(&self, _to: &Address) -> BoxFuture<'static, Option<IpAddr>> {
+        Box::pin(std::future::ready(None))
+    }
+
+    /// An address of this machine, other than loopback if it has one.
+    fn any_address(&self) -> Option<String> {
+        None
+    }
 }
 
 /// By TCP, and within the process.
@@ -28,6 +42,10 @@ const RESPONSE_BYTES_MAX: usize = 128 * 1024 * 1024;
 const ABSENCE: Duration = Duration::from_secs(3);
 
 impl Dial for Sockets {
+    fn any_address(&self) -> Option<String> {
+        interfaces::ipv4_addresses().into_iter().min_by_key(|ip| ip.starts_with("127."))
+    }
+
     fn dial(
         &self,
         to: &Address,
@@ -43,6 +61,26 @@ impl Dial for Sockets {
                 ..ConnectOptions::default()
             };
             Connection::connect(&to, &options).await
+        })
+    }
+
+    fn source_address(&self, to: &Address) -> BoxFuture<'static, Option<IpAddr>> {
+        let to = to.clone();
+        Box::pin(async move {
+            let (Address::Tcp { host, port } | Address::Tls { host, port }) = to else {
+                return None;
+            };
+            tokio::net::lookup_host((host, port)).await.ok()?.find_map(|to| {
+                let any: IpAddr = if to.is_ipv4() {
+                    Ipv4Addr::UNSPECIFIED.into()
+                } else {
+                    Ipv6Addr::UNSPECIFIED.into()
+                };
+                // Connecting a UDP socket looks up the route and sends nothing.
+                let socket = UdpSocket::bind((any, 0)).ok()?;
+                socket.connect(to).ok()?;
+                Some(socket.local_addr().ok()?.ip())
+            })
         })
     }
 }

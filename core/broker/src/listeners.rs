@@ -6,6 +6,8 @@
 //! name (`HOST:PORT`, which Kafka does not know) speaks plain text and takes what is advertised
 //! first. What belongs to the protocols is `security`'s.
 
+pub(crate) mod bind;
+
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
@@ -94,7 +96,7 @@ pub struct Texts {
     pub inter_broker: String,
 }
 
-/// The listeners that a broker opens. Those of controllers are left out: one node needs none.
+/// The listeners that serve clients; see [`read_controllers`] for the others.
 pub fn read(texts: &Texts) -> Result<Vec<Listener>> {
     let controllers: Vec<String> = items(&texts.controllers).map(str::to_ascii_uppercase).collect();
     let entries = |property: &str, text: &str| -> Result<Vec<Entry>> {
@@ -146,6 +148,20 @@ pub fn read(texts: &Texts) -> Result<Vec<Listener>> {
             l.open(protocol, told)
         })
         .collect()
+}
+
+/// The listeners of `controller.listener.names`. As in Kafka they are plaintext unless mapped.
+pub(crate) fn read_controllers(texts: &Texts) -> Result<Vec<Listener>> {
+    let entries: Result<Vec<Entry>> =
+        items(&texts.listeners).map(|t| Entry::read("listeners", t)).collect();
+    let mut entries = entries?;
+    entries.retain(|e| items(&texts.controllers).any(|n| e.name == Some(n.to_ascii_uppercase())));
+    let protocols = protocols(&texts.protocols, &entries)?;
+    let open = |entry: Entry| {
+        let protocol = speaks(&entry, &protocols).unwrap_or_default();
+        entry.open(protocol, None)
+    };
+    entries.into_iter().map(open).collect()
 }
 
 fn items(list: &str) -> impl Iterator<Item = &str> {

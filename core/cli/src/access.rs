@@ -47,8 +47,8 @@ fn name_of(all: &[(i8, &'static str)], id: i8) -> String {
 }
 
 /// The cluster as the owner of a data directory reaches it, or as -X says.
-fn reach(global: &Global, own: &Own) -> Result<(Cluster, Admin)> {
-    let cluster = Cluster::new(global);
+pub fn reach(global: &Global, own: &Own) -> Result<(Cluster, Admin)> {
+    let cluster = Cluster::of_directory(global, own.data.as_deref());
     let default = PathBuf::from(DATA);
     let here = own.data.as_deref().or_else(|| {
         Some(default.as_path())
@@ -63,7 +63,7 @@ fn reach(global: &Global, own: &Own) -> Result<(Cluster, Admin)> {
             return Ok((cluster, admin));
         }
     }
-    let cluster = Cluster::new(global);
+    let cluster = Cluster::of_directory(global, own.data.as_deref());
     let Some(dir) = here else {
         let admin = cluster.admin()?;
         return Ok((cluster, admin));

@@ -68,6 +68,10 @@ const REGISTRY: &str = "schema.registry.url";
 
 impl Cluster {
     pub fn new(global: &Global) -> Self {
+        Self::of_directory(global, None)
+    }
+    /// Unless an address is given, connects to the node that has its data in `dir`.
+    pub fn of_directory(global: &Global, dir: Option<&Path>) -> Self {
         let set = global
             .property
             .iter()
@@ -80,6 +84,7 @@ impl Cluster {
             .clone()
             .or(set)
             .or_else(env)
+            .or_else(|| dir.and_then(Broker::last_address))
             .unwrap_or_else(|| "localhost:9092".to_owned());
         Self::at(bootstrap, global)
     }
@@ -306,7 +311,10 @@ pub fn no_majority() -> Failure {
         "Too few of the nodes that decide about topics and leaders are up: the cluster takes no \
          changes",
     )
-    .hint("`wellhead cluster status` shows the nodes.")
+    .hint(
+        "`wellhead cluster status` shows the nodes. If a majority of the voters is lost for good, \
+         `wellhead cluster recover` continues from a surviving node.",
+    )
 }
 
 #[cfg(test)]

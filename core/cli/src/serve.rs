@@ -1,6 +1,9 @@
 //! `wellhead serve`: a node until SIGTERM or SIGINT, or until its disk fails.
 
-use crate::address::{host, is_anywhere, is_loopback};
+mod environment;
+mod names;
+
+use crate::address::{host, is_loopback};
 use crate::args::Serve;
 use crate::connect::DATA;
 use crate::fail::{Done, Failure, Result};
@@ -140,27 +143,14 @@ fn speaking(listen: &str, protocol: &str) -> String {
         .join(",")
 }
 
-/// The names by which clients may reach this machine.
-fn names(listen: &str, advertised: Option<&str>) -> Vec<String> {
-    let mut names: Vec<String> = Vec::new();
-    let of_machine = rustix::system::uname().nodename().to_string_lossy().into_owned();
-    let told = advertised
-        .unwrap_or_default()
-        .split(',')
-        .chain(listen.split(','))
-        .map(|l| host(l.trim()).to_owned());
-    for name in told.chain([of_machine, "localhost".into(), "127.0.0.1".into(), "::1".into()]) {
-        if !is_anywhere(&name) && !names.contains(&name) {
-            names.push(name);
-        }
-    }
-    names
-}
-
-/// What the arguments and the file come to. An argument goes before -c, and -c before the file.
+/// Combines the sources of settings. Arguments override -c, then come `KAFKA_*` and the file.
 pub fn plan(args: &Serve) -> Result<Plan> {
     let mut properties =
         args.config.as_deref().map(properties::read).transpose()?.unwrap_or_default();
+    for (name, value) in environment::properties()? {
+        properties.retain(|(k, _)| broker::find(k).map_or(k.as_str(), |p| p.name) != name);
+        properties.push((name, value));
+    }
     let of_file = properties.len();
     properties.extend(args.property.iter().cloned());
     let data = data(args, &mut properties, of_file);
@@ -202,7 +192,7 @@ fn last(properties: &[(String, String)], names: &[&str]) -> Option<String> {
         .map(|(_, v)| v.clone())
 }
 
-/// The data directory. The first `of_file` of the properties are those of --config.
+/// The data directory. The first `of_file` of the properties are from --config or `KAFKA_*`.
 fn data(args: &Serve, properties: &mut Vec<(String, String)>, of_file: usize) -> PathBuf {
     let dirs = last(properties, &["log.dirs"])
         .or_else(|| last(properties, &["log.dir"]))
@@ -243,7 +233,10 @@ fn protect(
     if args.tls && last(properties, &["ssl.keystore.location", "ssl.keystore.key"]).is_none() {
         let made = Broker::certificate(
             data,
-            &names(&listen, last(properties, &["advertised.listeners"]).as_deref()),
+            &names::for_certificate(
+                &listen,
+                last(properties, &["advertised.listeners"]).as_deref(),
+            ),
         )?;
         properties.push(("ssl.keystore.location".to_owned(), made.identity.display().to_string()));
         authority = Some(std::fs::canonicalize(&made.authority).unwrap_or(made.authority));
@@ -274,28 +267,38 @@ fn join(args: &Serve, data: &Path, properties: &mut Vec<(String, String)>) -> Re
         properties.push(("wellhead.join".to_owned(), join.clone()));
     }
     // A token in the arguments would be in the list of processes.
-    let token = std::env::var("WELLHEAD_TOKEN").ok().filter(|t| !t.trim().is_empty());
+    let variables = [
+        ("WELLHEAD_TOKEN", "wellhead.cluster.token"),
+        ("WELLHEAD_TOKEN_FILE", "wellhead.cluster.token.file"),
+    ];
+    let token = variables.into_iter().find_map(|(variable, property)| {
+        let value = std::env::var(variable).ok().filter(|v| !v.trim().is_empty())?;
+        Some((variable, (property.to_owned(), value)))
+    });
     let place =
         last(properties, &["metadata.log.dir"]).map_or_else(|| data.to_owned(), PathBuf::from);
-    let (new, join) =
-        (!place.join("meta.properties").exists(), last(properties, &["wellhead.join"]));
-    match (token, &join) {
-        (Some(token), Some(_)) => properties.push(("wellhead.cluster.token".to_owned(), token)),
+    let new = !place.join("meta.properties").exists();
+    let has_seeds = last(properties, &["wellhead.join"]).is_some()
+        || ["controller.quorum.voters", "controller.quorum.bootstrap.servers"]
+            .iter()
+            .any(|name| last(properties, &[name]).is_some_and(|list| list.contains(',')));
+    match token {
+        Some((_, property)) if has_seeds => properties.push(property),
         // A disk that is not there, on a node of a cluster.
-        (Some(_), None) if new => {
+        Some((variable, _)) if new => {
             return Err(Failure::new(format!(
-                "{} has no data, and WELLHEAD_TOKEN is the token of a cluster: this node would \
-                 begin another one",
+                "{} has no data, and {variable} is the token of a cluster: this node would begin \
+                 another one",
                 place.display()
             ))
-            .hint(
-                "Name a node of the cluster with --join HOST:PORT, or look why the disk is empty. \
-                 To begin a new cluster, unset WELLHEAD_TOKEN.",
-            ));
+            .hint(format!(
+                "List the cluster's nodes with --join HOST:PORT,..., or look why the disk is empty. \
+                 To run a single node, unset {variable}."
+            )));
         }
         _ => {}
     }
-    Ok(new && join.is_some())
+    Ok(new && has_seeds)
 }
 
 /// Whether a broker of Kafka's ran on the directory: this file is its controller's alone.
@@ -309,7 +312,8 @@ fn explain(plan: &Plan, message: &str) -> Failure {
     let dir = plan.data.display();
     let full =
         |what: &str| if message.contains(what) { String::new() } else { format!(" ({what})") };
-    if said.contains("choose another") || said.contains("no node of the cluster") {
+    let advised = ["choose another", "of the cluster", "wellhead cluster", "token"];
+    if advised.iter().any(|words| said.contains(words)) {
         return Failure::new(message);
     }
     let (at_dir, at_port) = (full(&dir.to_string()), full(&plan.listen));

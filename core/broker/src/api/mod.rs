@@ -272,6 +272,9 @@ pub fn dispatch(node: &Arc<Node>, peer: &Arc<Peer>, frame: BytesMut) -> Answer {
             format!("a request of the API {}, which is not served", api.name).into(),
         );
     };
+    if Node::has_unknown_directory(peer) {
+        return Answer::Close("a request of a node that is known by another data directory".into());
+    }
     if row.who == Who::Nodes && !node.is_a_node(peer) {
         return Answer::Close(
             format!(
@@ -310,6 +313,9 @@ pub fn dispatch(node: &Arc<Node>, peer: &Arc<Peer>, frame: BytesMut) -> Answer {
     if node.membership.starting() && row.who == Who::Anybody && !login {
         return once_started(node.clone(), peer.clone(), frame);
     }
+    if let Some(pause) = node.probation_delay(peer).filter(|_| !login) {
+        return held_back(node.clone(), peer.clone(), frame, pause);
+    }
     node.saw_request(peer.id, context.client_id(), api.key);
     let body = Body { frame, start };
     match own_settings::find(node, row, &context, &body) {
@@ -326,7 +332,7 @@ fn decide(node: &Arc<Node>, row: &'static Row, context: RequestContext, body: Bo
     }
 }
 
-/// The client took more than its quota.
+/// Delays a request, as when the client took more than its quota.
 fn held_back(node: Arc<Node>, peer: Arc<Peer>, frame: BytesMut, pause: Duration) -> Answer {
     Answer::Alone(Box::pin(async move {
         tokio::time::sleep(pause).await;

@@ -19,10 +19,11 @@ pub(super) fn handle(node: &Arc<Node>, context: RequestContext, message: Bytes) 
         Answer::Close("a message between nodes, of somebody who has not proven to be one".into())
     };
     if context.version() == Kind::Voter as i16 {
-        if peer.node.get().is_none() {
+        if peer.node.get().is_none() && !Node::has_unknown_directory(peer) {
             return stranger();
         }
         if !node.member() {
+            node.called_by_own_cluster();
             return Answer::Close("a voter's message, and this node is in no quorum".into());
         }
         let asked = node.clone();

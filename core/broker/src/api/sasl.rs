@@ -11,7 +11,7 @@ use crate::security::logins::address;
 use crate::security::rights::operator;
 use bytes::{Bytes, BytesMut};
 use std::sync::Arc;
-use wellhead_base::Code;
+use wellhead_base::{Code, TopicId};
 use wellhead_net::{Answer, Endpoint, Frame, Peer};
 use wellhead_wire::DecodeError;
 use wellhead_wire::messages::{
@@ -62,14 +62,9 @@ pub(super) fn handshake(
             other => other,
         });
     }
-    let (node, peer) = (node.clone(), context.peer.clone());
+    let peer = context.peer.clone();
     Ok(context.alone(async move {
-        let nonce = match Me::of(&node).await {
-            Ok(Some(_)) => hello::nonce(),
-            Ok(None) => return without,
-            Err(e) => Err(e.to_string()),
-        };
-        match nonce {
+        match hello::nonce() {
             Ok(nonce) => {
                 peer.nonce.get_or_init(|| nonce);
                 SaslHandshakeResponse { error_code: 0, mechanisms: vec![MECHANISM.into()] }
@@ -194,19 +189,31 @@ async fn heard(
     nonce: [u8; 32],
     words: &[u8],
 ) -> Result<Bytes, String> {
-    let me = Me::of(node)
-        .await
-        .map_err(|e| e.to_string())?
-        .ok_or("the node that was asked has lost its cluster.secret")?;
+    let me = Me::of(node).await.map_err(|e| {
+        tracing::warn!(%peer, "a node cannot be authenticated: {e}");
+        "the node there cannot read its cluster.secret; its log says why"
+    })?;
+    if let Some(other) = hello::claimed_membership(words).filter(|c| c != node.dirs.cluster_id()) {
+        node.called_by_other_cluster(&format!("a node of cluster {other} at {}", peer.host()));
+    }
+    let me = me.ok_or(hello::NO_SECRET)?;
     let (answer, who) = hello::answer(&me, nonce, words)?;
     match who {
         Some(who) if who.node < 0 => {
-            peer.guest.get_or_init(|| who.directory);
+            peer.guest.get_or_init(|| TopicId::ZERO);
             peer.is(operator());
         }
         Some(who) => {
-            if let Some(cluster) = node.cluster() {
-                hello::acquainted(cluster, who)?;
+            if let Some(cluster) = node.cluster()
+                && let Err(why) = hello::acquainted(cluster, who)
+            {
+                // Only the controller is sure of the members: see `Node::has_unknown_directory`.
+                if cluster.quorum.followed() {
+                    return Err(why);
+                }
+                peer.guest.get_or_init(|| who.directory);
+                peer.is(operator());
+                return Ok(answer);
             }
             peer.node.get_or_init(|| who.node);
             peer.is(operator());

@@ -26,7 +26,13 @@ impl Service for NodeService {
     }
     fn tls_of_nodes(&self) -> Pin<Box<dyn Future<Output = Option<tls::Server>> + Send>> {
         let node = self.0.clone();
-        Box::pin(async move { Me::of(&node).await.ok()??.tls().ok().map(|t| t.server) })
+        Box::pin(async move {
+            let me = Me::of(&node).await.ok()?;
+            if me.is_none() {
+                node.called_by_other_cluster("a node that connects by TLS");
+            }
+            me?.tls().ok().map(|t| t.server)
+        })
     }
     fn connected(&self, peer: &Peer) {
         let door = match &peer.local {

@@ -158,10 +158,23 @@ pub fn answer(me: &Me, nonce: [u8; 32], said: &[u8]) -> Result<(Bytes, Option<Pr
     Ok((mine, Some(Proven { node: asking.node, directory: asking.directory })))
 }
 
+/// The cluster that the sender of this message claims to be a member of. Nothing proves the claim.
+pub(crate) fn claimed_membership(message: &[u8]) -> Option<String> {
+    read(message).ok().filter(|w| !w.party.directory.is_zero()).map(|w| shown(w.cluster))
+}
+
+/// Why a node without a secret refuses the handshake.
+pub(crate) const NO_SECRET: &str = "it is no node of a Wellhead cluster; if it is to be the first \
+                                    one, run `wellhead cluster token` on its data directory";
+
 /// Whether the cluster knows this node by this directory, or neither of them. The error is for the
 /// operator of that node.
 pub fn acquainted(contact: &Contact, who: Proven) -> Result<(), String> {
     let status = contact.quorum.status();
+    // While a disk is being replaced, the quorum has both directories of the node.
+    if status.members().any(|m| (m.node_id, m.directory_id) == (who.node, who.directory)) {
+        return Ok(());
+    }
     same_directory(
         status.voters.iter().chain(&status.learners).map(|m| (m.node_id, m.directory_id)),
         who,
@@ -184,7 +197,7 @@ fn same_directory(
     }
     Err(format!(
         "the cluster knows node {node} by another data directory ({directory}, and this one is \
-         {}): start it with that one, or let an empty directory join as a new node",
+         {}): start it with that one, or restart it with an empty directory",
         who.directory
     ))
 }
@@ -200,10 +213,7 @@ pub async fn introduce(connection: &Connection, me: &Me) -> Result<Proven, LinkE
     let handshake =
         ask(connection, 1, &SaslHandshakeRequest { mechanism: MECHANISM.into() }, 1).await?;
     if handshake.error_code != 0 {
-        return Err(stranger(
-            "it is no node of a Wellhead cluster; if it is to be the first one, run `wellhead \
-             cluster token` on its data directory",
-        ));
+        return Err(stranger(NO_SECRET));
     }
     let told =
         authenticate(connection, 2, Words { party: mine, proof: None, cluster: &me.cluster })

@@ -21,8 +21,8 @@ use bytes::{Bytes, BytesMut};
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::io::ErrorKind;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicI32, Ordering};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout, timeout_at};
@@ -132,6 +132,8 @@ pub struct Links {
     kafka: KafkaNodes,
     /// Under Apache Kafka's controllers nobody can.
     under_kafka: bool,
+    /// For `inter.broker.listener.name`, and the listeners that other nodes registered.
+    local: Weak<Local>,
     slots: Mutex<HashMap<(i32, Lane), Slot>>,
 }
 
@@ -209,8 +211,26 @@ impl Links {
             dial,
             kafka: KafkaNodes::default(),
             under_kafka: false,
+            local: Weak::new(),
             slots: Mutex::default(),
         }
+    }
+
+    /// Restricts connections to the inter-broker listener of `local`, if it has one.
+    pub(super) fn routed_by(self, local: &Arc<Local>) -> Links {
+        Links { local: Arc::downgrade(local), ..self }
+    }
+
+    /// Links that prove the secret without claiming a node id, which the cluster may still
+    /// associate with another directory. Good for [`Self::join`] and [`Self::probe`].
+    pub(crate) fn as_guest(&self) -> Links {
+        Links::over(Me { node: -1, ..Me::clone(&self.me) }, self.dial.clone())
+    }
+
+    /// The authenticated identity of the process at `address`.
+    pub(crate) async fn probe(&self, address: &Address) -> Result<Proven, LinkError> {
+        let line = connect(&*self.dial, &self.me, std::slice::from_ref(address), Expected::Any);
+        Ok(line.await?.peer.expect("only Kafka's brokers skip the handshake"))
     }
 
     /// This node, as the others know it.
@@ -335,8 +355,10 @@ impl Links {
         } else {
             Expected::Node(to.node)
         };
+        let local = self.local.clone();
         tokio::spawn(async move {
-            let made = connect(&*dial, &me, &to.addresses, expected).await;
+            let addresses = inter_broker_addresses(&local, to);
+            let made = connect(&*dial, &me, &addresses, expected).await;
             tell.send_replace(Some(made.map(Arc::new)));
         });
         line
@@ -392,6 +414,23 @@ impl Links {
     }
 }
 
+/// Drops the addresses of a node's client listeners: `localhost` or a load balancer would lead to
+/// another node, or nowhere.
+fn inter_broker_addresses(local: &Weak<Local>, to: Place) -> Vec<Address> {
+    let registered = local.upgrade().and_then(|local| {
+        let name = local.config.inter_broker_listener.as_ref()?;
+        let image = local.metadata.image();
+        let broker = image.node(to.node)?;
+        let index = broker.endpoints.iter().position(|e| e.listener == *name)?;
+        Some((Place::of_broker(broker).addresses, index))
+    });
+    let mut addresses = to.addresses;
+    if let Some((all, index)) = registered.filter(|(all, i)| addresses.contains(&all[*i])) {
+        addresses.retain(|a| *a == all[index] || !all.contains(a));
+    }
+    addresses
+}
+
 fn framed<R: Request>(request: &R, version: i16, correlation_id: i32) -> Result<Bytes, LinkError> {
     encode_request(request, version, correlation_id, Some(CLIENT_ID))
         .map_err(|e| LinkError::Lost(format!("{} cannot be sent: {e}", R::NAME)))
@@ -418,6 +457,8 @@ fn our_frame(kind: Kind, correlation_id: i32, message: &[u8]) -> Bytes {
 #[derive(Debug)]
 struct Line {
     connection: Connection,
+    /// None for a broker of Apache Kafka.
+    peer: Option<Proven>,
     next_id: AtomicI32,
     /// When the first request was sent that nothing came after.
     silent_since: Mutex<Option<Instant>>,
@@ -504,15 +545,19 @@ async fn connect_to(
         NetError::Tls(why) => LinkError::Stranger(format!("{address}: {why}")),
         e => LinkError::Lost(format!("{address}: {e}")),
     })?;
-    let line = |connection| Line {
+    let line = |connection, peer| Line {
         connection,
+        peer,
         next_id: AtomicI32::new(hello::IDS_USED + 1),
         silent_since: Mutex::default(),
     };
     if matches!(expected, Expected::Kafka) {
-        return Ok(line(connection));
+        return Ok(line(connection, None));
     }
-    let Proven { node, .. } = hello::introduce(&connection, me).await?;
+    let peer @ Proven { node, .. } = hello::introduce(&connection, me).await?;
+    if node < 0 && matches!(expected, Expected::Node(_)) {
+        return Err(LinkError::Lost(format!("{address}: an empty node is starting there")));
+    }
     if let Expected::Node(expected) = expected
         && expected != node
     {
@@ -521,5 +566,5 @@ async fn connect_to(
              address of its own in advertised.listeners"
         )));
     }
-    Ok(line(connection))
+    Ok(line(connection, Some(peer)))
 }

@@ -2,6 +2,7 @@
 //! speaks. Owns: where a node is found, the way to the controller. Does not own: what is said and
 //! when (`cluster`, `replication`).
 
+pub(crate) mod address_file;
 mod error;
 pub mod hello;
 pub mod keepers;
@@ -38,7 +39,7 @@ impl Contact {
         Contact {
             local: Arc::downgrade(local),
             me,
-            links,
+            links: links.routed_by(local),
             quorum: Arc::new(quorum),
             epoch: AtomicI64::new(-1),
             home: Place { node: me, addresses: vec![Address::Embedded(local.home().to_owned())] },

@@ -4,7 +4,7 @@
 use super::secret::{Secret, Token};
 use std::fs::{self, OpenOptions, Permissions};
 use std::io::{self, Write};
-use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt, fchown};
 use std::path::Path;
 use std::sync::atomic::{AtomicU32, Ordering};
 use wellhead_base::env::{Disk, OpenMode};
@@ -36,7 +36,7 @@ pub fn read(disk: &dyn Disk, dir: &Path) -> Result<Option<Secret>> {
 }
 
 /// The file's text, or the beginning of one that is too long to be a secret.
-fn content(disk: &dyn Disk, path: &Path) -> io::Result<String> {
+pub(crate) fn content(disk: &dyn Disk, path: &Path) -> io::Result<String> {
     let file = disk.open(path, OpenMode::Read)?;
     let mut text = vec![0; file.len()?.min(TEXT_BYTES_MAX) as usize];
     file.read_exact_at(&mut text, 0)?;
@@ -47,7 +47,9 @@ fn content(disk: &dyn Disk, path: &Path) -> io::Result<String> {
 pub fn make(dir: &Path) -> Result<Secret> {
     let disk = real_disk();
     if let Some(secret) = read(&*disk, dir)? {
-        keep_private(&dir.join(NAME));
+        let path = dir.join(NAME);
+        keep_private(&path);
+        repair_owner(&path, dir).map_err(|e| failed("change the owner of", &path, &e))?;
         return Ok(secret);
     }
     let mut random = [0; 32];
@@ -81,6 +83,7 @@ fn write(dir: &Path, secret: &Secret, replace: bool) -> Result<()> {
         let _ = fs::remove_file(&new);
         let mut file =
             OpenOptions::new().write(true).create_new(true).mode(OWNER_ALONE).open(&new)?;
+        inherit_owner(&file, dir)?;
         file.write_all(secret.to_text().as_bytes())?;
         file.sync_all()?;
         if replace {
@@ -97,6 +100,28 @@ fn write(dir: &Path, secret: &Secret, replace: bool) -> Result<()> {
     })();
     let _ = fs::remove_file(&new);
     written.map_err(|e| failed("write", &path, &e))
+}
+
+/// Gives a file that root made in `dir` to the node's user, so that the node can read it. That is
+/// the owner of `meta.properties`, since a mounted volume may itself belong to root, or else of `dir`.
+pub fn inherit_owner(file: &fs::File, dir: &Path) -> io::Result<()> {
+    let owner = fs::metadata(dir.join("meta.properties")).or_else(|_| fs::metadata(dir))?;
+    if !rustix::process::geteuid().is_root() || file.metadata()?.uid() == owner.uid() {
+        return Ok(());
+    }
+    // Root without CAP_CHOWN, as in some containers, is most likely the node itself.
+    if let Err(e) = fchown(file, Some(owner.uid()), Some(owner.gid())) {
+        tracing::warn!("cannot give a file in {} to user {}: {e}", dir.display(), owner.uid());
+    }
+    Ok(())
+}
+
+/// Earlier releases left the file to root. A link is never followed to a file elsewhere.
+fn repair_owner(path: &Path, dir: &Path) -> io::Result<()> {
+    let (name, file) = (fs::symlink_metadata(path)?, fs::File::open(path)?);
+    let opened = file.metadata()?;
+    let same = (name.dev(), name.ino()) == (opened.dev(), opened.ino());
+    if same && opened.nlink() == 1 { inherit_owner(&file, dir) } else { Ok(()) }
 }
 
 /// A copy or a backup may have opened it to others.

@@ -8,6 +8,7 @@
 //! brings requests to the groups, and has their topic made by a command; so does `schemas` for the
 //! registry.
 
+mod conflict;
 mod peers;
 
 pub use crate::local::{Local, Parts};
@@ -61,8 +62,15 @@ pub struct Node {
     /// Partitions are being recovered in the background.
     recovering: AtomicBool,
     stop_waiters: Arc<Waiters>,
-    /// Ids that new nodes were told, and until when they are kept for them.
-    pub(crate) given_ids: Mutex<Vec<(i32, i64)>>,
+    pub(crate) reserved_ids: Mutex<Vec<ReservedId>>,
+    conflict: conflict::ConflictGuard,
+}
+
+/// A node id that was assigned to a node that is not a member yet.
+pub(crate) struct ReservedId {
+    pub id: i32,
+    pub address: Option<(String, u16)>,
+    pub until_ms: i64,
 }
 
 impl Deref for Node {
@@ -91,7 +99,8 @@ impl Node {
             meters: Meters::default(),
             recovering: AtomicBool::new(false),
             stop_waiters: Arc::default(),
-            given_ids: Mutex::default(),
+            reserved_ids: Mutex::default(),
+            conflict: conflict::ConflictGuard::default(),
             local,
             membership,
         })

@@ -9,13 +9,16 @@ use serde_json::json;
 use std::path::PathBuf;
 use wellhead::Broker;
 
-pub fn run(out: &mut Out, Token { data }: Token) -> Done {
-    let data = data.unwrap_or_else(|| PathBuf::from(DATA));
-    let token = Broker::cluster_token(&data)?;
-    note(
-        "Whoever has this token can join the cluster and read everything in it. On the \
-                 other machine:",
-    );
-    note("  WELLHEAD_TOKEN=... wellhead serve --listen HOST:9092 --join THIS-HOST:9092");
+pub fn run(out: &mut Out, Token { data, new }: Token) -> Done {
+    let (token, machines, seeds) = if new {
+        (Broker::new_cluster_token()?, "every machine", "HOST1:9092,HOST2:9092,HOST3:9092")
+    } else {
+        let data = data.unwrap_or_else(|| PathBuf::from(DATA));
+        (Broker::cluster_token(&data)?, "the other machine", "THIS-HOST:9092")
+    };
+    note(format!(
+        "Whoever has this token can join the cluster and read everything in it. On {machines}:"
+    ));
+    note(format!("  WELLHEAD_TOKEN=... wellhead serve --listen HOST:9092 --join {seeds}"));
     if out.json { out.value(&json!({ "token": token })) } else { out.line(&token) }
 }

@@ -1,0 +1,175 @@
+//! A member's request for admission. It precedes every registration, because the node's own files
+//! cannot show that it was removed or replaced while it was down.
+
+use super::{
+    Applicant, Concurrent, JoinRequest, JoinResponse, Moved, addresses, inter_broker, member,
+    shared_settings,
+};
+use crate::cluster::Cluster;
+use crate::contact::address_file;
+use crate::contact::links::Place;
+use crate::listeners::Spot;
+use crate::local::Local;
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+use std::time::Duration;
+use tokio::time::{Instant, timeout_at};
+use wellhead_base::{Code, Error, Result};
+use wellhead_net::Address;
+use wellhead_quorum::Member;
+
+/// The limit of one attempt. The controller finishes an admission that it has begun regardless.
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(8);
+/// Once a node has answered that there is no controller, the others get this much longer.
+const STRAGGLER_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Whether this node is registered, and in the quorum with its current addresses.
+pub(crate) fn belongs(local: &Local, cluster: &Cluster) -> bool {
+    let spots = local.spots();
+    // A controller of release 2 records all listeners.
+    let forms = [inter_broker(&spots, local.config.inter_broker_listener.as_deref()), &spots]
+        .map(|spots| member(cluster.me, cluster.directory, spots));
+    cluster.epoch() >= 0 && cluster.quorum.status().members().any(|m| forms.contains(m))
+}
+
+/// One attempt to be admitted.
+pub(crate) async fn take_part(local: &Local, cluster: &Cluster) -> Result<()> {
+    let status = cluster.quorum.status();
+    let recorded = status.members().find(|m| m.directory_id == cluster.directory);
+    let others = || status.members().filter(|m| m.node_id != cluster.me);
+    let mut targets: Vec<Address> = others().flat_map(|m| cluster.moved_to(m)).collect();
+    targets.extend(others().flat_map(|m| Place::of_member(m).addresses));
+    targets.extend(local.config.join.iter().cloned());
+    let mut spots = local.spots();
+    if status.leads {
+        if spots.iter().any(|s| s.host.is_none()) {
+            let host = own_host(local, recorded, &targets).await;
+            spots.iter_mut().filter(|s| s.host.is_none()).for_each(|s| s.host.clone_from(&host));
+        }
+        targets = vec![Address::Embedded(local.home().to_owned())];
+    }
+    let request = JoinRequest::Admit(Applicant {
+        node: cluster.me,
+        directory: cluster.directory.to_string(),
+        spots,
+        inter_broker_listener: local.config.inter_broker_listener.clone(),
+        incarnation: Some(local.incarnation.to_string()),
+        returning: recorded.is_some(),
+        settings: shared_settings(&local.config),
+    });
+    local.set_spots(ask_all(local, cluster, &request, targets).await?);
+    local.blocking.in_place(|| address_file::write(local));
+    Ok(())
+}
+
+/// The host of a wildcard listener on the quorum's leader. Other nodes learn theirs from their
+/// connection to the controller, but the leader admits itself in process. It keeps its recorded
+/// host while the machine has that address, and otherwise takes the one that routes to its peers.
+async fn own_host(local: &Local, recorded: Option<&Member>, peers: &[Address]) -> Option<String> {
+    let recorded = recorded?;
+    let own = Place::of_member(recorded).addresses;
+    for (address, entry) in own.iter().zip(&recorded.addresses) {
+        if let Ok(ip) = entry.host.parse::<IpAddr>()
+            && (!ip.is_loopback() || own.len() == 1)
+            && local.dial.source_address(address).await == Some(ip)
+        {
+            return Some(entry.host.clone());
+        }
+    }
+    for address in peers.iter().chain(&own) {
+        if let Some(ip) = local.dial.source_address(address).await.filter(|ip| !ip.is_loopback()) {
+            return Some(ip.to_string());
+        }
+    }
+    // A recovered node has neither an address nor peers.
+    local.dial.any_address().or_else(|| recorded.addresses.first().map(|a| a.host.clone()))
+}
+
+/// Sends the request to all targets and follows redirects. Returns the admitted listeners.
+async fn ask_all(
+    local: &Local,
+    cluster: &Cluster,
+    request: &JoinRequest,
+    mut targets: Vec<Address>,
+) -> Result<Vec<Spot>> {
+    let links = &cluster.links.as_guest();
+    let (mut pending, mut asked) = (Concurrent::new(), BTreeSet::new());
+    let mut reasons = BTreeSet::new();
+    let mut deadline = Instant::now() + ATTEMPT_TIMEOUT;
+    loop {
+        for to in targets.drain(..).filter(|to| asked.insert(to.clone())) {
+            pending.push(async move { request.send(links, &to).await });
+        }
+        let Ok(Some(response)) = timeout_at(deadline, pending.next()).await else { break };
+        match response {
+            Ok(JoinResponse::Admitted { spots, remark }) => {
+                if let Some(warning) = remark.filter(|_| cluster.epoch() < 0) {
+                    tracing::warn!("{warning}");
+                }
+                return Ok(spots);
+            }
+            Ok(JoinResponse::Refused { why, fatal }) => {
+                let error = Error::invalid_arg(why);
+                if fatal {
+                    local.fail(error.clone());
+                }
+                return Err(error);
+            }
+            Ok(JoinResponse::Redirect { spots, moved }) => {
+                cluster.note_moves(moved);
+                targets = addresses(&spots);
+            }
+            Ok(JoinResponse::Wait { why, moved }) => {
+                cluster.note_moves(moved);
+                reasons.insert(why);
+                deadline = deadline.min(Instant::now() + STRAGGLER_TIMEOUT);
+            }
+            // This node itself, or an empty one.
+            Ok(_) => {}
+            Err(e) => drop(reasons.insert(e.to_string())),
+        }
+    }
+    let reasons = if reasons.is_empty() {
+        "no controller answers".to_owned()
+    } else {
+        Vec::from_iter(reasons).join("; ")
+    };
+    Err(Error::new(
+        Code::NOT_CONTROLLER,
+        format!(
+            "{reasons}. A majority of the voters must be up: start them, or give their new \
+             addresses with --join. If they are lost for good, see `wellhead cluster recover`"
+        ),
+    ))
+}
+
+impl Cluster {
+    /// Where all members have new addresses none finds another one, and nobody can lead. So they
+    /// tell each other where they are now, until a leader has noted it for all.
+    pub(crate) fn note_moves(&self, moves: Moved) {
+        let status = self.quorum.status();
+        let mut moved = self.moved.lock();
+        for member in status.members() {
+            if let Some(spots) = moves.get(&member.directory_id.to_string()) {
+                moved.retain(|(known, _)| known.number() != member.number());
+                moved.push((member.clone(), spots.clone()));
+            }
+        }
+    }
+    /// What this member can tell another one of that.
+    pub(crate) fn moves(&self, here: Vec<Spot>) -> Moved {
+        let status = self.quorum.status();
+        let mut moved = self.moved.lock();
+        moved.retain(|(known, _)| status.members().any(|m| m == known));
+        let told = moved.iter().map(|(m, spots)| (m.directory_id.to_string(), spots.clone()));
+        told.chain([(self.directory.to_string(), here)]).collect()
+    }
+    /// Where this member was said to be; nowhere once the metadata have another address of it.
+    pub(crate) fn moved_to(&self, member: &Member) -> Vec<Address> {
+        let moved = self.moved.lock();
+        moved
+            .iter()
+            .find(|(known, _)| known == member)
+            .map_or_else(Vec::new, |(_, spots)| addresses(spots))
+    }
+}

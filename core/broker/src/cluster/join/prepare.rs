@@ -1,0 +1,282 @@
+//! Decides, before a data directory is opened, which cluster and node id it has, or why the node
+//! must not start. Everything here blocks, and uses the real disk and network.
+
+use super::bootstrap::{Bootstrap, Role};
+use super::{addresses, copy_refusal, find_running};
+use crate::cluster::{kafka, possible};
+use crate::config::{Config, seeds};
+use crate::contact::hello::{self, Proven};
+use crate::contact::links::Links;
+use crate::contact::secret::{Secret, Token};
+use crate::contact::{address_file, secret_file};
+use crate::dirs::{Places, open_error};
+use crate::identity::{MEMBER_FORMAT, data_format, new_id};
+use std::collections::BTreeMap;
+use std::fs;
+use std::io::{self, Write};
+use std::path::Path;
+use tokio::runtime::Handle;
+use wellhead_base::env::Rng;
+use wellhead_base::{Code, Error, Result, TopicId};
+use wellhead_log::{glance, real_disk};
+use wellhead_net::Address;
+
+/// Marks a directory that was created at the address of a cluster's member (`node::conflict`).
+pub(crate) const CONFLICT_FILE: &str = "cluster.conflict";
+
+type MetaProperties = BTreeMap<String, String>;
+
+/// Sets the node id in `config`, and for an empty directory the cluster that it joins.
+pub(crate) fn prepare(dir: &Path, config: &mut Config, runtime: &Handle) -> Result<()> {
+    let place = Places::new(dir, config).metadata;
+    let disk = real_disk();
+    let meta = match glance::meta_properties(&*disk, &place) {
+        Ok(meta) => meta,
+        // Opening the directory gives the better error.
+        Err(_) if config.join.is_empty() => return Ok(()),
+        Err(e) => return Err(open_error(&place, &e)),
+    };
+    adopt_node_id(dir, config)?;
+    if config.text(kafka::TAKEOVER) != "no" && !config.kafka_controllers.is_empty() {
+        kafka::takeover::prepare(&place, &*disk, config, runtime)?;
+    }
+    if !config.kafka_controllers.is_empty() {
+        return kafka::joins::prepare(&place, &meta, &*disk, config, runtime);
+    }
+    let token = configured_token(config)?;
+    if data_format(&place, &meta)? == MEMBER_FORMAT {
+        return prepare_member(&place, &meta, token, runtime);
+    }
+    // A file system of its own has this folder.
+    let has_data = disk
+        .read_dir(&place)
+        .is_ok_and(|all| all.iter().any(|(name, is_dir)| *is_dir && name != "lost+found"));
+    let Some(token) = token else { return check_standalone(config, has_data) };
+    if config.join.is_empty() {
+        return Err(Error::invalid_arg(
+            "wellhead.cluster.token is for a node that joins a cluster: name one of its nodes by \
+             wellhead.join (--join HOST:PORT)",
+        ));
+    }
+    if config.listeners.is_empty() {
+        return Err(Error::invalid_arg(
+            "a node of a cluster listens somewhere, so that the others reach it: name its address \
+             (--listen HOST:PORT, the property listeners)",
+        ));
+    }
+    possible()?;
+    match meta.get("cluster.id") {
+        Some(id) if *id == token.cluster => prepare_founder(&place, config, &token, runtime),
+        None if !has_data => prepare_empty(&place, config, &token, runtime),
+        _ => Err(Error::invalid_arg(format!(
+            "the data directory {} has topics or an identity of its own and cannot join another \
+             cluster: choose an empty one. (To keep its topics, give all nodes the token that \
+             `wellhead cluster token --data {0}` prints.)",
+            place.display()
+        ))),
+    }
+}
+
+/// Unless `node.id` is set, a node of a cluster has the id in its directory. Fails for a directory
+/// with a [`CONFLICT_FILE`]. Changes nothing on disk.
+pub(crate) fn adopt_node_id(dir: &Path, config: &mut Config) -> Result<()> {
+    let place = Places::new(dir, config).metadata;
+    if let Ok(why) = fs::read_to_string(place.join(CONFLICT_FILE)) {
+        return Err(Error::invalid_arg(format!("{CONFLICT_FILE}: {}", why.trim())));
+    }
+    let Ok(meta) = glance::meta_properties(&*real_disk(), &place) else { return Ok(()) };
+    if (data_format(&place, &meta)? == MEMBER_FORMAT || !config.join.is_empty())
+        && config.given("node.id").is_none()
+        && let Some(id) = meta.get("node.id").and_then(|id| id.parse().ok())
+    {
+        config.node_id = id;
+    }
+    Ok(())
+}
+
+/// The token of the cluster whose node has its metadata in `dir`.
+pub(crate) fn token(dir: &Path) -> Result<String> {
+    let meta = glance::meta_properties(&*real_disk(), dir)?;
+    let Some(cluster) = meta.get("cluster.id") else {
+        return Err(Error::invalid_arg(format!(
+            "{} is no node's data directory yet: start the first node with it once (wellhead serve \
+             --data {0} --listen HOST:9092), or make the token of a new cluster with `wellhead \
+             cluster token --new`",
+            dir.display()
+        )));
+    };
+    secret_file::token(dir, cluster).map(|t| t.to_string())
+}
+
+/// The token of a cluster that does not exist yet.
+pub(crate) fn new_token() -> Result<String> {
+    Ok(Token { secret: Secret::new(random()?), cluster: random_id()?.to_string() }.to_string())
+}
+
+fn random() -> Result<[u8; 32]> {
+    hello::nonce().map_err(|why| Error::new(Code::FAIL, why))
+}
+
+fn random_id() -> Result<TopicId> {
+    let seed = *random()?.first_chunk().expect("8 of 32 bytes");
+    Ok(new_id(&mut Rng::seeded(u64::from_le_bytes(seed))))
+}
+
+fn configured_token(config: &Config) -> Result<Option<Token>> {
+    if let Some(text) = config.given("wellhead.cluster.token") {
+        return Token::parse(text).map(Some).map_err(Error::invalid_arg);
+    }
+    let Some(path) = config.given("wellhead.cluster.token.file") else { return Ok(None) };
+    secret_file::content(&*real_disk(), Path::new(path))
+        .map_err(|e| e.to_string())
+        .and_then(|text| Token::parse(&text).map(Some))
+        .map_err(|why| Error::invalid_arg(format!("cannot use the token file {path}: {why}")))
+}
+
+/// A node without a token runs alone, which must be what its configuration asks for.
+fn check_standalone(config: &Config, has_data: bool) -> Result<()> {
+    let quorum = seeds::KAFKA_QUORUM.into_iter().find(|name| config.given(name).is_some());
+    let why = if config.seed_property != seeds::JOIN {
+        format!(
+            "{} lists {} nodes, which need a token to form a cluster: run `wellhead cluster token \
+             --new` once, and give its output to every node as WELLHEAD_TOKEN or in \
+             wellhead.cluster.token.file. To run this node alone, remove {0}",
+            config.seed_property,
+            config.join.len()
+        )
+    } else if !config.join.is_empty() {
+        return Err(Error::invalid_arg(
+            "to join a cluster takes its token: run `wellhead cluster token` on one of its nodes, \
+             or with --new for a new cluster, and give what it prints as WELLHEAD_TOKEN",
+        ));
+    } else if let Some(name) = quorum.filter(|_| config.text("process.roles") == "broker") {
+        format!(
+            "process.roles=broker and {name} ask for a separate controller, but every node is both \
+             broker and controller: list the brokers in wellhead.join, or Apache Kafka's \
+             controllers in wellhead.kafka.controllers. To run this node alone, remove {name}"
+        )
+    } else {
+        return Ok(());
+    };
+    if !has_data {
+        return Err(Error::invalid_arg(why));
+    }
+    // Earlier releases ignored these properties, and their directories keep opening.
+    tracing::warn!("this node already has data and runs alone, although {why}");
+    Ok(())
+}
+
+fn prepare_member(
+    place: &Path,
+    meta: &MetaProperties,
+    token: Option<Token>,
+    runtime: &Handle,
+) -> Result<()> {
+    possible()?;
+    let (disk, dir) = (real_disk(), place.display());
+    let cluster = meta.get("cluster.id").cloned().unwrap_or_default();
+    let stored = secret_file::read(&*disk, place).ok().flatten();
+    match token {
+        Some(t) if t.cluster != cluster => {
+            return Err(Error::invalid_arg(format!(
+                "the data directory {dir} belongs to the cluster {cluster}, and the token to the \
+                 cluster {}: choose an empty directory to join that one, or start this node \
+                 without --join and the token",
+                t.cluster
+            )));
+        }
+        Some(t) if stored.as_ref().is_some_and(|s| s.to_text() == t.secret.to_text()) => {}
+        // Recovery changes the secret, to keep the nodes from before it out.
+        Some(_) if stored.is_some() && has_own_secret(place) => {
+            return Err(Error::invalid_arg(format!(
+                "the token has another secret than {dir}/cluster.secret. After `wellhead cluster \
+                 recover`, the old token is retired: give every node the one that `wellhead cluster \
+                 token` prints on the recovered node (docs/recovery.md)"
+            )));
+        }
+        Some(t) => secret_file::keep(place, &t)?,
+        None => kafka::takeover::not_alone(place, &*disk)?,
+    }
+    // If another process has this very directory open, opening it reports that.
+    let lock = place.join(".lock");
+    let in_use = lock.exists() && disk.lock(&lock).is_err();
+    let Some(secret) = stored.filter(|_| !in_use) else { return Ok(()) };
+    let directory = meta.get("directory.id").and_then(|id| TopicId::parse(id));
+    let previous = addresses(&address_file::read(&*disk, place));
+    let is_original = move |peer: Proven| Some(peer.directory) == directory;
+    match find_node(&Token { secret, cluster }, previous, is_original, runtime)? {
+        Some((node, address)) => Err(Error::invalid_arg(copy_refusal(node, &address))),
+        None => Ok(()),
+    }
+}
+
+/// False for a broker that leaves Apache Kafka's controllers: it takes its secret from the token.
+fn has_own_secret(place: &Path) -> bool {
+    let ours =
+        |name: &str| name == "__cluster_quorum-0" || name.starts_with("cluster.secret.retired");
+    let entries = real_disk().read_dir(place).unwrap_or_default();
+    entries.iter().any(|(name, _)| name.to_str().is_some_and(ours))
+}
+
+/// A standalone node with the token's cluster id, which the other seeds have yet to join.
+fn prepare_founder(place: &Path, config: &Config, token: &Token, runtime: &Handle) -> Result<()> {
+    match find_node(token, config.join.clone(), |peer| peer.node >= 0, runtime)? {
+        Some((node, address)) => Err(Error::invalid_arg(format!(
+            "the data directory {} is from before its cluster had other nodes, and node {node} is \
+             running at {address}: start this node with an empty directory to join it",
+            place.display()
+        ))),
+        None => secret_file::keep(place, token),
+    }
+}
+
+fn prepare_empty(place: &Path, config: &mut Config, token: &Token, runtime: &Handle) -> Result<()> {
+    let failed = |e: io::Error| {
+        Error::new(Code::FS, format!("cannot make the data directory {}: {e}", place.display()))
+    };
+    let role = block_on(runtime, Bootstrap::new(config, token, random_id()?).run())?;
+    fs::create_dir_all(place).map_err(failed)?;
+    secret_file::keep(place, token)?;
+    match role {
+        Role::Joiner(id) => (config.node_id, config.joins) = (id, Some(token.cluster.clone())),
+        Role::Founder(id) => {
+            tracing::info!("all seeds are empty: node {id} founds cluster {}", token.cluster);
+            config.node_id = id;
+            write_identity(place, &token.cluster, id).map_err(failed)?;
+        }
+    }
+    Ok(())
+}
+
+/// The founder opens as a standalone node with this identity. The first join starts its quorum.
+fn write_identity(place: &Path, cluster: &str, node: i32) -> io::Result<()> {
+    let temporary = place.join("meta.properties.tmp");
+    let mut file = fs::File::create(&temporary)?;
+    writeln!(file, "version=1\ncluster.id={cluster}\nnode.id={node}")?;
+    file.sync_all()?;
+    fs::rename(temporary, place.join("meta.properties"))?;
+    fs::File::open(place)?.sync_all()
+}
+
+/// The id and address of a matching node of the token's cluster at one of `addresses`.
+fn find_node(
+    token: &Token,
+    addresses: Vec<Address>,
+    matches: impl Fn(Proven) -> bool + Send + Sync + 'static,
+    runtime: &Handle,
+) -> Result<Option<(i32, Address)>> {
+    let links = Links::of_newcomer(token);
+    block_on(runtime, async move { Ok(find_running(&links, &addresses, matches).await) })
+}
+
+/// Runs `work` on the runtime and blocks until it is done.
+pub(crate) fn block_on<T: Send + 'static>(
+    runtime: &Handle,
+    work: impl Future<Output = Result<T>> + Send + 'static,
+) -> Result<T> {
+    let (done, wait) = std::sync::mpsc::sync_channel(1);
+    runtime.spawn(async move {
+        let _ = done.send(work.await);
+    });
+    wait.recv().map_err(|_| Error::new(Code::FAIL, "the runtime ended meanwhile"))?
+}

@@ -1,0 +1,136 @@
+//! A server for the node handshake and the join protocol, and nothing else. It runs on all
+//! listeners while an empty node looks for its cluster, and on the controller listeners afterwards.
+
+use crate::contact::hello::{self, MECHANISM, Me};
+use crate::contact::links::{KEY, Kind};
+use crate::listeners::{Listener, bind};
+use bytes::{Bytes, BytesMut};
+use futures_core::future::BoxFuture;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+use tokio::runtime::Handle;
+use wellhead_base::{Code, Result};
+use wellhead_net::{Answer, Frame, Peer, Server, ServerOptions, Service, tls};
+use wellhead_wire::headers::encode_response;
+use wellhead_wire::messages::{
+    SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest, SaslHandshakeResponse,
+};
+use wellhead_wire::{ApiKey, Reader, RequestHeader};
+
+const REQUEST_BYTES_MAX: usize = 64 * 1024;
+const CONNECTIONS_MAX: usize = 256;
+const IDLE_MAX: Duration = Duration::from_secs(60);
+
+/// Answers join requests on `listeners` until the server is stopped or dropped. The flag is set
+/// once a member of the cluster has authenticated.
+pub(crate) fn serve_joins(
+    me: Me,
+    listeners: &[Listener],
+    runtime: &Handle,
+    handler: impl Fn(Arc<Peer>, Bytes) -> BoxFuture<'static, Bytes> + Send + Sync + 'static,
+) -> Result<(Server, Arc<AtomicBool>)> {
+    let member_called = Arc::new(AtomicBool::new(false));
+    let service = SeedService {
+        me,
+        tls: listeners.iter().map(|l| l.protocol.tls).collect(),
+        member_called: member_called.clone(),
+        handler,
+    };
+    let options = ServerOptions {
+        request_bytes_max: REQUEST_BYTES_MAX,
+        connections_max: CONNECTIONS_MAX,
+        idle: Some(IDLE_MAX),
+        ..ServerOptions::default()
+    };
+    let server = Server::new(Arc::new(service), options, runtime.clone());
+    for (number, listener) in listeners.iter().enumerate() {
+        bind::listen(&server, number, listener)?;
+    }
+    Ok((server, member_called))
+}
+
+struct SeedService<H> {
+    me: Me,
+    /// By listener number.
+    tls: Vec<bool>,
+    member_called: Arc<AtomicBool>,
+    handler: H,
+}
+
+impl<H> Service for SeedService<H>
+where
+    H: Fn(Arc<Peer>, Bytes) -> BoxFuture<'static, Bytes> + Send + Sync + 'static,
+{
+    fn call(&self, peer: &Arc<Peer>, request: BytesMut) -> Answer {
+        let why = if self.me.node < 0 {
+            "this node serves no clients until it has joined its cluster"
+        } else {
+            "a controller listener serves joining nodes only"
+        };
+        self.answer(peer, &request.freeze()).unwrap_or(Answer::Close(why.into()))
+    }
+    fn tls(&self, listener: usize) -> Option<tls::Server> {
+        self.tls.get(listener)?.then(|| self.me.tls())?.ok().map(|t| t.server)
+    }
+    fn tls_of_nodes(&self) -> BoxFuture<'static, Option<tls::Server>> {
+        Box::pin(std::future::ready(self.me.tls().ok().map(|t| t.server)))
+    }
+}
+
+impl<H: Fn(Arc<Peer>, Bytes) -> BoxFuture<'static, Bytes>> SeedService<H> {
+    /// None closes the connection.
+    fn answer(&self, peer: &Arc<Peer>, frame: &Bytes) -> Option<Answer> {
+        let mut reader = Reader::new(frame).of_request();
+        let header = RequestHeader::decode(&mut reader).ok()?;
+        let (version, id) = (header.api_version, header.correlation_id);
+        if (header.api_key, version) == (KEY, Kind::Join as i16) {
+            peer.guest.get()?;
+            // A membership change must finish even if the connection ends.
+            let task = tokio::spawn((self.handler)(peer.clone(), frame.slice(reader.position()..)));
+            return Some(Answer::Later(Box::pin(async move {
+                match task.await {
+                    Ok(body) => Answer::Now(Frame::from([&id.to_be_bytes()[..], &body].concat())),
+                    Err(e) => Answer::Close(format!("a join request failed: {e}").into()),
+                }
+            })));
+        }
+        match ApiKey::from_i16(header.api_key).filter(|key| key.api().serves(version))? {
+            ApiKey::SaslHandshake => {
+                let request = SaslHandshakeRequest::decode(&mut reader, version).ok()?;
+                let nonce = hello::nonce().ok().filter(|_| request.mechanism == MECHANISM)?;
+                peer.nonce.set(nonce).ok()?;
+                let response =
+                    SaslHandshakeResponse { error_code: 0, mechanisms: vec![MECHANISM.into()] };
+                Some(Answer::Now(encode_response(&response, version, id).ok()?.into()))
+            }
+            ApiKey::SaslAuthenticate => {
+                let request = SaslAuthenticateRequest::decode(&mut reader, version).ok()?;
+                let response = self.authenticate(peer, *peer.nonce.get()?, &request.auth_bytes);
+                let frame = encode_response(&response, version, id).ok()?.into();
+                Some(match response.error_message {
+                    Some(why) => Answer::Last(frame, format!("a node was refused: {why}").into()),
+                    None => Answer::Now(frame),
+                })
+            }
+            _ => None,
+        }
+    }
+
+    fn authenticate(&self, peer: &Peer, nonce: [u8; 32], bytes: &[u8]) -> SaslAuthenticateResponse {
+        match hello::answer(&self.me, nonce, bytes) {
+            Ok((auth_bytes, proven)) => {
+                if let Some(caller) = proven {
+                    peer.guest.get_or_init(|| caller.directory);
+                    self.member_called.fetch_or(!caller.directory.is_zero(), Ordering::Relaxed);
+                }
+                SaslAuthenticateResponse { error_message: None, auth_bytes, ..Default::default() }
+            }
+            Err(why) => SaslAuthenticateResponse {
+                error_code: Code::SASL_AUTHENTICATION_FAILED.get(),
+                error_message: Some(why),
+                ..Default::default()
+            },
+        }
+    }
+}
