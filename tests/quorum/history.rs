@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use wellhead_quorum::{Committed, Image};
-use wellhead_record::BatchRef;
+use wellhead_record::{BatchRef, crc32c};
 
 #[derive(Debug, Default)]
 pub struct History {
@@ -19,6 +19,7 @@ pub struct History {
     leaders: BTreeMap<u64, u64>,
     pub end: i64,
     pub acknowledged: u64,
+    pub repairs: u64,
     /// The first promise that was broken.
     pub broken: Option<String>,
 }
@@ -111,6 +112,12 @@ pub struct Model {
     pub at: Mutex<(i64, u64)>,
 }
 
+/// Checks the checksum with which a model's snapshot ends.
+pub fn verify(snapshot: &[u8]) -> Result<(), String> {
+    let intact = snapshot.split_last_chunk().is_some_and(|(bytes, sum)| crc32c(bytes).to_be_bytes() == *sum);
+    if intact { Ok(()) } else { Err("its checksum is wrong".into()) }
+}
+
 impl Image for Model {
     fn restore(&self, offset: i64, snapshot: &[u8]) -> Result<(), String> {
         let image = match snapshot.get(..8) {
@@ -139,6 +146,7 @@ impl Image for Model {
     fn snapshot(&self) -> Result<Vec<u8>, String> {
         let mut bytes = lock(&self.at).1.to_be_bytes().to_vec();
         bytes.resize(self.snapshot_bytes.max(8), 7);
+        bytes.extend(crc32c(&bytes).to_be_bytes());
         Ok(bytes)
     }
 }

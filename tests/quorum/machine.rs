@@ -1,7 +1,7 @@
 //! One machine: a disk, a clock, and now and then a process with a voter on them. Each life has a
 //! runtime of its own with one thread and a clock that stands still between steps.
 
-use crate::history::{Model, Shared, lock};
+use crate::history::{Model, Shared, lock, verify};
 use crate::net::Wire;
 use crate::plan::Plan;
 use std::path::Path;
@@ -30,6 +30,8 @@ pub struct Machine {
     pub paused_until: i64,
     pub owed_ms: i64,
     pub stuck_until: i64,
+    /// Its files have been tampered with, so that a start may find damage.
+    pub damaged: bool,
 }
 
 pub struct Life {
@@ -73,6 +75,7 @@ impl Machine {
             paused_until: 0,
             owed_ms: 0,
             stuck_until: 0,
+            damaged: false,
         };
         machine.wipe(rng);
         machine
@@ -98,8 +101,13 @@ impl Machine {
     /// Starts the process. `begin`: it makes the quorum.
     pub fn start(&mut self, life: u64, begin: bool, plan: &Plan, history: &Shared, rng: &mut Rng) -> Result<(), String> {
         let runtime = Builder::new_current_thread().enable_time().start_paused(true).build().map_err(|e| e.to_string())?;
-        let options =
-            LogDirOptions { commit: CommitMode::Manual, journal_key: rng.next_u64() | 1, journal_bytes: 1 << 20, ..LogDirOptions::default() };
+        let options = LogDirOptions {
+            commit: CommitMode::Manual,
+            journal_key: rng.next_u64() | 1,
+            journal_bytes: 1 << 20,
+            replicated: true,
+            ..LogDirOptions::default()
+        };
         let text = |e: &dyn std::fmt::Display| e.to_string();
         let clock: Arc<dyn Clock> = self.clock.clone();
         let dir = LogDir::open(Path::new("/data"), self.disk.disk(), clock.clone(), options).map_err(|e| text(&e))?;
@@ -110,7 +118,15 @@ impl Machine {
             cleanup: Cleanup { delete: false, compact: false },
             ..LogConfig::default()
         };
-        let metadata = dir.partition("__cluster_metadata", 0, TopicId::METADATA, config).map_err(|e| text(&e))?;
+        let open = || dir.partition("__cluster_metadata", 0, TopicId::METADATA, config.clone()).map_err(|e| text(&e));
+        if let Some(damage) = Quorum::check(&self.disk.disk(), &dir, &*open()?, &verify).map_err(|e| text(&e))? {
+            if !self.damaged {
+                return Err(format!("nobody damaged its files, but {damage}"));
+            }
+            Quorum::set_aside(&self.disk.disk(), &dir, &*open()?, &damage).map_err(|e| text(&e))?;
+            lock(history).repairs += 1;
+        }
+        let metadata = open()?;
         let who = format!("machine {}", self.slot);
         let image = Arc::new(Model { who, history: history.clone(), snapshot_bytes: plan.snapshot_bytes, at: Mutex::default() });
         let wire = Arc::new(Wire::new(self.slot, life));

@@ -2,6 +2,7 @@
 //! are found, `--fail-over` measures how long a quorum is without a leader. Each seed is one
 //! thread's work and repeats.
 
+mod damage;
 mod fail_over;
 mod history;
 mod machine;
@@ -28,7 +29,7 @@ fn run(seed: u64, print: bool, other_order: bool) -> Run {
         world.other_order = other_order;
         let result = world.run();
         let history = lock(&world.history);
-        let marks = Marks::from([(ACKNOWLEDGED, history.acknowledged), (TERMS, history.terms() as u64)]);
+        let marks = Marks::from([(ACKNOWLEDGED, history.acknowledged), ("repairs", history.repairs), (TERMS, history.terms() as u64)]);
         Run { result, digest: world.trace.digest(), marks }
     })
 }

@@ -22,6 +22,8 @@ pub struct Plan {
     pub isolations: u64,
     pub stuck_disks: u64,
     pub wipes: u64,
+    /// A stopped machine's files are damaged, or restored from a backup.
+    pub damages: u64,
     pub changes: u64,
     pub hand_overs: u64,
     /// A machine comes back under another address.
@@ -62,6 +64,7 @@ impl Plan {
             isolations: rate(60, 700),
             stuck_disks: rate(30, 300),
             wipes: rate(30, 400),
+            damages: 0,
             changes: rate(40, 400),
             hand_overs: rate(20, 400),
             moves: rate(20, 400),
@@ -75,7 +78,15 @@ impl Plan {
             decides: rate(50, 1) > 0,
             snapshot_bytes: 100,
             released_records: rate(30, 20),
-            times: Times { heartbeat_ms: 50, election_ms_min: 200, election_ms_max: 400, disk_ms: 400, snapshot_piece_ms: 400, snapshot_entries: 10 },
+            times: Times {
+                heartbeat_ms: 50,
+                election_ms_min: 200,
+                election_ms_max: 400,
+                disk_ms: 400,
+                snapshot_piece_ms: 400,
+                snapshot_entries: 10,
+                snapshot_bytes: u64::MAX,
+            },
         };
         plan.voters += 2 * usize::from(rng.below(4) == 0);
         plan.machines = plan.voters + rng.below(3) as usize;
@@ -83,6 +94,12 @@ impl Plan {
         if rng.below(20) == 0 {
             // It takes more than one message.
             plan.snapshot_bytes = 1_200_000;
+        }
+        if rng.below(3) == 0 {
+            plan.damages = 500 + rng.below(3_000);
+        }
+        if rng.below(5) == 0 {
+            plan.times.snapshot_bytes = 500 + rng.below(3_000);
         }
         plan
     }
@@ -98,6 +115,7 @@ impl Plan {
             isolations: 0,
             stuck_disks: 0,
             wipes: 0,
+            damages: 0,
             changes: 0,
             hand_overs: 0,
             moves: 0,

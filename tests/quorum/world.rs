@@ -1,5 +1,6 @@
 //! One seed: machines, the network between them, what goes wrong, and the checks after each step.
 
+use crate::damage::{self, Backup};
 use crate::history::{Shared, figure, lock};
 use crate::machine::{Machine, batch};
 use crate::net::{Mail, Net, What};
@@ -42,6 +43,10 @@ pub struct World {
     /// The slots that should vote, and since when a change to them has been under way.
     want: Vec<usize>,
     changing_since: Option<i64>,
+    /// The latest backup, and whose directory it is of.
+    backup: Option<(Member, Backup)>,
+    /// A machine that lost data, until its image is past this offset.
+    healing: Option<(usize, i64)>,
     /// Machines take their steps in the opposite order: what a run must not survive unnoticed.
     pub other_order: bool,
 }
@@ -66,6 +71,8 @@ impl World {
             want: (0..plan.voters).collect(),
             changing_since: None,
             plan,
+            backup: None,
+            healing: None,
             other_order: false,
         }
     }
@@ -321,6 +328,11 @@ impl World {
     // ---- faults ----
 
     fn go_wrong(&mut self) {
+        // A loss that leaves no trace is safe only while the peers answer (docs/recovery.md).
+        self.healing.take_if(|(slot, end)| self.machines[*slot].image_at() > *end);
+        if self.healing.is_some() || self.damage() {
+            return;
+        }
         // Chances are in thousandths of a second's, and a step has some milliseconds.
         let step = self.plan.step_ms.div_ceil(2);
         let mut happens = |rate: u64| self.rng.below(1_000_000) < rate * step;
@@ -389,6 +401,38 @@ impl World {
                 self.trace.line(|| format!("{now} wanted: {:?}", self.want));
             }
         }
+    }
+
+    /// Now and then backs up a machine, restores it, or damages a file. Often all others restart, too.
+    fn damage(&mut self) -> bool {
+        let due = self.plan.damages > 0 && self.rng.below(1_000_000) < self.plan.damages * self.plan.step_ms;
+        if !due
+            || self.want.len() < 3
+            || self.changing_since.is_some()
+            || !self.members_are_right()
+            || !self.machines.iter().all(|m| m.runs(self.now_ms))
+        {
+            return false;
+        }
+        let backup = self.backup.take().and_then(|(of, files)| Some((self.machines.iter().position(|m| m.member == of)?, files)));
+        let slot = backup.as_ref().map_or_else(|| self.rng.below(self.machines.len() as u64) as usize, |b| b.0);
+        if backup.is_none() && self.rng.below(2) == 0 {
+            self.backup = Some((self.machines[slot].member.clone(), damage::back_up(&self.machines[slot].disk)));
+            return false;
+        }
+        let all = self.rng.below(2) == 0;
+        for other in (0..self.machines.len()).filter(|other| all || *other == slot) {
+            self.end(other, false);
+            self.machines[other].down_until = self.now_ms + self.rng.below(100) as i64;
+        }
+        let machine = &mut self.machines[slot];
+        let what = if backup.is_some() { "restored" } else { "damaged" };
+        let files = backup.map_or_else(|| damage::corrupt(damage::back_up(&machine.disk), &mut self.rng), |b| b.1);
+        machine.restore(&files);
+        self.net.cut.clear();
+        self.healing = Some((slot, lock(&self.history).end));
+        self.trace.line(|| format!("{} {what} {slot}", self.now_ms));
+        true
     }
 
     /// Has the leader remove a machine from the cluster; it is added again as a learner.

@@ -7,19 +7,22 @@
 
 use crate::config::Config;
 use crate::dirs::{Dirs, Places, open_error};
-use crate::metadata::{self, Bounds, Replayed, refused};
+use crate::metadata::{self, Bounds, Replayed, refused, salvage};
 use std::path::Path;
 use std::sync::Arc;
 use tracing::dispatcher::{Dispatch, with_default};
 use wellhead_base::env::{Clock, Disk, Rng};
-use wellhead_base::{Error, Result};
+use wellhead_base::{Code, Error, Result};
 use wellhead_log::glance::{self, Transactions};
 use wellhead_log::{CommitMode, LogDir, LogDirOptions, LogError, Overlay};
+use wellhead_quorum::{Damage, QUORUM_TOPIC, Quorum, begun, under_repair};
 use wellhead_state::image::{Image, METADATA_TOPIC, Settings};
 
 /// What there is, and what an operator should know of it, each a sentence.
 pub struct Found {
     pub metadata: Replayed,
+    /// Of a member's metadata; opening the node sets it aside.
+    pub damage: Option<Damage>,
     pub out_of_service: Vec<String>,
     pub nameless: Option<String>,
 }
@@ -46,6 +49,9 @@ pub fn look(
             lock => locks.extend(lock),
         }
     }
+    if let Some((dir, _)) = places.all().find(|(dir, _)| disk.exists(&dir.join(salvage::STAGING))) {
+        return Err(refused(dir, "`wellhead cluster recover` was interrupted; run it again"));
+    }
     let shadow: Arc<dyn Disk> = Overlay::of(disk.clone());
     let options =
         LogDirOptions { commit: CommitMode::Manual, recover_at_close_ms: 0, ..options.clone() };
@@ -60,13 +66,27 @@ pub fn look(
             config.joins.as_deref(),
             rng,
         )?;
-        if dirs.of_member() {
+        let (log_dir, _) = dirs.metadata();
+        if dirs.of_member() && !first_join_interrupted(config, &dirs, &shadow)? {
+            let mut damage = None;
+            if config.kafka_controllers.is_empty() && Quorum::possible().is_ok() {
+                let log = metadata::open_log(log_dir, bounds(config))?;
+                damage = Quorum::check(&shadow, log_dir, &log, &metadata::verify_snapshot)
+                    .map_err(|e| quorum_error(&e))?;
+            }
             // What the metadata are the quorum says, once it is open.
             let metadata = Replayed::unknown(Image::new(settings(config, &dirs)));
-            return Ok(Found { metadata, out_of_service: Vec::new(), nameless: None });
+            return Ok(Found { metadata, damage, out_of_service: Vec::new(), nameless: None });
+        }
+        if !dirs.of_member() && begun(&**disk, log_dir.path()) {
+            return Err(refused(
+                log_dir.path(),
+                "it belongs to a cluster member, but its meta.properties is missing or outdated. \
+                 Restore that file, or move the directory aside and let the node join with an \
+                 empty one (docs/recovery.md)",
+            ));
         }
         has_metadata(&dirs, &**disk)?;
-        let (log_dir, _) = dirs.metadata();
         let metadata =
             metadata::replay(log_dir, &*shadow, settings(config, &dirs), bounds(config))?;
         if metadata.is_empty() {
@@ -79,8 +99,32 @@ pub fn look(
         dirs.expect(&metadata.directories);
         let (out_of_service, nameless) =
             (out_of_service(&dirs, &metadata.image), nameless(places, &dirs, &**disk));
-        Ok(Found { metadata, out_of_service, nameless })
+        Ok(Found { metadata, damage: None, out_of_service, nameless })
     })
+}
+
+/// Whether a lone node was marked as a member, and stopped before the quorum had its first
+/// snapshot. Its metadata log is then still that of a lone node, and the only copy.
+fn first_join_interrupted(config: &Config, dirs: &Dirs, disk: &Arc<dyn Disk>) -> Result<bool> {
+    let (dir, _) = dirs.metadata();
+    let had_quorum = dir.has(QUORUM_TOPIC, 0)
+        || dir.partitions_missing().iter().any(|(topic, _)| topic == QUORUM_TOPIC)
+        || under_repair(&**disk, dir.path())
+        || Quorum::has_snapshot(disk, dir).unwrap_or(true);
+    if had_quorum {
+        return Ok(false);
+    }
+    let folder = dir.path().join(format!("{METADATA_TOPIC}-0"));
+    let found = salvage::read(&**disk, &folder, &[], &settings(config, dirs));
+    let found = found.map_err(|e| quorum_error(&e))?;
+    Ok(found.is_some_and(|found| found.image.nodes().all(|node| node.id == config.node_id)))
+}
+
+pub fn quorum_error(e: &std::io::Error) -> Error {
+    Error::new(
+        Code::FS,
+        format!("this node's part in the cluster's metadata cannot be opened: {e}"),
+    )
 }
 
 pub fn settings(config: &Config, dirs: &Dirs) -> Settings {

@@ -7,6 +7,8 @@
 //! log would make. A snapshot is complete or not there: it is written beside, synced, renamed. The
 //! log below a snapshot is dropped after the snapshot is durable.
 
+pub(crate) mod salvage;
+
 use crate::partitions::Partition;
 use parking_lot::{Mutex, RwLock, RwLockReadGuard};
 use std::collections::BTreeSet;
@@ -56,6 +58,7 @@ pub struct Metadata {
     guarded: AtomicBool,
     /// There are quotas.
     limited: AtomicBool,
+    sealed: AtomicBool,
 }
 
 /// Held by who may run a command.
@@ -109,7 +112,7 @@ pub struct Bounds {
 /// The cluster's metadata log as this node has it.
 pub type MetadataLog = Arc<PartitionLog>;
 
-fn open_log(log_dir: &LogDir, bounds: Bounds) -> Result<Arc<PartitionLog>> {
+pub(crate) fn open_log(log_dir: &LogDir, bounds: Bounds) -> Result<Arc<PartitionLog>> {
     let config = LogConfig {
         segment_bytes: bounds.segment_bytes,
         segment_ms: i64::MAX,
@@ -220,6 +223,7 @@ impl Metadata {
             rng: Mutex::new(rng),
             running: tokio::sync::Mutex::new(seen.bytes),
             snapshot_bytes: bounds.snapshot_bytes,
+            sealed: AtomicBool::new(false),
             applied: AtomicI64::new(-1),
         })
     }
@@ -338,6 +342,7 @@ impl Metadata {
         before: impl FnOnce(&Image, &mut [Record]) -> Result<()>,
         applied: impl FnOnce(Applied) -> Option<JoinHandle<()>>,
     ) -> Result<R> {
+        self.check_unsealed()?;
         let mut since_snapshot = turn.0;
         let Decision { mut records, response } = decide(&self.image.read(), &mut self.rng.lock());
         if records.is_empty() {
@@ -407,22 +412,25 @@ impl Metadata {
 
     /// The image as the bytes of a snapshot.
     pub fn snapshot(&self) -> Result<Vec<u8>> {
-        let now = self.clock.wall_ms();
-        // Kafka reads a snapshot only with a header and a footer around the records.
-        let mut bytes = control_batch(SNAPSHOT_HEADER, &[0; 11], 0, now)?;
-        let mut base = 1;
-        for records in self.image.read().snapshot().chunks(SNAPSHOT_BATCH_RECORDS) {
-            bytes.extend_from_slice(&encode_batch(records, base, now)?);
-            base += records.len() as i64;
+        encode_snapshot(&self.image.read().snapshot(), self.clock.wall_ms())
+    }
+
+    /// While sealed, the log belongs to a quorum, and this node must not write to it alone.
+    pub(crate) fn set_sealed(&self, sealed: bool) {
+        self.sealed.store(sealed, Ordering::Release);
+    }
+    fn check_unsealed(&self) -> Result<()> {
+        if self.sealed.load(Ordering::Acquire) {
+            return Err(Error::new(Code::NOT_CONTROLLER, "this node is becoming a cluster member"));
         }
-        bytes.extend_from_slice(&control_batch(SNAPSHOT_FOOTER, &[0; 3], base, now)?);
-        Ok(bytes)
+        Ok(())
     }
 
     /// Writes the image as the snapshot that ends before `offset`, and drops what it replaces. The
     /// caller holds `running`.
     fn write_snapshot(&self, offset: i64) -> Result<()> {
         let io = |e: std::io::Error| Error::new(Code::KAFKA_STORAGE_ERROR, e.to_string());
+        self.check_unsealed()?;
         let bytes = self.snapshot()?;
         let path =
             self.dir.join(format!("{offset:020}-{:010}.checkpoint", self.partition.leader_epoch));
@@ -455,6 +463,32 @@ fn unreadable(path: &Path, why: &str) -> Error {
 /// Why a directory that can be read is not served.
 pub fn refused(dir: &Path, why: &str) -> Error {
     Error::invalid_arg(format!("the data directory {} cannot be served: {why}", dir.display()))
+}
+
+/// The bytes of a snapshot. Kafka reads one only with a header and a footer around the records.
+pub(crate) fn encode_snapshot(records: &[Record], now_ms: i64) -> Result<Vec<u8>> {
+    let mut bytes = control_batch(SNAPSHOT_HEADER, &[0; 11], 0, now_ms)?;
+    let mut base = 1;
+    for records in records.chunks(SNAPSHOT_BATCH_RECORDS) {
+        bytes.extend_from_slice(&encode_batch(records, base, now_ms)?);
+        base += records.len() as i64;
+    }
+    bytes.extend_from_slice(&control_batch(SNAPSHOT_FOOTER, &[0; 3], base, now_ms)?);
+    Ok(bytes)
+}
+
+/// Checks a snapshot's checksums and offsets, and that it ends with its footer.
+pub(crate) fn verify_snapshot(bytes: &[u8]) -> std::result::Result<(), String> {
+    let (mut batches, mut next, mut footer) = (Batches::new(bytes), 0, false);
+    for batch in &mut batches {
+        let batch = batch.map_err(|e| e.to_string())?;
+        batch.verify_crc().map_err(|e| e.to_string())?;
+        if batch.base_offset() != next {
+            return Err(format!("the batch at offset {next} is out of sequence"));
+        }
+        (footer, next) = (next > 0 && batch.is_control(), batch.last_offset() + 1);
+    }
+    if footer && batches.consumed() == bytes.len() { Ok(()) } else { Err("it is truncated".into()) }
 }
 
 /// One batch of metadata records.

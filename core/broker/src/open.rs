@@ -13,16 +13,19 @@ use crate::config::Config;
 use crate::dial::Dial;
 use crate::dirs::{Dirs, Places};
 use crate::listeners::Spot;
-use crate::look::{bounds, look, out_of_service};
-use crate::metadata::Metadata;
+use crate::look::{bounds, look, out_of_service, quorum_error};
+use crate::metadata::{Metadata, open_log};
 use crate::node::{Node, Parts};
 use std::path::Path;
 use std::sync::Arc;
 use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
 use wellhead_base::Result;
+use wellhead_base::bugs::{self, Bug};
 use wellhead_base::env::{Clock, Disk, Rng};
 use wellhead_log::{CommitMode, LogDirOptions, LogError};
+use wellhead_quorum::Quorum;
+use wellhead_state::image::Image;
 
 /// At an orderly end the metadata log is snapshotted when it has grown by this much, so that the
 /// next start reads little.
@@ -77,13 +80,24 @@ impl Node {
         )?;
         dirs.expect(&found.metadata.directories);
         let opened = (|| {
+            if let Some(damage) = &found.damage {
+                tracing::warn!("{damage}");
+                let (dir, _) = dirs.metadata();
+                Quorum::set_aside(&disk, dir, &*open_log(dir, bounds(&config))?, damage)
+                    .map_err(|e| quorum_error(&e))?;
+            }
             if dirs.of_member() {
+                // The image is empty, unless the first join was interrupted.
+                let mut image = found.metadata.image;
+                if bugs::on(Bug::FirstJoinForgetsTopics) {
+                    image = Image::new(image.settings().clone());
+                }
                 let seed = Rng::seeded(rng.next_u64());
                 return Metadata::of_member(
                     dirs.metadata().0,
                     disk,
                     clock.clone(),
-                    found.metadata.image,
+                    image,
                     bounds(&config),
                     seed,
                 );
@@ -132,7 +146,12 @@ impl Node {
     ) -> Result<Vec<String>> {
         let found =
             look(&Places::new(dir, config), config, disk, clock, &options(config), &mut rng)?;
-        Ok(found.out_of_service.into_iter().chain(found.nameless).collect())
+        Ok(found
+            .out_of_service
+            .into_iter()
+            .chain(found.nameless)
+            .chain(found.damage.map(|d| d.to_string()))
+            .collect())
     }
 
     /// The node can be reached: in its own process by the name `home`, by others at `spots`. A

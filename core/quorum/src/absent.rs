@@ -1,8 +1,11 @@
 //! In the place of the voter, in a program without the feature `cluster`.
 
-use crate::{Batch, Checkpoint, Committed, Member, Options, Refused, Status};
+use crate::{Batch, Checkpoint, Committed, Damage, Member, Options, Refused, Status};
 use bytes::Bytes;
 use std::io;
+use std::sync::Arc;
+use wellhead_base::env::Disk;
+use wellhead_log::{LogDir, PartitionLog};
 
 /// It cannot be opened, so that there is none.
 pub enum Quorum {}
@@ -24,6 +27,37 @@ impl Quorum {
     }
     pub async fn open(_: Options) -> io::Result<Self> {
         Err(missing())
+    }
+    pub fn check(
+        _: &Arc<dyn Disk>,
+        _: &LogDir,
+        _: &PartitionLog,
+        _: &dyn Fn(&[u8]) -> Result<(), String>,
+    ) -> io::Result<Option<Damage>> {
+        Err(missing())
+    }
+    pub fn set_aside(
+        _: &Arc<dyn Disk>,
+        _: &LogDir,
+        _: &PartitionLog,
+        _: &Damage,
+    ) -> io::Result<()> {
+        Err(missing())
+    }
+    pub fn has_snapshot(_: &Arc<dyn Disk>, _: &LogDir) -> io::Result<bool> {
+        Err(missing())
+    }
+    pub fn salvage(_: &Arc<dyn Disk>, _: &LogDir) -> io::Result<Vec<u8>> {
+        Err(missing())
+    }
+    pub fn begin_recovered(_: &Options, _: (i64, i32), _: &[u8]) -> io::Result<()> {
+        Err(missing())
+    }
+    pub fn repairing(&self) -> bool {
+        match *self {}
+    }
+    pub fn leader_messages(&self) -> u64 {
+        match *self {}
     }
     pub fn status(&self) -> Status {
         match *self {}

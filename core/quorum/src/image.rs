@@ -13,6 +13,10 @@ pub trait Image: Send + Sync + 'static {
     fn replay(&self, batch: &BatchRef<'_>) -> Result<(), String>;
     /// All there is, as the bytes of a `.checkpoint` file.
     fn snapshot(&self) -> Result<Vec<u8>, String>;
+    /// Checks a snapshot that was read from the disk, before it is sent to another member.
+    fn verify(&self, _snapshot: &[u8]) -> Result<(), String> {
+        Ok(())
+    }
 }
 
 /// A snapshot on its way: where it ends in the metadata log, the epoch of its last record, and its

@@ -14,6 +14,7 @@
 mod absent;
 mod batch;
 mod blocking;
+mod damage;
 mod image;
 mod members;
 mod options;
@@ -26,6 +27,7 @@ mod voter;
 pub use absent::Quorum;
 pub use batch::{Batch, Committed};
 pub use blocking::Blocking;
+pub use damage::{Damage, under_repair};
 pub use image::{Checkpoint, Image};
 pub use members::{Address, Member};
 pub use options::{Options, Times, begun};

@@ -49,6 +49,8 @@ pub struct Times {
     pub snapshot_piece_ms: u64,
     /// A snapshot is taken after so many entries, and as many stay in the log for voters that lag.
     pub snapshot_entries: u64,
+    /// A snapshot is also taken after this many bytes of metadata batches.
+    pub snapshot_bytes: u64,
 }
 impl Default for Times {
     fn default() -> Self {
@@ -59,6 +61,7 @@ impl Default for Times {
             disk_ms: 3_000,
             snapshot_piece_ms: 10_000,
             snapshot_entries: 10_000,
+            snapshot_bytes: u64::MAX,
         }
     }
 }

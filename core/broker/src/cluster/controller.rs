@@ -179,6 +179,7 @@ impl Cluster {
     /// with other nodes, and nobody waits for the sessions of those whose processes are gone.
     async fn tick(self: &Arc<Self>, begun: bool, voters: &mut Voters) {
         let Some(local) = self.local.upgrade() else { return };
+        voters.note_racks(&local.metadata.image());
         let factor = offsets_factor(&local.config, &local.metadata.image());
         let (now_ms, patience_ms) =
             (local.clock.mono_ms(), local.config.int("wellhead.voter.absence.max.ms"));

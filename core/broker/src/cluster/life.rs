@@ -25,11 +25,14 @@ const STOP_ALONE: Duration = Duration::from_millis(1_500);
 /// controllers.
 const SAY_AFTER: Duration = Duration::from_secs(3);
 const SAY_AGAIN: Duration = Duration::from_secs(30);
+const RECOVER: &str = ". If a majority of the voters is lost for good, stop this node and run \
+                       `wellhead cluster recover` (docs/recovery.md)";
 
 /// Until the cluster is closed.
 pub(super) async fn live(cluster: Weak<Cluster>) {
     // Since when there is trouble, and when it is to be told.
     let mut say_at: Option<Instant> = None;
+    let mut answered = false;
     let (mut was_fenced, mut tidied, mut placed_at, mut told_full) = (true, false, -1, false);
     loop {
         let pause = {
@@ -67,17 +70,24 @@ pub(super) async fn live(cluster: Weak<Cluster>) {
                         // The next sign of life tries again.
                         let _ = done.inspect_err(|e| tracing::debug!("{e}"));
                     }
-                    (was_fenced, say_at) = (standing.fenced, None);
+                    if !standing.fenced || !answered {
+                        say_at = None;
+                    }
+                    if standing.fenced && warning_due(&mut say_at) && !local.stopping() {
+                        warn_fenced(&cluster);
+                    }
+                    (was_fenced, answered) = (standing.fenced, true);
                     if standing.fenced { SOON } else { interval(&local.config) }
                 }
                 Err(e) => {
-                    let now = Instant::now();
-                    let at = say_at.get_or_insert(now + SAY_AFTER);
+                    answered = false;
                     // A node that stops has ended its part by itself.
-                    if now >= *at && !local.stopping() {
-                        *at = now + SAY_AGAIN;
+                    if warning_due(&mut say_at) && !local.stopping() {
+                        let leaderless = matches!(e.code, Code::NOT_CONTROLLER | Code::TRANSPORT);
+                        let advice =
+                            if leaderless && !cluster.quorum.kafkas() { RECOVER } else { "" };
                         tracing::warn!(
-                            "node {} does not take part in its cluster: {e}",
+                            "node {} does not take part in its cluster: {e}{advice}",
                             cluster.me
                         );
                     }
@@ -100,11 +110,33 @@ fn ended(local: &Local, cluster: &Cluster) -> Option<Error> {
         Code::FS,
         format!(
             "node {0} ends, and others take over: it cannot keep its part of the cluster's \
-             metadata ({why}). Start it again when its disk is whole; if what was on it is lost, \
-             take the node out first: wellhead cluster leave --node {0}",
+             metadata ({why}). Start it again when its disk works: it sets damaged metadata aside \
+             and fetches it again (docs/recovery.md). To remove the node instead: wellhead \
+             cluster leave --node {0}",
             cluster.me
         ),
     ))
+}
+
+fn warning_due(say_at: &mut Option<Instant>) -> bool {
+    let now = Instant::now();
+    let due = now >= *say_at.get_or_insert(now + SAY_AFTER);
+    if due {
+        *say_at = Some(now + SAY_AGAIN);
+    }
+    due
+}
+
+fn warn_fenced(cluster: &Cluster) {
+    let why = if cluster.starved() {
+        "it reaches the controller but receives no metadata. Check that the other nodes can \
+         connect to its advertised address, and that its disk has room"
+    } else {
+        "it has not caught up with the metadata, or has no data directory in service. If this \
+         lasts, see the controller's log"
+    };
+    let (node, offset) = (cluster.me, cluster.applied());
+    tracing::warn!("node {node} stays fenced at metadata offset {offset}: {why}");
 }
 
 fn interval(config: &Config) -> Duration {
@@ -185,7 +217,7 @@ async fn beat(cluster: &Cluster, want_stop: bool) -> Result<Standing> {
         broker_id: cluster.me,
         broker_epoch: cluster.epoch(),
         current_metadata_offset: cluster.applied(),
-        want_fence: false,
+        want_fence: cluster.starved(),
         want_shut_down: want_stop,
         offline_log_dirs: local
             .dirs

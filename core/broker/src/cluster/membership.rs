@@ -6,28 +6,33 @@ use super::Cluster;
 use crate::local::Local;
 use crate::metadata::Applied;
 use crate::shards::Shards;
+use parking_lot::Mutex;
 use std::sync::{Arc, OnceLock};
+use wellhead_base::TopicId;
 
 /// See the module.
 pub(crate) struct Membership {
     pub local: Arc<Local>,
     pub shards: Arc<Shards>,
+    /// Deleted topics whose files stay until this node's image is current (`voter`).
+    pub(super) deferred_deletions: Mutex<Vec<(Arc<str>, TopicId, usize)>>,
     cluster: OnceLock<Arc<Cluster>>,
 }
 
 impl Membership {
     pub fn new(local: Arc<Local>) -> Membership {
         let shards = Arc::new(Shards::new(Arc::downgrade(&local)));
-        Membership { local, shards, cluster: OnceLock::new() }
+        Membership { local, shards, deferred_deletions: Mutex::default(), cluster: OnceLock::new() }
     }
 
     /// Whether the node is a member of a cluster, also while it does not know more of it yet.
     pub fn member(&self) -> bool {
         self.local.dirs.of_member() || self.cluster().is_some()
     }
-    /// A member that has not opened its part of the quorum yet: nothing is known of the metadata.
+    /// A member that has not opened its part of the quorum yet, or is fetching lost metadata
+    /// again. It knows neither the topics nor the ACLs.
     pub fn starting(&self) -> bool {
-        self.local.dirs.of_member() && self.cluster().is_none()
+        self.local.dirs.of_member() && self.cluster().is_none_or(|c| c.quorum.repairing())
     }
     pub(super) fn set_cluster(&self, cluster: Arc<Cluster>) {
         self.local.expect_roles();

@@ -40,6 +40,7 @@ pub mod secret {
 }
 
 use crate::blocking::Blocking;
+use crate::look::{bounds, quorum_error};
 use crate::replication::Replication;
 use controller::Lead;
 use kafka::takeover;
@@ -51,9 +52,9 @@ use std::ops::Deref;
 use std::sync::Arc;
 use tokio::task::JoinHandle;
 use touch::Touch;
-use voter::Ours;
+pub(crate) use voter::Ours;
 use wellhead_base::{Code, Error, Result, TopicId};
-use wellhead_quorum::{Member, Options, Quorum, Times};
+use wellhead_quorum::{Member, Options, Quorum, Times, begun};
 
 /// See the module.
 pub struct Cluster {
@@ -97,12 +98,25 @@ impl Cluster {
     /// reach it. Nothing is registered yet: see [`Self::start`].
     pub(crate) async fn open(membership: &Arc<Membership>, me: Member) -> Result<Arc<Cluster>> {
         let local = &membership.local;
-        let failed = |e: std::io::Error| {
-            Error::new(
-                Code::FS,
-                format!("this node's part in the cluster's metadata cannot be opened: {e}"),
-            )
-        };
+        if local.dirs.of_member() {
+            return Self::open_quorum(membership, me).await;
+        }
+        // The first join. Once the quorum has its snapshot, the next start discards whatever this
+        // node appends alone. So a failure after that point must stop the node.
+        local.metadata.set_sealed(true);
+        Self::open_quorum(membership, me).await.inspect_err(|e| {
+            if begun(&**local.metadata.disk(), local.dirs.metadata().0.path()) {
+                let advice = "nothing is lost: fix the disk and start the node again";
+                local.fail(Error::new(e.code, format!("{e}; {advice}")));
+            } else {
+                local.metadata.set_sealed(false);
+            }
+        })
+    }
+
+    async fn open_quorum(membership: &Arc<Membership>, me: Member) -> Result<Arc<Cluster>> {
+        let local = &membership.local;
+        let failed = |e| quorum_error(&e);
         let (dir, _) = local.dirs.metadata();
         let ours = || Arc::new(Ours(Arc::downgrade(membership)));
         let options = Options {
@@ -118,7 +132,10 @@ impl Cluster {
             metadata: local.metadata.log().clone(),
             image: ours(),
             peers: ours(),
-            times: Times::default(),
+            times: Times {
+                snapshot_bytes: bounds(&local.config).snapshot_bytes,
+                ..Times::default()
+            },
         };
         let from = local.config.takes_over;
         if let Some(end) = from {

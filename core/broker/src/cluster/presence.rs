@@ -108,6 +108,7 @@ impl Cluster {
     /// A connection with this node broke.
     pub(crate) fn missed(&self, id: i32) {
         let Some(local) = self.local.upgrade() else { return };
+        self.disconnected(id, local.clock.mono_ms());
         let Some(epoch) = local.metadata.image().node(id).filter(|b| b.active()).map(|b| b.epoch)
         else {
             return;

@@ -39,9 +39,35 @@ struct State {
     fetched_ms: BTreeMap<i32, i64>,
     /// Where nobody listens, as last looked for.
     ended: BTreeSet<i32>,
+    /// When a connection from each node was last closed.
+    disconnected_ms: BTreeMap<i32, i64>,
+    /// The quorum's count of leader messages, and the first answered heartbeat that saw it.
+    leader_messages: Option<(u64, i64)>,
+    /// The controller answers heartbeats, but has sent no quorum message for a session.
+    starved: bool,
 }
 
 impl State {
+    fn on_heartbeat(&mut self, sent_ms: i64, fenced: bool, messages: Option<u64>, session_ms: i64) {
+        // After a pause, the heartbeat may simply be quicker than the leader's next message.
+        let paused = !self.starved && self.lost(sent_ms, session_ms);
+        self.leader_messages = match self.leader_messages {
+            Some((count, _)) if Some(count) == messages && !paused => self.leader_messages,
+            _ => messages.map(|count| (count, sent_ms)),
+        };
+        self.starved = self.leader_messages.is_some_and(|(_, at)| sent_ms - at >= session_ms);
+        if !self.starved {
+            self.answered_ms = sent_ms;
+            self.heard_ms = if fenced { self.heard_ms } else { Some(sent_ms) };
+        }
+    }
+    /// A process that ends closes its connections. A firewall that rejects new connections leaves
+    /// the old ones open, so a follower that never disconnected may still run.
+    fn may_have_ended(&self, other: i32, session_ms: i64) -> bool {
+        self.fetched_ms.get(&other).is_none_or(|fetched| {
+            self.disconnected_ms.get(&other).is_some_and(|at| *at > fetched - session_ms)
+        })
+    }
     fn lost(&self, now_ms: i64, session_ms: i64) -> bool {
         now_ms >= self.answered_ms.saturating_add(session_ms)
     }
@@ -71,11 +97,16 @@ fn times(local: &Local) -> (i64, i64) {
 impl Cluster {
     /// A controller has answered the sign of life of `sent_ms`.
     pub(super) fn answered(&self, sent_ms: i64, fenced: bool) {
-        let mut state = self.touch.state.lock();
-        state.answered_ms = sent_ms;
-        if !fenced {
-            state.heard_ms = Some(sent_ms);
-        }
+        let Some(local) = self.local.upgrade() else { return };
+        let (messages, (_, session_ms)) = (self.quorum.leader_messages(), times(&local));
+        self.touch.state.lock().on_heartbeat(sent_ms, fenced, messages, session_ms);
+    }
+    /// Whether this node reaches the controller but gets no metadata from it.
+    pub(super) fn starved(&self) -> bool {
+        self.touch.state.lock().starved
+    }
+    pub(super) fn disconnected(&self, id: i32, now_ms: i64) {
+        self.touch.state.lock().disconnected_ms.insert(id, now_ms);
     }
     /// This node follows.
     pub(crate) fn fetched_by(&self, id: i32, now_ms: i64) {
@@ -177,7 +208,10 @@ pub(super) async fn watch(cluster: Weak<Cluster>) {
             let mut others: BTreeSet<i32> =
                 local.metadata.image().nodes().filter(|b| !b.fenced).map(|b| b.id).collect();
             others.extend(cluster.in_sync_with(&local));
-            others.remove(&cluster.me);
+            let (_, session_ms) = times(&local);
+            others.retain(|id| {
+                *id != cluster.me && cluster.touch.state.lock().may_have_ended(*id, session_ms)
+            });
             let ended = cluster.ended(others).await;
             cluster.touch.state.lock().ended = ended;
         }
@@ -198,6 +232,28 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_refused_connection_counts_only_after_the_follower_disconnected() {
+        let state = State {
+            fetched_ms: [(2, 9_000), (3, 9_000), (4, 9_000)].into(),
+            disconnected_ms: [(2, 9_100), (3, 100)].into(),
+            ..State::default()
+        };
+        assert_eq!([2, 3, 4].map(|id| state.may_have_ended(id, 3_000)), [true, false, false]);
+    }
+
+    #[test]
+    fn a_node_is_starved_after_a_session_of_heartbeats_without_metadata() {
+        let mut state = State::default();
+        let mut starved = |sent_ms, messages| {
+            state.on_heartbeat(sent_ms, false, Some(messages), 3_000);
+            state.starved
+        };
+        assert!(!starved(0, 7) && !starved(9_000, 7), "a pause proves nothing");
+        assert!(!starved(11_000, 7) && starved(12_000, 7) && starved(20_000, 7));
+        assert!(!starved(20_500, 8));
+    }
+
+    #[test]
     fn a_rival_is_who_has_stopped_following_and_may_be_alive_while_no_controller_answers() {
         const SESSION: i64 = 3_000;
         let long = 1_000 + SESSIONS * SESSION;
@@ -206,6 +262,7 @@ mod tests {
             heard_ms: Some(1_000),
             fetched_ms: [(2, 900), (3, 2_000), (4, 900)].into(),
             ended: [4].into(),
+            ..State::default()
         };
         let rivals = |now_ms| -> Vec<i32> {
             (2..=5).filter(|id| state.rival(*id, now_ms, SESSION)).collect()

@@ -4,9 +4,11 @@
 
 use super::{Membership, roles};
 use crate::contact::links::{Lane, LinkError, Place};
-use crate::metadata::replay_batches;
+use crate::local::Local;
+use crate::metadata::{replay_batches, verify_snapshot};
 use bytes::Bytes;
 use futures_core::future::BoxFuture;
+use std::collections::BTreeSet;
 use std::io;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -18,7 +20,7 @@ use wellhead_state::image::{Entry, Image, Record, Replay, decode};
 const BATCH_BYTES_MAX: usize = 256 << 20;
 
 /// The node as the quorum sees it.
-pub(super) struct Ours(pub Weak<Membership>);
+pub(crate) struct Ours(pub Weak<Membership>);
 
 impl Ours {
     fn membership(&self) -> Result<Arc<Membership>, String> {
@@ -44,7 +46,10 @@ impl Committed for Ours {
         let gone = roles::gone(local, &image);
         local.metadata.install(image, offset - 1);
         local.config.changed(&local.metadata.image());
-        local.blocking.in_place(|| local.delete_files(&gone));
+        membership.deferred_deletions.lock().extend(gone);
+        if is_current(local) {
+            local.blocking.in_place(|| reconcile_files(&membership))?;
+        }
         roles::all(&membership);
         Ok(())
     }
@@ -56,6 +61,10 @@ impl Committed for Ours {
             return Err("a transaction of metadata, which no voter of ours writes".to_owned());
         }
         self.take_on(records, batch.last_offset())
+    }
+
+    fn verify(&self, snapshot: &[u8]) -> Result<(), String> {
+        verify_snapshot(snapshot)
     }
 
     fn snapshot(&self) -> Result<Vec<u8>, String> {
@@ -77,7 +86,8 @@ impl Ours {
             return Ok(());
         }
         let new = roles::new_here(local, &records);
-        if !new.is_empty() {
+        let was_current = is_current(local);
+        if was_current && !new.is_empty() {
             // What a deletion left that a power cut interrupted would pass for the new partition's.
             local
                 .blocking
@@ -87,13 +97,53 @@ impl Ours {
         let applied = local.metadata.apply(records)?;
         local.metadata.set_applied(last_offset);
         membership.settings_changed(&applied);
-        if !applied.removed.is_empty() {
+        if !was_current {
+            membership.deferred_deletions.lock().extend(applied.removed);
+            if is_current(local) {
+                local.blocking.in_place(|| reconcile_files(&membership))?;
+            }
+        } else if !applied.removed.is_empty() {
             // Before the next batch: it may make a topic of the same name.
             local.blocking.in_place(|| local.delete_files(&applied.removed));
         }
         roles::changed(&membership, &applied.records);
         Ok(())
     }
+}
+
+/// Whether the image is at least as new as the partition files. That is certain only once it has
+/// the registration of this process: a node that lost metadata replays history that its files are
+/// past, such as the deletion of a topic whose name is in use again.
+fn is_current(local: &Local) -> bool {
+    let image = local.metadata.image();
+    !local.dirs.of_member()
+        || image.node(local.node_id()).is_some_and(|b| b.incarnation == local.incarnation)
+}
+
+/// Applies the deferred deletions, and sets aside folders that have a current topic's name but
+/// another topic id. Blocks on the disk.
+fn reconcile_files(membership: &Membership) -> Result<(), String> {
+    let local = &membership.local;
+    let disk = &**local.metadata.disk();
+    let mut deleted = std::mem::take(&mut *membership.deferred_deletions.lock());
+    deleted.retain(|(_, id, _)| local.metadata.image().topic_by_id(*id).is_none());
+    for (_, id, partitions) in &deleted {
+        let open = (0..*partitions as i32).filter_map(|p| local.partitions.remove(*id, p));
+        open.for_each(|partition| partition.waiters.wake());
+    }
+    let current_id = |name: &str| local.topic(name).map(|topic| topic.id);
+    if !deleted.is_empty() {
+        // Deletion goes by name, so it must spare the folders of a topic that was created again.
+        let in_use = local.dirs.unwanted(disk, |name, _, id| current_id(name) != Some(id));
+        let in_use: BTreeSet<String> = in_use.into_iter().map(|(name, _)| name).collect();
+        deleted.retain(|(name, ..)| !in_use.contains(&**name));
+        local.delete_files(&deleted);
+    }
+    let stale = local.dirs.unwanted(disk, |name, _, id| current_id(name).is_none_or(|c| c == id));
+    let with_id =
+        |(name, partition): (String, i32)| current_id(&name).map(|id| (name, partition, id));
+    let stale: Vec<_> = stale.into_iter().filter_map(with_id).collect();
+    local.dirs.clear_others(disk, &stale).map_err(|e| e.to_string())
 }
 
 /// What counts of a batch. The records of a transaction, which Apache Kafka's controllers write

@@ -11,12 +11,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use tokio::task::JoinHandle;
 use wellhead_quorum::{Member, Refused, Status};
+use wellhead_state::image::Image;
 
 /// What the node that leads knows of the voters.
 #[derive(Default)]
 pub(super) struct Voters {
     /// Since when each one has been away, by the clock that never goes back.
     away: BTreeMap<i32, i64>,
+    racks: BTreeMap<i32, String>,
     changing: Option<JoinHandle<()>>,
 }
 
@@ -29,6 +31,11 @@ struct Change {
 }
 
 impl Voters {
+    /// Voters are spread over as many racks as there are.
+    pub fn note_racks(&mut self, image: &Image) {
+        self.racks = image.nodes().filter_map(|b| Some((b.id, b.rack.clone()?))).collect();
+    }
+
     /// To be called now and then; `there` are the nodes that take part, and `asked` is how many
     /// shall vote.
     pub fn look(
@@ -44,7 +51,10 @@ impl Voters {
         if self.changing.as_ref().is_some_and(|c| !c.is_finished()) {
             return;
         }
-        let Some(Change { voters, replaced }) = next(&status, asked, there, &gone) else { return };
+        let Some(Change { voters, replaced }) = next(&status, asked, there, &gone, &self.racks)
+        else {
+            return;
+        };
         let quorum = quorum.clone();
         self.changing = Some(tokio::spawn(async move {
             match (quorum.change(voters).await, replaced) {
@@ -119,28 +129,46 @@ fn next(
     asked: usize,
     there: &BTreeSet<i32>,
     gone: &BTreeSet<i32>,
+    racks: &BTreeMap<i32, String>,
 ) -> Option<Change> {
     if !status.leads || status.changing {
         return None;
     }
     let wanted = wanted(status.members().count(), asked);
+    let leads = |m: &Member| status.leader.as_ref().is_some_and(|l| l.node_id == m.node_id);
+    let up = |m: &Member| there.contains(&m.node_id);
+    // How many of the voters are in this member's rack.
+    let sharing = |voters: &[Member], m: &Member| {
+        voters.iter().filter(|v| racks.get(&v.node_id) == racks.get(&m.node_id)).count()
+    };
+    let spare = |voters: &[Member]| {
+        let free = status.learners.iter().filter(|m| up(m) && !voters.contains(m));
+        free.min_by_key(|m| sharing(voters, m)).cloned()
+    };
+    // The leader stays, then those that are up, then those with a rack of their own.
+    let dispensable = |voters: &[Member]| {
+        let rank = |m: &Member| (!leads(m), !up(m), sharing(voters, m));
+        (0..voters.len()).max_by_key(|i| rank(&voters[*i]))
+    };
     let mut voters = status.voters.clone();
-    if voters.len() > wanted {
-        // The leader stays, and after it those that are there.
-        let leads = |m: &Member| status.leader.as_ref().is_some_and(|l| l.node_id == m.node_id);
-        voters.sort_by_key(|m| (!leads(m), !there.contains(&m.node_id)));
-        voters.truncate(wanted);
+    if voters.len() != wanted {
+        while voters.len() > wanted {
+            voters.remove(dispensable(&voters)?);
+        }
+        while voters.len() < wanted {
+            voters.push(spare(&voters)?);
+        }
         return Some(Change { voters, replaced: None });
     }
-    let mut spare = status.learners.iter().filter(|m| there.contains(&m.node_id));
-    if voters.len() < wanted {
-        voters.extend(spare.take(wanted - voters.len()).cloned());
-        return (voters.len() == wanted).then_some(Change { voters, replaced: None });
+    let absent = voters.iter().position(|v| gone.contains(&v.node_id));
+    let at = absent.or_else(|| dispensable(&voters).filter(|_| voters.iter().all(up)))?;
+    let old = voters.remove(at);
+    let new = spare(&voters)?;
+    if absent.is_none() && sharing(&voters, &new) >= sharing(&voters, &old) {
+        return None;
     }
-    let old = voters.iter_mut().find(|v| gone.contains(&v.node_id))?;
-    let new = spare.next()?;
-    let replaced = Some((old.node_id, new.node_id));
-    old.clone_from(new);
+    let replaced = absent.map(|_| (old.node_id, new.node_id));
+    voters.insert(at, new);
     Some(Change { voters, replaced })
 }
 
@@ -172,9 +200,29 @@ mod tests {
         chosen_of(3, status, there, gone)
     }
     fn chosen_of(asked: usize, status: &Status, there: &[i32], gone: &[i32]) -> Option<Vec<i32>> {
-        let change =
-            next(status, asked, &there.iter().copied().collect(), &gone.iter().copied().collect())?;
+        let change = next(
+            status,
+            asked,
+            &there.iter().copied().collect(),
+            &gone.iter().copied().collect(),
+            &BTreeMap::new(),
+        )?;
         Some(change.voters.iter().map(|v| v.node_id).collect())
+    }
+
+    #[test]
+    fn voters_are_spread_over_racks() {
+        let racks = (1..).zip(["a", "a", "b", "b", "c"].map(String::from)).collect();
+        let chosen = |voters: &[i32], learners: &[i32]| {
+            let change =
+                next(&status(voters, learners), 3, &(1..=5).collect(), &[].into(), &racks)?;
+            Some(change.voters.iter().map(|v| v.node_id).collect::<Vec<_>>())
+        };
+        assert_eq!(chosen(&[1], &[2, 3, 4, 5]), Some(vec![1, 3, 5]));
+        assert_eq!(chosen(&[1, 2, 3], &[4, 5]), Some(vec![1, 5, 3]));
+        assert_eq!(chosen(&[1, 2, 3, 4, 5], &[]), Some(vec![1, 3, 5]));
+        assert_eq!(chosen(&[1, 2, 3], &[4]), None, "two racks allow nothing better");
+        assert_eq!(chosen(&[1, 3, 5], &[2, 4]), None);
     }
 
     #[test]
@@ -220,7 +268,7 @@ mod tests {
         assert_eq!(chosen(&four, &[1, 2, 4], &[3]), Some(vec![1, 2, 4]));
         assert_eq!(chosen(&four, &[1, 2], &[3]), None, "the other one is not there either");
         assert_eq!(chosen(&status(&[1, 2, 3], &[]), &[1, 2], &[3]), None);
-        let change = next(&four, 3, &[1, 2, 4].into(), &[3].into()).unwrap();
+        let change = next(&four, 3, &[1, 2, 4].into(), &[3].into(), &BTreeMap::new()).unwrap();
         assert_eq!(change.replaced, Some((3, 4)));
     }
 

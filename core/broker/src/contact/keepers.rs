@@ -64,6 +64,16 @@ impl Keepers {
             Keepers::Kafkas(_) => false,
         }
     }
+    pub fn repairing(&self) -> bool {
+        matches!(self, Keepers::Ours(q) if q.repairing())
+    }
+    /// None where no leader pushes the metadata to this node.
+    pub fn leader_messages(&self) -> Option<u64> {
+        match self {
+            Keepers::Ours(q) if q.leads().is_none() => Some(q.leader_messages()),
+            _ => None,
+        }
+    }
     pub async fn propose_in(&self, term: u64, batch: Batch) -> Result<Committed, Refused> {
         match self {
             Keepers::Ours(q) => q.propose_in(term, batch).await,

@@ -11,6 +11,7 @@ use super::checkpoint::Checkpoints;
 use super::codec::Payload;
 use super::entries::{Entries, io};
 use super::keep::Base;
+use super::message::FINGERPRINTS_MAX;
 use super::room::Room;
 use super::types::{Entry, LogId, SnapshotMeta, Stored, Types};
 use crate::batch::{Batch, Committed};
@@ -19,10 +20,12 @@ use crate::image::{Checkpoint, Image};
 use futures::{Stream, StreamExt};
 use openraft::storage::{EntryResponder, RaftStateMachine};
 use openraft::{OptionalSend, RaftSnapshotBuilder};
+use parking_lot::Mutex;
+use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 use wellhead_log::{AppendInfo, Origin, PartitionLog, ReadUpTo};
-use wellhead_record::{BatchRef, Batches, set_base_offset, set_leader_epoch};
+use wellhead_record::{BatchRef, Batches, crc32c, set_base_offset, set_leader_epoch};
 
 /// Entries read at a time after a start.
 const REPLAY_BYTES: usize = 4 * 1024 * 1024;
@@ -37,7 +40,16 @@ struct Position {
     epoch: i32,
 }
 
+/// What `monitor` needs to know about the applied batches.
+#[derive(Default)]
+pub(crate) struct Progress {
+    /// See [`super::message::Position::fingerprints`].
+    pub fingerprints: BTreeMap<u64, u32>,
+    pub bytes_since_snapshot: u64,
+}
+
 pub(crate) struct Applier {
+    pub progress: Arc<Mutex<Progress>>,
     checkpoints: Arc<Checkpoints>,
     image: Arc<dyn Image>,
     blocking: Blocking,
@@ -76,7 +88,7 @@ impl Applier {
         } else {
             image.restore(0, &[]).map_err(|e| image_error("an image without records", e))?;
         }
-        let mut applier = Self { checkpoints, image, blocking, room, at };
+        let mut applier = Self { progress: Arc::default(), checkpoints, image, blocking, room, at };
         let end = applier.replay(entries, &log)?;
         if end < log.offsets().map_err(io)?.log_end {
             // Committed, and gone from the quorum's log with a power cut: the leader sends it
@@ -121,6 +133,16 @@ impl Applier {
 
     fn replay_one(&self, bytes: &[u8]) -> io::Result<()> {
         let batch = BatchRef::parse(bytes).map_err(io::Error::other)?;
+        {
+            let mut progress = self.progress.lock();
+            progress.bytes_since_snapshot += bytes.len() as u64;
+            if batch.leader_epoch() > self.at.epoch {
+                progress.fingerprints.insert(batch.leader_epoch() as u64, crc32c(bytes));
+            }
+            if progress.fingerprints.len() > FINGERPRINTS_MAX {
+                progress.fingerprints.pop_first();
+            }
+        }
         self.image.replay(&batch).map_err(|e| image_error("a committed metadata record", e))
     }
 
@@ -155,7 +177,7 @@ impl Applier {
 }
 
 /// The batch as it stands in the metadata log.
-fn placed(batch: &Batch, entry: &Entry, offset: i64) -> Vec<u8> {
+pub(crate) fn placed(batch: &Batch, entry: &Entry, offset: i64) -> Vec<u8> {
     let mut bytes = batch.bytes().to_vec();
     set_base_offset(&mut bytes, offset);
     set_leader_epoch(&mut bytes, entry.log_id.leader_id.term as i32);
@@ -200,6 +222,7 @@ impl RaftStateMachine<Types> for Applier {
     }
 
     async fn get_snapshot_builder(&mut self) -> Builder {
+        self.progress.lock().bytes_since_snapshot = 0;
         // Taken here, where nothing is applied meanwhile; written later, beside what is applied
         // then.
         Builder {
@@ -244,6 +267,10 @@ impl RaftStateMachine<Types> for Applier {
     async fn get_current_snapshot(&mut self) -> io::Result<Option<Snapshot>> {
         let checkpoints = self.checkpoints.clone();
         let newest = self.blocking.run(move || checkpoints.newest()).await?;
+        // Bit rot stops this member, which repairs itself at startup, and not the receiver.
+        if let Some((_, bytes)) = newest.as_ref().filter(|(base, _)| base.offset > 0) {
+            self.image.verify(bytes).map_err(|e| image_error("the newest metadata snapshot", e))?;
+        }
         Ok(newest.map(|(base, bytes)| whole(base, bytes)))
     }
 }

@@ -7,7 +7,7 @@
 //! folder for them either: its first snapshot waits in the data directory until there is one.
 
 use super::entries::{begin_at, io};
-use super::keep::{Base, Keeper, replace};
+use super::keep::{Base, Keeper, Kept, replace};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use std::io;
@@ -29,7 +29,7 @@ pub(crate) struct Checkpoints {
     pub placing: Mutex<()>,
 }
 
-fn name(offset: i64, epoch: i32) -> String {
+pub(crate) fn name(offset: i64, epoch: i32) -> String {
     format!("{offset:020}-{epoch:010}.checkpoint")
 }
 
@@ -37,6 +37,16 @@ impl Checkpoints {
     /// Makes this the newest snapshot, durably, unless there is a newer one. The metadata log then
     /// begins behind it. Blocks on the disk.
     pub fn place(&self, base: Base, bytes: &[u8]) -> io::Result<()> {
+        self.place_with(base, bytes, |_| {})
+    }
+
+    /// As [`Self::place`], with a further change of the state file in the same atomic write.
+    pub fn place_with(
+        &self,
+        base: Base,
+        bytes: &[u8],
+        change: impl FnOnce(&mut Kept),
+    ) -> io::Result<()> {
         let _placing = self.placing.lock();
         if self.keeper.kept().base.is_some_and(|b| b.last.index >= base.last.index) {
             return Ok(());
@@ -54,7 +64,10 @@ impl Checkpoints {
             let place = if self.disk.exists(folder) { folder } else { &*self.dir };
             replace(&*self.disk, place, &name, bytes)?;
         }
-        self.keeper.change(|k| k.base = Some(base))?;
+        self.keeper.change(|k| {
+            k.base = Some(base);
+            change(k);
+        })?;
         self.settle()
     }
 
@@ -64,7 +77,7 @@ impl Checkpoints {
         begin_at(&self.log, base.offset, base.epoch, self.clock.wall_ms()).map_err(io)?;
         let (name, folder) = (name(base.offset, base.epoch), self.log.path());
         if self.disk.exists(&self.dir.join(&name)) && !self.disk.exists(&folder.join(&name)) {
-            let bytes = self.read(&self.dir.join(&name))?;
+            let bytes = read_snapshot(&*self.disk, &self.dir.join(&name))?;
             replace(&*self.disk, folder, &name, &bytes)?;
         }
         for at in [&*self.dir, folder] {
@@ -96,24 +109,22 @@ impl Checkpoints {
         if base.offset == 0 {
             return Ok(Some((base, Bytes::new())));
         }
-        let bytes = self.read(&self.log.path().join(name(base.offset, base.epoch)))?;
+        let bytes =
+            read_snapshot(&*self.disk, &self.log.path().join(name(base.offset, base.epoch)))?;
         Ok(Some((base, bytes)))
     }
+}
 
-    fn read(&self, path: &Path) -> io::Result<Bytes> {
-        let damaged = |what: String| {
-            io::Error::new(
-                io::ErrorKind::InvalidData,
-                format!("the snapshot {}: {what}", path.display()),
-            )
-        };
-        let file = self.disk.open(path, OpenMode::Read).map_err(|e| damaged(e.to_string()))?;
-        let n = file.len()?;
-        if n > METADATA_SNAPSHOT_BYTES_MAX {
-            return Err(damaged("it is too large".into()));
-        }
-        let mut bytes = vec![0; n as usize];
-        file.read_exact_at(&mut bytes, 0)?;
-        Ok(bytes.into())
+pub(crate) fn read_snapshot(disk: &dyn Disk, path: &Path) -> io::Result<Bytes> {
+    let failed = |kind, what: String| {
+        io::Error::new(kind, format!("the snapshot {}: {what}", path.display()))
+    };
+    let file = disk.open(path, OpenMode::Read).map_err(|e| failed(e.kind(), e.to_string()))?;
+    let n = file.len()?;
+    if n > METADATA_SNAPSHOT_BYTES_MAX {
+        return Err(failed(io::ErrorKind::InvalidData, "it is too large".into()));
     }
+    let mut bytes = vec![0; n as usize];
+    file.read_exact_at(&mut bytes, 0)?;
+    Ok(bytes.into())
 }

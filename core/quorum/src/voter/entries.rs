@@ -56,6 +56,20 @@ pub(crate) fn io(e: LogError) -> io::Error {
     io::Error::other(e)
 }
 
+/// Loads the partition log. Blocks on the disk.
+pub(crate) fn open_log(dir: &LogDir) -> io::Result<Arc<PartitionLog>> {
+    let config = LogConfig {
+        segment_bytes: SEGMENT_BYTES,
+        segment_ms: i64::MAX,
+        retention_ms: -1,
+        cleanup: Cleanup { delete: false, compact: false },
+        ..LogConfig::default()
+    };
+    let log = dir.partition(QUORUM_TOPIC, 0, QUORUM_ID, config).map_err(io)?;
+    log.load().map_err(io)?;
+    Ok(log)
+}
+
 impl Entries {
     /// Blocks on the disk.
     pub fn open(
@@ -65,15 +79,7 @@ impl Entries {
         blocking: Blocking,
         room: Arc<Room>,
     ) -> io::Result<Self> {
-        let config = LogConfig {
-            segment_bytes: SEGMENT_BYTES,
-            segment_ms: i64::MAX,
-            retention_ms: -1,
-            cleanup: Cleanup { delete: false, compact: false },
-            ..LogConfig::default()
-        };
-        let log = dir.partition(QUORUM_TOPIC, 0, QUORUM_ID, config).map_err(io)?;
-        log.load().map_err(io)?;
+        let log = open_log(dir)?;
         let shared =
             Arc::new(Shared { log, keeper, clock, blocking, room, waiting: Mutex::default() });
         if let Some(purged) = shared.keeper.kept().purged {
@@ -269,7 +275,7 @@ fn encode(entry: &Entry, now_ms: i64, out: &mut Vec<u8>) -> io::Result<()> {
 }
 
 /// `bytes` is what the batch borrows from, so that a value is shared and not copied.
-fn decode(batch: &BatchRef<'_>, bytes: &Bytes) -> io::Result<Entry> {
+pub(crate) fn decode(batch: &BatchRef<'_>, bytes: &Bytes) -> io::Result<Entry> {
     batch.verify_crc().map_err(io::Error::other)?;
     let mut scratch = Vec::new();
     // An entry's own bound, and its frame.

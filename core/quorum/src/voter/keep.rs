@@ -96,11 +96,7 @@ impl Keeper {
 }
 
 fn damaged(path: &Path, what: &str) -> io::Error {
-    let what = format!(
-        "{} is damaged: {what}. This voter cannot know how it voted: remove it from the cluster, \
-         empty its data directory and let it join anew",
-        path.display()
-    );
+    let what = format!("{} is damaged: {what}", path.display());
     io::Error::new(io::ErrorKind::InvalidData, what)
 }
 
@@ -173,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn a_damaged_file_says_what_to_do() {
+    fn a_damaged_file_is_detected() {
         let whole = encode(&kept(2));
         assert_eq!(decode(whole.clone().into()), Ok(kept(2)));
         for at in 0..whole.len() {
@@ -189,6 +185,6 @@ mod tests {
         assert_eq!(Keeper::open(real_disk(), dir.path()).unwrap().kept(), kept(3));
         replace(&*real_disk(), dir.path(), FILE, b"nonsense").unwrap();
         let e = Keeper::open(real_disk(), dir.path()).err().unwrap().to_string();
-        assert!(e.contains("cluster-quorum.state") && e.contains("let it join anew"), "{e}");
+        assert!(e.contains("cluster-quorum.state") && e.contains("is damaged"), "{e}");
     }
 }

@@ -3,6 +3,7 @@
 //! ([`Peers`]), nor the side that is asked (`receiver`).
 
 use super::message::{Answer, Ask, PIECE_BYTES, Piece, Refusal, Request};
+use super::monitor::WarnLimit;
 use super::trust;
 use super::types::{SnapshotMeta, Types, Vote, Watched};
 use crate::image::Checkpoint;
@@ -23,6 +24,7 @@ use std::io;
 use std::pin::pin;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
+use wellhead_base::bugs::{self, Bug};
 
 pub(crate) struct Links {
     pub me: u64,
@@ -45,6 +47,7 @@ impl RaftNetworkFactory<Types> for Links {
             peers,
             patience: Some(self.patience),
             mine,
+            warnings: WarnLimit::default(),
         }
     }
 
@@ -63,6 +66,7 @@ pub(crate) struct Link {
     /// same ones for ever. None: it is for heartbeats.
     patience: Option<Duration>,
     mine: Arc<OnceLock<Watched>>,
+    warnings: WarnLimit,
 }
 
 type Rpc<T> = Result<T, RPCError<Types>>;
@@ -95,29 +99,51 @@ impl Link {
             .map_err(|e| network(&format!("{to} answers what cannot be read: {e}")))?;
         let told = match &answer {
             Answer::Refused(why) => {
-                return Err(RPCError::Unreachable(Unreachable::from_string(match why {
+                let text = match why {
                     Refusal::Stranger => format!("another voter is where {to} was"),
                     Refusal::Version(v) => {
                         format!("{to} speaks version {v} of the voters' messages and no later one")
                     }
-                    Refusal::Malformed => format!("{to} cannot read what this voter sends"),
+                    Refusal::Malformed => {
+                        format!("{to} rejects this voter's messages: see its log")
+                    }
                     Refusal::Stopped => format!("{to} has stopped"),
-                })));
+                    Refusal::NeedsMembers => {
+                        self.send_members(&to, request.body.vote(), within).await;
+                        format!("{to} is checking its metadata")
+                    }
+                };
+                if matches!(why, Refusal::Malformed | Refusal::Version(_)) && self.warnings.due() {
+                    tracing::warn!("{text}");
+                }
+                return Err(RPCError::Unreachable(Unreachable::from_string(text)));
             }
-            Answer::Vote(v) => Some(&v.vote),
             Answer::Installed(v) => Some(v),
-            Answer::Append(_) | Answer::Next(_) | Answer::TransferLeader(_) => None,
+            // openraft itself handles a vote answer with a term that this voter has forgotten.
+            _ => None,
         };
         told.map_or(Ok(()), |vote| trust::may_vote(vote, &request.body.vote()))
             .map_err(|why| self.odd(why))?;
         Ok(answer)
     }
 
+    /// Best effort: the peer asks again with its next refusal.
+    async fn send_members(&self, to: &Member, vote: Vote, within: Duration) {
+        let Some(mine) = self.mine.get() else { return };
+        let members = (*mine.borrow_watched().membership_config).clone();
+        let request = self.request(Ask::Members(vote, members));
+        let _ = self.peers.ask(to, request.encode(), false, within).await;
+    }
+
     fn request(&self, body: Ask) -> Request {
         Request { from: self.me, to: self.to, body }
     }
     fn odd(&self, why: &str) -> RPCError<Types> {
-        network(&format!("{} answers what makes no sense: {why}", self.member()))
+        let text = format!("the metadata quorum ignores an answer of {}: {why}", self.member());
+        if self.warnings.due() {
+            tracing::warn!("{text}");
+        }
+        network(&text)
     }
     fn other(&self) -> RPCError<Types> {
         self.odd("it was asked something else")
@@ -144,11 +170,22 @@ impl RaftNetworkV2<Types> for Link {
         let (Ask::Append(sent), Answer::Append(answer)) = (&request.body, answer) else {
             return Err(self.other());
         };
-        let looked = {
-            let mine = self.mine.get().map(|m| m.borrow_watched());
-            trust::may_answer(sent, &answer, self.to, mine.as_deref())
-        };
-        looked.map(|()| answer).map_err(|why| self.odd(why))
+        trust::may_answer(sent, &answer).map_err(|why| self.odd(why))?;
+        if answer == AppendEntriesResponse::Conflict
+            && self.mine.get().is_some_and(|m| trust::reverted(sent, self.to, &m.borrow_watched()))
+        {
+            if bugs::on(Bug::RestoredVoterIgnored) {
+                return Err(network("it misses entries that it had confirmed"));
+            }
+            if self.warnings.due() {
+                tracing::warn!(
+                    "{} has lost metadata that it had acknowledged: its files were damaged, or \
+                     restored from an older copy. The controller sends it the metadata again",
+                    self.member()
+                );
+            }
+        }
+        Ok(answer)
     }
 
     async fn vote(

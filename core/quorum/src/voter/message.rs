@@ -11,12 +11,13 @@
 //! [`codec`]: super::codec
 
 use super::codec::{Malformed, Read, Reader, Writer};
-use super::types::{Entry, LogId, SnapshotMeta, Types, Vote, one_log};
+use super::types::{Entry, LogId, SnapshotMeta, Stored, Types, Vote, one_log};
 use bytes::Bytes;
 use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, TransferLeaderError, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
+use std::collections::BTreeMap;
 use wellhead_base::limits::{
     METADATA_SNAPSHOT_BYTES_MAX, QUORUM_ENTRIES_MAX, QUORUM_MESSAGE_BYTES_MAX,
 };
@@ -26,6 +27,8 @@ use wellhead_base::limits::{
 pub const VERSION: u8 = 1;
 /// Bytes of a snapshot that one message carries.
 pub(crate) const PIECE_BYTES: usize = 1024 * 1024;
+/// The number of recent terms that a [`Position`] has a fingerprint of.
+pub(crate) const FINGERPRINTS_MAX: usize = 32;
 
 /// One voter to another.
 #[derive(Debug, Clone, PartialEq)]
@@ -42,6 +45,8 @@ pub(crate) enum Ask {
     PreVote(VoteRequest<Types>),
     Piece(Piece),
     TransferLeader(TransferLeaderRequest<Types>),
+    /// The sender's membership. Sent only in reply to [`Refusal::NeedsMembers`].
+    Members(Vote, Stored),
 }
 impl PartialEq for Ask {
     fn eq(&self, other: &Self) -> bool {
@@ -66,8 +71,23 @@ pub(crate) struct Piece {
     pub bytes: Bytes,
 }
 
+/// A member's answer to a probe (`monitor`).
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) struct Position {
+    pub vote: Vote,
+    pub last: Option<LogId>,
+    pub committed: Option<LogId>,
+    /// It is the leader, and a majority has answered it lately.
+    pub leads: bool,
+    pub members: Stored,
+    /// The checksum of each term's first committed batch. After a forgotten vote a term can have
+    /// had two leaders, whose different entries have equal log ids.
+    pub fingerprints: BTreeMap<u64, u32>,
+}
+
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum Answer {
+    Position(Position),
     Append(AppendEntriesResponse<Types>),
     Vote(VoteResponse<Types>),
     /// The snapshot is installed, or is not needed, or the sender leads no more: the receiver's
@@ -90,6 +110,8 @@ pub(crate) enum Refusal {
     Malformed,
     /// The receiver has failed or is closing.
     Stopped,
+    /// The receiver must probe the voters first, and may not know who they are.
+    NeedsMembers,
 }
 
 impl Request {
@@ -101,6 +123,7 @@ impl Request {
             Ask::PreVote(_) => 2,
             Ask::Piece(_) => 3,
             Ask::TransferLeader(_) => 4,
+            Ask::Members(..) => 5,
         };
         w.u8(VERSION).u8(kind).u64(self.from).u64(self.to);
         write_ask(&mut w, &self.body);
@@ -135,6 +158,7 @@ impl Request {
                 r.u64()?,
                 r.option(Reader::log_id)?,
             )),
+            5 => Ask::Members(r.vote()?, r.stored()?),
             _ => return Err(Malformed("a request is of a kind that this version does not know")),
         };
         r.end()?;
@@ -154,6 +178,7 @@ impl Ask {
             Self::Vote(v) | Self::PreVote(v) => v.vote,
             Self::Piece(p) => p.vote,
             Self::TransferLeader(t) => *t.from_leader(),
+            Self::Members(vote, _) => *vote,
         }
     }
     /// Whether the answer waits for the other side's disk.
@@ -161,7 +186,7 @@ impl Ask {
         match self {
             Self::Append(a) => !a.entries.is_empty(),
             Self::Piece(_) => true,
-            Self::Vote(_) | Self::PreVote(_) | Self::TransferLeader(_) => false,
+            Self::Vote(_) | Self::PreVote(_) | Self::TransferLeader(_) | Self::Members(..) => false,
         }
     }
 }
@@ -185,6 +210,9 @@ fn write_ask(w: &mut Writer, ask: &Ask) {
                 .maybe_log_id(p.meta.last_log_id.as_ref())
                 .stored(&p.meta.last_membership);
             w.offset(p.offset).i32(p.epoch).u64(p.total).u64(p.position).bytes(&p.bytes);
+        }
+        Ask::Members(vote, members) => {
+            w.vote(vote).stored(members);
         }
         Ask::TransferLeader(t) => {
             w.vote(t.from_leader()).u64(*t.to_node_id()).maybe_log_id(t.last_log_id());
@@ -291,10 +319,17 @@ impl Answer {
             Self::TransferLeader(Err(TransferLeaderError::LogNotFlushed { expected, actual })) => {
                 w.u8(9).maybe_log_id(expected.as_ref()).maybe_log_id(actual.as_ref())
             }
+            Self::Position(p) => {
+                w.u8(10).vote(&p.vote).maybe_log_id(p.last.as_ref());
+                w.maybe_log_id(p.committed.as_ref()).flag(p.leads).stored(&p.members);
+                w.u32(p.fingerprints.len() as u32);
+                p.fingerprints.iter().fold(&mut w, |w, (term, sum)| w.u64(*term).u32(*sum))
+            }
             Self::Refused(Refusal::Stranger) => w.u8(255).u8(0),
             Self::Refused(Refusal::Version(v)) => w.u8(255).u8(1).u8(*v),
             Self::Refused(Refusal::Malformed) => w.u8(255).u8(2),
             Self::Refused(Refusal::Stopped) => w.u8(255).u8(3),
+            Self::Refused(Refusal::NeedsMembers) => w.u8(255).u8(4),
         };
         w.out.into()
     }
@@ -330,10 +365,21 @@ impl Answer {
                 let (expected, actual) = (r.option(Reader::log_id)?, r.option(Reader::log_id)?);
                 Self::TransferLeader(Err(TransferLeaderError::LogNotFlushed { expected, actual }))
             }
+            10 => Self::Position(Position {
+                vote: r.vote()?,
+                last: r.option(Reader::log_id)?,
+                committed: r.option(Reader::log_id)?,
+                leads: r.flag()?,
+                members: r.stored()?,
+                fingerprints: (0..r.count(FINGERPRINTS_MAX)?)
+                    .map(|_| Ok((r.u64()?, r.u32()?)))
+                    .collect::<Read<_>>()?,
+            }),
             255 => Self::Refused(match r.u8()? {
                 0 => Refusal::Stranger,
                 1 => Refusal::Version(r.u8()?),
                 2 => Refusal::Malformed,
+                4 => Refusal::NeedsMembers,
                 // Also what a later version calls otherwise.
                 _ => Refusal::Stopped,
             }),

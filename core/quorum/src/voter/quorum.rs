@@ -8,9 +8,11 @@ use super::entries::{Entries, io};
 use super::keep::{Base, Keeper};
 use super::lead::Lead;
 use super::links::Links;
+use super::monitor::Monitor;
 use super::receiver::Receiver;
 use super::room::Room;
-use super::types::{Membership, Metrics, Seeded, Stored, Types, Vote, log_id, refused};
+use super::types::{Membership, Metrics, Seeded, Stored, Types, Vote, Watched, log_id, refused};
+use crate::damage::REPAIR_MARKER;
 use crate::members::Member;
 use crate::status::Status;
 use crate::{Batch, Checkpoint, Committed, Options, Propose, Refused, Times};
@@ -19,9 +21,10 @@ use futures_core::future::BoxFuture;
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{ClientWriteError, ForwardReason, RaftError};
 use openraft::impls::ProgressResponder;
-use openraft::{Config, Instant as _, Raft, SnapshotPolicy};
+use openraft::{Config, Raft, SnapshotPolicy};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::task::JoinHandle;
@@ -34,7 +37,8 @@ pub struct Quorum {
     raft: Raft<Types, Applier>,
     receiver: Receiver,
     lead: Arc<Lead>,
-    care: JoinHandle<()>,
+    monitor: Arc<Monitor>,
+    tasks: [JoinHandle<()>; 2],
     room: Arc<Room>,
     times: Times,
 }
@@ -42,7 +46,7 @@ pub struct Quorum {
 impl Drop for Quorum {
     fn drop(&mut self) {
         self.room.close();
-        self.care.abort();
+        self.tasks.iter().for_each(JoinHandle::abort);
     }
 }
 
@@ -76,6 +80,23 @@ impl Quorum {
         if kept.vote.is_some() && kept.purged.is_none() {
             return Err(io::Error::other("this node is joining a cluster and cannot begin one"));
         }
+        Self::bootstrap(o, &keeper, from, &o.image.snapshot().map_err(io::Error::other)?)
+    }
+
+    /// Begins a new quorum from a snapshot, after [`Self::set_aside`]. Blocks on the disk.
+    pub fn begin_recovered(o: &Options, from: (i64, i32), snapshot: &[u8]) -> io::Result<()> {
+        let keeper = Arc::new(Keeper::open(o.disk.clone(), o.dir.path())?);
+        Self::bootstrap(o, &keeper, Some(from), snapshot)?;
+        o.disk.remove_file(&o.dir.path().join(REPAIR_MARKER))?;
+        o.disk.sync_dir(o.dir.path())
+    }
+
+    fn bootstrap(
+        o: &Options,
+        keeper: &Arc<Keeper>,
+        from: Option<(i64, i32)>,
+        snapshot: &[u8],
+    ) -> io::Result<()> {
         check_member(&o.me).map_err(io::Error::other)?;
         o.metadata.flush().map_err(io)?;
         let epoch = from.map_or_else(|| o.metadata.latest_epoch().unwrap_or(0), |f| f.1).max(0);
@@ -89,14 +110,12 @@ impl Quorum {
         let offset = from
             .map_or_else(|| o.metadata.offsets().map(|l| l.log_end), |f| Ok(f.0))
             .map_err(io)?;
-        let snapshot = o.image.snapshot().map_err(io::Error::other)?;
-        // There is no entry 0 in the log, so that whoever joins gets the snapshot first.
-        keeper.change(|k| {
-            (k.purged, k.vote) = (Some(first), Some(Vote::new(epoch as u64, number)));
-        })?;
         let base =
             Base { last: first, membership: Stored::new(Some(first), members), offset, epoch };
-        checkpoints(o, &keeper).place(base, &snapshot)
+        // There is no entry 0 in the log, so that whoever joins gets the snapshot first.
+        checkpoints(o, keeper).place_with(base, snapshot, |k| {
+            (k.purged, k.vote) = (Some(first), Some(Vote::new(epoch as u64, number)));
+        })
     }
 
     /// Starts the voter on what its directory says: a voter of before, the only one after
@@ -114,6 +133,7 @@ impl Quorum {
         let checkpoints = checkpoints(&o, &keeper);
         let (dir, disk, clock, image, blocking) =
             (o.dir.clone(), o.disk.clone(), o.clock.clone(), o.image.clone(), o.blocking);
+        let votes = keeper.clone();
         let work = move || {
             let room = Room::open(disk, &dir, blocking);
             let entries = Entries::open(&dir, keeper, clock, blocking, room.clone())?;
@@ -127,9 +147,12 @@ impl Quorum {
             Duration::from_millis(o.times.disk_ms),
         );
         let mine = Arc::new(OnceLock::new());
-        let links = Links { me, peers: o.peers, patience, mine: mine.clone() };
+        let links = Links { me, peers: o.peers.clone(), patience, mine: mine.clone() };
+        let progress = applier.progress.clone();
         let started = Raft::new(me, Arc::new(config), links, entries.clone(), applier);
         let raft = Seeded::scope(o.seed, started).await.map_err(io::Error::other)?;
+        // The first metrics are empty, which the monitor would take for a lost log.
+        raft.with_raft_state(|_| ()).await.map_err(io::Error::other)?;
         let _ = mine.set(raft.metrics());
         let lead = Arc::new(Lead {
             raft: raft.clone(),
@@ -137,13 +160,18 @@ impl Quorum {
             patience,
             one: tokio::sync::Mutex::default(),
         });
-        let care = tokio::spawn(lead.clone().care(entries.clone(), o.clock));
+        let monitor = Arc::new(Monitor::new(&o, raft.clone(), votes, progress));
+        let tasks = [
+            tokio::spawn(lead.clone().care(entries.clone(), o.clock)),
+            tokio::spawn(monitor.clone().run(lead.clone())),
+        ];
         Ok(Self {
             me: o.me,
-            receiver: Receiver::new(me, raft.clone(), entries),
+            receiver: Receiver::new(me, raft.clone(), entries, monitor.clone()),
             raft,
             lead,
-            care,
+            monitor,
+            tasks,
             room,
             times: o.times,
         })
@@ -160,7 +188,7 @@ impl Quorum {
     }
 
     pub fn status(&self) -> Status {
-        status(&self.raft.metrics().borrow_watched())
+        self.status_of(&mut self.raft.metrics())
     }
 
     /// Returns when something that [`Self::status`] tells is not as it was `seen`; Err when the
@@ -168,8 +196,7 @@ impl Quorum {
     pub async fn changed(&self, seen: &Status) -> Result<Status, Refused> {
         let mut metrics = self.raft.metrics();
         loop {
-            // Marked as seen with the look itself, so that no change falls between the two.
-            let now = status(&metrics.borrow_and_update());
+            let now = self.status_of(&mut metrics);
             if now != *seen {
                 return Ok(now);
             }
@@ -270,17 +297,33 @@ impl Quorum {
     /// refuses connections: the others elect now and not when they miss it. If it was wrong, that
     /// costs an election.
     pub async fn gone(&self, leader: &Member) -> Result<(), Refused> {
+        if !self.monitor.may_campaign() {
+            return Ok(());
+        }
         self.lead.gone(leader.number()).await
     }
 
-    /// Whether this leader can decide anything: a majority has answered it lately, or it needs
-    /// nobody. One that is cut off goes on leading as far as it knows.
+    /// Whether this leader can decide anything: a majority has lately answered it and reached it,
+    /// or it needs nobody. One that is cut off goes on leading as far as it knows.
     pub fn followed(&self) -> bool {
-        let metrics = self.raft.metrics();
-        let m = metrics.borrow_watched();
-        let alone = m.membership_config.membership().voter_ids().all(|v| v == m.id);
-        let heard = Duration::from_millis(self.times.election_ms_max);
-        m.state.is_leader() && (alone || m.last_quorum_acked.is_some_and(|at| at.elapsed() < heard))
+        let leased = self.monitor.has_lease(&self.raft.metrics().borrow_watched());
+        leased && self.monitor.reachable()
+    }
+
+    /// Whether this member has lost metadata and has not fetched all of it again yet.
+    pub fn repairing(&self) -> bool {
+        self.monitor.repairing()
+    }
+
+    /// How many messages from leaders this member has handled. It grows with every heartbeat.
+    pub fn leader_messages(&self) -> u64 {
+        self.receiver.leader_messages.load(Ordering::Relaxed)
+    }
+
+    fn status_of(&self, metrics: &mut Watched) -> Status {
+        // Marked as seen with the look itself, so that no change falls between the two.
+        let status = status(&metrics.borrow_and_update());
+        Status { failed: self.monitor.diverged().or(status.failed), ..status }
     }
 
     /// The newest snapshot of the metadata, read from the disk; None before the first.
@@ -297,7 +340,7 @@ impl Quorum {
     /// Ends the voter; what it was asked and has not answered is refused.
     pub async fn close(&self) {
         self.room.close();
-        self.care.abort();
+        self.tasks.iter().for_each(JoinHandle::abort);
         if let Err(e) = self.raft.shutdown().await {
             tracing::warn!("the voter did not end as it should: {e}");
         }
@@ -349,6 +392,10 @@ fn config(times: &Times) -> io::Result<Config> {
         enable_pre_vote: Some(true),
         // A leader whose metadata log lost its end must not lead before it has that again.
         enable_leader_restore: Some(false),
+        // The monitor enables elections once the gate admits this voter.
+        enable_elect: false,
+        // A follower that lost entries gets them again.
+        allow_log_reversion: Some(true),
         backoff: format!("{0}ms {0}ms {0}ms", times.heartbeat_ms.max(1)),
         ..Config::default()
     };

@@ -4,6 +4,7 @@
 use super::apply::Applier;
 use super::entries::Entries;
 use super::message::{Answer, Ask, Piece, Refusal, Request};
+use super::monitor::{Monitor, WarnLimit};
 use super::trust;
 use super::types::{SnapshotMeta, Types, Vote};
 use crate::image::Checkpoint;
@@ -12,6 +13,8 @@ use openraft::Raft;
 use openraft::async_runtime::WatchReceiver;
 use openraft::type_config::alias::SnapshotOf;
 use parking_lot::Mutex;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 /// A snapshot that is being received.
 struct Incoming {
@@ -26,6 +29,10 @@ pub(crate) struct Receiver {
     me: u64,
     raft: Raft<Types, Applier>,
     entries: Entries,
+    monitor: Arc<Monitor>,
+    warnings: WarnLimit,
+    /// See [`crate::Quorum::leader_messages`].
+    pub leader_messages: AtomicU64,
     incoming: Mutex<Option<Incoming>>,
     /// Entries share it, and a snapshot has it alone: openraft stumbles over one that it does not
     /// need.
@@ -33,11 +40,19 @@ pub(crate) struct Receiver {
 }
 
 impl Receiver {
-    pub fn new(me: u64, raft: Raft<Types, Applier>, entries: Entries) -> Self {
+    pub fn new(
+        me: u64,
+        raft: Raft<Types, Applier>,
+        entries: Entries,
+        monitor: Arc<Monitor>,
+    ) -> Self {
         Self {
             me,
             raft,
             entries,
+            monitor,
+            warnings: WarnLimit::default(),
+            leader_messages: AtomicU64::new(0),
             incoming: Mutex::new(None),
             order: tokio::sync::RwLock::default(),
         }
@@ -48,25 +63,37 @@ impl Receiver {
             Ok(request) => self.answer(request).await.unwrap_or(Answer::Refused(Refusal::Stopped)),
             Err(refusal) => Answer::Refused(refusal),
         };
+        if matches!(answer, Answer::Append(_) | Answer::Next(_) | Answer::Installed(_)) {
+            self.leader_messages.fetch_add(1, Ordering::Relaxed);
+        }
         answer.encode()
     }
 
-    /// Whether openraft can be asked this.
+    /// Decodes a request that is meant for this member.
     fn look(&self, request: Bytes) -> Result<Request, Refusal> {
         let request = Request::decode(request)?;
         if request.to != self.me || request.from == self.me {
             return Err(Refusal::Stranger);
-        }
-        let looked = trust::may_ask(&request.body, &self.raft.metrics().borrow_watched());
-        if let Err(why) = looked {
-            tracing::warn!("a message of voter {:x} is refused: {why}", request.from);
-            return Err(Refusal::Malformed);
         }
         Ok(request)
     }
 
     /// None: openraft has stopped.
     async fn answer(&self, request: Request) -> Option<Answer> {
+        if let Some(answer) = self.monitor.intercept(&request).await {
+            return Some(answer);
+        }
+        let checked = trust::may_ask(&request.body, &self.raft.metrics().borrow_watched());
+        if let Err(why) = checked {
+            self.monitor.on_contradiction(request.body.vote());
+            if self.warnings.due() {
+                tracing::warn!(
+                    "a message of voter {:x} is refused: {why} (docs/recovery.md)",
+                    request.from
+                );
+            }
+            return Some(Answer::Refused(Refusal::Malformed));
+        }
         Some(match request.body {
             Ask::Append(a) => {
                 // A heartbeat waits for nothing.
@@ -74,6 +101,7 @@ impl Receiver {
                     if a.entries.is_empty() { None } else { Some(self.order.read().await) };
                 Answer::Append(self.raft.append_entries(a).await.ok()?)
             }
+            Ask::Members(..) => Answer::Position(self.monitor.position()),
             Ask::Vote(v) => Answer::Vote(self.raft.vote(v).await.ok()?),
             Ask::PreVote(v) => Answer::Vote(self.raft.pre_vote(v).await.ok()?),
             Ask::TransferLeader(t) => {

@@ -1,11 +1,11 @@
 //! What openraft takes for granted of its peers and asserts, as far as it takes a look at this
-//! voter's own log: a leader's log has everything that is committed, nobody loses what he has
-//! confirmed, and nobody else makes this voter the leader. Peers are nodes of the cluster, so that
-//! this is about disks that lost what they had synced, and about other versions.
+//! voter's own log: a leader's log has everything that is committed, and nobody else makes this
+//! voter the leader. Peers are nodes of the cluster, so that this is about disks that lost what
+//! they had synced, and about other versions.
 //!
 //! Pure. What a message shows by itself `message` looks at.
 
-use super::message::Ask;
+use super::message::{Ask, Position};
 use super::types::{LogId, Metrics, Types, Vote, one_log};
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
 
@@ -16,6 +16,9 @@ type Append = AppendEntriesRequest<Types>;
 pub(crate) fn may_ask(ask: &Ask, mine: &Metrics) -> Result<(), &'static str> {
     if ask.vote().leader_id.term < mine.current_term {
         return Ok(());
+    }
+    if two_leaders(&ask.vote(), &mine.vote) {
+        return Err("another leader was elected in the same term");
     }
     // Members are committed once there are newer ones, also when that was not said yet.
     let committed = [mine.local_committed, *mine.committed_membership_config.log_id()];
@@ -28,7 +31,7 @@ pub(crate) fn may_ask(ask: &Ask, mine: &Metrics) -> Result<(), &'static str> {
             .chain(a.entries.iter().map(|e| &e.log_id))
             .all(fits),
         Ask::Piece(p) => p.meta.last_log_id.iter().all(fits),
-        Ask::Vote(_) | Ask::PreVote(_) | Ask::TransferLeader(_) => true,
+        Ask::Vote(_) | Ask::PreVote(_) | Ask::TransferLeader(_) | Ask::Members(..) => true,
     };
     if all_fit {
         Ok(())
@@ -37,12 +40,38 @@ pub(crate) fn may_ask(ask: &Ask, mine: &Metrics) -> Result<(), &'static str> {
     }
 }
 
-/// Whether openraft can be given this answer to entries that were sent to `to`.
+fn two_leaders(a: &Vote, b: &Vote) -> bool {
+    a.committed && b.committed && a.leader_id.term == b.leader_id.term && a != b
+}
+
+/// Whether a peer is the current leader although it lacks entries that were committed here before
+/// it was probed. `contradicted`: [`may_ask`] has refused its entries.
+pub(crate) fn diverged(mine: &Position, theirs: &Position, contradicted: bool) -> bool {
+    let differs = |(term, sum)| theirs.fingerprints.get(term).is_some_and(|other| other != sum);
+    let lacks = |committed: LogId| {
+        // The leader's metrics may lag behind the entries of its own term.
+        committed.leader_id.term < theirs.vote.leader_id.term
+            && theirs
+                .last
+                .is_none_or(|last| last.index < committed.index || !one_log(&last, &committed))
+    };
+    theirs.leads
+        && theirs.vote.leader_id.term >= mine.vote.leader_id.term
+        && (contradicted
+            || mine.committed.is_some_and(lacks)
+            || mine.fingerprints.iter().any(differs))
+}
+
+/// Whether the follower `to` misses entries that it had acknowledged.
+pub(crate) fn reverted(sent: &Append, to: u64, mine: &Metrics) -> bool {
+    let acknowledged = mine.replication.as_ref().and_then(|r| r.get(&to).copied().flatten());
+    sent.prev_log_id.zip(acknowledged).is_some_and(|(prev, acked)| prev.index <= acked.index)
+}
+
+/// Whether openraft can be given this answer to the entries that were sent.
 pub(crate) fn may_answer(
     sent: &Append,
     answer: &AppendEntriesResponse<Types>,
-    to: u64,
-    mine: Option<&Metrics>,
 ) -> Result<(), &'static str> {
     match answer {
         AppendEntriesResponse::Success => Ok(()),
@@ -52,15 +81,10 @@ pub(crate) fn may_answer(
             if there { Ok(()) } else { Err("it confirms entries that it was not sent") }
         }
         AppendEntriesResponse::Conflict => {
-            let Some(prev) = sent.prev_log_id else {
-                return Err("it misses an entry before the first");
-            };
-            let confirmed = mine.and_then(|m| m.replication.as_ref()?.get(&to).copied().flatten());
-            if confirmed.is_some_and(|c| prev.index <= c.index) {
-                Err("it misses entries that it had confirmed")
-            } else {
-                Ok(())
-            }
+            sent.prev_log_id.map(drop).ok_or("it misses an entry before the first")
+        }
+        AppendEntriesResponse::HigherVote(vote) if two_leaders(vote, &sent.vote) => {
+            Err("it follows another leader of the same term")
         }
         AppendEntriesResponse::HigherVote(vote) => may_vote(vote, &sent.vote),
     }

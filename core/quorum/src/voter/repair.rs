@@ -1,0 +1,198 @@
+//! Checks the quorum's files before a start, and sets damaged ones aside. Every step can be
+//! repeated after a crash. Fetching the metadata again is ordinary Raft replication, during which
+//! `gate` keeps the member out of elections.
+
+use super::checkpoint::{name, read_snapshot};
+use super::codec::Payload;
+use super::entries::{decode, io, open_log};
+use super::keep::{Base, Keeper, replace};
+use super::quorum::Quorum;
+use super::types::Vote;
+use crate::QUORUM_TOPIC;
+use crate::damage::{Damage, REPAIR_MARKER, RESET_MARKER};
+use crate::options::FILE;
+use bytes::Bytes;
+use std::io::{self, ErrorKind};
+use std::sync::Arc;
+use wellhead_base::env::Disk;
+use wellhead_log::{LogDir, LogError, PartitionLog, ReadError, ReadUpTo};
+use wellhead_record::{BatchRef, Batches};
+
+const READ_BYTES: usize = 1024 * 1024;
+
+impl Quorum {
+    /// Reads all of the quorum's files. `verify` checks the bytes of a snapshot. An error means
+    /// that the disk failed, which says nothing about the files. Blocks on the disk.
+    pub fn check(
+        disk: &Arc<dyn Disk>,
+        dir: &LogDir,
+        metadata: &PartitionLog,
+        verify: &dyn Fn(&[u8]) -> Result<(), String>,
+    ) -> io::Result<Option<Damage>> {
+        match check_quorum(disk, dir, metadata, verify) {
+            Err(e) => as_damage(e, Damage::Quorum),
+            Ok(offset) => scan(metadata, offset, |_, _| Ok(()))
+                .map_or_else(|e| as_damage(e, Damage::MetadataLog), |()| Ok(None)),
+        }
+    }
+
+    /// Sets the damaged files aside. `metadata` must be opened again afterwards. Blocks on the disk.
+    pub fn set_aside(
+        disk: &Arc<dyn Disk>,
+        dir: &LogDir,
+        metadata: &PartitionLog,
+        damage: &Damage,
+    ) -> io::Result<()> {
+        let (root, metadata_log) = (dir.path(), (metadata.topic().to_owned(), 0));
+        let Damage::Quorum(why) = damage else {
+            // The snapshot waits in the data directory until the log has a new folder.
+            if let Some(base) = Keeper::open(disk.clone(), root)?.kept().base
+                && base.offset > 0
+            {
+                let bytes = snapshot(&**disk, dir, metadata, &base)?;
+                replace(&**disk, root, &name(base.offset, base.epoch), &bytes)?;
+            }
+            return dir.clear(&[metadata_log]).map_err(io);
+        };
+        replace(&**disk, root, RESET_MARKER, why.as_bytes())?;
+        dir.clear(&[metadata_log, (QUORUM_TOPIC.to_owned(), 0)]).map_err(io)?;
+        let vote = Keeper::open(disk.clone(), root).ok().and_then(|keeper| keeper.vote());
+        if disk.exists(&root.join(FILE)) {
+            let mut names = (1..u32::MAX).map(|n| root.join(format!("{FILE}.stray-{n}")));
+            let aside = names.find(|path| !disk.exists(path)).expect("some number is free");
+            disk.rename(&root.join(FILE), &aside)?;
+            disk.sync_dir(root)?;
+        }
+        // A readable vote still binds this voter, but it must not resume as the leader.
+        let vote = vote.map(|v| Vote::new(v.leader_id.term, v.leader_id.voted_for));
+        Keeper::open(disk.clone(), root)?.change(|k| k.vote = vote)?;
+        disk.rename(&root.join(RESET_MARKER), &root.join(REPAIR_MARKER))?;
+        disk.sync_dir(root)
+    }
+
+    /// Whether the state file names a snapshot, which is the commit point of [`Self::begin`].
+    pub fn has_snapshot(disk: &Arc<dyn Disk>, dir: &LogDir) -> io::Result<bool> {
+        Ok(Keeper::open(disk.clone(), dir.path())?.kept().base.is_some())
+    }
+
+    /// The metadata batches that follow the snapshot in the quorum log, committed or not, up to
+    /// the first damage. For disaster recovery. Blocks on the disk.
+    pub fn salvage(disk: &Arc<dyn Disk>, dir: &LogDir) -> io::Result<Vec<u8>> {
+        let mut batches = Vec::new();
+        let mut read = || {
+            let Some(base) = Keeper::open(disk.clone(), dir.path())?.kept().base else {
+                return Ok(());
+            };
+            let mut offset = base.offset;
+            scan(&*open_log(dir)?, base.last.index as i64 + 1, |batch, bytes| {
+                let entry = decode(batch, bytes)?;
+                if let Payload::Normal(batch) = &entry.payload {
+                    batches.extend(super::apply::placed(batch, &entry, offset));
+                    offset += batch.records();
+                }
+                Ok(())
+            })
+        };
+        if let Err(e) = read() {
+            as_damage(e, Damage::Quorum)?;
+        }
+        Ok(batches)
+    }
+}
+
+/// Returns the metadata offset at which the snapshot ends.
+fn check_quorum(
+    disk: &Arc<dyn Disk>,
+    dir: &LogDir,
+    metadata: &PartitionLog,
+    verify: &dyn Fn(&[u8]) -> Result<(), String>,
+) -> io::Result<i64> {
+    if disk.exists(&dir.path().join(RESET_MARKER)) {
+        return Err(invalid("the previous run marked it as unusable"));
+    }
+    let kept = Keeper::open(disk.clone(), dir.path())?.kept();
+    let log = open_log(dir)?;
+    let Some(base) = kept.base else {
+        let empty = log.log_end_offset() == 0 && metadata.offsets().map_err(io)?.log_end == 0;
+        return if empty { Ok(0) } else { Err(invalid(format!("{FILE} is missing or outdated"))) };
+    };
+    if base.offset > 0 {
+        verify(&snapshot(&**disk, dir, metadata, &base)?)
+            .map_err(|why| invalid(format!("snapshot {}: {why}", name(base.offset, base.epoch))))?;
+    }
+    if log.log_end_offset() == 0 && metadata.offsets().is_ok_and(|o| o.log_end > base.offset) {
+        return Err(invalid(format!("{QUORUM_TOPIC}-0 is missing")));
+    }
+    let term = kept.vote.map_or(0, |v| v.leader_id.term);
+    scan(&log, kept.purged.map_or(0, |p| p.index as i64 + 1), |batch, bytes| {
+        if decode(batch, bytes)?.log_id.leader_id.term > term {
+            return Err(invalid(format!("it has entries of a later term than {FILE}")));
+        }
+        Ok(())
+    })?;
+    Ok(base.offset)
+}
+
+fn snapshot(
+    disk: &dyn Disk,
+    dir: &LogDir,
+    metadata: &PartitionLog,
+    base: &Base,
+) -> io::Result<Bytes> {
+    let name = name(base.offset, base.epoch);
+    let (placed, waiting) = (metadata.path().join(&name), dir.path().join(&name));
+    let waits = !disk.exists(&placed) && disk.exists(&waiting);
+    read_snapshot(disk, if waits { &waiting } else { &placed })
+}
+
+/// Visits the batches from `offset` on. Fails at a gap, a bad checksum or a decreasing epoch.
+fn scan(
+    log: &PartitionLog,
+    mut offset: i64,
+    mut visit: impl FnMut(&BatchRef<'_>, &Bytes) -> io::Result<()>,
+) -> io::Result<()> {
+    let (end, mut epoch) = (log.offsets().map_err(io)?.log_end, 0);
+    let bad = |offset: i64, why: &dyn std::fmt::Display| {
+        invalid(format!("{} at offset {offset}: {why}", log.path().display()))
+    };
+    while offset < end {
+        let slice = log.read(offset, READ_BYTES, ReadUpTo::LogEnd, true).map_err(|e| match e {
+            ReadError::Log(e) => io(e),
+            e @ ReadError::OffsetOutOfRange { .. } => bad(offset, &e),
+        })?;
+        let (bytes, first) = (slice.to_bytes().map_err(io)?, offset);
+        for batch in Batches::new(&bytes) {
+            let batch = batch.map_err(|e| bad(offset, &e))?;
+            batch.verify_crc().map_err(|e| bad(offset, &e))?;
+            // The checksum covers neither the offset nor the epoch.
+            if batch.base_offset() != offset || batch.leader_epoch() < epoch {
+                return Err(bad(offset, &"the batch is out of sequence"));
+            }
+            visit(&batch, &bytes).map_err(|e| bad(offset, &e))?;
+            (offset, epoch) = (batch.last_offset() + 1, batch.leader_epoch());
+        }
+        if offset <= first {
+            return Err(bad(offset, &"no batch can be read"));
+        }
+    }
+    Ok(())
+}
+
+fn invalid(why: impl Into<String>) -> io::Error {
+    io::Error::new(ErrorKind::InvalidData, why.into())
+}
+
+/// Separates bad contents from a failing disk or a missing permission.
+fn as_damage(e: io::Error, damage: fn(String) -> Damage) -> io::Result<Option<Damage>> {
+    let kind = match e.get_ref().and_then(|inner| inner.downcast_ref::<LogError>()) {
+        Some(LogError::Corrupt { .. } | LogError::OutOfRange { .. }) => ErrorKind::InvalidData,
+        Some(LogError::Io { source, .. }) => source.kind(),
+        _ => e.kind(),
+    };
+    match kind {
+        ErrorKind::InvalidData | ErrorKind::NotFound | ErrorKind::UnexpectedEof => {
+            Ok(Some(damage(e.to_string())))
+        }
+        _ => Err(e),
+    }
+}
