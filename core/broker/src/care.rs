@@ -4,14 +4,23 @@
 //! Owns: that all of a node's directories are asked. Does not own: what is damaged and what it
 //! costs to go on (`log`), what a start refuses (`Broker::inspect`).
 
+mod recovery;
+mod shrink;
+
+pub use recovery::{RecoveryOptions, RecoveryReport, recover, rejoin};
+pub use shrink::Outcome;
+
 use crate::config::Config;
 use crate::dirs::Places;
+use crate::identity::{MEMBER_FORMAT, data_format};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use wellhead_base::env::SystemClock;
 use wellhead_base::{Error, Result};
 pub use wellhead_log::{Finding, Passed, Severity};
-use wellhead_log::{cost_of_going_past, go_past, inspect, real_disk};
+use wellhead_log::{cost_of_going_past, glance, go_past, inspect, real_disk};
+use wellhead_quorum::QUORUM_TOPIC;
+use wellhead_state::image::METADATA_TOPIC;
 
 /// The directories that a node opens when it is given `dir` and these properties.
 pub fn directories(dir: &Path, properties: &[(String, String)]) -> Result<Vec<PathBuf>> {
@@ -21,6 +30,17 @@ pub fn directories(dir: &Path, properties: &[(String, String)]) -> Result<Vec<Pa
         dirs.push(metadata);
     }
     Ok(dirs)
+}
+
+/// Whether the directory belongs to a member of a cluster. Blocks on the disk.
+pub fn is_member(dir: &Path) -> bool {
+    glance::meta_properties(&*real_disk(), dir)
+        .is_ok_and(|meta| data_format(dir, &meta).is_ok_and(|format| format == MEMBER_FORMAT))
+}
+
+/// Whether this is one of the two logs in which a member keeps the cluster's metadata.
+pub fn is_metadata(topic: &str) -> bool {
+    [METADATA_TOPIC, QUORUM_TOPIC].contains(&topic)
 }
 
 /// What is wrong with a directory, the worst first; nothing when it is whole. Changes nothing. With
@@ -41,6 +61,13 @@ pub fn give_up(
     execute: bool,
 ) -> Result<Vec<Passed>> {
     let name = format!("{topic}-{partition}");
+    if is_metadata(topic) && dirs.iter().any(|dir| is_member(dir)) {
+        return Err(Error::invalid_arg(format!(
+            "{name} holds the cluster's metadata, of which no part can be given up. Start the \
+             node: it fetches the metadata again. If no other voter has it, run `wellhead cluster \
+             recover` (docs/recovery.md)"
+        )));
+    }
     // A partition whose folder is lost is known by the checkpoints of the directory that had it.
     let has = |dir: &&PathBuf| dir.join(&name).exists();
     let known = |dir: &&PathBuf| {

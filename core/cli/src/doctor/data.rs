@@ -38,6 +38,13 @@ pub fn check(found: &mut Findings, plan: &Plan, quick: bool) {
         for dir in &dirs {
             contents(found, dir, quick, &refused);
         }
+        if care::is_member(&plan.data) {
+            found.ok(
+                "cluster",
+                "this node is a cluster member, and serves only with a majority of the voters. If \
+                 they are lost for good, see `wellhead cluster recover`",
+            );
+        }
     }
     for dir in in_use {
         found.ok(ABOUT, format!("{} is in use by a running broker", dir.display()));
@@ -110,6 +117,21 @@ fn advice(f: &Finding, dir: &Path, one: bool) -> String {
     let mut way = way.chars();
     let way: String = way.next().into_iter().flat_map(char::to_uppercase).chain(way).collect();
     match &f.partition {
+        Some((topic, _)) if care::is_member(dir) && care::is_metadata(topic) => {
+            "Start the node: it sets damaged metadata aside and fetches it from the other voters. \
+             If none of them has it, run `wellhead cluster recover` (docs/recovery.md)."
+                .to_owned()
+        }
+        Some(_) if f.passable && care::is_member(dir) => format!(
+            "Start the node: it repairs a replicated partition from the other replicas. Only if \
+             there is no other copy, this shows what is lost: wellhead doctor --data {} --give-up \
+             TOPIC-NUMBER",
+            dir.display()
+        ),
+        Some(_) if care::is_member(dir) => format!(
+            "Start the node: it repairs a replicated partition from the other replicas. Only if \
+             there is no other copy: {way}."
+        ),
         Some((topic, partition)) if f.passable => {
             let name = if one { format!("{topic}-{partition}") } else { "TOPIC-NUMBER".to_owned() };
             format!(
