@@ -54,6 +54,8 @@ pub(crate) struct Batch {
     /// Set when it is first sent and kept through every retry, until a new producer id renumbers
     /// it.
     pub sequence: Option<Sequence>,
+    /// How many records of the partition were first sent before it. It orders the reports.
+    pub position: u64,
     pub attempts: u32,
     pub renewals: u32,
     /// An attempt ended without an answer: the batch may be in the log.
@@ -81,6 +83,7 @@ impl Batch {
             queued_bytes: 0,
             created_us: now_us,
             sequence: None,
+            position: 0,
             attempts: 0,
             renewals: 0,
             ambiguous: false,
@@ -165,6 +168,7 @@ impl Batch {
             {
                 let mut part = Batch::open(&limits, self.created_us, 0, 0);
                 part.sequence = self.sequence.map(|s| s.after(i));
+                part.position = self.position + i as u64;
                 part.renewals = self.renewals;
                 part.part_of_ambiguous = self.ambiguous || self.part_of_ambiguous;
                 parts.push(part);

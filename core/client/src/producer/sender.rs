@@ -26,6 +26,8 @@
 //!   then judged by here.
 //! - A batch is reported exactly once. While it is in flight it is not expired: its outcome is
 //!   open.
+//! - Outcomes that a broker decided are reported in the partition's send order. A batch that
+//!   expires or is purged in the queue is reported at once, as by librdkafka.
 //! - One request holds at most one batch of a partition.
 //!
 //! Here is what goes out when; `answers` has what an answer means, `silence` what its absence does,
@@ -120,9 +122,39 @@ struct Partition {
     renew: bool,
     not_before_us: i64,
     failures: u32,
+    next_position: u64,
+    /// Reports that wait for an earlier batch, by position. They count against the queue's bound.
+    held_reports: BTreeMap<u64, Effect>,
 }
 
 impl Partition {
+    /// The next batch to send.
+    fn next_batch(&mut self) -> Option<Batch> {
+        self.retry.pop_front().or_else(|| {
+            let mut batch = self.acc.queue.lock().take()?;
+            batch.position = self.next_position;
+            self.next_position += batch.records() as u64;
+            Some(batch)
+        })
+    }
+    /// Reports a batch that was sent, once all earlier ones are reported.
+    fn report_in_order(
+        &mut self,
+        batch: Batch,
+        now_us: i64,
+        outcome: Result<&Answer, (Error, Persisted)>,
+        out: &mut Vec<Effect>,
+    ) {
+        self.held_reports.insert(batch.position, report(&self.acc, batch, now_us, outcome));
+        self.release_reports(out);
+    }
+    fn release_reports(&mut self, out: &mut Vec<Effect>) {
+        let open = self.in_flight.iter().filter_map(|f| f.batch.as_ref()).chain(self.retry.front());
+        let first_open = open.map(|batch| batch.position).min().unwrap_or(u64::MAX);
+        while let Some(held) = self.held_reports.first_entry().filter(|e| *e.key() < first_open) {
+            out.push(held.remove());
+        }
+    }
     fn stalled(&self) -> bool {
         self.in_flight.iter().any(|f| f.retry)
     }
@@ -239,6 +271,8 @@ impl Sender {
             renew: false,
             not_before_us: 0,
             failures: 0,
+            next_position: 0,
+            held_reports: BTreeMap::new(),
         });
     }
     pub fn len(&self) -> usize {
@@ -476,7 +510,7 @@ impl Sender {
                 break;
             }
             let p = &mut self.parts[i];
-            let Some(mut batch) = p.retry.pop_front().or_else(|| p.acc.queue.lock().take()) else {
+            let Some(mut batch) = p.next_batch() else {
                 continue;
             };
             let sequence = if self.idempotent {
@@ -521,7 +555,7 @@ impl Sender {
                 }
                 Err(e) => {
                     p.renew |= self.idempotent;
-                    out.push(report(&p.acc, batch, now_us, Err((e, Persisted::No))));
+                    p.report_in_order(batch, now_us, Err((e, Persisted::No)), out);
                 }
             }
         }

@@ -1,7 +1,7 @@
 //! What an answer means for a batch: it is written, cut, sent again, numbered anew, or refused.
 //! Pure.
 
-use super::{Answer, Effect, InFlight, Partition, Request, RequestMax, Sender, report};
+use super::{Answer, Effect, InFlight, Partition, Request, RequestMax, Sender};
 use crate::producer::Persisted;
 use crate::producer::accumulator::Batch;
 use std::collections::HashMap;
@@ -123,7 +123,7 @@ impl Sender {
             let batch = p.take_in_flight(at);
             p.failures = 0;
             p.known = true;
-            out.push(report(&p.acc, batch, now_us, Ok(&answer)));
+            p.report_in_order(batch, now_us, Ok(&answer), out);
         } else if let Some((parts, bytes_max)) = parts {
             p.acc.queue.lock().bound(bytes_max);
             p.replace_in_flight(at, parts);
@@ -172,7 +172,7 @@ impl Sender {
                 );
                 self.fatal = Some(Error::fatal(Code::GAPLESS_GUARANTEE, why));
             }
-            out.push(report(&p.acc, batch, now_us, Err((error, persisted))));
+            p.report_in_order(batch, now_us, Err((error, persisted)), out);
         }
         self.settle(i);
     }

@@ -42,6 +42,7 @@ impl Sender {
                     now_us,
                     Err((Error::code(Code::MSG_TIMED_OUT), persisted)),
                 ));
+                p.release_reports(out);
                 p.tell();
             }
         }
@@ -66,6 +67,7 @@ impl Sender {
         while let Some(batch) = p.retry.pop_front().or_else(|| p.acc.queue.lock().take()) {
             let persisted = batch.persisted();
             out.push(report(&p.acc, batch, now_us, Err((error.clone(), persisted))));
+            p.release_reports(out);
         }
         p.tell();
     }
@@ -73,8 +75,8 @@ impl Sender {
     pub fn fail_in_flight(&mut self, now_us: i64, error: &Error, out: &mut Vec<Effect>) {
         self.quiet = None;
         for p in &mut self.parts {
-            for f in &mut p.in_flight {
-                if let Some(batch) = f.batch.take() {
+            for at in 0..p.in_flight.len() {
+                if let Some(batch) = p.in_flight[at].batch.take() {
                     // Its number may or may not be taken: those after it begin anew.
                     p.renew |= self.idempotent;
                     out.push(report(
@@ -83,6 +85,7 @@ impl Sender {
                         now_us,
                         Err((error.clone(), Persisted::Possibly)),
                     ));
+                    p.release_reports(out);
                 }
             }
             // Those whose answer already came will get no other.

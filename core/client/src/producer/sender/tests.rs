@@ -841,3 +841,37 @@ fn a_leader_that_answers_in_time_keeps_what_it_was_sent() {
     r.poll();
     assert_eq!(r.out.front().map(|q| q.1), Some(2));
 }
+
+#[test]
+fn a_report_waits_for_an_earlier_batch_however_that_ends() {
+    let endings: [fn(&mut Rig); 3] = [
+        |r| {
+            r.now += 10_000;
+            r.poll();
+            r.answer(Code::NO_ERROR);
+        },
+        |r| {
+            r.now += 2_000_000;
+            r.poll();
+        },
+        |r| {
+            let mut effects = Vec::new();
+            r.sender.fail_queued(r.now, &Error::code(Code::PURGE_QUEUE), &mut effects);
+            r.take(effects);
+        },
+    ];
+    for idempotence in ["true", "false"] {
+        for end in endings {
+            let mut r = Rig::new(&[("enable.idempotence", idempotence)], 1);
+            r.append(0, 3);
+            r.poll();
+            for code in [Code::REQUEST_TIMED_OUT, Code::NO_ERROR, Code::INVALID_RECORD] {
+                r.answer(code);
+            }
+            assert!(r.reports.is_empty());
+            end(&mut r);
+            assert_eq!(r.reports.iter().map(|x| x.tokens[0]).collect::<Vec<_>>(), [0, 1, 2]);
+            assert_eq!(r.reports[1].persisted, Persisted::Yes);
+        }
+    }
+}
