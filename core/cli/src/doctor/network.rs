@@ -4,6 +4,7 @@ use super::report::Findings;
 use crate::address::{host, is_anywhere, is_loopback, try_connect};
 use crate::connect::Cluster;
 use crate::global::Global;
+use std::collections::BTreeMap;
 use std::net::ToSocketAddrs;
 use std::time::{Duration, Instant};
 use wellhead::admin::{ConfigResource, ResourceType};
@@ -91,10 +92,36 @@ pub fn cluster(found: &mut Findings, global: &Global) {
             metadata.topics.len()
         ),
     );
+    cluster_ids(found, &cluster);
     advertised(found, &cluster, &admin, &metadata);
     controller(found, &metadata);
     partitions(found, &metadata);
     durability(found, &cluster, &admin, metadata.originating_broker.id);
+}
+
+/// Whether all bootstrap addresses that answer belong to one cluster.
+fn cluster_ids(found: &mut Findings, cluster: &Cluster) {
+    let mut by_id: BTreeMap<String, Vec<&str>> = BTreeMap::new();
+    for address in cluster.bootstrap.split(',').map(str::trim) {
+        let mut one = cluster.clone();
+        address.clone_into(&mut one.bootstrap);
+        one.timeout = one.timeout.min(Duration::from_secs(2));
+        let described = one.admin().ok().and_then(|a| a.describe_cluster(one.timeout).ok());
+        if let Some(described) = described {
+            by_id.entry(described.cluster_id).or_default().push(address);
+        }
+    }
+    if by_id.len() > 1 {
+        let each: Vec<_> =
+            by_id.iter().map(|(id, at)| format!("{id} at {}", at.join(", "))).collect();
+        found.problem(
+            "cluster id",
+            format!("{} different clusters answer: {}", each.len(), each.join("; ")),
+            "Clients write to whichever answers first. Correct the addresses, or stop the node \
+             that founded a cluster of its own, save its records, and let it join with an empty \
+             directory.",
+        );
+    }
 }
 
 /// Whether each broker is reached where it says that it is.

@@ -13,6 +13,7 @@
 
 mod cache;
 mod figures;
+mod identity;
 mod link;
 mod reach;
 mod turns;
@@ -89,6 +90,8 @@ pub(crate) struct Cluster {
     reach: Reach,
     counters: Mutex<HashMap<Address, Arc<Counters>>>,
     coordinators: Mutex<HashMap<String, i32>>,
+    /// The id of the other cluster that was last warned about.
+    foreign_cluster: Mutex<Option<String>>,
     correlation: AtomicI32,
     /// Counts changes of the cache.
     changed: watch::Sender<u64>,
@@ -110,6 +113,7 @@ impl Cluster {
             reach: Reach::default(),
             counters: Mutex::default(),
             coordinators: Mutex::default(),
+            foreign_cluster: Mutex::default(),
             correlation: AtomicI32::new(0),
             changed: watch::channel(0).0,
             closed: watch::channel(false).0,
@@ -429,6 +433,8 @@ impl Cluster {
             );
             return Err(Error::new(Code::BAD_MSG, message));
         }
+        let own = self.replace_foreign_metadata(&link, &response, request);
+        let (link, response) = own.await.unwrap_or((link, response));
         let taken = Duration::from_millis((self.now_ms() - began_ms).max(0) as u64);
         let other = self.second_opinion(&link, &response, timeout.saturating_sub(taken), request);
         let (link, response) = other.await.unwrap_or((link, response));
@@ -456,7 +462,8 @@ impl Cluster {
             let version = link.versions.newest::<MetadataRequest>(i16::MAX).ok()?;
             let timeout = self.cfg.request_timeout;
             let (_, r) = self.call_on(&link, version, timeout, &make(version)).await.ok()?;
-            (r.controller_id >= 0 && r.brokers.len() <= CLUSTER_BROKERS_MAX).then_some((link, r))
+            let sure = r.controller_id >= 0 && r.cluster_id == first.cluster_id;
+            (sure && r.brokers.len() <= CLUSTER_BROKERS_MAX).then_some((link, r))
         };
         let found = self.first_among(others.collect(), ask);
         tokio::time::timeout(SILENCE.min(left / 2), found).await.ok()?
