@@ -3,7 +3,7 @@
 //! before and after a command on its disk. Does not own: the decisions (`state::image`), the
 //! metadata log (`metadata`), the controller (`cluster`).
 
-use crate::cluster::{Membership, ask};
+use crate::cluster::{Membership, ask, internal};
 use crate::local::Local;
 use crate::metadata::Applied;
 use std::collections::HashMap;
@@ -123,7 +123,7 @@ pub(crate) async fn create_topics(
 fn new_topic(local: &Local, name: String) -> NewTopic {
     let config = |k: &str, v: String| (k.to_owned(), Some(v));
     let compact = || config("cleanup.policy", "compact".into());
-    let factor = || ask::offsets_factor(&local.config, &local.metadata.image());
+    let factor = || internal::offsets_factor(&local.config, &local.metadata.image());
     let (num_partitions, replication_factor, configs) = match &*name {
         image::OFFSETS_TOPIC => (
             local.config.int("offsets.topic.num.partitions") as i32,
@@ -136,7 +136,9 @@ fn new_topic(local: &Local, name: String) -> NewTopic {
         ),
         wellhead_registry::TOPIC => {
             // It gets the rest when their nodes come (`cluster::internal`).
-            let nodes = i16::try_from(local.metadata.image().nodes().count()).unwrap_or(i16::MAX);
+            let staying = |image: &Image| image.nodes().len() - image.decommissioning_nodes().len();
+            let nodes = staying(&local.metadata.image());
+            let nodes = i16::try_from(nodes).unwrap_or(i16::MAX);
             (1, factor().min(nodes).max(1), vec![compact()])
         }
         _ => (-1, -1, Vec::new()),

@@ -54,3 +54,4 @@ pub use login::owner::{Access as OwnerAccess, Certificate};
 pub use node::Node;
 pub use open::Env;
 pub use wellhead_log::raise_open_files_limit;
+pub use wellhead_state::placement;

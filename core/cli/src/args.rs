@@ -192,18 +192,29 @@ pub enum Cluster {
     /// Recover a cluster from a surviving node after a majority was lost, or from a copy
     Recover(recover::Recover),
     /// Show the nodes, and what would be lost if one more of them died
-    Status,
+    Status {
+        /// Connect to the node that has its data here, as its owner
+        #[arg(long, value_name = "DIR")]
+        data: Option<PathBuf>,
+    },
     /// Spread replicas and leaders evenly; without --execute only the plan is shown
     Rebalance {
         /// Do it
         #[arg(long)]
         execute: bool,
     },
-    /// Move everything off a node, and take it out of the cluster once it is stopped
+    /// Decommission a node: move everything off it, and remove it once it is stopped
     Leave {
         /// The node's number, as `wellhead cluster status` shows it
         #[arg(long, value_name = "N", value_parser = clap::value_parser!(i32).range(0..))]
         node: i32,
+        /// Cancel the decommissioning and keep the node
+        #[arg(long)]
+        cancel: bool,
+        /// Hold unclean elections for the node's partitions that have no leader. Run without this
+        /// first, to see what may be lost
+        #[arg(long, conflicts_with = "cancel")]
+        accept_data_loss: bool,
     },
 }
 

@@ -6,6 +6,7 @@ use crate::connect::{Cluster, Offers};
 use crate::fail::{Done, Failure, Result};
 use crate::global::Global;
 use crate::output::Out;
+use crate::tell::note;
 use serde_json::{Value, json};
 use std::collections::{HashMap, HashSet};
 use wellhead::admin::{
@@ -51,6 +52,10 @@ fn create(
     let outcomes =
         admin.create_topics(new, cluster.timeout, false).map_err(|e| cluster.failure(&e))?;
     let (mut failures, mut offers) = (Vec::new(), Offers::default());
+    // All topics of one command have the same replication factor.
+    let defaulted = new.iter().all(|topic| topic.replication < 0);
+    let sample =
+        outcomes.iter().find(|(_, o)| defaulted && o.is_ok()).map(|(name, _)| name.clone());
     for (name, outcome) in outcomes {
         let created = match outcome {
             Ok(()) => true,
@@ -75,7 +80,23 @@ fn create(
         }
     }
     out.flush()?;
+    if let Some(name) = sample {
+        note_single_replica(cluster, admin, &name);
+    }
     Failure::each(failures)
+}
+
+/// Kafka's default of one replica is rarely what the user of a cluster wants.
+fn note_single_replica(cluster: &Cluster, admin: &Admin, name: &str) {
+    let nodes = admin.describe_cluster(cluster.timeout).map_or(0, |c| c.brokers.len());
+    let single = |topic: TopicMetadata| topic.partitions.iter().any(|p| p.replicas.len() == 1);
+    if nodes > 1 && one(cluster, admin, name).is_ok_and(single) {
+        note(format_args!(
+            "{name} has one replica on a cluster of {nodes} nodes, so it does not survive the loss \
+             of a node. `wellhead topic alter {name} --replicas {}` adds more.",
+            nodes.min(3)
+        ));
+    }
 }
 
 fn list(cluster: &Cluster, admin: &Admin, out: &mut Out, all: bool, long: bool) -> Done {

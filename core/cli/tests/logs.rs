@@ -27,7 +27,7 @@ fn log(dir: &Path) -> String {
 fn json_lines_have_their_fields_apart() {
     let dir = tempfile::tempdir().expect("a directory");
     let server =
-        logged(dir.path(), &["--log-format", "json", "-c", "auto.leader.rebalance.enable=true"]);
+        logged(dir.path(), &["--log-format", "json", "-c", "controlled.shutdown.enable=true"]);
     // A peer that speaks no Kafka is named in the log.
     let mut peer = TcpStream::connect(&server.address).expect("it listens");
     std::io::Write::write_all(&mut peer, b"GET / HTTP/1.0\r\n\r\n").expect("it is sent");
@@ -57,7 +57,7 @@ fn json_lines_have_their_fields_apart() {
         "{closed}"
     );
     let ignored = lines.iter().find(|l| {
-        l["fields"]["message"].as_str().is_some_and(|m| m.contains("auto.leader.rebalance.enable"))
+        l["fields"]["message"].as_str().is_some_and(|m| m.contains("controlled.shutdown.enable"))
     });
     assert_eq!(ignored.map(|l| &l["level"]), Some(&"WARN".into()), "{text}");
 }

@@ -16,6 +16,7 @@ mod groups;
 mod members;
 mod moves;
 mod quotas;
+mod scaling;
 mod security;
 mod topics;
 
@@ -27,6 +28,7 @@ use crate::types::{BrokerMetadata, Metadata, TopicMetadata, TopicPartition, Topi
 use call::Call;
 pub use moves::Moving;
 pub use quotas::Quota;
+pub use scaling::WantedState;
 pub use security::{Acl, AclFilter, DeletedAcls, ScramChange, ScramCredential};
 use std::collections::HashSet;
 use std::fmt::{self, Display};

@@ -8,6 +8,7 @@ mod bugs;
 pub mod controller;
 pub mod group;
 pub mod image;
+pub mod placement;
 pub mod replica;
 
 #[cfg(test)]

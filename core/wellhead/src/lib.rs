@@ -20,6 +20,10 @@ pub const VERSION_AND_COMMIT: &str =
     concat!(env!("CARGO_PKG_VERSION"), " (", env!("WELLHEAD_BUILD_COMMIT"), ")");
 
 pub use wellhead_base::{Code, Error, ErrorPlace, Properties, Result, TopicId};
+/// Replica placement, for the command. It is not a stable interface.
+#[cfg(feature = "broker")]
+#[doc(hidden)]
+pub use wellhead_broker::placement;
 #[cfg(feature = "broker")]
 pub use wellhead_broker::{Broker, care, raise_open_files_limit};
 pub use wellhead_client::Token;

@@ -12,6 +12,7 @@ use wellhead_base::loggers;
 use wellhead_base::props::{Kind, Property, broker, topic};
 use wellhead_base::{Code, Error};
 use wellhead_net::Answer;
+use wellhead_state::image::Image;
 use wellhead_wire::DecodeError;
 use wellhead_wire::messages::describe_configs_response::{
     DescribeConfigsResourceResult, DescribeConfigsResult, DescribeConfigsSynonym,
@@ -131,6 +132,16 @@ fn of_broker(node: &Node, name: &str, wanted: impl Fn(&str) -> bool, form: Form)
             .filter(|p| set.is_some_and(|s| s.contains_key(p.name)) && wanted(p.name))
             .filter_map(describe)
             .collect());
+    }
+    if name == Image::CONTROLLER_STATE {
+        let entry = |(name, value)| DescribeConfigsResourceResult {
+            name,
+            value: Some(value),
+            config_source: Source::DynamicBroker as i8,
+            ..DescribeConfigsResourceResult::default()
+        };
+        let entries = image.describe_wanted_state()?.into_iter();
+        return Ok(entries.filter(|(key, _)| wanted(key)).map(entry).collect());
     }
     check_broker(node, name)?;
     let describe = |p: &'static Property| {

@@ -3,13 +3,12 @@
 //! decisions (`state`), the way to the controller (`contact`).
 
 use super::Cluster;
-use crate::config::Config;
 use crate::local::Local;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use wellhead_base::{Code, Error, Result};
-use wellhead_state::image::{CreatedTopic, Image, NewTopic, TopicCreated};
+use wellhead_state::image::{CreatedTopic, NewTopic, TopicCreated};
 use wellhead_wire::Request;
 use wellhead_wire::messages::create_topics_request::{
     CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig,
@@ -23,8 +22,6 @@ const PAUSE: Duration = Duration::from_millis(50);
 /// How often a node looks whether what the controller has made is here: a commit comes within
 /// milliseconds.
 const LOOK: Duration = Duration::from_millis(2);
-/// Replicas of an internal topic, as soon as there are so many brokers.
-const INTERNAL_REPLICAS: i16 = 3;
 /// The versions that are spoken between nodes: both know topic ids.
 const CREATE_TOPICS: i16 = 7;
 const ALLOCATE_PRODUCER_IDS: i16 = 0;
@@ -136,15 +133,4 @@ pub async fn producer_ids(cluster: &Cluster) -> Result<(i64, i64)> {
         }
         code => Err(later(code.to_string())),
     }
-}
-
-/// Replicas of the offsets topic: what the properties say, else as many as there are brokers, up to
-/// three.
-pub fn offsets_factor(config: &Config, image: &Image) -> i16 {
-    const PROPERTY: &str = "offsets.topic.replication.factor";
-    if image.alone() || config.given(PROPERTY).is_some() {
-        return config.int(PROPERTY) as i16;
-    }
-    let brokers = image.nodes().filter(|b| !b.stopping).count();
-    i16::try_from(brokers).unwrap_or(INTERNAL_REPLICAS).clamp(1, INTERNAL_REPLICAS)
 }

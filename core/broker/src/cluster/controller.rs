@@ -5,13 +5,15 @@
 //! Invariant: a command is decided only once all before it is committed and in the image here. So
 //! it runs as a task of its own, which a caller that goes away does not end.
 
+mod retire;
+
 use super::Cluster;
-use super::ask::offsets_factor;
-use super::internal::growth;
+use super::internal::policy;
 use super::voters::Voters;
 use crate::contact::links::{Lane, LinkError, Place};
 use crate::local::Local;
 use crate::metadata::encode_batch;
+use retire::VoterRetirement;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -156,13 +158,14 @@ impl Cluster {
         let cluster = Arc::downgrade(self);
         tokio::spawn(async move {
             let (mut term, mut voters) = (None, Voters::default());
+            let mut retirement = VoterRetirement::default();
             while let Some(cluster) = cluster.upgrade() {
                 let now = cluster.quorum.leads();
                 if now.is_some() {
                     if now != term {
                         voters = Voters::default();
                     }
-                    cluster.tick(now != term, &mut voters).await;
+                    cluster.tick(now != term, &mut voters, &mut retirement).await;
                 }
                 term = now;
                 let quorum = cluster.quorum.clone();
@@ -177,10 +180,15 @@ impl Cluster {
 
     /// `begun`: this is the first one of a term. The earlier controller may have ended together
     /// with other nodes, and nobody waits for the sessions of those whose processes are gone.
-    async fn tick(self: &Arc<Self>, begun: bool, voters: &mut Voters) {
+    async fn tick(
+        self: &Arc<Self>,
+        begun: bool,
+        voters: &mut Voters,
+        retirement: &mut VoterRetirement,
+    ) {
         let Some(local) = self.local.upgrade() else { return };
         voters.note_racks(&local.metadata.image());
-        let factor = offsets_factor(&local.config, &local.metadata.image());
+        let policy = policy(&local.config, &local.metadata.image());
         let (now_ms, patience_ms) =
             (local.clock.mono_ms(), local.config.int("wellhead.voter.absence.max.ms"));
         let asked = usize::try_from(local.config.int("wellhead.voters")).unwrap_or(1);
@@ -192,20 +200,25 @@ impl Cluster {
             let mut records = Vec::new();
             if at.now_ms >= controller.wake_at() {
                 records = controller.on_time(at, image).records;
-                let moves = if records.is_empty() { growth(image, factor) } else { Vec::new() };
-                if !moves.is_empty() {
-                    records = controller.reassign(image, &moves, false).records;
-                }
             }
-            Decision { records, response: (after, there) }
+            if records.is_empty() {
+                records = controller.reconcile(at, image, &policy);
+            }
+            Decision { records, response: (after, there, image.decommissioning_nodes()) }
         });
         match looked.await {
-            Ok((after, there)) => {
+            Ok((after, mut there, leaving)) => {
                 for id in after {
                     let cluster = self.clone();
                     tokio::spawn(async move { cluster.look_after(id).await });
                 }
-                voters.look(&self.quorum, now_ms, patience_ms, asked, &there);
+                there.retain(|id| !leaving.contains(id));
+                let status = self.quorum.status();
+                let staying = status.members().filter(|m| !leaving.contains(&m.node_id));
+                let asked = asked.min(staying.count());
+                if !retirement.step(&self.quorum, &leaving, &there, asked) {
+                    voters.look(&self.quorum, now_ms, patience_ms, asked, &there);
+                }
             }
             Err(e) if e.code == Code::NOT_CONTROLLER => {}
             Err(e) => tracing::warn!("what follows from silent brokers could not be decided: {e}"),

@@ -1,351 +1,54 @@
 //! `wellhead cluster ...`: nodes that are one cluster, and how safe its records are.
 
+mod leave;
 pub mod moving;
 mod plan;
 mod recover;
+mod status;
 mod token;
 
-use crate::args::Cluster as Asked;
+use crate::access;
+use crate::args::{Cluster as Asked, Own};
 use crate::connect::Cluster;
-use crate::fail::{Done, Failure};
+use crate::fail::Done;
 use crate::global::Global;
 use crate::output::Out;
-use crate::tell::note;
-use serde_json::{Value, json};
-use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
-use wellhead::{Code, Metadata, TopicMetadata};
 
-/// Topics that are named where there are more.
-const NAMED_MAX: usize = 5;
-/// Who votes is told for so long at most: without a majority nobody can say it.
-const VOTERS_WITHIN: Duration = Duration::from_secs(5);
+/// Items that a message names where there are more.
+const NAMED_MAX: usize = 10;
 
 pub fn run(global: &Global, command: Asked) -> Done {
     let mut out = Out::stdout(global.json);
     match command {
         Asked::Token(args) => token::run(&mut out, args)?,
         Asked::Recover(args) => recover::run(&mut out, args)?,
-        Asked::Status => {
+        Asked::Status { data: Some(dir) } => {
+            let (cluster, admin) = access::reach(global, &Own { data: Some(dir) })?;
+            status::run(&cluster, &admin, &mut out)?;
+        }
+        Asked::Status { data: None } => {
             let cluster = Cluster::new(global);
-            let admin = cluster.admin()?;
-            let metadata =
-                admin.metadata(None, cluster.timeout).map_err(|e| cluster.failure(&e))?;
-            let keepers = match admin.keepers(cluster.timeout.min(VOTERS_WITHIN)) {
-                // Nodes of Apache Kafka that do nothing but decide are no brokers, and nobody here
-                // knows whether they are up.
-                Ok((voters, _))
-                    if voters.iter().all(|v| metadata.brokers.iter().all(|b| b.id != *v)) =>
-                {
-                    Some(Default::default())
-                }
-                Ok(keepers) => Some(keepers),
-                // A cluster that is too old to say it.
-                Err(e) if e.code == Code::UNSUPPORTED_FEATURE => Some(Default::default()),
-                // The controller is there, and this client cannot get in.
-                Err(e) if matches!(e.code, Code::SSL | Code::AUTHENTICATION) => {
-                    return Err(cluster.failure(&e));
-                }
-                Err(_) => None,
-            };
-            status(&mut out, &metadata, keepers.as_ref())?;
+            status::run(&cluster, &cluster.admin()?, &mut out)?;
         }
         Asked::Rebalance { execute } => {
             let cluster = Cluster::new(global);
             moving::rebalance(&cluster, &cluster.admin()?, &mut out, execute)?;
         }
-        Asked::Leave { node } => {
+        Asked::Leave { node, cancel, accept_data_loss } => {
             let cluster = Cluster::new(global);
-            moving::leave(&cluster, &cluster.admin()?, &mut out, node)?;
+            let leave = leave::Leave { cluster: &cluster, admin: &cluster.admin()?, node };
+            if cancel { leave.cancel(&mut out) } else { leave.run(&mut out, accept_data_loss) }?;
         }
     }
     out.flush()
 }
 
-fn status(out: &mut Out, metadata: &Metadata, keepers: Option<&(Vec<i32>, Vec<i32>)>) -> Done {
-    let voters = keepers.map(|(voters, _)| voters.as_slice());
-    let safety = Safety::of(metadata);
-    let held = held(metadata, keepers);
-    let address = |id: i32| {
-        metadata.brokers.iter().find(|b| b.id == id).map(|b| format!("{}:{}", b.host, b.port))
-    };
-    if out.json {
-        let node = |(id, [leads, replicas, behind]): (&i32, &[usize; 3])| {
-            json!({
-                "node": id,
-                "address": address(*id),
-                "leads": leads,
-                "replicas": replicas,
-                "behind": behind,
-            })
-        };
-        let nodes: Vec<Value> = held.iter().map(node).collect();
-        out.value(&json!({
-            "cluster": metadata.cluster_id,
-            "controller": metadata.controller_id,
-            "nodes": nodes,
-            "voters": voters,
-            "partitions": safety.partitions,
-            "one_copy": safety.one_copy,
-            "behind": safety.behind,
-            "without_leader": safety.leaderless,
-        }))?;
-        out.flush()?;
-        // As for a reader, the exit code says whether the cluster works.
-        let works = !headless(metadata, voters) && safety.leaderless == 0;
-        return if works { Ok(()) } else { Err(Failure::told(1)) };
-    }
-    let nodes = metadata.brokers.len();
-    let id = metadata.cluster_id.as_deref().unwrap_or("?");
-    let headless = headless(metadata, voters);
-    let leads = if headless {
-        "nobody leads its metadata".to_owned()
-    } else {
-        format!("node {} leads its metadata", metadata.controller_id)
-    };
-    out.line(&format!("Cluster {id}: {nodes} node(s), {leads}"))?;
-    let row = |(id, [leads, replicas, behind]): (&i32, &[usize; 3])| {
-        let at = address(*id).unwrap_or_else(|| "down".to_owned());
-        vec![id.to_string(), at, leads.to_string(), replicas.to_string(), behind.to_string()]
-    };
-    let rows: Vec<Vec<String>> = held.iter().map(row).collect();
-    out.table(&["NODE", "ADDRESS", "LEADS", "REPLICAS", "BEHIND"], &rows)?;
-    if headless {
-        let down: Vec<String> = held
-            .keys()
-            .filter(|id| metadata.brokers.iter().all(|b| b.id != **id))
-            .map(i32::to_string)
-            .collect();
-        let down = if down.is_empty() {
-            String::new()
-        } else {
-            format!(" Down for longer: {}.", down.join(", "))
-        };
-        return Err(Failure::new(
-            "Too few of the nodes that decide about topics and leaders are up, or can be reached \
-             from here: what stands here is what was known last, and no change can be made",
-        )
-        .hint(format!("Start the others, or look at the network between them.{down}")));
-    }
-    let alone = voters.filter(|v| v.len() == 1 && held.len() == 2).map(|v| v[0]);
-    for line in safety.say(alone).into_iter().chain(say_voters(metadata, voters)) {
-        out.line(&line)?;
-    }
-    if safety.leaderless > 0 {
-        return Err(Failure::new(format!(
-            "{} partition(s) have no leader and take no records",
-            safety.leaderless
-        ))
-        .hint("Start the nodes that are down."));
-    }
-    Ok(())
-}
-
-/// For each node: how many partitions it leads, has, and has without being in sync.
-fn held(metadata: &Metadata, keepers: Option<&(Vec<i32>, Vec<i32>)>) -> BTreeMap<i32, [usize; 3]> {
-    // Also who is down and holds nothing.
-    let members = keepers.iter().flat_map(|(voters, others)| voters.iter().chain(others)).copied();
-    let mut held: BTreeMap<i32, [usize; 3]> =
-        metadata.brokers.iter().map(|b| b.id).chain(members).map(|id| (id, [0; 3])).collect();
-    for p in metadata.topics.iter().flat_map(|t| &t.partitions) {
-        let count = |held: &mut BTreeMap<i32, [usize; 3]>, id: i32, what: usize| {
-            held.entry(id).or_default()[what] += 1;
-        };
-        if p.leader >= 0 {
-            count(&mut held, p.leader, 0);
-        }
-        p.replicas.iter().for_each(|b| count(&mut held, *b, 1));
-        p.replicas.iter().filter(|b| !p.isr.contains(b)).for_each(|b| count(&mut held, *b, 2));
-    }
-    held
-}
-
-/// Whether nobody can decide anything: too few of the voters are up.
-fn headless(metadata: &Metadata, voters: Option<&[i32]>) -> bool {
-    let up =
-        |all: &[i32]| all.iter().filter(|v| metadata.brokers.iter().any(|b| b.id == **v)).count();
-    metadata.controller_id < 0
-        || voters.is_none_or(|all| !all.is_empty() && up(all) <= all.len() / 2)
-}
-
-/// Who decides about topics and leaders, where that is in danger.
-fn say_voters(metadata: &Metadata, voters: Option<&[i32]>) -> Option<String> {
-    let voters = voters?;
-    let down: Vec<String> = voters
-        .iter()
-        .filter(|v| metadata.brokers.iter().all(|b| b.id != **v))
-        .map(i32::to_string)
-        .collect();
-    let (all, up) = (voters.len(), voters.len() - down.len());
-    if let ([only], 3..) = (voters, metadata.brokers.len()) {
-        return Some(format!(
-            "So far node {only} alone decides about topics and leaders. If it died, the cluster \
-             would take no changes and find no new leaders."
-        ));
-    }
-    if down.is_empty() || all < 3 {
-        return None;
-    }
-    let more = up.saturating_sub(all / 2 + 1);
-    let then = match more {
-        0 => "If one more of them died, the cluster would take no changes and find no new leaders"
-            .to_owned(),
-        n => format!("{n} more of them may die before the cluster takes no changes"),
-    };
-    Some(format!(
-        "{up} of the {all} nodes that decide about topics and leaders are up; node {} is down. \
-         {then}.",
-        down.join(", ")
-    ))
-}
-
-/// What hangs on how many nodes.
-#[derive(Debug, Default, PartialEq, Eq)]
-struct Safety {
-    partitions: usize,
-    /// Whose only copy in sync is on one node, though there may be others that lag.
-    one_copy: usize,
-    /// Of those, the topics that have one replica by their settings.
-    topics: BTreeSet<String>,
-    /// Some replica lags or is down.
-    behind: usize,
-    leaderless: usize,
-}
-
-impl Safety {
-    fn of(metadata: &Metadata) -> Safety {
-        let mut all = Safety::default();
-        for TopicMetadata { name, partitions, .. } in &metadata.topics {
-            for p in partitions {
-                all.partitions += 1;
-                all.leaderless += usize::from(p.leader < 0);
-                all.behind += usize::from(p.isr.len() < p.replicas.len());
-                if p.isr.len() <= 1 && p.leader >= 0 {
-                    all.one_copy += 1;
-                    if p.replicas.len() == 1 {
-                        all.topics.insert(name.to_string());
-                    }
-                }
-            }
-        }
-        all
-    }
-
-    /// For a person. `alone`: who decides alone, where there are two nodes.
-    fn say(&self, alone: Option<i32>) -> Vec<String> {
-        let mut said = Vec::new();
-        match (self.one_copy, self.partitions) {
-            (_, 0) => said.push("There are no records yet.".to_owned()),
-            (0, n) => said.push(format!(
-                "If one more node died, nothing would be lost: all {n} partition(s) have further \
-                 copies in sync."
-            )),
-            (one, n) => {
-                said.push(format!(
-                    "If one more node died, up to {one} of {n} partition(s) would be lost with it: \
-                     they have one copy in sync."
-                ));
-            }
-        }
-        if !self.topics.is_empty() {
-            let named: Vec<&str> = self.topics.iter().take(NAMED_MAX).map(String::as_str).collect();
-            let more = if self.topics.len() > NAMED_MAX {
-                format!(" and {} more", self.topics.len() - NAMED_MAX)
-            } else {
-                String::new()
-            };
-            said.push(format!("Topics with one replica: {}{more}.", named.join(", ")));
-        }
-        if self.behind > 0 {
-            said.push(format!(
-                "{} partition(s) wait for a replica that is down or catching up.",
-                self.behind
-            ));
-        }
-        if let Some(first) = alone {
-            said.push(format!(
-                "With two nodes the cluster takes no changes while node {first} is down; a third \
-                 node ends that."
-            ));
-        }
-        said
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use wellhead::PartitionMetadata;
-
-    fn topic(name: &str, partitions: &[(i32, &[i32], &[i32])]) -> TopicMetadata {
-        let partition =
-            |(i, (leader, replicas, isr)): (usize, &(i32, &[i32], &[i32]))| PartitionMetadata {
-                id: i as i32,
-                leader: *leader,
-                leader_epoch: 0,
-                replicas: replicas.to_vec(),
-                isr: isr.to_vec(),
-                error: None,
-            };
-        TopicMetadata {
-            name: name.into(),
-            partitions: partitions.iter().enumerate().map(partition).collect(),
-            id: wellhead::TopicId::ZERO,
-            internal: false,
-            error: None,
-        }
-    }
-
-    #[test]
-    fn it_says_when_one_more_death_would_stop_the_cluster() {
-        let broker = |id| wellhead::BrokerMetadata { id, ..wellhead::BrokerMetadata::default() };
-        let up = |ids: &[i32]| Metadata {
-            brokers: ids.iter().map(|id| broker(*id)).collect(),
-            ..Metadata::default()
-        };
-        assert_eq!(say_voters(&up(&[1, 2, 3]), Some(&[1, 2, 3])), None);
-        assert_eq!(say_voters(&up(&[1]), Some(&[1])), None);
-        let said = say_voters(&up(&[1, 2, 3]), Some(&[1])).unwrap();
-        assert!(said.contains("node 1 alone decides"), "{said}");
-        let said = say_voters(&up(&[1, 3, 4]), Some(&[1, 2, 3])).unwrap();
-        assert!(
-            said.contains("2 of the 3")
-                && said.contains("node 2 is down")
-                && said.contains("If one more"),
-            "{said}"
-        );
-        let said = say_voters(&up(&[1, 2, 3, 4]), Some(&[1, 2, 3, 4, 5])).unwrap();
-        assert!(said.contains("1 more of them may die"), "{said}");
-        assert!(
-            headless(&up(&[1]), None)
-                && headless(&up(&[1]), Some(&[1, 2, 3]))
-                && headless(&Metadata { controller_id: -1, ..up(&[1, 2, 3]) }, Some(&[1]))
-        );
-        assert!(!headless(&up(&[1, 2]), Some(&[1, 2, 3])) && !headless(&up(&[1]), Some(&[])));
-    }
-
-    #[test]
-    fn it_says_what_hangs_on_one_node() {
-        let safe = topic("safe", &[(1, &[1, 2, 3], &[1, 2, 3])]);
-        let metadata = |topics: Vec<TopicMetadata>| Metadata { topics, ..Metadata::default() };
-        let said = Safety::of(&metadata(vec![safe.clone()])).say(None).join(" ");
-        assert!(said.contains("nothing would be lost"), "{said}");
-        let all = vec![
-            safe,
-            topic("lone", &[(2, &[2], &[2])]),
-            topic("late", &[(1, &[1, 3], &[1]), (-1, &[3], &[])]),
-        ];
-        let safety = Safety::of(&metadata(all));
-        assert_eq!(
-            (safety.partitions, safety.one_copy, safety.behind, safety.leaderless),
-            (4, 2, 2, 1)
-        );
-        let said = safety.say(Some(1)).join(" ");
-        assert!(
-            said.contains("2 of 4")
-                && said.contains("Topics with one replica: lone.")
-                && said.contains("third node"),
-            "{said}"
-        );
+/// The first few items, and how many more there are.
+fn some_of(items: impl IntoIterator<Item = impl ToString>) -> String {
+    let mut items = items.into_iter();
+    let named: Vec<String> = items.by_ref().take(NAMED_MAX).map(|item| item.to_string()).collect();
+    match items.count() {
+        0 => named.join(", "),
+        more => format!("{} and {more} more", named.join(", ")),
     }
 }

@@ -2,8 +2,8 @@
 //! how long is waited. Does not own: the plan (`plan`).
 
 use super::plan::{Layout, Moves};
-use crate::connect::{Cluster, no_majority};
-use crate::fail::{Done, Failure, Result};
+use crate::connect::Cluster;
+use crate::fail::{Done, Failure};
 use crate::output::Out;
 use crate::tell::{note, progress};
 use serde_json::{Value, json};
@@ -11,19 +11,10 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 use wellhead::{Admin, Code, Metadata, TopicPartition};
 
-/// Between two looks at moves under way.
-const LOOK: Duration = Duration::from_millis(500);
+/// How often reassignments in progress are polled.
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Lines of a plan that are shown.
 const SHOWN_MAX: usize = 20;
-
-/// What is to be changed; an error where nothing can be.
-fn metadata(cluster: &Cluster, admin: &Admin) -> Result<Metadata> {
-    let known = admin.metadata(None, cluster.timeout).map_err(|e| cluster.failure(&e))?;
-    if known.controller_id < 0 {
-        return Err(no_majority());
-    }
-    Ok(known)
-}
 
 /// Partitions that another node leads than the one that is to, which could.
 fn astray(known: &Metadata) -> Vec<TopicPartition> {
@@ -42,22 +33,29 @@ pub fn replicate(
     topic: &str,
     factor: usize,
 ) -> Done {
-    let moves =
-        Layout::of(&metadata(cluster, admin)?).replicate(topic, factor).map_err(|nodes| {
-            Failure::new(format!(
-                "{factor} copies need {factor} nodes, and the cluster has {nodes}"
-            ))
-            .hint("`wellhead serve --join` adds one.")
-        })?;
-    run(cluster, admin, out, &moves)
+    let moves = Layout::read(cluster, admin)?.replicate(topic, factor).map_err(|nodes| {
+        Failure::new(format!(
+            "{factor} copies need {factor} nodes, and the cluster has {nodes} available"
+        ))
+        .hint("`wellhead serve --join` adds one.")
+    })?;
+    run(cluster, admin, out, &moves, false)
 }
 
 pub fn rebalance(cluster: &Cluster, admin: &Admin, out: &mut Out, execute: bool) -> Done {
-    let known = metadata(cluster, admin)?;
-    let (moves, astray) = (Layout::of(&known).balance(), astray(&known));
+    let layout = Layout::read(cluster, admin)?;
+    let ((moves, skipped), astray) = (layout.balance(), astray(&layout.metadata));
+    if skipped > 0 {
+        note(format_args!(
+            "{skipped} partition(s) are left out: they are moving, or depend on a node that is \
+             down or leaving. Run this again afterwards."
+        ));
+    }
     if moves.is_empty() && astray.is_empty() {
         return if out.json {
             out.value(&json!([]))
+        } else if skipped > 0 {
+            out.line("There is nothing to move now.")
         } else {
             out.line("Replicas and leaders are spread evenly: there is nothing to move.")
         };
@@ -68,7 +66,7 @@ pub fn rebalance(cluster: &Cluster, admin: &Admin, out: &mut Out, execute: bool)
     if !astray.is_empty() {
         note(format_args!(
             "{} partition(s) are led by another node than the first of their replicas. The first \
-             one leads again with --execute, or by itself after some minutes.",
+             one leads again with --execute.",
             astray.len()
         ));
     }
@@ -76,12 +74,21 @@ pub fn rebalance(cluster: &Cluster, admin: &Admin, out: &mut Out, execute: bool)
         note("This is the plan; --execute does it.");
         return Ok(());
     }
-    run(cluster, admin, out, &moves)?;
+    run(cluster, admin, out, &moves, true)?;
     // Where only the order has changed nothing moved, and the new first one is to lead.
     let moved: BTreeSet<TopicPartition> = moves.into_iter().map(|m| m.0).chain(astray).collect();
-    let partitions: Vec<_> = moved.into_iter().collect();
+    elect(cluster, admin, false, &Vec::from_iter(moved))
+}
+
+/// Holds preferred or unclean elections.
+pub(super) fn elect(
+    cluster: &Cluster,
+    admin: &Admin,
+    unclean: bool,
+    partitions: &[TopicPartition],
+) -> Done {
     let elected = admin
-        .elect_leaders(false, Some(&partitions), cluster.timeout)
+        .elect_leaders(unclean, Some(partitions), cluster.timeout)
         .map_err(|e| cluster.failure(&e))?;
     let failed: Vec<_> = elected
         .into_iter()
@@ -94,57 +101,6 @@ pub fn rebalance(cluster: &Cluster, admin: &Admin, out: &mut Out, execute: bool)
             failed.len(),
             e.message()
         ))),
-    }
-}
-
-pub fn leave(cluster: &Cluster, admin: &Admin, out: &mut Out, node: i32) -> Done {
-    let known = metadata(cluster, admin)?;
-    let others = known.brokers.iter().filter(|b| b.id != node).count();
-    let (moves, fewer) = Layout::of(&known).empty(node);
-    if others == 0 {
-        return Err(Failure::new("No other node is up that could take over")
-            .hint("`wellhead cluster status` shows the nodes."));
-    }
-    let up = known.brokers.iter().any(|b| b.id == node);
-    let lost = || {
-        let all = known.topics.iter().flat_map(|t| t.partitions.iter().map(move |p| (t, p)));
-        all.filter(|(_, p)| !up && p.replicas.contains(&node) && !p.isr.iter().any(|b| *b != node))
-            .map(|(t, p)| format!("{}-{}", t.name, p.id))
-    };
-    if lost().count() > 0 {
-        let named: Vec<String> = lost().take(SHOWN_MAX).collect();
-        return Err(Failure::new(format!(
-            "{} partition(s) have their only copy on node {node}, which is down: {}",
-            lost().count(),
-            named.join(", ")
-        ))
-        .hint(
-            "Start it again. If its disk is lost for good, delete those topics (`wellhead topic \
-             delete`), and run this again.",
-        ));
-    }
-    if fewer > 0 {
-        note(format_args!(
-            "{fewer} partition(s) have one copy less from now on: there are not enough other nodes"
-        ));
-    }
-    run(cluster, admin, out, &moves)?;
-    if up {
-        let line = format!(
-            "Node {node} holds nothing of yours any more. Stop it, then run this again to take it \
-             out."
-        );
-        return if out.json {
-            out.value(&json!({ "node": node, "empty": true, "gone": false }))
-        } else {
-            out.line(&line)
-        };
-    }
-    admin.unregister_broker(node, cluster.timeout).map_err(|e| cluster.failure(&e))?;
-    if out.json {
-        out.value(&json!({ "node": node, "empty": true, "gone": true }))
-    } else {
-        out.line(&format!("Node {node} is no member any more."))
     }
 }
 
@@ -171,17 +127,24 @@ fn show(out: &mut Out, moves: &Moves) -> Done {
     }
 }
 
-/// Begins the moves and waits for their end, however long the records take.
-fn run(cluster: &Cluster, admin: &Admin, out: &mut Out, moves: &Moves) -> Done {
+/// Starts the moves. Unless `keep_factor`, their lengths become the replication factors.
+pub(super) fn start(cluster: &Cluster, admin: &Admin, moves: &Moves, keep_factor: bool) -> Done {
     if moves.is_empty() {
         return Ok(());
     }
-    out.flush()?;
+    let reassign = if keep_factor { Admin::reassign_keeping_factor } else { Admin::reassign };
     for (partition, begun) in
-        admin.reassign(moves, cluster.timeout).map_err(|e| cluster.failure(&e))?
+        reassign(admin, moves, cluster.timeout).map_err(|e| cluster.failure(&e))?
     {
         begun.map_err(|e| Failure::new(format!("{partition} cannot be moved: {}", e.message())))?;
     }
+    Ok(())
+}
+
+/// Starts the moves and waits for their end, however long the records take.
+fn run(cluster: &Cluster, admin: &Admin, out: &mut Out, moves: &Moves, keep_factor: bool) -> Done {
+    out.flush()?;
+    start(cluster, admin, moves, keep_factor)?;
     let bar = progress("partitions", Some(moves.len() as u64));
     loop {
         let left = admin.moves(cluster.timeout).map_err(|e| cluster.failure(&e))?;
@@ -191,6 +154,6 @@ fn run(cluster: &Cluster, admin: &Admin, out: &mut Out, moves: &Moves) -> Done {
             bar.finish_and_clear();
             return Ok(());
         }
-        std::thread::sleep(LOOK);
+        std::thread::sleep(POLL_INTERVAL);
     }
 }

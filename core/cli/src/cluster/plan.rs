@@ -1,236 +1,139 @@
-//! Where replicas are to go: when a node leaves, when the load is uneven, when a topic gets more or
-//! fewer copies. Owns: the choice, over what the cluster's metadata say. Does not own: the moves
-//! themselves, which the controller makes.
-//!
-//! A plan moves as little as it can: a replica that may stay stays, with its place in the list.
+//! A snapshot of the cluster's layout, and the reassignments that the command plans on it. The
+//! nodes are chosen by the controller's own `Placer`.
 
-use std::collections::{BTreeMap, BTreeSet};
-use wellhead::{Metadata, TopicPartition};
+use crate::connect::{Cluster, no_majority};
+use crate::fail::Result;
+use std::collections::BTreeMap;
+use wellhead::admin::{Moving, WantedState};
+use wellhead::placement::Placer;
+use wellhead::{Admin, Code, Metadata, PartitionMetadata, TopicMetadata, TopicPartition};
 
 /// The replicas that a partition is to have, the preferred leader first.
 pub type Moves = Vec<(TopicPartition, Option<Vec<i32>>)>;
 
-/// Who holds how much.
+/// Nodes, replicas and reassignments at one moment.
+#[derive(Default)]
 pub struct Layout {
-    /// By node: its rack, and how many replicas it has.
-    nodes: BTreeMap<i32, (Option<String>, usize)>,
-    partitions: Vec<(TopicPartition, Vec<i32>)>,
+    pub metadata: Metadata,
+    /// None if the cluster keeps none, or this user may not read it.
+    pub wanted: Option<WantedState>,
+    pub moving: BTreeMap<TopicPartition, Moving>,
 }
 
 impl Layout {
-    pub fn of(metadata: &Metadata) -> Layout {
-        let mut nodes: BTreeMap<i32, (Option<String>, usize)> =
-            metadata.brokers.iter().map(|b| (b.id, (b.rack.clone(), 0))).collect();
-        let all = metadata.topics.iter().flat_map(|t| {
-            t.partitions
-                .iter()
-                .map(|p| (TopicPartition::new(t.name.clone(), p.id), p.replicas.clone()))
-        });
-        let partitions: Vec<_> = all.collect();
-        for id in partitions.iter().flat_map(|p| &p.1) {
-            if let Some(node) = nodes.get_mut(id) {
-                node.1 += 1;
-            }
+    /// Fails if the cluster has no controller.
+    pub fn read(cluster: &Cluster, admin: &Admin) -> Result<Layout> {
+        let metadata = || admin.metadata(None, cluster.timeout).map_err(|e| cluster.failure(&e));
+        let brokers = admin.describe_cluster(cluster.timeout).map_err(|e| cluster.failure(&e))?;
+        if brokers.controller_id < 0 {
+            return Err(no_majority());
         }
-        Layout { nodes, partitions }
-    }
-
-    /// The node for one more replica beside `held`: in a rack that has none yet if there is one,
-    /// and there the one with the fewest.
-    fn best(&self, held: &[i32], not: i32) -> Option<i32> {
-        let racks: BTreeSet<&str> =
-            held.iter().filter_map(|id| self.nodes.get(id)?.0.as_deref()).collect();
-        let free = self.nodes.iter().filter(|(id, _)| !held.contains(id) && **id != not);
-        let order = |(id, (rack, n)): &(&i32, &(Option<String>, usize))| {
-            (rack.as_deref().is_some_and(|r| racks.contains(r)), *n, **id)
+        let wanted = match admin.wanted_state(cluster.timeout) {
+            Err(e) if e.code == Code::CLUSTER_AUTHORIZATION_FAILED => None,
+            other => other.map_err(|e| cluster.failure(&e))?,
         };
-        free.min_by_key(order).map(|(id, _)| *id)
+        // Metadata lists both old and new replicas of a moving partition. A reassignment may start
+        // or end while it is read, so they are listed before and after.
+        let moves = || admin.moves(cluster.timeout).map_err(|e| cluster.failure(&e));
+        let (before, metadata, after) = (moves()?, metadata()?, moves()?);
+        let moving = before.into_iter().chain(after).map(|m| (m.partition.clone(), m)).collect();
+        Ok(Layout { metadata, wanted, moving })
     }
-    fn count(&mut self, id: i32, by: isize) {
-        if let Some(node) = self.nodes.get_mut(&id) {
-            node.1 = node.1.saturating_add_signed(by);
+
+    pub fn is_up(&self, node: i32) -> bool {
+        self.metadata.brokers.iter().any(|b| b.id == node)
+    }
+
+    pub fn decommissioning(&self) -> Vec<i32> {
+        self.wanted.iter().flat_map(|wanted| &wanted.decommissioning).copied().collect()
+    }
+
+    /// All known nodes with their racks.
+    pub fn nodes(&self) -> BTreeMap<i32, Option<String>> {
+        let registered = self.wanted.iter().flat_map(|wanted| wanted.nodes.clone());
+        registered.chain(self.metadata.brokers.iter().map(|b| (b.id, b.rack.clone()))).collect()
+    }
+
+    pub fn partitions(&self) -> impl Iterator<Item = (TopicPartition, &PartitionMetadata)> {
+        self.metadata.topics.iter().flat_map(partitions_of)
+    }
+
+    /// A partition's replicas once its reassignment, if any, has completed.
+    pub fn target(&self, name: &TopicPartition, p: &PartitionMetadata) -> Vec<i32> {
+        match self.moving.get(name) {
+            Some(m) => m.replicas.iter().copied().filter(|id| !m.removing.contains(id)).collect(),
+            None => p.replicas.clone(),
         }
     }
 
-    /// Everything that `id` holds goes to others. The second number is of partitions that have one
-    /// replica less afterwards, as there are not enough other nodes.
-    pub fn empty(mut self, id: i32) -> (Moves, usize) {
-        let (mut moves, mut fewer) = (Moves::new(), 0);
-        for (partition, replicas) in std::mem::take(&mut self.partitions) {
-            let Some(at) = replicas.iter().position(|r| *r == id) else { continue };
-            let mut next = replicas;
-            match self.best(&next, id) {
-                Some(other) => {
-                    next[at] = other;
-                    self.count(other, 1);
+    /// Places on the nodes that are up and not `leaving`.
+    pub fn placer(&self, leaving: &[i32]) -> Placer {
+        let mut placer = Placer::default();
+        for (id, rack) in self.nodes() {
+            placer.add_node(id, rack.as_deref(), self.is_up(id) && !leaving.contains(&id));
+        }
+        self.partitions().for_each(|(name, p)| placer.add_partition(&self.target(&name, p)));
+        placer
+    }
+
+    /// Moves every replica off `node`. Also counts the partitions that lose a replica by that,
+    /// because there are too few other nodes.
+    pub fn drain(&self, node: i32) -> (Moves, usize) {
+        let leaving = [self.decommissioning(), vec![node]].concat();
+        let (mut placer, mut moves, mut reduced) = (self.placer(&leaving), Moves::new(), 0);
+        for (name, p) in self.partitions().filter(|(_, p)| p.replicas.contains(&node)) {
+            let current = self.target(&name, p);
+            let target = placer.resize(&current, current.len(), &leaving);
+            reduced += usize::from(target.len() < current.len());
+            moves.push((name, Some(target)));
+        }
+        (moves, reduced)
+    }
+
+    /// Gives the topic `factor` replicas; the error is the number of available nodes. Unchanged
+    /// partitions are included, so that the controller forgets any factor that it remembers.
+    pub fn replicate(&self, topic: &str, factor: usize) -> std::result::Result<Moves, usize> {
+        let leaving = self.decommissioning();
+        let mut placer = self.placer(&leaving);
+        if factor > placer.available().len() {
+            return Err(placer.available().len());
+        }
+        let resize = |(name, p)| {
+            let target = placer.resize(&self.target(&name, p), factor, &leaving);
+            (name, Some(target))
+        };
+        Ok(self.partitions().filter(|(name, _)| *name.topic == *topic).map(resize).collect())
+    }
+
+    /// Evens out racks, replicas and preferred leaders. Also counts the partitions that are left
+    /// alone because they are moving, offline, or have a replica on an unavailable node.
+    pub fn balance(&self) -> (Moves, usize) {
+        let mut placer = self.placer(&self.decommissioning());
+        let (mut movable, mut skipped) = (Vec::new(), 0);
+        for topic in &self.metadata.topics {
+            for (index, (name, p)) in partitions_of(topic).enumerate() {
+                let available = p.replicas.iter().all(|id| placer.available().contains(id));
+                if available && p.leader >= 0 && !self.moving.contains_key(&name) {
+                    let per_mille = (index * 1_000 + 500) / topic.partitions.len();
+                    movable.push((per_mille, name, &p.replicas));
+                } else {
+                    skipped += 1;
                 }
-                None => {
-                    next.remove(at);
-                    fewer += 1;
-                }
-            }
-            self.count(id, -1);
-            moves.push((partition, Some(next)));
-        }
-        (moves, fewer)
-    }
-
-    /// The topic's partitions get so many replicas; Err: there are only so many nodes.
-    pub fn replicate(mut self, topic: &str, factor: usize) -> Result<Moves, usize> {
-        if factor > self.nodes.len() {
-            return Err(self.nodes.len());
-        }
-        let mut moves = Moves::new();
-        for (partition, replicas) in
-            std::mem::take(&mut self.partitions).into_iter().filter(|p| *p.0.topic == *topic)
-        {
-            let mut next = replicas.clone();
-            while next.len() > factor.max(1) {
-                // A move that keeps a node that is down would wait for it.
-                let down = next.iter().rposition(|id| !self.nodes.contains_key(id));
-                next.remove(down.unwrap_or(next.len() - 1));
-            }
-            while next.len() < factor {
-                let Some(other) = self.best(&next, -1) else { break };
-                next.push(other);
-                self.count(other, 1);
-            }
-            if next != replicas {
-                moves.push((partition, Some(next)));
             }
         }
-        Ok(moves)
-    }
-
-    /// Replicas go from the fullest nodes to the emptiest until no two differ by more than one,
-    /// then the preferred leaders are spread the same way, by the order of the replicas.
-    pub fn balance(mut self) -> Moves {
-        let before: BTreeMap<TopicPartition, Vec<i32>> = self.partitions.iter().cloned().collect();
-        let mut now = std::mem::take(&mut self.partitions);
-        while let Some((full, most)) =
-            self.nodes.iter().max_by_key(|(id, n)| (n.1, -**id)).map(|(id, n)| (*id, n.1))
-        {
-            let mut poor: Vec<(usize, i32)> = self
-                .nodes
-                .iter()
-                .filter(|(_, n)| n.1 + 1 < most)
-                .map(|(id, n)| (n.1, *id))
-                .collect();
-            poor.sort_unstable();
-            // The first that can give something to the poorest, and so on.
-            let found = poor.iter().find_map(|(_, to)| {
-                Some((now.iter().position(|(_, r)| r.contains(&full) && !r.contains(to))?, *to))
-            });
-            let Some((at, to)) = found else { break };
-            now[at].1.iter_mut().filter(|r| **r == full).for_each(|r| *r = to);
-            self.count(full, -1);
-            self.count(to, 1);
-        }
-        let mut leads: BTreeMap<i32, usize> = self.nodes.keys().map(|id| (*id, 0)).collect();
-        for first in now.iter().filter_map(|p| p.1.first()) {
-            *leads.entry(*first).or_default() += 1;
-        }
-        for (_, replicas) in &mut now {
-            let Some(&first) = replicas.first() else { continue };
-            let fewest =
-                replicas.iter().copied().filter(|r| leads.contains_key(r)).min_by_key(|r| leads[r]);
-            if let Some(other) = fewest.filter(|o| leads[o] + 1 < leads[&first]) {
-                let at = replicas.iter().position(|r| *r == other).unwrap_or(0);
-                replicas.swap(0, at);
-                *leads.entry(first).or_default() -= 1;
-                *leads.entry(other).or_default() += 1;
-            }
-        }
-        now.into_iter()
-            .filter(|(p, r)| before.get(p) != Some(r))
-            .map(|(p, r)| (p, Some(r)))
-            .collect()
+        // Topics are interleaved, so that a new node gets a share of each.
+        movable.sort();
+        let mut targets: Vec<Vec<i32>> = movable.iter().map(|p| p.2.clone()).collect();
+        placer.balance(&mut targets);
+        let changed = movable.into_iter().zip(targets).filter(|(p, target)| p.2 != target);
+        let mut moves: Moves = changed.map(|(p, target)| (p.1, Some(target))).collect();
+        moves.sort();
+        (moves, skipped)
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use wellhead::{BrokerMetadata, PartitionMetadata, TopicMetadata};
-
-    fn layout(nodes: &[(i32, &str)], partitions: &[&[i32]]) -> Layout {
-        let broker = |(id, rack): &(i32, &str)| BrokerMetadata {
-            id: *id,
-            rack: Some((*rack).to_owned()).filter(|r| !r.is_empty()),
-            ..BrokerMetadata::default()
-        };
-        let partition = |(i, replicas): (usize, &&[i32])| PartitionMetadata {
-            id: i as i32,
-            leader: replicas[0],
-            leader_epoch: 0,
-            replicas: replicas.to_vec(),
-            isr: replicas.to_vec(),
-            error: None,
-        };
-        let topic = TopicMetadata {
-            name: "t".into(),
-            partitions: partitions.iter().enumerate().map(partition).collect(),
-            id: wellhead::TopicId::ZERO,
-            internal: false,
-            error: None,
-        };
-        Layout::of(&Metadata {
-            brokers: nodes.iter().map(broker).collect(),
-            topics: vec![topic],
-            ..Metadata::default()
-        })
-    }
-    fn lists(moves: &Moves) -> Vec<(i32, Vec<i32>)> {
-        moves.iter().map(|(p, r)| (p.partition, r.clone().unwrap())).collect()
-    }
-
-    #[test]
-    fn a_node_that_leaves_gives_each_replica_to_the_emptiest_other() {
-        let four = [(1, ""), (2, ""), (3, ""), (4, "")];
-        let (moves, fewer) = layout(&four, &[&[1, 2, 3], &[2, 3, 1], &[2, 3, 4]]).empty(1);
-        assert_eq!((lists(&moves), fewer), (vec![(0, vec![4, 2, 3]), (1, vec![2, 3, 4])], 0));
-        // Three copies need three nodes.
-        let (moves, fewer) = layout(&four[..3], &[&[1, 2, 3]]).empty(1);
-        assert_eq!((lists(&moves), fewer), (vec![(0, vec![2, 3])], 1));
-    }
-
-    #[test]
-    fn more_copies_go_to_other_racks_first() {
-        let racks = [(1, "a"), (2, "a"), (3, "b")];
-        assert_eq!(lists(&layout(&racks, &[&[1]]).replicate("t", 2).unwrap()), [(0, vec![1, 3])]);
-        assert_eq!(
-            lists(&layout(&racks, &[&[1, 3, 2]]).replicate("t", 1).unwrap()),
-            [(0, vec![1])]
-        );
-        assert_eq!(layout(&racks, &[&[1]]).replicate("t", 4), Err(3));
-        assert!(layout(&racks, &[&[1]]).replicate("other", 2).unwrap().is_empty());
-    }
-
-    #[test]
-    fn fewer_copies_are_those_on_nodes_that_are_up() {
-        let moves = layout(&[(1, ""), (3, "")], &[&[2, 3, 1], &[1, 2, 3]]).replicate("t", 2);
-        assert_eq!(lists(&moves.unwrap()), [(0, vec![3, 1]), (1, vec![1, 3])]);
-    }
-
-    #[test]
-    fn a_balance_moves_no_more_than_it_must_and_then_nothing() {
-        let three = [(1, ""), (2, ""), (3, "")];
-        let all_at_one: Vec<&[i32]> = vec![&[1]; 6];
-        let moves = layout(&three, &all_at_one).balance();
-        assert_eq!(moves.len(), 4);
-        let mut after: Vec<Vec<i32>> = vec![vec![1]; 6];
-        for (p, r) in lists(&moves) {
-            after[p as usize] = r;
-        }
-        let after: Vec<&[i32]> = after.iter().map(Vec::as_slice).collect();
-        for id in 1..=3 {
-            assert_eq!(after.iter().filter(|r| r[0] == id).count(), 2);
-        }
-        assert!(layout(&three, &after).balance().is_empty());
-        // Replicas are even, and one leads everything.
-        let led: Vec<&[i32]> = vec![&[1, 2, 3]; 3];
-        let moves = layout(&three, &led).balance();
-        let firsts: BTreeSet<i32> = lists(&moves).iter().map(|(_, r)| r[0]).collect();
-        assert_eq!(firsts, BTreeSet::from([2, 3]));
-    }
+fn partitions_of(
+    topic: &TopicMetadata,
+) -> impl Iterator<Item = (TopicPartition, &PartitionMetadata)> {
+    topic.partitions.iter().map(|p| (TopicPartition::new(topic.name.clone(), p.id), p))
 }

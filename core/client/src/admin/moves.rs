@@ -11,7 +11,9 @@ use wellhead_wire::messages::alter_partition_reassignments_request::{
     ReassignablePartition, ReassignableTopic,
 };
 use wellhead_wire::messages::describe_quorum_request::{PartitionData, TopicData};
-use wellhead_wire::messages::describe_quorum_response::ReplicaState;
+use wellhead_wire::messages::describe_quorum_response::{
+    PartitionData as QuorumState, ReplicaState,
+};
 use wellhead_wire::messages::list_partition_reassignments_response::OngoingPartitionReassignment;
 use wellhead_wire::messages::{
     AlterPartitionReassignmentsRequest, DescribeQuorumRequest, ListPartitionReassignmentsRequest,
@@ -36,10 +38,29 @@ impl Admin {
         moves: &[(TopicPartition, Option<Vec<i32>>)],
         timeout: Duration,
     ) -> Result<Vec<(TopicPartition, Result<()>)>> {
+        self.start_moves(moves, true, timeout)
+    }
+
+    /// As [`Self::reassign`], but no partition's replication factor changes (KIP-860). Brokers
+    /// before Kafka 4.1 do not check that.
+    pub fn reassign_keeping_factor(
+        &self,
+        moves: &[(TopicPartition, Option<Vec<i32>>)],
+        timeout: Duration,
+    ) -> Result<Vec<(TopicPartition, Result<()>)>> {
+        self.start_moves(moves, false, timeout)
+    }
+
+    fn start_moves(
+        &self,
+        moves: &[(TopicPartition, Option<Vec<i32>>)],
+        factor_may_change: bool,
+        timeout: Duration,
+    ) -> Result<Vec<(TopicPartition, Result<()>)>> {
         let partitions: Vec<TopicPartition> = moves.iter().map(|m| m.0.clone()).collect();
         once("partition", &partitions)?;
         let moves: Arc<[_]> = moves.into();
-        self.run("moving replicas", timeout, |call| reassign(call, moves))
+        self.run("moving replicas", timeout, |call| reassign(call, moves, factor_may_change))
     }
 
     /// The partitions whose replicas move at the moment.
@@ -83,20 +104,7 @@ impl Admin {
     pub fn keepers(&self, timeout: Duration) -> Result<(Vec<i32>, Vec<i32>)> {
         self.run("asking who votes", timeout, |mut call| async move {
             call.one(|call| async move {
-                call.know_brokers().await?;
-                let log = TopicData {
-                    topic_name: "__cluster_metadata".into(),
-                    partitions: vec![PartitionData { partition_index: 0 }],
-                };
-                let answer = call
-                    .request(Target::Controller, |_| DescribeQuorumRequest { topics: vec![log] })
-                    .await?;
-                outcome(answer.error_code, answer.error_message)?;
-                let partition = answer.topics.into_iter().flat_map(|t| t.partitions).next();
-                let partition = partition.ok_or_else(|| {
-                    Error::new(Code::BAD_MSG, "the answer says nothing of the metadata log")
-                })?;
-                outcome(partition.error_code, partition.error_message)?;
+                let partition = describe_quorum(&call).await?;
                 let ids = |all: &[ReplicaState]| all.iter().map(|r| r.replica_id).collect();
                 Ok((ids(&partition.current_voters), ids(&partition.observers)))
             })
@@ -119,9 +127,26 @@ impl Admin {
     }
 }
 
+pub(super) async fn describe_quorum(call: &Call) -> Result<QuorumState> {
+    call.know_brokers().await?;
+    let log = TopicData {
+        topic_name: "__cluster_metadata".into(),
+        partitions: vec![PartitionData { partition_index: 0 }],
+    };
+    let answer =
+        call.request(Target::Controller, |_| DescribeQuorumRequest { topics: vec![log] }).await?;
+    outcome(answer.error_code, answer.error_message)?;
+    let partition = answer.topics.into_iter().flat_map(|t| t.partitions).next();
+    let partition = partition
+        .ok_or_else(|| Error::new(Code::BAD_MSG, "the answer says nothing of the metadata log"))?;
+    outcome(partition.error_code, partition.error_message.clone())?;
+    Ok(partition)
+}
+
 async fn reassign(
     mut call: Call,
     moves: Arc<[(TopicPartition, Option<Vec<i32>>)]>,
+    factor_may_change: bool,
 ) -> Result<Vec<(TopicPartition, Result<()>)>> {
     let asked = moves.clone();
     let done = call
@@ -143,10 +168,10 @@ async fn reassign(
                         }),
                     }
                 }
-                let ask = |_| AlterPartitionReassignmentsRequest {
+                let ask = |version| AlterPartitionReassignmentsRequest {
                     timeout_ms: call.left_ms(),
                     topics,
-                    ..AlterPartitionReassignmentsRequest::default()
+                    allow_replication_factor_change: factor_may_change || version < 1,
                 };
                 let answer = call.request(Target::Controller, ask).await?;
                 outcome(answer.error_code, answer.error_message)?;

@@ -3,7 +3,7 @@
 use crate::admin::{
     Acl, AclFilter, Admin, ClusterDescription, ConfigChange, ConfigEntry, ConfigResource,
     ConfigValue, DeletedAcls, GroupDescription, GroupListing, ListedOffset, Moving, NewTopic,
-    OffsetSpec, Outcomes, Quota, ScramChange, ScramCredential,
+    OffsetSpec, Outcomes, Quota, ScramChange, ScramCredential, WantedState,
 };
 use crate::types::{Metadata, TopicMetadata, TopicPartition, TopicPartitionOffset};
 use std::time::Duration;
@@ -225,6 +225,23 @@ impl AsyncAdmin {
     ) -> Result<Vec<(TopicPartition, Result<()>)>> {
         let moves = moves.to_vec();
         self.call(move |a| a.reassign(&moves, timeout)).await
+    }
+    /// As [`Admin::reassign_keeping_factor`].
+    pub async fn reassign_keeping_factor(
+        &self,
+        moves: &[(TopicPartition, Option<Vec<i32>>)],
+        timeout: Duration,
+    ) -> Result<Vec<(TopicPartition, Result<()>)>> {
+        let moves = moves.to_vec();
+        self.call(move |a| a.reassign_keeping_factor(&moves, timeout)).await
+    }
+    /// As [`Admin::wanted_state`].
+    pub async fn wanted_state(&self, timeout: Duration) -> Result<Option<WantedState>> {
+        self.call(move |a| a.wanted_state(timeout)).await
+    }
+    /// As [`Admin::set_decommissioning`].
+    pub async fn set_decommissioning(&self, node: i32, on: bool, timeout: Duration) -> Result<()> {
+        self.call(move |a| a.set_decommissioning(node, on, timeout)).await
     }
     /// As [`Admin::moves`].
     pub async fn moves(&self, timeout: Duration) -> Result<Vec<Moving>> {

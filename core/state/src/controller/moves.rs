@@ -6,7 +6,7 @@
 
 use super::Controller;
 use crate::image::{Decision, Election, Image, Next, Partition, Record, Topic, refuse};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use wellhead_base::{Code, Error};
 
@@ -37,12 +37,14 @@ impl Controller {
                     "Leader election not needed for topic partition.",
                 ));
             }
+            let unclean = election == Election::Unclean;
+            let candidate = self.best_replica(image, topic.id, at).filter(|_| unclean);
             let record = image.settle(
                 topic.id,
                 at,
                 p,
                 &image.rules(topic),
-                Next { election, ..Next::of(p) },
+                Next { election, candidate, ..Next::of(p) },
             );
             let leader = led_after(p, record.as_ref());
             match election {
@@ -60,7 +62,7 @@ impl Controller {
     }
 
     /// AlterPartitionReassignments: one result for each partition, in order. With `same_factor` a
-    /// move changes no number of replicas.
+    /// move changes no number of replicas; without it, its length is the new replication factor.
     pub fn reassign(
         &self,
         image: &Image,
@@ -85,16 +87,19 @@ impl Controller {
                 }
                 None => take_back(p)?,
             };
-            Ok(image.settle(topic.id, at, p, &image.rules(topic), next))
+            let sets_factor = !same_factor && moves[i].replicas.is_some();
+            let outdated = image.remembered_factor(topic.id, at).filter(|_| sets_factor);
+            let forget = outdated.map(|_| Record::replication_factor(topic.id, at, None));
+            Ok(image.settle(topic.id, at, p, &image.rules(topic), next).into_iter().chain(forget))
         })
     }
 }
 
 /// Decides about each partition by itself; one named twice is refused the second time.
-fn each<'a>(
+fn each<'a, R: IntoIterator<Item = Record>>(
     image: &Image,
     asked: impl Iterator<Item = (&'a str, i32)>,
-    decide: impl Fn(usize, &Arc<Topic>, i32, &Partition) -> Result<Option<Record>, Error>,
+    decide: impl Fn(usize, &Arc<Topic>, i32, &Partition) -> Result<R, Error>,
 ) -> Decision<Vec<Result<(), Error>>> {
     let (mut records, mut seen) = (Vec::new(), BTreeSet::new());
     let one = |(i, (name, at)): (usize, (&'a str, i32))| {
@@ -123,7 +128,7 @@ fn led_after(p: &Partition, record: Option<&Record>) -> i32 {
 
 /// Towards `target`. A replica that an earlier move was adding and this one does not want stays
 /// until the end, as it may hold the only full copy.
-fn begin(p: &Partition, target: &[i32]) -> Next {
+pub(super) fn begin(p: &Partition, target: &[i32]) -> Next {
     let before = |b: &&i32| p.replicas.contains(b) && !p.adding.contains(b);
     let removing: Vec<i32> = p.replicas.iter().copied().filter(|b| !target.contains(b)).collect();
     Next {
@@ -155,35 +160,8 @@ fn take_back(p: &Partition) -> Result<Next, Error> {
     Ok(Next { replicas, adding: Vec::new(), removing: Vec::new(), ..Next::of(p) })
 }
 
-/// Gives leaders back to the brokers of which more than `percent` of their partitions are led
-/// elsewhere.
-pub(super) fn preferred(image: &Image, percent: usize) -> Vec<Record> {
-    let mut counts: BTreeMap<i32, (usize, usize)> = BTreeMap::new();
-    for p in image.topics().flat_map(|t| &t.partitions) {
-        let Some(first) = p.replicas.first() else { continue };
-        let (all, elsewhere) = counts.entry(*first).or_default();
-        *all += 1;
-        *elsewhere += usize::from(p.leader != *first);
-    }
-    let poor =
-        |b: &i32| counts.get(b).is_some_and(|(all, elsewhere)| elsewhere * 100 > all * percent);
-    let mut records = Vec::new();
-    for topic in image.topics() {
-        let rules = image.rules(topic);
-        for (i, p) in topic.partitions.iter().enumerate() {
-            let Some(first) = p.replicas.first().filter(|b| **b != p.leader && poor(b)) else {
-                continue;
-            };
-            if p.isr.contains(first) {
-                records.extend(image.settle(
-                    topic.id,
-                    i as i32,
-                    p,
-                    &rules,
-                    Next { election: Election::Preferred, ..Next::of(p) },
-                ));
-            }
-        }
-    }
-    records
+/// Elects the partition's first replica, if that is in the ISR.
+pub(super) fn preferred(image: &Image, topic: &Topic, at: i32, p: &Partition) -> Option<Record> {
+    let next = Next { election: Election::Preferred, ..Next::of(p) };
+    image.settle(topic.id, at, p, &image.rules(topic), next)
 }

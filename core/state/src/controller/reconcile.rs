@@ -1,4 +1,165 @@
-//! Converges partitions on their wanted replicas and leaders.
+//! Converges partitions on their wanted replicas and leaders: drains decommissioning nodes,
+//! restores replication factors, and returns leadership to preferred replicas.
+//!
+//! Each step is derived from the image, so a new controller continues where the last one stopped.
+//! Replicas change only through reassignments, which drop a replica only when all that stay are in
+//! the ISR.
 
+use super::{At, Controller, moves};
+use crate::image::{Image, Partition, Record};
+use crate::placement::Placer;
+use std::collections::BTreeMap;
+use wellhead_base::TopicId;
+
+/// Bounds the metadata batch of one step; the next step continues.
+const RECORDS_PER_STEP_MAX: usize = 1_000;
+/// How long a preferred replica is in the ISR before it leads again.
+const RETURN_DELAY_MS: i64 = 1_000;
+/// The delay doubles, up to this, each time the replica loses the leadership within `STABLE_MS`.
+const RETURN_DELAY_MAX_MS: i64 = 300_000;
+const STABLE_MS: i64 = 60_000;
+
+/// The controller's settings for convergence.
+#[derive(Debug, Clone, Copy)]
+pub struct Policy {
+    /// Whether a topic grows to `internal_factor` replicas as nodes join.
+    pub is_internal: fn(&str) -> bool,
+    pub internal_factor: usize,
+    /// `auto.leader.rebalance.enable`.
+    pub return_leaders: bool,
+}
+
+/// What the controller remembers between steps.
 #[derive(Debug, Default)]
-pub(super) struct Reconciler {}
+pub(super) struct Reconciler {
+    /// The metadata offset at which the replicas last needed no change.
+    converged_at: Option<i64>,
+    returns: BTreeMap<(TopicId, i32), LeaderReturn>,
+}
+
+/// Exponential backoff of one partition's preferred election.
+#[derive(Debug, Clone, Copy)]
+struct LeaderReturn {
+    delay_ms: i64,
+    in_sync_since_ms: Option<i64>,
+    returned_ms: i64,
+}
+
+impl Controller {
+    /// The next step towards the wanted state; empty when there is nothing to do yet.
+    pub fn reconcile(&mut self, at: At, image: &Image, policy: &Policy) -> Vec<Record> {
+        let leaving = image.decommissioning_nodes();
+        if self.reconciler.converged_at != Some(at.offset) {
+            let records = reassignments(image, policy, &leaving);
+            if !records.is_empty() {
+                return records;
+            }
+            self.reconciler.converged_at = Some(at.offset);
+        }
+        if policy.return_leaders {
+            self.reconciler.return_leaders(at.now_ms, image, &leaving)
+        } else {
+            Vec::new()
+        }
+    }
+}
+
+impl Reconciler {
+    fn return_leaders(&mut self, now_ms: i64, image: &Image, leaving: &[i32]) -> Vec<Record> {
+        let previous = std::mem::take(&mut self.returns);
+        let mut records = Vec::new();
+        for topic in image.topics() {
+            for (index, p) in (0..).zip(&topic.partitions) {
+                let Some(preferred) = p.replicas.first() else { continue };
+                let key = (topic.id, index);
+                let known = previous.get(&key).copied();
+                if p.leader == *preferred {
+                    let recent = known.filter(|state| now_ms - state.returned_ms < STABLE_MS);
+                    let reset = |state| (key, LeaderReturn { in_sync_since_ms: None, ..state });
+                    self.returns.extend(recent.map(reset));
+                    continue;
+                }
+                let mut state = known.unwrap_or(LeaderReturn {
+                    delay_ms: RETURN_DELAY_MS,
+                    in_sync_since_ms: None,
+                    returned_ms: now_ms,
+                });
+                let ready = p.isr.contains(preferred) && !leaving.contains(preferred);
+                state.in_sync_since_ms = ready.then(|| state.in_sync_since_ms.unwrap_or(now_ms));
+                let due = state.in_sync_since_ms.is_some_and(|ms| now_ms - ms >= state.delay_ms);
+                if due && records.len() < RECORDS_PER_STEP_MAX {
+                    records.extend(moves::preferred(image, topic, index, p));
+                    let delay_ms = (state.delay_ms * 2).min(RETURN_DELAY_MAX_MS);
+                    state = LeaderReturn { delay_ms, in_sync_since_ms: None, returned_ms: now_ms };
+                }
+                self.returns.insert(key, state);
+            }
+        }
+        records
+    }
+}
+
+/// Starts the reassignments that drain `leaving` and refill partitions that lack replicas.
+fn reassignments(image: &Image, policy: &Policy, leaving: &[i32]) -> Vec<Record> {
+    // Internal partitions are many and small, so their load is balanced separately.
+    let mut placers: [Option<Placer>; 2] = [None, None];
+    let mut records = Vec::new();
+    for topic in image.topics() {
+        let internal = (policy.is_internal)(&topic.name);
+        let minimum = if internal { policy.internal_factor } else { 0 };
+        let factors = image.remembered_factors(topic);
+        for (index, p) in (0..).zip(&topic.partitions) {
+            if records.len() >= RECORDS_PER_STEP_MAX {
+                return records;
+            }
+            let remembered = factors.get(&index).copied();
+            let drains = p.replicas.iter().any(|b| leaving.contains(b) && !p.removing.contains(b));
+            // A partition without a leader has nothing to copy from.
+            if p.leader < 0 || (p.reassigning() && !drains) {
+                continue;
+            }
+            if !drains && p.replicas.len() >= remembered.unwrap_or(0).max(minimum) {
+                records
+                    .extend(remembered.map(|_| Record::replication_factor(topic.id, index, None)));
+                continue;
+            }
+            let current = p.target();
+            let factor = remembered.unwrap_or(0).max(current.len());
+            let placer = placers[usize::from(internal)]
+                .get_or_insert_with(|| placer(image, policy, internal, leaving));
+            let mut target = placer.resize(&current, factor.max(minimum), leaving);
+            let shrinks = target.len() < current.len();
+            if target == current
+                || target.is_empty()
+                || (shrinks && awaits_replacement(image, p, &target, leaving))
+            {
+                continue;
+            }
+            if target.len() > current.len() {
+                placer.balance_leader(&mut target);
+            }
+            if shrinks && remembered != Some(factor) {
+                records.push(Record::replication_factor(topic.id, index, Some(factor)));
+            }
+            let next = moves::begin(p, &target);
+            records.extend(image.settle(topic.id, index, p, &image.rules(topic), next));
+        }
+    }
+    records
+}
+
+/// An in-sync replica is not given up while the node that could replace it is merely down.
+fn awaits_replacement(image: &Image, p: &Partition, target: &[i32], leaving: &[i32]) -> bool {
+    p.isr.iter().any(|id| leaving.contains(id))
+        && image.nodes().any(|b| !leaving.contains(&b.id) && !target.contains(&b.id))
+}
+
+fn placer(image: &Image, policy: &Policy, internal: bool, leaving: &[i32]) -> Placer {
+    let mut placer = Placer::default();
+    for b in image.nodes() {
+        placer.add_node(b.id, b.rack.as_deref(), b.active() && !leaving.contains(&b.id));
+    }
+    let topics = image.topics().filter(|topic| (policy.is_internal)(&topic.name) == internal);
+    topics.flat_map(|topic| &topic.partitions).for_each(|p| placer.add_partition(&p.target()));
+    placer
+}

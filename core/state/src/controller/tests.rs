@@ -3,6 +3,8 @@
 
 mod recovery;
 
+mod convergence;
+
 use super::*;
 use crate::image::{
     AlterConfig, AlterOp, AlterResource, CreateTopics, Election, FeatureUpdate, METADATA_VERSION,
@@ -634,13 +636,6 @@ fn elections_are_held_when_they_are_needed() {
     c.join(1, 11, -1).unwrap();
     assert_eq!(c.alter(2, c.ask("t", &[1, 2])), Ok(vec![1, 2]));
     assert_eq!(elect(&mut c, Election::Preferred), Ok(()));
-    assert_eq!(c.state("t").0, 1);
-    // By itself after five minutes.
-    c.die(1);
-    c.join(1, 12, -1).unwrap();
-    c.alter(2, c.ask("t", &[1, 2])).unwrap();
-    c.now = c.controller.balance_ms;
-    c.run(|c, at, image| c.on_time(at, image));
     assert_eq!(c.state("t").0, 1);
     // Nobody who holds everything is there.
     c.die(2);

@@ -252,6 +252,9 @@ impl Image {
                         format!("Null value not supported for : {}", nulls.join(",")),
                     ));
                 }
+                if matches!(resource, Resource::Broker(name) if name == Self::CONTROLLER_STATE) {
+                    return image.alter_wanted_state(configs);
+                }
                 image.check_resource(resource)?;
                 let mut next = image.current(resource).clone();
                 for change in configs {

@@ -1,8 +1,8 @@
 //! Replicated state of the controller for which Kafka has no record type.
 //!
 //! It is stored as ConfigRecords of a broker resource whose name is no broker id. Apache Kafka's
-//! brokers and older nodes keep such records without acting on them, and clients cannot address
-//! the resource. Keys that begin with `topic/ID/` are removed with that topic.
+//! brokers and older nodes keep such records without acting on them, and clients reach only
+//! what `wanted` exposes. Keys that begin with `topic/ID/` are removed with that topic.
 use super::{Image, Record, Resource};
 use wellhead_base::TopicId;
 
@@ -28,6 +28,9 @@ impl Record {
 }
 
 impl Image {
+    /// The name of the broker resource that holds the controller's state.
+    pub const CONTROLLER_STATE: &str = RESOURCE;
+
     /// A value of the controller's state.
     pub fn controller_state(&self, key: &str) -> Option<&str> {
         self.brokers.get(RESOURCE)?.get(key).map(String::as_str)

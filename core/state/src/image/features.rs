@@ -92,12 +92,15 @@ impl Image {
 
     /// The features that are known here. A log without a record yet will begin with the newest
     /// level.
-    pub fn features(&self) -> [Feature; 1] {
+    pub fn features(&self) -> Vec<Feature> {
         let (name, newest) = METADATA_VERSION;
         let level = self.features.get(name).copied().unwrap_or(newest);
         // What a directory of Kafka's says is not lowered, and raised only when an administrator
         // asks for it.
-        [Feature { name, min: level.min(newest), max: level.max(newest), level }]
+        let metadata = Feature { name, min: level.min(newest), max: level.max(newest), level };
+        let ((name, max), level) = (WELLHEAD_VERSION, self.feature_level());
+        let ours = (level > 0).then_some(Feature { name, min: level, max: max.max(level), level });
+        std::iter::once(metadata).chain(ours).collect()
     }
 
     /// All of `updates`, or an error and none of them, as Kafka does it.

@@ -30,6 +30,7 @@ mod replay;
 mod spread;
 mod tokens;
 mod topics;
+mod wanted;
 
 #[cfg(test)]
 mod access_tests;

@@ -1,10 +1,8 @@
-//! Where the replicas of new partitions go in a cluster: over racks in turn from a drawn start,
-//! leaders spread over all brokers.
-//!
-//! Owns: the choice of brokers, and what a manual choice must fulfil. Does not own: what is done on
-//! a node that is alone (`topics`), moves of partitions that exist (`controller`).
+//! Which brokers may hold new partitions, and what a manual assignment must fulfil. The choice
+//! among those brokers is `crate::placement`'s.
 
 use super::{Broker, Image, Partition, refuse};
+use crate::placement::Placer;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use wellhead_base::env::Rng;
@@ -14,64 +12,22 @@ use wellhead_base::{Code, Error};
 /// slip of a program must not fill them.
 pub const REPLICAS_PER_BROKER_MAX: usize = 20_000;
 
-/// Brokers such that neighbours are in different racks as long as there are some, and each rack
-/// begins at a drawn one.
-fn ring(brokers: &[&Broker], rng: &mut Rng) -> Vec<(i32, Option<String>)> {
-    let mut racks: BTreeMap<&Option<String>, Vec<i32>> = BTreeMap::new();
-    for b in brokers {
-        racks.entry(&b.rack).or_default().push(b.id);
-    }
-    let mut racks: Vec<(&Option<String>, Vec<i32>)> = racks.into_iter().collect();
-    for (_, ids) in &mut racks {
-        let start = rng.below(ids.len() as u64) as usize;
-        ids.rotate_left(start);
-    }
-    let longest = racks.iter().map(|(_, ids)| ids.len()).max().unwrap_or(0);
-    let row = |i: usize| {
-        racks.iter().filter_map(move |(rack, ids)| ids.get(i).map(|id| (*id, (*rack).clone())))
-    };
-    (0..longest).flat_map(row).collect()
-}
-
-/// `count` lists of `factor` brokers each; the first leads. `factor` is at most the number of
-/// brokers.
-fn spread(
-    ring: &[(i32, Option<String>)],
-    factor: usize,
-    count: usize,
-    rng: &mut Rng,
-) -> Vec<Vec<i32>> {
-    let n = ring.len();
-    let (start, shift) = (rng.below(n as u64) as usize, rng.below(n as u64) as usize);
-    let place = |i: usize| {
-        let leader = (start + i) % n;
-        // With each round the followers of one leader are others, so that its load spreads when it
-        // dies.
-        let others = (0..n - 1).map(|k| (leader + 1 + (k + shift + i / n) % (n - 1)) % n);
-        let (mut chosen, mut racks) = (vec![ring[leader].0], BTreeSet::from([&ring[leader].1]));
-        let (mut fresh, mut rest) = (Vec::new(), Vec::new());
-        for at in others {
-            let list = if racks.insert(&ring[at].1) { &mut fresh } else { &mut rest };
-            list.push(ring[at].0);
-        }
-        chosen.extend(fresh.into_iter().chain(rest).take(factor - 1));
-        chosen
-    };
-    (0..count).map(place).collect()
-}
-
 impl Image {
     /// The replicas of `count` new partitions. Brokers that are fenced get some only where the
     /// others are too few; also those that were stopped in order, so that topics can be made while
-    /// a node restarts. Kafka takes a killed one and refuses a stopped one.
+    /// a node restarts. Kafka takes a killed one and refuses a stopped one. `existing` are the
+    /// topic's other partitions.
     pub(super) fn spread(
         &self,
         factor: i16,
         count: usize,
+        existing: &[Partition],
         rng: &mut Rng,
     ) -> Result<Vec<Arc<[i32]>>, Error> {
-        let staying: Vec<&Broker> = self.nodes().filter(|b| !b.stopping || b.fenced).collect();
-        let mut active: Vec<&Broker> = staying.iter().copied().filter(|b| !b.fenced).collect();
+        let leaving = self.decommissioning_nodes();
+        let stays = |b: &&Broker| (!b.stopping || b.fenced) && !leaving.contains(&b.id);
+        let staying: Vec<&Broker> = self.nodes().filter(stays).collect();
+        let active = staying.iter().filter(|b| !b.fenced).count();
         let factor = usize::try_from(factor).unwrap_or(0).max(1);
         let fail = |why: String| {
             Err(refuse(
@@ -81,28 +37,29 @@ impl Image {
         };
         if factor > staying.len() {
             let registered = staying.len();
+            let and = if leaving.is_empty() { "" } else { " and not being decommissioned" };
             return fail(format!(
                 "The target replication factor of {factor} cannot be reached because only \
-                 {registered} broker(s) are registered."
+                 {registered} broker(s) are registered{and}."
             ));
         }
-        if active.is_empty() {
+        if active == 0 {
             return fail("All brokers are currently fenced.".into());
         }
-        active.extend(
-            staying.iter().copied().filter(|b| b.fenced).take(factor.saturating_sub(active.len())),
-        );
-        let made = spread(&ring(&active, rng), factor, count, rng);
-        self.check_bound(&made)?;
-        Ok(made.into_iter().map(|p| self.led_by_active(p).into()).collect())
-    }
-
-    /// A new partition is led from its first day, so that a fenced broker does not stand first.
-    fn led_by_active(&self, mut replicas: Vec<i32>) -> Vec<i32> {
-        if let Some(at) = replicas.iter().position(|b| self.active(*b)) {
-            replicas[..=at].rotate_right(1);
+        let (mut up, mut all) = (Placer::default(), Placer::default());
+        for b in staying {
+            up.add_node(b.id, b.rack.as_deref(), !b.fenced);
+            all.add_node(b.id, b.rack.as_deref(), true);
         }
-        replicas
+        existing.iter().for_each(|p| up.add_partition(&p.target()));
+        let place = |_| {
+            let replicas = up.create(factor, rng);
+            all.add_partition(&replicas);
+            all.resize(&replicas, factor, &[])
+        };
+        let made: Vec<Vec<i32>> = (0..count).map(place).collect();
+        self.check_bound(&made)?;
+        Ok(made.into_iter().map(Arc::from).collect())
     }
 
     fn check_bound(&self, made: &[Vec<i32>]) -> Result<(), Error> {
@@ -147,6 +104,9 @@ impl Image {
         for b in brokers {
             if self.node(*b).is_none() {
                 return bad(format!("broker {b}, but no such broker is registered."));
+            }
+            if self.decommissioning(*b) {
+                return bad(format!("broker {b}, which is being decommissioned."));
             }
             if !seen.insert(b) {
                 return bad(format!("the broker {b} more than once."));

@@ -2,7 +2,7 @@
 
 use super::configs::check_topic_configs;
 use super::names::{has_collision_chars, name_error, unify};
-use super::{Decision, Image, METADATA_TOPIC, Record, Resource, refuse};
+use super::{Decision, Image, METADATA_TOPIC, Partition, Record, Resource, refuse};
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 use wellhead_base::env::Rng;
@@ -292,13 +292,19 @@ impl Image {
         } else {
             new.num_partitions
         };
-        self.place(factor, count.max(1) as usize, rng)
+        self.place(factor, count.max(1) as usize, &[], rng)
     }
 
     /// Where `count` more partitions go: on one node, there.
-    fn place(&self, factor: i16, count: usize, rng: &mut Rng) -> Result<Vec<Arc<[i32]>>, Error> {
+    fn place(
+        &self,
+        factor: i16,
+        count: usize,
+        existing: &[Partition],
+        rng: &mut Rng,
+    ) -> Result<Vec<Arc<[i32]>>, Error> {
         if !self.alone() {
-            return self.spread(factor, count, rng);
+            return self.spread(factor, count, existing, rng);
         }
         if factor != 1 {
             return Err(refuse(
@@ -461,14 +467,14 @@ impl Image {
             );
             return Err(refuse(Code::POLICY_VIOLATION, why));
         }
-        let factor = topic.partitions.first().map_or(1, |p| p.replicas.len());
+        let factor = topic.partitions.first().map_or(1, |p| p.target().len());
         let placement = match &grow.assignments {
             None => {
                 // The topic's id is as good as drawn, and the same command comes to the same.
                 let mut rng = Rng::seeded(
                     topic.id.0.iter().fold(have as u64, |n, b| n.rotate_left(8) ^ u64::from(*b)),
                 );
-                self.place(factor as i16, more as usize, &mut rng)?
+                self.place(factor as i16, more as usize, &topic.partitions, &mut rng)?
             }
             Some(assignments) => {
                 if assignments.len() != more as usize {
@@ -489,6 +495,10 @@ impl Image {
             }
         };
         *left -= more;
+        // New partitions of a topic that lacks replicas are refilled with the others.
+        let remembered = self.remembered_factor(topic.id, 0).into_iter().flat_map(|factor| {
+            (have..grow.count).map(move |i| Record::replication_factor(topic.id, i, Some(factor)))
+        });
         Ok(placement
             .into_iter()
             .enumerate()
@@ -497,6 +507,7 @@ impl Image {
                 partition: have + i as i32,
                 state: self.new_partition(replicas),
             })
+            .chain(remembered)
             .collect())
     }
 }

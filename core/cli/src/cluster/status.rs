@@ -1,0 +1,389 @@
+//! `wellhead cluster status`: the nodes, and how safe the cluster's records are.
+
+use super::plan::Layout;
+use super::some_of;
+use crate::connect::Cluster;
+use crate::fail::{Done, Failure};
+use crate::output::Out;
+use serde_json::{Value, json};
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+use wellhead::{Admin, Code, Metadata, TopicMetadata};
+
+/// Bounds each request to the controller: without a majority there is none.
+const VOTERS_WITHIN: Duration = Duration::from_secs(5);
+
+pub fn run(cluster: &Cluster, admin: &Admin, out: &mut Out) -> Done {
+    let metadata = admin.metadata(None, cluster.timeout).map_err(|e| cluster.failure(&e))?;
+    let keepers = match admin.keepers(cluster.timeout.min(VOTERS_WITHIN)) {
+        // Nodes of Apache Kafka that do nothing but decide are no brokers, and nobody here
+        // knows whether they are up.
+        Ok((voters, _)) if voters.iter().all(|v| metadata.brokers.iter().all(|b| b.id != *v)) => {
+            Some(Default::default())
+        }
+        Ok(keepers) => Some(keepers),
+        // A cluster that is too old to say it.
+        Err(e) if e.code == Code::UNSUPPORTED_FEATURE => Some(Default::default()),
+        // The controller is there, and this client cannot get in.
+        Err(e) if matches!(e.code, Code::SSL | Code::AUTHENTICATION) => {
+            return Err(cluster.failure(&e));
+        }
+        Err(_) => None,
+    };
+    let mut layout = Layout { metadata, ..Layout::default() };
+    if !headless(&layout.metadata, keepers.as_ref().map(|(voters, _)| voters.as_slice())) {
+        // The rest of the report holds without these, which need further ACLs.
+        let timeout = cluster.timeout.min(VOTERS_WITHIN);
+        layout.wanted = admin.wanted_state(timeout).unwrap_or_default();
+        let moves = admin.moves(timeout).unwrap_or_default();
+        layout.moving = moves.into_iter().map(|m| (m.partition.clone(), m)).collect();
+    }
+    status(out, &layout, keepers.as_ref())
+}
+
+fn status(out: &mut Out, layout: &Layout, keepers: Option<&(Vec<i32>, Vec<i32>)>) -> Done {
+    let voters = keepers.map(|(voters, _)| voters.as_slice());
+    let (metadata, leaving) = (&layout.metadata, layout.decommissioning());
+    let (safety, pending) = (Safety::of(metadata), Pending::of(layout));
+    let held = held(layout, keepers);
+    let racks = layout.nodes();
+    let rack = |id: &i32| racks.get(id).cloned().flatten();
+    let address = |id: i32| {
+        metadata.brokers.iter().find(|b| b.id == id).map(|b| format!("{}:{}", b.host, b.port))
+    };
+    if out.json {
+        let node = |(id, [leads, replicas, behind]): (&i32, &[usize; 3])| {
+            json!({
+                "node": id,
+                "address": address(*id),
+                "leads": leads,
+                "replicas": replicas,
+                "behind": behind,
+                "rack": rack(id),
+                "decommissioning": leaving.contains(id),
+            })
+        };
+        let nodes: Vec<Value> = held.iter().map(node).collect();
+        out.value(&json!({
+            "cluster": metadata.cluster_id,
+            "controller": metadata.controller_id,
+            "nodes": nodes,
+            "voters": voters,
+            "partitions": safety.partitions,
+            "one_copy": safety.one_copy,
+            "behind": safety.behind,
+            "without_leader": safety.leaderless,
+            "reassigning": pending.reassigning,
+            "missing_replicas": pending.missing_replicas,
+            "rack_violations": pending.rack_violations,
+        }))?;
+        out.flush()?;
+        // As for a reader, the exit code says whether the cluster works.
+        let works = !headless(metadata, voters) && safety.leaderless == 0;
+        return if works { Ok(()) } else { Err(Failure::told(1)) };
+    }
+    let nodes = metadata.brokers.len();
+    let id = metadata.cluster_id.as_deref().unwrap_or("?");
+    let headless = headless(metadata, voters);
+    let leads = if headless {
+        "nobody leads its metadata".to_owned()
+    } else {
+        format!("node {} leads its metadata", metadata.controller_id)
+    };
+    out.line(&format!("Cluster {id}: {nodes} node(s), {leads}"))?;
+    let row = |(id, [leads, replicas, behind]): (&i32, &[usize; 3])| {
+        let at = address(*id).unwrap_or_else(|| "down".to_owned());
+        let role = if voters.is_some_and(|all| all.contains(id)) { "voter" } else { "broker" };
+        let state = if leaving.contains(id) { ", decommissioning" } else { "" };
+        vec![
+            id.to_string(),
+            at,
+            leads.to_string(),
+            replicas.to_string(),
+            behind.to_string(),
+            rack(id).unwrap_or_else(|| "-".to_owned()),
+            if voters.is_some() { format!("{role}{state}") } else { "?".to_owned() },
+        ]
+    };
+    let rows: Vec<Vec<String>> = held.iter().map(row).collect();
+    out.table(&["NODE", "ADDRESS", "LEADS", "REPLICAS", "BEHIND", "RACK", "ROLE"], &rows)?;
+    if headless {
+        let down: Vec<String> = held
+            .keys()
+            .filter(|id| metadata.brokers.iter().all(|b| b.id != **id))
+            .map(i32::to_string)
+            .collect();
+        let down = if down.is_empty() {
+            String::new()
+        } else {
+            format!(" Down for longer: {}.", down.join(", "))
+        };
+        return Err(Failure::new(
+            "Too few of the nodes that decide about topics and leaders are up, or can be reached \
+             from here: what stands here is what was known last, and no change can be made",
+        )
+        .hint(format!(
+            "Start the others, or look at the network between them.{down} If a majority of the \
+             voters is lost for good, stop a surviving node and run `wellhead cluster recover \
+             --data DIR` (docs/recovery.md)."
+        )));
+    }
+    let alone = voters.filter(|v| v.len() == 1 && held.len() == 2).map(|v| v[0]);
+    for line in
+        safety.say(alone).into_iter().chain(pending.lines()).chain(say_voters(metadata, voters))
+    {
+        out.line(&line)?;
+    }
+    if safety.leaderless > 0 {
+        let offline = layout.partitions().filter(|(_, p)| p.leader < 0).map(|(name, _)| name);
+        return Err(Failure::new(format!(
+            "{} partition(s) have no leader and take no records: {}",
+            safety.leaderless,
+            some_of(offline)
+        ))
+        .hint(if held.keys().all(|id| layout.is_up(*id)) {
+            "All nodes are up; the logs of the replicas' nodes say why none can lead."
+        } else {
+            "Start the nodes that are down. If one is lost for good, `wellhead cluster leave \
+             --node N` says how to continue with the other replicas."
+        }));
+    }
+    Ok(())
+}
+
+/// Counts of partitions whose replicas are not where they should be.
+struct Pending {
+    reassigning: usize,
+    missing_replicas: usize,
+    rack_violations: usize,
+}
+
+impl Pending {
+    fn of(layout: &Layout) -> Pending {
+        let placer = layout.placer(&layout.decommissioning());
+        let targets = layout.partitions().map(|(name, p)| layout.target(&name, p));
+        Pending {
+            reassigning: layout.moving.len(),
+            missing_replicas: layout.wanted.as_ref().map_or(0, |w| w.replication_factors.len()),
+            rack_violations: targets.filter(|replicas| placer.violates_racks(replicas)).count(),
+        }
+    }
+
+    fn lines(&self) -> impl Iterator<Item = String> {
+        [
+            (self.reassigning, "are being reassigned"),
+            (self.missing_replicas, "are below their replication factor until a node is available"),
+            (self.rack_violations, "could span more racks: run `wellhead cluster rebalance`"),
+        ]
+        .into_iter()
+        .filter(|(count, _)| *count > 0)
+        .map(|(count, what)| format!("{count} partition(s) {what}."))
+    }
+}
+
+/// For each node: how many partitions it leads, has, and has without being in sync.
+fn held(layout: &Layout, keepers: Option<&(Vec<i32>, Vec<i32>)>) -> BTreeMap<i32, [usize; 3]> {
+    // Also who is down and holds nothing.
+    let members = keepers.iter().flat_map(|(voters, others)| voters.iter().chain(others)).copied();
+    let mut held: BTreeMap<i32, [usize; 3]> =
+        layout.nodes().into_keys().chain(members).map(|id| (id, [0; 3])).collect();
+    for (_, p) in layout.partitions() {
+        let count = |held: &mut BTreeMap<i32, [usize; 3]>, id: i32, what: usize| {
+            held.entry(id).or_default()[what] += 1;
+        };
+        if p.leader >= 0 {
+            count(&mut held, p.leader, 0);
+        }
+        p.replicas.iter().for_each(|b| count(&mut held, *b, 1));
+        p.replicas.iter().filter(|b| !p.isr.contains(b)).for_each(|b| count(&mut held, *b, 2));
+    }
+    held
+}
+
+/// Whether nobody can decide anything: too few of the voters are up.
+fn headless(metadata: &Metadata, voters: Option<&[i32]>) -> bool {
+    let up =
+        |all: &[i32]| all.iter().filter(|v| metadata.brokers.iter().any(|b| b.id == **v)).count();
+    metadata.controller_id < 0
+        || voters.is_none_or(|all| !all.is_empty() && up(all) <= all.len() / 2)
+}
+
+/// Who decides about topics and leaders, where that is in danger.
+fn say_voters(metadata: &Metadata, voters: Option<&[i32]>) -> Option<String> {
+    let voters = voters?;
+    let down: Vec<String> = voters
+        .iter()
+        .filter(|v| metadata.brokers.iter().all(|b| b.id != **v))
+        .map(i32::to_string)
+        .collect();
+    let (all, up) = (voters.len(), voters.len() - down.len());
+    if let ([only], 3..) = (voters, metadata.brokers.len()) {
+        return Some(format!(
+            "So far node {only} alone decides about topics and leaders. If it died, the cluster \
+             would take no changes and find no new leaders."
+        ));
+    }
+    if down.is_empty() || all < 3 {
+        return None;
+    }
+    let more = up.saturating_sub(all / 2 + 1);
+    let then = match more {
+        0 => "If one more of them died, the cluster would take no changes and find no new leaders"
+            .to_owned(),
+        n => format!("{n} more of them may die before the cluster takes no changes"),
+    };
+    Some(format!(
+        "{up} of the {all} nodes that decide about topics and leaders are up; node {} is down. \
+         {then}.",
+        down.join(", ")
+    ))
+}
+
+/// What hangs on how many nodes.
+#[derive(Debug, Default, PartialEq, Eq)]
+struct Safety {
+    partitions: usize,
+    /// Whose only copy in sync is on one node, though there may be others that lag.
+    one_copy: usize,
+    /// Of those, the topics that have one replica by their settings.
+    topics: BTreeSet<String>,
+    /// Some replica lags or is down.
+    behind: usize,
+    leaderless: usize,
+}
+
+impl Safety {
+    fn of(metadata: &Metadata) -> Safety {
+        let mut all = Safety::default();
+        for TopicMetadata { name, partitions, .. } in &metadata.topics {
+            for p in partitions {
+                all.partitions += 1;
+                all.leaderless += usize::from(p.leader < 0);
+                all.behind += usize::from(p.isr.len() < p.replicas.len());
+                if p.isr.len() <= 1 && p.leader >= 0 {
+                    all.one_copy += 1;
+                    if p.replicas.len() == 1 {
+                        all.topics.insert(name.to_string());
+                    }
+                }
+            }
+        }
+        all
+    }
+
+    /// For a person. `alone`: who decides alone, where there are two nodes.
+    fn say(&self, alone: Option<i32>) -> Vec<String> {
+        let mut said = Vec::new();
+        match (self.one_copy, self.partitions) {
+            (_, 0) => said.push("There are no records yet.".to_owned()),
+            (0, _) if self.leaderless > 0 => {}
+            (0, n) => said.push(format!(
+                "If one more node died, nothing would be lost: all {n} partition(s) have further \
+                 copies in sync."
+            )),
+            (one, n) => {
+                said.push(format!(
+                    "If one more node died, up to {one} of {n} partition(s) would be lost with it: \
+                     they have one copy in sync."
+                ));
+            }
+        }
+        if !self.topics.is_empty() {
+            said.push(format!("Topics with one replica: {}.", some_of(&self.topics)));
+        }
+        if self.behind > 0 {
+            said.push(format!(
+                "{} partition(s) wait for a replica that is down or catching up.",
+                self.behind
+            ));
+        }
+        if let Some(first) = alone {
+            said.push(format!(
+                "With two nodes the cluster takes no changes while node {first} is down; a third \
+                 node ends that."
+            ));
+        }
+        said
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use wellhead::PartitionMetadata;
+
+    fn topic(name: &str, partitions: &[(i32, &[i32], &[i32])]) -> TopicMetadata {
+        let partition =
+            |(i, (leader, replicas, isr)): (usize, &(i32, &[i32], &[i32]))| PartitionMetadata {
+                id: i as i32,
+                leader: *leader,
+                leader_epoch: 0,
+                replicas: replicas.to_vec(),
+                isr: isr.to_vec(),
+                error: None,
+            };
+        TopicMetadata {
+            name: name.into(),
+            partitions: partitions.iter().enumerate().map(partition).collect(),
+            id: wellhead::TopicId::ZERO,
+            internal: false,
+            error: None,
+        }
+    }
+
+    #[test]
+    fn it_says_when_one_more_death_would_stop_the_cluster() {
+        let broker = |id| wellhead::BrokerMetadata { id, ..wellhead::BrokerMetadata::default() };
+        let up = |ids: &[i32]| Metadata {
+            brokers: ids.iter().map(|id| broker(*id)).collect(),
+            ..Metadata::default()
+        };
+        assert_eq!(say_voters(&up(&[1, 2, 3]), Some(&[1, 2, 3])), None);
+        assert_eq!(say_voters(&up(&[1]), Some(&[1])), None);
+        let said = say_voters(&up(&[1, 2, 3]), Some(&[1])).unwrap();
+        assert!(said.contains("node 1 alone decides"), "{said}");
+        let said = say_voters(&up(&[1, 3, 4]), Some(&[1, 2, 3])).unwrap();
+        assert!(
+            said.contains("2 of the 3")
+                && said.contains("node 2 is down")
+                && said.contains("If one more"),
+            "{said}"
+        );
+        let said = say_voters(&up(&[1, 2, 3, 4]), Some(&[1, 2, 3, 4, 5])).unwrap();
+        assert!(said.contains("1 more of them may die"), "{said}");
+        assert!(
+            headless(&up(&[1]), None)
+                && headless(&up(&[1]), Some(&[1, 2, 3]))
+                && headless(&Metadata { controller_id: -1, ..up(&[1, 2, 3]) }, Some(&[1]))
+        );
+        assert!(!headless(&up(&[1, 2]), Some(&[1, 2, 3])) && !headless(&up(&[1]), Some(&[])));
+    }
+
+    #[test]
+    fn it_says_what_hangs_on_one_node() {
+        let safe = topic("safe", &[(1, &[1, 2, 3], &[1, 2, 3])]);
+        let metadata = |topics: Vec<TopicMetadata>| Metadata { topics, ..Metadata::default() };
+        let said = Safety::of(&metadata(vec![safe.clone()])).say(None).join(" ");
+        assert!(said.contains("nothing would be lost"), "{said}");
+        let offline = vec![safe.clone(), topic("offline", &[(-1, &[1, 2, 3], &[])])];
+        let said = Safety::of(&metadata(offline)).say(None).join(" ");
+        assert!(!said.contains("nothing would be lost"), "{said}");
+        let all = vec![
+            safe,
+            topic("lone", &[(2, &[2], &[2])]),
+            topic("late", &[(1, &[1, 3], &[1]), (-1, &[3], &[])]),
+        ];
+        let safety = Safety::of(&metadata(all));
+        assert_eq!(
+            (safety.partitions, safety.one_copy, safety.behind, safety.leaderless),
+            (4, 2, 2, 1)
+        );
+        let said = safety.say(Some(1)).join(" ");
+        assert!(
+            said.contains("2 of 4")
+                && said.contains("Topics with one replica: lone.")
+                && said.contains("third node"),
+            "{said}"
+        );
+    }
+}

@@ -1,0 +1,147 @@
+//! Decommissioning, refills and the return of leadership.
+
+use super::*;
+use crate::controller::reconcile::Policy;
+use crate::image::GrowTopic;
+
+const POLICY: Policy =
+    Policy { is_internal: |name| name == "internal", internal_factor: 3, return_leaders: true };
+
+impl Cluster {
+    /// Raises the feature level; the brokers of these tests cannot register after that.
+    fn upgraded(&self) -> Image {
+        let mut image = self.image.clone();
+        image.replay(&Record::Feature { name: "wellhead.version".into(), level: 1 }).unwrap();
+        image
+    }
+    fn set_state(&mut self, key: &str, value: &str) -> Result<(), Code> {
+        let change = AlterConfig { name: key.into(), op: AlterOp::Set, value: Some(value.into()) };
+        let resource = Resource::Broker(Image::CONTROLLER_STATE.into());
+        let request = [AlterResource { resource, configs: vec![change] }];
+        let decision = self.upgraded().incremental_alter_configs(&request, false);
+        self.run(|_, _, _| decision).remove(0).result.map_err(|e| e.code)
+    }
+    fn decommission(&mut self, id: i32) {
+        self.set_state(&format!("node/{id}/decommissioning"), "true").unwrap();
+    }
+    fn step(&mut self, policy: Policy) {
+        self.run(|c, at, image| Decision {
+            records: c.reconcile(at, image, &policy),
+            response: (),
+        });
+    }
+    /// All replicas on active brokers join the ISR.
+    fn catch_up(&mut self, topic: &str) {
+        let mut isr = self.p(topic).replicas.to_vec();
+        isr.retain(|id| self.image.active(*id));
+        let result = self.alter(self.p(topic).leader, self.ask(topic, &isr));
+        assert!(matches!(result, Ok(_) | Err(Code::NEW_LEADER_ELECTED)), "{result:?}");
+    }
+    /// The sorted replicas after a new controller has converged.
+    fn converge(&mut self, topic: &str) -> Vec<i32> {
+        self.controller = Controller::new(self.now, SESSION_MS, &self.image);
+        self.step(POLICY);
+        self.catch_up(topic);
+        self.step(POLICY);
+        let mut replicas = self.p(topic).replicas.to_vec();
+        replicas.sort_unstable();
+        replicas
+    }
+}
+
+#[test]
+fn a_partition_gets_its_factor_back_unless_it_was_reassigned() {
+    let mut c = Cluster::of(3);
+    for topic in ["kept", "lowered"] {
+        c.topic(topic, &[1, 2, 3], &[]);
+    }
+    c.die(3);
+    c.decommission(3);
+    assert_eq!(c.converge("kept"), [1, 2]);
+    c.run(|c, _, image| c.remove(image, 3)).unwrap();
+    assert!(!c.image.decommissioning(3));
+    c.reassign("lowered", Some(&[1, 2])).unwrap();
+    let rebalance = [Move { topic: "kept".into(), partition: 0, replicas: Some(vec![2, 1]) }];
+    c.run(|c, _, image| c.reassign(image, &rebalance, true)).remove(0).unwrap();
+    let grow = [GrowTopic { name: "kept".into(), count: 2, assignments: None }];
+    c.run(|_, _, image| image.create_partitions(&grow, false)).remove(0).result.unwrap();
+
+    c.join(4, 4, -1).unwrap();
+    assert_eq!((c.converge("kept"), c.converge("lowered")), (vec![1, 2, 4], vec![1, 2]));
+    assert_eq!(c.image.partition("kept", 1).unwrap().adding, [4]);
+    assert_eq!(c.image.remembered_factor(c.image.topic("kept").unwrap().id, 0), None);
+}
+
+#[test]
+fn a_drain_is_redirected_when_its_target_leaves_too() {
+    let mut c = Cluster::of(3);
+    c.topic("t", &[1], &[]);
+    c.decommission(1);
+    c.step(POLICY);
+    assert_eq!(c.p("t").adding, [2]);
+    c.die(2);
+    c.decommission(2);
+    assert_eq!(c.converge("t"), [3]);
+    assert_eq!(c.reassign("t", Some(&[1])), Err(Code::INVALID_REPLICA_ASSIGNMENT));
+}
+
+#[test]
+fn a_drain_keeps_good_replicas_while_their_replacement_is_down() {
+    let mut c = Cluster::of(3);
+    c.topic("t", &[1, 2], &[]);
+    c.die(3);
+    c.decommission(2);
+    assert_eq!(c.converge("t"), [1, 2]);
+    c.join(3, 33, -1).unwrap();
+    assert_eq!(c.converge("t"), [1, 3]);
+}
+
+#[test]
+fn only_decommissioning_can_be_set_and_never_for_the_last_node() {
+    let mut c = Cluster::of(2);
+    assert!(c.image.describe_wanted_state().is_err(), "not before the upgrade");
+    c.decommission(1);
+    for (key, value, code) in [
+        ("node/2/decommissioning", "true", Code::INVALID_REQUEST),
+        ("node/9/decommissioning", "true", Code::BROKER_ID_NOT_REGISTERED),
+        ("node/1/decommissioning", "maybe", Code::INVALID_CONFIG),
+        ("node/01/decommissioning", "true", Code::INVALID_CONFIG),
+        ("topic/1/0/replication.factor", "9", Code::INVALID_CONFIG),
+    ] {
+        assert_eq!(c.set_state(key, value), Err(code), "{key}={value}");
+    }
+}
+
+#[test]
+fn internal_topics_grow_into_other_racks() {
+    let mut c = Cluster::of(4);
+    c.topic("internal", &[2], &[]);
+    c.topic("other", &[2], &[]);
+    c.die(1);
+    c.step(Policy { internal_factor: 2, ..POLICY });
+    assert_eq!(c.p("internal").adding, [3]);
+    assert_eq!((c.converge("internal"), c.converge("other")), (vec![2, 3, 4], vec![2]));
+}
+
+#[test]
+fn leadership_returns_promptly_and_backs_off_from_a_flapping_node() {
+    let mut c = Cluster::of(2);
+    c.topic("t", &[1, 2], &[]);
+    let seconds_until_return = |c: &mut Cluster, life, policy| {
+        c.die(1);
+        c.step(policy);
+        c.join(1, life, -1).unwrap();
+        c.catch_up("t");
+        (0..600).find(|_| {
+            c.now += 1_000;
+            c.step(policy);
+            c.p("t").leader == 1
+        })
+    };
+    let flapping = [11, 12, 13].map(|life| seconds_until_return(&mut c, life, POLICY));
+    assert_eq!(flapping, [Some(1), Some(2), Some(4)]);
+    c.now += 60_000;
+    c.step(POLICY);
+    assert_eq!(seconds_until_return(&mut c, 14, POLICY), Some(1));
+    assert_eq!(seconds_until_return(&mut c, 15, Policy { return_leaders: false, ..POLICY }), None);
+}
