@@ -1,11 +1,13 @@
 //! What an operator's tools ask over HTTP: `/metrics` in the OpenMetrics text format that
-//! Prometheus reads, `/healthz`, `/readyz`.
+//! Prometheus reads, `/healthz`, `/readyz`, `/restartz`.
 //!
 //! Owns: the paths. Does not own: connections (`http`), what the page says (`page`, `text`).
 //!
 //! Nothing can be changed through it, and nothing secret is on its pages; names of topics and
 //! groups are.
 
+mod cluster;
+pub(crate) mod lag;
 mod page;
 mod text;
 
@@ -82,11 +84,14 @@ async fn answer(
         }
         "/healthz" => state(health(node)),
         "/readyz" => state(health(node).and_then(|()| ready(node))),
+        "/restartz" => state(
+            health(node).and_then(|()| ready(node)).and_then(|()| cluster::restart_safety(node)),
+        ),
         "/" => plain(
             StatusCode::OK,
-            "Wellhead. /metrics (?by=topic leaves the partitions out), /healthz, /readyz\n",
+            "Wellhead. /metrics (?by=topic omits partitions), /healthz, /readyz, /restartz\n",
         ),
-        _ => plain(StatusCode::NOT_FOUND, "There are /metrics, /healthz and /readyz.\n"),
+        _ => plain(StatusCode::NOT_FOUND, "There are /metrics, /healthz, /readyz and /restartz.\n"),
     }
 }
 

@@ -1,9 +1,10 @@
 //! What a node is like at one moment, as plain values. Owns: where each figure comes from. Does not
 //! own: how it is written (`text`).
 
+use super::cluster::{self, Gauge};
+use super::lag::{self, Lag, Position};
 use crate::node::Node;
 use crate::partitions::Partition;
-use std::collections::HashMap;
 use std::sync::Arc;
 use wellhead_base::meter::Durations;
 use wellhead_log::Durability;
@@ -24,6 +25,9 @@ pub struct Page {
     /// Bytes of the data directory's file system, and how many of them may be used; None where it
     /// does not say. Of several, the one with the least room.
     pub disk: Option<(u64, u64)>,
+    pub cluster: Vec<Gauge>,
+    pub replicas_repaired: u64,
+    pub scrubbed_bytes: u64,
     pub topics: Vec<TopicFigures>,
     pub groups: Vec<GroupFigures>,
     pub process: Process,
@@ -35,6 +39,8 @@ pub struct Page {
 pub struct TopicFigures {
     pub name: Arc<str>,
     pub durability: &'static str,
+    /// Partitions without a leader, or whose replica on this node is out of service.
+    pub offline: usize,
     pub partitions: Vec<PartitionFigures>,
 }
 
@@ -56,18 +62,8 @@ pub struct GroupFigures {
     pub name: Arc<str>,
     pub state: &'static str,
     pub members: usize,
-    pub lags: Vec<Lag>,
-}
-
-/// How far a group is behind in one partition.
-#[derive(Debug)]
-pub struct Lag {
-    pub topic: Arc<str>,
-    pub partition: i32,
-    pub records: i64,
-    /// The age of the batch that has the first record not read yet, by its earliest record; 0 where
-    /// all is read.
-    pub seconds: f64,
+    /// Each committed offset, with its lag if a replica of the partition answered.
+    pub lags: Vec<(Position, Option<Lag>)>,
 }
 
 /// Of the process, as Prometheus' own clients name it; None where this system does not say.
@@ -81,21 +77,20 @@ pub struct Process {
 /// Reads all of it. Partitions that were not used since the start are opened for it; what blocks on
 /// the disk runs where it may.
 pub async fn gather(node: &Arc<Node>, connections: usize, by_topic: bool) -> Page {
-    let groups = node.coordinator.read_all(|groups, _| groups_of(groups)).await.unwrap_or_default();
+    let groups = groups(node).await;
     let of = node.clone();
     let gathered = node.spawn_blocking(move || {
         let image = of.metadata.image();
         let topics: Vec<TopicFigures> = image.topics().map(|t| topic(&of, t)).collect();
         drop(image);
-        let groups = groups.into_iter().flatten().map(|g| lags(&of, g)).collect();
         (
             topics,
-            groups,
+            cluster::gauges(&of),
             process(),
             of.dirs.all().iter().filter_map(|d| disk(&d.path)).min_by_key(|d| d.1),
         )
     });
-    let (topics, groups, process, disk) = gathered.await.unwrap_or_default();
+    let (topics, cluster, process, disk) = gathered.await.unwrap_or_default();
     Page {
         uptime_seconds: node.clock.mono_ms().saturating_sub(node.started_ms).max(0) as f64 / 1000.0,
         connections,
@@ -105,6 +100,9 @@ pub async fn gather(node: &Arc<Node>, connections: usize, by_topic: bool) -> Pag
         online: node.dirs.offline().is_none(),
         recovering: node.recovering(),
         disk,
+        cluster,
+        replicas_repaired: node.repairs.repaired.get(),
+        scrubbed_bytes: node.repairs.scrubbed_bytes.get(),
         topics,
         groups,
         process,
@@ -113,15 +111,13 @@ pub async fn gather(node: &Arc<Node>, connections: usize, by_topic: bool) -> Pag
 }
 
 fn topic(node: &Node, topic: &Topic) -> TopicFigures {
-    let mut durability = "";
+    let (mut durability, mut leaderless) = ("", Vec::new());
     let mut partitions = Vec::with_capacity(topic.partitions.len());
-    for partition in 0..topic.partitions.len() as i32 {
-        if node.member()
-            && topic
-                .partitions
-                .get(partition as usize)
-                .is_none_or(|p| !p.replicas.contains(&node.node_id()))
-        {
+    for (partition, state) in (0..).zip(&topic.partitions) {
+        if state.leader < 0 {
+            leaderless.push(partition);
+        }
+        if node.member() && !state.replicas.contains(&node.node_id()) {
             continue;
         }
         let Ok(p) = node.partition(&topic.name, partition) else {
@@ -138,7 +134,10 @@ fn topic(node: &Node, topic: &Topic) -> TopicFigures {
         };
         partitions.push(figures(&p, partition));
     }
-    TopicFigures { name: topic.name.clone(), durability, partitions }
+    let failed =
+        |p: &&PartitionFigures| p.offline && leaderless.binary_search(&p.partition).is_err();
+    let offline = leaderless.len() + partitions.iter().filter(failed).count();
+    TopicFigures { name: topic.name.clone(), durability, offline, partitions }
 }
 
 fn figures(p: &Partition, partition: i32) -> PartitionFigures {
@@ -161,43 +160,28 @@ fn figures(p: &Partition, partition: i32) -> PartitionFigures {
     }
 }
 
-/// A group and what it has committed.
-pub struct GroupRead {
-    name: Arc<str>,
-    state: &'static str,
-    members: usize,
-    offsets: Vec<(Arc<str>, i32, i64)>,
+/// The groups that this node coordinates.
+async fn groups(node: &Arc<Node>) -> Vec<GroupFigures> {
+    let shards = node.coordinator.read_all(|groups, _| groups_of(groups)).await;
+    let mut groups: Vec<GroupFigures> = shards.unwrap_or_default().into_iter().flatten().collect();
+    let positions = groups.iter().flat_map(|g| &g.lags).map(|(at, _)| at.clone()).collect();
+    let measured = lag::measure(node, positions).await;
+    for (position, lag) in groups.iter_mut().flat_map(|g| &mut g.lags) {
+        *lag = measured.get(position).copied();
+    }
+    groups
 }
 
-fn groups_of(groups: &Groups) -> Vec<GroupRead> {
-    let read = |g: &Group| GroupRead {
+fn groups_of(groups: &Groups) -> Vec<GroupFigures> {
+    let position =
+        |topic: &str, partition, offset| Position { topic: topic.into(), partition, offset };
+    let read = |g: &Group| GroupFigures {
         name: g.id.clone(),
         state: g.state().name(),
         members: g.member_ids().count(),
-        offsets: g.offsets().map(|(t, p, c)| (t.clone(), p, c.offset)).collect(),
+        lags: g.offsets().map(|(t, p, c)| (position(t, p, c.offset), None)).collect(),
     };
     groups.iter().map(read).collect()
-}
-
-fn lags(node: &Node, group: GroupRead) -> GroupFigures {
-    let now_ms = node.clock.wall_ms();
-    let mut found: HashMap<(Arc<str>, i32), Option<Arc<Partition>>> = HashMap::new();
-    let lags = group.offsets.into_iter().filter_map(|(topic, partition, offset)| {
-        let p = found
-            .entry((topic.clone(), partition))
-            .or_insert_with(|| node.partition(&topic, partition).ok())
-            .clone()?;
-        let o = p.log.offsets().ok()?;
-        // A committed offset may lie before the log's start, which is where its readers go on.
-        let next = offset.max(o.log_start);
-        let records = (o.high_watermark - next).max(0);
-        let age = |t: i64| now_ms.saturating_sub(t).max(0) as f64 / 1000.0;
-        let seconds =
-            if records == 0 { 0.0 } else { p.log.time_at(next).ok().flatten().map_or(0.0, age) };
-        Some(Lag { topic, partition, records, seconds })
-    });
-    let lags = lags.collect();
-    GroupFigures { name: group.name, state: group.state, members: group.members, lags }
 }
 
 fn disk(path: &std::path::Path) -> Option<(u64, u64)> {

@@ -1,7 +1,8 @@
 //! The page in OpenMetrics' text format, by Prometheus' own encoder. Owns: names, units, help and
 //! labels. Names follow Prometheus' rules: base units (seconds, bytes), `_total` behind counters.
 
-use super::page::{Lag, Page, PartitionFigures};
+use super::lag::Lag;
+use super::page::{GroupFigures, Page, PartitionFigures, TopicFigures};
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{
     DescriptorEncoder, EncodeLabelValue, EncodeMetric, LabelValueEncoder, MetricEncoder,
@@ -113,6 +114,7 @@ impl Family<'_> {
 impl Collector for Page {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> Result<(), fmt::Error> {
         self.node(&mut encoder)?;
+        self.cluster(&mut encoder)?;
         self.topics(&mut encoder)?;
         self.groups(&mut encoder)?;
         self.process(&mut encoder)
@@ -194,6 +196,27 @@ impl Page {
         Ok(())
     }
 
+    fn cluster(&self, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
+        let mut write = |name, help, unit, value| {
+            Family { name, help, unit, rows: vec![(Labels::new(), value)] }.write(encoder)
+        };
+        for &(name, help, value) in &self.cluster {
+            write(name, help, None, Value::Gauge(value as i64))?;
+        }
+        write(
+            "wellhead_node_replicas_repaired",
+            "Damaged replicas that were truncated to be fetched again",
+            None,
+            Value::Counter(self.replicas_repaired),
+        )?;
+        write(
+            "wellhead_scrubbed",
+            "Bytes whose checksums the background scrub has verified",
+            Some(Unit::Bytes),
+            Value::Counter(self.scrubbed_bytes),
+        )
+    }
+
     fn topics(&self, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
         let known = self.topics.iter().filter(|t| !t.durability.is_empty());
         let durability = known
@@ -235,27 +258,23 @@ impl Page {
                 .collect();
             Family { name, help, unit, rows }.write(encoder)?;
         }
-        let gauges: [(&'static str, &'static str, Option<Unit>, Of); 2] = [
-            ("wellhead_topic_size", "All partitions of the topic", Some(Unit::Bytes), |p| {
-                p.size_bytes
+        type OfTopic = fn(&TopicFigures) -> u64;
+        let gauges: [(&'static str, &'static str, Option<Unit>, OfTopic); 2] = [
+            ("wellhead_topic_size", "All partitions of the topic", Some(Unit::Bytes), |t| {
+                t.partitions.iter().map(|p| p.size_bytes).sum()
             }),
             (
                 "wellhead_topic_partitions_offline",
-                "Partitions of the topic that are out of service",
+                "Partitions of the topic that have no leader or are out of service on this node",
                 None,
-                |p| u64::from(p.offline),
+                |t| t.offline as u64,
             ),
         ];
         for (name, help, unit, of) in gauges {
             let rows = self
                 .topics
                 .iter()
-                .map(|t| {
-                    (
-                        vec![("topic", &*t.name)],
-                        Value::Gauge(t.partitions.iter().map(of).sum::<u64>() as i64),
-                    )
-                })
+                .map(|t| (vec![("topic", &*t.name)], Value::Gauge(of(t) as i64)))
                 .collect();
             Family { name, help, unit, rows }.write(encoder)?;
         }
@@ -314,25 +333,35 @@ impl Page {
             rows: members,
         }
         .write(encoder)?;
-        let lags: Vec<_> = self
-            .groups
-            .iter()
-            .flat_map(|g| g.lags.iter().map(move |l| (&*g.name, l, l.partition.to_string())))
-            .collect();
-        let labels = |(group, lag, partition): &(&str, &Lag, String)| {
-            vec![
-                ("group", (*group).to_owned()),
-                ("topic", lag.topic.to_string()),
-                ("partition", partition.clone()),
-            ]
-        };
-        let owned: Vec<Vec<(&'static str, String)>> = lags.iter().map(labels).collect();
-        let rows = |of: fn(&Lag) -> Value| -> Vec<(Labels<'_>, Value)> {
-            owned
+        let unknown = |g: &GroupFigures| g.lags.iter().filter(|(_, lag)| lag.is_none()).count();
+        Family {
+            name: "wellhead_group_lag_unknown_partitions",
+            help: "Partitions whose lag is missing because no leader answered",
+            unit: None,
+            rows: self
+                .groups
                 .iter()
-                .zip(&lags)
-                .map(|(l, (_, lag, _))| {
-                    (l.iter().map(|(k, v)| (*k, v.as_str())).collect(), of(lag))
+                .map(|g| (vec![("group", &*g.name)], Value::Gauge(unknown(g) as i64)))
+                .collect(),
+        }
+        .write(encoder)?;
+        let mut lags = Vec::new();
+        for group in &self.groups {
+            for (at, lag) in &group.lags {
+                lags.extend(
+                    lag.map(|lag| (&*group.name, &*at.topic, at.partition.to_string(), lag)),
+                );
+            }
+        }
+        let rows = |of: fn(&Lag) -> Option<Value>| -> Vec<(Labels<'_>, Value)> {
+            lags.iter()
+                .filter_map(|(group, topic, partition, lag)| {
+                    let labels = vec![
+                        ("group", *group),
+                        ("topic", *topic),
+                        ("partition", partition.as_str()),
+                    ];
+                    Some((labels, of(lag)?))
                 })
                 .collect()
         };
@@ -340,14 +369,14 @@ impl Page {
             name: "wellhead_group_lag_records",
             help: "Records that the group has not committed yet",
             unit: None,
-            rows: rows(|l| Value::Gauge(l.records)),
+            rows: rows(|l| Some(Value::Gauge(l.records))),
         }
         .write(encoder)?;
         Family {
             name: "wellhead_group_lag",
             help: "Age of the first batch that the group has not committed, by its earliest record",
             unit: Some(Unit::Seconds),
-            rows: rows(|l| Value::GaugeF(l.seconds)),
+            rows: rows(|l| l.seconds.map(Value::GaugeF)),
         }
         .write(encoder)
     }
@@ -381,12 +410,17 @@ impl Page {
 
 #[cfg(test)]
 mod tests {
-    use super::super::page::GroupFigures;
+    use super::super::lag::Position;
     use super::*;
 
     #[test]
     fn names_of_groups_are_quoted() {
-        let lag = |topic: &str| Lag { topic: topic.into(), partition: 0, records: 1, seconds: 0.5 };
+        let lag = |topic: &str| {
+            (
+                Position { topic: topic.into(), partition: 0, offset: 0 },
+                Some(Lag { records: 1, seconds: Some(0.5) }),
+            )
+        };
         let group = |name: &str| GroupFigures {
             name: name.into(),
             state: "Empty",

@@ -48,6 +48,12 @@ pub(super) fn handle(node: &Arc<Node>, context: RequestContext, message: Bytes) 
         let Some((from, cluster)) = peer.node.get().zip(node.cluster()) else { return stranger() };
         return to_the_end(node, &context, cluster.clone().receive_report(*from, message));
     }
+    if context.version() == Kind::ConsumerLag as i16 {
+        if peer.node.get().is_none() {
+            return stranger();
+        }
+        return to_the_end(node, &context, crate::admin::lag::answer(node.clone(), message));
+    }
     if context.version() == Kind::Schemas as i16 {
         if peer.node.get().is_none() {
             return stranger();

@@ -60,6 +60,8 @@ pub(crate) enum Kind {
     Schemas = 2,
     /// A node's report on its replicas' logs, for the controller.
     ReplicaReport = 3,
+    /// A group coordinator's request for the lag of committed offsets.
+    ConsumerLag = 8,
 }
 
 /// A node and where it can be reached, the best first.
@@ -120,6 +122,8 @@ pub enum Lane {
     Votes,
     /// Entries of the quorum's log and snapshots, which may take long.
     Entries,
+    /// Requests made for a scrape of the metrics.
+    Metrics,
     /// One fetcher of replicas.
     Replicas(u8),
 }
