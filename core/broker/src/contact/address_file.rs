@@ -1,6 +1,6 @@
-//! `node.addresses` in the metadata directory: the listeners that the node last advertised. Commands
-//! find the node through it, and a copy of the directory finds its original. It is only a hint, so
-//! it is not synced, and an unreadable one counts as absent.
+//! `node.addresses` in the metadata directory: the listeners that the node last advertised.
+//! Commands find the node through it, and a copy of the directory finds its original. It is only a
+//! hint, so it is not synced, and an unreadable one counts as absent.
 
 use super::secret_file::content;
 use crate::listeners::Spot;

@@ -103,7 +103,7 @@ fn write(dir: &Path, secret: &Secret, replace: bool) -> Result<()> {
 }
 
 /// Gives a file that root made in `dir` to the node's user, so that the node can read it. That is
-/// the owner of `meta.properties`, since a mounted volume may itself belong to root, or else of `dir`.
+/// the owner of `meta.properties`, since a mount point may belong to root, or else of `dir`.
 pub fn inherit_owner(file: &fs::File, dir: &Path) -> io::Result<()> {
     let owner = fs::metadata(dir.join("meta.properties")).or_else(|_| fs::metadata(dir))?;
     if !rustix::process::geteuid().is_root() || file.metadata()?.uid() == owner.uid() {

@@ -114,7 +114,7 @@ impl JoinResponse {
     }
 }
 
-/// The properties that should be equal on all nodes, because the current controller's value applies.
+/// Properties that should be equal on all nodes, because the current controller's value applies.
 pub(crate) fn shared_settings(config: &Config) -> BTreeMap<String, String> {
     let mut settings: BTreeMap<String, String> =
         ["wellhead.voters", "default.replication.factor", "offsets.topic.num.partitions"]

@@ -51,7 +51,7 @@ pub(crate) fn prepare(dir: &Path, config: &mut Config, runtime: &Handle) -> Resu
     let has_data = disk
         .read_dir(&place)
         .is_ok_and(|all| all.iter().any(|(name, is_dir)| *is_dir && name != "lost+found"));
-    let Some(token) = token else { return check_standalone(config, has_data) };
+    let Some(token) = token else { return check_standalone(&place, config) };
     if config.join.is_empty() {
         return Err(Error::invalid_arg(
             "wellhead.cluster.token is for a node that joins a cluster: name one of its nodes by \
@@ -134,7 +134,7 @@ fn configured_token(config: &Config) -> Result<Option<Token>> {
 }
 
 /// A node without a token runs alone, which must be what its configuration asks for.
-fn check_standalone(config: &Config, has_data: bool) -> Result<()> {
+fn check_standalone(place: &Path, config: &Config) -> Result<()> {
     let quorum = seeds::KAFKA_QUORUM.into_iter().find(|name| config.given(name).is_some());
     let why = if config.seed_property != seeds::JOIN {
         format!(
@@ -158,7 +158,9 @@ fn check_standalone(config: &Config, has_data: bool) -> Result<()> {
     } else {
         return Ok(());
     };
-    if !has_data {
+    // A directory that Kafka's tool has only formatted has no log segment yet.
+    let files = real_disk().read_dir(&place.join("__cluster_metadata-0")).unwrap_or_default();
+    if !files.iter().any(|(name, _)| name.extension().is_some_and(|e| e == "log")) {
         return Err(Error::invalid_arg(why));
     }
     // Earlier releases ignored these properties, and their directories keep opening.
