@@ -172,7 +172,10 @@ impl Pending {
     fn lines(&self) -> impl Iterator<Item = String> {
         [
             (self.reassigning, "are being reassigned"),
-            (self.missing_replicas, "are below their replication factor until a node is available"),
+            (
+                self.missing_replicas,
+                "are below their replication factor; available nodes refill them",
+            ),
             (self.rack_violations, "could span more racks: run `wellhead cluster rebalance`"),
         ]
         .into_iter()

@@ -66,7 +66,11 @@ impl Image {
         }
         for topic in self.topics() {
             for (partition, factor) in self.remembered_factors(topic) {
-                entries.push((factor_key(topic.id, partition), factor.to_string()));
+                // The key outlives a completed refill by one step of the controller.
+                let lacks = |p: &Partition| p.replicas.len() < factor + p.adding.len();
+                if self.partition(&topic.name, partition).is_some_and(lacks) {
+                    entries.push((factor_key(topic.id, partition), factor.to_string()));
+                }
             }
         }
         Ok(entries)
