@@ -20,7 +20,7 @@ use wellhead_state::image::{METADATA_TOPIC, OFFSETS_TOPIC};
 /// Files with keys and certificates are looked at so often.
 const KEYS_LOOK: Duration = Duration::from_secs(10);
 /// How often the scrub checks whether a pass is due, and how much it reads at once.
-const SCRUB_CHECK: Duration = Duration::from_secs(60);
+const SCRUB_CHECK: Duration = Duration::from_secs(2);
 const SCRUB_STEP_BYTES: u64 = 1 << 20;
 /// Missing partition folders get a log line each, up to this many.
 const MISSING_LOGGED_MAX: usize = 100;
@@ -218,7 +218,11 @@ async fn scrub(node: Arc<Node>) {
     loop {
         let interval = Duration::from_millis(setting("wellhead.scrub.interval.ms"));
         tokio::time::sleep(interval.clamp(Duration::from_millis(10), SCRUB_CHECK)).await;
-        if !node.member() || finished.is_some_and(|at| at.elapsed() < interval) {
+        let enabled = node.member() && setting("wellhead.scrub.bytes.per.second") > 0;
+        if !enabled
+            || !node.is_current(&node.metadata.image())
+            || finished.is_some_and(|at| at.elapsed() < interval)
+        {
             continue;
         }
         let finding = node.clone();
@@ -233,7 +237,6 @@ async fn scrub(node: Arc<Node>) {
                 let log = log.clone();
                 let step =
                     node.spawn_blocking(move || (log.scrub(&mut cursor, SCRUB_STEP_BYTES), cursor));
-                finished = Some(Instant::now());
                 // The log reports its damage itself.
                 let Ok((Ok(Some(bytes)), next)) = step.await else { break };
                 cursor = next;
@@ -241,6 +244,7 @@ async fn scrub(node: Arc<Node>) {
                 tokio::time::sleep(pause(bytes, rate as f64)).await;
             }
         }
+        finished = Some(Instant::now());
     }
 }
 

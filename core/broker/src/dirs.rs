@@ -298,6 +298,7 @@ impl Dirs {
             meta.insert(FORMAT_KEY.to_owned(), MEMBER_FORMAT.to_string());
             log.set_meta_properties(&meta)
         })?;
+        self.online().for_each(|(_, log)| log.set_replicated());
         self.joined.store(true, Ordering::Release);
         Ok(())
     }

@@ -282,6 +282,11 @@ impl LogDir {
         shared.store.points.forget(&names)
     }
 
+    /// Its node has become a member of a cluster.
+    pub fn set_replicated(&self) {
+        self.store().replicated.store(true, Ordering::Relaxed);
+    }
+
     /// Grows whenever a partition gets a [`PartitionLog::defect`].
     pub fn damage_events(&self) -> u64 {
         self.store().damage_events.get()

@@ -162,7 +162,7 @@ impl Folder {
 
     /// Whether other nodes may have what this partition lacks, so that no gap may be filled.
     pub(crate) fn has_peers(&self) -> bool {
-        self.store.options.replicated
+        self.store.replicated.load(Ordering::Relaxed)
             && !self.store.sole_replicas.lock().contains(&self.dir_name)
             && !bugs::on(Bug::ReplicaFillsGap)
     }

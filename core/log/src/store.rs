@@ -35,6 +35,8 @@ pub(crate) struct Store {
     pub room: Room,
     /// How often a partition was found damaged.
     pub damage_events: Counter,
+    /// As `options.replicated`, and also once its node has founded a cluster.
+    pub replicated: AtomicBool,
     /// Folders that have no other replica, in a directory that is `replicated`.
     pub sole_replicas: Mutex<HashSet<String>>,
     /// Directories found at open or made since.
@@ -82,6 +84,7 @@ impl Store {
             findings: Findings::default(),
             damage_events: Counter::default(),
             sole_replicas: Mutex::default(),
+            replicated: options.replicated.into(),
             room: Room::new(path.to_owned(), disk.clone(), clock.clone()),
             was_clean: opened.was_clean || opened.on_disk.is_empty(),
             suspect: disk.exists(&path.join(files::SYNC_FAILED)),

@@ -12,6 +12,7 @@ use crate::error::LogError;
 use crate::files::{keep_damaged, remove_if_there};
 use crate::folder::Defect;
 use crate::marker;
+use crate::points::Point;
 use crate::segment::{Segment, file_name, parse_name};
 use parking_lot::MutexGuard;
 use std::path::PathBuf;
@@ -166,7 +167,10 @@ impl RepairPlan<'_> {
         if store.points.cleaner_point(topic, partition) > prefix.end {
             store.points.set_cleaner_point(topic, partition, prefix.end)?;
         }
-        store.points.lower_recovery_point(topic, partition, prefix.end)?;
+        let watermark = Some(store.points.watermark(topic, partition).min(prefix.end));
+        let mut checkpoint = store.points.begin();
+        checkpoint.note(topic, partition, Point { durable: prefix.end, start: None, watermark });
+        checkpoint.write()?;
         remove_if_there(disk, &folder.join(LEADER_EPOCHS))?;
         marker::remove(disk, folder)?;
         sync()

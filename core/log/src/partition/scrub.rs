@@ -59,6 +59,8 @@ impl PartitionLog {
         if !self.folder.store.disk.exists(path) {
             return Err(LogError::corrupt(path, "the file is missing"));
         }
+        let start = self.log_start_offset();
+        let epochs = self.log()?.epochs().clone();
         let file = segment.log.open()?;
         let mut scan = CrcScan::new(&*file, cursor.position, size);
         while cursor.position < stop
@@ -69,6 +71,10 @@ impl PartitionLog {
                     path,
                     format!("the batch at position {pos} is out of order"),
                 ));
+            }
+            if h.base_offset >= start && epochs.of(h.base_offset) != h.leader_epoch {
+                let what = format!("the leader epoch at position {pos} is not its checkpoint's");
+                return Err(LogError::corrupt(path, what));
             }
             cursor.position = pos + h.len;
         }

@@ -94,6 +94,11 @@ pub(crate) fn load(p: &Folder) -> Result<(Log, View, i64), LogError> {
         }
     };
 
+    if recovered.is_none() && p.has_peers() && (1..end).contains(&recovery_point) {
+        // No checksum covers the offset of the last batch.
+        let what = format!("it ends at offset {end}, though it was closed at {recovery_point}");
+        p.mark_defect(LogError::corrupt(p.path(), what), Some(recovery_point));
+    }
     let mut log = Log { end, dir_made: true, ..Log::default() };
     let first_epoch_start = load_epochs(p, &mut log, &segments, last.as_ref(), recovered.as_ref())?;
     // Snapshots of later days know of batches that are not there.
