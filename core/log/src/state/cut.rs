@@ -27,7 +27,6 @@ impl Log {
         let disk = &*p.store.disk;
         let interval = p.config().index_interval_bytes;
         let now = p.store.clock.wall_ms();
-        p.store.points.lower_recovery_point(p.topic(), p.partition(), offset)?;
         let mut end = offset;
         let mut keep: Vec<Arc<Segment>> = Vec::new();
         let mut cut = None;
@@ -42,6 +41,9 @@ impl Log {
                 keep.push(s.clone());
             }
         }
+        // A cut within a batch removes all of it.
+        syncer.freeze(end);
+        p.store.points.lower_recovery_point(p.topic(), p.partition(), end)?;
         for s in view.segments.iter().rev().filter(|s| !keep.iter().any(|k| Arc::ptr_eq(k, s))) {
             s.retire();
             if cut.as_ref().is_some_and(|(c, _)| Arc::ptr_eq(c, s)) {
