@@ -94,7 +94,9 @@ impl Plan {
         set("offsets.topic.num.partitions", 1 + rng.below(2));
         set("broker.session.timeout.ms", 400 + rng.below(600));
         set("broker.heartbeat.interval.ms", 60 + rng.below(100));
-        set("replica.lag.time.max.ms", 500 + rng.below(1_500));
+        // As with the defaults, a firewalled leader is fenced before it drops its followers.
+        let lag_ms = if plan.one_way { 10_000 } else { 500 };
+        set("replica.lag.time.max.ms", lag_ms + rng.below(1_500));
         set("replica.fetch.wait.max.ms", 50 + rng.below(300));
         set("replica.socket.timeout.ms", 500 + rng.below(1_000));
         set("wellhead.journal.bytes", [0, 131_072, 4 << 20][rng.below(3) as usize]);

@@ -100,7 +100,7 @@ fn say_strays(node: &Node) {
         .filter(|(t, p)| !known(t, *p))
         .map(|(t, p)| format!("{t}-{p}"))
         .collect();
-    if !strays.is_empty() {
+    if !strays.is_empty() && node.is_current(&image) {
         tracing::warn!(
             directories = strays.len(),
             first = strays[0],

@@ -138,6 +138,10 @@ fn response(
                     None if !topic_name_valid(name) => {
                         error(Code::TOPIC_EXCEPTION, Some(name.clone()), TopicId::ZERO)
                     }
+                    // A member that is catching up cannot know that a topic does not exist.
+                    None if !node.is_current(&image) => {
+                        error(Code::LEADER_NOT_AVAILABLE, Some(name.clone()), TopicId::ZERO)
+                    }
                     None => {
                         let code = failed
                             .iter()

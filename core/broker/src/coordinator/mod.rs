@@ -203,6 +203,11 @@ impl Inner {
             return op(Err(Code::COORDINATOR_NOT_AVAILABLE));
         };
         let local = &membership.local;
+        // A member that is catching up may not know the offsets topic yet, and would answer that
+        // nothing was committed.
+        if !local.is_current(&local.metadata.image()) {
+            return op(Err(Code::NOT_COORDINATOR));
+        }
         // Those who came while the topic was being made go first.
         let mut creating = self.creating.lock();
         let partitions =

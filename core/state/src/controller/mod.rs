@@ -38,6 +38,8 @@ pub use recovery::{DamageReport, LogReport, Recovered};
 const KAFKAS_SESSION_MS: i64 = 9_000;
 /// Whose last heartbeat is older than this is looked after, and again after as long.
 const SILENCE_MS: i64 = 1_000;
+/// A shorter gap between two ticks is their usual pace and no pause, however short a session is.
+const PAUSE_MIN_MS: i64 = 400;
 /// What one registration may name of each kind, and how long a name may be: all nodes keep it.
 const ITEMS_MAX: usize = 256;
 const TEXT_MAX: usize = 1_000;
@@ -423,7 +425,7 @@ impl Controller {
     pub fn on_time(&mut self, at: At, image: &Image) -> Decision<()> {
         // This process stood still: what was sent meanwhile has not been read yet.
         let gap = at.now_ms - self.looked_ms;
-        if gap > self.session_ms / 2 {
+        if gap > (self.session_ms / 2).max(PAUSE_MIN_MS) {
             for c in self.contacts.values_mut() {
                 c.heard_ms = at.now_ms.min(c.heard_ms + gap);
             }
