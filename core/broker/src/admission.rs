@@ -260,8 +260,10 @@ impl Node {
             // `voters` promotes it once it has caught up.
             cluster.quorum.remove(old).await.map_err(refused)?;
             let warning = format!(
-                "{new} replaces directory {}. Its replicas are refilled from the other nodes; \
-                 records that had no other replica exist only on the old disk",
+                "{new} replaces directory {}. Its replicas are refilled from the other nodes. A \
+                 partition without another replica stays offline until its topic has \
+                 unclean.leader.election.enable=true; if the disk with its records still exists, \
+                 start the node on that disk first",
                 old.directory_id
             );
             tracing::warn!("{warning}");

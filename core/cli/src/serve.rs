@@ -292,8 +292,8 @@ fn join(args: &Serve, data: &Path, properties: &mut Vec<(String, String)>) -> Re
                 place.display()
             ))
             .hint(format!(
-                "List the cluster's nodes with --join HOST:PORT,..., or look why the disk is empty. \
-                 To run a single node, unset {variable}."
+                "List the cluster's nodes with --join HOST:PORT,..., or look why the disk is \
+                 empty. To run a single node, unset {variable}."
             )));
         }
         _ => {}

@@ -192,8 +192,8 @@ fn prepare_member(
         Some(_) if stored.is_some() && has_own_secret(place) => {
             return Err(Error::invalid_arg(format!(
                 "the token has another secret than {dir}/cluster.secret. After `wellhead cluster \
-                 recover`, the old token is retired: give every node the one that `wellhead cluster \
-                 token` prints on the recovered node (docs/recovery.md)"
+                 recover`, the old token is retired: give every node the one that `wellhead \
+                 cluster token` prints on the recovered node (docs/recovery.md)"
             )));
         }
         Some(t) => secret_file::keep(place, &t)?,
