@@ -115,9 +115,7 @@ impl Ours {
 /// the registration of this process: a node that lost metadata replays history that its files are
 /// past, such as the deletion of a topic whose name is in use again.
 fn is_current(local: &Local) -> bool {
-    let image = local.metadata.image();
-    !local.dirs.of_member()
-        || image.node(local.node_id()).is_some_and(|b| b.incarnation == local.incarnation)
+    local.is_current(&local.metadata.image())
 }
 
 /// Applies the deferred deletions, and sets aside folders that have a current topic's name but

@@ -1,7 +1,7 @@
 //! The messages under bytes of all kinds, and one voter on the disk and the threads of the
 //! operating system. Several voters, and disks and networks that fail, are in tests/quorum.
 
-use super::message::{Answer, Ask, Piece, Refusal, Request};
+use super::message::{Answer, Ask, Piece, Position, Refusal, Request};
 use super::types::{Entry, LogId, Membership, SnapshotMeta, Stored, Types, Vote, log_id, one_log};
 use crate::*;
 use bytes::Bytes;
@@ -113,6 +113,8 @@ fn asks() -> impl Strategy<Value = Ask> {
         elections().prop_map(Ask::Vote),
         elections().prop_map(Ask::PreVote),
         pieces,
+        (votes(), of(ids()), memberships())
+            .prop_map(|(v, at, m)| Ask::Members(v, Stored::new(at, m))),
         (leaders(), any::<u64>(), of(ids()))
             .prop_map(|(v, to, last)| Ask::TransferLeader(TransferLeaderRequest::new(v, to, last))),
     ]
@@ -130,6 +132,11 @@ fn answers() -> impl Strategy<Value = Answer> {
         votes().prop_map(Answer::Installed),
         any::<u64>().prop_map(Answer::Next),
         Just(Answer::TransferLeader(Ok(()))),
+        (votes(), of(ids()), of(ids()), memberships()).prop_map(|(vote, last, committed, m)| {
+            let (members, fingerprints) = (Stored::new(last, m), [(3, 7), (4, 9)].into());
+            Answer::Position(Position { vote, last, committed, leads: true, members, fingerprints })
+        }),
+        Just(Answer::Refused(Refusal::NeedsMembers)),
         Just(Answer::Refused(Refusal::Stranger)),
         Just(Answer::Refused(Refusal::Version(7))),
     ]
