@@ -85,7 +85,7 @@ impl Plan {
                 disk_ms: 400,
                 snapshot_piece_ms: 400,
                 snapshot_entries: 10,
-                snapshot_bytes: u64::MAX,
+                ..Times::default()
             },
         };
         plan.voters += 2 * usize::from(rng.below(4) == 0);

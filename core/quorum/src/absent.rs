@@ -53,6 +53,9 @@ impl Quorum {
     pub fn begin_recovered(_: &Options, _: (i64, i32), _: &[u8]) -> io::Result<()> {
         Err(missing())
     }
+    pub fn probed_by_majority(&self) -> bool {
+        match *self {}
+    }
     pub fn repairing(&self) -> bool {
         match *self {}
     }

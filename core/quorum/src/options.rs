@@ -42,6 +42,8 @@ pub struct Times {
     /// it is known that the leader has ended ([`crate::Quorum::gone`]).
     pub election_ms_min: u64,
     pub election_ms_max: u64,
+    /// How often a follower probes its leader; at most a third of `election_ms_max` is used.
+    pub probe_ms: u64,
     /// Entries that are sent may take so long, the other side's sync included; and a leader whose
     /// own disk has owed a sync for so long hands over.
     pub disk_ms: u64,
@@ -58,6 +60,7 @@ impl Default for Times {
             heartbeat_ms: 330,
             election_ms_min: 1_000,
             election_ms_max: 1_500,
+            probe_ms: 500,
             disk_ms: 3_000,
             snapshot_piece_ms: 10_000,
             snapshot_entries: 10_000,

@@ -185,6 +185,7 @@ fn nodes_that_accept_no_connections_give_up_their_roles() {
             let led = |isr: &[i32]| isr.len() == 2 && !isr.contains(&(at as i32 + 1));
             cluster.partitions("t").first().is_some_and(|p| led(&p.isr))
         });
+        wait_for("it knows that it is fenced", || cluster.nodes[at].log().contains("stays fenced"));
         firewalls[at].store(false, Ordering::Relaxed);
     }
     cluster.wait_in_sync("t", 3);

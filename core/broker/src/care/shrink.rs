@@ -10,7 +10,7 @@ pub(super) const SKIP: i32 = 10_000;
 /// What a recovery means for one partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Outcome {
-    /// A survivor was in the ISR or an eligible leader: it has all that was acknowledged until then.
+    /// A survivor was in the ISR or the ELR: it has all that was acknowledged until then.
     InSync,
     /// The surviving replicas were out of sync: the newest records may be lost.
     OutOfSync,

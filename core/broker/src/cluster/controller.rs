@@ -193,12 +193,14 @@ impl Cluster {
             (local.clock.mono_ms(), local.config.int("wellhead.voter.absence.max.ms"));
         let asked = usize::try_from(local.config.int("wellhead.voters")).unwrap_or(1);
         drop(local);
+        // Missing heartbeats say nothing about the brokers while this node is unreachable.
+        let reachable = self.quorum.probed_by_majority();
         let looked = self.decide(move |controller, at, image, _| {
             let there: BTreeSet<i32> = image.nodes().filter(|b| b.active()).map(|b| b.id).collect();
             let silent = controller.silent(at.now_ms, image);
             let after = if begun { there.iter().copied().collect() } else { silent };
             let mut records = Vec::new();
-            if at.now_ms >= controller.wake_at() {
+            if reachable && at.now_ms >= controller.wake_at() {
                 records = controller.on_time(at, image).records;
             }
             if records.is_empty() {

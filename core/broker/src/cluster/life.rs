@@ -83,7 +83,8 @@ pub(super) async fn live(cluster: Weak<Cluster>) {
                     answered = false;
                     // A node that stops has ended its part by itself.
                     if warning_due(&mut say_at) && !local.stopping() {
-                        let leaderless = matches!(e.code, Code::NOT_CONTROLLER | Code::TRANSPORT);
+                        // Before the registration, `join` gives this advice.
+                        let leaderless = e.code == Code::NOT_CONTROLLER && cluster.epoch() >= 0;
                         let advice =
                             if leaderless && !cluster.quorum.kafkas() { RECOVER } else { "" };
                         tracing::warn!(

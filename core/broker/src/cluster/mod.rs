@@ -134,6 +134,8 @@ impl Cluster {
             peers: ours(),
             times: Times {
                 snapshot_bytes: bounds(&local.config).snapshot_bytes,
+                // A controller must notice that it is unreachable before a session expires.
+                probe_ms: (local.config.int("broker.session.timeout.ms") / 6).max(50) as u64,
                 ..Times::default()
             },
         };

@@ -64,6 +64,9 @@ impl Keepers {
             Keepers::Kafkas(_) => false,
         }
     }
+    pub fn probed_by_majority(&self) -> bool {
+        matches!(self, Keepers::Ours(q) if q.probed_by_majority())
+    }
     pub fn repairing(&self) -> bool {
         matches!(self, Keepers::Ours(q) if q.repairing())
     }

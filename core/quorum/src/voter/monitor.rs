@@ -17,7 +17,7 @@ use super::types::{Metrics, Stored, Types, Vote};
 use crate::damage::{REPAIR_MARKER, RESET_MARKER, under_repair};
 use crate::{Blocking, Member, Options, Peers, Times};
 use openraft::async_runtime::WatchReceiver;
-use openraft::raft::{VoteRequest, VoteResponse};
+use openraft::raft::{AppendEntriesRequest, VoteRequest, VoteResponse};
 use openraft::{Instant as _, Raft};
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
@@ -141,7 +141,7 @@ impl Monitor {
                 );
             }
             let hurry = starting && self.state.lock().gate.is_some();
-            sleep(self.probe_interval() / if hurry { 20 } else { 1 }).await;
+            sleep(if hurry { self.election_timeout() / 60 } else { self.probe_interval() }).await;
         }
     }
 
@@ -211,6 +211,11 @@ impl Monitor {
         self.reached_within(self.election_timeout())
     }
 
+    /// The same within the last three probe intervals.
+    pub fn probed_by_majority(&self) -> bool {
+        self.reached_within(3 * self.probe_interval())
+    }
+
     /// Whether this member leads, and a majority has answered it lately.
     pub fn has_lease(&self, m: &Metrics) -> bool {
         let alone = m.membership_config.membership().voter_ids().all(|id| id == self.me);
@@ -264,7 +269,7 @@ impl Monitor {
                     return Some(Refusal::NeedsMembers);
                 }
             }
-            sleep(self.probe_interval() / 50).await;
+            sleep(self.election_timeout() / 150).await;
         }
         // Old entries may name this member as the sole voter, which would elect itself at once.
         self.may_campaign();
@@ -298,7 +303,7 @@ impl Monitor {
         let (id, before) = (peer.number(), self.position());
         let body = Ask::PreVote(VoteRequest::new(Vote::new(0, self.me), None));
         let request = Request { from: self.me, to: id, body }.encode();
-        let answer = self.peers.ask(&peer, request, false, 2 * self.probe_interval()).await;
+        let answer = self.peers.ask(&peer, request, false, self.election_timeout() * 2 / 3).await;
         if answer.as_ref().is_err_and(|e| e.kind() == io::ErrorKind::NotConnected) {
             // This node's own links are not up yet.
             self.state.lock().next_probe.remove(&id);
@@ -324,10 +329,11 @@ impl Monitor {
         };
         if let Some(theirs) = &theirs {
             self.compare(&peer, &before, theirs).await;
+            self.yield_to(theirs).await;
         }
         {
             let mut state = self.state.lock();
-            state.next_probe.insert(id, Some(Instant::now() + self.probe_interval() / 4));
+            state.next_probe.insert(id, Some(Instant::now() + self.probe_interval() / 2));
             if let Some(gate) = &mut state.gate {
                 gate.on_probe(id, theirs, self.started.elapsed());
             }
@@ -359,6 +365,23 @@ impl Monitor {
                  voted for it in term {}. It fetches the rest from the other voters",
                 vote.term
             );
+        }
+    }
+
+    /// No heartbeat of its successor reaches a leader that has resigned, so the answer to a probe
+    /// stands in for one.
+    async fn yield_to(&self, peer: &Position) {
+        let resigned = self.state.lock().resigned;
+        let term = self.raft.metrics().borrow_watched().current_term;
+        let Position { vote, leads, .. } = *peer;
+        if resigned && leads && vote.committed && vote.leader_id.term > term {
+            let heartbeat = AppendEntriesRequest {
+                vote,
+                prev_log_id: None,
+                entries: Vec::new(),
+                leader_commit: None,
+            };
+            let _ = self.raft.append_entries(heartbeat).await;
         }
     }
 
@@ -426,6 +449,6 @@ impl Monitor {
     }
 
     fn probe_interval(&self) -> Duration {
-        self.election_timeout() / 3
+        Duration::from_millis(self.times.probe_ms).min(self.election_timeout() / 3)
     }
 }

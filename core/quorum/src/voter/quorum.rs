@@ -310,6 +310,11 @@ impl Quorum {
         leased && self.monitor.reachable()
     }
 
+    /// Whether a majority has reached this leader within three times [`Times::probe_ms`].
+    pub fn probed_by_majority(&self) -> bool {
+        self.monitor.probed_by_majority()
+    }
+
     /// Whether this member has lost metadata and has not fetched all of it again yet.
     pub fn repairing(&self) -> bool {
         self.monitor.repairing()

@@ -36,7 +36,7 @@ impl Quorum {
         }
     }
 
-    /// Sets the damaged files aside. `metadata` must be opened again afterwards. Blocks on the disk.
+    /// Sets the damaged files aside. `metadata` must be reopened afterwards. Blocks on the disk.
     pub fn set_aside(
         disk: &Arc<dyn Disk>,
         dir: &LogDir,
