@@ -1,5 +1,5 @@
 //! `replica.incomplete`, the file in a replica's folder that records damage which the log itself
-//! no longer shows. It holds the first offset that was given up, or nothing when the log's end is
+//! no longer shows. It holds the first offset that is missing, or nothing when the log's end is
 //! unknown.
 
 use crate::error::LogError;
@@ -14,7 +14,7 @@ pub(crate) fn write(disk: &dyn Disk, folder: &Path, from: Option<i64>) -> Result
     replace(disk, &folder.join(NAME), text.as_bytes(), true)
 }
 
-/// The first offset that was given up, if any; an error when the log's end is unknown.
+/// The first offset that is missing, if any; an error when the log's end is unknown.
 pub(crate) fn read(disk: &dyn Disk, folder: &Path) -> Result<Option<i64>, LogError> {
     let Some(text) = read_derived(disk, &folder.join(NAME), 64)? else { return Ok(None) };
     String::from_utf8_lossy(&text).parse().map(Some).map_err(|_| {

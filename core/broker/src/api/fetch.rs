@@ -488,7 +488,12 @@ fn read_one(node: &Node, e: &mut Entry, limits: &Limits, left: i64, min_one: boo
                     ..Fetched::failed(e, Code::NOT_LEADER_FOR_PARTITION)
                 };
             }
-            Ok(slice) => return Fetched::of(e, slice, handle, follower),
+            Ok(mut slice) => {
+                if follower {
+                    slice.log_start = handle.start_for_followers(slice.log_start);
+                }
+                return Fetched::of(e, slice, handle, follower);
+            }
             Err(ReadError::Log(LogError::Gone)) if again => e.handle = Weak::new(),
             Err(ReadError::Log(LogError::Gone)) => break,
             Err(error) => return Fetched::bare(e, unread(node, &handle, e, follower, &error)),

@@ -233,6 +233,7 @@ fn log_report(local: &Local, (topic, partition): Key, leader_epoch: i32) -> Opti
         end: p.log.offsets().ok()?.log_end,
         high_watermark,
         epochs: p.log.recent_epochs(EPOCHS_PER_REPORT).ok()?,
+        damaged: p.log.defect().is_some(),
         verified: was_in_sync || local.dirs.last_epoch() >= 0,
     })
 }

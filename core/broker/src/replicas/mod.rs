@@ -145,7 +145,7 @@ impl Partition {
         };
         // The follower may know of an append before its hook has run.
         leader.wrote(Ends { appended: written.appended, durable: written.durable });
-        leader.starts_at(self.log.log_start_offset());
+        leader.starts_at(self.start_for_followers(self.log.log_start_offset()));
         let answer = leader.fetch(now_ms, fetch, |_| ours)?;
         let moved = show(&self.log, leader.watermark());
         drop(state);
@@ -176,6 +176,15 @@ impl Partition {
             leader.latest()?;
         }
         self.log.offsets().map(|o| o.high_watermark).map_err(|e| e.code())
+    }
+
+    /// Followers delete what lies below the leader's start, so one that has lost records keeps its
+    /// start to itself.
+    pub(crate) fn start_for_followers(&self, start: i64) -> i64 {
+        if start == 0 {
+            return 0;
+        }
+        self.log.defect().and_then(|d| d.distrust_from).map_or(start, |lost| lost.min(start))
     }
 
     /// Whether every replica that could be elected has deleted the records below `offset`.

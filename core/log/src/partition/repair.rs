@@ -171,6 +171,7 @@ impl RepairPlan<'_> {
         let mut checkpoint = store.points.begin();
         checkpoint.note(topic, partition, Point { durable: prefix.end, start: None, watermark });
         checkpoint.write()?;
+        self.log.record_start(self.segments[0].base)?;
         remove_if_there(disk, &folder.join(LEADER_EPOCHS))?;
         marker::remove(disk, folder)?;
         sync()

@@ -47,7 +47,7 @@ pub(crate) fn load(p: &Folder) -> Result<(Log, View, i64), LogError> {
     if p.store.options.replicated
         && let Some(from) = marker::read(disk, p.path())?
     {
-        let what = format!("records from offset {from} on were given up");
+        let what = format!("records from offset {from} on are missing or were given up");
         p.mark_defect(LogError::corrupt(p.path(), what), Some(from));
     }
     let listing: Vec<String> = entries
@@ -127,15 +127,7 @@ pub(crate) fn load(p: &Folder) -> Result<(Log, View, i64), LogError> {
         )?;
         log.end = end;
     }
-    // After an unclean stop retention may have come between; a replica records its start first.
-    if (!p.store.unclean() || p.has_peers())
-        && let Some(start) =
-            first_epoch_start.map(|s| s.max(start_noted)).filter(|s| *s < segments[0].base)
-    {
-        gap::say_first_missing(p, start, segments[0].base);
-        let what = format!("the records before offset {} are missing", segments[0].base);
-        p.mark_defect(LogError::corrupt(p.path(), what), Some(start));
-    }
+    check_head(p, first_epoch_start, start_noted, segments[0].base)?;
     let snapshots = snapshots_up_to(p, &listing, there)?;
     // Perhaps the oldest is the one that a compaction relied on.
     log.snapshot_durable = snapshots.first().copied();
@@ -149,6 +141,29 @@ pub(crate) fn load(p: &Folder) -> Result<(Log, View, i64), LogError> {
     let active = segments.last().expect("at least one");
     let at = LogPos { offset: end, segment: active.base, pos: active.size() };
     Ok((log, View { segments: Arc::new(segments), log_start, hw: at, end: at }, end))
+}
+
+/// Reports first segments that are missing. A replica would pass its start on to its followers.
+fn check_head(
+    p: &Folder,
+    first_epoch: Option<i64>,
+    noted: i64,
+    first: i64,
+) -> Result<(), LogError> {
+    // The quorum checks its own logs against their snapshot.
+    let replica = p.has_peers() && !p.topic().starts_with("__cluster_");
+    // Before a crash retention may have removed them; a replica records its new start first.
+    let expected =
+        if replica { first_epoch.or(Some(0)) } else { first_epoch.filter(|_| !p.store.unclean()) };
+    let Some(start) = expected.map(|s| s.max(noted)).filter(|s| *s < first) else { return Ok(()) };
+    gap::say_first_missing(p, start, first);
+    if replica {
+        // The next checkpoint replaces the evidence.
+        marker::write(&*p.store.disk, p.path(), Some(start))?;
+        let what = format!("the records before offset {first} are missing");
+        p.mark_defect(LogError::corrupt(p.path(), what), Some(start));
+    }
+    Ok(())
 }
 
 /// Where the segments begin, in order, once what a compaction left half done is finished.
@@ -369,12 +384,12 @@ fn load_epochs(
     let path = p.path().join(names::LEADER_EPOCHS);
     let bytes = read_derived(&*p.store.disk, &path, 64 << 20)?;
     let mut epochs = bytes.as_deref().and_then(Epochs::parse);
+    let start = epochs.as_ref().map(|e| e.start().unwrap_or(segments[0].base));
     if let (Some(e), Some(h)) = (&epochs, last)
         && e.of(h.last_offset()) != h.leader_epoch
     {
         epochs = None;
     }
-    let start = epochs.as_ref().and_then(Epochs::start);
     let scanned_all = recovered.is_some_and(|r| r.from_start);
     log.epochs = match epochs {
         Some(mut e) => {

@@ -91,3 +91,15 @@ fn a_damaged_journal_marks_every_replica_until_it_is_repaired() {
     assert_eq!(heal(&dir).unwrap(), Some(RECORDS));
     assert_eq!(heal(&dir).unwrap(), None);
 }
+
+#[test]
+fn a_lost_first_segment_is_noticed_after_a_crash_and_remembered() {
+    let sim = damaged(true, |_| {});
+    drop(in_memory(&sim).open());
+    sim.kill();
+    for lost in ["00000000000000000000.log", "leader-epoch-checkpoint"] {
+        sim.disk().remove_file(&Path::new("/data/t-0").join(lost)).unwrap();
+    }
+    in_memory(&sim).open().close().unwrap();
+    assert_eq!(heal(&in_memory(&sim).open()).unwrap(), Some(0));
+}

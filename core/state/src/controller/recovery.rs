@@ -40,6 +40,8 @@ pub struct LogReport {
     pub epochs: Vec<(i32, i64)>,
     /// The replica would have noticed a loss: it was stopped cleanly, or in sync since its start.
     pub verified: bool,
+    /// It is readable and damaged, so it leads only if no other log is as long.
+    pub damaged: bool,
 }
 
 /// The answer to a broker's reports.
@@ -188,7 +190,7 @@ fn choose<'a>(p: &Partition, logs: &[Candidate<'a>], unclean_epoch: i32) -> Opti
     let best = |admitted: &dyn Fn(&Candidate) -> bool| {
         logs.iter().rev().copied().filter(admitted).max_by_key(|(id, log)| {
             let covered = logs.iter().filter(|(_, other)| has_committed(log, other)).count();
-            (covered, log.epoch_before(log.end), log.end, p.eligible.contains(id))
+            (covered, log.epoch_before(log.end), log.end, !log.damaged, p.eligible.contains(id))
         })
     };
     let Some((_, eligible)) = best(&|(id, _)| p.eligible.contains(id)) else {

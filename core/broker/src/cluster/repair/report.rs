@@ -55,6 +55,7 @@ struct LogFields {
     high_watermark: i64,
     epochs: Vec<(i32, i64)>,
     verified: bool,
+    damaged: bool,
 }
 
 impl Report {

@@ -58,6 +58,7 @@ fn report(c: &mut Cluster, id: i32, high_watermark: i64, end: i64, epochs: &[(i3
         high_watermark,
         epochs: epochs.to_vec(),
         verified: false,
+        damaged: false,
     };
     let sender = (id, c.image.node(id).unwrap().epoch);
     c.run(|c, at, image| c.report_replicas(at, image, sender, &[], vec![log])).unwrap();
