@@ -53,7 +53,7 @@ impl Leave<'_> {
                 "After adding a node, restore it with `wellhead topic alter TOPIC --replicas N`"
             };
             note(format_args!(
-                "too few other nodes are up: {reduced} partition(s) lose a replica. {remedy}."
+                "too few nodes are up: {reduced} partition(s) may lose a replica. {remedy}."
             ));
         }
         if !recorded {
