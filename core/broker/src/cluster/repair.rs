@@ -273,7 +273,7 @@ fn truncate(membership: &Membership, key: Key, p: &Partition) -> Result<bool, Lo
     let offset = applied?;
     local.repairs.repaired.add(1);
     tracing::warn!(
-        "{}-{} is fetched again from offset {offset}, and its files from there on are set aside: {}",
+        "{}-{} is fetched again from offset {offset}, and its later files are set aside: {}",
         p.log.topic(),
         key.1,
         defect.error

@@ -83,6 +83,29 @@ pub(super) fn failed(image: &Image, broker: &Broker, failed: &[TopicId]) -> (Vec
     (with_settled(image, vec![change], Lost::Nothing), false)
 }
 
+/// A broker registers with none of its previous directories. Partitions without another replica
+/// go offline; they become eligible again when the old disk returns, which may have been unmounted.
+pub(super) fn replaced(image: &Image, old: &Broker, new: &Broker) -> Vec<Record> {
+    let key = format!("node/{}/replaced-directory", old.id);
+    let all = image.topics().flat_map(|t| (0..).zip(&t.partitions).map(|(i, p)| (t.id, i, p)));
+    let offline = all.filter(|(.., p)| *p.replicas == [old.id] && !p.counts_on(old.id));
+    let revive = |(topic, partition, _)| {
+        Record::PartitionChange(PartitionChange {
+            topic,
+            partition,
+            eligible: Some(vec![old.id]),
+            ..PartitionChange::default()
+        })
+    };
+    let mut records: Vec<Record> = offline.map(revive).collect();
+    let awaited = image.controller_state(&key).and_then(TopicId::parse);
+    if !records.is_empty() && awaited.is_none_or(|id| !new.directories.contains(&id)) {
+        return Vec::new();
+    }
+    records.push(Record::controller_state(key, old.directories.first().map(TopicId::to_string)));
+    records
+}
+
 fn assign(image: &Image, broker: i32, placed: &Placed) -> Result<Option<Record>, Error> {
     let (topic, p) = find(image, placed.topic, placed.partition)?;
     if !p.replicas.contains(&broker) {

@@ -201,10 +201,12 @@ impl Controller {
         let back_at = broker.fenced.then_some(at.offset);
         self.contacts.insert(new.id, Contact { back_at, ..Contact::new(at.now_ms) });
         self.refused.remove(&new.id);
-        Decision {
-            records: with_settled(image, vec![Record::Broker(broker)], lost),
-            response: Ok(at.offset),
-        }
+        let sole = known
+            .filter(|_| matches!(lost, Lost::All(_)))
+            .map(|old| directories::replaced(image, old, &broker));
+        let mut records = with_settled(image, vec![Record::Broker(broker)], lost);
+        records.extend(sole.into_iter().flatten());
+        Decision { records, response: Ok(at.offset) }
     }
 
     /// Whether this is another refusal than the broker's last one: it asks several times a second,

@@ -152,3 +152,35 @@ fn the_safest_defaults_apply_once_all_nodes_are_upgraded() {
     assert_eq!(declare(2, rules(1, false, true)), (1, rules(2, false, true)));
     assert_eq!(c.register(3, 3, -1), Err(Code::UNSUPPORTED_VERSION));
 }
+
+#[test]
+fn a_sole_replica_waits_for_its_own_disk() {
+    let mut c = Cluster::of(2);
+    let restart = |c: &mut Cluster, directory: u8| {
+        c.die(2);
+        c.register_with(2, directory, -1, &[directory]).unwrap();
+        c.beat(2, false);
+    };
+    restart(&mut c, 7);
+    c.topic("t", &[2], &[]);
+    for (directory, leader) in [(8, -1), (9, -1), (7, 2)] {
+        restart(&mut c, directory);
+        assert_eq!(c.p("t").leader, leader);
+    }
+}
+
+#[test]
+fn a_short_session_fences_one_silent_broker_at_once_and_a_majority_later() {
+    for (beating, fenced) in [(2, true), (1, false)] {
+        let mut c = Cluster::of(3);
+        c.controller = Controller::new(0, 400, &c.image);
+        for _ in 0..4 {
+            c.now += 250;
+            for id in 1..=beating {
+                c.beat(id, false);
+            }
+            c.run(Controller::on_time);
+        }
+        assert_eq!(c.image.node(3).unwrap().fenced, fenced);
+    }
+}
