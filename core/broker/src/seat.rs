@@ -45,9 +45,6 @@ pub(crate) struct State {
     pub replica: Replica,
     /// The newest that was assigned; -1 before.
     pub partition_epoch: i32,
-    /// Where the log of the leader of this epoch starts. This one's follows when what lies below is
-    /// synced; the leader does not say it again until there is something new.
-    pub told_start: (i32, i64),
     /// It has been in the ISR under a leader since it was opened.
     pub was_in_sync: bool,
     /// It may have been away for longer than tombstones are kept; see `Partition::missed_deletes`.
@@ -77,7 +74,6 @@ impl Seat {
             state: Mutex::new(State {
                 replica: Replica::Idle { watermark: 0 },
                 partition_epoch: -1,
-                told_start: (-1, 0),
                 was_in_sync: false,
                 may_be_stale: false,
             }),

@@ -217,8 +217,11 @@ mod tests {
             Kind::OneOf(all) | Kind::ListOf(all) => all,
             _ => &numbers,
         };
-        let valid = choices.iter().find(|v| **v != p.default && p.check(v).is_ok());
-        valid.unwrap_or_else(|| panic!("no sample of {}", p.name)).to_string()
+        let valid = choices
+            .iter()
+            .filter_map(|v| v.rsplit('=').next())
+            .find(|v| *v != p.default && p.check(v).is_ok());
+        valid.unwrap_or_else(|| panic!("no sample of {}", p.name)).to_owned()
     }
 
     /// Two nodes with the same configuration and the topic `t`.

@@ -205,20 +205,12 @@ impl Partition {
     pub fn ask(&self) -> Option<Ask> {
         // While an answer is being taken in, which wakes the waiters at its end.
         let _one = self.seat.following.try_lock()?;
-        let (leader, leader_epoch, offset, high_watermark, told_start) = {
+        let (leader, leader_epoch, offset, high_watermark) = {
             let state = self.seat.state.lock();
             let Replica::Follower(f) = &state.replica else { return None };
-            let (of, start) = state.told_start;
-            let start = if of == f.leader_epoch() { start } else { 0 };
-            (f.leader(), f.leader_epoch(), f.ask(ends(&self.log))?, f.watermark(), start)
+            (f.leader(), f.leader_epoch(), f.ask(ends(&self.log))?, f.watermark())
         };
-        let mut offsets = self.log.offsets().ok()?;
-        if told_start > offsets.log_start {
-            // It was said when its records were not synced yet.
-            show(&self.log, high_watermark);
-            self.log.raise_start(told_start).ok()?;
-            offsets = self.log.offsets().ok()?;
-        }
+        let offsets = self.log.offsets().ok()?;
         let last_epoch =
             if offset > offsets.log_start { self.log.epoch_of(offset - 1) } else { -1 };
         Some(Ask {
@@ -320,7 +312,6 @@ impl Partition {
         {
             f.appended(told.high_watermark, end);
             show(&self.log, f.watermark());
-            state.told_start = (epoch, told.log_start);
         }
         drop(state);
         Ok(self.log.raise_start(told.log_start)?)

@@ -345,7 +345,7 @@ fn a_newcomer_takes_the_batch_in_whose_middle_the_leaders_log_starts() {
     newcomer.sync();
     assert_eq!(
         (newcomer.p().log.log_start_offset(), newcomer.p().ask().map(|a| a.log_start)),
-        (0, Some(2))
+        (2, Some(2))
     );
     c.settle();
     c.grow();

@@ -40,8 +40,6 @@ const KAFKAS_SESSION_MS: i64 = 9_000;
 const SILENCE_MS: i64 = 1_000;
 /// A shorter gap between two ticks is their usual pace and no pause, however short a session is.
 const PAUSE_MIN_MS: i64 = 400;
-/// Within this time the quorum stops a controller that no majority reaches.
-const CHECK_QUORUM_MS: i64 = 3_000;
 /// What one registration may name of each kind, and how long a name may be: all nodes keep it.
 const ITEMS_MAX: usize = 256;
 const TEXT_MAX: usize = 1_000;
@@ -435,14 +433,10 @@ impl Controller {
             }
         }
         self.looked_ms = at.now_ms;
-        let quiet = |b: &Broker, ms: i64| {
-            !b.fenced && self.contacts.get(&b.id).is_none_or(|c| at.now_ms - c.heard_ms > ms)
+        let silent = |b: &&Broker| {
+            !b.fenced
+                && self.contacts.get(&b.id).is_none_or(|c| at.now_ms - c.heard_ms > self.session(b))
         };
-        // When most brokers fall silent together, this node is the likelier cause.
-        let missed = image.nodes().filter(|b| quiet(b, self.session(b) / 2)).count();
-        let isolated = 2 * missed > image.nodes().filter(|b| !b.fenced).count();
-        let floor_ms = if isolated { CHECK_QUORUM_MS } else { 0 };
-        let silent = |b: &&Broker| quiet(b, self.session(b).max(floor_ms));
         let mut records = fence(image, image.nodes().filter(silent));
         let outdated =
             image.raise_feature_level().is_some() || !image.agree_on_defaults().is_empty();

@@ -170,17 +170,13 @@ fn a_sole_replica_waits_for_its_own_disk() {
 }
 
 #[test]
-fn a_short_session_fences_one_silent_broker_at_once_and_a_majority_later() {
-    for (beating, fenced) in [(2, true), (1, false)] {
-        let mut c = Cluster::of(3);
-        c.controller = Controller::new(0, 400, &c.image);
-        for _ in 0..4 {
-            c.now += 250;
-            for id in 1..=beating {
-                c.beat(id, false);
-            }
-            c.run(Controller::on_time);
-        }
-        assert_eq!(c.image.node(3).unwrap().fenced, fenced);
+fn a_session_shorter_than_two_ticks_expires() {
+    let mut c = Cluster::of(2);
+    c.controller = Controller::new(0, 400, &c.image);
+    for _ in 0..2 {
+        c.now += 250;
+        c.beat(1, false);
+        c.run(Controller::on_time);
     }
+    assert_eq!((c.image.active(1), c.image.active(2)), (true, false));
 }
