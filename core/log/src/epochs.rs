@@ -6,6 +6,9 @@
 
 use std::fmt::Write;
 
+/// A larger checkpoint is damaged.
+pub(crate) const EPOCHS_BYTES_MAX: u64 = 64 << 20;
+
 /// Where a leader epoch ends: the offset after its last record. Epoch -1 and offset -1 where it is
 /// not known.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

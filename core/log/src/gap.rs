@@ -15,8 +15,10 @@ use std::sync::Arc;
 use wellhead_base::env::{Disk, OpenMode};
 use wellhead_record::{BatchBuilder, BuilderOptions};
 
-/// What a person can do where files are missing.
-pub(crate) const RESTORE: &str = "Mount or restore what is missing, and start again";
+/// What an operator must do about missing files; a replica repairs itself.
+pub(crate) fn advice(p: &Folder) -> &'static str {
+    if p.has_peers() { "" } else { ". Mount or restore what is missing, and start again" }
+}
 
 /// A batch without records that takes the offsets from `first` up to `next`; None where one cannot.
 pub(crate) fn empty_batch(first: i64, next: i64, leader_epoch: i32) -> Option<Vec<u8>> {
@@ -101,7 +103,7 @@ pub(crate) fn say_first_missing(p: &Folder, start: i64, first: i64) {
             p.path().display(),
             first - 1
         ),
-        way_out: Some("restore them while the node is down".into()),
+        way_out: (!p.has_peers()).then(|| "restore them while the node is down".into()),
         passable: false,
     });
 }

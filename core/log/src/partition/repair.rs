@@ -8,8 +8,9 @@
 use super::PartitionLog;
 use crate::checkpoint::LEADER_EPOCHS;
 use crate::damage::{Prefix, intact_prefix};
+use crate::epochs::{EPOCHS_BYTES_MAX, Epochs};
 use crate::error::LogError;
-use crate::files::{keep_damaged, remove_if_there};
+use crate::files::{keep_damaged, read_derived, remove_if_there};
 use crate::folder::Defect;
 use crate::marker;
 use crate::points::Point;
@@ -83,8 +84,11 @@ impl PartitionLog {
         let compacted_below = store.points.cleaner_point(self.topic(), self.partition());
         let limit = self.defect().and_then(|d| d.distrust_from).unwrap_or(i64::MAX);
         let start = store.points.log_start(self.topic(), self.partition());
-        let expected = self.syncer.view().segments.first().map(|s| s.base);
-        let head_missing = expected.is_some_and(|base| bases.first() > Some(&base));
+        let loaded_start = self.syncer.view().segments.first().map(|s| s.base);
+        let epochs =
+            read_derived(&*store.disk, &self.path().join(LEADER_EPOCHS), EPOCHS_BYTES_MAX)?;
+        let expected = loaded_start.or_else(|| Epochs::parse(&epochs?)?.start());
+        let head_missing = bases.first().is_some_and(|b| *b > expected.unwrap_or(0).max(start));
         let prefix = intact_prefix(&segments, compacted_below, limit)?;
         let prefix = prefix.filter(|p| p.end > start && !head_missing);
         let plan = RepairPlan { log: self, segments, prefix, cleaning };

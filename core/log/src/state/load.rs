@@ -8,11 +8,11 @@
 use super::Log;
 use crate::batch::{Header, HeaderScan};
 use crate::checkpoint as names;
-use crate::epochs::Epochs;
+use crate::epochs::{EPOCHS_BYTES_MAX, Epochs};
 use crate::error::LogError;
 use crate::files::{LogFile, read_derived, remove_if_there, replace};
 use crate::folder::Folder;
-use crate::gap::{self, RESTORE};
+use crate::gap::{self, advice};
 use crate::marker;
 use crate::naming::is_partitions;
 use crate::producers::Producers;
@@ -64,8 +64,8 @@ pub(crate) fn load(p: &Folder) -> Result<(Log, View, i64), LogError> {
             return Err(LogError::corrupt(
                 p.path(),
                 format!(
-                    "it has no segments, though records below {recovery_point} were durable. \
-                     {RESTORE}"
+                    "it has no segments, though records below {recovery_point} were durable{}",
+                    advice(p)
                 ),
             ));
         }
@@ -108,7 +108,8 @@ pub(crate) fn load(p: &Folder) -> Result<(Log, View, i64), LogError> {
             return Err(LogError::corrupt(
                 p.path(),
                 format!(
-                    "it has no records, though those below {recovery_point} were durable. {RESTORE}"
+                    "it has no records, though those below {recovery_point} were durable{}",
+                    advice(p)
                 ),
             ));
         }
@@ -209,7 +210,8 @@ pub(crate) fn lost(p: &Folder) -> Option<LogError> {
         LogError::corrupt(
             p.path(),
             format!(
-                "the folder is not there, though records below {below} were durable. {RESTORE}"
+                "the folder is not there, though records below {below} were durable{}",
+                advice(p)
             ),
         )
     })
@@ -382,7 +384,7 @@ fn load_epochs(
         Ok(e)
     };
     let path = p.path().join(names::LEADER_EPOCHS);
-    let bytes = read_derived(&*p.store.disk, &path, 64 << 20)?;
+    let bytes = read_derived(&*p.store.disk, &path, EPOCHS_BYTES_MAX)?;
     let mut epochs = bytes.as_deref().and_then(Epochs::parse);
     let start = epochs.as_ref().map(|e| e.start().unwrap_or(segments[0].base));
     if let (Some(e), Some(h)) = (&epochs, last)

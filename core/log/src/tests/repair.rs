@@ -103,3 +103,10 @@ fn a_lost_first_segment_is_noticed_after_a_crash_and_remembered() {
     in_memory(&sim).open().close().unwrap();
     assert_eq!(heal(&in_memory(&sim).open()).unwrap(), Some(0));
 }
+
+#[test]
+fn a_log_that_lost_both_ends_is_fetched_whole() {
+    let sim = damaged(true, |b| b.truncate(200));
+    sim.disk().remove_file(Path::new("/data/t-0/00000000000000000000.log")).unwrap();
+    assert_eq!(heal(&in_memory(&sim).open()).unwrap(), Some(0));
+}
