@@ -166,6 +166,16 @@ impl Folder {
             && !self.store.sole_replicas.lock().contains(&self.dir_name)
             && !bugs::on(Bug::ReplicaFillsGap)
     }
+    /// The same, except for the quorum's logs, which it checks against their snapshot.
+    pub(crate) fn is_data_replica(&self) -> bool {
+        self.has_peers() && !self.topic.starts_with("__cluster_")
+    }
+    /// Whether a gap between two batches means damage. No checksum covers a batch's offset.
+    pub(crate) fn forbids_gaps(&self) -> bool {
+        self.is_data_replica()
+            && !self.config().cleanup.compact
+            && self.store.points.cleaner_point(self.topic(), self.partition) == 0
+    }
     pub(crate) fn defect(&self) -> Option<Defect> {
         self.defect.lock().clone()
     }

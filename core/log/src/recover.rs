@@ -226,6 +226,14 @@ fn check_batches(
             }
         }
         match scan.next(found.end.max(segment.base)) {
+            Ok(Some((pos, h)))
+                if h.base_offset > found.end.max(segment.base) && p.forbids_gaps() =>
+            {
+                let what = format!("the batch at position {pos} is not at offset {}", found.end);
+                let error = LogError::corrupt(segment.log.path(), what);
+                p.mark_defect(error.clone(), Some(found.end));
+                return Err(error);
+            }
             Ok(Some((pos, h))) => {
                 before = (pos, h.base_offset);
                 entries.note(pos, &h);

@@ -102,10 +102,18 @@ impl PartitionLog {
     /// offsets and epochs.
     pub fn follow(&self, batches: &mut [u8], epoch: i32) -> Result<Appended, AppendError> {
         let now_ms = self.folder.store.clock.wall_ms();
-        self.append(
-            batches,
-            AppendInfo { leader_epoch: epoch, origin: Origin::Replication, now_ms },
-        )
+        let before = self.offsets()?;
+        let info = AppendInfo { leader_epoch: epoch, origin: Origin::Replication, now_ms };
+        let appended = self.append(batches, info)?;
+        if before.log_start > 0
+            && before.log_start == before.log_end
+            && self.folder.is_data_replica()
+        {
+            // Tells a restart that no earlier segment was lost.
+            self.flush()?;
+            self.record_start(before.log_start)?;
+        }
+        Ok(appended)
     }
 
     fn begin_anew(&self, log: &mut Log, offset: i64) -> Result<(), LogError> {

@@ -84,7 +84,8 @@ pub(crate) fn load(p: &Folder) -> Result<(Log, View, i64), LogError> {
     let clean = if p.store.unclean() {
         None
     } else {
-        clean_end(p, &segments)?.filter(|c| c.0 >= recovery_point)
+        clean_end(p, &segments)?
+            .filter(|c| c.0 == recovery_point || c.0 > recovery_point && !p.forbids_gaps())
     };
     let (mut end, last, recovered) = match clean {
         Some((end, last)) => (end, last, None),
@@ -151,8 +152,7 @@ fn check_head(
     noted: i64,
     first: i64,
 ) -> Result<(), LogError> {
-    // The quorum checks its own logs against their snapshot.
-    let replica = p.has_peers() && !p.topic().starts_with("__cluster_");
+    let replica = p.is_data_replica();
     // Before a crash retention may have removed them; a replica records its new start first.
     let expected =
         if replica { first_epoch.or(Some(0)) } else { first_epoch.filter(|_| !p.store.unclean()) };
@@ -390,6 +390,11 @@ fn load_epochs(
     if let (Some(e), Some(h)) = (&epochs, last)
         && e.of(h.last_offset()) != h.leader_epoch
     {
+        if recovered.is_none() && p.has_peers() {
+            // After a clean stop one of the two is damaged, and no checksum says which.
+            let error = LogError::corrupt(&path, "it disagrees with the last batch's leader epoch");
+            p.mark_defect(error, Some(h.base_offset));
+        }
         epochs = None;
     }
     let scanned_all = recovered.is_some_and(|r| r.from_start);

@@ -110,3 +110,16 @@ fn a_log_that_lost_both_ends_is_fetched_whole() {
     sim.disk().remove_file(Path::new("/data/t-0/00000000000000000000.log")).unwrap();
     assert_eq!(heal(&in_memory(&sim).open()).unwrap(), Some(0));
 }
+
+#[test]
+fn a_flipped_offset_or_epoch_of_the_last_batch_is_repaired() {
+    fn flip<const AT: usize>(segment: &mut [u8]) {
+        segment[segment.len() - led(RECORDS - 1, 1, 1).len() + AT] ^= 4;
+    }
+    let crashed = damaged(true, |b| flip::<6>(b));
+    drop(in_memory(&crashed).open());
+    crashed.kill();
+    for sim in [crashed, damaged(true, |b| flip::<6>(b)), damaged(true, |b| flip::<14>(b))] {
+        assert_eq!(heal(&in_memory(&sim).open()).unwrap(), Some(RECORDS - 1));
+    }
+}
