@@ -7,6 +7,7 @@ mod history;
 mod line;
 mod machine;
 mod net;
+mod node_log;
 mod offsets;
 mod plan;
 mod producer;
@@ -29,7 +30,7 @@ use world::World;
 fn run(seed: u64, print: bool) -> Run {
     seeds::run(|| {
         let mut world = World::new(seed, Plan::draw(seed), Trace::new(print));
-        let result = world.run();
+        let result = world.run().and(node_log::no_refusal());
         if print && result.is_err() {
             world.show_logs();
         }
@@ -49,15 +50,9 @@ fn main() -> ExitCode {
             return ExitCode::FAILURE;
         }
     };
+    node_log::install(a.mode == "trace");
     let fine = match a.mode.as_str() {
         "trace" => {
-            let filter =
-                tracing_subscriber::EnvFilter::new("info,openraft=off,wellhead_broker=debug");
-            tracing_subscriber::fmt()
-                .without_time()
-                .with_ansi(false)
-                .with_env_filter(filter)
-                .init();
             let run = run(a.from, true);
             println!("{run:?}");
             run.result.is_ok()

@@ -397,6 +397,25 @@ impl World {
             if standing.leads() {
                 part.leads(standing.leader_epoch(), slot)?;
                 let image = node.metadata.image();
+                // What a leader shows is synced on its whole ISR, unless a disk has lost it since.
+                let unsynced = |id: &&i32| {
+                    let other = **id as usize - 1;
+                    let node =
+                        self.machines[other].node().filter(|_| !self.disk_faults.has_hit(other));
+                    let replica = node.and_then(|n| n.partitions.get(topic?, part.index));
+                    let replica = replica.filter(|r| r.leader_epoch() == standing.leader_epoch());
+                    replica
+                        .and_then(|r| r.log.ends().ok())
+                        .is_some_and(|e| e.durable < held.log.high_watermark())
+                };
+                let state =
+                    image.partition(&part.topic, part.index).filter(|_| !self.plan.page_cache);
+                if let Some(id) = state.and_then(|p| p.isr.iter().find(unsynced)) {
+                    return Err(format!(
+                        "{}: node {id} has not synced what is visible",
+                        part.name()
+                    ));
+                }
                 let alone =
                     image.partition(&part.topic, part.index).is_some_and(|p| p.isr.len() < 2);
                 if part.topic == TOPICS[0].0 && alone && standing.enough() {
