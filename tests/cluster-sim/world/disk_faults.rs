@@ -53,6 +53,9 @@ impl DiskFaults {
     pub fn new(victim: usize) -> Self {
         Self { victim, ..Self::default() }
     }
+    pub fn cancel(&mut self) {
+        self.pending = false;
+    }
     pub fn has_hit(&self, slot: usize) -> bool {
         self.hit && slot == self.victim
     }

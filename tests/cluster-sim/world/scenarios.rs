@@ -77,6 +77,8 @@ impl World {
             |m: &Machine| m.node().and_then(|n| n.cluster()).is_some_and(|c| c.is_controller());
         let controller = self.machines.iter().position(leads).filter(|_| self.rng.below(3) > 0);
         let slot = controller.unwrap_or(self.rng.below(self.machines.len() as u64) as usize);
+        // A wiped voter beside the firewalled one would leave no majority.
+        self.disk_faults.cancel();
         self.mark("firewalled nodes");
         self.trace.line(|| format!("{} firewall before {slot}", self.now_ms));
         self.net.firewalled = Some(slot);
