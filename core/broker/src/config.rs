@@ -37,7 +37,7 @@ pub struct Config {
     pub join: Vec<Address>,
     /// The property that `join` comes from.
     pub(crate) seed_property: &'static str,
-    /// Listeners that answer joining nodes and nobody else.
+    /// Listeners that serve only joining nodes.
     pub(crate) controller_listeners: Vec<Listener>,
     /// `inter.broker.listener.name`, if it names one of `listeners`.
     pub(crate) inter_broker_listener: Option<String>,

@@ -30,8 +30,8 @@ pub(crate) fn listen(
     }
     match first_error {
         Some(e) if bound.is_empty() => Err(listen_error(&listener.text, &e)),
-        // In use on one of the addresses: a client that tries that one first would reach somebody
-        // else.
+        // In use on one of the addresses: a client that tries that one first would reach another
+        // process.
         Some(e) if e.kind() == std::io::ErrorKind::AddrInUse => {
             Err(listen_error(&listener.text, &e))
         }

@@ -144,8 +144,8 @@ async fn ask_all(
 }
 
 impl Cluster {
-    /// Where all members have new addresses none finds another one, and nobody can lead. So they
-    /// tell each other where they are now, until a leader has noted it for all.
+    /// When all members have new addresses, they cannot elect a leader. They exchange their
+    /// addresses directly until a leader has recorded them in the metadata.
     pub(crate) fn note_moves(&self, moves: Moved) {
         let status = self.quorum.status();
         let mut moved = self.moved.lock();
