@@ -333,7 +333,7 @@ impl Writer<'_> {
         if let Some(last) = by_another(&name) {
             return Self::by_another(f, last);
         }
-        let Some(known) = agg::named(&name) else { return Ok(()) };
+        let Some(known) = agg::named(&name).map(agg::family) else { return Ok(()) };
         let windowed = f.over.is_some();
         let named = match known {
             "mean" => "avg",

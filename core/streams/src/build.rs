@@ -369,11 +369,27 @@ pub fn last(name: &str, of: impl IntoExpr) -> Column {
 pub fn collect(name: &str, of: impl IntoExpr) -> Column {
     column(name, "collect", Some(of.into_expr()))
 }
-/// About how many different values.
+/// The first non-null value to arrive, whatever its event time.
+pub fn earliest_by_offset(name: &str, of: impl IntoExpr) -> Column {
+    column(name, "earliest_by_offset", Some(of.into_expr()))
+}
+/// The last non-null value to arrive, whatever its event time.
+pub fn latest_by_offset(name: &str, of: impl IntoExpr) -> Column {
+    column(name, "latest_by_offset", Some(of.into_expr()))
+}
+/// Estimates the number of distinct values in 4 KiB per group, with a standard error of 1.6 %.
+pub fn approx_count_distinct(name: &str, of: impl IntoExpr) -> Column {
+    column(name, "approx_count_distinct", Some(of.into_expr()))
+}
+/// The exact number of distinct values. It keeps each of them.
 pub fn count_distinct(name: &str, of: impl IntoExpr) -> Column {
     column(name, "count_distinct", Some(of.into_expr()))
 }
-/// The value below which a share of `q` (0 to 1) lies, about.
+/// Estimates the quantile `q` (0 to 1) within 1 %, in bounded memory.
+pub fn approx_quantile(name: &str, of: impl IntoExpr, q: f64) -> Column {
+    Column { param: Some(q), ..column(name, "approx_quantile", Some(of.into_expr())) }
+}
+/// The exact quantile `q` (0 to 1), interpolated like `percentile_cont`. It keeps every value.
 pub fn quantile(name: &str, of: impl IntoExpr, q: f64) -> Column {
     Column { param: Some(q), ..column(name, "quantile", Some(of.into_expr())) }
 }

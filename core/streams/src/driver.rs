@@ -6,6 +6,7 @@
 
 use crate::chunk::Chunk;
 use crate::engine::{Engine, Input, Moves, Options, TaskId};
+use crate::evolve::{self, Change};
 use crate::headers::{Header, Headers};
 use crate::keys::Keys;
 use crate::ops::{Counters, Functions};
@@ -255,39 +256,71 @@ impl TestDriver {
         self.engine.told()
     }
     /// Stops the program and starts it again from its changelogs, as after a crash right behind a
-    /// commit.
+    /// commit. If the plan was edited, its state is migrated. The driver keeps no input, so an edit
+    /// that needs history is an error; a store that is only added starts empty, with a warning.
     pub fn restart(&mut self, plan: &Plan, functions: Functions) -> Result<()> {
-        let mut changes: Vec<(TaskId, String, Vec<u8>, Vec<u8>)> = Vec::new();
-        let mut times = Vec::new();
-        let tasks: Vec<TaskId> = self.engine.tasks().collect();
-        for id in &tasks {
-            for s in self.engine.stores(*id) {
-                self.engine.scan(*id, &s.name, &mut |k, v| {
-                    changes.push((*id, s.name.clone(), k.to_vec(), v.to_vec()));
-                })?;
-                times.push((
-                    *id,
-                    s.name.clone(),
-                    self.engine.store_time(*id, &s.name),
-                    self.engine.store_since(*id, &s.name),
+        let mut next = TestDriver::open(plan, functions, &self.counts)?;
+        self.engine.drain(&mut |_, _, _, _| {});
+        let changes = evolve::compare_plans(self.engine.plan(), next.engine.plan());
+        let continued = changes.iter().filter(|(_, c)| !matches!(c, Change::Rebuild(_))).count();
+        let stores = self.engine.plan().nodes.iter().filter(|n| n.store.is_some()).count();
+        for (store, change) in &changes {
+            let migration = match change {
+                Change::Unchanged => None,
+                Change::Migrate(migration) => Some(migration),
+                Change::Rebuild(_) if self.offsets.is_empty() => continue,
+                Change::Rebuild(why) if continued == stores => {
+                    tracing::warn!("store {store} starts empty: {why}");
+                    continue;
+                }
+                Change::Rebuild(why) => {
+                    return Err(Error::new(
+                        Code::STATE,
+                        format!(
+                            "store {store} must be rebuilt from its input, because {why}. A test \
+                         driver keeps no input: create a new one and pipe the records again"
+                        ),
+                    ));
+                }
+            };
+            let from = migration.map_or(store.as_str(), |m| m.from());
+            let (old, new) = (self.tasks_of(from), next.tasks_of(store));
+            if old.len() != new.len() {
+                return Err(Error::new(
+                    Code::STATE,
+                    format!("store {store} has another number of partitions"),
                 ));
             }
-        }
-        let counts = self.counts.clone();
-        let mut next = TestDriver::open(plan, functions, &counts)?;
-        for (id, store, time, since) in times {
-            if let Some(t) = time {
-                next.engine.set_time(id, &store, t, since)?;
+            for (old, new) in old.into_iter().zip(new) {
+                if let Some(time) = self.engine.store_time(old, from) {
+                    next.engine.set_time(new, store, time, self.engine.store_since(old, from))?;
+                }
+                let mut entries = Vec::new();
+                self.engine.scan(old, from, &mut |k, v| entries.push((k.to_vec(), v.to_vec())))?;
+                if let Some(migration) = migration {
+                    entries = migration.convert(entries.into_iter().collect())?;
+                }
+                entries
+                    .iter()
+                    .try_for_each(|(k, v)| next.engine.restore(new, store, k, Some(v)))?;
             }
-        }
-        for (id, store, key, value) in changes {
-            next.engine.restore(id, &store, &key, Some(&value))?;
         }
         next.offsets = std::mem::take(&mut self.offsets);
         next.written = std::mem::take(&mut self.written);
         next.wall_ms = self.wall_ms;
         *self = next;
         Ok(())
+    }
+    /// The tasks that have a store, in the order of their partitions.
+    fn tasks_of(&self, store: &str) -> Vec<TaskId> {
+        self.engine
+            .tasks()
+            .filter(|id| self.engine.stores(*id).iter().any(|s| s.name == store))
+            .collect()
+    }
+    #[cfg(test)]
+    pub(crate) fn engine(&mut self) -> &mut Engine {
+        &mut self.engine
     }
     /// Whether a node of the plan is a table that `table` can show.
     pub fn is_table(&self, node: usize) -> bool {

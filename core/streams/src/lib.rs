@@ -4,6 +4,7 @@
 //! - `format`: bytes of records to columns and back.
 //! - `plan`: what is to be done, checked and named; `build` and `sql` make one.
 //! - `ops`, `agg`, `state`: how it is done. `told`: what became of rows that are in no answer.
+//! - `evolve`: how stores are migrated when a program is edited.
 //! - `engine`: tasks, time and the commit barrier. `driver`: the engine without a broker, for
 //!   tests.
 //!
@@ -23,6 +24,8 @@ mod decimal;
 pub mod driver;
 #[doc(hidden)]
 pub mod engine;
+#[doc(hidden)]
+pub mod evolve;
 pub mod expr;
 pub mod format;
 pub mod headers;

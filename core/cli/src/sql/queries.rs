@@ -130,7 +130,7 @@ impl Queries {
         let into = sink(&plan);
         // The same statement over the same topics is the same program, with its state and its place
         // in them.
-        let mut config = Config::new(format!("{PREFIX}{:016x}", mark(&plan.to_json())), "");
+        let mut config = Config::new(format!("{PREFIX}{:016x}", mark(&plan.json_for_naming())), "");
         config.client = self.cluster.properties(&[]);
         config.state_dir.clone_from(&self.state_dir);
         // Rows are to be seen soon, and nobody waits for them in masses here.

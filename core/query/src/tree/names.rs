@@ -63,7 +63,7 @@ fn default_name(e: &Expr, place: usize, relations: &[Relation]) -> Option<String
                 if matches!(l.duplicate_treatment, Some(DuplicateTreatment::Distinct)));
             let name = match agg::named(&name) {
                 Some("count") if distinct => "count_distinct",
-                Some(known) => known,
+                Some(known) => agg::family(known),
                 None => &name,
             };
             Some(match args(f).first() {

@@ -26,6 +26,10 @@ pub trait Function: Send {
     -> Result<ArrayRef>;
     fn write(&self, state: &Self::State, out: &mut Vec<u8>);
     fn read(&self, from: &mut &[u8]) -> Result<Self::State>;
+    /// See [`Accumulator::inherited_estimate`].
+    fn inherited_estimate(&self, _: &Self::State) -> bool {
+        false
+    }
     /// What a state has beside its own size.
     fn more_bytes(&self, _: &[Self::State]) -> usize {
         0
@@ -68,6 +72,9 @@ impl<F: Function> Accumulator for Column<F> {
     fn read(&mut self, slot: u32, from: &mut &[u8]) -> Result<()> {
         self.states[slot as usize] = self.of.read(from)?;
         Ok(())
+    }
+    fn inherited_estimate(&self, slot: u32) -> bool {
+        self.of.inherited_estimate(&self.states[slot as usize])
     }
     fn bytes(&self) -> usize {
         self.states.capacity() * size_of::<F::State>() + self.of.more_bytes(&self.states)

@@ -1,10 +1,10 @@
 //! collect, string_agg and reduce: aggregates whose results are what they keep.
 
-use super::column::Function;
-use super::{Accumulator, encoded, no_retract};
+use super::column::{Function, only_in};
+use super::{Accumulator, NULL, encoded, no_retract, take_bytes, take_count};
 use crate::chunk::{Chunk, kernel};
 use crate::expr::Bound;
-use crate::state::rows::{self, Layout, Rows, damaged, put_len, take, take_len};
+use crate::state::rows::{self, Layout, Rows, put_len, take, take_len};
 use crate::types::{Schema, Type};
 use arrow_array::cast::AsArray;
 use arrow_array::{Array, ArrayRef, ListArray, StringArray, UInt32Array};
@@ -12,12 +12,43 @@ use arrow_buffer::OffsetBuffer;
 use std::sync::Arc;
 use wellhead_base::Result;
 
-/// The values in the order of their arrival, nulls among them. Of equal ones the first goes when
-/// one is taken back.
+/// Decodes lists of encoded values. With a separator, each list becomes one string.
+pub(super) fn list_column<'a>(
+    ty: &[Type; 1],
+    separator: Option<&str>,
+    lists: impl Iterator<Item = impl IntoIterator<Item = &'a [u8]>>,
+) -> Result<ArrayRef> {
+    let (mut values, mut lengths) = (Vec::new(), Vec::new());
+    for list in lists {
+        let start = values.len();
+        values.extend(list.into_iter().map(Some));
+        lengths.push(values.len() - start);
+    }
+    let items = rows::decode(ty, values, Layout::Plain)?.remove(0);
+    if let Some(separator) = separator {
+        let mut texts = items.as_string::<i32>().iter();
+        let join = |len| {
+            let texts: Vec<&str> = texts.by_ref().take(len).flatten().collect();
+            (!texts.is_empty()).then(|| texts.join(separator))
+        };
+        return Ok(Arc::new(lengths.into_iter().map(join).collect::<StringArray>()));
+    }
+    let offsets = OffsetBuffer::from_lengths(lengths);
+    let field = arrow_schema::Field::new("item", ty[0].arrow(), true);
+    Ok(Arc::new(ListArray::try_new(Arc::new(field), offsets, items, None).map_err(kernel)?))
+}
+
+/// The values of a stream in the order of their arrival.
 pub struct Collect {
     pub ty: [Type; 1],
     /// The texts that are not null, with this one between them, in place of a list.
     pub between: Option<String>,
+    pub ignore_nulls: bool,
+}
+impl Collect {
+    pub fn admits(&self, value: &[u8]) -> bool {
+        !self.ignore_nulls || value != NULL
+    }
 }
 impl Function for Collect {
     type State = Rows;
@@ -29,21 +60,10 @@ impl Function for Collect {
         _: &[i64],
         by: i64,
     ) -> Result<()> {
+        only_in(by)?;
         let values = encoded(&self.ty, arg, Layout::Plain);
-        for (i, s) in slots.iter().enumerate() {
-            let list = &mut states[*s as usize];
-            if by > 0 {
-                list.push(values.get(i));
-                continue;
-            }
-            let at = list.iter().position(|v| v == values.get(i));
-            if let Some(at) = at {
-                let end = list.ends[at];
-                let len = list.get(at).len();
-                list.bytes.drain(end - len..end);
-                list.ends.remove(at);
-                list.ends[at..].iter_mut().for_each(|e| *e -= len);
-            }
+        for (value, s) in values.iter().zip(slots).filter(|(value, _)| self.admits(value)) {
+            states[*s as usize].push(value);
         }
         Ok(())
     }
@@ -51,20 +71,7 @@ impl Function for Collect {
         from.iter().for_each(|v| into.push(v));
     }
     fn output<'a>(&self, lists: impl Iterator<Item = &'a Rows> + Clone) -> Result<ArrayRef> {
-        let items =
-            rows::decode(&self.ty, lists.clone().flat_map(Rows::iter).map(Some), Layout::Plain)?
-                .remove(0);
-        if let Some(between) = &self.between {
-            let mut texts = items.as_string::<i32>().iter();
-            let one = |list: &Rows| {
-                let texts: Vec<&str> = texts.by_ref().take(list.len()).flatten().collect();
-                (!texts.is_empty()).then(|| texts.join(between))
-            };
-            return Ok(Arc::new(lists.map(one).collect::<StringArray>()));
-        }
-        let offsets = OffsetBuffer::from_lengths(lists.map(Rows::len));
-        let field = arrow_schema::Field::new("item", self.ty[0].arrow(), true);
-        Ok(Arc::new(ListArray::try_new(Arc::new(field), offsets, items, None).map_err(kernel)?))
+        list_column(&self.ty, self.between.as_deref(), lists.map(Rows::iter))
     }
     fn write(&self, list: &Rows, out: &mut Vec<u8>) {
         put_len(out, list.len());
@@ -74,14 +81,12 @@ impl Function for Collect {
         }
     }
     fn read(&self, from: &mut &[u8]) -> Result<Rows> {
-        let n = take_len(from)?;
-        if n > from.len() {
-            return Err(damaged());
-        }
         let mut list = Rows::default();
-        for _ in 0..n {
-            let len = take_len(from)?;
-            list.push(take(from, len)?);
+        for _ in 0..take_count(from)? {
+            let value = take_bytes(from)?;
+            if self.admits(value) {
+                list.push(value);
+            }
         }
         Ok(list)
     }

@@ -3,29 +3,43 @@
 //! Owns: what a function makes of its rows. Does not own: groups, windows and when results go out
 //! (`ops::aggregate`).
 
+mod argument;
 mod basic;
 mod column;
+mod distinct;
+pub(crate) mod journal;
 mod lists;
-mod median;
+pub(crate) mod migrate;
 #[cfg(test)]
 mod more_tests;
+mod multiset;
+mod names;
 mod ordered;
+mod percentile;
+mod ranked;
 mod sketch;
 mod spread;
+#[cfg(test)]
+mod sql_tests;
 mod sums;
 #[cfg(test)]
 mod tests;
 
+pub use argument::{Argument, Modifiers, SortKey};
+pub use names::{FUNCTIONS, arg_extreme, arguments, family, is_percentile, named, skips_nulls};
+pub use percentile::RANK_TOLERANCE;
+
 use crate::decimal::{self, DIGITS_MAX};
 use crate::expr::{Bound, Expr, Scalar};
 use crate::plan::Agg;
-use crate::state::rows::{self, Layout, Rows};
+use crate::state::rows::{self, Layout, Rows, damaged, put_len, take, take_len};
 use crate::types::{Schema, Type, nearest};
 use arrow_array::cast::AsArray;
 use arrow_array::types::{Decimal128Type, Float64Type, Int64Type};
 use arrow_array::{Array, ArrayRef, Float64Array};
 use arrow_schema::DataType;
-use std::marker::PhantomData;
+use multiset::{MultisetAggregate, Report};
+use percentile::Percentile;
 use wellhead_base::{Code, Error, Result};
 
 /// One aggregated column. Slots are given out by the group table; a slot must be `reset` before it
@@ -46,59 +60,16 @@ pub trait Accumulator: Send {
     /// The slot's state as bytes, and back.
     fn write(&self, slot: u32, out: &mut Vec<u8>);
     fn read(&mut self, slot: u32, from: &mut &[u8]) -> Result<()>;
+    /// Like `write`, for the changelog: a large state may go to its journal instead.
+    fn commit(&mut self, slot: u32, out: &mut Vec<u8>) {
+        self.write(slot, out);
+    }
+    /// Whether an exact function continues a sketch that an earlier release stored for this slot.
+    fn inherited_estimate(&self, _slot: u32) -> bool {
+        false
+    }
     /// About how many bytes it holds.
     fn bytes(&self) -> usize;
-}
-
-/// Every function's name.
-pub const FUNCTIONS: &[&str] = &[
-    "count",
-    "sum",
-    "min",
-    "max",
-    "mean",
-    "first",
-    "last",
-    "collect",
-    "count_distinct",
-    "quantile",
-    "median",
-    "reduce",
-    "stddev",
-    "stddev_pop",
-    "variance",
-    "var_pop",
-    "bool_and",
-    "bool_or",
-    "string_agg",
-];
-
-/// The aggregate of a name, in any case. SQL has several for some.
-pub fn named(name: &str) -> Option<&'static str> {
-    let lower = name.to_ascii_lowercase();
-    let name = match lower.as_str() {
-        "avg" => "mean",
-        "array_agg" | "list" => "collect",
-        "first_value" | "any_value" | "earliest_by_offset" => "first",
-        "last_value" | "latest_by_offset" => "last",
-        "approx_count_distinct" | "approx_distinct" => "count_distinct",
-        "approx_quantile" | "approx_percentile_cont" | "percentile" | "quantile_cont" => "quantile",
-        "stddev_samp" => "stddev",
-        "var_samp" | "var" => "variance",
-        "every" => "bool_and",
-        "listagg" | "group_concat" => "string_agg",
-        other => other,
-    };
-    FUNCTIONS.iter().find(|f| **f == name).copied()
-}
-/// How many arguments an aggregate has.
-pub fn arguments(name: &str) -> std::ops::RangeInclusive<usize> {
-    match name {
-        "count" => 0..=1,
-        "quantile" | "reduce" => 2..=2,
-        "string_agg" => 1..=2,
-        _ => 1..=1,
-    }
 }
 
 /// The first aggregate inside an expression.
@@ -115,7 +86,7 @@ pub(crate) fn aggregate_in(e: &Expr) -> Option<&Expr> {
 }
 
 fn arg_type(a: &Agg, schema: &Schema) -> Result<Option<Type>> {
-    a.arg.as_ref().map(|e| Ok(Bound::new(e, schema)?.ty().clone())).transpose()
+    Ok(Argument::new(a, schema)?.map(|arg| arg.value_type().clone()))
 }
 
 /// The type of an aggregate's results. `table`: rows may be taken back.
@@ -124,7 +95,7 @@ pub fn result_type(a: &Agg, schema: &Schema, table: bool) -> Result<Type> {
     let need = |what: &str| {
         arg.clone().ok_or_else(|| Error::invalid_arg(format!("{}() needs {what}", a.function)))
     };
-    Ok(match a.function.as_str() {
+    Ok(match family(&a.function) {
         "count" => Type::Int,
         "sum" => match need("a number")? {
             // Ten digits more than one of its numbers has, as DataFusion has it.
@@ -202,20 +173,15 @@ pub fn result_type(a: &Agg, schema: &Schema, table: bool) -> Result<Type> {
             t if t.numeric() => Type::Float,
             t => return Err(Error::invalid_arg(format!("median() is of numbers, not {t}"))),
         },
-        "quantile" => {
+        "quantile" | "quantile_disc" => {
             let t = need("a number")?;
             if !t.numeric() || !a.param.is_some_and(|p| (0.0..=1.0).contains(&p)) {
-                return Err(Error::invalid_arg(
-                    "quantile() needs a number and a parameter from 0 to 1, as quantile(delay, \
-                     0.99)",
-                ));
+                return Err(Error::invalid_arg(format!(
+                    "{0}() needs a number and a parameter from 0 to 1, as {0}(delay, 0.99)",
+                    a.function
+                )));
             }
-            if table {
-                return Err(Error::invalid_arg(
-                    "quantile() cannot take rows back, and a table's rows change; median() can",
-                ));
-            }
-            Type::Float
+            if a.function == "quantile_disc" { t } else { Type::Float }
         }
         "reduce" => {
             let t = need("a column")?;
@@ -261,7 +227,14 @@ fn column<F: column::Function + 'static>(of: F) -> Box<dyn Accumulator> {
 pub fn accumulator(a: &Agg, schema: &Schema, table: bool) -> Result<Box<dyn Accumulator>> {
     let arg = arg_type(a, schema)?;
     let out = result_type(a, schema, table)?;
-    Ok(match (a.function.as_str(), arg) {
+    let Modifiers { order_by, limit, ignore_nulls } = Modifiers::of(a);
+    let sorted = !order_by.is_empty();
+    let multiset = |t, report| column(MultisetAggregate { ty: [t], report, sorted, table });
+    let by_arrival = a.function.ends_with("_by_offset");
+    let choice = ordered::Choice { last: family(&a.function) == "last", by_arrival, ignore_nulls };
+    let approximate = a.function.starts_with("approx_");
+    let fraction = a.param.filter(|_| is_percentile(&a.function)).unwrap_or(0.5);
+    Ok(match (family(&a.function), arg) {
         ("count", arg) => Box::new(basic::Count::new(arg.is_some())),
         ("sum", Some(Type::Int)) => Box::new(sums::SumWhole::<i64>::new(out, None)),
         ("sum", Some(Type::Decimal { .. })) => Box::new(sums::SumWhole::<i128>::new(out, None)),
@@ -276,31 +249,39 @@ pub fn accumulator(a: &Agg, schema: &Schema, table: bool) -> Result<Box<dyn Accu
             column(spread::Spread { sample: a.function == "variance", root: false })
         }
         ("bool_and" | "bool_or", _) => column(spread::Truth { and: a.function == "bool_and" }),
-        ("string_agg", _) => {
-            // As DuckDB has it where nothing is said.
-            let between = if let Some(Expr::Lit(Scalar::String(s))) = &a.reduce {
-                s.clone()
-            } else {
-                ",".to_owned()
-            };
-            column(lists::Collect { ty: [Type::String], between: Some(between) })
+        ("collect" | "string_agg", Some(t)) if sorted => {
+            let limit = limit.map_or(usize::MAX, |n| n as usize);
+            multiset(t, Report::List { limit, separator: separator(a) })
         }
-        ("min" | "max", Some(t)) if table => {
-            column(ordered::ExtremeOfTable { ty: [t], max: a.function == "max" })
+        ("collect" | "string_agg", Some(t)) => {
+            let list = lists::Collect { ty: [t], between: separator(a), ignore_nulls };
+            if table { column(ordered::CollectOfTable(list)) } else { column(list) }
         }
+        ("min", Some(t)) if table => multiset(t, Report::Least),
+        ("max", Some(t)) if table => multiset(t, Report::Greatest),
         ("min" | "max", Some(t)) => basic::extreme(&t, a.function == "max"),
-        ("first" | "last", Some(t)) if table => {
-            column(ordered::ByTimeOfTable { ty: [t], last: a.function == "last" })
+        ("first", Some(t)) if sorted => multiset(t, Report::Least),
+        ("last", Some(t)) if sorted => multiset(t, Report::Greatest),
+        ("first" | "last", Some(t)) if table => column(ordered::ByTimeOfTable { ty: [t], choice }),
+        ("first" | "last", Some(t)) => Box::new(ordered::ByTime::new(t, choice)),
+        ("count_distinct", Some(t)) if table => multiset(t, Report::DistinctCount),
+        ("count_distinct", Some(t)) => {
+            let sketch = sketch::CountDistinct { ty: [t] };
+            if approximate { column(sketch) } else { column(distinct::ExactDistinct(sketch)) }
         }
-        ("first" | "last", Some(t)) => Box::new(ordered::ByTime::new(t, a.function == "last")),
-        ("collect", Some(t)) => column(lists::Collect { ty: [t], between: None }),
-        ("count_distinct", Some(t)) if table => column(sketch::CountDistinctOfTable { ty: [t] }),
-        ("count_distinct", Some(t)) => column(sketch::CountDistinct { ty: [t] }),
-        ("median", Some(Type::Decimal { .. })) => {
-            column(median::Median::<i128> { ty: out, of: PhantomData })
+        ("quantile", _) if !table && approximate => {
+            column(sketch::Quantile { q: fraction, interpolates: a.function.ends_with("_cont") })
         }
-        ("median", _) => column(median::Median::<f64> { ty: out, of: PhantomData }),
-        ("quantile", _) => column(sketch::Quantile { q: a.param.unwrap_or(0.5) }),
+        ("quantile", _) if !table => {
+            column(percentile::StreamQuantile(Percentile::new(out, fraction, true)))
+        }
+        ("median" | "quantile" | "quantile_disc", _) => {
+            let interpolates = a.function != "quantile_disc";
+            match out {
+                Type::Float => column(Percentile::<f64>::new(out, fraction, interpolates)),
+                _ => column(Percentile::<i128>::new(out, fraction, interpolates)),
+            }
+        }
         ("reduce", Some(t)) => {
             let schema = reduce_schema(&t)?;
             let reduce = a.reduce.as_ref().ok_or_else(|| {
@@ -311,6 +292,47 @@ pub fn accumulator(a: &Agg, schema: &Schema, table: bool) -> Result<Box<dyn Accu
         }
         _ => return Err(Error::new(Code::NOT_IMPLEMENTED, format!("{} giving {out}", a.function))),
     })
+}
+
+/// Whether a group's state grows with its rows, and so may have a journal.
+pub(crate) fn grows(function: &str, table: bool) -> bool {
+    match family(function) {
+        "collect" | "string_agg" | "median" | "quantile_disc" => true,
+        "count_distinct" | "quantile" => table || !function.starts_with("approx_"),
+        "min" | "max" | "first" | "last" => table,
+        _ => false,
+    }
+}
+
+/// Whether the result depends on the event times of the rows.
+pub(crate) fn uses_event_time(a: &Agg) -> bool {
+    matches!(a.function.as_str(), "first" | "last" | "any_value")
+        && Modifiers::of(a).order_by.is_empty()
+}
+
+/// The separator of `string_agg`. The default is DuckDB's.
+fn separator(a: &Agg) -> Option<String> {
+    (a.function == "string_agg").then(|| match &a.reduce {
+        Some(Expr::Lit(Scalar::String(separator))) => separator.clone(),
+        _ => ",".to_owned(),
+    })
+}
+
+/// An encoded null.
+const NULL: &[u8] = &[0];
+
+pub(crate) fn put_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
+    put_len(out, bytes.len());
+    out.extend_from_slice(bytes);
+}
+pub(crate) fn take_bytes<'a>(from: &mut &'a [u8]) -> Result<&'a [u8]> {
+    let n = take_len(from)?;
+    take(from, n)
+}
+/// A count of things that each take a byte or more.
+fn take_count(from: &mut &[u8]) -> Result<usize> {
+    let n = take_len(from)?;
+    if n > from.len() { Err(damaged()) } else { Ok(n) }
 }
 
 /// A column of numbers as floats.

@@ -1,42 +1,45 @@
-//! first, last, min and max where values are kept as bytes: first and last of a stream, and all
-//! four of a table, whose rows may be taken back and which therefore keeps every value.
+//! Aggregates that depend on the order of rows: first and last by event time or by arrival, and
+//! lists over tables. Over a table they keep every value, since any row may be retracted.
 
 use super::column::Function;
-use super::{Accumulator, encoded, no_retract};
-use crate::state::rows::{self, Layout, damaged, put_len, take, take_len, take_u64};
+use super::lists::{Collect, list_column};
+use super::{Accumulator, NULL, encoded, no_retract, put_bytes, take_bytes, take_count};
+use crate::state::rows::{self, Layout, put_len, take, take_u64};
 use crate::types::Type;
-use arrow_array::{Array, ArrayRef};
+use arrow_array::ArrayRef;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use wellhead_base::Result;
 
-fn put_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
-    put_len(out, bytes.len());
-    out.extend_from_slice(bytes);
+/// Which row of a group `first`, `last` and their variants choose.
+#[derive(Clone, Copy)]
+pub struct Choice {
+    pub last: bool,
+    /// Arrival alone orders the rows, as in ksqlDB's `latest_by_offset`.
+    pub by_arrival: bool,
+    pub ignore_nulls: bool,
 }
-fn take_bytes<'a>(from: &mut &'a [u8]) -> Result<&'a [u8]> {
-    let n = take_len(from)?;
-    take(from, n)
-}
-/// A count of things that each take a byte or more.
-fn take_count(from: &mut &[u8]) -> Result<usize> {
-    let n = take_len(from)?;
-    if n > from.len() { Err(damaged()) } else { Ok(n) }
+impl Choice {
+    fn admits(self, value: &[u8]) -> bool {
+        !self.ignore_nulls || value != NULL
+    }
 }
 
 /// The value of the row with the least or greatest event time; among equal times that of the first
-/// or last to arrive. Null is a value.
+/// or last to arrive.
 pub struct ByTime {
     ty: [Type; 1],
-    last: bool,
+    choice: Choice,
+    /// Stands in for the event time when rows are ordered by arrival. No stored time exceeds it.
+    arrivals: i64,
     times: Vec<Option<i64>>,
     values: Vec<Vec<u8>>,
 }
 impl ByTime {
-    pub fn new(ty: Type, last: bool) -> ByTime {
-        ByTime { ty: [ty], last, times: Vec::new(), values: Vec::new() }
+    pub fn new(ty: Type, choice: Choice) -> ByTime {
+        ByTime { ty: [ty], choice, arrivals: 0, times: Vec::new(), values: Vec::new() }
     }
     fn wins(&self, slot: usize, time: i64) -> bool {
-        self.times[slot].is_none_or(|t| if self.last { time >= t } else { time < t })
+        self.times[slot].is_none_or(|t| if self.choice.last { time >= t } else { time < t })
     }
 }
 impl Accumulator for ByTime {
@@ -52,8 +55,10 @@ impl Accumulator for ByTime {
         let values = encoded(&self.ty, arg, Layout::Plain);
         for (i, s) in slots.iter().enumerate() {
             let s = *s as usize;
-            if self.wins(s, times[i]) {
-                self.times[s] = Some(times[i]);
+            self.arrivals = self.arrivals.saturating_add(1);
+            let time = if self.choice.by_arrival { self.arrivals } else { times[i] };
+            if self.wins(s, time) && self.choice.admits(values.get(i)) {
+                self.times[s] = Some(time);
                 self.values[s].clear();
                 self.values[s].extend_from_slice(values.get(i));
             }
@@ -86,8 +91,13 @@ impl Accumulator for ByTime {
     fn read(&mut self, slot: u32, from: &mut &[u8]) -> Result<()> {
         self.reset(slot);
         if take(from, 1)?[0] != 0 {
-            self.times[slot as usize] = Some(take_u64(from)? as i64);
-            self.values[slot as usize] = take_bytes(from)?.to_vec();
+            let (time, value) = (take_u64(from)? as i64, take_bytes(from)?);
+            self.arrivals = self.arrivals.max(time);
+            // Releases 1 and 2 stored nulls that they should have ignored.
+            if self.choice.admits(value) {
+                self.times[slot as usize] = Some(time);
+                self.values[slot as usize] = value.to_vec();
+            }
         }
         Ok(())
     }
@@ -114,6 +124,15 @@ impl Timed {
         };
         self.next = self.next.max(place.1 + 1);
     }
+    /// Puts the value after all others.
+    fn append(&mut self, value: &[u8]) {
+        let time = self.values.last_key_value().map_or(0, |(place, _)| place.0);
+        self.put((time, self.next), value);
+    }
+    fn bytes(&self) -> usize {
+        (self.values.len() + self.places.len())
+            * self.values.values().next().map_or(0, |v| v.len() + 80)
+    }
     fn take_back(&mut self, value: &[u8]) {
         let Some(places) = self.places.get_mut(value) else { return };
         if let Some(first) = places.pop_first() {
@@ -129,7 +148,7 @@ impl Timed {
 /// earliest goes.
 pub struct ByTimeOfTable {
     pub ty: [Type; 1],
-    pub last: bool,
+    pub choice: Choice,
 }
 impl Function for ByTimeOfTable {
     type State = Timed;
@@ -142,9 +161,11 @@ impl Function for ByTimeOfTable {
         by: i64,
     ) -> Result<()> {
         let values = encoded(&self.ty, arg, Layout::Plain);
-        for (i, s) in slots.iter().enumerate() {
+        for (i, s) in slots.iter().enumerate().filter(|(i, _)| self.choice.admits(values.get(*i))) {
             let s = &mut states[*s as usize];
-            if by > 0 {
+            if by > 0 && self.choice.by_arrival {
+                s.append(values.get(i));
+            } else if by > 0 {
                 s.put((times[i], s.next), values.get(i));
             } else {
                 s.take_back(values.get(i));
@@ -158,7 +179,7 @@ impl Function for ByTimeOfTable {
     }
     fn output<'a>(&self, states: impl Iterator<Item = &'a Timed> + Clone) -> Result<ArrayRef> {
         let one = |s: &'a Timed| {
-            if self.last { s.values.last_key_value() } else { s.values.first_key_value() }
+            if self.choice.last { s.values.last_key_value() } else { s.values.first_key_value() }
                 .map(|(_, v)| &**v)
         };
         Ok(rows::decode(&self.ty, states.map(one), Layout::Plain)?.remove(0))
@@ -175,80 +196,59 @@ impl Function for ByTimeOfTable {
         let mut s = Timed::default();
         for _ in 0..take_count(from)? {
             let place = (take_u64(from)? as i64, take_u64(from)?);
-            s.put(place, take_bytes(from)?);
+            let value = take_bytes(from)?;
+            if self.choice.admits(value) {
+                s.put(place, value);
+            }
         }
         Ok(s)
     }
     fn more_bytes(&self, states: &[Timed]) -> usize {
-        let one = |s: &Timed| {
-            s.values.values().map(|v| v.len() + 80).sum::<usize>()
-                + s.places.keys().map(|v| v.len() + 80).sum::<usize>()
-        };
-        states.iter().map(one).sum()
+        states.iter().map(Timed::bytes).sum()
     }
 }
 
-/// min and max of a table: every value and how often it is there. Null counts for nothing.
-pub struct ExtremeOfTable {
-    pub ty: [Type; 1],
-    pub max: bool,
-}
-type Values = BTreeMap<Box<[u8]>, i64>;
-fn add_to(values: &mut Values, value: &[u8], by: i64) {
-    match values.get_mut(value) {
-        Some(n) => {
-            *n += by;
-            if *n == 0 {
-                values.remove(value);
-            }
-        }
-        None => {
-            values.insert(value.into(), by);
-        }
-    }
-}
-impl Function for ExtremeOfTable {
-    type State = Values;
+/// A list over a table. It is stored like a stream's, and indexed so that a retraction is cheap.
+pub struct CollectOfTable(pub Collect);
+
+impl Function for CollectOfTable {
+    type State = Timed;
     fn rows(
         &self,
-        states: &mut [Values],
+        states: &mut [Timed],
         slots: &[u32],
         arg: Option<&ArrayRef>,
         _: &[i64],
         by: i64,
     ) -> Result<()> {
-        let values = encoded(&self.ty, arg, Layout::Ordered);
-        let a = arg.expect("min and max have an argument");
-        for (i, s) in slots.iter().enumerate().filter(|(i, _)| a.is_valid(*i)) {
-            add_to(&mut states[*s as usize], values.get(i), by);
+        let values = encoded(&self.0.ty, arg, Layout::Plain);
+        for (value, s) in values.iter().zip(slots).filter(|(value, _)| self.0.admits(value)) {
+            let list = &mut states[*s as usize];
+            if by > 0 {
+                list.append(value);
+            } else {
+                list.take_back(value);
+            }
         }
         Ok(())
     }
-    fn merge(&self, into: &mut Values, from: Values) {
-        from.iter().for_each(|(v, n)| add_to(into, v, *n));
+    fn merge(&self, into: &mut Timed, from: Timed) {
+        from.values.values().for_each(|value| into.append(value));
     }
-    fn output<'a>(&self, states: impl Iterator<Item = &'a Values> + Clone) -> Result<ArrayRef> {
-        let one = |s: &'a Values| {
-            if self.max { s.last_key_value() } else { s.first_key_value() }.map(|(v, _)| &**v)
-        };
-        Ok(rows::decode(&self.ty, states.map(one), Layout::Ordered)?.remove(0))
+    fn output<'a>(&self, states: impl Iterator<Item = &'a Timed> + Clone) -> Result<ArrayRef> {
+        let lists = states.map(|list| list.values.values().map(|value| &**value));
+        list_column(&self.0.ty, self.0.between.as_deref(), lists)
     }
-    fn write(&self, values: &Values, out: &mut Vec<u8>) {
-        put_len(out, values.len());
-        for (v, n) in values {
-            put_bytes(out, v);
-            out.extend_from_slice(&n.to_be_bytes());
-        }
+    fn write(&self, list: &Timed, out: &mut Vec<u8>) {
+        put_len(out, list.values.len());
+        list.values.values().for_each(|value| put_bytes(out, value));
     }
-    fn read(&self, from: &mut &[u8]) -> Result<Values> {
-        let mut values = Values::new();
-        for _ in 0..take_count(from)? {
-            let v = take_bytes(from)?;
-            values.insert(v.into(), take_u64(from)? as i64);
-        }
-        Ok(values)
+    fn read(&self, from: &mut &[u8]) -> Result<Timed> {
+        let mut list = Timed::default();
+        self.0.read(from)?.iter().for_each(|value| list.append(value));
+        Ok(list)
     }
-    fn more_bytes(&self, states: &[Values]) -> usize {
-        states.iter().map(|s| s.keys().map(|v| v.len() + 48).sum::<usize>()).sum()
+    fn more_bytes(&self, states: &[Timed]) -> usize {
+        states.iter().map(Timed::bytes).sum()
     }
 }

@@ -1,11 +1,12 @@
-//! count_distinct and quantile: what is kept is bounded, and the answer's error is known.
+//! Approximate distinct counts (HyperLogLog) and percentiles (DDSketch), in bounded memory.
 
 use super::column::{Function, only_in};
+use super::percentile::Number;
 use super::{encoded, floats};
 use crate::state::rows::{Layout, damaged, put_len, take, take_len, take_u64};
 use crate::types::Type;
 use arrow_array::{Array, ArrayRef, Float64Array, Int64Array};
-use std::collections::HashMap;
+
 use std::sync::Arc;
 use wellhead_base::Result;
 
@@ -17,7 +18,7 @@ const P: u32 = 12;
 const REGISTERS: usize = 1 << P;
 
 /// FNV-1a, mixed once more: hashes stand in changelogs, so they must be the same for ever.
-fn hash(bytes: &[u8]) -> u64 {
+pub fn hash(bytes: &[u8]) -> u64 {
     let mut h = wellhead_base::fnv::hash(&[bytes]);
     h = (h ^ (h >> 33)).wrapping_mul(0xff51_afd7_ed55_8ccd);
     h = (h ^ (h >> 33)).wrapping_mul(0xc4ce_b9fe_1a85_ec53);
@@ -36,7 +37,7 @@ impl Default for Distinct {
     }
 }
 impl Distinct {
-    fn add(&mut self, h: u64) {
+    pub fn add(&mut self, h: u64) {
         match self {
             Distinct::Exact(v) => {
                 if let Err(at) = v.binary_search(&h) {
@@ -58,7 +59,7 @@ impl Distinct {
             }
         }
     }
-    fn merge(&mut self, other: &Distinct) {
+    pub fn merge(&mut self, other: &Distinct) {
         match other {
             Distinct::Exact(v) => v.iter().for_each(|h| self.add(*h)),
             Distinct::Estimate(o) => {
@@ -75,7 +76,7 @@ impl Distinct {
             }
         }
     }
-    fn count(&self) -> i64 {
+    pub fn count(&self) -> i64 {
         match self {
             Distinct::Exact(v) => v.len() as i64,
             Distinct::Estimate(r) => estimate(r).round() as i64,
@@ -202,72 +203,6 @@ impl Function for CountDistinct {
     }
 }
 
-/// Different values of a table, exactly: each value is kept with how often it is there.
-pub struct CountDistinctOfTable {
-    pub ty: [Type; 1],
-}
-type Counted = HashMap<Box<[u8]>, i64>;
-fn count(values: &mut Counted, value: &[u8], by: i64) {
-    match values.get_mut(value) {
-        Some(n) => {
-            *n += by;
-            if *n == 0 {
-                values.remove(value);
-            }
-        }
-        None => {
-            values.insert(value.into(), by);
-        }
-    }
-}
-impl Function for CountDistinctOfTable {
-    type State = Counted;
-    fn rows(
-        &self,
-        states: &mut [Counted],
-        slots: &[u32],
-        arg: Option<&ArrayRef>,
-        _: &[i64],
-        by: i64,
-    ) -> Result<()> {
-        let values = encoded(&self.ty, arg, Layout::Plain);
-        let a = arg.expect("count_distinct has an argument");
-        for (i, s) in slots.iter().enumerate().filter(|(i, _)| a.is_valid(*i)) {
-            count(&mut states[*s as usize], values.get(i), by);
-        }
-        Ok(())
-    }
-    fn merge(&self, into: &mut Counted, from: Counted) {
-        from.iter().for_each(|(v, n)| count(into, v, *n));
-    }
-    fn output<'a>(&self, states: impl Iterator<Item = &'a Counted> + Clone) -> Result<ArrayRef> {
-        Ok(Arc::new(Int64Array::from_iter_values(states.map(|s| s.len() as i64))))
-    }
-    fn write(&self, state: &Counted, out: &mut Vec<u8>) {
-        // Sorted, so that equal states are equal bytes.
-        let mut all: Vec<_> = state.iter().collect();
-        all.sort_unstable();
-        put_len(out, all.len());
-        for (v, n) in all {
-            put_len(out, v.len());
-            out.extend_from_slice(v);
-            out.extend_from_slice(&n.to_be_bytes());
-        }
-    }
-    fn read(&self, from: &mut &[u8]) -> Result<Counted> {
-        let mut state = Counted::new();
-        for _ in 0..take_len(from)? {
-            let len = take_len(from)?;
-            let v = take(from, len)?;
-            state.insert(v.into(), take_u64(from)? as i64);
-        }
-        Ok(state)
-    }
-    fn more_bytes(&self, states: &[Counted]) -> usize {
-        states.iter().map(|s| s.keys().map(|v| v.len() + 32).sum::<usize>()).sum()
-    }
-}
-
 /// Half of the relative width of a bucket: an answer is at most this much off the value at its
 /// rank.
 const ERROR: f64 = 0.01;
@@ -327,7 +262,7 @@ fn middle(bucket: i32) -> f64 {
     }
 }
 impl Sketch {
-    fn add(&mut self, v: f64) {
+    pub fn add(&mut self, v: f64) {
         if v.is_nan() {
             self.not_numbers += 1;
             return;
@@ -342,7 +277,7 @@ impl Sketch {
             self.zeros += 1;
         }
     }
-    fn merge(&mut self, o: &Sketch) {
+    pub fn merge(&mut self, o: &Sketch) {
         o.negative.0.iter().for_each(|(b, n)| self.negative.add(*b, *n));
         o.positive.0.iter().for_each(|(b, n)| self.positive.add(*b, *n));
         self.zeros += o.zeros;
@@ -350,25 +285,19 @@ impl Sketch {
         self.min = self.min.min(o.min);
         self.max = self.max.max(o.max);
     }
-    fn quantile(&self, q: f64) -> Option<f64> {
-        let numbers = self.negative.total() + self.zeros + self.positive.total();
-        let all = numbers + self.not_numbers;
-        if all == 0 {
-            return None;
-        }
-        let mut rank = (q * (all - 1) as f64).floor() as u64;
-        if rank >= numbers {
-            return Some(f64::NAN);
-        }
+    pub fn count(&self) -> u64 {
+        self.negative.total() + self.zeros + self.positive.total() + self.not_numbers
+    }
+    fn at_rank(&self, mut rank: u64) -> f64 {
         let below = self.negative.0.iter().rev().map(|(b, n)| (-middle(*b), *n));
         let above = self.positive.0.iter().map(|(b, n)| (middle(*b), *n));
         for (v, n) in below.chain([(0.0, self.zeros)]).chain(above) {
             if rank < n {
-                return Some(v.max(self.min).min(self.max));
+                return v.max(self.min).min(self.max);
             }
             rank -= n;
         }
-        Some(self.max)
+        f64::NAN
     }
 }
 
@@ -376,6 +305,17 @@ impl Sketch {
 /// (n - 1)), at most 1 % off.
 pub struct Quantile {
     pub q: f64,
+    /// Interpolates between that rank and the next.
+    pub interpolates: bool,
+}
+impl Quantile {
+    pub fn value(&self, sketch: &Sketch) -> Option<f64> {
+        let position = self.q * sketch.count().checked_sub(1)? as f64;
+        let (rank, rest) = (position as u64, position.fract());
+        let lower = sketch.at_rank(rank);
+        let between = self.interpolates && rest > 0.0;
+        Some(if between { lower.interpolate(sketch.at_rank(rank + 1), rest) } else { lower })
+    }
 }
 impl Function for Quantile {
     type State = Sketch;
@@ -398,7 +338,7 @@ impl Function for Quantile {
         into.merge(&from);
     }
     fn output<'a>(&self, states: impl Iterator<Item = &'a Sketch> + Clone) -> Result<ArrayRef> {
-        Ok(Arc::new(states.map(|s| s.quantile(self.q)).collect::<Float64Array>()))
+        Ok(Arc::new(states.map(|s| self.value(s)).collect::<Float64Array>()))
     }
     fn write(&self, s: &Sketch, out: &mut Vec<u8>) {
         for n in [s.zeros, s.not_numbers, s.min.to_bits(), s.max.to_bits()] {

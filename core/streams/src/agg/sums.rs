@@ -16,7 +16,7 @@ use arrow_array::{Array, ArrayRef, Float64Array, Int64Array};
 use arrow_buffer::i256;
 use hashbrown::HashMap;
 use std::sync::Arc;
-use wellhead_base::Result;
+use wellhead_base::{Code, Error, Result};
 
 type Rest<T> = HashMap<u32, T, foldhash::fast::RandomState>;
 
@@ -400,4 +400,34 @@ impl Accumulator for SumFloat {
     fn bytes(&self) -> usize {
         self.sums.capacity() * 24 + self.odd.capacity() * size_of::<(u32, Odd)>()
     }
+}
+
+/// Converts the state of a sum of integers or decimals to that of a wider type, which has `factor`
+/// units for each of the old ones.
+pub(super) fn widen(
+    state: &mut &[u8],
+    from: &Type,
+    to: &Type,
+    factor: i128,
+    out: &mut Vec<u8>,
+) -> Result<()> {
+    let (sum, bits) = if *from == Type::Int {
+        (i64::take(state)?.into(), 64u8)
+    } else {
+        (i128::take(state)?, 128)
+    };
+    let (count, wrapped) = take_count(state)?;
+    let turns = i256::from(if wrapped { i64::take(state)? } else { 0 });
+    let sum = i256::from_i128(sum).wrapping_add(turns << bits).to_i128();
+    let sum = sum.and_then(|sum| sum.checked_mul(factor)).ok_or_else(|| {
+        Error::new(Code::STATE, format!("a sum is too large to be converted to {to}"))
+    })?;
+    if *to == Type::Float {
+        let rounded = sum as f64;
+        Exact { sum: rounded, error: (sum - rounded as i128) as f64 }.put(out);
+    } else {
+        sum.put(out);
+    }
+    put_count(out, count, false);
+    Ok(())
 }

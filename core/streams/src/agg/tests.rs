@@ -21,7 +21,7 @@ fn agg(function: &str) -> Agg {
     Agg {
         function: function.to_owned(),
         arg: Some(col("x")),
-        param: (function == "quantile").then_some(0.5),
+        param: is_percentile(function).then_some(0.5),
         reduce: (function == "reduce").then_some(reduce),
     }
 }
@@ -121,6 +121,13 @@ const KINDS: &[(&str, Type)] = &[
     ("quantile", Type::Int),
     ("quantile", Type::Float),
     ("reduce", Type::Int),
+    ("approx_count_distinct", Type::String),
+    ("approx_quantile", Type::Float),
+    ("quantile_disc", Type::Int),
+    ("any_value", Type::Int),
+    ("earliest_by_offset", Type::Int),
+    ("latest_by_offset", Type::String),
+    ("string_agg", Type::String),
 ];
 
 proptest! {
@@ -158,9 +165,6 @@ proptest! {
     fn parts_that_are_merged_are_the_whole(rows in rows_of(8)) {
         for (f, ty) in KINDS.iter().filter(|(f, _)| *f != "reduce") {
             for table in [false, true] {
-                if table && *f == "quantile" {
-                    continue;
-                }
                 let mut a = make(f, ty, table);
                 let mut parts: Vec<u32> = vec![4];
                 for r in &rows {
@@ -194,7 +198,7 @@ proptest! {
     /// What is taken out again was never there.
     #[test]
     fn rows_of_a_table_can_be_taken_back(rows in rows_of(5), noise in rows_of(5)) {
-        for (f, ty) in KINDS.iter().filter(|(f, _)| !matches!(*f, "quantile" | "reduce")) {
+        for (f, ty) in KINDS.iter().filter(|(f, _)| *f != "reduce") {
             let mut plain = make(f, ty, true);
             feed(&mut *plain, ty, &rows);
             let mut noisy = make(f, ty, true);
@@ -227,7 +231,7 @@ proptest! {
         q in 0.0..=1.0f64,
     ) {
         let mut a =
-            accumulator(&Agg { param: Some(q), ..agg("quantile") }, &schema(&Type::Float), false)
+            accumulator(&Agg { param: Some(q), ..agg("approx_quantile") }, &schema(&Type::Float), false)
                 .unwrap();
         a.resize(1);
         let c: ArrayRef = Arc::new(Float64Array::from(values.clone()));
@@ -245,7 +249,7 @@ proptest! {
 fn damaged_state() {
     for (f, ty) in KINDS {
         for table in [false, true] {
-            if table && matches!(*f, "quantile" | "reduce") {
+            if table && *f == "reduce" {
                 continue;
             }
             let mut a = make(f, ty, table);
@@ -304,7 +308,7 @@ fn reduce_takes_rows_in_their_order() {
 /// Exact to 256, and then within four standard errors; merged halves are the whole, bit by bit.
 #[test]
 fn distinct_counts() {
-    let mut a = make("count_distinct", &Type::Int, false);
+    let mut a = make("approx_count_distinct", &Type::Int, false);
     let mut n = 0i64;
     for target in [0i64, 1, 255, 256, 257, 1000, 5000, 20_000] {
         while n < target {
@@ -337,9 +341,12 @@ fn distinct_counts() {
 #[test]
 fn quantiles_of_what_is_no_plain_number() {
     let floats = |q: f64, values: &[f64]| {
-        let mut a =
-            accumulator(&Agg { param: Some(q), ..agg("quantile") }, &schema(&Type::Float), false)
-                .unwrap();
+        let mut a = accumulator(
+            &Agg { param: Some(q), ..agg("approx_quantile") },
+            &schema(&Type::Float),
+            false,
+        )
+        .unwrap();
         a.resize(1);
         let c: ArrayRef = Arc::new(Float64Array::from(values.to_vec()));
         a.update(&vec![0; values.len()], Some(&c), &vec![0; values.len()]).unwrap();

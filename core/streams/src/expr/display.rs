@@ -127,6 +127,11 @@ impl Display for Expr {
             Expr::Col(name) => ident(name, f),
             Expr::Lit(s) => write!(f, "{s}"),
             Expr::Call { name, args } => {
+                if let Some((value, modifiers)) =
+                    args.first().and_then(crate::agg::Modifiers::parse)
+                {
+                    return modifiers.write_call(name, value, &args[1..], f);
+                }
                 let name = functions::canonical(name);
                 match (infix(name), args.len()) {
                     (Some(op), 2) => return write!(f, "({} {op} {})", args[0], args[1]),

@@ -12,6 +12,7 @@ use super::grouping::{Columns, Latest, put_aside, with_keys};
 use super::past::Past;
 use super::{Cx, NO_KEY, Operator, Passed, Readers, table::null_key};
 use crate::agg::Accumulator;
+use crate::agg::journal::JOURNAL_PREFIX;
 use crate::chunk::{Chunk, Op, kernel};
 use crate::keys::{KeyRange, Smallest};
 use crate::plan::{Aggregate, CheckedNode, Emit, Window};
@@ -78,7 +79,7 @@ impl GroupBy {
         readers: Readers,
     ) -> Result<GroupBy> {
         let by = input.key_fields().iter().map(|f| f.ty.clone()).collect();
-        let columns = Columns::new(&spec.columns, input, table)?;
+        let columns = Columns::new(node, spec, input, table)?;
         Ok(GroupBy {
             spec: spec.clone(),
             schema: node.schema.clone(),
@@ -265,11 +266,13 @@ impl GroupBy {
             return Ok(());
         }
         let Some(slice) = self.slices.get(&start) else { return Ok(()) };
-        let fresh: Vec<u32> = slots
+        let mut fresh: Vec<u32> = slots
             .iter()
             .copied()
             .filter(|s| slice.sent[*s as usize] && !self.old.contains_key(&(start, *s)))
             .collect();
+        fresh.sort_unstable();
+        fresh.dedup();
         if fresh.is_empty() {
             return Ok(());
         }
@@ -343,6 +346,7 @@ impl GroupBy {
                 self.gone.push(slice.keys.key(*s).to_vec());
                 slice.sent[i] = false;
                 slice.keys.remove(*s);
+                slice.columns.iter_mut().for_each(|c| c.reset(*s));
             }
         }
         Ok(())
@@ -611,13 +615,19 @@ impl Store for GroupBy {
         for (start, slice) in self.past.iter_mut().chain(&mut self.slices) {
             for s in slice.dirty.take() {
                 if slice.keys.live(s) {
-                    slice.entry(*start, s, &mut key, &mut value);
+                    slice.begin_entry(*start, s, &mut key, &mut value);
+                    slice.columns.iter_mut().for_each(|c| c.commit(s, &mut value));
+                    value.extend_from_slice(slice.headers.get(s).unwrap_or_default());
                     each(&key, Some(&value));
                 }
             }
         }
+        self.columns.journals.lock().drain(each);
     }
     fn apply(&mut self, key: &[u8], value: Option<&[u8]>) -> Result<()> {
+        if let Some(key) = key.strip_prefix(&JOURNAL_PREFIX) {
+            return self.columns.journals.lock().apply(key, value);
+        }
         let mut key = key;
         let start = rows::take_u64(&mut key)? as i64;
         let Some(mut value) = value else {
@@ -625,6 +635,7 @@ impl Store for GroupBy {
                 && let Some(slot) = slice.keys.find(key)
             {
                 slice.keys.remove(slot);
+                slice.columns.iter_mut().for_each(|c| c.reset(slot));
             }
             return Ok(());
         };
@@ -653,10 +664,13 @@ impl Store for GroupBy {
         Ok(())
     }
     fn scan(&self, each: &mut dyn FnMut(&[u8], &[u8])) {
+        self.columns.journals.lock().scan(each);
         let (mut key, mut value) = (Vec::new(), Vec::new());
         for (start, slice) in self.all_slices() {
             for s in slice.keys.iter() {
-                slice.entry(*start, s, &mut key, &mut value);
+                slice.begin_entry(*start, s, &mut key, &mut value);
+                slice.columns.iter().for_each(|c| c.write(s, &mut value));
+                value.extend_from_slice(slice.headers.get(s).unwrap_or_default());
                 each(&key, &value);
             }
         }
@@ -667,6 +681,7 @@ impl Store for GroupBy {
         self.kept.clear();
         self.old.clear();
         self.gone.clear();
+        self.columns.journals.lock().clear();
         self.stream_time = NEVER;
     }
     fn bytes(&self) -> usize {
@@ -676,7 +691,7 @@ impl Store for GroupBy {
                 + s.headers.bytes()
                 + s.columns.iter().map(|c| c.bytes()).sum::<usize>()
         };
-        self.all_slices().map(|(_, s)| one(s)).sum()
+        self.all_slices().map(|(_, s)| one(s)).sum::<usize>() + self.columns.journals.lock().bytes()
     }
     fn time(&self) -> Option<i64> {
         (self.spec.window.is_some() && self.stream_time != NEVER).then_some(self.stream_time)
@@ -700,14 +715,13 @@ impl Store for GroupBy {
 }
 
 impl Slice {
-    fn entry(&self, start: i64, slot: u32, key: &mut Vec<u8>, value: &mut Vec<u8>) {
+    /// Writes the key, and the value up to its accumulators.
+    fn begin_entry(&self, start: i64, slot: u32, key: &mut Vec<u8>, value: &mut Vec<u8>) {
         key.clear();
         key.extend_from_slice(&start.to_be_bytes());
         key.extend_from_slice(self.keys.key(slot));
         value.clear();
         value.extend_from_slice(&self.times[slot as usize].to_be_bytes());
         value.extend_from_slice(&self.rows[slot as usize].to_be_bytes());
-        self.columns.iter().for_each(|c| c.write(slot, value));
-        value.extend_from_slice(self.headers.get(slot).unwrap_or_default());
     }
 }

@@ -102,6 +102,11 @@ impl Cells {
         self.columns.iter().for_each(|c| c.write(slot, out));
         out.extend_from_slice(self.headers.get(slot).unwrap_or_default());
     }
+    /// Like `write`, for the changelog.
+    pub fn commit(&mut self, slot: u32, out: &mut Vec<u8>) {
+        self.columns.iter_mut().for_each(|c| c.commit(slot, out));
+        out.extend_from_slice(self.headers.get(slot).unwrap_or_default());
+    }
     pub fn read(&mut self, slot: u32, mut from: &[u8]) -> Result<()> {
         self.columns.iter_mut().try_for_each(|c| c.read(slot, &mut from))?;
         self.headers.restore(slot, from)
@@ -110,12 +115,14 @@ impl Cells {
         self.columns = self.args.make()?;
         (self.free, self.len, self.room, self.headers) = (Vec::new(), 0, 0, Latest::default());
         self.old.clear();
+        self.args.journals.lock().clear();
         Ok(())
     }
     pub fn bytes(&self) -> usize {
         self.columns.iter().map(|c| c.bytes()).sum::<usize>()
             + self.free.capacity() * 4
             + self.headers.bytes()
+            + self.args.journals.lock().bytes()
     }
     /// Notes what readers now see of these slots, which are about to change.
     pub fn remember(&mut self, schema: &Schema, slots: &[u32]) -> Result<()> {

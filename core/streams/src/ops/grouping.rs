@@ -2,14 +2,15 @@
 //! late ones, the columns that are aggregated, and the headers that a result carries.
 
 use super::{Cx, NO_KEY, Passed, table::null_key, with_values};
-use crate::agg::{self, Accumulator};
+use crate::agg::journal::{Journaled, JournaledColumn, Journals, SESSION_JOURNAL_AGE_MS_MAX};
+use crate::agg::{self, Accumulator, Argument};
 use crate::chunk::Chunk;
-use crate::expr::Bound;
 use crate::headers::{Headers, whole};
-use crate::plan::Agg;
+use crate::plan::{Agg, Aggregate, CheckedNode, Window};
 use crate::state::rows;
 use crate::types::{Schema, Type};
 use arrow_array::{Array, ArrayRef, BooleanArray};
+use parking_lot::Mutex;
 use std::sync::Arc;
 use wellhead_base::Result;
 
@@ -42,27 +43,51 @@ pub(crate) fn put_aside(
 
 /// The accumulators that a node needs, and the columns they read.
 pub(crate) struct Columns {
-    specs: Vec<Agg>,
-    args: Vec<Option<Bound>>,
+    specs: Vec<(String, Agg)>,
+    args: Vec<Option<Argument>>,
+    window: Option<Window>,
+    /// Entries of the store beside those of its groups.
+    pub journals: Arc<Mutex<Journals>>,
     input: Arc<Schema>,
     /// Rows may be taken back.
     pub table: bool,
 }
 impl Columns {
-    pub fn new(columns: &[(String, Agg)], input: &Arc<Schema>, table: bool) -> Result<Columns> {
-        let specs: Vec<Agg> = columns.iter().map(|(_, a)| a.clone()).collect();
-        let args = specs
-            .iter()
-            .map(|a| a.arg.as_ref().map(|e| Bound::new(e, input)).transpose())
-            .collect::<Result<Vec<_>>>()?;
-        Ok(Columns { specs, args, input: input.clone(), table })
+    pub fn new(
+        node: &CheckedNode,
+        spec: &Aggregate,
+        input: &Arc<Schema>,
+        table: bool,
+    ) -> Result<Columns> {
+        let (specs, window) = (spec.columns.clone(), spec.window);
+        let args = specs.iter().map(|(_, a)| Argument::new(a, input)).collect::<Result<_>>()?;
+        let store = node.store.as_ref().map_or("", |store| &store.name);
+        let journals = Arc::new(Mutex::new(Journals::new(store, window.is_some())));
+        Ok(Columns { specs, args, window, journals, input: input.clone(), table })
     }
     /// The types of the arguments, where there are some.
     pub fn arg_types(&self) -> Vec<Option<Type>> {
-        self.args.iter().map(|a| a.as_ref().map(|b| b.ty().clone())).collect()
+        self.args.iter().map(|a| a.as_ref().map(Argument::ty)).collect()
     }
     pub fn make(&self) -> Result<Vec<Box<dyn Accumulator>>> {
-        self.specs.iter().map(|a| agg::accumulator(a, &self.input, self.table)).collect()
+        (0..self.specs.len()).map(|index| self.accumulator(index)).collect()
+    }
+    fn accumulator(&self, index: usize) -> Result<Box<dyn Accumulator>> {
+        let (name, a) = &self.specs[index];
+        let inner = agg::accumulator(a, &self.input, self.table)?;
+        let (Some(arg), true) = (&self.args[index], agg::grows(&a.function, self.table)) else {
+            return Ok(inner);
+        };
+        let age_ms_max = match self.window {
+            // Sliding windows log their rows, not their accumulators.
+            Some(Window::Sliding { .. }) => return Ok(inner),
+            Some(Window::Session { .. }) => SESSION_JOURNAL_AGE_MS_MAX,
+            _ => i64::MAX,
+        };
+        let timed = agg::uses_event_time(a);
+        let column =
+            JournaledColumn { index, name: name.clone(), input: [arg.ty()], timed, age_ms_max };
+        Ok(Box::new(Journaled::new(inner, column, self.journals.clone())))
     }
     /// The arguments' columns for a chunk.
     pub fn eval(&self, chunk: &Chunk) -> Result<Vec<Option<ArrayRef>>> {

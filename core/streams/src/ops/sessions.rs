@@ -14,6 +14,7 @@ use super::cells::{self, Cells, Given, Value};
 use super::grouping::{Columns, put_aside, with_keys};
 use super::past::Closed;
 use super::{Cx, Operator, Readers};
+use crate::agg::journal::JOURNAL_PREFIX;
 use crate::chunk::{Chunk, Op};
 use crate::keys::KeyRange;
 use crate::looks::look;
@@ -117,7 +118,7 @@ impl Sessions {
             gap: gap_ms,
             grace: spec.grace_ms,
             before: readers.before,
-            cells: Cells::new(Columns::new(&spec.columns, input, false)?)?,
+            cells: Cells::new(Columns::new(node, spec, input, false)?)?,
             groups: Keys::default(),
             lists: Vec::new(),
             sessions: Vec::new(),
@@ -410,6 +411,8 @@ impl Operator for Sessions {
         let mut seen = Dirty::default();
         let mut late: Vec<u32> = Vec::new();
         let mut met: Vec<u32> = Vec::new();
+        // The watermark may have advanced since the last chunk.
+        self.shut();
         for i in 0..chunk.len() {
             let (key, time) = (keys.get(i), chunk.times[i]);
             if time > self.stream_time {
@@ -531,12 +534,16 @@ impl Store for Sessions {
                 each(&name(start, end, group), None);
             }
             value.clear();
-            self.cells.write(slot, &mut value);
+            self.cells.commit(slot, &mut value);
             each(&name(s.start, s.end, group), Some(&value));
             self.sessions[slot as usize].stored = Some((s.start, s.end));
         }
+        self.cells.args.journals.lock().drain(each);
     }
     fn apply(&mut self, key: &[u8], value: Option<&[u8]>) -> Result<()> {
+        if let Some(key) = key.strip_prefix(&JOURNAL_PREFIX) {
+            return self.cells.args.journals.lock().apply(key, value);
+        }
         let mut key = key;
         let (start, end) = (rows::take_u64(&mut key)? as i64, rows::take_u64(&mut key)? as i64);
         if start > end {
@@ -577,6 +584,7 @@ impl Store for Sessions {
         Ok(())
     }
     fn scan(&self, each: &mut dyn FnMut(&[u8], &[u8])) {
+        self.cells.args.journals.lock().scan(each);
         let mut value = Vec::new();
         for (slot, s) in self.sessions.iter().enumerate().filter(|(_, s)| s.live) {
             value.clear();

@@ -72,6 +72,10 @@ pub struct Sliding {
     pending: Dirty,
     /// Rows that the changelog does not have, by arrival.
     dirty: BTreeMap<u64, (u32, i64)>,
+    /// Groups from which a restore removed rows. Their windows are made again before the next use.
+    outdated: BTreeSet<u32>,
+    /// The arguments of `new`.
+    definition: (CheckedNode, Aggregate, Arc<Schema>),
 }
 
 impl Sliding {
@@ -84,7 +88,7 @@ impl Sliding {
         let Some(Window::Sliding { size_ms }) = spec.window else {
             unreachable!("it is made for sliding windows")
         };
-        let columns = Columns::new(&spec.columns, input, false)?;
+        let columns = Columns::new(node, spec, input, false)?;
         let types: Vec<Option<Type>> = columns.arg_types();
         Ok(Sliding {
             schema: node.schema.clone(),
@@ -106,6 +110,8 @@ impl Sliding {
             stream_time: NEVER,
             pending: Dirty::default(),
             dirty: BTreeMap::new(),
+            outdated: BTreeSet::new(),
+            definition: (node.clone(), spec.clone(), input.clone()),
         })
     }
     fn end(&self, start: i64) -> i64 {
@@ -198,6 +204,29 @@ impl Sliding {
         starts.sort_unstable();
         starts.dedup();
         starts
+    }
+    /// Removes a restored row, which an unfinished commit had written.
+    fn remove(&mut self, group: u32, time: i64, seq: u64) {
+        self.of[group as usize].rows.remove(&(time, seq));
+        self.times.remove(&(time, seq, group));
+        for (start, slot) in std::mem::take(&mut self.of[group as usize].windows) {
+            self.starts.remove(&(start, slot));
+            self.cells.give_back(slot);
+        }
+        self.outdated.insert(group);
+    }
+    fn remake_outdated(&mut self) -> Result<()> {
+        while let Some(group) = self.outdated.pop_first() {
+            let times: Vec<i64> = self.of[group as usize].rows.keys().map(|at| at.0).collect();
+            for time in times {
+                for start in self.missing(group, time) {
+                    let slot = self.make(group, start)?;
+                    self.panes[slot as usize].known = true;
+                }
+            }
+            self.leave(group);
+        }
+        Ok(())
     }
     fn remember(&mut self, slots: &[u32]) -> Result<()> {
         if !self.before {
@@ -341,6 +370,7 @@ impl Sliding {
 
 impl Operator for Sliding {
     fn process(&mut self, _port: usize, chunk: Chunk, cx: &mut Cx<'_>) -> Result<()> {
+        self.remake_outdated()?;
         let chunk = with_keys(chunk, cx)?;
         let mut keys = Rows::default();
         rows::encode(&self.by, chunk.key_columns(), chunk.len(), Layout::Ordered, &mut keys);
@@ -370,12 +400,13 @@ impl Operator for Sliding {
     }
 
     fn round(&mut self, cx: &mut Cx<'_>) -> Result<()> {
+        self.remake_outdated()?;
         self.give(cx)?;
         self.close(cx)
     }
 
     fn advance(&mut self, time: i64, cx: &mut Cx<'_>) -> Result<()> {
-        self.stream_time = self.stream_time.max(time);
+        self.set_time(time);
         self.round(cx)
     }
 
@@ -384,6 +415,19 @@ impl Operator for Sliding {
     }
 
     fn find(&self, keys: &KeyRange) -> Result<Option<Chunk>> {
+        if !self.outdated.is_empty() {
+            // A query directly after a restore is answered by a copy with current windows.
+            let (node, spec, input) = &self.definition;
+            let mut copy = Sliding::new(node, spec, input, Readers::default())?;
+            copy.set_time(self.stream_time);
+            let mut outcome = Ok(());
+            self.scan(&mut |key, row| {
+                if outcome.is_ok() {
+                    outcome = copy.apply(key, Some(row));
+                }
+            });
+            return outcome.and_then(|()| copy.find(keys));
+        }
         let groups = cells::asked_for(&self.groups, keys, &self.schema);
         let mut given = Vec::new();
         for g in groups {
@@ -420,13 +464,23 @@ impl Store for Sliding {
     fn apply(&mut self, key: &[u8], value: Option<&[u8]>) -> Result<()> {
         let mut key = key;
         let (time, seq) = (rows::take_u64(&mut key)? as i64, rows::take_u64(&mut key)?);
+        if let Some(group) = self.groups.find(key)
+            && let Some(row) = self.of[group as usize].rows.get(&(time, seq))
+        {
+            if value == Some(row) {
+                return Ok(());
+            }
+            self.remove(group, time, seq);
+        }
         let Some(value) = value else { return Ok(()) };
         self.seq = self.seq.max(seq);
         if self.useless(time) {
             return Ok(());
         }
+        let args = self.decode([value].into_iter())?;
         let group = self.group(key);
-        if self.of[group as usize].rows.contains_key(&(time, seq)) {
+        if self.outdated.contains(&group) {
+            self.keep(group, time, seq, value);
             return Ok(());
         }
         // Rows come back in the order of their arrival; where one does not, the windows that it is
@@ -436,7 +490,6 @@ impl Store for Sliding {
             self.of[group as usize].windows.range(from..=time).map(|(s, w)| (*s, *w)).collect();
         let (behind, before): (Vec<_>, Vec<_>) =
             windows.into_iter().partition(|(_, w)| self.panes[*w as usize].seq < seq);
-        let args = self.decode([value].into_iter())?;
         let slots: Vec<u32> = behind.iter().map(|w| w.1).collect();
         self.cells.update(&slots, &args, &vec![0; slots.len()], &vec![time; slots.len()])?;
         for s in slots {
@@ -480,6 +533,7 @@ impl Store for Sliding {
         self.times.clear();
         self.past.clear();
         self.dirty.clear();
+        self.outdated.clear();
         self.pending = Dirty::default();
         (self.seq, self.stream_time) = (0, NEVER);
     }
@@ -495,6 +549,8 @@ impl Store for Sliding {
         (self.stream_time != NEVER).then_some(self.stream_time)
     }
     fn set_time(&mut self, time: i64) {
+        // First, or a window that this time closes would never be made. `apply` checked the rows.
+        self.remake_outdated().expect("the restored rows can be decoded");
         self.stream_time = self.stream_time.max(time);
     }
 }

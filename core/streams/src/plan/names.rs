@@ -49,7 +49,8 @@ impl Names {
                         .columns
                         .iter()
                         .map(|(n, g)| {
-                            format!("{n}={}", first(&serde_json::to_string(g).unwrap_or_default()))
+                            let json = serde_json::to_string(&g.for_naming()).unwrap_or_default();
+                            format!("{n}={}", first(&json))
                         })
                         .collect();
                     format!(

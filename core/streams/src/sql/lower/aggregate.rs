@@ -57,8 +57,10 @@ pub(super) fn aggregate(
         .map(|(n, e)| Ok((n.clone(), after(e).map_err(|e| item_at(n).of(&e))?)))
         .collect::<Result<_>>()?;
     let grace_ms = q.window.as_ref().map_or(0, |w| w.grace_ms.unwrap_or(from.grace_ms));
-    let aggs =
-        columns.iter().map(|(n, e)| Ok((n.clone(), agg_of(e)?))).collect::<Result<Vec<_>>>()?;
+    let aggs = columns
+        .iter()
+        .map(|(n, e)| Ok((n.clone(), agg_of(e, q, from)?)))
+        .collect::<Result<Vec<_>>>()?;
     let op = Aggregate {
         by: groups.iter().map(|(n, _)| n.clone()).collect(),
         window: q.window.as_ref().map(|w| w.window),
@@ -183,17 +185,32 @@ fn place_of(q: &Query, items: &[(String, Expr)], name: &str) -> Place {
         .unwrap_or_default()
 }
 
-fn agg_of(e: &Expr) -> Result<Agg> {
+fn agg_of(e: &Expr, q: &Query, from: &Relation) -> Result<Agg> {
     let Expr::Call { name, args } = e else {
         return Err(Error::invalid_arg(format!("{e} is no aggregate")));
     };
     debug_assert!(agg::FUNCTIONS.contains(&name.as_str()));
-    let param = match (name.as_str(), args.get(1)) {
-        ("quantile", Some(Expr::Lit(Scalar::Float(p)))) => Some(*p),
-        ("quantile", Some(Expr::Lit(Scalar::Int(p)))) => Some(*p as f64),
+    let param = match (agg::is_percentile(name), args.get(1)) {
+        (true, Some(Expr::Lit(Scalar::Float(p)))) => Some(*p),
+        (true, Some(Expr::Lit(Scalar::Int(p)))) => Some(*p as f64),
         _ => None,
     };
     let reduce =
         if matches!(name.as_str(), "reduce" | "string_agg") { args.get(1).cloned() } else { None };
-    Ok(Agg { function: name.clone(), arg: args.first().cloned(), param, reduce })
+    let event_time = |key: &agg::SortKey| {
+        let declared = from.time.as_ref().filter(|_| q.joins.is_empty());
+        !key.descending
+            && (key.expr == col("_timestamp") || declared.is_some_and(|t| key.expr == col(t)))
+    };
+    let arg = args.first().map(agg::Modifiers::split).map(|(value, mut modifiers)| {
+        // Event time is the default order, so these keep the state of releases 1 and 2.
+        if !from.table
+            && matches!(agg::family(name), "first" | "last")
+            && modifiers.order_by.iter().all(event_time)
+        {
+            modifiers.order_by.clear();
+        }
+        modifiers.wrap(value.clone())
+    });
+    Ok(Agg { function: name.clone(), arg, param, reduce })
 }

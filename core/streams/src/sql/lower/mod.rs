@@ -139,10 +139,13 @@ fn expand(q: &Query, scope: &Scope<'_>, schema: &Schema) -> Result<Vec<(String, 
 fn default_name(e: &Expr, resolved: &Expr, place: usize) -> String {
     match (e, resolved) {
         (Expr::Col(_), Expr::Col(to)) => to.clone(),
-        (Expr::Call { name, args }, _) if aggregate_in(e) == Some(e) => match args.first() {
-            Some(Expr::Col(c)) => format!("{name}_{}", c.rsplit('.').next().unwrap_or(c)),
-            _ => name.clone(),
-        },
+        (Expr::Call { name, args }, _) if aggregate_in(e) == Some(e) => {
+            let name = crate::agg::family(name);
+            match args.first().map(|arg| crate::agg::Modifiers::split(arg).0) {
+                Some(Expr::Col(c)) => format!("{name}_{}", c.rsplit('.').next().unwrap_or(c)),
+                _ => name.to_owned(),
+            }
+        }
         _ => format!("col{place}"),
     }
 }

@@ -2,6 +2,7 @@
 //! `cursor`'s, CREATE is `create`'s, SELECT `query`'s with what names mean by `scope`; everything
 //! that is an expression is `expr::text`'s.
 
+mod aggregate;
 mod create;
 mod cursor;
 mod query;

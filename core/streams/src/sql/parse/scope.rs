@@ -2,13 +2,13 @@
 
 use super::super::{From, Place};
 use super::cursor::placed;
-use crate::agg::{self, aggregate_in};
+use crate::agg;
 use crate::expr::text::{Names, Reader};
-use crate::expr::{Expr, Scalar, call, functions};
+use crate::expr::{Expr, functions};
 use sqlparser::ast;
 use sqlparser::tokenizer::Location;
 use std::cell::RefCell;
-use wellhead_base::{Error, Result};
+use wellhead_base::Result;
 
 /// The streams that a query names.
 #[derive(Default)]
@@ -29,62 +29,14 @@ impl Names for Scope<'_> {
         Ok((used, Expr::Col(name)))
     }
     fn function(&self, reader: &Reader<'_>, name: &str, f: &ast::Function) -> Option<Result<Expr>> {
+        if let Some(descending) = agg::arg_extreme(name) {
+            return Some(super::aggregate::arg_extreme(reader, descending, f));
+        }
         let name = agg::named(name)?;
         // Of some names the table has a function too, of more arguments.
         if functions::lookup(name).is_some() {
             return None;
         }
-        Some(Self::aggregate(reader, name, f))
-    }
-}
-impl Scope<'_> {
-    fn aggregate(reader: &Reader<'_>, name: &'static str, f: &ast::Function) -> Result<Expr> {
-        if f.over.is_some() || f.filter.is_some() || !f.within_group.is_empty() {
-            return Err(Error::invalid_arg(format!(
-                "{f}: an aggregate is called with its arguments and nothing else; its window \
-                 stands in GROUP BY"
-            )));
-        }
-        let ast::FunctionArguments::List(list) = &f.args else {
-            return Err(Error::invalid_arg(format!("{f}: arguments are wanted")));
-        };
-        let distinct = matches!(list.duplicate_treatment, Some(ast::DuplicateTreatment::Distinct));
-        let name = match (name, distinct) {
-            ("count", true) => "count_distinct",
-            (name, true) if !matches!(name, "min" | "max" | "count_distinct") => {
-                return Err(Error::invalid_arg(format!("{f}: DISTINCT goes with count only")));
-            }
-            (name, _) => name,
-        };
-        let mut args = Vec::new();
-        for a in &list.args {
-            match a {
-                ast::FunctionArg::Unnamed(ast::FunctionArgExpr::Expr(e)) => {
-                    args.push(reader.part(e)?);
-                }
-                ast::FunctionArg::Unnamed(ast::FunctionArgExpr::Wildcard)
-                    if name == "count" && list.args.len() == 1 => {}
-                _ => return Err(Error::invalid_arg(format!("{a} is no argument of {name}"))),
-            }
-        }
-        if let Some(inner) = args.iter().find_map(aggregate_in) {
-            return Err(Error::invalid_arg(format!(
-                "{f}: {inner} is an aggregate inside an aggregate"
-            )));
-        }
-        let counts = agg::arguments(name);
-        if !counts.contains(&args.len()) {
-            return Err(Error::invalid_arg(format!(
-                "{name} takes {} argument(s), not {}",
-                counts.end(),
-                args.len()
-            )));
-        }
-        if name == "quantile" && !matches!(args[1], Expr::Lit(Scalar::Float(_) | Scalar::Int(_))) {
-            return Err(Error::invalid_arg(
-                "the second argument of quantile is a constant from 0 to 1",
-            ));
-        }
-        Ok(call(name, args))
+        Some(super::aggregate::aggregate(reader, name, f))
     }
 }

@@ -67,7 +67,7 @@ fn statements() {
         (
             "select approx_quantile(delay, 0.99) p99, last_value(x), array_agg(y) from s group by \
              k",
-            "SELECT quantile(delay, 0.99) AS p99, last(x), collect(y) FROM s GROUP BY k",
+            "SELECT approx_quantile(delay, 0.99) AS p99, last(x), collect(y) FROM s GROUP BY k",
         ),
         (
             "insert into alerts select * from bids where price > 1000",

@@ -1,0 +1,237 @@
+//! Exact percentiles and the median. They keep every value of a group, in order.
+
+use super::column::{Function, only_in};
+use super::ranked::Ranked;
+use super::sketch::{Quantile, Sketch};
+use super::{floats, take_count};
+use crate::expr::decimal_column;
+use crate::state::rows::{put_len, take, take_u64};
+use crate::types::Type;
+use arrow_array::cast::AsArray;
+use arrow_array::types::{Decimal128Type, Int64Type};
+use arrow_array::{ArrayRef, Float64Array, Int64Array};
+use std::cmp::Ordering;
+use std::marker::PhantomData;
+use std::sync::Arc;
+use wellhead_base::Result;
+
+/// A number of a group.
+pub trait Number: Copy + Default + Send + Sync + 'static {
+    fn column(arg: Option<&ArrayRef>) -> Vec<Option<Self>>;
+    fn order(&self, other: &Self) -> Ordering;
+    /// Interpolates towards a greater number.
+    fn interpolate(self, greater: Self, fraction: f64) -> Self;
+    fn output(values: Vec<Option<Self>>, ty: &Type) -> ArrayRef;
+    fn put(self, out: &mut Vec<u8>);
+    fn take(from: &mut &[u8]) -> Result<Self>;
+}
+impl Number for f64 {
+    fn column(arg: Option<&ArrayRef>) -> Vec<Option<f64>> {
+        // A NaN with its sign bit set would sort first.
+        floats(arg).iter().map(|x| x.map(|x| if x.is_nan() { f64::NAN } else { x })).collect()
+    }
+    fn order(&self, other: &f64) -> Ordering {
+        self.total_cmp(other)
+    }
+    fn interpolate(self, greater: f64, fraction: f64) -> f64 {
+        let distance = greater - self;
+        if distance.is_finite() {
+            self + distance * fraction
+        } else {
+            self * (1.0 - fraction) + greater * fraction
+        }
+    }
+    fn output(values: Vec<Option<f64>>, _: &Type) -> ArrayRef {
+        Arc::new(Float64Array::from(values))
+    }
+    fn put(self, out: &mut Vec<u8>) {
+        out.extend_from_slice(&self.to_bits().to_be_bytes());
+    }
+    fn take(from: &mut &[u8]) -> Result<f64> {
+        take_u64(from).map(f64::from_bits)
+    }
+}
+/// An integer, or the units of a decimal.
+impl Number for i128 {
+    fn column(arg: Option<&ArrayRef>) -> Vec<Option<i128>> {
+        let arg = arg.expect("the function has an argument");
+        match arg.as_primitive_opt::<Int64Type>() {
+            Some(ints) => ints.iter().map(|x| x.map(i128::from)).collect(),
+            None => arg.as_primitive::<Decimal128Type>().iter().collect(),
+        }
+    }
+    fn order(&self, other: &i128) -> Ordering {
+        self.cmp(other)
+    }
+    /// Only the median interpolates decimals, so this is the midpoint, rounded down.
+    fn interpolate(self, greater: i128, _: f64) -> i128 {
+        // Of two that are far apart the difference has room without a sign alone.
+        self.wrapping_add((greater.wrapping_sub(self) as u128 / 2) as i128)
+    }
+    fn output(values: Vec<Option<i128>>, ty: &Type) -> ArrayRef {
+        if *ty == Type::Int {
+            return Arc::new(
+                values.into_iter().map(|x| x?.try_into().ok()).collect::<Int64Array>(),
+            );
+        }
+        decimal_column(values, None, ty)
+    }
+    fn put(self, out: &mut Vec<u8>) {
+        out.extend_from_slice(&self.to_be_bytes());
+    }
+    fn take(from: &mut &[u8]) -> Result<i128> {
+        Ok(i128::from_be_bytes(take(from, 16)?.try_into().expect("sixteen bytes were taken")))
+    }
+}
+
+/// Scales a discrete percentile's position before it is rounded up: as floats, 0.07 * 100 > 7.
+pub const RANK_TOLERANCE: f64 = 1.0 - 1e-14;
+
+/// SQL's `percentile_cont`, or without interpolation `percentile_disc`.
+pub struct Percentile<N> {
+    result: Type,
+    fraction: f64,
+    interpolates: bool,
+    of: PhantomData<N>,
+}
+impl<N: Number> Percentile<N> {
+    pub fn new(result: Type, fraction: f64, interpolates: bool) -> Self {
+        Percentile { result, fraction, interpolates, of: PhantomData }
+    }
+    fn value(&self, all: &Ranked<N>) -> Option<N> {
+        let last = all.len().checked_sub(1)?;
+        if !self.interpolates {
+            let count = (self.fraction * all.len() as f64 * RANK_TOLERANCE).ceil() as usize;
+            return Some(all.get(count.saturating_sub(1)));
+        }
+        let position = self.fraction * last as f64;
+        let (rank, rest) = (position as usize, position.fract());
+        let lower = all.get(rank);
+        Some(if rest > 0.0 { lower.interpolate(all.get(rank + 1), rest) } else { lower })
+    }
+}
+impl<N: Number> Function for Percentile<N> {
+    type State = Ranked<N>;
+    fn rows(
+        &self,
+        states: &mut [Ranked<N>],
+        slots: &[u32],
+        arg: Option<&ArrayRef>,
+        _: &[i64],
+        by: i64,
+    ) -> Result<()> {
+        for (s, value) in slots.iter().zip(N::column(arg)) {
+            match value {
+                Some(value) if by > 0 => states[*s as usize].insert(value),
+                Some(value) => states[*s as usize].remove(value),
+                None => {}
+            }
+        }
+        Ok(())
+    }
+    fn merge(&self, into: &mut Ranked<N>, mut from: Ranked<N>) {
+        if from.len() > into.len() {
+            std::mem::swap(into, &mut from);
+        }
+        from.iter().for_each(|value| into.insert(value));
+    }
+    fn output<'a>(&self, states: impl Iterator<Item = &'a Ranked<N>> + Clone) -> Result<ArrayRef> {
+        Ok(N::output(states.map(|all| self.value(all)).collect(), &self.result))
+    }
+    fn write(&self, all: &Ranked<N>, out: &mut Vec<u8>) {
+        put_len(out, all.len());
+        all.iter().for_each(|v| v.put(out));
+    }
+    fn read(&self, from: &mut &[u8]) -> Result<Ranked<N>> {
+        let mut all = Ranked::default();
+        for _ in 0..take_count(from)? {
+            all.insert(N::take(from)?);
+        }
+        Ok(all)
+    }
+    fn more_bytes(&self, states: &[Ranked<N>]) -> usize {
+        states.iter().map(|s| s.len() * size_of::<N>() * 2).sum()
+    }
+}
+
+/// Begins an exact state. A sketch begins with the high byte of a count, which is zero.
+const EXACT: u8 = 1;
+
+#[derive(Default)]
+pub struct QuantileState {
+    values: Ranked<f64>,
+    /// The sketch of release 1 or 2. A group that has one adds all its values to it.
+    inherited: Option<Box<Sketch>>,
+}
+
+/// `quantile` over a stream: exact, except for groups that an earlier release began.
+pub struct StreamQuantile(pub Percentile<f64>);
+
+impl StreamQuantile {
+    fn approximate(&self) -> Quantile {
+        Quantile { q: self.0.fraction, interpolates: true }
+    }
+}
+impl Function for StreamQuantile {
+    type State = QuantileState;
+    fn rows(
+        &self,
+        states: &mut [QuantileState],
+        slots: &[u32],
+        arg: Option<&ArrayRef>,
+        _: &[i64],
+        by: i64,
+    ) -> Result<()> {
+        only_in(by)?;
+        for (s, value) in slots.iter().zip(f64::column(arg)) {
+            let (state, Some(value)) = (&mut states[*s as usize], value) else { continue };
+            match &mut state.inherited {
+                Some(sketch) => sketch.add(value),
+                None => state.values.insert(value),
+            }
+        }
+        Ok(())
+    }
+    fn merge(&self, into: &mut QuantileState, from: QuantileState) {
+        self.0.merge(&mut into.values, from.values);
+        if let Some(sketch) = from.inherited {
+            into.inherited.get_or_insert_default().merge(&sketch);
+        }
+        if let Some(sketch) = &mut into.inherited {
+            std::mem::take(&mut into.values).iter().for_each(|value| sketch.add(value));
+        }
+    }
+    fn output<'a>(
+        &self,
+        states: impl Iterator<Item = &'a QuantileState> + Clone,
+    ) -> Result<ArrayRef> {
+        let one = |state: &QuantileState| match &state.inherited {
+            Some(sketch) => self.approximate().value(sketch),
+            None => self.0.value(&state.values),
+        };
+        Ok(Arc::new(states.map(one).collect::<Float64Array>()))
+    }
+    fn write(&self, state: &QuantileState, out: &mut Vec<u8>) {
+        if let Some(sketch) = &state.inherited {
+            self.approximate().write(sketch, out);
+        } else {
+            out.push(EXACT);
+            self.0.write(&state.values, out);
+        }
+    }
+    fn read(&self, from: &mut &[u8]) -> Result<QuantileState> {
+        if let Some(rest) = from.strip_prefix(&[EXACT]) {
+            *from = rest;
+            return Ok(QuantileState { values: self.0.read(from)?, inherited: None });
+        }
+        let sketch = self.approximate().read(from)?;
+        let inherited = (sketch.count() > 0).then(|| Box::new(sketch));
+        Ok(QuantileState { values: Ranked::default(), inherited })
+    }
+    fn inherited_estimate(&self, state: &QuantileState) -> bool {
+        state.inherited.is_some()
+    }
+    fn more_bytes(&self, states: &[QuantileState]) -> usize {
+        states.iter().map(|s| self.0.more_bytes(std::slice::from_ref(&s.values))).sum()
+    }
+}

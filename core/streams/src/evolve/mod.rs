@@ -1,0 +1,19 @@
+//! State evolution: what happens to an application's stores when its program is edited. No I/O.
+//!
+//! - `lineage` traces each column back to the source topics, so that names do not matter.
+//! - `layout` describes each store of a plan. An application records these descriptions.
+//! - `compare` decides for each store whether it is unchanged, migrated, or rebuilt from history.
+//! - `migrate` converts changelog entries from a recorded layout to the current one.
+//!
+//! Invariant: stored bytes are only ever decoded with the layout that wrote them.
+
+mod compare;
+mod layout;
+mod lineage;
+mod migrate;
+#[cfg(test)]
+mod tests;
+
+pub use compare::{Change, compare, compare_plans};
+pub use layout::{StoreLayout, adopt, describe};
+pub use migrate::Migration;
