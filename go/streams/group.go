@@ -76,10 +76,28 @@ func Last(name, of string) Agg { return agg(name, "last", of) }
 // Collect is all values as a list.
 func Collect(name, of string) Agg { return agg(name, "collect", of) }
 
-// CountDistinct is about how many different values there are.
+// EarliestByOffset is the first non-null value to arrive, whatever its event time.
+func EarliestByOffset(name, of string) Agg { return agg(name, "earliest_by_offset", of) }
+
+// LatestByOffset is the last non-null value to arrive, whatever its event time.
+func LatestByOffset(name, of string) Agg { return agg(name, "latest_by_offset", of) }
+
+// ApproxCountDistinct estimates the number of distinct values in 4 KiB per group, with a standard
+// error of 1.6 %.
+func ApproxCountDistinct(name, of string) Agg { return agg(name, "approx_count_distinct", of) }
+
+// CountDistinct is the exact number of distinct values. It keeps each of them.
 func CountDistinct(name, of string) Agg { return agg(name, "count_distinct", of) }
 
-// Quantile is about the value below which a share q (0 to 1) of the values lies.
+// ApproxQuantile estimates the quantile q (0 to 1) within 1 %, in bounded memory.
+func ApproxQuantile(name, of string, q float64) Agg {
+	a := agg(name, "approx_quantile", of)
+	a.param = &q
+	return a
+}
+
+// Quantile is the exact quantile q (0 to 1), interpolated like SQL's percentile_cont. It keeps
+// every value.
 func Quantile(name, of string, q float64) Agg {
 	a := agg(name, "quantile", of)
 	a.param = &q

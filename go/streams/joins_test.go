@@ -123,3 +123,15 @@ func TestAggregatesThatKeepValues(t *testing.T) {
 	feed(t, d, "in", `x={"n":3}@2`, `x={"n":5}@1`, `x={"n":3}@3`)
 	wantRows(t, tableOf(t, d, table), []string{"first", "last", "all", "distinct", "median", "product"}, "5,3,[3 5 3],2,3,45")
 }
+
+func TestAggregateVariants(t *testing.T) {
+	b := New("variants")
+	table := b.Stream("in", Fields{{"k", String}, {"n", Int}}, Key("k")).GroupBy("k").
+		Agg(EarliestByOffset("first", "n"), LatestByOffset("last", "n"),
+			ApproxCountDistinct("distinct", "n"), ApproxQuantile("approx", "n", 0.5),
+			Quantile("exact", "n", 0.5))
+	d := driverOf(t, b)
+	feed(t, d, "in", `x={"n":3}@2`, `x={"n":5}@1`, `x={"n":null}@3`)
+	columns := []string{"first", "last", "distinct", "approx", "exact"}
+	wantRows(t, tableOf(t, d, table), columns, "3,5,2,3,4")
+}

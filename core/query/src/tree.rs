@@ -5,6 +5,7 @@
 //! what a window in GROUP BY is, and `stars` what `*` means. Does not own: what is computed.
 //! Nothing here knows a type, so that whoever has an engine can ask it the tree's text.
 
+mod aggregates;
 mod from;
 mod lookup;
 mod names;
@@ -22,15 +23,13 @@ use crate::walk::{Each, Look, walk, walk_expr, walk_items};
 use from::{Relation, relation, relations};
 use names::names;
 use sqlparser::ast::{
-    BinaryOperator, DataType, DuplicateTreatment, Expr, Function, FunctionArg, FunctionArgExpr,
-    FunctionArgumentClause, FunctionArguments, GroupByExpr, Ident, JoinConstraint, JoinOperator,
-    NullTreatment, ObjectName, OrderBy, OrderByExpr, OrderByKind, OrderByOptions, OrderBySort,
-    Query, Select, SelectItem, SetExpr, Statement, UnaryOperator,
+    BinaryOperator, DataType, Expr, GroupByExpr, Ident, JoinConstraint, JoinOperator, OrderBy,
+    OrderByExpr, OrderByKind, OrderByOptions, Query, Select, SelectItem, SetExpr, Statement,
+    UnaryOperator,
 };
 use stars::Stars;
 use std::ops::ControlFlow;
 use wellhead_base::{Error, Result};
-use wellhead_streams::agg;
 use wellhead_streams::expr::{PSEUDO, functions};
 use wellhead_streams::sql::{Place, Question, WINDOWS, like_pattern, type_of};
 
@@ -295,80 +294,10 @@ impl Writer<'_> {
                     **pattern = text(&like_pattern(pattern, &by)?);
                 }
             }
-            Expr::Function(f) => return self.function(f),
+            Expr::Function(_) => {
+                self.pseudo |= aggregates::rewrite(e, self.times.last().and_then(Option::as_ref))?;
+            }
             _ => {}
-        }
-        Ok(())
-    }
-    /// `arg_max(item, price)` is the first value by the price, the greatest first. Who has no price
-    /// is not asked.
-    fn by_another(f: &mut Function, last: bool) -> Result<()> {
-        let name = f.name.to_string();
-        let FunctionArguments::List(list) = &mut f.args else { return Ok(()) };
-        let (2, Some(FunctionArg::Unnamed(FunctionArgExpr::Expr(by)))) =
-            (list.args.len(), list.args.pop())
-        else {
-            return Err(Error::invalid_arg(format!(
-                "{name} takes two columns: what is shown, and by what"
-            )));
-        };
-        let options =
-            OrderByOptions { sort: last.then_some(OrderBySort::Desc), nulls_first: Some(false) };
-        list.clauses.push(FunctionArgumentClause::OrderBy(vec![OrderByExpr {
-            expr: by,
-            options,
-            with_fill: None,
-        }]));
-        f.name = ObjectName::from(vec![Ident::new("first_value")]);
-        f.null_treatment = Some(NullTreatment::IgnoreNulls);
-        Ok(())
-    }
-    fn function(&mut self, f: &mut Function) -> Result<()> {
-        let Some(name) = called(f) else { return Ok(()) };
-        if name == "reduce" {
-            return Err(Error::invalid_arg(
-                "reduce() is of queries that go on: write EMIT CHANGES behind the query",
-            ));
-        }
-        if let Some(last) = by_another(&name) {
-            return Self::by_another(f, last);
-        }
-        let Some(known) = agg::named(&name).map(agg::family) else { return Ok(()) };
-        let windowed = f.over.is_some();
-        let named = match known {
-            "mean" => "avg",
-            "first" => "first_value",
-            "last" => "last_value",
-            "collect" => "array_agg",
-            "count_distinct" => "count",
-            "quantile" => "percentile_cont",
-            "variance" => "var",
-            other => other,
-        };
-        f.name = ObjectName::from(vec![Ident::new(named)]);
-        let FunctionArguments::List(list) = &mut f.args else { return Ok(()) };
-        if known == "count_distinct" {
-            list.duplicate_treatment = Some(DuplicateTreatment::Distinct);
-        }
-        if known == "string_agg" && list.args.len() == 1 {
-            list.args.push(FunctionArg::Unnamed(FunctionArgExpr::Expr(text(","))));
-        }
-        let ordered = !f.within_group.is_empty()
-            || list.clauses.iter().any(|c| matches!(c, FunctionArgumentClause::OrderBy(_)));
-        // By event time, and among equal times as they were written.
-        if matches!(known, "first" | "last" | "collect" | "string_agg")
-            && !windowed
-            && !ordered
-            && list.duplicate_treatment.is_none()
-            && let Some(Some(of)) = self.times.last()
-        {
-            let by = |c: usize| OrderByExpr {
-                expr: Expr::CompoundIdentifier(vec![of.clone(), Ident::new(PSEUDO[c].0)]),
-                options: OrderByOptions { sort: None, nulls_first: None },
-                with_fill: None,
-            };
-            list.clauses.push(FunctionArgumentClause::OrderBy(vec![by(0), by(3)]));
-            self.pseudo = true;
         }
         Ok(())
     }
@@ -384,15 +313,6 @@ fn same_each_time(e: &Expr) -> bool {
     };
     let _ = walk_expr(&mut e.clone(), &mut Each(one));
     !draws
-}
-
-/// Whether an aggregate gives one column where another is greatest, or least.
-fn by_another(name: &str) -> Option<bool> {
-    match name {
-        "arg_max" | "argmax" | "max_by" => Some(true),
-        "arg_min" | "argmin" | "min_by" => Some(false),
-        _ => None,
-    }
 }
 
 fn is_pseudo(i: &Ident) -> bool {

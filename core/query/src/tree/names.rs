@@ -63,6 +63,8 @@ fn default_name(e: &Expr, place: usize, relations: &[Relation]) -> Option<String
                 if matches!(l.duplicate_treatment, Some(DuplicateTreatment::Distinct)));
             let name = match agg::named(&name) {
                 Some("count") if distinct => "count_distinct",
+                // Released queries get this column name.
+                Some(_) if name == "percentile_cont" => &name,
                 Some(known) => agg::family(known),
                 None => &name,
             };

@@ -1,6 +1,7 @@
 //! Questions over topics and files of a broker in the process. One program, as each links the
 //! engine.
 
+mod aggregates;
 mod answers;
 #[path = "../common/mod.rs"]
 mod common;

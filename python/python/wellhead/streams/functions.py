@@ -9,8 +9,9 @@ from typing import Any, Collection, Optional
 from ._expr import Expr, call, col, column_expr, expr, lit, when
 
 __all__ = [
-    "Aggregation", "bool_and", "bool_or", "call", "coalesce", "col", "collect", "concat", "count",
-    "count_distinct", "expr", "first", "greatest", "hash", "last", "least", "lit", "max", "mean",
+    "Aggregation", "approx_count_distinct", "approx_quantile", "bool_and", "bool_or", "call",
+    "coalesce", "col", "collect", "concat", "count", "count_distinct", "earliest_by_offset", "expr",
+    "first", "greatest", "hash", "last", "latest_by_offset", "least", "lit", "max", "mean",
     "median", "min", "quantile", "reduce", "stddev", "string_agg", "sum", "variance", "when",
 ]
 
@@ -76,19 +77,39 @@ def last(of: Any) -> Aggregation:
     return _aggregation("last", of)
 
 
+def earliest_by_offset(of: Any) -> Aggregation:
+    """The first non-null value to arrive, whatever its event time."""
+    return _aggregation("earliest_by_offset", of)
+
+
+def latest_by_offset(of: Any) -> Aggregation:
+    """The last non-null value to arrive, whatever its event time."""
+    return _aggregation("latest_by_offset", of)
+
+
 def collect(of: Any) -> Aggregation:
     """All values as a list."""
     return _aggregation("collect", of)
 
 
 def count_distinct(of: Any) -> Aggregation:
-    """About how many different values there are."""
+    """The exact number of distinct values. It keeps each of them."""
     return _aggregation("count_distinct", of)
 
 
 def quantile(of: Any, q: float) -> Aggregation:
-    """About the value below which a share `q` (0 to 1) of them lies."""
+    """The exact quantile `q` (0 to 1), interpolated like `percentile_cont`. Keeps every value."""
     return _aggregation("quantile", of, param=float(q))
+
+
+def approx_count_distinct(of: Any) -> Aggregation:
+    """Estimates the number of distinct values in 4 KiB per group; the standard error is 1.6 %."""
+    return _aggregation("approx_count_distinct", of)
+
+
+def approx_quantile(of: Any, q: float) -> Aggregation:
+    """Estimates the quantile `q` (0 to 1) within 1 %, in bounded memory."""
+    return _aggregation("approx_quantile", of, param=float(q))
 
 
 def median(of: Any) -> Aggregation:

@@ -1,0 +1,48 @@
+//! Aggregates mean the same in a one-off query as in a continuous one (`agg/sql_tests.rs`).
+
+use crate::common::Session;
+
+#[test]
+fn names_and_modifiers_mean_what_sql_says() {
+    let mut s = Session::open();
+    s.is(
+        "CREATE STREAM s (g int, who string, v int, at timestamp)
+             WITH (partitions = 1, timestamp = 'at');
+         INSERT INTO s VALUES (0, null, 1, 2), (0, 'ann', 5, 5), (0, 'cy', null, 3),
+             (0, 'bob', 9, 4), (0, null, 2, 6);",
+        &[],
+    );
+    let mut wrong = Vec::new();
+    for (call, expected) in [
+        ("earliest_by_offset(who)", r#""ann""#),
+        ("latest_by_offset(who)", r#""bob""#),
+        ("any_value(who)", r#""cy""#),
+        ("last_value(who)", "null"),
+        ("last_value(who) IGNORE NULLS", r#""ann""#),
+        ("first_value(who ORDER BY v DESC)", r#""cy""#),
+        ("first_value(who ORDER BY v) IGNORE NULLS", r#""ann""#),
+        ("last_value(v ORDER BY who, v DESC)", "1"),
+        ("arg_max(who, v)", r#""bob""#),
+        ("arg_max(who, v) FILTER (WHERE who = 'cy')", "null"),
+        ("array_agg(v ORDER BY v) IGNORE NULLS", "[1,2,5,9]"),
+        ("array_agg(v ORDER BY v DESC LIMIT 3)", "[null,9,5]"),
+        ("string_agg(who, '-' ORDER BY who DESC LIMIT 2)", r#""cy-bob""#),
+        ("listagg(who) WITHIN GROUP (ORDER BY who)", r#""ann,bob,cy""#),
+        ("approx_distinct(who)", "3"),
+        ("median(v)", "3.5"),
+        ("quantile_cont(v, 0.5)", "3.5"),
+        ("percentile_cont(0.25) WITHIN GROUP (ORDER BY v)", "1.75"),
+        ("quantile_disc(v, 0.5)", "2"),
+        ("quantile_disc(v, 0)", "1"),
+        ("percentile_disc(1) WITHIN GROUP (ORDER BY v)", "9"),
+    ] {
+        for groups in ["", " GROUP BY g"] {
+            let found = s.run(&format!("SELECT {call} AS x FROM s{groups}"));
+            if found != Ok(vec![format!(r#"{{"x":{expected}}}"#)]) {
+                wrong.push(format!("{call}{groups}: {found:?}"));
+            }
+        }
+    }
+    assert!(wrong.is_empty(), "{wrong:#?}");
+    assert!(s.run("SELECT sum(v LIMIT 2) FROM s").unwrap_err().contains("LIMIT"));
+}
