@@ -69,11 +69,7 @@ impl TestDriver {
             .collect();
         let mut engine =
             Engine::new(checked, functions, Options::new("test"), &counts, Moves::Local)?;
-        for (subtopology, n) in engine.partitions().to_vec().into_iter().enumerate() {
-            for partition in 0..n {
-                engine.open(TaskId { subtopology, partition })?;
-            }
-        }
+        engine.open_all()?;
         Ok(TestDriver {
             engine,
             counts,

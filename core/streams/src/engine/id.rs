@@ -12,3 +12,10 @@ impl fmt::Display for TaskId {
         write!(f, "{}_{}", self.subtopology, self.partition)
     }
 }
+
+impl TaskId {
+    /// The ids of one subtopology.
+    pub(super) fn all(subtopology: usize) -> std::ops::RangeInclusive<TaskId> {
+        TaskId { subtopology, partition: 0 }..=TaskId { subtopology, partition: i32::MAX }
+    }
+}

@@ -1,21 +1,18 @@
-//! Records to chunks and chunks to records: sources, sinks and moves.
+//! Records to chunks and chunks to records: sources and sinks.
 
-use super::Options;
+use super::future::FutureBound;
 use crate::chunk::{Chunk, Op, Origin};
 use crate::format::{Decoder, Encoder};
 use crate::headers::{self, Headers};
-use crate::plan::{self, CheckedNode, NodeKind};
-use crate::state::rows::{self, Layout, Rows};
+use crate::plan::{self, CheckedNode};
+use crate::state::rows::{self, Rows};
 use crate::types::{Schema, Type};
 use arrow_array::cast::AsArray;
 use arrow_array::types::{Int64Type, TimestampMillisecondType};
 use arrow_array::{Array, ArrayRef, BinaryArray, BooleanArray, Int64Array, StringArray};
-use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use wellhead_base::env::Rng;
 use wellhead_base::{Code, Error, Result};
-use wellhead_record::partitioner::Partitioner;
 
 /// Records of one partition in offset order; all slices have the same length.
 #[derive(Clone, Copy, Debug, Default)]
@@ -52,7 +49,7 @@ pub struct OutBatch {
     pub headers: Option<Headers>,
 }
 impl OutBatch {
-    fn new(topic: &Arc<str>, partition: i32) -> OutBatch {
+    pub(super) fn new(topic: &Arc<str>, partition: i32) -> OutBatch {
         OutBatch {
             topic: topic.clone(),
             partition,
@@ -99,6 +96,7 @@ pub(crate) struct Read {
 }
 
 pub(crate) struct SourceReader {
+    pub(super) future: Option<FutureBound>,
     source: plan::Source,
     schema: Arc<Schema>,
     dead_schema: Arc<Schema>,
@@ -120,6 +118,7 @@ impl SourceReader {
             source: source.clone(),
             schema: schema.clone(),
             dead_schema,
+            future: None,
         })
     }
 
@@ -163,6 +162,9 @@ impl SourceReader {
         }
         for i in (0..n).filter(|i| times[*i] < 0) {
             bad.entry(i).or_insert_with(|| format!("its event time {} is before 1970", times[i]));
+        }
+        for (i, why) in self.future.iter().flat_map(|bound| bound.outliers(&times)) {
+            bad.entry(i).or_insert(why);
         }
         if self.source.strict
             && let Some((i, why)) = bad.first_key_value()
@@ -283,121 +285,5 @@ impl SinkWriter {
         let n = b.len() as u64;
         outputs.push(b);
         Ok(n)
-    }
-}
-
-/// Rows from one subtopology to the next.
-pub(crate) struct MoveCodec {
-    topic: Arc<str>,
-    schema: Arc<Schema>,
-    types: Vec<Type>,
-    by: usize,
-    partitions: i32,
-    partitioner: Partitioner,
-    encoder: Option<Mutex<Box<dyn Encoder>>>,
-}
-
-/// The first byte of a moved row: the layout's version.
-const MOVE_VERSION: u8 = 1;
-
-impl MoveCodec {
-    pub fn new(node: &CheckedNode, options: &Options, partitions: i32) -> Result<MoveCodec> {
-        let NodeKind::Move { by, topic, key_format, .. } = &node.kind else {
-            unreachable!("only moves have a codec")
-        };
-        let encoder = if *by == 0 {
-            None
-        } else {
-            Some(Mutex::new(key_format.encoder(&node.schema.key_fields()[..*by])?))
-        };
-        Ok(MoveCodec {
-            topic: options.move_topic(topic).into(),
-            schema: node.schema.clone(),
-            types: node.schema.fields().iter().map(|f| f.ty.clone()).collect(),
-            by: *by,
-            partitions,
-            partitioner: options.partitioner,
-            encoder,
-        })
-    }
-    fn keys(&self, chunk: &Chunk) -> Result<Rows> {
-        let mut keys = Rows::default();
-        match &self.encoder {
-            None => keys.ends = vec![0; chunk.len()],
-            Some(e) => e.lock().encode(
-                &rows::key_columns(&chunk.columns[..self.by]),
-                &mut keys.bytes,
-                &mut keys.ends,
-            )?,
-        }
-        Ok(keys)
-    }
-    fn partition(&self, key: &[u8]) -> i32 {
-        // Where the partitioner leaves keys to chance (empty ones), the first partition is as good
-        // as any and the same every time.
-        self.partitioner.choose(Some(key), self.partitions as u32, &mut Rng::seeded(0)).unwrap_or(0)
-    }
-    /// The rows by their partitions.
-    pub fn split(&self, chunk: &Chunk) -> Result<Vec<(i32, Chunk)>> {
-        if self.partitions == 1 || self.by == 0 {
-            return Ok(vec![(0, chunk.clone())]);
-        }
-        let keys = self.keys(chunk)?;
-        let mut rows: Vec<Vec<u32>> = vec![Vec::new(); self.partitions as usize];
-        for (i, k) in keys.iter().enumerate() {
-            rows[self.partition(k) as usize].push(i as u32);
-        }
-        let mut out = Vec::new();
-        for (p, rows) in rows.iter().enumerate().filter(|(_, r)| !r.is_empty()) {
-            out.push((
-                p as i32,
-                if rows.len() == chunk.len() { chunk.clone() } else { chunk.take(rows)? },
-            ));
-        }
-        Ok(out)
-    }
-    /// As records: the key's bytes; version, kind of row and the columns.
-    pub fn write(&self, chunk: &Chunk, outputs: &mut Outputs) -> Result<()> {
-        for (p, part) in self.split(chunk)? {
-            let mut b = OutBatch::new(&self.topic, p);
-            b.keys = self.keys(&part)?;
-            b.null_keys = vec![self.by == 0; part.len()];
-            let mut plain = Rows::default();
-            rows::encode(&self.types, &part.columns, part.len(), Layout::Plain, &mut plain);
-            for i in 0..part.len() {
-                b.values.bytes.push(MOVE_VERSION);
-                b.values.bytes.push(part.op(i) as u8);
-                b.values.push(plain.get(i));
-            }
-            b.null_values = vec![false; part.len()];
-            b.times = part.times.to_vec();
-            b.headers = part.headers;
-            outputs.push(b);
-        }
-        Ok(())
-    }
-    pub fn read(&self, input: &Input<'_>) -> Result<Chunk> {
-        let mut ops = Vec::with_capacity(input.len());
-        let mut bodies = Vec::with_capacity(input.len());
-        for v in input.values {
-            let bad = || {
-                Error::new(
-                    Code::BAD_MSG,
-                    format!("{} has a record that is no moved row of this version", self.topic),
-                )
-            };
-            let (version, rest) = v.and_then(|v| v.split_first()).ok_or_else(bad)?;
-            let (op, body) = rest.split_first().ok_or_else(bad)?;
-            let op = [Op::Insert, Op::Delete, Op::Before, Op::After].get(*op as usize).copied();
-            if *version != MOVE_VERSION {
-                return Err(bad());
-            }
-            ops.push(op.ok_or_else(bad)?);
-            bodies.push(Some(body));
-        }
-        let columns = rows::decode(&self.types, bodies, Layout::Plain)?;
-        let rows = Chunk::new(self.schema.clone(), columns, input.times.to_vec())
-            .with_ops(Some(ops.into()));
-        Ok(rows.with_headers(input.headers.cloned()))
     }
 }

@@ -6,18 +6,32 @@
 //! `driver`).
 //!
 //! A caller feeds records, lets the engine take its `turn`, takes the outputs, and at a commit
-//! drains the changes: at that point every record that was fed is in the state and in the outputs,
-//! and nowhere else (the barrier). What a turn costs grows with the tasks that have something to
-//! do, and not with those that there are.
+//! drains the changes: at that point every record before `first_waiting` is in the state and in the
+//! outputs (the barrier). docs/event-time.md explains the watermarks.
 
+mod checkpoint;
+mod exchange;
 mod find;
+mod future;
 mod id;
+mod inbox;
 mod io;
-mod line;
+mod keying;
+mod progress;
+mod repartition;
+mod schedule;
 mod task;
+#[cfg(test)]
+mod tests;
+mod timing;
+mod watermark;
 
+pub use checkpoint::Checkpoint;
 pub use id::TaskId;
 pub use io::{Input, OutBatch, Outputs};
+pub(crate) use keying::{KeyEncoding, KeyGroup, key_groups};
+pub(crate) use repartition::{MARKER, partition_of};
+pub(crate) use timing::feeding;
 
 use crate::chunk::Chunk;
 use crate::keys::Keys;
@@ -26,13 +40,16 @@ use crate::ops::{self, Counters, Functions, Materialize, NO_KEY, Passed};
 use crate::plan::{self, Checked, Kind, NodeKind, NodeOp, StoreSpec};
 use crate::state::{Store, TableStore};
 use crate::told::{Fate, Told};
-use io::MoveCodec;
+use future::FutureBound;
+use inbox::{Item, NEVER, Port};
 pub(crate) use io::SourceReader;
-use line::{Line, Standing};
+use progress::{ClockState, Stamps};
+use repartition::Repartition;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
-use std::ops::Bound;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
-use task::{IdleTime, Task};
+use task::Task;
+use timing::Timing;
 use wellhead_base::{Code, Error, Result};
 use wellhead_record::partitioner::Partitioner;
 
@@ -43,15 +60,22 @@ pub enum Moves {
     Local,
     /// Other processes have some: they go through a topic.
     Topics,
+    /// The same while a member runs release 0.2 or earlier, which knows no markers.
+    Legacy,
 }
 
 #[derive(Clone, Debug)]
 pub struct Options {
     /// The start of internal topics' names.
     pub application: String,
-    /// Which partition a moved row goes to; the producers of topics that are joined must use the
-    /// same one.
+    /// The default for sinks and repartitions.
     pub partitioner: Partitioner,
+    /// By the name of a repartition: the partitioner of the topics that its rows meet.
+    pub partitioners: BTreeMap<String, Partitioner>,
+    /// By the name of a store or repartition: the generation in which its topic was replaced.
+    pub generations: BTreeMap<String, i64>,
+    /// How far an event time may be ahead of the wall clock. None: the clock is simulated.
+    pub timestamp_ahead_ms: Option<i64>,
     /// So many results of closed windows each table keeps for those who ask; 0: nobody will.
     pub past_max: usize,
 }
@@ -60,26 +84,32 @@ impl Options {
         Options {
             application: application.into(),
             partitioner: Partitioner::ConsistentRandom,
+            partitioners: BTreeMap::new(),
+            generations: BTreeMap::new(),
+            timestamp_ahead_ms: None,
             past_max: PAST_RESULTS_MAX,
         }
     }
     /// The topic of a move.
     pub fn move_topic(&self, name: &str) -> String {
-        format!("{}-{name}-repartition", self.application)
+        self.topic(name, "repartition")
     }
     /// The topic of a store's changes.
     pub fn changelog_topic(&self, store: &str) -> String {
-        format!("{}-{store}-changelog", self.application)
+        self.topic(store, "changelog")
+    }
+
+    fn topic(&self, name: &str, kind: &str) -> String {
+        match self.generations.get(name).filter(|generation| **generation > 0) {
+            Some(generation) => format!("{}-{name}-g{generation}-{kind}", self.application),
+            None => format!("{}-{name}-{kind}", self.application),
+        }
     }
 }
 
-/// Subtopologies whose rows meet in windows or joins behind a move. Their tasks stay together in
-/// event time: none gets further ahead of the others' next rows than `slack`, so that it makes no
-/// row of theirs late.
-pub(crate) struct Pace {
-    peers: BTreeSet<usize>,
-    /// The shortest grace behind them, milliseconds.
-    slack: i64,
+/// A short, stable name for a text.
+pub(crate) fn short_name(text: &str) -> String {
+    format!("{:08x}", wellhead_base::fnv::hash(&[text.as_bytes()]) as u32)
 }
 
 /// What does not change while the engine runs; tasks share it.
@@ -91,17 +121,25 @@ pub(crate) struct Shared {
     pub readers: Vec<[Vec<(usize, usize)>; 2]>,
     /// Readers need to know what a change replaces.
     pub before: Vec<bool>,
-    pub movers: HashMap<usize, MoveCodec>,
-    /// Per subtopology: itself and those whose rows reach it.
-    pub feeding: Vec<BTreeSet<usize>>,
-    /// Per subtopology: with whom it goes on in event time.
-    pub pace: Vec<Option<Pace>>,
+    pub movers: BTreeMap<usize, Repartition>,
+    pub timing: Timing,
+    /// The partitions of each source topic.
+    pub counts: BTreeMap<String, i32>,
+    pub timestamp_ahead_ms: Option<i64>,
     /// Per subtopology: it has processors, whose timers may be due without a row.
     pub timers: Vec<bool>,
     /// Per subtopology: how many results of closed windows a table keeps in one task.
     pub past: Vec<usize>,
-    /// Some source's event time goes on by itself when it is idle.
-    pub idles: bool,
+}
+
+impl Shared {
+    fn task_of(&self, node: usize, partition: i32) -> TaskId {
+        TaskId { subtopology: self.plan.nodes[node].subtopology, partition }
+    }
+
+    fn tasks_of(&self, node: usize) -> RangeInclusive<TaskId> {
+        TaskId::all(self.plan.nodes[node].subtopology)
+    }
 }
 
 /// Told of a change of a task's store: its key, and its value or None where it went.
@@ -118,7 +156,21 @@ pub struct Engine {
     /// And back.
     names: HashMap<usize, String>,
     outputs: Outputs,
-    line: Line,
+    /// Tasks with queued input, and tasks with a source partition that has unread records.
+    queued: BTreeSet<TaskId>,
+    behind: BTreeSet<TaskId>,
+    stamps: Stamps,
+    /// By clock.
+    clocks: Vec<ClockState>,
+    /// By domain: the greatest watermark of any task, and the one that all tasks were given.
+    reached: Vec<i64>,
+    spread: Vec<i64>,
+    now_ms: i64,
+    suspended: bool,
+    /// Rows were processed since `take_progress`.
+    progressed: bool,
+    /// Sources whose event time was reported to lie in the future.
+    in_future: BTreeSet<usize>,
     /// Tasks that worked on rows since their last round.
     stirred: BTreeSet<TaskId>,
     /// Of global tables, and of tasks that are closed.
@@ -144,7 +196,16 @@ impl Engine {
         joins_first(&plan, &mut readers);
         let before = needs_before(&plan, &readers);
         let mut topics = HashMap::new();
-        let mut movers = HashMap::new();
+        let mut movers = BTreeMap::new();
+        for group in key_groups(&plan) {
+            for at in group.moves {
+                let n = &plan.nodes[at];
+                movers.insert(
+                    at,
+                    Repartition::new(n, &group.encoding, &options, partitions[n.subtopology])?,
+                );
+            }
+        }
         let mut global_readers = HashMap::new();
         for (at, n) in plan.nodes.iter().enumerate() {
             match &n.kind {
@@ -156,23 +217,19 @@ impl Engine {
                 }
                 NodeKind::Move { topic, .. } => {
                     topics.insert(options.move_topic(topic), at);
-                    movers.insert(at, MoveCodec::new(n, &options, partitions[n.subtopology])?);
                 }
                 _ => {}
             }
         }
-        let feeding = feeding(&plan);
-        let pace = pace(&plan, &feeding);
+        let (timing, nodes) = (Timing::new(&plan, &partitions), plan.nodes.len());
         let has_timers = |s: &plan::Subtopology| {
             s.nodes
                 .iter()
                 .any(|n| matches!(plan.nodes[*n].kind, NodeKind::Plan(NodeOp::Process { .. })))
         };
         let timers = plan.subtopologies.iter().map(has_timers).collect();
-        let idles = plan.sources().any(|(_, s)| s.idle_after_ms.is_some());
         let past =
             partitions.iter().map(|n| options.past_max.div_ceil((*n).max(1) as usize)).collect();
-        let line = Line::new(plan.subtopologies.len());
         let shared = Arc::new(Shared {
             plan,
             functions,
@@ -180,11 +237,11 @@ impl Engine {
             readers,
             before,
             movers,
-            feeding,
-            pace,
+            timing,
+            counts: counts.clone(),
+            timestamp_ahead_ms: options.timestamp_ahead_ms,
             timers,
             past,
-            idles,
         });
         Ok(Engine {
             shared,
@@ -195,7 +252,16 @@ impl Engine {
             names: topics.iter().map(|(topic, at)| (*at, topic.clone())).collect(),
             topics,
             outputs: Outputs::default(),
-            line,
+            queued: BTreeSet::new(),
+            behind: BTreeSet::new(),
+            stamps: Stamps::default(),
+            clocks: vec![ClockState { latest: NEVER, active_ms: 0 }; nodes],
+            reached: vec![NEVER; nodes],
+            spread: vec![NEVER; nodes],
+            now_ms: 0,
+            suspended: false,
+            progressed: false,
+            in_future: BTreeSet::new(),
             stirred: BTreeSet::new(),
             told: Told::default(),
         })
@@ -208,10 +274,9 @@ impl Engine {
     pub fn partitions(&self) -> &[i32] {
         &self.shared.partitions
     }
-    /// Only while every queue is empty (after `run`): rows that are on their way would be lost.
-    pub fn set_moves(&mut self, moves: Moves) {
-        assert!(self.is_idle(), "moves change at a barrier");
-        self.moves = moves;
+    /// The plan with grace periods and retention extended by what upstream operators hold back.
+    pub fn effective_plan(&self) -> &Checked {
+        &self.shared.timing.plan
     }
 
     /// Makes a task with empty state. It must be restored before it is fed.
@@ -224,10 +289,18 @@ impl Engine {
         }
         Ok(())
     }
+    /// Opens every task.
+    pub fn open_all(&mut self) -> Result<()> {
+        for (subtopology, n) in self.shared.partitions.clone().into_iter().enumerate() {
+            (0..n).try_for_each(|partition| self.open(TaskId { subtopology, partition }))?;
+        }
+        Ok(())
+    }
+
     /// Drops a task with its state.
     pub fn close(&mut self, id: TaskId) {
         if let Some(t) = self.tasks.remove(&id) {
-            self.line.note(id, t.noted, Standing::default());
+            self.note(id);
             self.stirred.remove(&id);
             self.told.merge(&t.told);
         }
@@ -235,18 +308,13 @@ impl Engine {
     /// Right behind a commit: rows that still wait are forgotten, since they will be read again
     /// from what was committed; state stays.
     pub fn park(&mut self) {
-        for (id, t) in &mut self.tasks {
-            t.park();
-            self.line.note(*id, std::mem::take(&mut t.noted), Standing::default());
-        }
+        self.tasks.values_mut().for_each(|task| task.reset_inputs(&self.shared));
+        self.queued.clear();
+        self.behind.clear();
+        self.reached.fill(NEVER);
+        self.spread.fill(NEVER);
     }
-    /// Takes note of a task whose queues changed.
-    fn note(&mut self, id: TaskId) {
-        if let Some(t) = self.tasks.get_mut(&id) {
-            let is = t.standing();
-            self.line.note(id, std::mem::replace(&mut t.noted, is), is);
-        }
-    }
+
     pub fn has(&self, id: TaskId) -> bool {
         self.tasks.contains_key(&id)
     }
@@ -283,12 +351,57 @@ impl Engine {
         if self.shared.plan.nodes[node].shape == Kind::Global {
             return self.feed_global(node, topic, partition, input);
         }
-        let id = TaskId { subtopology: self.shared.plan.nodes[node].subtopology, partition };
-        let shared = self.shared.clone();
-        let fed = self.task(id)?.feed(&shared, node, topic, input, now_ms);
+        let id = self.shared.task_of(node, partition);
+        self.now_ms = now_ms;
+        let fed = if self.shared.movers.contains_key(&node) {
+            self.receive(id, node, input)
+        } else {
+            self.feed_source(id, node, topic, input)
+        };
         self.note(id);
         fed
     }
+
+    fn feed_source(
+        &mut self,
+        id: TaskId,
+        node: usize,
+        topic: &str,
+        input: &Input<'_>,
+    ) -> Result<()> {
+        let (shared, now_ms) = (self.shared.clone(), self.now_ms);
+        let (timing, timed) = (&shared.timing, &shared.timing.nodes[node]);
+        let clocks = timing.clocks.iter().filter(|(_, clock)| clock.sources.contains(&node));
+        let latest = self.clocks[timed.clock].latest;
+        let future =
+            shared.timestamp_ahead_ms.map(|ahead_ms| FutureBound { now_ms, ahead_ms, latest });
+        let bounded = shared.plan.nodes[node].shape == Kind::Stream
+            && clocks.clone().any(|(_, clock)| clock.drops_late_rows);
+        let stamp = self.stamps.next(now_ms);
+        let task = self.task(id)?;
+        let rows = task.decode(&shared, node, topic, input, future.filter(|_| bounded))?;
+        let latest = rows.times.iter().copied().fold(latest, i64::max);
+        let source = task.sources.entry(node).or_default();
+        source.fed_ms = Some(now_ms);
+        let read_at =
+            input.offsets.last().and_then(|last| source.known_since(*last)).unwrap_or(stamp);
+        let item = Item::new(Some(rows), task.watermark(timed.domain), read_at);
+        task.inbox.queue(Port::new(timing, node, id.partition)).push(item);
+        if timing.probed[id.subtopology] {
+            self.stamps.observe(read_at, NEVER);
+        }
+        self.clocks[timed.clock].latest = latest;
+        clocks.for_each(|(clock, _)| self.clocks[*clock].active_ms = now_ms);
+        if future.is_some_and(|bound| bound.exceeded_by(latest)) && self.in_future.insert(node) {
+            tracing::warn!(
+                "{topic} has the timestamp {latest}, which is {} in the future. Check the \
+                 producer's clock and the time unit",
+                crate::told::span(latest.saturating_sub(now_ms))
+            );
+        }
+        Ok(())
+    }
+
     fn feed_global(
         &mut self,
         node: usize,
@@ -326,7 +439,7 @@ impl Engine {
         let node = self.node_of(topic)?;
         let id = TaskId { subtopology: self.shared.plan.nodes[node].subtopology, partition };
         if let Some(t) = self.tasks.get_mut(&id) {
-            t.expect_more(node, more);
+            t.inbox.queue(Port::new(&self.shared.timing, node, partition)).more = more;
             self.note(id);
         }
         Ok(())
@@ -334,142 +447,19 @@ impl Engine {
 
     /// No row waits in any queue.
     pub fn is_idle(&self) -> bool {
-        self.line.is_empty()
+        self.queued.is_empty()
     }
-    /// One turn, whoever has it: rows that were fed are worked on, then what gathered meanwhile is
-    /// given, then what the wall clock (`now_ms`, where there is one) makes due. `force`: rows do
-    /// not wait for others that are expected.
-    pub fn turn(&mut self, force: bool, now_ms: Option<i64>) -> Result<()> {
-        self.run(force)?;
-        self.round()?;
-        now_ms.map_or(Ok(()), |now| self.tick(now))
-    }
-    /// Works until nothing is left that could be worked on. `force`: rows do not wait for others
-    /// that are expected (a barrier).
-    ///
-    /// The task whose next row is the earliest goes first, and where rows of several tasks meet
-    /// behind a move it goes on no further than the others allow (`Pace`): a backlog of several
-    /// partitions is worked off in the order of event time.
-    pub fn run(&mut self, force: bool) -> Result<()> {
-        let shared = self.shared.clone();
-        while let Some(id) = self.line.next(&shared.pace, force) {
-            let until = self.line.until(id, &shared.pace);
-            let task = self.tasks.get_mut(&id).expect("a task in the line is there");
-            let done = task.step(until, &shared, &self.globals, &mut self.outputs);
-            self.stirred.insert(id);
-            self.note(id);
-            done?;
-            self.deliver(id)?;
-        }
-        Ok(())
-    }
-    /// Rows that a task moved go to their tasks, or out.
-    fn deliver(&mut self, from: TaskId) -> Result<()> {
-        let moved = std::mem::take(&mut self.task(from)?.moved);
-        let shared = self.shared.clone();
-        for (node, chunk) in moved {
-            let mover = &shared.movers[&node];
-            match self.moves {
-                Moves::Topics => mover.write(&chunk, &mut self.outputs)?,
-                Moves::Local => {
-                    for (partition, part) in mover.split(&chunk)? {
-                        let id =
-                            TaskId { subtopology: shared.plan.nodes[node].subtopology, partition };
-                        self.task(id)?.push(node, part);
-                        self.note(id);
-                    }
-                }
-            }
-        }
-        Ok(())
-    }
-    /// Gives what gathered since the last round: changed results, closed windows. Call it when
-    /// there is no more input for now.
-    pub fn round(&mut self) -> Result<()> {
-        self.stir_timers();
-        // Upstream first; what reaches a task that had its round waits for the next one.
-        let mut next = self.stirred.first().copied();
-        while let Some(id) = next {
-            self.stirred.remove(&id);
-            self.act(id, |task, shared, globals, outputs| task.round(shared, globals, outputs))?;
-            next = self.stirred.range((Bound::Excluded(id), Bound::Unbounded)).next().copied();
-        }
-        Ok(())
-    }
-    /// A processor sets its timers by itself: one may be due though no row came.
-    fn stir_timers(&mut self) {
-        if self.shared.timers.contains(&true) {
-            self.stirred.extend(self.tasks.keys().filter(|id| self.shared.timers[id.subtopology]));
-        }
-    }
-    /// The wall clock: timers on it, and event time of inputs that are idle.
-    pub fn tick(&mut self, now_ms: i64) -> Result<()> {
-        let shared = self.shared.clone();
-        if shared.timers.contains(&true) {
-            let ids: Vec<TaskId> =
-                self.tasks.keys().copied().filter(|id| shared.timers[id.subtopology]).collect();
-            for id in ids {
-                self.act(id, |task, shared, globals, outputs| {
-                    task.wall(now_ms, shared, globals, outputs)
-                })?;
-            }
-        }
-        if !shared.idles {
-            return Ok(());
-        }
-        for (subtopology, feeding) in shared.feeding.iter().enumerate() {
-            let Some(time) = self.idle_time(feeding, now_ms) else { continue };
-            let ids: Vec<TaskId> =
-                self.tasks.keys().copied().filter(|id| id.subtopology == subtopology).collect();
-            for id in ids {
-                self.act(id, |task, shared, globals, outputs| {
-                    task.advance(time, shared, globals, outputs)
-                })?;
-            }
-        }
-        Ok(())
-    }
-    /// Event time goes on where every source that may be idle is, also behind moves; rows are late
-    /// there otherwise.
-    fn idle_time(&self, feeding: &BTreeSet<usize>, now_ms: i64) -> Option<i64> {
-        if feeding.iter().any(|s| !self.line.is_idle(*s)) {
-            return None;
-        }
-        let mut time: Option<i64> = None;
-        for (_, t) in self.tasks.iter().filter(|(id, _)| feeding.contains(&id.subtopology)) {
-            match t.idle_time(now_ms) {
-                IdleTime::Busy => return None,
-                IdleTime::Unknown => {}
-                IdleTime::At(t) => time = Some(time.map_or(t, |x| x.min(t))),
-            }
-        }
-        time
-    }
-    /// Event time is at least `time` in every task: windows before it close.
-    pub fn advance(&mut self, time: i64) -> Result<()> {
-        let ids: Vec<TaskId> = self.tasks.keys().copied().collect();
-        ids.into_iter().try_for_each(|id| {
-            self.act(id, |task, shared, globals, outputs| {
-                task.advance(time, shared, globals, outputs)
-            })
-        })
-    }
-    /// Does something to a task, with what comes of it downstream.
-    fn act(
-        &mut self,
-        id: TaskId,
-        act: impl FnOnce(
-            &mut Task,
-            &Arc<Shared>,
-            &HashMap<usize, TableStore>,
-            &mut Outputs,
-        ) -> Result<()>,
-    ) -> Result<()> {
-        let shared = self.shared.clone();
-        let Some(task) = self.tasks.get_mut(&id) else { return Ok(()) };
-        act(task, &shared, &self.globals, &mut self.outputs)?;
-        self.deliver(id)?;
-        self.run(false)
+
+    /// Lets other partitions run up to the time of these records, which are not processed. Returns
+    /// false if none of them can be read.
+    pub fn stop_before(&mut self, topic: &str, partition: i32, input: &Input<'_>) -> Result<bool> {
+        let (node, shared) = (self.node_of(topic)?, self.shared.clone());
+        let task = self.task(shared.task_of(node, partition))?;
+        let first = task.decode(&shared, node, topic, input, None)?.times.first().copied();
+        let queue = task.inbox.queue(Port::new(&shared.timing, node, partition));
+        // Rows of the very same time may have been processed before these were written.
+        queue.frontier = queue.frontier.max(first.map_or(NEVER, |time| time.saturating_add(1)));
+        Ok(first.is_some())
     }
 
     /// What is to be written, in order.
@@ -535,25 +525,55 @@ impl Engine {
             t.with_store(&shared, store, |s| s.clear());
         }
     }
-    /// The partitions of which rows were fed and are not worked on yet, and how many.
+    /// The partitions whose rows wait for other partitions, and how many. They may be paused.
     pub fn waiting(&self) -> impl Iterator<Item = (&str, i32, usize)> {
-        self.line.waiting().flat_map(move |id| {
-            let rows = self.tasks[&id].waiting();
+        self.queued.iter().flat_map(move |id| {
+            let (inbox, mut rows) = (&self.tasks[id].inbox, BTreeMap::<usize, usize>::new());
+            for (port, queue) in
+                inbox.queues.iter().filter(|(port, _)| !inbox.awaited.contains(&port.node))
+            {
+                let chunks = queue.items.iter().filter_map(|item| item.rows.as_ref());
+                *rows.entry(port.node).or_default() += chunks.map(Chunk::len).sum::<usize>();
+            }
+            let rows = rows.into_iter().filter(|(_, rows)| *rows > 0);
             rows.filter_map(move |(node, rows)| {
                 Some((self.names.get(&node)?.as_str(), id.partition, rows))
             })
         })
     }
-    /// Rows that were moved in memory wait in a queue.
-    pub fn moves_wait(&self) -> bool {
-        self.line.waiting().any(|id| self.tasks[&id].moves_wait(&self.shared))
+
+    /// The effective grace period of a store's operator, and how much of it is due to upstream
+    /// operators that hold rows back.
+    pub fn grace(&self, store: &str) -> Option<(i64, i64)> {
+        let mut nodes = self.effective_plan().nodes.iter().zip(&self.shared.timing.nodes);
+        let (node, timed) =
+            nodes.find(|(n, _)| n.store.as_ref().is_some_and(|s| s.name == store))?;
+        match &node.kind {
+            NodeKind::Plan(NodeOp::Aggregate(a)) => Some((a.grace_ms, timed.input_lag)),
+            NodeKind::Plan(NodeOp::Join(j)) => Some((j.grace_ms?, timed.input_lag)),
+            _ => None,
+        }
     }
-    /// The offset of the first record of a partition that is not processed yet, where one waits.
-    pub fn first_waiting(&self, topic: &str, partition: i32) -> Option<i64> {
-        let node = *self.topics.get(topic)?;
-        let id = TaskId { subtopology: self.shared.plan.nodes[node].subtopology, partition };
-        self.tasks.get(&id)?.first_waiting(node)
+
+    /// The watermark of each operator that has one, by its store's name: the lowest of its tasks.
+    pub fn watermarks(&mut self) -> BTreeMap<String, i64> {
+        let mut out = BTreeMap::new();
+        for id in self.tasks().collect::<Vec<_>>() {
+            for StoreSpec { name, .. } in self.stores(id) {
+                if let Some(time) = self.store_time(id, &name) {
+                    let time = time.saturating_sub(self.grace(&name).map_or(0, |(_, held)| held));
+                    out.entry(name).and_modify(|low| *low = time.min(*low)).or_insert(time);
+                }
+            }
+        }
+        out
     }
+
+    /// Counts rows that never reached the engine.
+    pub fn report(&mut self) -> &mut Told {
+        &mut self.told
+    }
+
     /// Everything in a store, for a snapshot.
     pub fn scan(
         &mut self,
@@ -630,45 +650,6 @@ impl Engine {
         self.tasks.values_mut().map(|t| t.state_bytes(&shared)).sum::<usize>()
             + self.globals.values().map(TableStore::bytes).sum::<usize>()
     }
-}
-
-fn feeding(plan: &Checked) -> Vec<BTreeSet<usize>> {
-    let mut out: Vec<BTreeSet<usize>> =
-        (0..plan.subtopologies.len()).map(|s| BTreeSet::from([s])).collect();
-    // A chain of moves needs a pass for each link.
-    for _ in 0..out.len() {
-        for n in plan.nodes.iter().filter(|n| matches!(n.kind, NodeKind::Move { .. })) {
-            let above = out[plan.nodes[n.inputs[0].node].subtopology].clone();
-            out[n.subtopology].extend(above);
-        }
-    }
-    out
-}
-
-fn pace(plan: &Checked, feeding: &[BTreeSet<usize>]) -> Vec<Option<Pace>> {
-    let mut out: Vec<Option<Pace>> = (0..feeding.len()).map(|_| None).collect();
-    for (behind, above) in feeding.iter().enumerate().filter(|(_, f)| f.len() > 1) {
-        // What comes too late for these is lost to them, or meets something else. A count without
-        // windows does not care.
-        let graces =
-            plan.nodes.iter().filter(|n| n.subtopology == behind).filter_map(|n| match &n.kind {
-                NodeKind::Plan(NodeOp::Aggregate(a)) if a.window.is_some() => Some(a.grace_ms),
-                NodeKind::Plan(NodeOp::Join(j))
-                    if n.inputs.iter().any(|e| plan.nodes[e.node].shape == Kind::Stream) =>
-                {
-                    Some(j.grace_ms.unwrap_or(0))
-                }
-                NodeKind::Plan(NodeOp::Process { .. }) => Some(0),
-                _ => None,
-            });
-        let Some(slack) = graces.min() else { continue };
-        for s in above.iter().filter(|s| **s != behind) {
-            let p = out[*s].get_or_insert_with(|| Pace { peers: BTreeSet::new(), slack });
-            p.slack = p.slack.min(slack);
-            p.peers.extend(above.iter().filter(|s| **s != behind));
-        }
-    }
-    out
 }
 
 /// A join of two tables looks at what the other table has now, which must be what it was told of.

@@ -1,10 +1,12 @@
-//! One task: the operators of a subtopology for one partition, and the order in which they get
-//! rows.
+//! One task: the operators of a subtopology for one partition, and the flow of rows among them.
 
 use super::Shared;
+use super::exchange::{Sender, Uncommitted};
+use super::future::FutureBound;
 use super::id::TaskId;
+use super::inbox::{Inbox, Item, NEVER, Port};
 use super::io::{Input, Outputs, SinkWriter, SourceReader};
-use super::line::Standing;
+use super::progress::{ClockState, SourceProgress};
 use crate::chunk::Chunk;
 use crate::ops::{self, Counters, Cx, Materialize, Operator, Passed, Readers};
 use crate::plan::{NodeKind, NodeOp, StoreSpec};
@@ -12,39 +14,17 @@ use crate::state::{Store, TableStore};
 use crate::told::{Example, Fate, Told};
 use arrow_array::cast::AsArray;
 use arrow_array::types::Int64Type;
-use std::collections::{BTreeMap, HashMap, VecDeque};
-use std::sync::Arc;
+use std::collections::{BTreeMap, HashMap};
 use wellhead_base::{Code, Error, Result};
 
-/// Rows of one source or move that wait.
-#[derive(Default)]
-struct Queue {
-    chunks: VecDeque<Chunk>,
-    /// More are known to exist.
-    more: bool,
-}
-impl Queue {
-    fn head(&self) -> Option<i64> {
-        self.chunks.front().map(|c| c.times[0])
-    }
-}
-
-/// What is known of a source's event time, for sources that go on when they are idle.
-#[derive(Clone, Copy)]
-struct Idle {
-    after_ms: i64,
-    /// The greatest event time there was, and when the last record came.
-    time: i64,
-    wall_ms: i64,
-}
-
-/// What idle sources say of event time.
-pub(crate) enum IdleTime {
-    /// One is not idle.
-    Busy,
-    /// No record ever came.
-    Unknown,
-    At(i64),
+/// The parts of the engine that a running task uses.
+pub(super) struct Env<'a> {
+    pub shared: &'a Shared,
+    pub globals: &'a HashMap<usize, TableStore>,
+    pub outputs: &'a mut Outputs,
+    pub clocks: &'a mut [ClockState],
+    pub reached: &'a mut [i64],
+    pub now_ms: i64,
 }
 
 /// Told of a store's change: its key, and its value or None where it went.
@@ -62,20 +42,27 @@ pub(super) fn tell_dead(told: &mut Told, topic: &str, dead: &Chunk, fate: Fate) 
     });
 }
 
-pub(crate) struct Task {
-    id: TaskId,
+pub(super) struct Task {
+    pub id: TaskId,
     pub(super) operators: HashMap<usize, Box<dyn Operator>>,
     readers: HashMap<usize, SourceReader>,
     sinks: HashMap<usize, SinkWriter>,
     pub(super) tables: HashMap<usize, TableStore>,
-    queues: BTreeMap<usize, Queue>,
-    idle: HashMap<usize, Idle>,
+    pub inbox: Inbox,
+    /// By node.
+    pub sources: BTreeMap<usize, SourceProgress>,
+    pub senders: BTreeMap<usize, Sender>,
+    pub uncommitted: BTreeMap<Port, Uncommitted>,
+    /// By domain.
+    pub watermarks: BTreeMap<usize, i64>,
+    /// The greatest stamp of what was processed.
+    pub read_at: i64,
+    /// When rows were last processed.
+    pub active_ms: i64,
     pub counters: Counters,
     pub told: Told,
-    /// How it stands as far as the engine's line knows.
-    pub noted: Standing,
-    /// Rows for other tasks: the move's node and the rows.
-    pub moved: Vec<(usize, Chunk)>,
+    /// Rows for other tasks: the repartition's node, the rows, and the watermark before them.
+    pub moved: Vec<(usize, Chunk, i64)>,
 }
 
 impl Task {
@@ -86,29 +73,31 @@ impl Task {
             readers: HashMap::new(),
             sinks: HashMap::new(),
             tables: HashMap::new(),
-            queues: BTreeMap::new(),
-            idle: HashMap::new(),
+            inbox: Inbox::default(),
+            sources: BTreeMap::new(),
+            senders: BTreeMap::new(),
+            uncommitted: BTreeMap::new(),
+            watermarks: BTreeMap::new(),
+            read_at: NEVER,
+            active_ms: 0,
             counters: Counters::default(),
             told: Told::default(),
-            noted: Standing::default(),
+
             moved: Vec::new(),
         };
         let past = shared.past[id.subtopology];
         for at in &shared.plan.subtopologies[id.subtopology].nodes {
             let at = *at;
             let readers = Readers { before: shared.before[at], past };
+            if shared.timing.domains.contains_key(&at) {
+                t.watermarks.insert(at, NEVER);
+            }
             let n = &shared.plan.nodes[at];
             match &n.kind {
                 NodeKind::Plan(NodeOp::Source(s)) => {
                     t.readers.insert(at, SourceReader::new(s, &n.schema)?);
-                    t.queues.insert(at, Queue::default());
-                    if let Some(after_ms) = s.idle_after_ms {
-                        t.idle.insert(at, Idle { after_ms, time: i64::MIN, wall_ms: 0 });
-                    }
                 }
-                NodeKind::Move { .. } => {
-                    t.queues.insert(at, Queue::default());
-                }
+                NodeKind::Move { .. } => {}
                 NodeKind::Plan(NodeOp::Sink(s)) => {
                     t.sinks.insert(at, SinkWriter::new(s, n)?);
                 }
@@ -120,38 +109,56 @@ impl Task {
                     // Two nodes work on it, so it lies here.
                     t.operators.insert(
                         at,
-                        ops::built(at, shared.plan.as_ref(), &shared.functions, readers)?,
+                        ops::built(at, &shared.timing.plan, &shared.functions, readers)?,
                     );
                     t.tables.insert(at, TableStore::default());
                 }
                 _ => {
                     t.operators.insert(
                         at,
-                        ops::built(at, shared.plan.as_ref(), &shared.functions, readers)?,
+                        ops::built(at, &shared.timing.plan, &shared.functions, readers)?,
                     );
                 }
             }
         }
+        t.reset_inputs(shared);
         Ok(t)
     }
 
-    pub fn feed(
+    /// Forgets the rows that wait, and all that is known of the inputs and the repartitions.
+    pub fn reset_inputs(&mut self, shared: &Shared) {
+        self.inbox = Inbox::default();
+        self.uncommitted.clear();
+        self.moved.clear();
+        for (node, source) in shared.plan.sources() {
+            // Merged topics may differ in their number of partitions.
+            if self.readers.contains_key(&node) && self.id.partition < shared.counts[&source.topic]
+            {
+                self.sources.insert(node, SourceProgress::default());
+                self.inbox.queue(Port::new(&shared.timing, node, self.id.partition));
+            }
+        }
+        let here = |node: &&usize| {
+            shared.task_of(shared.plan.nodes[**node].inputs[0].node, self.id.partition) == self.id
+        };
+        self.senders =
+            shared.movers.keys().filter(here).map(|node| (*node, Sender::default())).collect();
+    }
+
+    /// Decodes records of a source. Those that cannot be read become dead letters.
+    pub fn decode(
         &mut self,
         shared: &Shared,
         node: usize,
         topic: &str,
         input: &Input<'_>,
-        now_ms: i64,
-    ) -> Result<()> {
+        future: Option<FutureBound>,
+    ) -> Result<Chunk> {
         self.counters.records_in += input.len() as u64;
-        if let Some(mover) = shared.movers.get(&node) {
-            let rows = mover.read(input)?;
-            self.push(node, rows);
-            return Ok(());
-        }
         let reader = self.readers.get_mut(&node).ok_or_else(|| {
             Error::new(Code::STATE, format!("task {} does not read {topic}", self.id))
         })?;
+        reader.future = future;
         let read = reader.read(topic, self.id.partition, input)?;
         if !read.dead.is_empty() {
             self.counters.dead += read.dead.len() as u64;
@@ -164,188 +171,74 @@ impl Task {
             );
             // Dead letters wait in a queue of their own kind: they have no place in event time.
             for (to, _) in &shared.readers[node][1] {
-                self.queues.entry(*to).or_default().chunks.push_back(read.dead.clone());
+                let item =
+                    Item { volatile: true, ..Item::new(Some(read.dead.clone()), NEVER, NEVER) };
+                self.inbox.queue(Port::new(&shared.timing, *to, 0)).push(item);
             }
         }
-        if let Some(idle) = self.idle.get_mut(&node) {
-            idle.wall_ms = now_ms;
-            idle.time = read.rows.times.iter().copied().fold(idle.time, i64::max);
-        }
-        self.push(node, read.rows);
-        Ok(())
-    }
-    pub fn push(&mut self, node: usize, rows: Chunk) {
-        if !rows.is_empty() {
-            self.queues.entry(node).or_default().chunks.push_back(rows);
-        }
-    }
-    pub fn expect_more(&mut self, node: usize, more: bool) {
-        self.queues.entry(node).or_default().more = more;
-    }
-    pub fn park(&mut self) {
-        self.queues.values_mut().for_each(|q| *q = Queue::default());
-        self.moved.clear();
-    }
-    pub fn moves_wait(&self, shared: &Shared) -> bool {
-        self.queues.iter().any(|(n, q)| {
-            !q.chunks.is_empty()
-                && !matches!(shared.plan.nodes[*n].kind, NodeKind::Plan(NodeOp::Source(_)))
-        })
-    }
-    pub fn first_waiting(&self, node: usize) -> Option<i64> {
-        let c = self.queues.get(&node)?.chunks.front()?;
-        c.origin.as_ref()?.offsets.first().copied()
-    }
-    pub fn standing(&self) -> Standing {
-        Standing {
-            first: self.queues.values().filter_map(Queue::head).min(),
-            expects: self.queues.values().any(|q| q.more && q.chunks.is_empty()),
-        }
-    }
-    /// The sources and moves of which rows wait, and how many.
-    pub fn waiting(&self) -> impl Iterator<Item = (usize, usize)> + '_ {
-        self.queues
-            .iter()
-            .map(|(n, q)| (*n, q.chunks.iter().map(Chunk::len).sum::<usize>()))
-            .filter(|(_, rows)| *rows > 0)
-    }
-    /// Works on the rows that are next by time, up to `until`; there is one.
-    pub fn step(
-        &mut self,
-        until: i64,
-        shared: &Arc<Shared>,
-        globals: &HashMap<usize, TableStore>,
-        outputs: &mut Outputs,
-    ) -> Result<()> {
-        let (node, _) = self
-            .queues
-            .iter()
-            .filter_map(|(n, q)| Some((*n, q.head()?)))
-            .min_by_key(|(n, t)| (*t, *n))
-            .expect("a row waits");
-        // Up to where another input has something earlier.
-        let limit = self
-            .queues
-            .iter()
-            .filter(|(n, _)| **n != node)
-            .filter_map(|(_, q)| q.head())
-            .min()
-            .map_or(until, |l| l.min(until));
-        let queue = self.queues.get_mut(&node).expect("it was found");
-        let chunk = queue.chunks.pop_front().expect("it has a head");
-        let n = chunk.times.iter().position(|t| *t > limit).unwrap_or(chunk.len()).max(1);
-        let chunk = if n < chunk.len() {
-            let (now, rest) = chunk.split_at(n);
-            queue.chunks.push_front(rest);
-            now
-        } else {
-            chunk
-        };
-        self.give(shared, globals, outputs, node, 0, chunk)
+        Ok(read.rows)
     }
 
     /// A node's output goes to its readers.
-    fn give(
+    pub fn give(
         &mut self,
-        shared: &Arc<Shared>,
-        globals: &HashMap<usize, TableStore>,
-        outputs: &mut Outputs,
+        env: &mut Env<'_>,
         node: usize,
         port: usize,
         chunk: Chunk,
     ) -> Result<()> {
+        let shared = env.shared;
         for (reader, input) in &shared.readers[node][port] {
-            let n = &shared.plan.nodes[*reader];
-            match &n.kind {
-                NodeKind::Move { .. } => self.moved.push((*reader, chunk.clone())),
+            match &shared.plan.nodes[*reader].kind {
+                NodeKind::Move { .. } => {
+                    let watermark = self.watermark(shared.timing.nodes[node].domain);
+                    self.moved.push((*reader, chunk.clone(), watermark));
+                }
                 NodeKind::Plan(NodeOp::Sink(_)) => {
                     let sink = self.sinks.get_mut(reader).expect("the task has its sinks");
-                    self.counters.records_out += sink.write(&chunk, outputs)?;
+                    self.counters.records_out += sink.write(&chunk, env.outputs)?;
                 }
-                _ => self.act(shared, globals, outputs, *reader, |op, cx| {
-                    op.process(*input, chunk.clone(), cx)
-                })?,
+                _ => self.act(env, *reader, |op, cx| op.process(*input, chunk.clone(), cx))?,
             }
         }
         Ok(())
     }
+
     /// Does something with an operator and gives what comes of it to its readers.
-    fn act(
+    pub fn act(
         &mut self,
-        shared: &Arc<Shared>,
-        globals: &HashMap<usize, TableStore>,
-        outputs: &mut Outputs,
+        env: &mut Env<'_>,
         node: usize,
         act: impl FnOnce(&mut dyn Operator, &mut Cx<'_>) -> Result<()>,
     ) -> Result<()> {
-        let Some(mut op) = self.operators.remove(&node) else { return Ok(()) };
-        let at = (&*shared.plan, node);
+        let Some(op) = self.operators.get_mut(&node) else { return Ok(()) };
         let mut cx = Cx {
             tables: &mut self.tables,
-            globals,
+            globals: env.globals,
             out: Vec::new(),
             counters: &mut self.counters,
             told: &mut self.told,
-            at,
+            at: (&env.shared.plan, node),
         };
-        let done = act(&mut *op, &mut cx);
-        let out = cx.out;
-        self.operators.insert(node, op);
-        done?;
-        for (port, chunk) in out {
-            self.give(shared, globals, outputs, node, port, chunk)?;
+        act(&mut **op, &mut cx)?;
+        for (port, chunk) in cx.out {
+            if port == 0 && env.shared.timing.nodes[node].restamps {
+                self.emit_timed(env, node, chunk, NEVER, &[])?;
+            } else {
+                self.give(env, node, port, chunk)?;
+            }
         }
         Ok(())
     }
+
     /// The same for every operator, inputs first.
-    fn all(
+    pub fn all(
         &mut self,
-        shared: &Arc<Shared>,
-        globals: &HashMap<usize, TableStore>,
-        outputs: &mut Outputs,
+        env: &mut Env<'_>,
         act: impl Fn(&mut dyn Operator, &mut Cx<'_>) -> Result<()>,
     ) -> Result<()> {
-        for at in &shared.plan.subtopologies[self.id.subtopology].nodes {
-            self.act(shared, globals, outputs, *at, &act)?;
-        }
-        Ok(())
-    }
-    pub fn round(
-        &mut self,
-        shared: &Arc<Shared>,
-        globals: &HashMap<usize, TableStore>,
-        outputs: &mut Outputs,
-    ) -> Result<()> {
-        self.all(shared, globals, outputs, |op, cx| op.round(cx))
-    }
-    pub fn advance(
-        &mut self,
-        time: i64,
-        shared: &Arc<Shared>,
-        globals: &HashMap<usize, TableStore>,
-        outputs: &mut Outputs,
-    ) -> Result<()> {
-        self.all(shared, globals, outputs, |op, cx| op.advance(time, cx))
-    }
-    pub fn wall(
-        &mut self,
-        now_ms: i64,
-        shared: &Arc<Shared>,
-        globals: &HashMap<usize, TableStore>,
-        outputs: &mut Outputs,
-    ) -> Result<()> {
-        self.all(shared, globals, outputs, |op, cx| op.wall(now_ms, cx))
-    }
-    /// How far event time has come by the wall clock in sources that may be idle. No row waits.
-    pub fn idle_time(&self, now_ms: i64) -> IdleTime {
-        let known = || self.idle.values().filter(|i| i.time != i64::MIN);
-        if known().any(|i| now_ms - i.wall_ms < i.after_ms) {
-            return IdleTime::Busy;
-        }
-        known()
-            .map(|i| i.time.saturating_add(now_ms - i.wall_ms))
-            .min()
-            .map_or(IdleTime::Unknown, IdleTime::At)
+        let nodes = &env.shared.plan.subtopologies[self.id.subtopology].nodes;
+        nodes.iter().try_for_each(|at| self.act(env, *at, &act))
     }
 
     pub fn drain(&mut self, shared: &Shared, each: &mut OnChange<'_>) {

@@ -127,7 +127,7 @@ pub(crate) fn tell(
 ) {
     let from = chunk.origin.as_ref();
     let first = || Example {
-        partition: from.map(|o| o.partition),
+        partition: from.map(|o| o.partition).filter(|partition| *partition >= 0),
         offset: from.and_then(|o| o.offsets.get(rows.first).copied()),
         reason: why(),
         ..Example::default()

@@ -144,6 +144,17 @@ impl Checked {
         }
         Ok(out)
     }
+    /// These nodes, and all whose rows reach them.
+    pub(crate) fn ancestors(&self, of: impl IntoIterator<Item = usize>) -> BTreeSet<usize> {
+        let mut out: BTreeSet<usize> = of.into_iter().collect();
+        for (at, node) in self.nodes.iter().enumerate().rev() {
+            if out.contains(&at) {
+                out.extend(node.inputs.iter().map(|edge| edge.node));
+            }
+        }
+        out
+    }
+
     /// All topics that the plan reads.
     pub fn sources(&self) -> impl Iterator<Item = (usize, &super::Source)> {
         self.nodes.iter().enumerate().filter_map(|(i, n)| match &n.kind {

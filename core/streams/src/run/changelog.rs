@@ -6,6 +6,7 @@
 //! not true.
 
 use super::ending::{COMMIT, Ending};
+use super::fragments::{self, VALUE_BYTES_MAX};
 use super::port::{Producer, TIMEOUT};
 use crate::engine::OutBatch;
 use std::collections::BTreeMap;
@@ -13,7 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use wellhead_base::env::Clock;
 use wellhead_base::{Code, Error, Result};
-use wellhead_client::{DeliveryReport, ProducerRecord};
+use wellhead_client::{DeliveryReport, ProducerRecord, TopicPartition};
 
 pub struct Writer {
     producer: Box<dyn Producer>,
@@ -22,6 +23,8 @@ pub struct Writer {
     /// Of changelogs: the next offset after what was written, and ranges that somebody else wrote
     /// in between.
     ends: BTreeMap<(Arc<str>, i32), End>,
+    /// By key, then changelog partition: how many fragments its value has.
+    fragmented: BTreeMap<Vec<u8>, BTreeMap<TopicPartition, usize>>,
 }
 
 #[derive(Default)]
@@ -35,7 +38,7 @@ const TRACKED: u64 = 1;
 
 impl Writer {
     pub fn new(producer: Box<dyn Producer>, clock: Arc<dyn Clock>, ending: Ending) -> Writer {
-        Writer { producer, clock, ending, ends: BTreeMap::new() }
+        Writer { producer, clock, ending, ends: BTreeMap::new(), fragmented: BTreeMap::new() }
     }
     /// Whether the cluster has taken nothing for longer than anybody waits, since `heard_ms`. Once
     /// the program is to end that is soon.
@@ -45,7 +48,7 @@ impl Writer {
     }
 
     /// Sends; waits while the producer's queue is full.
-    fn send(&mut self, record: &ProducerRecord<'_>) -> Result<()> {
+    pub fn send(&mut self, record: &ProducerRecord<'_>) -> Result<()> {
         let mut heard_ms = None;
         loop {
             match self.producer.send(record) {
@@ -100,6 +103,42 @@ impl Writer {
     }
     /// One change of a store.
     pub fn change(
+        &mut self,
+        topic: &str,
+        partition: i32,
+        key: &[u8],
+        value: Option<&[u8]>,
+    ) -> Result<()> {
+        let large = value.filter(|value| value.len() > VALUE_BYTES_MAX);
+        if large.is_none() && !self.fragmented.contains_key(key) {
+            return self.tracked(topic, partition, key, value);
+        }
+        let mut parts = large.unwrap_or_default().chunks(VALUE_BYTES_MAX);
+        let counts = self.fragmented.entry(key.to_vec()).or_default();
+        let before = counts.insert(TopicPartition::new(topic, partition), parts.len()).unwrap_or(0);
+        // Fragments that are no longer needed get tombstones.
+        for index in 0..parts.len().max(before) {
+            self.tracked(topic, partition, &fragments::key(key, index), parts.next())?;
+        }
+        self.tracked(topic, partition, key, large.map(fragments::trailer).as_deref().or(value))
+    }
+
+    /// Writes one record and waits for its offset.
+    pub fn append(&mut self, to: &TopicPartition, value: &[u8]) -> Result<i64> {
+        self.tracked(&to.topic, to.partition, &[], Some(value))?;
+        self.settle()?;
+        let end = self.ends.remove(&(to.topic.clone(), to.partition));
+        end.map(|end| end.next - 1).ok_or_else(|| {
+            Error::new(Code::FAIL, format!("{to} acknowledged a record without its offset"))
+        })
+    }
+
+    /// The offset to commit for a changelog.
+    pub fn end(&self, of: &TopicPartition) -> Option<i64> {
+        self.ends.get(&(of.topic.clone(), of.partition)).map(|end| end.next)
+    }
+
+    fn tracked(
         &mut self,
         topic: &str,
         partition: i32,

@@ -38,6 +38,9 @@ const PRODUCER_DEFAULTS: &[(&str, &str)] = &[
     ("queue.buffering.max.kbytes", "262144"),
 ];
 
+/// In the `client.id` of a member that reads and writes the markers of repartition topics.
+pub const MARKERS: &str = "-wh.2";
+
 /// A program's own properties, by Kafka Streams' names where it has them.
 pub const OWN: &[&str] = &[
     "application.id",
@@ -48,6 +51,8 @@ pub const OWN: &[&str] = &[
     "replication.factor",
     "create.sources",
     "poll.records",
+    "state.rebuild",
+    "max.timestamp.ahead.ms",
     "processing.guarantee",
 ];
 
@@ -113,8 +118,8 @@ impl Clients {
         let mut out = owned(MEMBER_DEFAULTS);
         out.extend(self.but_for(&[CONSUMER, &[MEMBER]].concat()));
         out.push(("group.id".to_owned(), application.to_owned()));
-        let id = departed::name(self.get("client.id").unwrap_or(application));
-        out.extend(id.map(|id| ("client.id".to_owned(), id)));
+        let id = format!("{}{MARKERS}", self.get("client.id").unwrap_or(application));
+        out.push(("client.id".to_owned(), departed::name(&id).unwrap_or(id)));
         out
     }
     /// `partitioner` is for the sinks' rows, unless the program was given another one: where a
@@ -145,8 +150,9 @@ impl Clients {
         for (k, ours) in CONSUMER.iter().chain([&MEMBER]).chain(PRODUCER) {
             let same =
                 |v: &str| find(TABLE, k).and_then(|p| p.check(ours).ok()).is_some_and(|o| o == v);
-            let latest = *k == "auto.offset.reset" && self.begins_latest();
-            if let Some(v) = self.get(k).filter(|v| !latest && !same(v)) {
+            // The worker applies it.
+            let honoured = *k == "auto.offset.reset";
+            if let Some(v) = self.get(k).filter(|v| !honoured && !same(v)) {
                 out.push(format!(
                     "{k}={v} has no effect on a program of streams, which needs {ours}"
                 ));
@@ -250,7 +256,7 @@ mod tests {
             Some("earliest"),
             "records that are gone are no reason to skip others"
         );
-        assert_eq!(clients(&[("auto.offset.reset", "error")]).ignored("counts").len(), 1);
+        assert!(clients(&[("auto.offset.reset", "error")]).ignored("counts").is_empty());
     }
 
     /// One beside itself began after 3 s, and a second one took over a partition as late.

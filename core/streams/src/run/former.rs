@@ -6,12 +6,15 @@
 //! whether a topic is still the one that it filled before. Does not own: when this matters
 //! (`Config::former`); a program of an application shares its topics with others as it likes.
 
-use super::port::{Cluster, Topic};
+use super::admin::reset;
+use super::port::Topic;
+use super::ranges::Connection;
 use super::{Config, Former};
+use crate::engine::Checkpoint;
 use crate::plan::{Checked, NodeOp};
 use std::collections::BTreeSet;
 use wellhead_base::{Code, Error, Result};
-use wellhead_client::TopicPartitionOffset;
+use wellhead_client::{TopicPartition, TopicPartitionOffset};
 
 const MARK: &str = "into=";
 
@@ -20,11 +23,26 @@ pub fn mark(ids: &BTreeSet<String>) -> Option<String> {
     (!ids.is_empty())
         .then(|| format!("{MARK}{}", ids.iter().map(String::as_str).collect::<Vec<_>>().join(",")))
 }
-fn marked(committed: &[TopicPartitionOffset]) -> BTreeSet<String> {
-    let of =
-        |o: &TopicPartitionOffset| o.metadata.as_deref()?.strip_prefix(MARK).map(str::to_owned);
+/// An offset to commit. The mark comes last, as release 0.2 takes all that follows it for ids.
+pub fn committed(
+    tp: &TopicPartition,
+    offset: i64,
+    checkpoint: &Checkpoint,
+    mark: Option<&str>,
+) -> TopicPartitionOffset {
+    let text = format!("{checkpoint} {}", mark.unwrap_or_default());
+    TopicPartitionOffset {
+        metadata: Some(text.trim().to_owned()).filter(|text| !text.is_empty()),
+        ..tp.at(offset)
+    }
+}
+
+pub fn marked<'a>(
+    committed: impl IntoIterator<Item = &'a TopicPartitionOffset>,
+) -> BTreeSet<String> {
+    let of = |o: &'a TopicPartitionOffset| Some(o.metadata.as_deref()?.split_once(MARK)?.1);
     committed
-        .iter()
+        .into_iter()
         .filter_map(of)
         .flat_map(|ids| ids.split(',').map(str::to_owned).collect::<Vec<_>>())
         .collect()
@@ -64,16 +82,15 @@ fn own(committed: &[TopicPartitionOffset], there: &[Topic], sinks: usize) -> Own
 }
 
 /// Sees to it that a program that begins anew begins with topics of its own. Before they are made.
-pub fn make_room(cluster: &dyn Cluster, plan: &Checked, config: &Config) -> Result<()> {
-    if config.former == Former::Joined {
-        return Ok(());
-    }
+pub fn make_room(connection: Connection<'_>, plan: &Checked, config: &Config) -> Result<()> {
+    let cluster = connection.cluster;
+
     let sinks = sinks(plan);
     let mut there = cluster.topics()?;
     there.retain(|t| sinks.contains(t.name.as_str()));
     match own(&cluster.group_offsets(&config.application)?, &there, sinks.len()) {
         Own::Same => return Ok(()),
-        Own::Outdated => forget(cluster, &config.application)?,
+        Own::Outdated => drop(reset(connection, &config.application)?),
         Own::None => {}
     }
     if there.is_empty() {
@@ -93,25 +110,13 @@ pub fn make_room(cluster: &dyn Cluster, plan: &Checked, config: &Config) -> Resu
             );
             return Err(Error::new(Code::TOPIC_ALREADY_EXISTS, text));
         }
-        forget(cluster, &group)?;
+        reset(connection, &group)?;
         cluster.delete_topic(&topic.name)?;
         tracing::info!("{}: made anew, without the rows of an earlier statement", topic.name);
         let gone = topic.name.clone();
         there.retain(|t| t.name != gone);
     }
     Ok(())
-}
-
-/// A program's places and state go.
-fn forget(cluster: &dyn Cluster, application: &str) -> Result<()> {
-    cluster.delete_group(application).map_err(|e| {
-        Error::new(e.code, format!("{application} cannot be forgotten: {}", e.message()))
-    })?;
-    let internal = |t: &Topic| {
-        let own = t.name.strip_prefix(application).is_some_and(|rest| rest.starts_with('-'));
-        own && (t.name.ends_with("-changelog") || t.name.ends_with("-repartition"))
-    };
-    cluster.topics()?.iter().filter(|t| internal(t)).try_for_each(|t| cluster.delete_topic(&t.name))
 }
 
 #[cfg(test)]

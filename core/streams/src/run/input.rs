@@ -1,8 +1,39 @@
 //! From what a consumer fetched to what the engine is fed.
 
-use crate::engine::Input;
+use super::port::Consumer;
+use crate::engine::{Engine, Input};
 use crate::headers::Headers;
-use wellhead_client::RecordSet;
+use std::collections::BTreeSet;
+use wellhead_base::Result;
+use wellhead_client::{RecordSet, TopicPartition};
+
+/// A partition is paused when this many of its rows wait for other partitions, and resumed at the
+/// lower number.
+const PAUSE_ROWS: usize = 100_000;
+const RESUME_ROWS: usize = 20_000;
+
+/// Bounds the rows that wait in memory.
+pub(super) fn pause_waiting(
+    engine: &Engine,
+    consumer: &dyn Consumer,
+    assigned: &BTreeSet<TopicPartition>,
+    paused: &mut BTreeSet<TopicPartition>,
+) -> Result<()> {
+    paused.retain(|tp| assigned.contains(tp));
+    let full: BTreeSet<TopicPartition> = engine
+        .waiting()
+        .filter(|(_, _, rows)| *rows > RESUME_ROWS)
+        .map(|(topic, partition, rows)| (TopicPartition::new(topic, partition), rows))
+        .filter(|(tp, rows)| paused.contains(tp) || *rows >= PAUSE_ROWS && assigned.contains(tp))
+        .map(|(tp, _)| tp)
+        .collect();
+    if full != *paused {
+        consumer.pause(&full.difference(paused).cloned().collect::<Vec<_>>())?;
+        consumer.resume(&paused.difference(&full).cloned().collect::<Vec<_>>())?;
+        *paused = full;
+    }
+    Ok(())
+}
 
 /// The first `n` records of a set as the engine takes them.
 pub(super) fn input_of<R>(set: &RecordSet, n: usize, f: impl FnOnce(&Input<'_>) -> R) -> R {

@@ -7,17 +7,23 @@
 //! input: state counts no record twice and none never; outputs since the last commit may be written
 //! again. docs/streams.md tells why.
 
+pub mod admin;
 mod aio;
 mod changelog;
 mod clients;
 mod departed;
+mod deploy;
 mod ending;
 #[cfg(test)]
 mod ends_tests;
 mod former;
+mod fragments;
 mod input;
+mod manifest;
+mod placement;
 mod port;
 mod query;
+mod ranges;
 mod restore;
 #[cfg(test)]
 mod sim;
@@ -74,6 +80,10 @@ pub struct Config {
     pub topics: Vec<(String, String)>,
     /// Whether the rows in the program's sinks are to be its own.
     pub former: Former,
+    /// `state.rebuild`: what happens when a store has to be computed again.
+    pub rebuild: Rebuild,
+    /// `max.timestamp.ahead.ms`: a row that jumps further into the future becomes a dead letter.
+    pub timestamp_ahead_ms: i64,
 }
 
 impl Config {
@@ -90,6 +100,8 @@ impl Config {
             poll_records: 50_000,
             topics: Vec::new(),
             former: Former::default(),
+            rebuild: Rebuild::default(),
+            timestamp_ahead_ms: 86_400_000,
         }
     }
     /// Reads properties: those of this struct by Kafka Streams' names (`application.id`,
@@ -124,6 +136,19 @@ impl Config {
                     c.create_sources = v.parse().map_err(|_| {
                         Error::invalid_arg(format!("{k}={v}: true or false is needed"))
                     })?;
+                }
+                "max.timestamp.ahead.ms" => c.timestamp_ahead_ms = number()?,
+                "state.rebuild" => {
+                    c.rebuild = match v {
+                        "auto" => Rebuild::Auto,
+                        "partial" => Rebuild::Partial,
+                        "never" => Rebuild::Never,
+                        _ => {
+                            return Err(Error::invalid_arg(format!(
+                                "{k}={v}: use auto, partial or never"
+                            )));
+                        }
+                    };
                 }
                 "poll.records" => c.poll_records = number()?.max(1) as usize,
                 "processing.guarantee" if v == "at_least_once" => {}
@@ -164,6 +189,19 @@ pub enum Former {
     Replaced,
 }
 
+/// What happens when an edit of the program needs a store's history.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Rebuild {
+    /// Rebuild if the sources still hold every record that was processed. Otherwise refuse.
+    #[default]
+    Auto,
+    /// Rebuild from the records that are left.
+    Partial,
+    /// Refuse to start.
+    Never,
+}
+
 /// What a program is doing.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum State {
@@ -193,6 +231,8 @@ pub struct Metrics {
     pub kept_tasks: usize,
     pub restored_snapshot: u64,
     pub restored_changelog: u64,
+    /// The watermark of each window, join and processor, in milliseconds, by its store's name.
+    pub watermarks: std::collections::BTreeMap<String, i64>,
 }
 
 pub(crate) enum Ask {

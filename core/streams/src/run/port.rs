@@ -10,13 +10,16 @@ use super::ending::{ANSWER, COMMIT, Ending, stopped};
 use std::time::Duration;
 use wellhead_base::{Code, Error, Result};
 use wellhead_client as client;
-use wellhead_client::admin::{NewTopic, OffsetSpec};
+use wellhead_client::admin::{ConfigResource, NewTopic, OffsetSpec, ResourceType};
 use wellhead_client::{
     Admin, DeliveryReport, Event, ProducerRecord, TopicPartition, TopicPartitionOffset,
 };
 
 /// How long anything may take that a program needs in order to go on.
 pub const TIMEOUT: Duration = Duration::from_secs(60);
+
+/// A probe is repeated, and the program answers queries in between.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Whether what a reader was told ends a program: records that cannot be read are not passed over.
 pub fn ends(e: &Error) -> bool {
@@ -46,6 +49,13 @@ pub trait Cluster {
     fn groups(&self) -> Result<Vec<String>>;
     /// What a group committed; nothing where there is no such group.
     fn group_offsets(&self, group: &str) -> Result<Vec<TopicPartitionOffset>>;
+    /// The client ids of a group's members.
+    fn members(&self, group: &str) -> Result<Vec<String>>;
+    /// Commits for a group that has no members.
+    fn commit_idle(&self, group: &str, offsets: &[TopicPartitionOffset]) -> Result<()>;
+    fn is_compacted(&self, topic: &str) -> Result<bool>;
+    /// The last stable offsets, with a short timeout.
+    fn probe(&self, partitions: &[TopicPartition]) -> Result<Vec<i64>>;
     /// Also where there is none. An error while it has members.
     fn delete_group(&self, group: &str) -> Result<()>;
     /// In the order asked for. `committed`: the end is before the first transaction that is open.
@@ -68,7 +78,6 @@ pub trait Consumer {
     fn poll(&self, records_max: usize, wait: Duration) -> Result<Vec<Event>>;
     fn pause(&self, partitions: &[TopicPartition]) -> Result<()>;
     fn resume(&self, partitions: &[TopicPartition]) -> Result<()>;
-    fn position(&self, partitions: &[TopicPartition]) -> Vec<TopicPartitionOffset>;
     fn cached_watermarks(&self, partition: &TopicPartition) -> (i64, i64);
     fn committed(&self, partitions: &[TopicPartition]) -> Result<Vec<TopicPartitionOffset>>;
     fn commit(&self, offsets: &[TopicPartitionOffset]) -> Result<Vec<TopicPartitionOffset>>;
@@ -206,6 +215,34 @@ impl Cluster for Network {
         found.retain(|o| o.offset >= 0);
         Ok(found)
     }
+    fn members(&self, group: &str) -> Result<Vec<String>> {
+        self.bury(group)?;
+        let group = group.to_owned();
+        match self.ask(move |admin, timeout| admin.describe_groups(&[&group], timeout))?.pop() {
+            Some((_, Ok(group))) => Ok(group.members.into_iter().map(|m| m.client_id).collect()),
+            Some((_, Err(e))) if e.code != Code::GROUP_ID_NOT_FOUND => Err(e),
+            _ => Ok(Vec::new()),
+        }
+    }
+    fn commit_idle(&self, group: &str, offsets: &[TopicPartitionOffset]) -> Result<()> {
+        let (group, offsets) = (group.to_owned(), offsets.to_vec());
+        let done =
+            self.ask(move |admin, timeout| admin.alter_group_offsets(&group, &offsets, timeout))?;
+        done.into_iter().find_map(|o| o.error).map_or(Ok(()), Err)
+    }
+    fn is_compacted(&self, topic: &str) -> Result<bool> {
+        let topic = ConfigResource { kind: ResourceType::Topic, name: topic.to_owned() };
+        let found =
+            self.ask(move |admin, timeout| admin.describe_configs(&[topic], timeout))?.pop();
+        let mut entries = found.map(|(_, entries)| entries).transpose()?.into_iter().flatten();
+        Ok(entries
+            .any(|e| e.name == "cleanup.policy" && e.value.is_some_and(|v| v.contains("compact"))))
+    }
+    fn probe(&self, partitions: &[TopicPartition]) -> Result<Vec<i64>> {
+        let specs: Vec<_> = partitions.iter().map(|tp| (tp.clone(), OffsetSpec::Latest)).collect();
+        let found = self.admin.list_offsets(&specs, true, PROBE_TIMEOUT)?;
+        found.into_iter().map(|(_, end)| Ok(end?.offset)).collect()
+    }
     fn delete_group(&self, group: &str) -> Result<()> {
         let group = group.to_owned();
         let gone = self.ask(move |admin, timeout| admin.delete_groups(&[&group], timeout))?;
@@ -294,9 +331,6 @@ impl Consumer for Reader {
     }
     fn resume(&self, partitions: &[TopicPartition]) -> Result<()> {
         self.consumer.resume(partitions)
-    }
-    fn position(&self, partitions: &[TopicPartition]) -> Vec<TopicPartitionOffset> {
-        self.consumer.position(partitions)
     }
     fn cached_watermarks(&self, partition: &TopicPartition) -> (i64, i64) {
         self.consumer.cached_watermarks(partition)

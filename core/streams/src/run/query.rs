@@ -6,11 +6,14 @@
 //! so an answer costs reading the topics once.
 
 use super::clients::Clients;
-use super::ending::bell;
+use super::deploy::sample;
+use super::ending::{Bell, bell};
+use super::placement::{self, Constraints, Evidence};
 use super::port::{Cluster, Network, ends};
+use super::ranges::Connection;
 use super::{Config, Told, input::input_of, topics};
 use crate::chunk::{Chunk, Op};
-use crate::engine::{Engine, Moves, Options, TaskId};
+use crate::engine::{Engine, Moves, Options, key_groups};
 use crate::ops::Functions;
 use crate::plan::{Checked, Kind, NodeId, NodeOp, Plan};
 use crate::state::rows::{self, Layout, Rows};
@@ -21,8 +24,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use wellhead_base::env::{Clock, SystemClock};
 use wellhead_base::{Error, Result};
-use wellhead_client::admin::OffsetSpec;
-use wellhead_client::{Consumer, Event, OFFSET_BEGINNING, OFFSET_END, TopicPartition};
+
+use wellhead_client::{Consumer, Event, TopicPartition};
 
 /// The function by which rows come out.
 const OUT: &str = "wellhead query";
@@ -47,7 +50,10 @@ pub struct Query {
     left: HashMap<TopicPartition, i64>,
     waiting: Vec<TopicPartition>,
     until: Until,
-    clock: SystemClock,
+    clock: Arc<dyn Clock>,
+    cluster: Network,
+    partitions: Vec<TopicPartition>,
+    _bell: Bell,
     ended: bool,
 }
 
@@ -74,6 +80,39 @@ fn with_output(plan: &Plan, node: NodeId) -> Result<(Arc<Checked>, Kind, Arc<Sch
     Ok((Arc::new(plan.check()?), shape, schema))
 }
 
+/// The plan in which equal keys meet. Joined sources are always repartitioned, which is cheap in
+/// memory. Another source is if a sample has a key in two partitions.
+fn placed(
+    connection: Connection<'_>,
+    plan: &Checked,
+    counts: &BTreeMap<String, i32>,
+) -> Result<Checked> {
+    let mut chosen = BTreeSet::new();
+    for group in key_groups(plan) {
+        let sources = group.sources.iter().map(|at| placement::source(plan, *at));
+        let partitions = sources.clone().map(|s| counts[&s.topic]).max().unwrap_or(1);
+        let moves = match group.sources[..] {
+            _ if partitions == 1 => false,
+            [at] if group.moves.is_empty() => {
+                let keys =
+                    sample(connection, (plan, &group, at), partitions, &BTreeMap::new(), &[])?;
+                let evidence = [Evidence {
+                    source: placement::source(plan, at),
+                    partitions,
+                    recorded: None,
+                    keys,
+                }];
+                let needs =
+                    Constraints { partitions, partitioner: None, has_state: false, joined: false };
+                placement::decide(&group, &evidence, &needs).repartitioned[0]
+            }
+            _ => true,
+        };
+        chosen.extend(sources.filter(|_| moves).map(|s| s.topic.as_str()));
+    }
+    Ok(placement::repartitioned(plan, |topic| chosen.contains(topic)))
+}
+
 /// An engine that has all tasks, and whose rows come out into `out`.
 fn engine(
     checked: &Arc<Checked>,
@@ -91,15 +130,15 @@ fn engine(
     let mut engine = Engine::new(
         checked.clone(),
         functions,
-        Options { past_max: 0, ..Options::new("query") },
+        Options {
+            past_max: 0,
+            timestamp_ahead_ms: Some(Config::new("", "").timestamp_ahead_ms),
+            ..Options::new("query")
+        },
         counts,
         Moves::Local,
     )?;
-    for (subtopology, n) in engine.partitions().to_vec().into_iter().enumerate() {
-        for partition in 0..n {
-            engine.open(TaskId { subtopology, partition })?;
-        }
-    }
+    engine.open_all()?;
     Ok(engine)
 }
 
@@ -116,9 +155,12 @@ impl Query {
         let (checked, shape, schema) = with_output(plan, node)?;
         let mut config = Config::new("query", "");
         config.client = client.to_vec();
-        let (_bell, ending) = bell();
-        let cluster = Network::new(Clients::new(client)?, timeout, ending)?;
+        let (bell, ending) = bell();
+        let cluster = Network::new(Clients::new(client)?, timeout, ending.clone())?;
         let counts = topics::sources(&cluster, &checked, &config)?;
+        let clock: Arc<dyn Clock> = Arc::new(SystemClock::default());
+        let connection = Connection { cluster: &cluster, clock: &clock, ending: &ending };
+        let checked = Arc::new(placed(connection, &checked, &counts)?);
         let rows: Arc<Mutex<Vec<Chunk>>> = Arc::default();
         let mut engine = engine(&checked, &counts, rows.clone())?;
         let (mut all, mut globals, mut latest) = (Vec::new(), HashSet::new(), BTreeSet::new());
@@ -134,25 +176,24 @@ impl Query {
             }
         }
         let mut left = HashMap::new();
-        for (tp, end) in all.iter().zip(cluster.offsets(&all, OffsetSpec::Latest, true)?) {
-            // From the beginning, so that the first partition to be read does not run ahead of the
-            // others; the event of its end takes it back.
-            if !globals.contains(tp) && !latest.contains(tp) {
-                engine.expect_more(&tp.topic, tp.partition, end > 0)?;
-            }
-            if end > 0 && (until == Until::Now || globals.contains(tp)) {
-                left.insert(tp.clone(), end);
+        let (extents, mut places) = (connection.extents(all.iter().cloned())?, Vec::new());
+        for (tp, extent) in &extents {
+            let first = if latest.contains(tp) { extent.end } else { extent.start };
+            engine.set_position(&tp.topic, tp.partition, first);
+            places.push(tp.at(first));
+            if !extent.is_empty() && (until == Until::Now || globals.contains(tp)) {
+                left.insert(tp.clone(), extent.end);
             }
         }
+        engine.probed(
+            clock.wall_ms(),
+            extents.iter().map(|(tp, extent)| (&*tp.topic, tp.partition, extent.end)),
+        );
         let consumer = cluster.own_reader()?;
-        consumer.assign(
-            &all.iter()
-                .map(|t| t.at(if latest.contains(t) { OFFSET_END } else { OFFSET_BEGINNING }))
-                .collect::<Vec<_>>(),
-        )?;
+        consumer.assign(&places)?;
         let mut waiting = Vec::new();
         if left.keys().any(|t| globals.contains(t)) {
-            waiting = all.into_iter().filter(|t| !globals.contains(t)).collect();
+            waiting = all.iter().filter(|t| !globals.contains(t)).cloned().collect();
             consumer.pause(&waiting)?;
         }
         Ok(Query {
@@ -165,7 +206,10 @@ impl Query {
             left,
             waiting,
             until,
-            clock: SystemClock::default(),
+            clock,
+            cluster,
+            partitions: all,
+            _bell: bell,
             ended: false,
         })
     }
@@ -185,25 +229,16 @@ impl Query {
                         self.engine.feed(&set.topic, set.partition, i, now)
                     })?;
                     let next = set.last_offset() + 1;
-                    if !self.globals.contains(&tp) {
-                        let end = self
-                            .left
-                            .get(&tp)
-                            .copied()
-                            .unwrap_or_else(|| self.consumer.cached_watermarks(&tp).1);
-                        self.engine.expect_more(&tp.topic, tp.partition, next < end)?;
-                    }
+                    self.engine.set_position(&tp.topic, tp.partition, next);
                     if self.left.get(&tp).is_some_and(|end| next >= *end) {
                         self.left.remove(&tp);
                     }
                 }
                 // Markers and compaction leave offsets without a record, so that the end may be no
                 // record's.
-                Event::PartitionEof { topic, partition, .. } => {
+                Event::PartitionEof { topic, partition, offset } => {
+                    self.engine.set_position(&topic, partition, offset);
                     let tp = TopicPartition::new(topic, partition);
-                    if !self.globals.contains(&tp) {
-                        self.engine.expect_more(&tp.topic, tp.partition, false)?;
-                    }
                     self.left.remove(&tp);
                 }
                 Event::Error(e) if ends(&e) => return Err(e),
@@ -215,8 +250,27 @@ impl Query {
             self.consumer.resume(&std::mem::take(&mut self.waiting))?;
         }
         self.ended = self.until == Until::Now && self.left.is_empty();
-        self.engine
-            .turn(self.ended, (self.until == Until::Dropped).then(|| self.clock.wall_ms()))?;
+        let now = (self.until == Until::Dropped).then(|| self.clock.wall_ms());
+        if let Some(now) =
+            now.filter(|now| self.engine.needs_probe() || self.engine.has_idle_partitions(*now))
+        {
+            let ends = self.cluster.probe(&self.partitions);
+            self.engine.suspend(ends.is_err());
+            match ends {
+                Ok(ends) => {
+                    self.engine.probed(
+                        now,
+                        self.partitions
+                            .iter()
+                            .zip(ends)
+                            .map(|(tp, end)| (&*tp.topic, tp.partition, end)),
+                    );
+                    self.engine.advance_idle(now)?;
+                }
+                Err(e) => tracing::warn!("the query waits for end offsets: {}", e.message()),
+            }
+        }
+        self.engine.turn(self.ended, now)?;
         // What a plan would write stays here.
         self.engine.take_outputs();
         Ok(Some(std::mem::take(&mut *self.rows.lock())))

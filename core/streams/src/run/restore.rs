@@ -3,10 +3,11 @@
 //! are given back, to be written again with what they have now.
 
 use super::ending::{Ending, stopped};
+use super::fragments::{Assembler, entry_key};
 use super::input::input_of;
 use super::port::{Cluster, ends};
 use super::snapshot;
-use crate::engine::{Engine, TaskId};
+use crate::engine::{Checkpoint, Engine, TaskId};
 use crate::plan::StoreSpec;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -19,6 +20,29 @@ use wellhead_client::{Event, TopicPartition, TopicPartitionOffset};
 
 /// The longest that a restore hears nothing from the broker.
 const SILENCE_MS: i64 = 60_000;
+
+/// What is committed with the offset of a store's changelog.
+pub fn store_checkpoint(engine: &mut Engine, task: TaskId, store: &str) -> Checkpoint {
+    let time = engine.store_time(task, store);
+    Checkpoint::default()
+        .with("time", time)
+        .with("since", time.and(engine.store_since(task, store)))
+        .with("grace", time.and(engine.grace(store)).map(|(grace, _)| grace))
+}
+
+pub fn unrestorable(
+    application: &str,
+    store: &str,
+    changelog: &TopicPartition,
+    cause: &Error,
+) -> Error {
+    let text = format!(
+        "the store {store} cannot be restored from {changelog}: {}. Run the program that wrote it, \
+         delete that topic to rebuild the store, or run `wellhead streams reset {application}`",
+        cause.message()
+    );
+    Error::new(cause.code, text)
+}
 
 /// One store to bring back.
 pub struct Wanted {
@@ -89,6 +113,15 @@ impl Restore<'_> {
             let committed = w.committed.unwrap_or(0).min(end);
             if let Some(t) = w.time {
                 engine.set_time(w.task, &w.spec.name, t, w.since)?;
+            }
+            let trimmed = start > 0 && committed > 0 && w.spec.retention_ms.is_none();
+            if !is_source && !w.kept && self.mends && (trimmed || w.committed > Some(end)) {
+                tracing::warn!(
+                    "{} has lost records, so the store {} may be incomplete. Stop the program and \
+                     delete that topic to rebuild the store from its sources",
+                    tps[i],
+                    w.spec.name
+                );
             }
             let mut from = start;
             if w.kept {
@@ -174,6 +207,9 @@ impl Restore<'_> {
             reading.iter().map(|(tp, r)| tp.at(r.next)).collect();
         consumer.assign(&places)?;
         let mut repair: BTreeSet<(TaskId, String, Vec<u8>)> = BTreeSet::new();
+        let mut assemblers: BTreeMap<usize, Assembler> = BTreeMap::new();
+        let failed =
+            |w: &Wanted, e: Error| unrestorable(self.application, &w.spec.name, &w.changelog(), &e);
         let mut heard = self.clock.mono_ms();
         while !reading.is_empty() {
             // All that is read here is committed, and will be read again.
@@ -205,13 +241,22 @@ impl Restore<'_> {
                             })?;
                             done.from_changelog += below as u64;
                         } else {
+                            let assembler = assemblers.entry(r.wanted).or_default();
                             for x in set.iter().filter(|x| x.offset < r.end) {
                                 let Some(key) = x.key else { continue };
                                 if x.offset < r.committed {
-                                    engine.restore(w.task, &w.spec.name, key, x.value)?;
+                                    assembler
+                                        .push(key, x.value, |value| {
+                                            engine.restore(w.task, &w.spec.name, key, value)
+                                        })
+                                        .map_err(|e| failed(w, e))?;
                                     done.from_changelog += 1;
                                 } else {
-                                    repair.insert((w.task, w.spec.name.clone(), key.to_vec()));
+                                    repair.insert((
+                                        w.task,
+                                        w.spec.name.clone(),
+                                        entry_key(key).to_vec(),
+                                    ));
                                 }
                             }
                         }
@@ -231,6 +276,9 @@ impl Restore<'_> {
                     _ => {}
                 }
             }
+        }
+        for (i, assembler) in assemblers {
+            assembler.finish().map_err(|e| failed(&wanted[i], e))?;
         }
         done.repair = repair.into_iter().collect();
         consumer.close()

@@ -2,7 +2,7 @@
 
 use super::Config;
 use super::port::Cluster;
-use crate::engine::Options;
+use crate::engine::{Engine, Options};
 use crate::plan::{Checked, CheckedNode, Kind, NodeKind, NodeOp, Sink, SourceKind};
 use crate::types::nearest;
 use std::collections::BTreeMap;
@@ -52,7 +52,7 @@ fn writes_table(n: &CheckedNode, s: &Sink) -> bool {
 }
 
 /// Every topic that there is, with its number of partitions.
-fn existing(cluster: &dyn Cluster) -> Result<BTreeMap<String, i32>> {
+pub fn existing(cluster: &dyn Cluster) -> Result<BTreeMap<String, i32>> {
     Ok(cluster.topics()?.into_iter().map(|t| (t.name, t.partitions)).collect())
 }
 
@@ -111,7 +111,7 @@ pub fn sources(
         .collect()
 }
 
-fn create(cluster: &dyn Cluster, topics: &[NewTopic]) -> Result<()> {
+pub fn create(cluster: &dyn Cluster, topics: &[NewTopic]) -> Result<()> {
     if topics.is_empty() {
         return Ok(());
     }
@@ -178,27 +178,39 @@ fn needed(
     out
 }
 
-/// Makes changelogs, repartition topics and sinks that are not there. One that is there with
-/// another number of partitions is an error.
+/// The topic of the recorded plans. Its records are kept for ever.
+pub fn plan_topic(config: &Config) -> NewTopic {
+    let kept = [("cleanup.policy", "delete"), ("retention.ms", "-1"), ("retention.bytes", "-1")];
+    NewTopic {
+        name: super::manifest::partition(&config.application).topic.to_string(),
+        partitions: 1,
+        replication: config.replication,
+        configs: with(config.topics.clone(), &kept.map(|(k, v)| (k.to_owned(), v.to_owned()))),
+        ..NewTopic::default()
+    }
+}
+
+/// Creates missing changelogs, repartition topics and sinks, and with `records` the plan topic.
 pub fn internal(
     cluster: &dyn Cluster,
-    plan: &Checked,
+    engine: &Engine,
     options: &Options,
-    partitions: &[i32],
     config: &Config,
+    records: bool,
 ) -> Result<()> {
     let have = existing(cluster)?;
     let mut new: Vec<NewTopic> = Vec::new();
-    for (t, exact) in needed(plan, options, partitions, config) {
+    let mut topics = needed(engine.effective_plan(), options, engine.partitions(), config);
+    topics.extend(records.then(|| (plan_topic(config), false)));
+    for (t, exact) in topics {
         match have.get(&t.name) {
             Some(n) if exact && *n != t.partitions => {
                 return Err(Error::new(
                     Code::INVALID_PARTITIONS,
                     format!(
-                        "{} has {n} partitions and the program needs {}: the sources' partitions \
-                         changed since it was made. Delete it (its state is lost) or use another \
-                         application.id",
-                        t.name, t.partitions
+                        "the internal topic {} has {n} partitions and must have {}. Delete it, or \
+                         run `wellhead streams reset {}`",
+                        t.name, t.partitions, config.application
                     ),
                 ));
             }

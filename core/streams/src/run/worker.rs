@@ -1,15 +1,20 @@
 //! The program's thread: poll, process, write, commit; and what a rebalance asks for.
 
 mod commit;
+mod inputs;
 mod onlooker;
 mod rebalance;
 
 use super::changelog::Writer;
+use super::deploy::{Deployer, Deployment, Start};
 use super::ending::stopped;
-use super::input::input_of;
+use super::input::{input_of, pause_waiting};
+use super::manifest::{Committed, Suspect};
+use super::placement::{Monitor, without_self_joins};
 use super::port::{Cluster, Consumer, ends};
-use super::{Ask, Config, Former, Metrics, Status, Told, former, topics};
-use crate::engine::{Engine, Moves, Options, TaskId};
+use super::ranges::{Connection, partitions_of};
+use super::{Ask, Config, Former, Metrics, State, Status, Told, former, topics};
+use crate::engine::{Engine, Options, TaskId};
 use crate::ops::{self, Functions};
 use crate::plan::{Checked, Kind, NodeKind};
 use crossbeam_channel::{Receiver, Sender};
@@ -24,16 +29,16 @@ use wellhead_client::{Event, OFFSET_BEGINNING, TopicPartition, TopicPartitionOff
 
 /// How long the thread waits for records at most before it looks at its clock and its questions.
 const POLL: Duration = Duration::from_millis(20);
-/// Rows that wait for others, which are known to exist, wait no longer than this for a broker that
-/// sends none.
-const HOLD_MS: i64 = 5_000;
-/// A partition whose rows wait for those of others is not read further from this many on, until it
-/// is down to the other.
-const HELD_ROWS_MAX: usize = 100_000;
-const HELD_ROWS_MIN: usize = 20_000;
+/// Other processes see repartitioned rows only after a commit, so it comes this soon.
+const EXCHANGE_COMMIT_MS: i64 = 100;
+/// How long a start waits for the members of an earlier generation to leave, and how often it looks.
+const MEMBERS_WAIT_MS: i64 = 120_000;
+const MEMBERS_POLL: Duration = Duration::from_millis(200);
 
 pub struct Worker {
     cluster: Box<dyn Cluster>,
+    /// The plan as it was written, and with the repartitions that its deployment adds.
+    program: Checked,
     plan: Arc<Checked>,
     functions: Functions,
     config: Config,
@@ -41,11 +46,16 @@ pub struct Worker {
     inbox: Receiver<Ask>,
     status: Arc<Status>,
     clock: Arc<dyn Clock>,
+    suspects: Vec<Suspect>,
+    /// Since when the start waits for other members to leave.
+    waiting_since: Option<i64>,
 }
 
 /// Somebody who waits until the program has processed what there was.
 struct Behind {
-    /// None until partitions are assigned and their ends are known.
+    /// The stamp that the engine must complete. None until partitions are assigned.
+    stamp: Option<i64>,
+    /// The offsets that the group must commit, for a member without partitions.
     ends: Option<BTreeMap<TopicPartition, i64>>,
     to: Sender<Result<()>>,
 }
@@ -69,7 +79,9 @@ pub struct Running {
     /// What this process committed when its partitions were taken: tasks that come back to it, with
     /// nobody's commit in between, go on with the state they have. None: the last commit did not go
     /// through, or there was none.
-    kept: Option<BTreeMap<TopicPartition, i64>>,
+    kept: Option<Committed>,
+    /// The last commit that succeeded.
+    last_commit: Committed,
     committed_ms: i64,
     snapshot_ms: i64,
     purged_ms: i64,
@@ -86,8 +98,20 @@ pub struct Running {
     behind: Vec<Behind>,
     /// What the metadata of committed inputs says.
     mark: Option<String>,
-    /// The partitions of source topics.
-    counts: BTreeMap<String, i32>,
+    deployment: Deployment,
+    monitors: BTreeMap<String, Monitor>,
+    /// Follows the plan topic.
+    plan_reader: Option<Box<dyn Consumer>>,
+    /// The deployment is outdated: the member leaves its group and starts again.
+    pub restarts: bool,
+    /// The tasks' new epochs are not committed yet, so nothing may be processed.
+    taking_over: bool,
+    /// Where each source partition was first read; -1 if that is not known.
+    first_offsets: BTreeMap<TopicPartition, i64>,
+    started_ms: i64,
+    idle_ms: i64,
+    probed_ms: i64,
+    probe_failed: bool,
     /// The group gave it nothing: others do the work.
     onlooks: bool,
     onlooker: Option<Onlooker>,
@@ -106,6 +130,15 @@ impl Running {
         })
         .collect()
     }
+    /// The assigned partitions of repartition topics, or of sources.
+    fn inputs(&self, repartitions: bool) -> Vec<TopicPartition> {
+        self.assigned
+            .iter()
+            .filter(|tp| self.move_topics.contains(&*tp.topic) == repartitions)
+            .cloned()
+            .collect()
+    }
+
     /// Others have all partitions.
     #[cfg(test)]
     pub fn onlooks(&self) -> bool {
@@ -136,52 +169,116 @@ impl Worker {
         status: Arc<Status>,
     ) -> Worker {
         let options = Options::new(config.application.clone());
-        Worker { cluster, plan, functions, config, options, inbox, status, clock }
+        let (program, suspects, waiting_since) = (without_self_joins(&plan), Vec::new(), None);
+        Worker {
+            cluster,
+            program,
+            plan,
+            functions,
+            config,
+            options,
+            inbox,
+            status,
+            clock,
+            suspects,
+            waiting_since,
+        }
     }
 
     pub fn run(mut self) -> Result<()> {
-        let mut r = match self.begin() {
-            Ok(r) => r,
-            Err(e) if self.ended_early(&e) => return Ok(()),
-            Err(e) => return Err(e),
-        };
-        let end = ops::unwound(|| {
-            while !self.turn(&mut r)? {}
-            Ok(())
-        });
-        self.tell(&mut r, true);
-        *self.status.told.lock() = std::mem::take(&mut r.said);
-        // Whoever fails leaves its group too, by an error or a panic, so that others take over at
-        // once.
-        match end.and(r.close()) {
+        match self.run_deployments() {
             Err(e) if self.ended_early(&e) => Ok(()),
             end => end,
         }
     }
+
+    fn run_deployments(&mut self) -> Result<()> {
+        let mut waiters: Vec<Behind> = Vec::new();
+        loop {
+            let Some(mut r) = self.begin()? else {
+                std::thread::sleep(MEMBERS_POLL);
+                continue;
+            };
+            r.behind =
+                waiters.into_iter().map(|b| Behind { stamp: None, ends: None, ..b }).collect();
+            r.said = self.status.told.lock().clone();
+            r.engine.report().merge(&r.said);
+            let end = ops::unwound(|| {
+                while !self.turn(&mut r)? {}
+                Ok(())
+            });
+            self.tell(&mut r, true);
+            *self.status.told.lock() = std::mem::take(&mut r.said);
+            // A member that fails or panics leaves its group too, so that others take over at once.
+            end.and(r.close())?;
+            if !r.restarts || self.status.ending.asked() {
+                return Ok(());
+            }
+            self.status.set(State::Restoring);
+            waiters = r.behind;
+        }
+    }
+
+    fn connection(&self) -> Connection<'_> {
+        Connection { cluster: &*self.cluster, clock: &self.clock, ending: &self.status.ending }
+    }
+
+    fn deployer(&self) -> Deployer<'_> {
+        let Worker { program, functions, config, suspects, .. } = self;
+        Deployer { connection: self.connection(), program, functions, config, suspects }
+    }
+
+    /// None while other members use state that has to change.
+    fn deploy(&mut self, writer: &mut Writer) -> Result<Option<(Deployment, Engine)>> {
+        let members = loop {
+            if self.status.ending.asked() {
+                return Err(stopped());
+            }
+            match self.deployer().start(writer, self.waiting_since.is_some())? {
+                Start::Ready(deployment, engine) => {
+                    (self.suspects, self.waiting_since) = (Vec::new(), None);
+                    return Ok(Some((deployment, engine)));
+                }
+                Start::Again => self.waiting_since = None,
+                Start::Wait(members) => break members,
+            }
+        };
+        let text = format!(
+            "{}: its state must be converted, but {members} process(es) still run the previous \
+             plan. They have to stop first",
+            self.config.application
+        );
+        match self.waiting_since {
+            Some(since) if self.clock.mono_ms() - since > MEMBERS_WAIT_MS => {
+                return Err(Error::new(Code::NON_EMPTY_GROUP, text));
+            }
+            Some(_) => {}
+            None => {
+                tracing::warn!("{text}");
+                self.waiting_since = Some(self.clock.mono_ms());
+            }
+        }
+        Ok(None)
+    }
+
     /// Whether an error only says that the program was told to end before it ran, or while its
     /// state came back: nothing is lost.
     pub fn ended_early(&self, e: &Error) -> bool {
         self.status.ending.asked() && e.code == Code::DESTROY
     }
 
-    /// Topics, clients and globals.
-    pub fn begin(&mut self) -> Result<Running> {
-        let counts = topics::sources(&*self.cluster, &self.plan, &self.config)?;
-        let engine = Engine::new(
-            self.plan.clone(),
-            self.functions.clone(),
-            self.options.clone(),
-            &counts,
-            Moves::Topics,
-        )?;
-        former::make_room(&*self.cluster, &self.plan, &self.config)?;
-        topics::internal(
-            &*self.cluster,
-            &self.plan,
-            &self.options,
-            engine.partitions(),
-            &self.config,
-        )?;
+    /// Prepares topics, state, clients and global tables. None: call it again later.
+    pub fn begin(&mut self) -> Result<Option<Running>> {
+        if self.config.former != Former::Joined {
+            // A statement that cannot run replaces nothing.
+            topics::sources(&*self.cluster, &self.plan, &self.config)?;
+            former::make_room(self.connection(), &self.plan, &self.config)?;
+        }
+        let producer = self.cluster.producer(self.options.partitioner.name())?;
+        let mut writer = Writer::new(producer, self.clock.clone(), self.status.ending.clone());
+        let Some((deployment, engine)) = self.deploy(&mut writer)? else { return Ok(None) };
+        (self.plan, self.options) = (deployment.plan.clone(), deployment.options.clone());
+        let counts = deployment.counts.clone();
         let topic_ids: BTreeMap<String, String> =
             self.cluster.topics()?.into_iter().map(|t| (t.name, t.id)).collect();
         let into =
@@ -201,18 +298,14 @@ impl Worker {
                 }
                 _ => continue,
             };
-            all.extend((0..count).map(|p| TopicPartition::new(topic.as_str(), p)));
+            all.extend(partitions_of(&topic, count));
         }
         let now = self.clock.mono_ms();
         let mut running = Running {
             engine,
             consumer: self.cluster.member(&self.config.application)?,
             globals: None,
-            writer: Writer::new(
-                self.cluster.producer(self.options.partitioner.name())?,
-                self.clock.clone(),
-                self.status.ending.clone(),
-            ),
+            writer,
             topic_ids,
             assigned: BTreeSet::new(),
             all,
@@ -221,6 +314,7 @@ impl Worker {
             draining: None,
             repair: Vec::new(),
             kept: None,
+            last_commit: Committed::new(),
             committed_ms: now,
             snapshot_ms: now,
             purged_ms: now,
@@ -232,7 +326,16 @@ impl Worker {
             metrics: Metrics::default(),
             behind: Vec::new(),
             mark,
-            counts: counts.clone(),
+            monitors: Monitor::all(&self.plan, &deployment.manifest.sources)?,
+            deployment,
+            plan_reader: None,
+            restarts: false,
+            taking_over: false,
+            first_offsets: BTreeMap::new(),
+            started_ms: now,
+            idle_ms: now,
+            probed_ms: now,
+            probe_failed: false,
             onlooks: false,
             onlooker: None,
             asked_ms: now,
@@ -242,7 +345,7 @@ impl Worker {
         let topics: BTreeSet<String> = running.all.iter().map(|t| t.topic.to_string()).collect();
         let topics: Vec<&str> = topics.iter().map(String::as_str).collect();
         running.consumer.subscribe(&topics)?;
-        Ok(running)
+        Ok(Some(running))
     }
 
     /// Global tables are read to their ends before anything that looks them up.
@@ -306,9 +409,18 @@ impl Worker {
         let wait = if r.eager { Duration::ZERO } else { POLL };
         let events = r.consumer.poll(self.config.poll_records, wait)?;
         r.eager = !events.is_empty();
+        let mut rebalanced = false;
         for e in events {
-            self.event(r, e)?;
+            let rebalances = matches!(e, Event::Assign(_) | Event::Revoke { .. });
+            // What was fetched before a rebalance is fetched again.
+            let stale = rebalanced && matches!(e, Event::Records(_) | Event::PartitionEof { .. });
+            if !r.restarts && !stale {
+                self.event(r, e)?;
+            }
+            rebalanced |= rebalances;
         }
+        self.watch_plan(r)?;
+        self.take_over(r)?;
         if let Some(g) = &r.globals {
             let events = g.poll(self.config.poll_records, Duration::ZERO)?;
             for e in events {
@@ -323,7 +435,10 @@ impl Worker {
         self.drained(r)?;
         self.caught_up(r)?;
         let now = self.clock.mono_ms();
-        if r.dirty && now - r.committed_ms >= self.config.commit_interval_ms {
+        let since = now - r.committed_ms;
+        if r.dirty && since >= self.config.commit_interval_ms
+            || since >= EXCHANGE_COMMIT_MS && r.engine.has_news()
+        {
             self.tell(r, false);
             self.commit(r)?;
         }
@@ -343,6 +458,7 @@ impl Worker {
                     let mut m = r.metrics.clone();
                     m.counters = r.engine.counters();
                     m.tasks = r.engine.tasks().count();
+                    m.watermarks = r.engine.watermarks();
                     m.state_bytes = r.engine.state_bytes();
                     let _ = to.send(m);
                 }
@@ -354,10 +470,10 @@ impl Worker {
                     let _ = to.send(done.clone().and_then(|refused| refused.map_or(Ok(()), Err)));
                     done?;
                 }
-                Ask::CatchUp(to) => r.behind.push(Behind { ends: None, to }),
+                Ask::CatchUp(to) => r.behind.push(Behind { stamp: None, ends: None, to }),
             }
         }
-        if self.status.ending.asked() {
+        if self.status.ending.asked() || r.restarts {
             self.commit(r)?;
             self.snapshots(r)?;
             return Ok(true);
@@ -367,33 +483,15 @@ impl Worker {
 
     fn event(&mut self, r: &mut Running, e: Event) -> Result<()> {
         match e {
-            Event::Records(set) => {
-                let tp = TopicPartition::new(set.topic.clone(), set.partition);
-                // What was fetched before a rebalance may still be in the queue.
-                if r.assigned.contains(&tp)
-                    && r.positions.get(&tp).is_none_or(|next| set.first_offset() >= *next)
-                {
-                    let now = self.clock.wall_ms();
-                    input_of(&set, set.len(), |i| {
-                        r.engine.feed(&set.topic, set.partition, i, now)
-                    })?;
-                    let next = set.last_offset() + 1;
-                    let (_, end) = r.consumer.cached_watermarks(&tp);
-                    r.engine.expect_more(&tp.topic, tp.partition, next < end)?;
-                    r.positions.insert(tp, next);
-                    r.fed_ms = self.clock.mono_ms();
-                    r.dirty = true;
-                }
-            }
+            Event::Records(set) => self.feed(r, &set)?,
             Event::Assign(list) => self.assign(r, &list)?,
             Event::Revoke { lost, .. } => self.revoke(r, lost)?,
             Event::Error(e) if ends(&e) => return Err(e),
             Event::Error(e) => tracing::warn!("{}: {}", self.config.application, e.message()),
             // Also where the last offsets are no records, but the marks of a transaction.
-            Event::PartitionEof { topic, partition, .. } => {
-                if r.assigned.contains(&TopicPartition::new(topic.clone(), partition)) {
-                    r.engine.expect_more(&topic, partition, false)?;
-                }
+            Event::PartitionEof { topic, partition, offset } => {
+                r.engine.set_position(&topic, partition, offset);
+                self.check_gap(r, &TopicPartition::new(topic, partition), offset)?;
             }
             Event::Committed { .. } => {}
         }
@@ -402,9 +500,18 @@ impl Worker {
 
     /// Works on what was fed and sends what comes of it.
     fn process(&mut self, r: &mut Running) -> Result<()> {
-        let silent = !r.engine.is_idle() && self.clock.mono_ms() - r.fed_ms > HOLD_MS;
-        r.engine.turn(silent, Some(self.clock.wall_ms()))?;
-        Self::hold(r)?;
+        if r.taking_over || r.assigned.is_empty() {
+            return r.writer.poll();
+        }
+        let now = self.clock.wall_ms();
+        if self.probe(r) {
+            r.engine.advance_idle(now)?;
+        }
+        r.engine.turn(false, Some(now))?;
+        r.dirty |= r.engine.take_progress();
+        if r.draining.is_none() {
+            pause_waiting(&r.engine, &*r.consumer, &r.assigned, &mut r.held)?;
+        }
         for b in r.engine.take_outputs() {
             r.writer.write(&b)?;
             r.dirty = true;
@@ -425,35 +532,6 @@ impl Worker {
         r.said = told;
     }
 
-    /// Bounds the rows that wait in memory for rows of other partitions.
-    fn hold(r: &mut Running) -> Result<()> {
-        if r.draining.is_some() || (r.held.is_empty() && r.engine.is_idle()) {
-            return Ok(());
-        }
-        let waiting: BTreeMap<TopicPartition, usize> =
-            r.engine.waiting().map(|(t, p, rows)| (TopicPartition::new(t, p), rows)).collect();
-        let full = |(tp, rows): (&TopicPartition, &usize)| {
-            (*rows >= HELD_ROWS_MAX && r.assigned.contains(tp) && !r.held.contains(tp))
-                .then(|| tp.clone())
-        };
-        let pause: Vec<TopicPartition> = waiting.iter().filter_map(full).collect();
-        let resume: Vec<TopicPartition> = r
-            .held
-            .iter()
-            .filter(|tp| waiting.get(tp).is_none_or(|rows| *rows <= HELD_ROWS_MIN))
-            .cloned()
-            .collect();
-        if !pause.is_empty() {
-            r.consumer.pause(&pause)?;
-        }
-        if !resume.is_empty() {
-            r.consumer.resume(&resume)?;
-            r.held.retain(|tp| !resume.contains(tp));
-        }
-        r.held.extend(pause);
-        Ok(())
-    }
-
     /// Answers those who waited until the program has processed what there was when they asked.
     fn caught_up(&mut self, r: &mut Running) -> Result<()> {
         // Whoever waits for a program that ends is told so by its end.
@@ -463,42 +541,24 @@ impl Worker {
         if r.behind.is_empty()
             || r.assigned.is_empty()
             || r.draining.is_some()
+            || r.taking_over
+            || r.restarts
             || self.status.ending.asked()
         {
             return Ok(());
         }
-        let assigned: Vec<TopicPartition> = r.assigned.iter().cloned().collect();
-        if r.behind.iter().any(|b| b.ends.is_none()) {
-            let found = self.ends(&assigned)?;
-            r.behind
-                .iter_mut()
-                .filter(|b| b.ends.is_none())
-                .for_each(|b| b.ends = Some(found.clone()));
+        for waiter in r.behind.iter_mut().filter(|b| b.stamp.is_none()) {
+            waiter.stamp = Some(r.engine.request_progress(self.clock.wall_ms()));
+            r.eager = true;
         }
-        // Behind the last record may be markers, which the consumer passes over and nobody is told
-        // of.
-        let at: BTreeMap<TopicPartition, i64> =
-            r.consumer.position(&assigned).into_iter().map(|o| (o.tp(), o.offset)).collect();
-        let reached = |tp: &TopicPartition, end: i64| {
-            let next = r.positions.get(tp).copied().max(at.get(tp).copied()).unwrap_or(0);
-            end <= 0
-                || next >= end
-                || !r.assigned.contains(tp)
-                || r.consumer.cached_watermarks(tp).0 >= end
-        };
-        let done = |b: &Behind| {
-            b.ends.as_ref().is_some_and(|e| e.iter().all(|(tp, end)| reached(tp, *end)))
-        };
+        let done = |b: &Behind| b.stamp.is_some_and(|stamp| r.engine.is_complete(stamp));
         let (ready, rest): (Vec<_>, Vec<_>) =
             std::mem::take(&mut r.behind).into_iter().partition(done);
         r.behind = rest;
         if ready.is_empty() {
             return Ok(());
         }
-        if !r.engine.is_idle() {
-            r.behind.extend(ready);
-            return Ok(());
-        }
+
         let outcome = match self.commit(r) {
             // A refused commit is no answer yet: what is assigned next tells what is left to wait
             // for.

@@ -1,12 +1,56 @@
 //! The last step: checked nodes are cut into subtopologies, each with the topics that it reads.
 
 use super::Checker;
-use crate::plan::{Checked, Kind, NodeKind, NodeOp, SourceKind, Subtopology};
+use crate::format::Format;
+use crate::plan::{Checked, CheckedNode, Edge, Kind, NodeKind, NodeOp, SourceKind, Subtopology};
 use std::collections::{BTreeMap, BTreeSet};
 
 impl Checker<'_> {
+    pub(super) fn finish(self) -> Checked {
+        let (plan, subtopologies) = (self.plan.clone(), Vec::new());
+        let mut checked = Checked { plan, nodes: self.nodes, subtopologies, of_plan: self.of_plan };
+        checked.cut();
+        checked
+    }
+}
+
+impl Checked {
+    /// Repartitions the output of node `from` by its key, for one reader or for all. Later nodes
+    /// are renumbered.
+    pub(crate) fn insert_move(
+        &mut self,
+        from: usize,
+        reader: Option<usize>,
+        topic: String,
+        key_format: Option<Format>,
+    ) {
+        let edge = Edge { node: from, port: 0 };
+        let renumber = |node: &mut usize| *node += usize::from(*node > from);
+        for (at, node) in self.nodes.iter_mut().enumerate() {
+            for input in &mut node.inputs {
+                renumber(&mut input.node);
+                if *input == edge && reader.is_none_or(|reader| reader == at) {
+                    input.node = from + 1;
+                    // The source's partitions are no longer those of the table.
+                    node.store.iter_mut().for_each(|store| store.source = None);
+                }
+            }
+            if let NodeKind::ForeignResolve { left, .. } = &mut node.kind {
+                renumber(left);
+            }
+        }
+        self.of_plan.iter_mut().for_each(renumber);
+        let input = self.nodes[from].clone();
+        let by = input.located.unwrap_or(input.schema.key_len());
+        let key_format = key_format
+            .unwrap_or_else(|| super::default_key_format(&input.schema.key_fields()[..by]));
+        let kind = NodeKind::Move { by, topic, key_format, partitions: None };
+        self.nodes.insert(from + 1, CheckedNode { kind, inputs: vec![edge], store: None, ..input });
+        self.cut();
+    }
+
     /// Cuts the subtopologies: nodes that rows or look-ups connect without a move are one.
-    pub(super) fn finish(mut self) -> Checked {
+    fn cut(&mut self) {
         let mut group = self.connected();
         let mut numbers: BTreeMap<usize, usize> = BTreeMap::new();
         let mut subtopologies: Vec<Subtopology> = Vec::new();
@@ -47,7 +91,7 @@ impl Checker<'_> {
                 subtopologies[n].copartitioned.extend(topics);
             }
         }
-        Checked { plan: self.plan.clone(), nodes: self.nodes, subtopologies, of_plan: self.of_plan }
+        self.subtopologies = subtopologies;
     }
 
     /// Of each node another one that it is connected with; `root` finds the first of them.

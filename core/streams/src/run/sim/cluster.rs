@@ -86,10 +86,18 @@ impl World {
         self.trace.borrow().finish()
     }
     pub fn add_topic(&self, name: &str, partitions: i32) {
-        self.topics
-            .borrow_mut()
-            .extend((0..partitions).map(|p| (TopicPartition::new(name, p), Log::default())));
+        for partition in 0..partitions {
+            self.topics.borrow_mut().entry(TopicPartition::new(name, partition)).or_default();
+        }
     }
+
+    /// Retention deletes all records of a topic.
+    pub fn expire(&self, name: &str) {
+        for (_, log) in self.topics.borrow_mut().iter_mut().filter(|(tp, _)| *tp.topic == *name) {
+            log.first = log.end();
+        }
+    }
+
     /// Gives the record's offset.
     pub fn append(&self, tp: &TopicPartition, rec: Rec) -> i64 {
         (tp, &rec.key, &rec.value).hash(&mut *self.trace.borrow_mut());
@@ -191,7 +199,31 @@ impl Cluster for Seen {
         unreachable!("programs here share their topics")
     }
     fn group_offsets(&self, _: &str) -> Result<Vec<TopicPartitionOffset>> {
-        unreachable!("programs here share their topics")
+        self.world.door(self.id)?;
+        Ok(self.world.group.borrow().offsets.values().cloned().collect())
+    }
+    fn members(&self, _: &str) -> Result<Vec<String>> {
+        self.world.door(self.id)?;
+        let mut group = self.world.group.borrow_mut();
+        self.world.dead.borrow().iter().for_each(|id| group.remove(*id));
+        Ok(vec![crate::run::clients::MARKERS.to_owned(); group.members()])
+    }
+    fn commit_idle(&self, _: &str, offsets: &[TopicPartitionOffset]) -> Result<()> {
+        self.world.door(self.id)?;
+        if self.world.group.borrow().members() > 0 {
+            return Err(Error::code(Code::UNKNOWN_MEMBER_ID));
+        }
+        self.world.group.borrow_mut().offsets.extend(offsets.iter().map(|o| (o.tp(), o.clone())));
+        self.world.door(self.id)
+    }
+    fn is_compacted(&self, _: &str) -> Result<bool> {
+        Ok(false)
+    }
+    fn probe(&self, partitions: &[TopicPartition]) -> Result<Vec<i64>> {
+        if self.world.below(10_000) < self.world.faults.get().stalls {
+            return Err(Error::code(Code::TIMED_OUT));
+        }
+        self.offsets(partitions, OffsetSpec::Latest, true)
     }
     fn delete_group(&self, _: &str) -> Result<()> {
         unreachable!("programs here share their topics")
@@ -394,19 +426,10 @@ impl Consumer for Reader {
     fn resume(&self, partitions: &[TopicPartition]) -> Result<()> {
         self.pause(partitions, false)
     }
-    fn position(&self, partitions: &[TopicPartition]) -> Vec<TopicPartitionOffset> {
-        let at = self.at.borrow();
-        partitions
-            .iter()
-            .map(|tp| tp.at(at.places.get(tp).map_or(OFFSET_INVALID, |p| p.next)))
-            .collect()
-    }
     fn cached_watermarks(&self, partition: &TopicPartition) -> (i64, i64) {
-        self.at
-            .borrow()
-            .places
-            .get(partition)
-            .map_or((OFFSET_INVALID, OFFSET_INVALID), |p| (0, p.high))
+        self.at.borrow().places.get(partition).map_or((OFFSET_INVALID, OFFSET_INVALID), |p| {
+            (self.world.topics.borrow()[partition].first, p.high)
+        })
     }
     fn committed(&self, partitions: &[TopicPartition]) -> Result<Vec<TopicPartitionOffset>> {
         self.world.door(self.id)?;
@@ -495,6 +518,11 @@ impl Producer for Writer {
         reports.drain(..n).collect()
     }
     fn reports_waiting(&self) -> usize {
+        // A producer also sends in the background.
+        while !self.world.is_dead(self.id) && self.world.below(3) > 0 {
+            self.one();
+        }
+
         self.reports.borrow().len()
     }
     fn flush(&self, _: Duration) -> usize {

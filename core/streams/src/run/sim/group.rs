@@ -37,6 +37,11 @@ impl Group {
     pub fn is_stable(&self) -> bool {
         !self.rebalancing
     }
+    /// As when a subscribed topic gets more partitions.
+    pub fn rebalance(&mut self) {
+        self.rebalancing = true;
+    }
+
     /// The member is gone: it said so, or nobody heard of it for too long.
     pub fn remove(&mut self, id: Id) {
         if self.members.remove(&id).is_some() {

@@ -7,6 +7,7 @@
 mod cluster;
 mod group;
 mod panics;
+mod statements;
 
 use super::ending::{Bell, bell};
 use super::worker::{Running, Worker};
@@ -38,16 +39,17 @@ const PARTITIONS: i32 = 3;
 struct Process {
     asks: Sender<Ask>,
     worker: Worker,
-    running: Running,
+    /// None while it waits to start.
+    running: Option<Running>,
     bell: Bell,
 }
 
 /// A program: its processes, and what its table has to hold.
 struct Program {
     world: Rc<World>,
-    plan: Arc<Checked>,
+    plan: RefCell<Arc<Checked>>,
     table: usize,
-    config: Config,
+    config: RefCell<Config>,
     kind: Kind,
     /// None while it has its turn, and once it is gone.
     processes: RefCell<BTreeMap<Id, Option<Process>>>,
@@ -55,37 +57,93 @@ struct Program {
     want: RefCell<BTreeMap<String, i64>>,
 }
 
+impl Process {
+    /// Returns whether it goes on.
+    fn turn(&mut self) -> wellhead_base::Result<bool> {
+        let Some(running) = &mut self.running else {
+            self.running = self.worker.begin()?;
+            return Ok(true);
+        };
+        if !self.worker.turn(running)? {
+            return Ok(true);
+        }
+        running.close()?;
+        Ok(self.running.take().is_some_and(|running| running.restarts))
+    }
+}
+
 impl Program {
-    fn start(&self) {
+    fn new(
+        world: Rc<World>,
+        plan: Arc<Checked>,
+        table: usize,
+        kind: Kind,
+        state_dir: Option<std::path::PathBuf>,
+    ) -> Rc<Program> {
+        INPUTS.iter().for_each(|topic| world.add_topic(topic, PARTITIONS));
+        let config = Config {
+            commit_interval_ms: world.below(200) as i64,
+            purge_interval_ms: world.below(1000) as i64,
+            snapshot_interval_ms: 500,
+            state_dir,
+            poll_records: 1 + world.below(60) as usize,
+            ..Config::new("program", "")
+        };
+        let (processes, started, want) = Default::default();
+        let (plan, config) = (plan.into(), config.into());
+        let program =
+            Rc::new(Program { world, plan, table, config, kind, processes, started, want });
+        let other = Rc::downgrade(&program);
+        *program.world.other.borrow_mut() = Some(Rc::new(move || {
+            if let Some(p) = other.upgrade() {
+                p.turn();
+            }
+        }));
+        program
+    }
+
+    fn process(&self) -> Process {
         let id = self.started.replace(self.started.get() + 1);
+        let ((asks, inbox), (bell, ending)) = (bounded(1), bell());
+        let worker = Worker::new(
+            Box::new(Seen { world: self.world.clone(), id }),
+            self.world.clock.clone(),
+            self.plan.borrow().clone(),
+            Functions::default(),
+            self.config.borrow().clone(),
+            inbox,
+            Status::new(ending),
+        );
+        Process { asks, worker, running: None, bell }
+    }
+
+    fn start(&self) {
+        let id = self.started.get();
         if self.kind.processes == 1 {
             // It comes back under its name (`group.instance.id`) and so in its place: a dead member
             // beside it would make it one of two.
             (0..id).for_each(|dead| self.world.group.borrow_mut().remove(dead));
         }
-        let (asks, inbox) = bounded(1);
-        let (bell, ending) = bell();
-        let status = Status::new(ending);
-        let cluster = Box::new(Seen { world: self.world.clone(), id });
-        let clock = self.world.clock.clone();
-        let mut worker = Worker::new(
-            cluster,
-            clock,
-            self.plan.clone(),
-            Functions::default(),
-            self.config.clone(),
-            inbox,
-            status,
-        );
-        match worker.begin() {
-            Ok(running) => drop(
-                self.processes
-                    .borrow_mut()
-                    .insert(id, Some(Process { asks, worker, running, bell })),
-            ),
-            Err(e) => assert!(self.world.is_dead(id), "process {id} did not start: {e}"),
+        self.processes.borrow_mut().insert(id, Some(self.process()));
+    }
+
+    /// A process starts, stops or takes a turn.
+    fn step(&self) {
+        match self.world.below(36) {
+            0 if self.alive() < self.kind.processes => self.start(),
+            1 if self.alive() > 0 => self.stop(self.world.below(self.alive() as u64) as usize),
+            _ => drop(self.turn()),
+        }
+        self.world.clock.advance(self.world.below(20) as i64);
+    }
+
+    fn stop_all(&self) {
+        while self.alive() > 0 {
+            self.stop(0);
+            self.turn();
         }
     }
+
     /// One turn of a process that is in none; whether there was one.
     fn turn(&self) -> bool {
         let free: Vec<Id> = self
@@ -101,8 +159,8 @@ impl Program {
         let id = free[self.world.below(free.len() as u64) as usize];
         let mut p =
             self.processes.borrow_mut().get_mut(&id).and_then(Option::take).expect("it is free");
-        let stays = match p.worker.turn(&mut p.running) {
-            Ok(ended) => !ended,
+        let stays = match p.turn() {
+            Ok(stays) => stays,
             Err(e) => {
                 assert!(
                     self.world.is_dead(id) || p.worker.ended_early(&e),
@@ -114,7 +172,7 @@ impl Program {
         if stays {
             self.processes.borrow_mut().insert(id, Some(p));
         } else {
-            let _ = p.running.close();
+            let _ = p.running.as_ref().map(Running::close);
             drop(p);
             self.processes.borrow_mut().remove(&id);
         }
@@ -161,13 +219,16 @@ impl Program {
             self.world.clock.advance(5);
             let group = self.world.group.borrow();
             let topics = self.world.topics.borrow();
+            let processes = self.processes.borrow();
+            let running = || processes.values().flatten().map(|p| p.running.as_ref());
             let inputs = topics.iter().filter(|(tp, _)| {
-                INPUTS.contains(&&*tp.topic) || tp.topic.ends_with("-repartition")
+                running().flatten().any(|r| r.engine.task_of(&tp.topic, 0).is_some())
             });
             let behind =
                 |tp: &TopicPartition, end: i64| group.offsets.get(tp).map_or(0, |o| o.offset) < end;
-            let done =
-                group.is_stable() && !inputs.into_iter().any(|(tp, log)| behind(tp, log.end()));
+            let done = group.is_stable()
+                && running().all(|r| r.is_some())
+                && !inputs.into_iter().any(|(tp, log)| behind(tp, log.end()));
             calm = if done { calm + 1 } else { 0 };
             if calm > 200 {
                 return;
@@ -184,12 +245,12 @@ impl Program {
     /// there were.
     fn onlookers(&self, want: &BTreeMap<String, i64>) -> usize {
         let mut n = 0;
-        for p in self.processes.borrow_mut().values_mut().flatten().filter(|p| p.running.onlooks())
-        {
+        for p in self.processes.borrow_mut().values_mut().flatten() {
+            let Some(running) = p.running.as_mut().filter(|r| r.onlooks()) else { continue };
             let (to, answer) = bounded(1);
             p.asks.send(Ask::CatchUp(to)).expect("there is room");
             let caught_up = (0..1000).any(|_| {
-                assert!(!p.worker.turn(&mut p.running).expect("a turn"), "nobody asked it to end");
+                assert!(!p.worker.turn(running).expect("a turn"), "nobody asked it to end");
                 self.world.clock.advance(5);
                 answer.try_recv().is_ok_and(|done| done.is_ok())
             });
@@ -197,20 +258,20 @@ impl Program {
                 caught_up,
                 "the group has worked on everything, and a member without a partition waits"
             );
-            let rows =
-                p.worker.find(&mut p.running, self.table, &Keys::all()).expect("the table answers");
+            let rows = p.worker.find(running, self.table, &Keys::all()).expect("the table answers");
             assert_eq!(&counts_of(&rows), want, "of a member without a partition");
             n += 1;
         }
         n
     }
     /// What the table holds, over all processes.
-    fn counts(&self) -> BTreeMap<String, i64> {
+    fn counts_in(&self, table: usize) -> BTreeMap<String, i64> {
         let mut out = BTreeMap::new();
         for p in self.processes.borrow_mut().values_mut().flatten() {
-            let rows = p.running.engine.find(self.table, &Keys::all()).expect("the table answers");
+            let running = p.running.as_mut().expect("it has started");
+            let rows = running.engine.find(table, &Keys::all()).expect("the table answers");
             for (k, n) in counts_of(&rows) {
-                *out.entry(k).or_insert(0) += n;
+                assert_eq!(out.insert(k, n), None, "a key is in two tasks");
             }
         }
         out
@@ -238,7 +299,6 @@ struct Kind {
     rows: Rows,
     processes: usize,
     faults: Faults,
-    exact: bool,
 }
 
 fn plan(rows: Rows) -> (Plan, usize) {
@@ -261,9 +321,7 @@ struct Ran {
 
 fn run(seed: u64, kind: Kind) -> Ran {
     let world = Rc::new(World::new(seed, kind.faults));
-    for topic in INPUTS {
-        world.add_topic(topic, PARTITIONS);
-    }
+
     let (plan, table) = plan(kind.rows);
     let plan = Arc::new(plan.check().expect("a sound plan"));
     assert_eq!(
@@ -271,61 +329,26 @@ fn run(seed: u64, kind: Kind) -> Ran {
         kind.rows == Rows::Move
     );
     let dir = tempfile::tempdir().expect("a directory");
-    let config = Config {
-        commit_interval_ms: world.below(200) as i64,
-        purge_interval_ms: world.below(1000) as i64,
-        snapshot_interval_ms: 500,
-        state_dir: (world.below(4) == 0).then(|| dir.path().to_owned()),
-        poll_records: 1 + world.below(60) as usize,
-        ..Config::new("program", "")
-    };
-    let (processes, started, want) = Default::default();
-    let program = Rc::new(Program {
-        world: world.clone(),
-        plan,
-        table,
-        config,
-        kind,
-        processes,
-        started,
-        want,
-    });
-    let other = Rc::downgrade(&program);
-    *world.other.borrow_mut() = Some(Rc::new(move || {
-        if let Some(p) = other.upgrade() {
-            p.turn();
-        }
-    }));
+    let state_dir = (world.below(4) == 0).then(|| dir.path().to_owned());
+    let program = Program::new(world.clone(), plan, table, kind, state_dir);
     for _ in 0..100 + world.below(400) {
-        match world.below(40) {
-            0..4 => program.produce(world.below(30)),
-            4 if program.alive() < kind.processes => program.start(),
-            5 if program.alive() > 0 => program.stop(world.below(program.alive() as u64) as usize),
-            _ => drop(program.turn()),
+        if world.below(10) == 0 {
+            program.produce(world.below(30));
+        } else {
+            program.step();
         }
-        world.clock.advance(world.below(20) as i64);
     }
     program.produce(5);
     let mut onlookers = 0;
     let mut check = |what: &str| {
         program.settle();
-        let (got, want) = (program.counts(), program.want.borrow().clone());
-        let good = if kind.exact {
-            got == want
-        } else {
-            want.iter().all(|(k, n)| got.get(k).is_some_and(|g| g >= n))
-        };
-        assert!(good, "{what}\n got {got:?}\nwant {want:?}");
-        if kind.exact {
-            onlookers += program.onlookers(&want);
-        }
+        let want = program.want.borrow().clone();
+        assert_eq!(program.counts_in(table), want, "{what}");
+        onlookers += program.onlookers(&want);
     };
     check("in the end");
     // Whoever begins anew has nothing but the changelogs.
-    while program.alive() > 0 {
-        program.stop(0);
-        program.turn();
-    }
+    program.stop_all();
     std::fs::remove_dir_all(dir.path()).expect("the snapshots go");
     program.produce(5);
     check("after a new start");
@@ -336,18 +359,23 @@ fn run(seed: u64, kind: Kind) -> Ran {
 
 /// Gives how many members without a partition were asked.
 fn seeds(kind: Kind) -> usize {
+    let mut onlookers = 0;
+    each_seed(60, |seed| onlookers += run(seed, kind).onlookers);
+    onlookers
+}
+
+fn each_seed(default: u64, mut run: impl FnMut(u64)) {
     let number = |name: &str| std::env::var(name).ok().and_then(|s| s.parse::<u64>().ok());
     let seeds = match number("WELLHEAD_SEED") {
         Some(one) => one..one + 1,
-        None => 0..number("WELLHEAD_SEEDS").unwrap_or(60),
+        None => 0..number("WELLHEAD_SEEDS").unwrap_or(default),
     };
-    let one = |seed| {
-        std::panic::catch_unwind(|| run(seed, kind)).unwrap_or_else(|e| {
-            eprintln!("WELLHEAD_SEED={seed} {kind:?}");
+    for seed in seeds {
+        if let Err(e) = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| run(seed))) {
+            eprintln!("WELLHEAD_SEED={seed}");
             std::panic::resume_unwind(e);
-        })
-    };
-    seeds.map(|seed| one(seed).onlookers).sum()
+        }
+    }
 }
 
 const ALL: Faults = Faults { dies: 20, forgotten: 40, stalls: 300 };
@@ -355,12 +383,12 @@ const NONE: Faults = Faults { dies: 0, forgotten: 0, stalls: 0 };
 
 #[test]
 fn a_count_is_exact_whatever_becomes_of_its_processes() {
-    seeds(Kind { rows: Rows::Stay, processes: 3, faults: ALL, exact: true });
+    seeds(Kind { rows: Rows::Stay, processes: 3, faults: ALL });
 }
 
 #[test]
 fn who_has_no_partition_answers_with_what_the_others_committed() {
-    let asked = seeds(Kind { rows: Rows::Stay, processes: 6, faults: ALL, exact: true });
+    let asked = seeds(Kind { rows: Rows::Stay, processes: 6, faults: ALL });
     assert!(
         asked > 0 || std::env::var("WELLHEAD_SEED").is_ok(),
         "more processes than partitions leave some without"
@@ -369,37 +397,27 @@ fn who_has_no_partition_answers_with_what_the_others_committed() {
 
 #[test]
 fn rows_that_wait_for_others_are_not_committed() {
-    seeds(Kind { rows: Rows::Merge, processes: 3, faults: ALL, exact: true });
+    seeds(Kind { rows: Rows::Merge, processes: 3, faults: ALL });
 }
 
 #[test]
 fn rows_that_move_within_one_process_count_once_whenever_it_dies() {
-    seeds(Kind {
-        rows: Rows::Move,
-        processes: 1,
-        faults: Faults { dies: 40, ..NONE },
-        exact: true,
-    });
+    seeds(Kind { rows: Rows::Move, processes: 1, faults: Faults { dies: 40, ..NONE } });
 }
 
 #[test]
 fn rows_that_move_between_processes_count_once_while_none_dies() {
-    seeds(Kind {
-        rows: Rows::Move,
-        processes: 3,
-        faults: Faults { stalls: 300, ..NONE },
-        exact: true,
-    });
+    seeds(Kind { rows: Rows::Move, processes: 3, faults: Faults { stalls: 300, ..NONE } });
 }
 
 #[test]
-fn rows_that_move_between_processes_are_never_lost() {
-    seeds(Kind { rows: Rows::Move, processes: 3, faults: ALL, exact: false });
+fn rows_that_move_between_processes_count_once_whenever_they_die() {
+    seeds(Kind { rows: Rows::Move, processes: 3, faults: ALL });
 }
 
 #[test]
 fn the_same_seed_gives_the_same_run() {
-    let kind = Kind { rows: Rows::Move, processes: 3, faults: ALL, exact: false };
+    let kind = Kind { rows: Rows::Move, processes: 3, faults: ALL };
     for seed in 0..3 {
         assert_eq!(run(seed, kind), run(seed, kind), "seed {seed}");
     }

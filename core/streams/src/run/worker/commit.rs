@@ -4,12 +4,15 @@
 use super::{Running, Worker};
 use crate::engine::TaskId;
 use crate::run::ending::COMMIT;
+use crate::run::fragments::entry_key;
+use crate::run::manifest::{FIRST_OFFSET, GENERATION};
 use crate::run::port::{TIMEOUT, ends};
-use crate::run::snapshot;
+use crate::run::restore::store_checkpoint;
+use crate::run::{former, snapshot};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use wellhead_base::{Code, Error, Result};
-use wellhead_client::{Event, TopicPartitionOffset};
+use wellhead_client::{Event, TopicPartition, TopicPartitionOffset};
 
 /// How often keys are written again in one commit before the group is heard.
 const FOREIGN_ROUNDS: usize = 3;
@@ -20,7 +23,8 @@ impl Worker {
     /// before.
     pub(super) fn commit(&mut self, r: &mut Running) -> Result<Option<Error>> {
         r.committed_ms = self.clock.mono_ms();
-        if !std::mem::take(&mut r.dirty) && r.repair.is_empty() {
+        let due = std::mem::take(&mut r.dirty) || !r.repair.is_empty() || r.engine.has_news();
+        if !due || r.assigned.is_empty() {
             return Ok(None);
         }
         self.write_all(r)?;
@@ -46,6 +50,7 @@ impl Worker {
             self.repair(r)?;
             r.writer.settle()?;
         }
+        r.engine.prepare_commit();
         let offsets = self.offsets(r);
         if offsets.is_empty() {
             return Ok(None);
@@ -58,7 +63,10 @@ impl Worker {
         match error {
             None => {
                 r.metrics.commits += 1;
+                r.engine.finish_commit();
+                r.engine.take_outputs().iter().try_for_each(|markers| r.writer.write(markers))?;
                 self.purge(r, &offsets);
+                r.last_commit = offsets.into_iter().map(|o| (o.tp(), o)).collect();
                 Ok(None)
             }
             // The group went on without this process. What it did since its last commit is done
@@ -89,12 +97,6 @@ impl Worker {
 
     /// Hands the outputs and the changes of state to the writer.
     fn write_all(&self, r: &mut Running) -> Result<()> {
-        // Moved rows have no place in a topic that could be committed: they are worked off, even
-        // before others that are expected.
-        if r.engine.moves_wait() {
-            r.engine.run(true)?;
-            r.engine.round()?;
-        }
         for b in r.engine.take_outputs() {
             r.writer.write(&b)?;
         }
@@ -113,28 +115,26 @@ impl Worker {
     /// What is committed: where each input goes on, and where each changelog ends, with the time of
     /// its store.
     fn offsets(&self, r: &mut Running) -> Vec<TopicPartitionOffset> {
-        let mut offsets = r.input_offsets();
-        offsets.iter_mut().for_each(|o| o.metadata.clone_from(&r.mark));
-        let mut times: BTreeMap<(String, i32), String> = BTreeMap::new();
-        let tasks: Vec<TaskId> = r.engine.tasks().collect();
-        for id in tasks {
-            for s in r.engine.stores(id) {
-                if let Some(t) = r.engine.store_time(id, &s.name) {
-                    let since = r
-                        .engine
-                        .store_since(id, &s.name)
-                        .map_or_else(String::new, |s| format!(" since={s}"));
-                    times.insert(
-                        (self.options.changelog_topic(&s.name), id.partition),
-                        format!("time={t}{since}"),
-                    );
-                }
-            }
+        let (generation, mut offsets) = (r.deployment.generation, Vec::new());
+        for input in r.input_offsets() {
+            let (tp, offset) = (input.tp(), input.offset);
+            let checkpoint = r
+                .engine
+                .checkpoint(&tp.topic, tp.partition, offset)
+                .with(GENERATION, generation)
+                .with(FIRST_OFFSET, r.first_offsets.get(&tp).copied());
+            offsets.push(former::committed(&tp, offset, &checkpoint, r.mark.as_deref()));
         }
-        for (topic, partition, next) in r.writer.ends() {
-            let mut o = TopicPartitionOffset::new(topic.clone(), partition, next);
-            o.metadata = times.remove(&(topic.to_string(), partition));
-            offsets.push(o);
+        for id in r.engine.tasks().collect::<Vec<_>>() {
+            for store in r.engine.stores(id) {
+                let tp =
+                    TopicPartition::new(self.options.changelog_topic(&store.name), id.partition);
+                let checkpoint =
+                    store_checkpoint(&mut r.engine, id, &store.name).with(GENERATION, generation);
+                offsets.extend(
+                    r.writer.end(&tp).map(|end| former::committed(&tp, end, &checkpoint, None)),
+                );
+            }
         }
         offsets
     }
@@ -221,7 +221,7 @@ impl Worker {
                         Event::Records(set) => {
                             for x in set.iter().filter(|x| x.offset < *to) {
                                 if let Some(k) = x.key {
-                                    r.repair.push((task, store.clone(), k.to_vec()));
+                                    r.repair.push((task, store.clone(), entry_key(k).to_vec()));
                                 }
                             }
                             next = set.last_offset() + 1;

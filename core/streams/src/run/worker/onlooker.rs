@@ -40,7 +40,8 @@ impl Worker {
             None => {
                 let (plan, functions, options) =
                     (self.plan.clone(), self.functions.clone(), self.options.clone());
-                let engine = Engine::new(plan, functions, options, &r.counts, Moves::Topics)?;
+                let engine =
+                    Engine::new(plan, functions, options, &r.deployment.counts, Moves::Topics)?;
                 Onlooker { engine, read: BTreeMap::new(), looked_ms: i64::MIN }
             }
         };

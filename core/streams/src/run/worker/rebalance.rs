@@ -3,13 +3,16 @@
 
 use super::{Running, Worker};
 use crate::engine::{Engine, Moves, TaskId};
-use crate::run::State;
+use crate::run::clients::MARKERS;
+use crate::run::manifest::{Committed, FIRST_OFFSET, GENERATION, checkpoint, committed_generation};
 use crate::run::restore::{Restore, Wanted};
+use crate::run::{State, topics};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use wellhead_base::{Error, Result};
 use wellhead_client::admin::OffsetSpec;
-use wellhead_client::{OFFSET_BEGINNING, OFFSET_END, TopicPartition, TopicPartitionOffset};
+
+use wellhead_client::{TopicPartition, TopicPartitionOffset};
 
 impl Worker {
     pub(super) fn revoke(&mut self, r: &mut Running, lost: bool) -> Result<()> {
@@ -20,19 +23,17 @@ impl Worker {
             self.snapshots(r)?;
         }
         // What is committed is what is in memory, unless the commit did not go through.
-        r.kept = (!lost && !r.dirty).then(|| {
-            let ends =
-                r.writer.ends().map(|(t, p, next)| (TopicPartition::new(t.clone(), p), next));
-            r.input_offsets().into_iter().map(|o| (o.tp(), o.offset)).chain(ends).collect()
-        });
-        if r.kept.is_some() {
-            r.engine.park();
-        } else {
+        r.kept = Some(std::mem::take(&mut r.last_commit)).filter(|_| !lost && !r.dirty);
+        r.engine.park();
+        if r.kept.is_none() {
             r.close_tasks(|_| false);
         }
         r.assigned.clear();
         (r.onlooks, r.onlooker) = (false, None);
         r.positions.clear();
+        r.first_offsets.clear();
+        r.taking_over = false;
+        r.behind.iter_mut().for_each(|waiter| waiter.stamp = None);
         r.draining = None;
         r.held.clear();
         r.repair.clear();
@@ -50,11 +51,21 @@ impl Worker {
         r.close_tasks(|id| tasks.contains(&id));
         let mut wanted = self.wanted(&r.engine, &tasks);
         let committed = Self::committed(r, &mut wanted, r.assigned.iter().cloned())?;
+        let topics = topics::existing(&*self.cluster)?;
+        let grown = r.deployment.counts.iter().any(|(topic, n)| topics.get(topic) > Some(n));
+        if grown || committed_generation(&committed) > r.deployment.generation {
+            r.assigned.clear();
+            r.restarts = true;
+            return Ok(());
+        }
         let kept = r.kept.take();
         // A task goes on where all that it reads and keeps was committed by this process last.
-        let now = |tp: &TopicPartition| committed.get(tp).map(|o| o.offset).filter(|o| *o >= 0);
-        let same =
-            |tp: &TopicPartition| kept.as_ref().is_some_and(|k| k.get(tp).copied() == now(tp));
+        let position = |of: &Committed, tp: &TopicPartition| {
+            of.get(tp).filter(|o| o.offset >= 0).map(|o| (o.offset, checkpoint(o)))
+        };
+        let same = |tp: &TopicPartition| {
+            kept.as_ref().is_some_and(|kept| position(kept, tp) == position(&committed, tp))
+        };
         let mut anew: BTreeSet<TaskId> =
             tasks.iter().filter(|id| kept.is_none() || !r.engine.has(**id)).copied().collect();
         anew.extend(wanted.iter().filter(|w| !same(&w.changelog())).map(|w| w.task));
@@ -80,7 +91,8 @@ impl Worker {
         r.metrics.kept_tasks = tasks_kept;
         r.metrics.restored_snapshot = restored.from_snapshot;
         r.metrics.restored_changelog = restored.from_changelog;
-        self.go_on(r, &committed)?;
+        self.resume(r, &committed)?;
+        r.last_commit = committed;
         self.choose_moves(r)?;
         self.status.set(State::Running);
         Ok(())
@@ -101,57 +113,96 @@ impl Worker {
     }
 
     /// Reads each assigned partition from what was committed, or from where its source begins.
-    fn go_on(
-        &self,
-        r: &mut Running,
-        committed: &BTreeMap<TopicPartition, TopicPartitionOffset>,
-    ) -> Result<()> {
-        let latest: BTreeSet<&str> = self
-            .plan
-            .sources()
-            .filter(|(_, s)| s.from_latest)
-            .map(|(_, s)| s.topic.as_str())
-            .collect();
-        let mut places = Vec::new();
-        for tp in &r.assigned {
-            let at = committed.get(tp).map(|o| o.offset).filter(|o| *o >= 0);
-            places.push(tp.at(at.unwrap_or(if latest.contains(&*tp.topic) {
-                OFFSET_END
-            } else {
-                OFFSET_BEGINNING
-            })));
-            if let Some(at) = at {
-                r.positions.insert(tp.clone(), at);
+    fn resume(&self, r: &mut Running, committed: &Committed) -> Result<()> {
+        let (now, extents) =
+            (self.clock.wall_ms(), self.connection().extents(r.assigned.iter().cloned())?);
+        for (tp, extent) in &extents {
+            let latest = self.plan.sources().any(|(_, s)| s.from_latest && s.topic == *tp.topic);
+            let mut first = if latest { extent.end } else { extent.start };
+            r.positions.insert(tp.clone(), first);
+            match committed.get(tp).filter(|o| o.offset >= 0) {
+                Some(o) if o.offset > extent.end && o.offset > self.log_end(tp)? => {
+                    self.report_rewind(tp, o.offset, extent.start)?;
+                    r.positions.insert(tp.clone(), extent.start);
+                    r.dirty = true;
+                }
+                Some(o) => {
+                    let checkpoint = checkpoint(o);
+                    first = checkpoint.get(FIRST_OFFSET).unwrap_or(-i64::from(latest));
+                    r.dirty |= checkpoint.get(GENERATION) != r.deployment.generation;
+                    r.engine.resume(&tp.topic, tp.partition, o.offset, &checkpoint);
+                    r.engine.observe(&checkpoint, now);
+                    r.positions.insert(tp.clone(), o.offset);
+                    self.skip_deleted(r, tp, o.offset..extent.start)?;
+                }
+                // The next owner must not begin at a later end.
+                None => r.dirty |= latest,
             }
+            if first != 0 || latest {
+                r.first_offsets.insert(tp.clone(), first);
+            }
+            r.engine.set_position(&tp.topic, tp.partition, r.positions[tp]);
         }
-        r.engine.set_moves(Moves::Topics);
-        self.expect_backlogs(r, &places)?;
-        r.consumer.assign(&places)?;
+        r.engine
+            .probed(now, extents.iter().map(|(tp, extent)| (&*tp.topic, tp.partition, extent.end)));
+        r.fed_ms = self.clock.mono_ms();
+        r.consumer
+            .assign(&r.positions.iter().map(|(tp, offset)| tp.at(*offset)).collect::<Vec<_>>())?;
         // A pause belongs to the partition and outlives its assignment.
-        r.consumer.resume(&r.assigned.iter().cloned().collect::<Vec<_>>())?;
-        Ok(())
+        r.consumer.resume(&r.assigned.iter().cloned().collect::<Vec<_>>())
     }
 
-    /// Who has all partitions moves rows in memory, once the topics of moves are read to the end.
+    /// The end of a partition, open transactions included.
+    fn log_end(&self, tp: &TopicPartition) -> Result<i64> {
+        Ok(self.cluster.offsets(std::slice::from_ref(tp), OffsetSpec::Latest, false)?[0])
+    }
+
+    /// The assigned partitions of repartition topics that have unread records, with their ends.
+    fn unread(&self, r: &Running) -> Result<BTreeMap<TopicPartition, i64>> {
+        let mut ends = self.ends(&r.inputs(true))?;
+        ends.retain(|tp, end| r.positions[tp] < *end);
+        Ok(ends)
+    }
+
+    /// A member with all partitions repartitions in memory, once it has read what the topics hold.
     fn choose_moves(&self, r: &mut Running) -> Result<()> {
-        let complete = r.assigned == r.all;
+        let alone = r.assigned == r.all;
+
         r.draining = None;
-        if complete && !r.move_topics.is_empty() {
-            // Rows that are still in the topics come before those that move in memory.
-            let moves: Vec<TopicPartition> =
-                r.assigned.iter().filter(|t| r.move_topics.contains(&*t.topic)).cloned().collect();
-            let sources: Vec<TopicPartition> =
-                r.assigned.iter().filter(|t| !r.move_topics.contains(&*t.topic)).cloned().collect();
-            let mut ends = self.ends(&moves)?;
-            ends.retain(|tp, end| r.positions.get(tp).copied().unwrap_or(0) < *end);
-            if ends.is_empty() {
-                r.engine.set_moves(Moves::Local);
-            } else {
-                r.consumer.pause(&sources)?;
-                r.draining = Some(ends);
-            }
-        } else if complete {
+        if r.move_topics.is_empty() || r.assigned.is_empty() || alone && self.unread(r)?.is_empty()
+        {
             r.engine.set_moves(Moves::Local);
+            return Ok(());
+        }
+        if !alone
+            && self
+                .cluster
+                .members(&self.config.application)?
+                .iter()
+                .any(|id| !id.contains(MARKERS))
+        {
+            tracing::warn!(
+                "{}: a member runs an earlier release, so watermarks do not cross processes yet",
+                self.config.application
+            );
+            r.engine.set_moves(Moves::Legacy);
+            return Ok(());
+        }
+        r.engine.set_moves(Moves::Topics);
+        r.engine.take_over(self.clock.wall_ms());
+        (r.taking_over, r.draining) = (true, alone.then(BTreeMap::new));
+        r.consumer.pause(&r.assigned.iter().cloned().collect::<Vec<_>>())
+    }
+
+    /// Commits the new epochs of the tasks, and then lets them read.
+    pub(super) fn take_over(&mut self, r: &mut Running) -> Result<()> {
+        r.dirty |= r.taking_over;
+        if r.taking_over && self.commit(r)?.is_none() {
+            r.taking_over = false;
+            r.consumer.resume(&r.inputs(true))?;
+            if r.draining.is_none() {
+                r.consumer.resume(&r.inputs(false))?;
+            }
         }
         Ok(())
     }
@@ -206,13 +257,14 @@ impl Worker {
         for w in wanted {
             if let Some(o) = committed.get(&w.changelog()).filter(|o| o.offset >= 0) {
                 w.committed = Some(o.offset);
-                let said = |word: &str| {
-                    o.metadata
-                        .as_deref()?
-                        .split(' ')
-                        .find_map(|part| part.strip_prefix(word)?.parse().ok())
-                };
-                (w.time, w.since) = (said("time="), said("since="));
+                let checkpoint = checkpoint(o);
+                // When the grace period changes, closed windows stay closed and open ones open.
+                // Earlier releases recorded none, and added nothing for upstream operators.
+                let shift = r.engine.grace(&w.spec.name).map_or(0, |(grace, held)| {
+                    checkpoint.get("grace").map_or(held, |old| grace.saturating_sub(old))
+                });
+                w.time = checkpoint.get("time").map(|time| time.saturating_add(shift));
+                w.since = checkpoint.get("since");
             }
         }
         Ok(committed)
@@ -229,48 +281,21 @@ impl Worker {
         }
     }
 
-    /// Partitions that have something to be read are waited for from the beginning, before their
-    /// first records are here.
-    fn expect_backlogs(&self, r: &mut Running, places: &[TopicPartitionOffset]) -> Result<()> {
-        if places.is_empty() {
+    /// Switches to repartitioning in memory once the topics are read to their ends.
+    pub(super) fn drained(&mut self, r: &mut Running) -> Result<()> {
+        let Some(ends) = &r.draining else { return Ok(()) };
+        if r.taking_over
+            || ends.iter().any(|(tp, end)| r.positions[tp] < *end)
+            || self.commit(r)?.is_some()
+        {
             return Ok(());
         }
-        let tps: Vec<TopicPartition> = places.iter().map(TopicPartitionOffset::tp).collect();
-        let starts = self.cluster.offsets(&tps, OffsetSpec::Earliest, true)?;
-        let ends = self.cluster.offsets(&tps, OffsetSpec::Latest, true)?;
-        for ((place, start), end) in places.iter().zip(starts).zip(ends) {
-            let at = if place.offset >= 0 { place.offset.max(start) } else { start };
-            r.engine.expect_more(
-                &place.topic,
-                place.partition,
-                place.offset != OFFSET_END && at < end,
-            )?;
-        }
-        r.fed_ms = self.clock.mono_ms();
-        Ok(())
-    }
-
-    /// Goes over to moves in memory once the topics are read to their ends.
-    pub(super) fn drained(&self, r: &mut Running) -> Result<()> {
-        let Some(ends) = &mut r.draining else { return Ok(()) };
-        ends.retain(|tp, end| r.positions.get(tp).copied().unwrap_or(0) < *end);
-        if ends.is_empty() && r.engine.is_idle() {
-            // A chain of moves feeds the next topic while the first is drained: look again before
-            // it counts as empty.
-            r.writer.settle()?;
-            let moves: Vec<TopicPartition> =
-                r.assigned.iter().filter(|t| r.move_topics.contains(&*t.topic)).cloned().collect();
-            let mut more = self.ends(&moves)?;
-            more.retain(|tp, end| r.positions.get(tp).copied().unwrap_or(0) < *end);
-            if !more.is_empty() {
-                r.draining = Some(more);
-                return Ok(());
-            }
-            r.draining = None;
+        // Draining one topic may have fed the next.
+        r.writer.settle()?;
+        r.draining = Some(self.unread(r)?).filter(|ends| !ends.is_empty());
+        if r.draining.is_none() {
             r.engine.set_moves(Moves::Local);
-            let sources: Vec<TopicPartition> =
-                r.assigned.iter().filter(|t| !r.move_topics.contains(&*t.topic)).cloned().collect();
-            r.consumer.resume(&sources)?;
+            r.consumer.resume(&r.inputs(false))?;
         }
         Ok(())
     }

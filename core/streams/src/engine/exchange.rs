@@ -1,0 +1,276 @@
+//! The protocol between tasks of different processes, over repartition topics.
+//!
+//! Rows carry the id of their sender's next commit. After that commit the sender writes a marker to
+//! every partition, with its watermark. A receiver processes rows only once their marker arrives,
+//! so rows that a crashed or fenced sender repeats are counted once. A task's new owner repeats the
+//! marker of the last commit, then commits a higher epoch, whose marker aborts what is left.
+
+use super::inbox::{Item, NEVER, Port};
+use super::repartition::{CommitId, Header, LEGACY_ROW, ROWS_PER_RECORD};
+use super::task::Task;
+use super::{Engine, Input, Moves, Shared, TaskId};
+use std::collections::VecDeque;
+use wellhead_base::Result;
+
+/// The sender of rows that an earlier release wrote.
+pub(super) const LEGACY_SENDER: i32 = -1;
+/// A sender pauses when this many of its rows wait for slower senders.
+const AHEAD_ROWS_MAX: usize = 200_000;
+/// It still takes a turn this often, because it sees only some of its receivers.
+const PAUSE_MS_MAX: i64 = 5_000;
+
+/// One task's side of a repartition that it writes.
+#[derive(Default)]
+pub(super) struct Sender {
+    /// The last commit that was attempted.
+    pub commit: CommitId,
+    wrote_rows: bool,
+    /// The marker of that commit, and whether it is still to be written.
+    marker: Option<Header>,
+    marker_due: bool,
+    /// Watermark, stamp and size of the chunks that may still wait at their receivers.
+    ahead: VecDeque<(i64, i64, usize)>,
+}
+
+/// Rows of one sender that have no marker yet.
+#[derive(Default)]
+pub(super) struct Uncommitted {
+    epoch: i64,
+    pub items: Vec<(CommitId, Item)>,
+}
+
+impl Task {
+    /// The marker that a sender would write now, if it has news.
+    fn next_marker(&self, shared: &Shared, node: usize, requested: i64) -> Option<Header> {
+        let (sender, timing) = (&self.senders[&node], &shared.timing);
+        let from = &timing.nodes[shared.plan.nodes[node].inputs[0].node];
+        let level = Some(timing.nodes[node].level).filter(|l| *l > 0).unwrap_or(usize::MAX);
+        let marker = Header {
+            watermark: if timing.nodes[node].timed { self.watermark(from.domain) } else { NEVER },
+            read_at: self.read_at,
+            complete: self.complete(|input| timing.nodes[input].level < level),
+            requested,
+            ..Header::new(self.id.partition, sender.next_commit())
+        };
+        let news = sender.marker.is_none_or(|last| {
+            marker.watermark > last.watermark
+                || requested > last.requested
+                || last.complete < requested.min(marker.complete)
+        });
+        (news || sender.wrote_rows).then_some(marker)
+    }
+}
+
+impl Sender {
+    fn next_commit(&self) -> CommitId {
+        CommitId { sequence: self.commit.sequence.saturating_add(1), ..self.commit }
+    }
+}
+
+impl Engine {
+    /// Changes how rows are repartitioned. Every row that was written must be committed.
+    pub fn set_moves(&mut self, moves: Moves) {
+        self.moves = moves;
+        let shared = &self.shared;
+        for task in self.tasks.values_mut() {
+            task.uncommitted.clear();
+            task.inbox.queues.values_mut().for_each(|q| q.remote = false);
+            let nodes = &shared.plan.subtopologies[task.id.subtopology].nodes;
+            for node in nodes.iter().filter(|n| shared.movers.contains_key(n)) {
+                let from = shared.plan.nodes[shared.plan.nodes[*node].inputs[0].node].subtopology;
+                for sender in (0..shared.partitions[from]).filter(|_| moves == Moves::Topics) {
+                    task.inbox.queue(Port::new(&shared.timing, *node, sender)).remote = true;
+                }
+            }
+        }
+    }
+
+    pub fn moves(&self) -> Moves {
+        self.moves
+    }
+
+    /// Hands the rows that a task repartitioned to their tasks, or to the outputs.
+    pub(super) fn deliver(&mut self, from: TaskId) -> Result<()> {
+        let shared = self.shared.clone();
+        let task = self.task(from)?;
+        let read_at = task.read_at;
+        for (node, chunk, watermark) in std::mem::take(&mut task.moved) {
+            let mover = &shared.movers[&node];
+            match self.moves {
+                Moves::Legacy => mover.write_legacy(&chunk, &mut self.outputs)?,
+                Moves::Topics => {
+                    let sender = self.task(from)?.senders.entry(node).or_default();
+                    sender.wrote_rows = true;
+                    if shared.timing.nodes[node].timed {
+                        sender.ahead.push_back((watermark, read_at, chunk.len()));
+                    }
+                    let header = Header::new(from.partition, sender.next_commit());
+                    mover.write(
+                        &Header { watermark, read_at, ..header },
+                        &chunk,
+                        &mut self.outputs,
+                    )?;
+                }
+                Moves::Local => {
+                    let port = Port::new(&shared.timing, node, from.partition);
+                    for (partition, part) in mover.split(&chunk)? {
+                        let id = shared.task_of(node, partition);
+                        let item = Item::new(Some(part), watermark, read_at);
+                        self.task(id)?.inbox.queue(port).push(Item { volatile: true, ..item });
+                        self.queued.insert(id);
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Takes records of a repartition topic.
+    pub(super) fn receive(&mut self, id: TaskId, node: usize, input: &Input<'_>) -> Result<()> {
+        let shared = self.shared.clone();
+        let mover = &shared.movers[&node];
+        let position = |record: usize| input.offsets[record].saturating_mul(ROWS_PER_RECORD as i64);
+        let is_legacy =
+            |value: Option<&[u8]>| value.is_some_and(|v| v.first() == Some(&LEGACY_ROW));
+        let mut end = 0;
+        for values in input.values.chunk_by(|a, b| is_legacy(*a) && is_legacy(*b)) {
+            let start = end;
+            end += values.len();
+            let unreadable = |_| mover.unreadable(input.offsets[start]);
+            if is_legacy(values[0]) {
+                let task = self.task(id)?;
+                let queue = task.inbox.queue(Port::new(&shared.timing, node, LEGACY_SENDER));
+                let start = (start..end).find(|r| position(*r) >= queue.processed).unwrap_or(end);
+                let rows = mover
+                    .read_legacy(&input.values[start..end], &input.times[start..end])
+                    .map_err(unreadable)?
+                    .with_headers(input.headers.and_then(|h| h.slice(start, end - start)));
+                task.counters.records_in += rows.len() as u64;
+                queue.processed = queue.processed.max(position(end - 1) + 1);
+                queue.push(Item { volatile: true, ..Item::new(Some(rows), NEVER, NEVER) });
+            } else if self.moves != Moves::Local {
+                // Otherwise all committed rows were read, and this is from a fenced process.
+                let (header, item) =
+                    mover.read(values[0].unwrap_or_default()).map_err(unreadable)?;
+                self.stamps.observe(header.requested.max(header.read_at), header.complete);
+                let port = Port::new(&shared.timing, node, header.sender);
+                self.task(id)?.accept(port, header.commit, item, position(start));
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether a task is so far ahead of other senders that it should pause.
+    pub(super) fn is_throttled(&mut self, id: TaskId) -> bool {
+        let (mut rows, now_ms) = (0, self.now_ms);
+        let Ok(mut senders) = self.task(id).map(|t| std::mem::take(&mut t.senders)) else {
+            return false;
+        };
+        for (node, sender) in &mut senders {
+            let receiver = self.tasks.range(self.shared.tasks_of(*node)).next().map(|(_, t)| t);
+            let passed = |(watermark, read_at, _): &(i64, i64, usize)| {
+                let mut queues = receiver.iter().flat_map(|task| &task.inbox.queues);
+                let nodes = &self.shared.timing.nodes;
+                queues.all(|(port, q)| {
+                    !q.remote
+                        || nodes[port.node].level > nodes[*node].level
+                        || q.frontier >= *watermark
+                        || q.promised >= *read_at
+                })
+            };
+            while sender.ahead.front().is_some_and(passed) {
+                sender.ahead.pop_front();
+            }
+            rows = sender.ahead.iter().map(|chunk| chunk.2).sum::<usize>().max(rows);
+        }
+        let task = self.tasks.get_mut(&id).expect("it was found above");
+        task.senders = senders;
+        rows > AHEAD_ROWS_MAX && (0..PAUSE_MS_MAX).contains(&now_ms.saturating_sub(task.active_ms))
+    }
+
+    /// Repeats the markers of the last commits and starts new epochs. The caller writes the markers
+    /// and then commits, before any row is processed.
+    pub fn take_over(&mut self, now_ms: i64) {
+        let stamp = self.request_progress(now_ms);
+        for task in self.tasks.values_mut() {
+            task.read_at = stamp;
+            for (node, sender) in &mut task.senders {
+                if sender.commit.epoch > 0 {
+                    let marker = Header::new(task.id.partition, sender.commit);
+                    self.shared.movers[node].write_marker(&marker, &mut self.outputs);
+                }
+                // The clock keeps epochs rising when the group's offsets are replaced.
+                let epoch = sender.commit.epoch.saturating_add(1).max(now_ms);
+                *sender = Sender { commit: CommitId { epoch, sequence: 0 }, ..Sender::default() };
+            }
+        }
+    }
+
+    /// Whether other tasks wait for this process to commit.
+    pub fn has_news(&self) -> bool {
+        let news = |task: &Task| {
+            task.senders.iter().any(|(node, sender)| {
+                sender.marker_due
+                    || task.next_marker(&self.shared, *node, self.stamps.requested).is_some()
+            })
+        };
+        self.moves == Moves::Topics && self.tasks.values().any(news)
+    }
+
+    /// Assigns the rows that were written to the commit that begins now.
+    pub fn prepare_commit(&mut self) {
+        for task in self.tasks.values_mut().filter(|_| self.moves == Moves::Topics) {
+            for node in task.senders.keys().copied().collect::<Vec<_>>() {
+                if let Some(marker) = task.next_marker(&self.shared, node, self.stamps.requested) {
+                    let sender = task.senders.entry(node).or_default();
+                    (sender.commit, sender.marker) = (marker.commit, Some(marker));
+                    (sender.marker_due, sender.wrote_rows) = (true, false);
+                }
+            }
+        }
+    }
+
+    /// Outputs the markers of a commit that succeeded.
+    pub fn finish_commit(&mut self) {
+        for (node, sender) in self.tasks.values_mut().flat_map(|task| &mut task.senders) {
+            if let Some(marker) = sender.marker.filter(|_| std::mem::take(&mut sender.marker_due)) {
+                self.shared.movers[node].write_marker(&marker, &mut self.outputs);
+            }
+        }
+    }
+
+    /// Whether a repartition has no partition in this process, so that requests may not reach it.
+    pub fn misses_requests(&self) -> bool {
+        let unread = |node: &usize| self.tasks.range(self.shared.tasks_of(*node)).next().is_none();
+        self.moves == Moves::Topics
+            && !self.tasks.is_empty()
+            && self.shared.movers.keys().any(unread)
+    }
+}
+
+impl Task {
+    fn accept(&mut self, port: Port, commit: CommitId, mut item: Item, position: i64) {
+        let (open, queue) = (self.uncommitted.entry(port).or_default(), self.inbox.queue(port));
+        if commit.epoch < open.epoch {
+            return;
+        }
+        if let Some(rows) = &item.rows {
+            // A restart reads again from the first row that any sender had waiting.
+            let skip = (queue.processed - position).clamp(0, rows.len() as i64) as usize;
+            if skip < rows.len() {
+                item.rows = Some(rows.slice(skip, rows.len() - skip));
+                item.position = Some(position + skip as i64);
+                open.items.push((commit, item));
+            }
+            return;
+        }
+        open.epoch = commit.epoch;
+        open.items.retain(|(of, _)| of.epoch >= commit.epoch);
+        let covered = |of: &CommitId| of.epoch == commit.epoch && of.sequence <= commit.sequence;
+        for (_, rows) in open.items.extract_if(.., |(of, _)| covered(of)) {
+            self.counters.records_in += rows.rows.as_ref().map_or(0, |rows| rows.len() as u64);
+            queue.push(rows);
+        }
+        queue.push(item);
+    }
+}

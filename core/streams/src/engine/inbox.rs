@@ -1,0 +1,352 @@
+//! The input queues of one task, and the order in which their rows are processed.
+//!
+//! There is one queue per source partition, and one per sender of each repartition. The *key* of a
+//! row is the watermark of its queue at that row. Rows leave in the order of (key, port), so the
+//! order does not depend on when they arrive. An empty queue holds the others back at its frontier,
+//! unless it is known to have been caught up after their rows were read.
+
+use super::timing::Timing;
+use crate::chunk::{Chunk, Origin};
+use crate::plan::Kind;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet, BinaryHeap, VecDeque};
+use std::sync::Arc;
+use wellhead_base::Result;
+
+pub(super) const NEVER: i64 = i64::MIN;
+/// The most rows of one merge.
+const MERGED_ROWS_MAX: usize = 1 << 16;
+/// Many runs that are shorter than this on average are copied into one chunk.
+const SHORT_RUN: usize = 64;
+
+/// Identifies a queue. At equal times a table changes before a stream looks it up.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Port {
+    stream: bool,
+    pub node: usize,
+    /// The source partition, or that of the sending task.
+    pub sender: i32,
+}
+
+impl Port {
+    pub const FIRST: Port = Port { stream: false, node: 0, sender: i32::MIN };
+    pub const LAST: Port = Port { stream: true, node: usize::MAX, sender: i32::MAX };
+
+    pub fn new(timing: &Timing, node: usize, sender: i32) -> Port {
+        Port { stream: timing.plan.nodes[node].shape == Kind::Stream, node, sender }
+    }
+}
+
+/// Rows may be processed up to this key and port, inclusive.
+pub(super) type Bound = (i64, Port);
+pub(super) const UNBOUNDED: Bound = (i64::MAX, Port::LAST);
+
+/// Rows, or a watermark alone.
+pub(super) struct Item {
+    pub rows: Option<Chunk>,
+    /// The watermark before the first row.
+    pub watermark: i64,
+    /// A stamp (`progress`) by which the source records behind it had been written.
+    pub read_at: i64,
+    /// Everything that the sources held at this stamp precedes the item.
+    pub complete: i64,
+    /// Where the first row lies in a repartition topic.
+    pub position: Option<i64>,
+    /// No committed offset would bring it back, so it is processed before the next commit.
+    pub volatile: bool,
+}
+
+impl Item {
+    pub fn new(rows: Option<Chunk>, watermark: i64, read_at: i64) -> Item {
+        Item { rows, watermark, read_at, complete: NEVER, position: None, volatile: false }
+    }
+
+    fn key(&self) -> i64 {
+        self.rows.as_ref().map_or(NEVER, |rows| rows.times[0]).max(self.watermark)
+    }
+}
+
+pub(super) struct Queue {
+    pub items: VecDeque<Item>,
+    /// No later row has a lower key.
+    pub frontier: i64,
+    /// The greatest `Item::complete` that was processed, and that has arrived.
+    pub complete: i64,
+    pub promised: i64,
+    /// A source partition with unread records.
+    pub more: bool,
+    /// Its sender reports its progress through a repartition topic.
+    pub remote: bool,
+    /// The position behind the last row that was processed.
+    pub processed: i64,
+}
+
+impl Default for Queue {
+    fn default() -> Queue {
+        Queue {
+            items: VecDeque::new(),
+            frontier: NEVER,
+            complete: NEVER,
+            promised: NEVER,
+            more: false,
+            remote: false,
+            processed: 0,
+        }
+    }
+}
+
+impl Queue {
+    pub fn push(&mut self, mut item: Item) {
+        self.promised = self.promised.max(item.complete);
+        match &item.rows {
+            Some(rows) if rows.is_empty() => return,
+            Some(rows) => {
+                item.watermark = item.watermark.max(self.frontier);
+                self.frontier = rows.times.iter().copied().fold(item.watermark, i64::max);
+            }
+            None if item.watermark > self.frontier => self.frontier = item.watermark,
+            None => {
+                let last = self.items.back_mut().map_or(&mut self.complete, |i| &mut i.complete);
+                *last = item.complete.max(*last);
+                return;
+            }
+        }
+        self.items.push_back(item);
+    }
+
+    /// Accounts for a popped item of which `used` rows were taken. The others go back.
+    fn settle(&mut self, mut item: Item, used: usize) {
+        item.position = item.position.map(|p| p + used as i64);
+        self.processed = self.processed.max(item.position.unwrap_or(0));
+        match item.rows.take().filter(|rows| used < rows.len()) {
+            Some(rows) if used == 0 => self.items.push_front(Item { rows: Some(rows), ..item }),
+            Some(rows) => {
+                let rows = Some(rows.slice(used, rows.len() - used));
+                self.items.push_front(Item { rows, ..item });
+            }
+            None => self.complete = self.complete.max(item.complete),
+        }
+    }
+
+    fn take_whole(&mut self, node: usize) -> Option<Step> {
+        let mut item = self.items.pop_front()?;
+        let step = Step::of(node, item.rows.take(), item.watermark, item.read_at);
+        self.settle(item, step.rows.as_ref().map_or(0, Chunk::len));
+        Some(step)
+    }
+}
+
+/// What a task processes next.
+pub(super) struct Step {
+    pub node: usize,
+    pub rows: Option<Chunk>,
+    pub watermark: i64,
+    /// The watermark before each row, where rows of several senders are interleaved.
+    pub watermarks: Vec<i64>,
+    pub read_at: i64,
+}
+
+impl Step {
+    fn of(node: usize, rows: Option<Chunk>, watermark: i64, read_at: i64) -> Step {
+        Step { node, rows, watermark, watermarks: Vec::new(), read_at }
+    }
+}
+
+/// Which rows may be taken.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Mode {
+    InOrder(Bound),
+    /// As if every empty queue were caught up.
+    Forced(Bound),
+    /// Volatile items, whatever else waits.
+    Volatile,
+}
+
+/// A popped item, and how many of its rows are taken.
+struct Part {
+    port: Port,
+    item: Item,
+    used: usize,
+}
+
+impl Part {
+    fn rows(&self) -> &Chunk {
+        self.item.rows.as_ref().expect("only rows are merged")
+    }
+}
+
+/// Consecutive rows of one part.
+struct Run {
+    part: usize,
+    rows: std::ops::Range<usize>,
+    watermark: i64,
+}
+
+#[derive(Default)]
+pub(super) struct Inbox {
+    pub queues: BTreeMap<Port, Queue>,
+    /// The nodes with an empty queue for which rows wait.
+    pub awaited: BTreeSet<usize>,
+}
+
+impl Inbox {
+    pub fn queue(&mut self, port: Port) -> &mut Queue {
+        self.queues.entry(port).or_default()
+    }
+
+    pub fn of(&self, node: usize) -> impl Iterator<Item = (&Port, &Queue)> {
+        self.queues.iter().filter(move |(port, _)| port.node == node)
+    }
+
+    pub fn first_key(&self) -> Option<i64> {
+        self.queues.values().filter_map(|q| q.items.front()).map(Item::key).min()
+    }
+
+    /// How far the source partitions with unread records have been read.
+    pub fn horizon(&self) -> Option<Bound> {
+        self.queues.iter().filter(|(_, q)| q.more).map(|(port, q)| (q.frontier, *port)).min()
+    }
+
+    /// All items of the chosen nodes, where their order does not matter.
+    pub fn take_all(&mut self, chosen: impl Fn(usize) -> bool) -> Vec<Step> {
+        let queues = self.queues.iter_mut().filter(|(port, _)| chosen(port.node));
+        queues.flat_map(|(port, q)| std::iter::from_fn(|| q.take_whole(port.node))).collect()
+    }
+
+    /// The next steps; none if everything has to wait.
+    pub fn take(&mut self, timing: &Timing, mode: Mode) -> Result<Vec<Step>> {
+        let level = |port: &Port| timing.nodes[port.node].level;
+        let counts =
+            |q: &Queue| mode != Mode::Volatile || q.items.back().is_some_and(|i| i.volatile);
+        let mut lowest_level = 0;
+        if mode != Mode::Volatile {
+            self.awaited.clear();
+        }
+        loop {
+            let queues = self.queues.iter().filter(|(_, q)| counts(q));
+            let heads = queues.clone().filter(|(port, _)| level(port) >= lowest_level);
+            let heads = heads.filter_map(|(p, q)| Some((level(p), q.items.front()?.key(), *p)));
+            let Some((own_level, key, first)) = heads.min() else { return Ok(Vec::new()) };
+            let queues = queues.filter(|(port, _)| level(port) <= own_level);
+            let head = &self.queues[&first].items[0];
+            let mut bound = match mode {
+                Mode::InOrder(bound) | Mode::Forced(bound) => bound,
+                Mode::Volatile => UNBOUNDED,
+            };
+            // Rows that were read after this stamp may not pass the empty queues.
+            let mut caught_up_at = i64::MAX;
+            let in_order = matches!(mode, Mode::InOrder(_));
+            for (port, q) in queues.clone().filter(|(_, q)| in_order && q.items.is_empty()) {
+                let node = &timing.nodes[port.node];
+                let gated = q.remote && node.timed;
+                let mut limit = UNBOUNDED;
+                if q.more || gated && q.complete < head.read_at {
+                    limit = (q.frontier, *port);
+                } else if gated {
+                    caught_up_at = caught_up_at.min(q.complete);
+                    if node.held && node.domain == timing.nodes[first.node].domain {
+                        limit = (q.frontier, Port::LAST);
+                    }
+                }
+                if limit < (key, first) {
+                    self.awaited.insert(port.node);
+                }
+                bound = bound.min(limit);
+            }
+            let merges = |item: &Item| item.rows.is_some() && item.read_at <= caught_up_at;
+            let mut merged = Vec::new();
+            for (port, item) in queues.filter_map(|(port, q)| Some((*port, q.items.front()?))) {
+                if port.node == first.node && merges(item) {
+                    merged.push(port);
+                } else {
+                    bound = bound.min((item.key(), port));
+                }
+            }
+            if (key, first) > bound {
+                lowest_level = own_level + 1;
+            } else if head.rows.is_none() || merged.len() == 1 && bound == UNBOUNDED {
+                return Ok(self.queue(first).take_whole(first.node).into_iter().collect());
+            } else {
+                return self.merge(timing, &merged, bound, merges);
+            }
+        }
+    }
+
+    /// Takes rows from queues of one node in order, up to `bound`.
+    fn merge(
+        &mut self,
+        timing: &Timing,
+        ports: &[Port],
+        mut bound: Bound,
+        merges: impl Fn(&Item) -> bool,
+    ) -> Result<Vec<Step>> {
+        let (mut parts, mut runs, mut total) = (Vec::<Part>::new(), Vec::new(), 0);
+        let (mut heads, mut refill) = (BinaryHeap::new(), ports.to_vec());
+        while total < MERGED_ROWS_MAX {
+            for port in refill.drain(..) {
+                let queue = self.queue(port);
+                match queue.items.front() {
+                    Some(item) if merges(item) => {
+                        heads.push(Reverse(((item.key(), port), parts.len())));
+                        parts.extend(queue.items.pop_front().map(|item| Part {
+                            port,
+                            item,
+                            used: 0,
+                        }));
+                    }
+                    Some(item) => bound = bound.min((item.key(), port)),
+                    None if queue.remote => bound = bound.min((queue.frontier, port)),
+                    None => {}
+                }
+            }
+            let Some(Reverse((_, at))) = heads.pop().filter(|head| head.0.0 <= bound) else {
+                break;
+            };
+            let limit = heads.peek().map_or(bound, |next| bound.min(next.0.0));
+            let part = &mut parts[at];
+            let times = &part.rows().times[part.used..];
+            let len = times.iter().position(|t| (*t, part.port) > limit).unwrap_or(times.len());
+            match times.get(len) {
+                Some(next) => heads.push(Reverse(((*next, part.port), at))),
+                None => refill.push(part.port),
+            }
+            let watermark = part.item.watermark;
+            runs.push(Run { part: at, rows: part.used..part.used + len, watermark });
+            part.used += len;
+            total += len;
+        }
+        let short = runs.len() > SHORT_RUN && total < runs.len() * SHORT_RUN;
+        let steps = if short && ports.len() > 1 && !timing.reads_origin {
+            vec![interleave(&parts, &runs)?]
+        } else {
+            let step = |run: &Run| {
+                let part = &parts[run.part];
+                let rows = part.rows().slice(run.rows.start, run.rows.len());
+                Step::of(part.port.node, Some(rows), run.watermark, part.item.read_at)
+            };
+            runs.iter().map(step).collect()
+        };
+        for part in parts {
+            self.queue(part.port).settle(part.item, part.used);
+        }
+        Ok(steps)
+    }
+}
+
+fn interleave(parts: &[Part], runs: &[Run]) -> Result<Step> {
+    let slices: Vec<Chunk> = parts.iter().map(|p| p.rows().slice(0, p.used)).collect();
+    let starts: Vec<usize> =
+        parts.iter().scan(0, |sum, p| Some(std::mem::replace(sum, *sum + p.used))).collect();
+    let (mut order, mut watermarks) = (Vec::new(), Vec::new());
+    for run in runs {
+        order.extend(run.rows.clone().map(|row| (starts[run.part] + row) as u32));
+        watermarks.resize(order.len(), run.watermark);
+    }
+    let mut rows = Chunk::concat(&slices)?.expect("a run has a part").take(&order)?;
+    let topic = |rows: &Chunk| rows.origin.as_ref().map(|o| o.topic.clone());
+    rows.origin = topic(&slices[0])
+        .filter(|first| slices.iter().all(|s| topic(s).as_ref() == Some(first)))
+        .map(|topic| Arc::new(Origin { topic, partition: -1, offsets: Vec::new().into() }));
+    let read_at = parts.iter().map(|p| p.item.read_at).fold(NEVER, i64::max);
+    Ok(Step { watermarks, ..Step::of(parts[0].port.node, Some(rows), NEVER, read_at) })
+}

@@ -1,0 +1,97 @@
+//! Which sources and repartitions must put equal keys into the same partition, and which bytes of a
+//! key they hash.
+
+use super::timing::Sets;
+use crate::format::{Encoder, Format};
+use crate::plan::{Checked, Kind, NodeKind, NodeOp};
+use crate::types::Field;
+use std::collections::{BTreeMap, BTreeSet};
+use wellhead_base::Result;
+
+/// How a key becomes the bytes that a partitioner hashes.
+#[derive(Clone)]
+pub(crate) struct KeyEncoding {
+    pub format: Format,
+    pub fields: Vec<Field>,
+}
+
+impl KeyEncoding {
+    /// The encoding that the plan declares for the nearest source or repartition above `at`.
+    pub fn declared(plan: &Checked, at: usize) -> KeyEncoding {
+        let node = &plan.nodes[at];
+        let (format, fields) = match &node.kind {
+            NodeKind::Plan(NodeOp::Source(s)) => (&s.key_format, &s.key[..]),
+            NodeKind::Move { by, key_format, .. } => (key_format, &node.schema.key_fields()[..*by]),
+            _ => return KeyEncoding::declared(plan, node.inputs[0].node),
+        };
+        KeyEncoding { format: format.clone(), fields: fields.to_vec() }
+    }
+
+    pub fn encoder(&self) -> Result<Box<dyn Encoder>> {
+        self.format.encoder(&self.fields)
+    }
+
+    /// Equal for encodings that give the same bytes.
+    pub fn fingerprint(&self) -> String {
+        let format = match &self.format {
+            // The registry's address may change, and may hold a password.
+            Format::Registered(_) => "registry".to_owned(),
+            format => serde_json::to_string(format).unwrap_or_default(),
+        };
+        let nameless = matches!(
+            self.format,
+            Format::Raw | Format::Text | Format::Int64 | Format::Int32 | Format::Double
+        );
+        let names: Vec<&str> =
+            self.fields.iter().filter(|_| !nameless).map(|f| f.name.as_str()).collect();
+        super::short_name(&format!("{format} {}", names.join(",")))
+    }
+}
+
+/// Inputs whose rows meet by key, and the operators in which they meet.
+pub(crate) struct KeyGroup {
+    pub nodes: Vec<usize>,
+    pub sources: Vec<usize>,
+    pub moves: Vec<usize>,
+    /// One for the whole group: formats such as JSON include the column names, which may differ.
+    pub encoding: KeyEncoding,
+}
+
+pub(crate) fn key_groups(plan: &Checked) -> Vec<KeyGroup> {
+    let mut sets = Sets::new(plan.nodes.len());
+    let mut keyed = BTreeSet::new();
+    for (at, node) in plan.nodes.iter().enumerate().rev().filter(|(_, n)| n.shape != Kind::Global) {
+        let local = |input: &usize| plan.nodes[*input].shape != Kind::Global;
+        let inputs: Vec<usize> = node.inputs.iter().map(|e| e.node).filter(local).collect();
+        match node.kind {
+            NodeKind::Move { .. } => {
+                keyed.insert(at);
+                continue;
+            }
+            NodeKind::ForeignResolve { left, .. } => sets.unite(at, left),
+            NodeKind::Plan(NodeOp::Join(_)) if inputs.len() == 2 => {}
+            _ if node.store.is_some() || keyed.contains(&at) => {}
+            _ => continue,
+        }
+        keyed.insert(at);
+        for input in inputs.into_iter().filter(|input| plan.nodes[*input].located.is_some()) {
+            keyed.insert(input);
+            sets.unite(at, input);
+        }
+    }
+    let (sets, mut groups) = (sets.finish(), BTreeMap::<usize, Vec<usize>>::new());
+    keyed.into_iter().for_each(|at| groups.entry(sets[at]).or_default().push(at));
+    let group = |nodes: Vec<usize>| {
+        let such = |is: fn(&NodeKind) -> bool| -> Vec<usize> {
+            nodes.iter().copied().filter(|at| is(&plan.nodes[*at].kind)).collect()
+        };
+        let sources = such(|kind| matches!(kind, NodeKind::Plan(NodeOp::Source(_))));
+        let moves = such(|kind| matches!(kind, NodeKind::Move { .. }));
+        // A source stays the reference when it is repartitioned.
+        let of_source =
+            |at: usize| matches!(plan.plan.nodes[plan.nodes[at].origin].op, NodeOp::Source(_));
+        let reference = *sources.iter().chain(&moves).min_by_key(|at| (!of_source(**at), **at))?;
+        Some(KeyGroup { encoding: KeyEncoding::declared(plan, reference), nodes, sources, moves })
+    };
+    groups.into_values().filter_map(group).collect()
+}

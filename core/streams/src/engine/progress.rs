@@ -1,0 +1,214 @@
+//! How far the sources have been read, and what happens to event time when they are idle.
+//!
+//! "Caught up" is only true of a moment, so moments have *stamps*: microseconds of the wall clock,
+//! raised above every stamp seen from another process. The caller *probes* the end offsets of its
+//! source partitions whenever a stamp is requested. A partition is *complete* for that stamp once
+//! it is processed up to the probed end.
+
+use super::inbox::{Item, NEVER, Port};
+use super::task::Task;
+use super::{Engine, TaskId};
+use std::collections::VecDeque;
+
+/// A caught-up partition follows the others' event time after this silence, unless its source sets
+/// `idle_after`. The delay lets a producer write to partitions one after another.
+const IDLE_AFTER_MS: i64 = 5_000;
+/// The most probes that a partition remembers.
+const PROBES_MAX: usize = 64;
+
+#[derive(Default)]
+pub(super) struct Stamps {
+    pub requested: i64,
+    probed: i64,
+    latest: i64,
+}
+
+impl Stamps {
+    pub fn observe(&mut self, requested: i64, other: i64) {
+        self.requested = self.requested.max(requested);
+        self.latest = self.latest.max(requested).max(other);
+    }
+
+    pub fn next(&mut self, now_ms: i64) -> i64 {
+        self.latest = self.latest.saturating_add(1).max(now_ms.saturating_mul(1000));
+        self.latest
+    }
+}
+
+/// An end offset, with the first and the last stamp at which it was probed.
+struct Probe {
+    end: i64,
+    first: i64,
+    last: i64,
+}
+
+#[derive(Default)]
+pub(super) struct SourceProgress {
+    next_offset: i64,
+    unreached: VecDeque<Probe>,
+    pub fed_ms: Option<i64>,
+}
+
+impl SourceProgress {
+    /// The first stamp at which the record was known to exist.
+    pub fn known_since(&self, offset: i64) -> Option<i64> {
+        self.unreached.iter().find(|probe| offset < probe.end).map(|probe| probe.first)
+    }
+}
+
+/// The greatest event time of a clock in any process, and when its sources last had a record.
+#[derive(Clone, Copy)]
+pub(super) struct ClockState {
+    pub latest: i64,
+    pub active_ms: i64,
+}
+
+impl Task {
+    /// The stamp up to which the chosen inputs are processed.
+    pub(super) fn complete(&self, chosen: impl Fn(usize) -> bool) -> i64 {
+        let inputs = self.inbox.queues.iter().filter(|(port, q)| {
+            chosen(port.node) && (q.remote || self.sources.contains_key(&port.node))
+        });
+        inputs.map(|(_, q)| q.complete).min().unwrap_or(i64::MAX)
+    }
+}
+
+/// Where an idle task's watermark is to be raised.
+enum Idle {
+    Source(Port),
+    Domain(usize),
+}
+
+impl Engine {
+    /// Asks all processes for their progress as of now. Returns the stamp to wait for.
+    pub fn request_progress(&mut self, now_ms: i64) -> i64 {
+        self.stamps.requested = self.stamps.next(now_ms);
+        self.stamps.requested
+    }
+
+    /// Whether this process has processed its share of what the sources held at `stamp`.
+    pub fn is_complete(&self, stamp: i64) -> bool {
+        self.tasks.values().all(|task| task.complete(|_| true) >= stamp)
+    }
+
+    /// Whether the caller must probe before the next turn.
+    pub fn needs_probe(&self) -> bool {
+        self.stamps.probed < self.stamps.requested
+    }
+
+    /// Records end offsets, as (topic, partition, end), that were listed after `now_ms` and after
+    /// the last `feed`.
+    pub fn probed<'a>(&mut self, now_ms: i64, ends: impl Iterator<Item = (&'a str, i32, i64)>) {
+        let stamp = self.stamps.next(now_ms);
+        self.stamps.probed = stamp;
+        for (topic, partition, end) in ends {
+            self.update_source(topic, partition, |source| {
+                source.fed_ms.get_or_insert(now_ms);
+                source.unreached.retain(|probe| probe.end <= end);
+                source.unreached.truncate(PROBES_MAX);
+                match source.unreached.back_mut() {
+                    Some(probe) if probe.end == end => probe.last = stamp,
+                    _ => source.unreached.push_back(Probe { end, first: stamp, last: stamp }),
+                }
+            });
+        }
+    }
+
+    /// The offset at which a source partition is read next.
+    pub fn set_position(&mut self, topic: &str, partition: i32, offset: i64) {
+        self.update_source(topic, partition, |source| source.next_offset = offset);
+    }
+
+    fn update_source(&mut self, topic: &str, partition: i32, f: impl FnOnce(&mut SourceProgress)) {
+        let Some(&node) = self.topics.get(topic) else { return };
+        let id = self.shared.task_of(node, partition);
+        let Some(task) = self.tasks.get_mut(&id) else { return };
+        let Some(source) = task.sources.get_mut(&node) else { return };
+        f(source);
+        let queue = task.inbox.queue(Port::new(&self.shared.timing, node, partition));
+        while let Some(probe) = source.unreached.front().filter(|p| p.end <= source.next_offset) {
+            queue.push(Item { complete: probe.last, ..Item::new(None, NEVER, NEVER) });
+            source.unreached.pop_front();
+        }
+        queue.more = !source.unreached.is_empty();
+        self.note(id);
+    }
+
+    /// Whether idle partitions follow the event time of other processes, and how often the caller
+    /// should fetch it, in milliseconds.
+    pub fn peer_interval_ms(&self) -> Option<i64> {
+        let clocks = self.shared.timing.clocks.values().filter(|clock| clock.waits);
+        clocks.map(|clock| if clock.eager { 100 } else { 1000 }).min()
+    }
+
+    fn idle_advances(&self, now_ms: i64) -> Vec<(TaskId, Idle, i64)> {
+        let (timing, mut out) = (&self.shared.timing, Vec::new());
+        for (clock_id, clock) in timing.clocks.iter().filter(|(_, clock)| clock.waits) {
+            let ClockState { latest, active_ms } = self.clocks[*clock_id];
+            let busy = self.queued.iter().chain(&self.behind).any(|id| {
+                let mut queues = self.tasks[id].inbox.queues.iter();
+                queues.any(|(port, q)| {
+                    clock.sources.contains(&port.node)
+                        && (q.more || q.items.iter().any(|item| item.rows.is_some()))
+                })
+            });
+            let silence = now_ms.saturating_sub(active_ms);
+            let time = match clock.idle_after_ms {
+                _ if latest == NEVER => continue,
+                Some(after) if silence >= after && !busy => latest.saturating_add(silence),
+                _ => latest,
+            };
+            let delay = if clock.eager { 0 } else { clock.idle_after_ms.unwrap_or(IDLE_AFTER_MS) };
+            let silent = |since_ms: i64| now_ms.saturating_sub(since_ms) >= delay;
+            let domains =
+                timing.domains.iter().filter(|(d, _)| timing.nodes[**d].clock == *clock_id);
+            for (&domain, spec) in domains {
+                let tasks = self.tasks.range(self.shared.tasks_of(domain));
+                for (id, task) in tasks.filter(|(_, task)| task.watermark(domain) < time) {
+                    let sources =
+                        task.sources.iter().filter(|(n, _)| timing.nodes[**n].domain == domain);
+                    let port = |node: &usize| Port::new(timing, *node, id.partition);
+                    let idle = sources.clone().all(|(node, source)| {
+                        let q = &task.inbox.queues[&port(node)];
+                        !q.more && q.items.is_empty() && silent(source.fed_ms.unwrap_or(0))
+                    });
+                    if let Some((node, _)) = sources.clone().next() {
+                        out.extend(idle.then(|| (*id, Idle::Source(port(node)), time)));
+                    } else if spec.restamps && silent(task.active_ms) {
+                        let at_rest = task.inbox.queues.values().all(|q| {
+                            let current = !q.remote || q.complete >= self.stamps.requested;
+                            current && !q.more && q.items.iter().all(|item| item.rows.is_none())
+                        });
+                        out.extend(at_rest.then_some((*id, Idle::Domain(domain), time)));
+                    }
+                }
+            }
+        }
+        out
+    }
+
+    /// Whether `advance_idle` would do anything. The caller probes in between.
+    pub fn has_idle_partitions(&self, now_ms: i64) -> bool {
+        !self.idle_advances(now_ms).is_empty()
+    }
+
+    /// Raises the watermark of idle partitions to that of the others. With `idle_after` it then
+    /// follows the wall clock while all of them are silent.
+    pub fn advance_idle(&mut self, now_ms: i64) -> wellhead_base::Result<()> {
+        let stamp = self.stamps.probed;
+        for (id, idle, time) in self.idle_advances(now_ms) {
+            self.stamps.observe(stamp, NEVER);
+            match idle {
+                Idle::Source(port) => {
+                    self.task(id)?.inbox.queue(port).push(Item::new(None, time, stamp));
+                    self.note(id);
+                }
+                Idle::Domain(domain) => self.act(id, |task, env| {
+                    task.read_at = task.read_at.max(stamp);
+                    task.advance_domain(env, domain, time)
+                })?,
+            }
+        }
+        self.run(false)
+    }
+}

@@ -1,0 +1,306 @@
+//! The records of a repartition topic, and the partition of each row. docs/format.md has the layout.
+
+use super::Options;
+use super::inbox::{Item, NEVER};
+use super::io::{OutBatch, Outputs};
+use super::keying::KeyEncoding;
+use crate::chunk::{Chunk, Op, Origin};
+use crate::format::Encoder;
+use crate::headers::Sparse;
+use crate::plan::{CheckedNode, NodeKind};
+use crate::state::rows::{self, Layout, Rows};
+use crate::types::{Schema, Type};
+use parking_lot::Mutex;
+use std::sync::Arc;
+use wellhead_base::env::Rng;
+use wellhead_base::{Code, Error, Result};
+use wellhead_record::partitioner::Partitioner;
+
+/// The first byte of a record's value: one row, as releases 0.1 and 0.2 write it.
+pub(super) const LEGACY_ROW: u8 = 1;
+const ROWS: u8 = 2;
+pub(crate) const MARKER: u8 = 3;
+
+/// The position of a row is its record's offset times this, plus its index in the record.
+pub(super) const ROWS_PER_RECORD: usize = 4096;
+const RECORD_BYTES: usize = 64 << 10;
+
+/// Identifies one commit of a sending task. Each owner of the task has a higher epoch.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct CommitId {
+    pub epoch: i64,
+    pub sequence: i64,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Header {
+    pub sender: i32,
+    pub commit: CommitId,
+    pub watermark: i64,
+    pub read_at: i64,
+    pub complete: i64,
+    /// The stamp for which the sender asks all tasks to report their progress.
+    pub requested: i64,
+}
+
+impl Header {
+    pub fn new(sender: i32, commit: CommitId) -> Header {
+        Header {
+            sender,
+            commit,
+            watermark: NEVER,
+            read_at: NEVER,
+            complete: NEVER,
+            requested: NEVER,
+        }
+    }
+
+    fn write(&self, kind: u8, out: &mut Vec<u8>) {
+        let Header { sender, commit, watermark, read_at, complete, requested } = *self;
+        out.push(kind);
+        for n in
+            [sender.into(), commit.epoch, commit.sequence, watermark, read_at, complete, requested]
+        {
+            out.extend_from_slice(&n.to_be_bytes());
+        }
+    }
+
+    fn read(from: &mut &[u8]) -> Result<Header> {
+        let mut next = || rows::take_u64(from).map(|n| n as i64);
+        Ok(Header {
+            sender: u16::try_from(next()?).map_err(|_| rows::damaged())?.into(),
+            commit: CommitId { epoch: next()?, sequence: next()? },
+            watermark: next()?,
+            read_at: next()?,
+            complete: next()?,
+            requested: next()?,
+        })
+    }
+}
+
+fn put_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
+    rows::put_len(out, bytes.len());
+    out.extend_from_slice(bytes);
+}
+
+fn take_bytes<'a>(from: &mut &'a [u8]) -> Result<&'a [u8]> {
+    let len = rows::take_len(from)?;
+    rows::take(from, len)
+}
+
+fn take_op(from: &mut &[u8]) -> Result<Op> {
+    let ops = [Op::Insert, Op::Delete, Op::Before, Op::After];
+    ops.get(usize::from(rows::take(from, 1)?[0])).copied().ok_or_else(rows::damaged)
+}
+
+/// Ends the record whose value was appended to the batch.
+fn end_record(batch: &mut OutBatch, time: i64) {
+    batch.values.push(&[]);
+    batch.keys.push(&[]);
+    batch.null_keys.push(true);
+    batch.null_values.push(false);
+    batch.times.push(time);
+}
+
+/// The partition of a key. An empty key, which a producer places at random, goes to the first.
+pub(crate) fn partition_of(partitioner: Partitioner, key: &[u8], partitions: i32) -> i32 {
+    partitioner.choose(Some(key), partitions as u32, &mut Rng::seeded(0)).unwrap_or(0)
+}
+
+pub(crate) struct Repartition {
+    pub topic: Arc<str>,
+    schema: Arc<Schema>,
+    types: Vec<Type>,
+    by: usize,
+    partitions: i32,
+    partitioner: Partitioner,
+    encoder: Option<Mutex<Box<dyn Encoder>>>,
+}
+
+impl Repartition {
+    pub(super) fn new(
+        node: &CheckedNode,
+        encoding: &KeyEncoding,
+        options: &Options,
+        partitions: i32,
+    ) -> Result<Repartition> {
+        let NodeKind::Move { by, topic, .. } = &node.kind else {
+            unreachable!("only a move is a repartition")
+        };
+        Ok(Repartition {
+            topic: options.move_topic(topic).into(),
+            schema: node.schema.clone(),
+            types: node.schema.fields().iter().map(|f| f.ty.clone()).collect(),
+            by: *by,
+            partitions,
+            partitioner: options.partitioners.get(topic).copied().unwrap_or(options.partitioner),
+            encoder: (*by > 0).then(|| encoding.encoder()).transpose()?.map(Mutex::new),
+        })
+    }
+
+    fn keys(&self, chunk: &Chunk) -> Result<Rows> {
+        let mut keys = Rows::default();
+        match &self.encoder {
+            None => keys.ends = vec![0; chunk.len()],
+            Some(e) => e.lock().encode(
+                &rows::key_columns(&chunk.columns[..self.by]),
+                &mut keys.bytes,
+                &mut keys.ends,
+            )?,
+        }
+        Ok(keys)
+    }
+
+    /// The rows by their partitions.
+    pub fn split(&self, chunk: &Chunk) -> Result<Vec<(i32, Chunk)>> {
+        if self.partitions == 1 || self.by == 0 {
+            return Ok(vec![(0, chunk.clone())]);
+        }
+        let mut rows: Vec<Vec<u32>> = vec![Vec::new(); self.partitions as usize];
+        for (i, key) in self.keys(chunk)?.iter().enumerate() {
+            rows[partition_of(self.partitioner, key, self.partitions) as usize].push(i as u32);
+        }
+        let mut out = Vec::new();
+        for (p, rows) in rows.iter().enumerate().filter(|(_, r)| !r.is_empty()) {
+            let whole = rows.len() == chunk.len();
+            out.push((p as i32, if whole { chunk.clone() } else { chunk.take(rows)? }));
+        }
+        Ok(out)
+    }
+
+    fn encode(&self, chunk: &Chunk) -> Rows {
+        let mut plain = Rows::default();
+        rows::encode(&self.types, &chunk.columns, chunk.len(), Layout::Plain, &mut plain);
+        plain
+    }
+
+    pub(super) fn write(
+        &self,
+        header: &Header,
+        chunk: &Chunk,
+        outputs: &mut Outputs,
+    ) -> Result<()> {
+        for (partition, part) in self.split(chunk)? {
+            let mut batch = OutBatch::new(&self.topic, partition);
+            let (plain, origin) = (self.encode(&part), part.origin.as_deref());
+            let size = |i: usize| plain.get(i).len() + part.headers_of(i).map_or(0, <[u8]>::len);
+            let mut row = 0;
+            while row < part.len() {
+                let out = &mut batch.values.bytes;
+                let (first, start) = (row, out.len());
+                header.write(ROWS, out);
+                put_bytes(out, origin.map_or("", |o| &o.topic).as_bytes());
+                rows::put_len(out, origin.map_or(0, |o| o.partition + 1) as usize);
+                while row < part.len() {
+                    // The two rows of an update stay in one record, unless they are large.
+                    let (rows_max, bytes_max) = match part.op(row) {
+                        Op::After => (ROWS_PER_RECORD, 8 * RECORD_BYTES),
+                        _ => (ROWS_PER_RECORD - 1, RECORD_BYTES),
+                    };
+                    let full = row - first >= rows_max || out.len() - start + size(row) > bytes_max;
+                    if full && row > first {
+                        break;
+                    }
+                    out.push(part.op(row) as u8);
+                    out.extend_from_slice(&part.times[row].to_be_bytes());
+                    let offset = origin.and_then(|o| o.offsets.get(row)).unwrap_or(&-1);
+                    out.extend_from_slice(&offset.to_be_bytes());
+                    put_bytes(out, part.headers_of(row).unwrap_or_default());
+                    put_bytes(out, plain.get(row));
+                    row += 1;
+                }
+                end_record(&mut batch, header.read_at / 1000);
+            }
+            outputs.push(batch);
+        }
+        Ok(())
+    }
+
+    /// Writes a marker to every partition.
+    pub(super) fn write_marker(&self, header: &Header, outputs: &mut Outputs) {
+        for partition in 0..self.partitions {
+            let mut batch = OutBatch::new(&self.topic, partition);
+            header.write(MARKER, &mut batch.values.bytes);
+            end_record(&mut batch, header.requested / 1000);
+            outputs.push(batch);
+        }
+    }
+
+    pub(super) fn write_legacy(&self, chunk: &Chunk, outputs: &mut Outputs) -> Result<()> {
+        for (partition, part) in self.split(chunk)? {
+            let mut batch = OutBatch::new(&self.topic, partition);
+            batch.keys = self.keys(&part)?;
+            batch.null_keys = vec![self.by == 0; part.len()];
+            for (i, row) in self.encode(&part).iter().enumerate() {
+                batch.values.bytes.extend([LEGACY_ROW, part.op(i) as u8]);
+                batch.values.push(row);
+            }
+            batch.null_values = vec![false; part.len()];
+            batch.times = part.times.to_vec();
+            batch.headers = part.headers;
+            outputs.push(batch);
+        }
+        Ok(())
+    }
+
+    pub(super) fn unreadable(&self, offset: i64) -> Error {
+        let text = format!(
+            "the record at offset {offset} of {} is damaged, or another version of the program \
+             wrote it. Run that version until it has caught up, or run `wellhead streams reset`",
+            self.topic
+        );
+        Error::new(Code::BAD_MSG, text)
+    }
+
+    /// Rows or a marker.
+    pub(super) fn read(&self, mut value: &[u8]) -> Result<(Header, Item)> {
+        let from = &mut value;
+        let kind = rows::take(from, 1)?[0];
+        let header = Header::read(from)?;
+        let rows = match kind {
+            MARKER => None,
+            ROWS => Some(self.read_rows(from)?),
+            _ => return Err(rows::damaged()),
+        };
+        let item = Item::new(rows, header.watermark, header.read_at);
+        Ok((header, Item { complete: header.complete, ..item }))
+    }
+
+    fn read_rows(&self, from: &mut &[u8]) -> Result<Chunk> {
+        let topic = String::from_utf8_lossy(take_bytes(from)?);
+        let partition = (rows::take_len(from)? as i32).wrapping_sub(1);
+        let (mut ops, mut times, mut offsets) = (Vec::new(), Vec::new(), Vec::new());
+        let (mut headers, mut bodies) = (Sparse::default(), Vec::new());
+        while !from.is_empty() {
+            ops.push(take_op(from)?);
+            times.push(rows::take_u64(from)? as i64);
+            offsets.push(rows::take_u64(from)? as i64);
+            headers.put(bodies.len(), Some(take_bytes(from)?));
+            bodies.push(Some(take_bytes(from)?));
+        }
+        if !(1..=ROWS_PER_RECORD).contains(&ops.len()) {
+            return Err(rows::damaged());
+        }
+        if offsets[0] < 0 {
+            offsets.clear();
+        }
+        let columns = rows::decode(&self.types, bodies, Layout::Plain)?;
+        let mut chunk = Chunk::new(self.schema.clone(), columns, times)
+            .with_headers(headers.finish(ops.len()))
+            .with_ops(Some(ops.into()));
+        chunk.origin = (!topic.is_empty())
+            .then(|| Arc::new(Origin { topic: topic.into(), partition, offsets: offsets.into() }));
+        Ok(chunk)
+    }
+
+    pub(super) fn read_legacy(&self, values: &[Option<&[u8]>], times: &[i64]) -> Result<Chunk> {
+        let (mut ops, mut bodies) = (Vec::new(), Vec::new());
+        for value in values {
+            let mut body = value.and_then(|v| v.get(1..)).unwrap_or_default();
+            ops.push(take_op(&mut body)?);
+            bodies.push(Some(body));
+        }
+        let columns = rows::decode(&self.types, bodies, Layout::Plain)?;
+        Ok(Chunk::new(self.schema.clone(), columns, times.to_vec()).with_ops(Some(ops.into())))
+    }
+}

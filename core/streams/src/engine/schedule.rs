@@ -1,0 +1,208 @@
+//! Which task runs when.
+//!
+//! Rows that are repartitioned in memory have no offset to commit, so none may be left waiting.
+//! With `Moves::Local` the sources therefore stop at a common *horizon*: the lowest frontier of
+//! the partitions that have unread records. Everything before it is merged and processed at once.
+
+use super::inbox::{Bound, Mode, NEVER, Port, UNBOUNDED};
+use super::task::{Env, Task};
+use super::timing::Component;
+use super::{Engine, Moves, TaskId};
+use crate::looks::look;
+use wellhead_base::Result;
+
+impl Engine {
+    /// Processes the rows that were fed, emits the results that changed, and fires the wall-clock
+    /// timers that are due at `now_ms`. With `force`, rows do not wait for other partitions.
+    pub fn turn(&mut self, force: bool, now_ms: Option<i64>) -> Result<()> {
+        self.now_ms = now_ms.unwrap_or(self.now_ms);
+        self.run(force)?;
+        self.round()?;
+        now_ms.map_or(Ok(()), |now| self.fire_timers(now))
+    }
+
+    /// Lets rows wait while the end offsets of their sibling partitions are unknown.
+    pub fn suspend(&mut self, suspended: bool) {
+        self.suspended = suspended;
+    }
+
+    /// Processes every row that need not wait.
+    pub fn run(&mut self, force: bool) -> Result<()> {
+        let shared = self.shared.clone();
+        for component in &shared.timing.components {
+            while self.pass(component, force)? {
+                self.progressed = true;
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether anything was processed since the last call.
+    pub fn take_progress(&mut self) -> bool {
+        std::mem::take(&mut self.progressed)
+    }
+
+    /// Runs each task that has input once, upstream first. Returns whether any made progress.
+    fn pass(&mut self, component: &Component, force: bool) -> Result<bool> {
+        let paced = component.paced && self.moves != Moves::Topics;
+        let horizon = if paced { self.horizon(component, force) } else { UNBOUNDED };
+        let mut progressed = false;
+        for &subtopology in &component.subtopologies {
+            let ordered = self.shared.timing.ordered[subtopology];
+            for id in self.queued.range(TaskId::all(subtopology)).copied().collect::<Vec<_>>() {
+                let waits = self.moves == Moves::Topics && self.is_throttled(id)
+                    || self.suspended && self.shared.timing.probed[subtopology];
+                let bound = match (waits, ordered) {
+                    (true, _) => (NEVER, Port::FIRST),
+                    (_, true) => horizon,
+                    _ => UNBOUNDED,
+                };
+                let mode = if force { Mode::Forced(bound) } else { Mode::InOrder(bound) };
+                if self.act(id, |task, env| task.run(env, mode))? {
+                    self.stirred.insert(id);
+                    progressed = true;
+                }
+                self.note(id);
+            }
+            if paced && self.moves == Moves::Local && !self.suspended {
+                progressed |= self.spread_watermarks(subtopology, horizon.0)?;
+            }
+        }
+        Ok(progressed)
+    }
+
+    fn horizon(&self, component: &Component, force: bool) -> Bound {
+        let mut horizon = UNBOUNDED;
+        for &s in component.subtopologies.iter().filter(|s| self.shared.timing.ordered[**s]) {
+            for id in self.behind.range(TaskId::all(s)).filter(|_| !force) {
+                horizon = horizon.min(self.tasks[id].inbox.horizon().unwrap_or(UNBOUNDED));
+            }
+            // Rows that return to their own subtopology must arrive before later ones start.
+            for id in self.queued.range(TaskId::all(s)).take_while(|_| component.cyclic) {
+                let first = self.tasks[id].inbox.first_key().unwrap_or(i64::MAX);
+                horizon = horizon.min((first, Port::LAST));
+            }
+        }
+        horizon
+    }
+
+    /// Brings upstream watermarks to the tasks that got no rows. Returns whether any advanced.
+    fn spread_watermarks(&mut self, subtopology: usize, horizon: i64) -> Result<bool> {
+        let (shared, mut advanced) = (self.shared.clone(), false);
+        for (&domain, spec) in &shared.timing.domains {
+            let clock_id = shared.timing.nodes[domain].clock;
+            let clock = &shared.timing.clocks[&clock_id];
+            let own = if clock.eager { self.clocks[clock_id].latest } else { NEVER };
+            let time =
+                spec.upstream.iter().map(|d| self.reached[*d]).fold(own, i64::max).min(horizon);
+            let here = shared.plan.nodes[domain].subtopology == subtopology;
+            if here && clock.waits && time > self.spread[domain] {
+                (self.spread[domain], advanced) = (time, true);
+                for id in self.tasks_in(subtopology) {
+                    self.act(id, |task, env| task.advance_domain(env, domain, time))?;
+                    self.stirred.insert(id);
+                }
+            }
+        }
+        Ok(advanced)
+    }
+
+    /// Emits the results that changed since the last round. Call it when there is no more input.
+    pub fn round(&mut self) -> Result<()> {
+        let choose = |engine: &mut Engine, s: usize| {
+            let ids: Vec<TaskId> = engine.stirred.range(TaskId::all(s)).copied().collect();
+            engine.stirred.retain(|id| id.subtopology != s);
+            // A processor may have set a timer that is due already.
+            if engine.shared.timers[s] { engine.tasks_in(s) } else { ids }
+        };
+        self.upstream_first(choose, |task, env| task.all(env, |op, cx| op.round(cx)))?;
+        // Results may have returned to a task that had its round.
+        let mut rounds = 0..self.shared.movers.len();
+        while self.stirred.iter().any(|id| !self.shared.timers[id.subtopology])
+            && rounds.next().is_some()
+        {
+            self.upstream_first(choose, |task, env| task.all(env, |op, cx| op.round(cx)))?;
+        }
+        Ok(())
+    }
+
+    fn fire_timers(&mut self, now_ms: i64) -> Result<()> {
+        self.upstream_first(
+            |engine, s| if engine.shared.timers[s] { engine.tasks_in(s) } else { Vec::new() },
+            |task, env| task.all(env, |op, cx| op.wall(now_ms, cx)),
+        )
+    }
+
+    /// Applies the wall clock, for a caller whose partitions have no unread records.
+    pub fn tick(&mut self, now_ms: i64) -> Result<()> {
+        self.now_ms = now_ms;
+        self.fire_timers(now_ms)?;
+        let idle = self.has_idle_partitions(now_ms);
+        self.advance_idle(now_ms)?;
+        if idle { self.round() } else { Ok(()) }
+    }
+
+    /// Raises the event time of every operator to `time`: windows before it close.
+    pub fn advance(&mut self, time: i64) -> Result<()> {
+        self.upstream_first(
+            |engine, s| engine.tasks_in(s),
+            |task, env| task.all(env, |op, cx| op.advance(time, cx)),
+        )
+    }
+
+    /// Acts on the chosen tasks of each subtopology. What they emit is merged as a whole.
+    fn upstream_first(
+        &mut self,
+        choose: impl Fn(&mut Engine, usize) -> Vec<TaskId>,
+        act: impl Fn(&mut Task, &mut Env<'_>) -> Result<()>,
+    ) -> Result<()> {
+        let shared = self.shared.clone();
+        for subtopology in shared.timing.components.iter().flat_map(|c| &c.subtopologies) {
+            let ids = choose(self, *subtopology);
+            ids.iter().try_for_each(|id| self.act(*id, &act))?;
+            if !ids.is_empty() && self.moves == Moves::Local && !shared.movers.is_empty() {
+                self.run(false)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn tasks_in(&self, subtopology: usize) -> Vec<TaskId> {
+        self.tasks.range(TaskId::all(subtopology)).map(|(id, _)| *id).collect()
+    }
+
+    /// Acts on an open task, and delivers the rows that it repartitions.
+    pub(super) fn act<T>(
+        &mut self,
+        id: TaskId,
+        act: impl FnOnce(&mut Task, &mut Env<'_>) -> Result<T>,
+    ) -> Result<T> {
+        look();
+        let mut env = Env {
+            shared: &self.shared,
+            globals: &self.globals,
+            outputs: &mut self.outputs,
+            clocks: &mut self.clocks,
+            reached: &mut self.reached,
+            now_ms: self.now_ms,
+        };
+        let result = act(self.tasks.get_mut(&id).expect("the task is open"), &mut env)?;
+        self.deliver(id)?;
+        Ok(result)
+    }
+
+    /// Updates the sets of tasks that have input, after a task's queues changed.
+    pub(super) fn note(&mut self, id: TaskId) {
+        let inbox = self.tasks.get(&id).map(|task| &task.inbox);
+        for (set, member) in [
+            (&mut self.queued, inbox.is_some_and(|inbox| inbox.first_key().is_some())),
+            (&mut self.behind, inbox.is_some_and(|inbox| inbox.horizon().is_some())),
+        ] {
+            if member {
+                set.insert(id)
+            } else {
+                set.remove(&id)
+            };
+        }
+    }
+}

@@ -1,0 +1,133 @@
+//! Watermarks within one engine, and the records between two. `run::sim` tests whole groups.
+
+use super::{Engine, Input, Moves, Options, OutBatch, TaskId};
+use crate::build::Builder;
+use crate::driver::{Piped, TestDriver};
+use crate::ops::Functions;
+use crate::plan::Plan;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use wellhead_base::env::Rng;
+
+fn plan(statement: &str) -> Plan {
+    let builder = Builder::new();
+    let sources =
+        ["a", "b", "c"].map(|name| format!("CREATE STREAM {name} (k string KEY, v int);"));
+    builder.sql(&(sources.concat() + statement)).expect("valid SQL");
+    builder.plan().expect("a plan")
+}
+
+fn row(time: i64) -> Piped<'static> {
+    (Some(b"k"), Some(br#"{"v":1}"#), time)
+}
+
+#[test]
+fn a_second_join_waits_for_what_the_first_holds_back() {
+    let plan = plan(
+        "CREATE STREAM out AS SELECT c.v FROM a LEFT JOIN b WITHIN '10s' ON a.k = b.k
+         JOIN c WITHIN '100ms' ON a.k = c.k",
+    );
+    let mut driver = TestDriver::new(&plan, Functions::default()).unwrap();
+    for time in (0..10).map(|second| second * 1000) {
+        ["a", "c"].iter().for_each(|topic| driver.pipe_batch(topic, 0, &[row(time)]).unwrap());
+    }
+    driver.pipe_batch("c", 0, &[row(15_000), row(100_000)]).unwrap();
+    assert_eq!((driver.read_all("out").len(), driver.counters().late), (10, 0));
+}
+
+#[test]
+fn a_self_join_does_not_depend_on_the_batch_size() {
+    let plan = plan("CREATE STREAM out AS SELECT x.v FROM a x JOIN a y WITHIN '1s' ON x.k = y.k");
+    let rows: Vec<Piped<'_>> = (0..20).map(|second| row(second * 1000)).collect();
+    for size in [1, 7, 20] {
+        let mut driver = TestDriver::new(&plan, Functions::default()).unwrap();
+        rows.chunks(size).for_each(|batch| driver.pipe_batch("a", 0, batch).unwrap());
+        assert_eq!(driver.read_all("out").len(), 20 * 3 - 2, "batches of {size}");
+    }
+}
+
+#[test]
+fn a_quiet_partition_follows_the_others_after_a_delay() {
+    let plan =
+        plan("CREATE TABLE out AS SELECT count(*) AS n FROM a GROUP BY k, TUMBLE('1s') EMIT FINAL");
+    let partitions = BTreeMap::from([("a".to_owned(), 2)]);
+    let mut driver = TestDriver::with_partitions(&plan, Functions::default(), &partitions).unwrap();
+    driver.pipe_batch("a", 0, &[row(100)]).unwrap();
+    for (wait, closed) in [(4_999, 0), (1, 1)] {
+        driver.pipe_batch("a", 1, &[row(9_000)]).unwrap();
+        driver.advance_wall(wait).unwrap();
+        assert_eq!(driver.read_all("out").len(), closed);
+    }
+}
+
+/// The one sending task or the one receiving task of a count.
+fn half(subtopology: usize, moves: Moves) -> Engine {
+    let plan = plan("CREATE TABLE out AS SELECT count(*) AS n FROM a GROUP BY v, TUMBLE('1s')");
+    let (plan, counts) = (Arc::new(plan.check().unwrap()), BTreeMap::from([("a".to_owned(), 1)]));
+    let mut engine =
+        Engine::new(plan, Functions::default(), Options::new("t"), &counts, moves).unwrap();
+    engine.open(TaskId { subtopology, partition: 0 }).unwrap();
+    engine.set_moves(moves);
+    engine
+}
+
+fn feed(
+    engine: &mut Engine,
+    topic: &str,
+    offset: i64,
+    (key, value, time): Piped<'_>,
+) -> crate::Result<()> {
+    let input =
+        Input { keys: &[key], values: &[value], times: &[time], offsets: &[offset], headers: None };
+    engine.feed(topic, 0, &input, 0)?;
+    engine.turn(false, None)
+}
+
+/// What a sender writes for one row and one commit.
+fn sent(moves: Moves) -> Vec<OutBatch> {
+    let mut sender = half(0, moves);
+    feed(&mut sender, "a", 0, row(500)).unwrap();
+    sender.prepare_commit();
+    sender.finish_commit();
+    sender.take_outputs()
+}
+
+#[test]
+fn rows_count_with_their_marker_and_those_of_a_release_at_once() {
+    for (moves, counted) in [(Moves::Topics, &[0, 1][..]), (Moves::Legacy, &[1])] {
+        let (mut receiver, mut results) = (half(1, Moves::Topics), Vec::new());
+        for (offset, batch) in (0..).zip(sent(moves)) {
+            feed(&mut receiver, &batch.topic, offset, (None, batch.value(0), batch.times[0]))
+                .unwrap();
+            results.push(receiver.take_outputs().len());
+        }
+        assert_eq!(results, counted);
+        assert_eq!(receiver.watermarks().into_values().collect::<Vec<_>>(), [500]);
+    }
+}
+
+#[test]
+fn a_damaged_repartition_record_is_an_error_and_no_panic() {
+    let (mut rng, mut errors) = (Rng::seeded(1), 0);
+    let batches = sent(Moves::Topics);
+    for _ in 0..20 {
+        let mut receiver = half(1, Moves::Topics);
+        for (offset, batch) in (0..100).zip(batches.iter().cycle()) {
+            let mut value = batch.value(0).unwrap().to_vec();
+            let at = rng.below(value.len() as u64) as usize;
+            if rng.below(2) == 0 {
+                value.truncate(at);
+            } else {
+                value[at] = rng.below(256) as u8;
+            }
+            if let Err(e) = feed(&mut receiver, &batch.topic, offset, (None, Some(&value), 1)) {
+                assert!(
+                    e.message().contains(&format!("offset {offset} of {}", batch.topic)),
+                    "{e}"
+                );
+                errors += 1;
+            }
+        }
+    }
+    assert!(errors > 500, "{errors}");
+}

@@ -1,0 +1,440 @@
+//! What a plan implies for event time: which nodes share a watermark, which operators follow it,
+//! how long each holds rows back, and where rows must be merged in order. Computed once per plan.
+//!
+//! A *domain* is the nodes of one subtopology that share a watermark. A *clock* is the domains that
+//! repartitions connect. Both are identified by their lowest node. The table side of a lookup has
+//! its own clock, and so has the output of an operator that may reorder or restamp rows.
+
+use crate::plan::{Checked, Emit, How, Kind, NodeKind, NodeOp, Window};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Disjoint sets, each identified by its lowest member.
+pub(super) struct Sets(Vec<usize>);
+
+impl Sets {
+    pub fn new(len: usize) -> Sets {
+        Sets((0..len).collect())
+    }
+
+    pub fn unite(&mut self, a: usize, b: usize) {
+        let (low, high) = (self.0[a].min(self.0[b]), self.0[a].max(self.0[b]));
+        self.0.iter_mut().filter(|set| **set == high).for_each(|set| *set = low);
+    }
+
+    pub fn finish(self) -> Vec<usize> {
+        self.0
+    }
+}
+
+/// When an operator begins to treat a row as late.
+#[derive(Clone, Copy)]
+pub(super) struct Lateness {
+    size: i64,
+    advance: i64,
+    grace: i64,
+}
+
+impl Lateness {
+    /// The lowest watermark at which a row of this time misses a window or a join partner.
+    pub fn deadline(self, time: i64) -> i64 {
+        let first = (time.saturating_sub(self.size).div_euclid(self.advance) + 1)
+            .saturating_mul(self.advance);
+        first.saturating_add(self.size).saturating_add(self.grace)
+    }
+}
+
+/// An operator whose time is its domain's watermark, and not only that of the rows that reach it.
+pub(super) struct Follower {
+    pub node: usize,
+    /// It emits when time passes.
+    pub waits: bool,
+    /// How far it stays behind the watermark, where no grace period can express that.
+    pub delay: i64,
+}
+
+#[derive(Default)]
+pub(super) struct Domain {
+    pub followers: Vec<Follower>,
+    /// The domains that repartition into it.
+    pub upstream: Vec<usize>,
+    /// Its nodes that restamp rows.
+    pub restamps: bool,
+}
+
+#[derive(Default)]
+pub(super) struct Clock {
+    /// Identifies it in commits. Unrelated edits of the program keep it.
+    pub name: String,
+    pub sources: BTreeSet<usize>,
+    pub lateness: Vec<Lateness>,
+    /// Time must reach tasks that get no rows.
+    pub waits: bool,
+    /// Rows are held back before a repartition, so caught-up partitions advance without delay.
+    pub eager: bool,
+    /// A window or a join would drop rows if its time jumped ahead.
+    pub drops_late_rows: bool,
+    pub idle_after_ms: Option<i64>,
+}
+
+#[derive(Clone, Default)]
+pub(super) struct Node {
+    pub domain: usize,
+    pub clock: usize,
+    /// Something downstream needs the watermark of its output.
+    pub timed: bool,
+    /// Its output begins a new clock.
+    pub restamps: bool,
+    /// How far its input may be behind the watermark without being late.
+    pub input_lag: i64,
+    /// A repartition whose senders may still hold rows when they are caught up.
+    pub held: bool,
+    /// An input waits only for inputs of its own level or below. A repartition that depends on its
+    /// own subtopology has a higher level, as the others would wait for it for ever.
+    pub level: usize,
+    /// Its rows reach one join or window by two paths, so they go one timestamp at a time.
+    pub forks: bool,
+    /// Itself and all nodes whose rows reach it.
+    pub ancestors: BTreeSet<usize>,
+}
+
+/// Subtopologies that repartitions connect.
+pub(super) struct Component {
+    /// Upstream first.
+    pub subtopologies: Vec<usize>,
+    /// It has a repartition behind which the order of rows matters.
+    pub paced: bool,
+    pub cyclic: bool,
+}
+
+pub(crate) struct Timing {
+    /// The plan with each grace period extended by the lag of the operator's input.
+    pub plan: Checked,
+    pub(super) nodes: Vec<Node>,
+    pub(super) domains: BTreeMap<usize, Domain>,
+    pub(super) clocks: BTreeMap<usize, Clock>,
+    pub(super) components: Vec<Component>,
+    /// Per subtopology: results here or downstream depend on the order of rows.
+    pub(super) ordered: Vec<bool>,
+    /// Per subtopology: its rows wait for other partitions, whose end offsets must be current.
+    pub(super) probed: Vec<bool>,
+    /// An expression may read `_topic`, `_partition` or `_offset`.
+    pub(super) reads_origin: bool,
+}
+
+fn is_move(plan: &Checked, at: usize) -> bool {
+    matches!(plan.nodes[at].kind, NodeKind::Move { .. })
+}
+
+fn op(plan: &Checked, at: usize) -> Option<&NodeOp> {
+    if let NodeKind::Plan(op) = &plan.nodes[at].kind { Some(op) } else { None }
+}
+
+/// The shape of the right side, if the node joins a stream.
+fn stream_join(plan: &Checked, at: usize) -> Option<Kind> {
+    let n = &plan.nodes[at];
+    (matches!(op(plan, at), Some(NodeOp::Join(_))) && n.shape == Kind::Stream)
+        .then(|| plan.nodes[n.inputs[1].node].shape)
+}
+
+/// The inputs that give the node its event time.
+fn time_inputs(plan: &Checked, at: usize) -> impl Iterator<Item = usize> {
+    let lookup = stream_join(plan, at).is_some_and(|right| right != Kind::Stream);
+    plan.nodes[at].inputs.iter().take(if lookup { 1 } else { usize::MAX }).map(|e| e.node)
+}
+
+/// None for an operator without event time; otherwise whether it emits when time passes.
+fn waits(plan: &Checked, at: usize) -> Option<bool> {
+    match (op(plan, at)?, stream_join(plan, at)) {
+        (NodeOp::Aggregate(a), _) => a.window.map(|_| a.emit == Emit::Final),
+        (NodeOp::Join(j), Some(Kind::Stream)) => Some(j.how != How::Inner),
+        (NodeOp::Join(j), Some(Kind::Table)) => j.grace_ms.map(|_| true),
+        (NodeOp::Process { .. }, _) => Some(true),
+        _ => None,
+    }
+}
+
+fn needs_order(plan: &Checked, at: usize) -> bool {
+    const COMMUTATIVE: [&str; 7] = ["count", "sum", "min", "max", "mean", "avg", "count_distinct"];
+    let n = &plan.nodes[at];
+    waits(plan, at).is_some()
+        || stream_join(plan, at) == Some(Kind::Table)
+        || match &n.kind {
+            NodeKind::Plan(NodeOp::Aggregate(a)) => {
+                a.columns.iter().any(|(_, g)| !COMMUTATIVE.contains(&g.function.as_str()))
+            }
+            NodeKind::Plan(NodeOp::ToTable) => true,
+            NodeKind::Materialize => is_move(plan, n.inputs[0].node),
+            _ => false,
+        }
+}
+
+fn restamps(plan: &Checked, at: usize) -> bool {
+    match op(plan, at) {
+        Some(NodeOp::Aggregate(a)) => a.emit == Emit::Changes,
+        Some(NodeOp::Map { .. } | NodeOp::Process { .. } | NodeOp::DeadLetters | NodeOp::Late) => {
+            true
+        }
+        _ => false,
+    }
+}
+
+/// The size and the advance of a node's fixed windows, else one millisecond.
+fn grid(plan: &Checked, at: usize) -> (i64, i64) {
+    match op(plan, at) {
+        Some(NodeOp::Aggregate(a)) => match a.window {
+            Some(Window::Tumbling { size_ms }) => (size_ms, size_ms),
+            Some(Window::Hopping { size_ms, advance_ms }) => (size_ms, advance_ms),
+            _ => (1, 1),
+        },
+        _ => (1, 1),
+    }
+}
+
+/// How far the rows that reach `reader` may be behind the watermark.
+fn input_lag(plan: &Checked, nodes: &[Node], reader: usize) -> i64 {
+    let (size, advance) = grid(plan, reader);
+    let mut lags: Vec<i64> = Vec::new();
+    let of_inputs =
+        |lags: &[i64], at| time_inputs(plan, at).map(|input| lags[input]).max().unwrap_or(0);
+    for (at, node) in nodes.iter().enumerate().take(reader) {
+        let own = match op(plan, at) {
+            Some(NodeOp::Aggregate(a)) if a.emit == Emit::Final => match a.window {
+                // Each inner window lies within the reader's, and closes no later.
+                Some(Window::Tumbling { size_ms })
+                    if size % size_ms == 0 && advance % size_ms == 0 =>
+                {
+                    Some(a.grace_ms)
+                }
+                Some(
+                    Window::Tumbling { size_ms: span }
+                    | Window::Hopping { size_ms: span, .. }
+                    | Window::Sliding { size_ms: span }
+                    | Window::Session { gap_ms: span },
+                ) => Some(span.saturating_add(a.grace_ms)),
+                None => None,
+            },
+            Some(NodeOp::Join(j)) if waits(plan, at).is_some() => {
+                let span = match j.how {
+                    How::Inner => 0,
+                    How::Left => j.after_ms,
+                    How::Outer => j.after_ms.max(j.before_ms),
+                };
+                Some(span.saturating_add(j.grace_ms.unwrap_or(0)))
+            }
+            _ => None,
+        };
+        lags.push(own.map_or(of_inputs(&lags, at), |own| own.saturating_add(node.input_lag)));
+    }
+    of_inputs(&lags, reader)
+}
+
+/// Per subtopology: itself and those whose rows reach it.
+pub(crate) fn feeding(plan: &Checked) -> Vec<BTreeSet<usize>> {
+    let mut out: Vec<BTreeSet<usize>> =
+        (0..plan.subtopologies.len()).map(|s| BTreeSet::from([s])).collect();
+    // A chain of repartitions needs a pass for each link.
+    for _ in 0..out.len() {
+        for n in plan.nodes.iter().filter(|n| matches!(n.kind, NodeKind::Move { .. })) {
+            let above = out[plan.nodes[n.inputs[0].node].subtopology].clone();
+            out[n.subtopology].extend(above);
+        }
+    }
+    out
+}
+
+impl Timing {
+    pub fn new(plan: &Checked, partitions: &[i32]) -> Timing {
+        let feeding = feeding(plan);
+        let mut ordered = vec![false; feeding.len()];
+        for at in (0..plan.nodes.len()).filter(|at| needs_order(plan, *at)) {
+            feeding[plan.nodes[at].subtopology].iter().for_each(|s| ordered[*s] = true);
+        }
+        let text = plan.plan.to_json();
+        let mut timing = Timing {
+            plan: plan.clone(),
+            nodes: vec![Node::default(); plan.nodes.len()],
+            domains: BTreeMap::new(),
+            clocks: BTreeMap::new(),
+            components: Vec::new(),
+            ordered,
+            probed: plan.subtopologies.iter().map(|s| s.sources.len() > 1).collect(),
+            reads_origin: ["\"_topic", "\"_partition", "\"_offset"]
+                .iter()
+                .any(|c| text.contains(c)),
+        };
+        timing.connect_nodes(plan);
+        timing.connect_subtopologies(plan, &feeding);
+        timing.describe_clocks(plan);
+        for at in 0..plan.nodes.len() {
+            if waits(plan, at).is_some() || stream_join(plan, at) == Some(Kind::Table) {
+                timing.add_operator(plan, partitions, at);
+            }
+        }
+        timing
+    }
+
+    fn connect_nodes(&mut self, plan: &Checked) {
+        let len = plan.nodes.len();
+        let (mut domains, mut clocks) = (Sets::new(len), Sets::new(len));
+        for at in (0..len).rev() {
+            let node = &mut self.nodes[at];
+            node.restamps = restamps(plan, at);
+            let needs_time = waits(plan, at).is_some()
+                || is_move(plan, at) && self.ordered[plan.nodes[at].subtopology];
+            node.timed |= needs_time && !node.restamps;
+            let passes_time = node.timed && !node.restamps;
+            for input in time_inputs(plan, at) {
+                self.nodes[input].timed |= needs_time || passes_time;
+                if passes_time {
+                    clocks.unite(at, input);
+                    if !is_move(plan, at) {
+                        domains.unite(at, input);
+                    }
+                }
+            }
+        }
+        for (at, sets) in domains.finish().into_iter().zip(clocks.finish()).enumerate() {
+            (self.nodes[at].domain, self.nodes[at].clock) = sets;
+            self.nodes[at].ancestors = plan.ancestors([at]);
+            if waits(plan, at).is_some() {
+                self.nodes[at].input_lag = input_lag(plan, &self.nodes, at);
+            }
+        }
+    }
+
+    fn connect_subtopologies(&mut self, plan: &Checked, feeding: &[BTreeSet<usize>]) {
+        let mut sets = Sets::new(feeding.len());
+        let moves: Vec<usize> = (0..plan.nodes.len()).filter(|at| is_move(plan, *at)).collect();
+        for &at in &moves {
+            let n = &plan.nodes[at];
+            let from = plan.nodes[n.inputs[0].node].subtopology;
+            sets.unite(from, n.subtopology);
+            if feeding[from].contains(&n.subtopology) {
+                self.nodes[at].level = at;
+            }
+        }
+        let sets = sets.finish();
+        for set in sets.iter().collect::<BTreeSet<_>>() {
+            let mut subtopologies: Vec<usize> =
+                (0..sets.len()).filter(|s| sets[*s] == *set).collect();
+            subtopologies.sort_by_key(|s| feeding[*s].len());
+            let mut ordered_moves = moves.iter().filter(|at| {
+                let to = plan.nodes[**at].subtopology;
+                sets[to] == *set && self.ordered[to]
+            });
+            let paced = ordered_moves.clone().next().is_some();
+            let cyclic = ordered_moves.any(|at| self.nodes[*at].level > 0);
+            subtopologies.iter().for_each(|s| self.probed[*s] |= paced && self.ordered[*s]);
+            self.components.push(Component { subtopologies, paced, cyclic });
+        }
+    }
+
+    fn describe_clocks(&mut self, plan: &Checked) {
+        for (at, node) in self.nodes.iter().enumerate().filter(|(_, n)| n.timed) {
+            let domain = self.domains.entry(node.domain).or_default();
+            domain.restamps |= node.restamps;
+            if is_move(plan, at) {
+                domain.upstream.push(self.nodes[plan.nodes[at].inputs[0].node].domain);
+            }
+            let clock = self.clocks.entry(node.clock).or_default();
+            for (source, s) in plan.sources().filter(|(s, _)| node.ancestors.contains(s)) {
+                clock.idle_after_ms = clock.idle_after_ms.max(s.idle_after_ms);
+                if source == at || node.restamps {
+                    clock.sources.insert(source);
+                }
+            }
+        }
+        let mut seen: BTreeMap<String, u32> = BTreeMap::new();
+        for (id, clock) in &mut self.clocks {
+            let sources = plan.sources().filter(|(at, _)| clock.sources.contains(at));
+            let mut parts: Vec<String> = sources
+                .map(|(_, s)| format!("{}:{}", s.topic, s.time.as_deref().unwrap_or_default()))
+                .collect();
+            parts.sort();
+            parts.extend(op(plan, *id).map(|op| op.word().to_owned()));
+            let text = parts.join(",");
+            let nth = seen.entry(text.clone()).and_modify(|n| *n += 1).or_default();
+            clock.name = super::short_name(&format!("{text},{nth}"));
+        }
+    }
+
+    fn add_operator(&mut self, plan: &Checked, partitions: &[i32], at: usize) {
+        let input = self.nodes[plan.nodes[at].inputs[0].node].clone();
+        let lag = self.nodes[at].input_lag;
+        let adjusted = &mut self.plan.nodes[at];
+        let grace = match &mut adjusted.kind {
+            NodeKind::Plan(NodeOp::Aggregate(a)) => Some(&mut a.grace_ms),
+            NodeKind::Plan(NodeOp::Join(j)) if waits(plan, at).is_some() => {
+                Some(j.grace_ms.get_or_insert(0))
+            }
+            _ => None,
+        }
+        .map(|grace| {
+            *grace = grace.saturating_add(lag);
+            *grace
+        });
+        if let Some(ms) = adjusted.store.as_mut().and_then(|s| s.retention_ms.as_mut()) {
+            *ms = ms.saturating_add(lag);
+        }
+        let above: Vec<usize> = self.nodes[at].ancestors.range(..at).copied().collect();
+        let (size, advance) = grid(plan, at);
+        let lateness = Lateness { size, advance, grace: grace.unwrap_or(0) };
+        let Some(waits) = waits(plan, at) else {
+            // A row that is out of order must meet the same table in every run.
+            for node in above.into_iter().filter(|n| is_move(plan, *n)) {
+                self.clocks.entry(self.nodes[node].clock).or_default().lateness.push(lateness);
+            }
+            return;
+        };
+        above.iter().chain([&at]).for_each(|node| self.mark_forks(plan, *node));
+        let path: Vec<usize> =
+            above.iter().copied().filter(|n| self.nodes[*n].clock == input.clock).collect();
+        for node in above.iter().filter(|_| grace.is_some()) {
+            // A function usually keeps the timestamps that it gets.
+            if let Some(clock) = self.clocks.get_mut(&self.nodes[*node].clock) {
+                clock.drops_late_rows = true;
+            }
+        }
+        let clock = self.clocks.entry(input.clock).or_default();
+        let mut senders = 0;
+        for &node in path.iter().filter(|n| is_move(plan, **n)) {
+            let from = plan.nodes[node].inputs[0].node;
+            let subtopology = plan.nodes[from].subtopology;
+            senders += partitions[subtopology];
+            let holds =
+                self.nodes[from].ancestors.iter().any(|n| self::waits(plan, *n) == Some(true));
+            clock.eager |= holds;
+            // Such a sender advances only at rest, so waiting for it could stall the receiver.
+            let may_stall = path.iter().any(|n| {
+                self.nodes[*n].restamps
+                    && !plan.subtopologies[plan.nodes[*n].subtopology].moves.is_empty()
+            });
+            self.nodes[node].held |= holds && !may_stall;
+        }
+        if !waits && senders < 2 && clock.idle_after_ms.is_none() {
+            clock.waits |= clock.eager;
+            return;
+        }
+        clock.waits |= waits || clock.eager || clock.idle_after_ms.is_some();
+        let sees_every_row = path.iter().all(|n| {
+            self.nodes[*n].restamps
+                || matches!(op(plan, *n), Some(NodeOp::Source(_) | NodeOp::Select { .. }))
+        });
+        if grace.is_some() && !sees_every_row {
+            clock.lateness.push(lateness);
+        }
+        let follower = Follower { node: at, waits, delay: if grace.is_some() { 0 } else { lag } };
+        self.domains.entry(input.domain).or_default().followers.push(follower);
+    }
+
+    /// Marks the nodes whose rows reach `at` through more than one of its inputs.
+    fn mark_forks(&mut self, plan: &Checked, at: usize) {
+        let mut seen = BTreeSet::new();
+        for input in time_inputs(plan, at).filter(|_| plan.nodes[at].shape == Kind::Stream) {
+            for node in self.nodes[input].ancestors.clone() {
+                let local = plan.nodes[node].subtopology == plan.nodes[at].subtopology;
+                self.nodes[node].forks |= !seen.insert(node) && local;
+            }
+        }
+    }
+}

@@ -1,0 +1,145 @@
+//! Watermarks within one task: how they rise with the rows, and how they reach the operators.
+
+use super::inbox::{Mode, NEVER, Step};
+use super::task::{Env, Task};
+use super::timing::Follower;
+use crate::chunk::Chunk;
+use wellhead_base::Result;
+
+impl Task {
+    pub(super) fn watermark(&self, domain: usize) -> i64 {
+        self.watermarks.get(&domain).copied().unwrap_or(NEVER)
+    }
+
+    /// Processes what `mode` allows, and all volatile rows. Returns whether there was anything.
+    pub(super) fn run(&mut self, env: &mut Env<'_>, mode: Mode) -> Result<bool> {
+        let shared = env.shared;
+        let unordered =
+            |node: usize| !shared.timing.nodes[node].timed && shared.movers.contains_key(&node);
+        let steps = self.inbox.take_all(unordered);
+        let mut progressed = self.process(env, steps)?;
+        for mode in [mode, Mode::Volatile] {
+            loop {
+                let steps = self.inbox.take(&shared.timing, mode)?;
+                if !self.process(env, steps)? {
+                    break;
+                }
+                progressed = true;
+            }
+        }
+        Ok(progressed)
+    }
+
+    fn process(&mut self, env: &mut Env<'_>, steps: Vec<Step>) -> Result<bool> {
+        let any = !steps.is_empty();
+        for Step { node, rows, watermark, watermarks, read_at } in steps {
+            self.read_at = self.read_at.max(read_at);
+            match rows {
+                Some(rows) => {
+                    self.active_ms = env.now_ms;
+                    self.emit_timed(env, node, rows, watermark, &watermarks)?;
+                }
+                None => {
+                    self.advance_domain(env, env.shared.timing.nodes[node].domain, watermark)?;
+                }
+            }
+        }
+        Ok(any)
+    }
+
+    /// Emits rows of a node at which event time enters its domain.
+    ///
+    /// Operators learn the watermark between chunks. So the chunk is cut before each row that is
+    /// late: it is then late for every batch size, and behind every filter and repartition.
+    pub(super) fn emit_timed(
+        &mut self,
+        env: &mut Env<'_>,
+        at: usize,
+        rows: Chunk,
+        watermark: i64,
+        watermarks: &[i64],
+    ) -> Result<()> {
+        let timing = &env.shared.timing;
+        let node = &timing.nodes[at];
+        if !node.timed && !node.forks {
+            return self.give(env, at, 0, rows);
+        }
+        let lateness = timing.clocks.get(&node.clock).map_or(&[][..], |clock| &clock.lateness);
+        let mut announced = self.watermark(node.domain);
+        let (mut current, mut start) = (announced.max(watermark), 0);
+        if lateness.is_empty() && !node.forks {
+            current = watermarks.iter().copied().fold(current, i64::max);
+            current = rows.times.iter().copied().fold(current, i64::max);
+        } else {
+            for (i, &time) in rows.times.iter().enumerate() {
+                let next = current.max(time).max(watermarks.get(i).copied().unwrap_or(NEVER));
+                let late = || time < next && lateness.iter().any(|l| l.deadline(time) <= next);
+                if next > announced && (node.forks || late()) {
+                    if start < i {
+                        self.emit_until(env, at, rows.slice(start, i - start), current)?;
+                    }
+                    self.advance_domain(env, node.domain, next)?;
+                    (announced, start) = (next, i);
+                }
+                current = next;
+            }
+        }
+        if node.restamps {
+            let clock = &mut env.clocks[node.clock];
+            clock.latest = rows.times.iter().copied().fold(clock.latest, i64::max);
+        }
+        let rest = if start == 0 { rows } else { rows.slice(start, rows.len() - start) };
+        self.emit_until(env, at, rest, current)
+    }
+
+    /// Emits rows that raise the watermark to `time`.
+    fn emit_until(&mut self, env: &mut Env<'_>, at: usize, rows: Chunk, time: i64) -> Result<()> {
+        let timing = &env.shared.timing;
+        let domain = timing.nodes[at].domain;
+        // What other branches hold back must arrive downstream before these rows make it late.
+        for follower in timing.domains.get(&domain).iter().flat_map(|d| &d.followers) {
+            if follower.waits && !timing.nodes[follower.node].ancestors.contains(&at) {
+                self.advance_operator(env, follower, time)?;
+            }
+        }
+        self.give(env, at, 0, rows)?;
+        self.advance_domain(env, domain, time)
+    }
+
+    pub(super) fn advance_domain(
+        &mut self,
+        env: &mut Env<'_>,
+        domain: usize,
+        time: i64,
+    ) -> Result<()> {
+        if self.watermarks.get(&domain).is_none_or(|watermark| time <= *watermark) {
+            return Ok(());
+        }
+        // Rows that this releases are sent with the old watermark, for which they are not late.
+        for follower in &env.shared.timing.domains[&domain].followers {
+            self.advance_operator(env, follower, time)?;
+        }
+        self.watermarks.insert(domain, time.max(self.watermark(domain)));
+        env.reached[domain] = env.reached[domain].max(time);
+        Ok(())
+    }
+
+    fn advance_operator(
+        &mut self,
+        env: &mut Env<'_>,
+        follower: &Follower,
+        time: i64,
+    ) -> Result<()> {
+        let time = time.saturating_sub(follower.delay);
+        let store = self.operators.get_mut(&follower.node).and_then(|op| op.store());
+        match store.filter(|store| store.time() < Some(time)) {
+            Some(_) if follower.waits => {
+                self.act(env, follower.node, |op, cx| op.advance(time, cx))?;
+            }
+            // Its results go out with the next round.
+            Some(store) => store.set_time(time),
+            None => {}
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,193 @@
+//! Lists, describes and resets the streams applications of a cluster.
+
+use super::clients::Clients;
+use super::ending::{Bell, Ending, bell};
+use super::manifest::{self, Committed, History, TOPIC_SUFFIX, checkpoint};
+use super::port::{Cluster, Network};
+use super::ranges::Connection;
+use super::topics;
+use serde::Serialize;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+use wellhead_base::env::{Clock, SystemClock};
+use wellhead_base::{Code, Error, Result};
+
+/// An application as the cluster knows it.
+#[derive(Clone, Debug, Serialize)]
+#[non_exhaustive]
+pub struct Description {
+    pub application: String,
+    /// Its running processes.
+    pub members: usize,
+    /// Rises with each migration or rebuild. None without a recorded plan.
+    pub generation: Option<i64>,
+    pub topology: Option<String>,
+    pub stores: Vec<StoreInfo>,
+    pub inputs: Vec<InputInfo>,
+    /// Internal topics of earlier generations, which may be deleted.
+    pub unused_topics: Vec<String>,
+}
+
+#[derive(Clone, Debug, Serialize)]
+#[non_exhaustive]
+pub struct StoreInfo {
+    pub name: String,
+    pub changelog: String,
+    pub layout: String,
+    pub partitions: i32,
+}
+
+/// The committed position in a source partition.
+#[derive(Clone, Debug, Serialize)]
+#[non_exhaustive]
+pub struct InputInfo {
+    pub topic: String,
+    pub partition: i32,
+    pub offset: i64,
+    pub lag: i64,
+    pub watermark: Option<i64>,
+}
+
+/// Administers streams applications.
+pub struct Applications {
+    cluster: Network,
+    clock: Arc<dyn Clock>,
+    ending: Ending,
+    _bell: Bell,
+}
+
+/// The name of the store or repartition, if the topic is named like an internal one.
+fn internal_name<'a>(application: &str, topic: &'a str) -> Option<&'a str> {
+    let rest = topic.strip_prefix(application)?.strip_prefix('-')?;
+    rest.strip_suffix("-changelog").or_else(|| rest.strip_suffix("-repartition"))
+}
+
+/// What the cluster holds of one application.
+struct Found {
+    committed: Committed,
+    history: Result<History>,
+    /// With their partitions. The plan topic is not among them.
+    internal: BTreeMap<String, i32>,
+    has_plan: bool,
+}
+
+fn find(connection: Connection<'_>, application: &str) -> Result<Found> {
+    let mut internal = topics::existing(connection.cluster)?;
+    let offsets = connection.cluster.group_offsets(application)?.into_iter();
+    let committed: Committed =
+        offsets.filter(|o| internal.contains_key(&*o.topic)).map(|o| (o.tp(), o)).collect();
+    let has_plan = internal.contains_key(&*manifest::partition(application).topic);
+    let history =
+        if has_plan { History::read(connection, application) } else { Ok(History::default()) };
+    // The name alone proves nothing: `shop-eu-totals-changelog` may belong to `shop-eu`.
+    let entries = history.iter().flat_map(|history| history.0.values());
+    let mut own: BTreeSet<String> = entries.flat_map(|e| e.manifest.topics(application)).collect();
+    own.extend(committed.keys().map(|tp| tp.topic.to_string()));
+    internal.retain(|topic, _| own.contains(topic) && internal_name(application, topic).is_some());
+    Ok(Found { committed, history, internal, has_plan })
+}
+
+/// Deletes an application's group and internal topics. Returns the topics.
+pub(super) fn reset(connection: Connection<'_>, application: &str) -> Result<Vec<String>> {
+    let (cluster, found) = (connection.cluster, find(connection, application)?);
+    let members = cluster.members(application)?.len();
+    if members > 0 {
+        let text = format!("{application} is running with {members} member(s); stop them first");
+        return Err(Error::new(Code::NON_EMPTY_GROUP, text));
+    }
+    cluster.delete_group(application)?;
+    // The plan goes last, so that an interrupted reset can be repeated.
+    let plan = found.has_plan.then(|| manifest::partition(application).topic.to_string());
+    let topics: Vec<String> = found.internal.into_keys().chain(plan).collect();
+    topics.iter().try_for_each(|topic| cluster.delete_topic(topic))?;
+    Ok(topics)
+}
+
+impl Applications {
+    /// `client` holds the connection's properties. `timeout` applies to each request.
+    pub fn new(client: &[(String, String)], timeout: Duration) -> Result<Applications> {
+        let (bell, ending) = bell();
+        let cluster = Network::new(Clients::new(client)?, timeout, ending.clone())?;
+        Ok(Applications { cluster, clock: Arc::new(SystemClock::default()), ending, _bell: bell })
+    }
+
+    fn connection(&self) -> Connection<'_> {
+        Connection { cluster: &self.cluster, clock: &self.clock, ending: &self.ending }
+    }
+
+    /// The applications that have a recorded plan or state, by name.
+    pub fn list(&self) -> Result<Vec<Description>> {
+        let (topics, groups) = (topics::existing(&self.cluster)?, self.cluster.groups()?);
+        let mut names: BTreeSet<&str> = groups.iter().map(String::as_str).collect();
+        names.retain(|group| topics.keys().any(|topic| internal_name(group, topic).is_some()));
+        names.extend(topics.keys().filter_map(|topic| topic.strip_suffix(TOPIC_SUFFIX)));
+        let mut out = Vec::new();
+        for name in names {
+            let found = find(self.connection(), name)?;
+            if found.has_plan || !found.internal.is_empty() {
+                out.push(self.description(name, found)?);
+            }
+        }
+        Ok(out)
+    }
+
+    /// Fails with `GROUP_ID_NOT_FOUND` if the cluster has nothing of the application.
+    pub fn describe(&self, application: &str) -> Result<Description> {
+        let found = find(self.connection(), application)?;
+        if !found.has_plan && found.committed.is_empty() {
+            let text = format!("the streams application {application} does not exist");
+            return Err(Error::new(Code::GROUP_ID_NOT_FOUND, text));
+        }
+        self.description(application, found)
+    }
+
+    /// Deletes the application's offsets and state, so that it starts from the beginning. Source
+    /// and sink topics stay. Fails while it runs. Returns the deleted topics.
+    pub fn reset(&self, application: &str) -> Result<Vec<String>> {
+        reset(self.connection(), application)
+    }
+
+    fn description(&self, application: &str, found: Found) -> Result<Description> {
+        let Found { committed, history, internal, .. } = found;
+        let active = history?.active(application, &committed)?;
+        let (mut stores, mut unused_topics) = (Vec::new(), Vec::new());
+        if let Some(active) = &active {
+            let (options, used) =
+                (active.manifest.options(application), active.manifest.topics(application));
+            stores.extend(active.manifest.stores.iter().map(|(name, store)| StoreInfo {
+                name: name.clone(),
+                changelog: options.changelog_topic(name),
+                layout: store.layout.to_string(),
+                partitions: store.spread.partitions,
+            }));
+            unused_topics.extend(internal.keys().filter(|topic| !used.contains(topic)).cloned());
+        } else {
+            let changelogs = internal.iter().filter(|(topic, _)| topic.ends_with("-changelog"));
+            stores.extend(changelogs.map(|(topic, partitions)| StoreInfo {
+                name: internal_name(application, topic).unwrap_or(topic).to_owned(),
+                changelog: topic.clone(),
+                layout: "not recorded".to_owned(),
+                partitions: *partitions,
+            }));
+        }
+        let sources = committed.keys().filter(|tp| !internal.contains_key(&*tp.topic)).cloned();
+        let inputs =
+            self.connection().extents(sources)?.into_iter().map(|(tp, extent)| InputInfo {
+                topic: tp.topic.to_string(),
+                partition: tp.partition,
+                offset: committed[&tp].offset,
+                lag: (extent.end - committed[&tp].offset).max(0),
+                watermark: checkpoint(&committed[&tp]).watermark(),
+            });
+        Ok(Description {
+            application: application.to_owned(),
+            members: self.cluster.members(application)?.len(),
+            generation: active.as_ref().map(|active| active.generation),
+            topology: active.map(|active| active.manifest.topology),
+            stores,
+            inputs: inputs.collect(),
+            unused_topics,
+        })
+    }
+}

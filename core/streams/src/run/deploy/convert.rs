@@ -1,0 +1,303 @@
+//! Fills the topics of a new generation, by migration and by replaying the sources, and commits it.
+
+use super::target::{Facts, Target};
+use super::{Deployer, consumed, emits_events, store_node};
+use crate::engine::{Checkpoint, Engine, Moves, TaskId};
+use crate::plan::{Kind, NodeKind, NodeOp, SourceKind};
+use crate::run::changelog::Writer;
+use crate::run::fragments::Assembler;
+use crate::run::input::{input_of, pause_waiting};
+use crate::run::manifest::{Committed, FIRST_OFFSET, GENERATION, checkpoint};
+use crate::run::ranges::{Ranges, partition_of, partitions_of};
+use crate::run::restore::{store_checkpoint, unrestorable};
+use crate::run::{Rebuild, former, topics};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use wellhead_base::{Code, Result};
+use wellhead_client::{ProducerRecord, TopicPartition};
+
+/// The last record of each key of the tables' sinks: topic, partition and key to value and time.
+type TableRows = BTreeMap<(Arc<str>, i32, Option<Vec<u8>>), (Option<Vec<u8>>, i64)>;
+/// The offsets to commit.
+type Offsets = BTreeMap<TopicPartition, (i64, Checkpoint)>;
+
+impl Deployer<'_> {
+    /// Returns false if another process has committed meanwhile. `repeats`: events are emitted again.
+    pub(super) fn convert(
+        &self,
+        writer: &mut Writer,
+        facts: &Facts,
+        target: &Target,
+        generation: i64,
+        repeats: bool,
+    ) -> Result<bool> {
+        let (cluster, application) = (self.connection.cluster, &self.config.application);
+        let (options, mut functions) = (self.options(&target.manifest), self.functions.clone());
+        if repeats {
+            tracing::warn!("{application}: emits its events again, as some were in transit");
+        } else {
+            functions.foreach.values_mut().for_each(|f| *f = Arc::new(|_| Ok(())));
+            functions.chunks.values_mut().for_each(|f| *f = Arc::new(|_| Ok(())));
+        }
+        let plan = Arc::new(target.plan.clone());
+        let mut engine =
+            Engine::new(plan, functions, options.clone(), &facts.counts, Moves::Local)?;
+        topics::internal(cluster, &engine, &options, self.config, true)?;
+        engine.open_all()?;
+
+        let mut offsets = Offsets::new();
+        for (_, source) in target.plan.sources().filter(|(_, s)| s.kind != SourceKind::Global) {
+            let partitions = partitions_of(&source.topic, facts.counts[&source.topic]);
+            for (tp, extent) in self.connection.extents(partitions)? {
+                let first = if source.from_latest { extent.end } else { extent.start };
+                let new = (first, Checkpoint::default().with(FIRST_OFFSET, Some(first)));
+                let old = facts.committed.get(&tp).map(|o| (o.offset, checkpoint(o)));
+                offsets.insert(tp, old.unwrap_or(new));
+            }
+        }
+        let table_rows = self.replay(&mut engine, writer, facts, target, repeats, &mut offsets)?;
+        let mut changelogs = self.migrate(writer, facts, target)?;
+        for store in target.rebuilds.keys() {
+            let subtopology = target.plan.nodes[store_node(&target.plan, store)].subtopology;
+            for tp in
+                partitions_of(&options.changelog_topic(store), engine.partitions()[subtopology])
+            {
+                let (id, mut written) = (TaskId { subtopology, partition: tp.partition }, Ok(()));
+                engine.scan(id, store, &mut |key, value| {
+                    if written.is_ok() {
+                        written = writer.change(&tp.topic, tp.partition, key, Some(value));
+                    }
+                })?;
+                written?;
+                changelogs.insert(tp, store_checkpoint(&mut engine, id, store));
+            }
+        }
+        writer.settle()?;
+        for (tp, checkpoint) in changelogs {
+            offsets.insert(tp.clone(), (writer.end(&tp).unwrap_or(0), checkpoint));
+        }
+        writer.forget();
+
+        if self.is_overtaken(&facts.committed)? {
+            return Ok(false);
+        }
+        for ((topic, partition, key), (value, time)) in &table_rows {
+            let (key, value, timestamp_ms) = (key.as_deref(), value.as_deref(), (*time).max(1));
+            writer.send(&ProducerRecord {
+                topic,
+                partition: *partition,
+                key,
+                value,
+                headers: &[],
+                timestamp_ms,
+                token: 0,
+            })?;
+        }
+        writer.settle()?;
+        let mark = former::mark(&former::marked(facts.committed.values()));
+        let offsets = offsets.into_iter().map(|(tp, (offset, checkpoint))| {
+            former::committed(
+                &tp,
+                offset,
+                &checkpoint.with(GENERATION, Some(generation)),
+                mark.as_deref(),
+            )
+        });
+        match cluster.commit_idle(application, &offsets.collect::<Vec<_>>()) {
+            // A member has joined.
+            Err(e)
+                if matches!(
+                    e.code,
+                    Code::UNKNOWN_MEMBER_ID
+                        | Code::REBALANCE_IN_PROGRESS
+                        | Code::ILLEGAL_GENERATION
+                ) =>
+            {
+                Ok(false)
+            }
+            result => result.map(|()| true),
+        }
+    }
+
+    fn is_overtaken(&self, before: &Committed) -> Result<bool> {
+        let now = self.connection.cluster.group_offsets(&self.config.application)?;
+        Ok(now.iter().any(|o| {
+            before.get(&o.tp()).is_none_or(|b| (b.offset, &b.metadata) != (o.offset, &o.metadata))
+        }))
+    }
+
+    /// Copies the stores that migrate, one partition at a time.
+    fn migrate(
+        &self,
+        writer: &mut Writer,
+        facts: &Facts,
+        target: &Target,
+    ) -> Result<BTreeMap<TopicPartition, Checkpoint>> {
+        let (old, new) = (self.options(&facts.recorded), self.options(&target.manifest));
+        let mut written = BTreeMap::new();
+        for (store, migration) in &target.migrations {
+            let (from, to) = (old.changelog_topic(migration.from()), new.changelog_topic(store));
+            let partitions = partitions_of(&from, facts.topics.get(&from).copied().unwrap_or(0));
+            for (tp, extent) in self.connection.extents(partitions)? {
+                let Some(committed) = facts.committed.get(&tp) else { continue };
+                let (mut entries, mut assembler) = (BTreeMap::new(), Assembler::default());
+                let range = extent.start..committed.offset.min(extent.end);
+                self.connection.read(Ranges::from([(tp.clone(), range)]), |set| {
+                    set.iter().filter_map(|r| Some((r.key?, r.value))).try_for_each(
+                        |(key, value)| {
+                            assembler.push(key, value, |value| {
+                                match value {
+                                    Some(value) => entries.insert(key.to_vec(), value.to_vec()),
+                                    None => entries.remove(key),
+                                };
+                                Ok(())
+                            })
+                        },
+                    )
+                })?;
+                let converted = assembler.finish().and_then(|()| migration.convert(entries));
+                for (key, value) in converted
+                    .map_err(|e| unrestorable(&old.application, migration.from(), &tp, &e))?
+                {
+                    writer.change(&to, tp.partition, &key, Some(&value))?;
+                }
+                written
+                    .insert(TopicPartition::new(to.as_str(), tp.partition), checkpoint(committed));
+            }
+        }
+        Ok(written)
+    }
+
+    /// Processes again what the rebuilt stores were computed from. Returns the rows that their
+    /// tables have in the end, so that no partial total reaches a sink.
+    fn replay(
+        &self,
+        engine: &mut Engine,
+        writer: &mut Writer,
+        facts: &Facts,
+        target: &Target,
+        repeats: bool,
+        offsets: &mut Offsets,
+    ) -> Result<TableRows> {
+        let (plan, now_ms) = (&target.plan, self.connection.clock.wall_ms());
+        let nodes = if repeats { (0..plan.nodes.len()).collect() } else { target.replayed() };
+        let (mut ranges, mut rest) = (Ranges::new(), Ranges::new());
+        for (_, source) in plan.sources().filter(|(at, _)| nodes.contains(at)) {
+            let extents = self
+                .connection
+                .extents(partitions_of(&source.topic, facts.counts[&source.topic]))?;
+            if source.kind == SourceKind::Global {
+                self.connection.read(extents, |set| {
+                    input_of(set, set.len(), |input| {
+                        engine.feed(&set.topic, set.partition, input, now_ms)
+                    })
+                })?;
+                continue;
+            }
+            for (tp, extent) in extents {
+                let range = facts.committed.get(&tp).map_or(0..0, consumed);
+                rest.insert(tp.clone(), offsets[&tp].0.max(extent.start)..extent.end);
+                ranges.insert(tp, range.start.max(extent.start)..range.end.min(extent.end));
+            }
+        }
+        // Several processes commit at different event times. Where no old state fixes the offsets,
+        // the replay stops at the earliest of them, so that the slower partitions are not late.
+        let aligns = target.manifest.stores.len() == target.rebuilds.len();
+        let mut next_records = BTreeMap::new();
+        let mut reader = self.connection.open(if aligns { rest } else { Ranges::new() })?;
+        while let Some(sets) = reader.poll()? {
+            for set in sets {
+                reader.finish(partition_of(&set))?;
+                next_records.entry(partition_of(&set)).or_insert(set);
+            }
+        }
+
+        let (tables, events) = sinks(target, &nodes, repeats);
+        let (mut rows, mut paused, mut unread) =
+            (TableRows::new(), BTreeSet::new(), ranges.clone());
+        let mut open: BTreeSet<TopicPartition> = ranges.keys().cloned().collect();
+        open.iter().try_for_each(|tp| engine.expect_more(&tp.topic, tp.partition, true))?;
+        let mut reader = self.connection.open(ranges)?;
+        while let Some(sets) = reader.poll()? {
+            for set in sets {
+                unread
+                    .entry(partition_of(&set))
+                    .and_modify(|range| range.start += set.len() as i64);
+                input_of(&set, set.len(), |input| {
+                    engine.feed(&set.topic, set.partition, input, now_ms)
+                })?;
+            }
+            for tp in open.iter().filter(|tp| !reader.left.contains_key(tp)) {
+                let stop = next_records.get(tp).map(|set| {
+                    input_of(set, set.len(), |input| {
+                        engine.stop_before(&tp.topic, tp.partition, input)
+                    })
+                });
+                engine.expect_more(&tp.topic, tp.partition, stop.transpose()? == Some(true))?;
+            }
+            open.retain(|tp| reader.left.contains_key(tp));
+            engine.turn(false, None)?;
+            engine.drain(&mut |_, _, _, _| {});
+            for batch in engine.take_outputs() {
+                if events.contains(&*batch.topic) {
+                    writer.write(&batch)?;
+                }
+                for i in (0..batch.len()).take_while(|_| tables.contains(&*batch.topic)) {
+                    let key =
+                        (batch.topic.clone(), batch.partition, batch.key(i).map(<[u8]>::to_vec));
+                    rows.insert(key, (batch.value(i).map(<[u8]>::to_vec), batch.times[i]));
+                }
+            }
+            pause_waiting(engine, &*reader.consumer, &open, &mut paused)?;
+            if paused == open {
+                // All that is left lies beyond the point where the replay stops.
+                paused.iter().try_for_each(|tp| reader.finish(tp.clone()))?;
+            }
+        }
+        for (tp, (offset, checkpoint)) in
+            offsets.iter_mut().filter(|(tp, _)| aligns && unread.contains_key(tp))
+        {
+            *offset = engine.first_waiting(&tp.topic, tp.partition).unwrap_or(*offset);
+            checkpoint.replace_watermarks(engine.checkpoint(&tp.topic, tp.partition, *offset));
+        }
+        unread.retain(|tp, range| !range.is_empty() && !paused.contains(tp));
+        self.check_gaps(target, &unread)?;
+        Ok(rows)
+    }
+
+    /// Offsets without records are transaction markers, unless the topic is compacted.
+    fn check_gaps(&self, target: &Target, gaps: &Ranges) -> Result<()> {
+        for (_, source) in target.plan.sources().filter(|(_, s)| s.kind == SourceKind::Stream) {
+            if let Some(rebuild) = target.rebuilds.first_key_value()
+                && self.config.rebuild != Rebuild::Partial
+                && gaps.keys().any(|tp| *tp.topic == source.topic)
+                && self.connection.cluster.is_compacted(&source.topic)?
+            {
+                return Err(self.refusal(rebuild, &format!("{} has been compacted", source.topic)));
+            }
+        }
+        Ok(())
+    }
+}
+
+/// The topics of the tables that a replay of `nodes` computes anew, and those whose events repeat.
+fn sinks<'a>(
+    target: &'a Target,
+    nodes: &BTreeSet<usize>,
+    repeats: bool,
+) -> (BTreeSet<&'a str>, BTreeSet<&'a str>) {
+    let (plan, mut tables, mut events) = (&target.plan, BTreeSet::new(), BTreeSet::new());
+    for (at, node) in plan.nodes.iter().enumerate() {
+        let NodeKind::Plan(NodeOp::Sink(sink)) = &node.kind else { continue };
+        let above = plan.ancestors([at]);
+        let rebuilt = target.rebuilds.keys().any(|store| above.contains(&store_node(plan, store)));
+        let whole =
+            plan.sources().all(|(source, _)| !above.contains(&source) || nodes.contains(&source));
+        if node.shape == Kind::Table && rebuilt && whole {
+            tables.insert(sink.topic.as_str());
+        } else if repeats && emits_events(plan, at) {
+            events.insert(sink.topic.as_str());
+        }
+    }
+    (tables, events)
+}

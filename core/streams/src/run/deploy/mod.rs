@@ -1,0 +1,386 @@
+//! The start of a program: compares it with the recorded plan, and brings the state in line.
+//!
+//! A change of the internal topics happens while the group has no members. It writes new topics and
+//! then commits once, so a crash at any point leaves the old generation whole. Nothing is deleted.
+//! docs/state.md describes it for users.
+
+mod convert;
+mod survey;
+mod target;
+
+pub use survey::sample;
+
+use super::changelog::Writer;
+use super::manifest::{self, Entry, FIRST_OFFSET, Manifest, NEW, Suspect, checkpoint};
+use super::ranges::{Connection, partitions_of};
+use super::{Config, Rebuild, topics};
+use crate::engine::{Engine, Moves, Options};
+use crate::ops::Functions;
+use crate::plan::{Checked, Kind, NodeKind, NodeOp, SourceKind};
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+use std::sync::Arc;
+use target::{Facts, Target};
+use wellhead_base::{Code, Error, Result};
+use wellhead_client::TopicPartitionOffset;
+
+/// How a program runs.
+pub struct Deployment {
+    pub plan: Arc<Checked>,
+    pub options: Options,
+    pub manifest: Manifest,
+    /// None for a program that records no plan.
+    pub generation: Option<i64>,
+    /// The end of the plan topic when this was decided.
+    pub plan_end: i64,
+    /// The partitions of the source topics.
+    pub counts: BTreeMap<String, i32>,
+}
+
+pub enum Start {
+    Ready(Deployment, Engine),
+    /// The recorded plan has changed meanwhile.
+    Again,
+    /// The state must change, and this many members still use it.
+    Wait(usize),
+}
+
+pub struct Deployer<'a> {
+    pub connection: Connection<'a>,
+    pub program: &'a Checked,
+    pub functions: &'a Functions,
+    pub config: &'a Config,
+    pub suspects: &'a [Suspect],
+}
+
+/// The offsets of a source partition that the application has processed.
+fn consumed(committed: &TopicPartitionOffset) -> Range<i64> {
+    checkpoint(committed).get(FIRST_OFFSET).unwrap_or(0).max(0)..committed.offset
+}
+
+fn store_node(plan: &Checked, name: &str) -> usize {
+    let at = plan.nodes.iter().position(|n| n.store.as_ref().is_some_and(|s| s.name == name));
+    at.expect("the store is one of this plan")
+}
+
+/// Whether a node emits events, which a rebuild must not repeat, and not the rows of a table.
+fn emits_events(plan: &Checked, at: usize) -> bool {
+    match plan.nodes[at].kind {
+        NodeKind::Plan(NodeOp::Sink(_)) => plan.nodes[at].shape == Kind::Stream,
+        NodeKind::Plan(NodeOp::Foreach { .. }) => true,
+        _ => false,
+    }
+}
+
+impl Deployer<'_> {
+    fn target(&self, facts: &Facts) -> Result<Target> {
+        Target::new(self.program, &self.config.application, facts, &mut |group, at| {
+            let partitions = facts.counts[&super::placement::source(self.program, at).topic];
+            let source = (self.program, group, at);
+            sample(self.connection, source, partitions, &facts.committed, &facts.suspects)
+        })
+    }
+
+    fn options(&self, manifest: &Manifest) -> Options {
+        let timestamp_ahead_ms = Some(self.config.timestamp_ahead_ms);
+        Options { timestamp_ahead_ms, ..manifest.options(&self.config.application) }
+    }
+
+    fn append(&self, writer: &mut Writer, entry: &Entry) -> Result<i64> {
+        let value = serde_json::to_vec(entry).expect("a manifest is plain data");
+        writer.append(&manifest::partition(&self.config.application), &value)
+    }
+
+    /// Checks a running deployment against the cluster. False: the program must start again.
+    pub fn refresh(&self, writer: &mut Writer, running: &mut Deployment) -> Result<bool> {
+        let facts = self.survey()?;
+        let Some(active) = &facts.active else { return Ok(facts.counts == running.counts) };
+        let target = self.target(&facts)?;
+        if Some(active.generation) != running.generation
+            || facts.counts != running.counts
+            || target.needs_new_generation(&facts.recorded)
+        {
+            return Ok(false);
+        }
+        if !self.suspects.is_empty() && target.manifest.sources != active.manifest.sources {
+            self.append(
+                writer,
+                &Entry::amendment(&target.manifest, active.generation, active.offset),
+            )?;
+        }
+        (running.manifest, running.plan_end) = (target.manifest, facts.plan_end);
+        Ok(true)
+    }
+
+    /// One attempt to start. `waiting`: an earlier attempt has asked the members to leave.
+    pub fn start(&self, writer: &mut Writer, waiting: bool) -> Result<Start> {
+        let (cluster, application) = (self.connection.cluster, &self.config.application);
+        let facts = self.survey()?;
+        let mut target = self.target(&facts)?;
+        self.check_offsets(&facts, &mut target)?;
+        if !target.needs_new_generation(&facts.recorded) {
+            return self.continue_with(writer, facts, target);
+        }
+        self.check_rebuilds(&facts, &target)?;
+        let members = cluster.members(application)?.len();
+        let repeats = members == 0 && self.widen_rebuild(&facts, &mut target)?;
+        if facts.active.is_none() {
+            topics::create(cluster, &[topics::plan_topic(self.config)])?;
+            self.append(writer, &Entry::proposal(&facts.recorded, &[]))?;
+        }
+        if members > 0 && waiting {
+            return Ok(Start::Wait(members));
+        }
+        let generation = self.append(writer, &Entry::proposal(&target.manifest, self.suspects))?;
+        if members > 0 {
+            return Ok(Start::Wait(members));
+        }
+        target.manifest.number(generation);
+        if self.convert(writer, &facts, &target, generation, repeats)? {
+            self.append(writer, &Entry::amendment(&target.manifest, generation, generation))?;
+            self.report(&facts, &target);
+        }
+        Ok(Start::Again)
+    }
+
+    /// Creates missing topics and records the manifest, within the active generation.
+    fn continue_with(&self, writer: &mut Writer, facts: Facts, target: Target) -> Result<Start> {
+        let Target { plan, manifest, .. } = target;
+        let (plan, options) = (Arc::new(plan), self.options(&manifest));
+        let engine = Engine::new(
+            plan.clone(),
+            self.functions.clone(),
+            options.clone(),
+            &facts.counts,
+            Moves::Local,
+        )?;
+        let records = facts.active.is_some()
+            || !options.generations.is_empty()
+            || manifest.sources.values().any(|source| source.partitions > 1);
+        let mut generation = records.then(|| facts.active.as_ref().map_or(0, |a| a.generation));
+        let entry = match &facts.active {
+            Some(active) if active.manifest == manifest => None,
+            Some(active) => Some(Entry::amendment(&manifest, active.generation, active.offset)),
+            None => records.then(|| Entry::proposal(&manifest, &[])),
+        };
+        let create = |records| {
+            topics::internal(self.connection.cluster, &engine, &options, self.config, records)
+        };
+        let mut plan_end = facts.plan_end;
+        match create(records).and_then(|()| entry.map(|e| self.append(writer, &e)).transpose()) {
+            Ok(Some(offset)) if offset != plan_end => return Ok(Start::Again),
+            Ok(appended) => plan_end += i64::from(appended.is_some()),
+            Err(e) if e.code == Code::TOPIC_AUTHORIZATION_FAILED && facts.active.is_none() => {
+                create(false)?;
+                generation = None;
+                tracing::warn!(
+                    "the plan is not recorded, so changed types and misplaced keys will not be \
+                     corrected. Allow CREATE, READ and WRITE on {}",
+                    manifest::partition(&self.config.application).topic
+                );
+            }
+            Err(e) => return Err(e),
+        }
+        let counts = facts.counts;
+        Ok(Start::Ready(
+            Deployment { plan, options, manifest, generation, plan_end, counts },
+            engine,
+        ))
+    }
+
+    /// Finds offsets that were moved or deleted from outside.
+    fn check_offsets(&self, facts: &Facts, target: &mut Target) -> Result<()> {
+        let (cluster, application) = (self.connection.cluster, &self.config.application);
+        let moved: BTreeSet<&str> =
+            facts.inputs().filter(|o| facts.is_foreign(o)).map(|o| &*o.topic).collect();
+        let deleted = facts.active.is_some() && facts.committed.is_empty();
+        // A member of an earlier release commits without a generation.
+        if moved.is_empty() && !deleted || !cluster.members(application)?.is_empty() {
+            return Ok(());
+        }
+        let topics = facts.recorded.topics(application);
+        let partitions =
+            topics.iter().flat_map(|t| partitions_of(t, *facts.topics.get(t).unwrap_or(&0)));
+        let mut internal = self.connection.extents(partitions)?;
+        internal.retain(|_, extent| !extent.is_empty());
+        if internal.is_empty() {
+            return Ok(());
+        }
+        let rewound = target.rewound(facts);
+        let at_start = internal.iter().all(|(tp, extent)| {
+            facts.committed.get(tp).is_none_or(|o| facts.is_foreign(o) && o.offset <= extent.start)
+        });
+        if deleted {
+            target.rebuild_all("the group's offsets were deleted or have expired");
+        } else if at_start {
+            target.rebuild_all("the group's offsets were reset");
+        } else {
+            for store in target.stores_behind(&rewound) {
+                target.rebuild(&store, "the offsets of its input were reset");
+            }
+            for topic in moved.iter().filter(|topic| !rewound.iter().any(|t| t == **topic)) {
+                tracing::warn!(
+                    "{application}: the offsets of {topic} were changed from outside, so its state \
+                     may count records twice or miss some. `wellhead streams reset {application}` \
+                     resets offsets and state together"
+                );
+            }
+        }
+        Ok(())
+    }
+
+    /// Why the records that a store was computed from cannot be read again.
+    fn missing_history(
+        &self,
+        facts: &Facts,
+        plan: &Checked,
+        store: &str,
+    ) -> Result<Option<String>> {
+        let above = plan.ancestors([store_node(plan, store)]);
+        for (_, source) in
+            plan.sources().filter(|(at, s)| above.contains(at) && s.kind == SourceKind::Stream)
+        {
+            let partitions = partitions_of(&source.topic, facts.counts[&source.topic]);
+            for (tp, extent) in self.connection.extents(partitions)? {
+                let Some(committed) = facts.committed.get(&tp) else { continue };
+                let (range, first) = (consumed(committed), checkpoint(committed).get(FIRST_OFFSET));
+                if range.is_empty()
+                    || facts.is_foreign(committed)
+                        && range.end == extent.start
+                        && self.was_reset(facts)
+                {
+                    continue;
+                }
+                if source.from_latest && first.is_none_or(|first| first < 0) {
+                    return Ok(Some(format!(
+                        "it is not known where the program began to read {tp}"
+                    )));
+                }
+                if extent.start > range.start || extent.end < range.end {
+                    let (first, last) = (range.start, range.end - 1);
+                    return Ok(Some(format!(
+                        "{tp} no longer has all of the offsets {first} to {last}"
+                    )));
+                }
+            }
+        }
+        Ok(None)
+    }
+
+    /// Whether the offsets of the changelogs were reset too, so that there is no state to lose.
+    fn was_reset(&self, facts: &Facts) -> bool {
+        let prefix = format!("{}-", self.config.application);
+        let own = |topic: &str| topic.starts_with(&prefix) && topic.ends_with("-changelog");
+        let mut changelogs = facts.committed.values().filter(|o| own(&o.topic)).peekable();
+        changelogs.peek().is_some() && changelogs.all(|o| o.offset == 0)
+    }
+
+    fn refusal(&self, (store, reason): (&String, &String), obstacle: &str) -> Error {
+        let application = &self.config.application;
+        let text = format!(
+            "the store {store} of {application} must be rebuilt from its source topics: {reason}. \
+             But {obstacle}. The state is unchanged. Run the previous program, set \
+             state.rebuild=partial to rebuild from the records that are left, run `wellhead \
+             streams reset {application}`, or use another application.id"
+        );
+        Error::new(Code::STATE, text)
+    }
+
+    fn check_rebuilds(&self, facts: &Facts, target: &Target) -> Result<()> {
+        for rebuild in target.rebuilds.iter().filter(|_| facts.has_state()) {
+            let obstacle = match self.config.rebuild {
+                Rebuild::Auto => self.missing_history(facts, &target.plan, rebuild.0)?,
+                Rebuild::Never => Some("state.rebuild is never".to_owned()),
+                Rebuild::Partial => None,
+            };
+            obstacle.map_or(Ok(()), |obstacle| Err(self.refusal(rebuild, &obstacle)))?;
+        }
+        Ok(())
+    }
+
+    /// Adds the stores that misplaced keys or abandoned repartition topics make wrong. Returns
+    /// whether events must be emitted again, as some of them would be lost otherwise.
+    fn widen_rebuild(&self, facts: &Facts, target: &mut Target) -> Result<bool> {
+        let application = &self.config.application;
+        let edited = facts.recorded.sources == target.manifest.sources;
+        for topic in target.misplaced.clone() {
+            let stores = target.stores_behind(std::slice::from_ref(&topic));
+            let mut possible = self.config.rebuild != Rebuild::Never;
+            for store in &stores {
+                possible &= self.missing_history(facts, &target.plan, store)?.is_none();
+            }
+            // State that was right until the topic grew must not become wrong.
+            if possible || facts.counts[&topic] > target.manifest.sources[&topic].partitions {
+                let reason = format!("{topic} is not partitioned by its key");
+                stores.iter().for_each(|store| target.rebuild(store, &reason));
+            }
+        }
+        let options = facts.recorded.options(application);
+        let kept = target.manifest.repartitions.iter().filter(|(_, m)| m.generation != NEW);
+        let kept: BTreeSet<String> = kept.map(|(name, _)| options.move_topic(name)).collect();
+        let mut old: BTreeSet<String> =
+            facts.recorded.repartitions.keys().map(|name| options.move_topic(name)).collect();
+        if facts.recorded.topology.is_empty() {
+            let committed = facts.committed.keys().map(|tp| tp.topic.to_string());
+            old.extend(
+                committed.filter(|t| t.starts_with(application) && t.ends_with("-repartition")),
+            );
+        }
+        let abandoned: Vec<String> =
+            old.difference(&kept).filter(|_| facts.has_state()).cloned().collect();
+        let mut repeats = false;
+        if let Some(topic) = self.rows_in_flight(facts, &abandoned)? {
+            let plan = &target.plan;
+            let above = plan.ancestors((0..plan.nodes.len()).filter(|at| emits_events(plan, *at)));
+            repeats = above.iter().any(|at| matches!(plan.nodes[*at].kind, NodeKind::Move { .. }));
+            if repeats && edited {
+                let text = format!(
+                    "{topic} holds rows of the previous program that this one cannot process. Run \
+                     one process of the previous program until it has caught up, or run `wellhead \
+                     streams reset {application}`"
+                );
+                return Err(Error::new(Code::STATE, text));
+            }
+            target.rebuild_all(&format!(
+                "{topic} holds rows that the previous plan had not processed"
+            ));
+        }
+        self.check_rebuilds(facts, target)?;
+        Ok(repeats)
+    }
+
+    fn report(&self, facts: &Facts, target: &Target) {
+        let application = &self.config.application;
+        for (topic, _) in target.manifest.sources.iter().filter(|(_, s)| s.repartitioned) {
+            tracing::info!("{application}: {topic} is repartitioned, so that equal keys meet");
+        }
+        for topic in &target.misplaced {
+            tracing::warn!(
+                "{application}: records of {topic} were not in the partitions of their keys, so \
+                 earlier results may be incomplete. The topic is repartitioned from now on"
+            );
+        }
+        for (store, migration) in &target.migrations {
+            tracing::info!("{application}: migrated the store {} to {store}", migration.from());
+        }
+        let lost_offsets =
+            facts.committed.is_empty() || facts.inputs().any(|o| facts.is_foreign(o));
+        if !facts.has_state() && !lost_offsets {
+            return;
+        }
+        for (store, reason) in &target.rebuilds {
+            tracing::warn!(
+                "{application}: the store {store} is rebuilt from its sources: {reason}"
+            );
+        }
+        let (used, mut unused) =
+            (target.manifest.topics(application), facts.recorded.topics(application));
+        unused.retain(|topic| !used.contains(topic));
+        if !unused.is_empty() {
+            tracing::warn!(
+                "{application} no longer uses {}; delete them when the results are right",
+                unused.join(", ")
+            );
+        }
+    }
+}

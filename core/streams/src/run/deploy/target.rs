@@ -1,0 +1,305 @@
+//! Decides how a program runs on what the cluster holds: the placement of its keys, and which stores
+//! continue, migrate or are rebuilt. Pure, apart from the samples that it asks its caller for.
+
+use super::{consumed, store_node};
+use crate::engine::{KeyGroup, key_groups};
+use crate::evolve::{self, Change, Migration, StoreLayout};
+use crate::plan::{Checked, NodeKind, SourceKind};
+use crate::run::manifest::{
+    Active, Committed, GENERATION, Internal, Manifest, NEW, Placement, Spread, Suspect, checkpoint,
+};
+use crate::run::placement::{self, Constraints, Evidence, SampledKey};
+use std::collections::{BTreeMap, BTreeSet};
+use wellhead_base::Result;
+use wellhead_client::TopicPartitionOffset;
+use wellhead_record::partitioner::Partitioner;
+
+pub struct Facts {
+    /// The partitions of the sources, and of all topics.
+    pub counts: BTreeMap<String, i32>,
+    pub topics: BTreeMap<String, i32>,
+    pub committed: Committed,
+    pub plan_end: i64,
+    pub active: Option<Active>,
+    /// The active manifest, or what an earlier release left.
+    pub recorded: Manifest,
+    pub suspects: Vec<Suspect>,
+}
+
+impl Facts {
+    pub fn inputs(&self) -> impl Iterator<Item = &TopicPartitionOffset> + Clone {
+        self.committed.values().filter(|o| self.counts.contains_key(&*o.topic))
+    }
+
+    pub fn has_state(&self) -> bool {
+        self.inputs().any(|o| !consumed(o).is_empty())
+    }
+
+    /// Whether an offset was committed by something else than this application.
+    pub fn is_foreign(&self, offset: &TopicPartitionOffset) -> bool {
+        self.active.is_some() && checkpoint(offset).get(GENERATION).is_none()
+    }
+
+    fn layouts(&self) -> Vec<StoreLayout> {
+        self.recorded.stores.values().map(|store| store.layout.clone()).collect()
+    }
+
+    /// The recorded store whose state continues in `name`.
+    fn predecessor(&self, name: &str, change: &Change) -> Option<&Internal<StoreLayout>> {
+        match change {
+            Change::Unchanged => self.recorded.stores.get(name),
+            Change::Migrate(migration) => self.recorded.stores.get(migration.from()),
+            Change::Rebuild(_) => None,
+        }
+    }
+}
+
+pub struct Target {
+    pub plan: Checked,
+    pub manifest: Manifest,
+    /// By store.
+    pub migrations: BTreeMap<String, Migration>,
+    /// By store, with the reason.
+    pub rebuilds: BTreeMap<String, String>,
+    /// Sources of which records were processed in the wrong partition.
+    pub misplaced: Vec<String>,
+}
+
+pub type Sampler<'a> = dyn FnMut(&KeyGroup, usize) -> Result<Vec<SampledKey>> + 'a;
+
+fn move_name(plan: &Checked, at: usize) -> Option<&String> {
+    if let NodeKind::Move { topic, .. } = &plan.nodes[at].kind { Some(topic) } else { None }
+}
+
+/// The internal topics of a plan, in generation 0.
+pub fn describe(
+    plan: &Checked,
+    partitions: &[i32],
+    partitioners: &BTreeMap<String, Partitioner>,
+) -> Manifest {
+    let groups = key_groups(plan);
+    let spread = |at: usize| {
+        let group = groups.iter().find(|group| group.nodes.contains(&at));
+        let name = group.and_then(|group| move_name(plan, *group.moves.first()?));
+        let partitioner = |name| partitioners.get(name).unwrap_or(&Partitioner::ConsistentRandom);
+        Spread {
+            partitions: partitions[plan.nodes[at].subtopology],
+            partitioner: name.map(|name| partitioner(name).name().to_owned()),
+            key_encoding: group.map(|group| group.encoding.fingerprint()).unwrap_or_default(),
+        }
+    };
+    let stores = evolve::describe(plan).into_iter().map(|layout| {
+        let spread = spread(store_node(plan, &layout.name));
+        (layout.name.clone(), Internal { generation: 0, spread, layout })
+    });
+    let repartitions = plan.nodes.iter().enumerate().filter_map(|(at, node)| {
+        let (name, layout) = (move_name(plan, at)?.clone(), node.schema.to_string());
+        Some((name, Internal { generation: 0, spread: spread(at), layout }))
+    });
+    Manifest {
+        topology: plan.describe(),
+        stores: stores.collect(),
+        repartitions: repartitions.collect(),
+        sources: BTreeMap::new(),
+    }
+}
+
+impl Target {
+    pub fn new(
+        program: &Checked,
+        application: &str,
+        facts: &Facts,
+        sample: &mut Sampler<'_>,
+    ) -> Result<Target> {
+        let mut target = Target::placed(program, facts, sample)?;
+        target.compare(application, facts);
+        Ok(target)
+    }
+
+    /// Places the keys of each group. Existing state keeps its partitions and its partitioner, and
+    /// sources that do not fit them are repartitioned.
+    fn placed(program: &Checked, facts: &Facts, sample: &mut Sampler<'_>) -> Result<Target> {
+        let (changes, has_state) = (evolve::compare(&facts.layouts(), program), facts.has_state());
+        let (mut partitioners, mut pinned) = (BTreeMap::new(), BTreeMap::new());
+        let (mut sources, mut misplaced) = (BTreeMap::new(), Vec::new());
+        for group in key_groups(program) {
+            let topics = || group.sources.iter().map(|at| &placement::source(program, *at).topic);
+            let mut names: Vec<String> = topics().map(|t| placement::repartition_name(t)).collect();
+            names.extend(group.moves.iter().filter_map(|at| move_name(program, *at)).cloned());
+            let stores =
+                changes.iter().filter(|(name, _)| group.nodes.contains(&store_node(program, name)));
+            let stores =
+                stores.filter_map(|(name, change)| Some(&facts.predecessor(name, change)?.spread));
+            let moves = names
+                .iter()
+                .filter_map(|name| Some(&facts.recorded.repartitions.get(name)?.spread));
+            let current = stores.chain(moves).next().filter(|_| has_state);
+            let recorded =
+                topics().find_map(|t| facts.recorded.sources.get(t)).filter(|_| has_state);
+            let subtopology = &program.subtopologies[program.nodes[group.nodes[0]].subtopology];
+            let partitions = current
+                .map(|spread| spread.partitions)
+                .or(recorded.map(|placement| placement.partitions))
+                .or(subtopology.sources.iter().map(|topic| facts.counts[topic]).max());
+            let needs = Constraints {
+                partitions: partitions.unwrap_or(1),
+                partitioner: current.and_then(|s| Partitioner::parse(s.partitioner.as_deref()?)),
+                has_state,
+                joined: !subtopology.copartitioned.is_empty(),
+            };
+            // Otherwise the running program checks the placement, which makes its start faster.
+            let new_moves = names[group.sources.len()..]
+                .iter()
+                .any(|name| !facts.recorded.repartitions.contains_key(name));
+            let in_doubt = new_moves
+                || topics().any(|topic| {
+                    facts.suspects.iter().any(|suspect| suspect.0 == *topic)
+                        || facts.recorded.sources.get(topic).map_or(has_state, |p| {
+                            !p.repartitioned && facts.counts[topic] != needs.partitions
+                        })
+                });
+            let mut evidence = Vec::new();
+            for (&at, topic) in group.sources.iter().zip(topics()) {
+                let (partitions, recorded) =
+                    (facts.counts[topic], facts.recorded.sources.get(topic));
+                let wanted = in_doubt && partitions.max(needs.partitions) > 1;
+                let keys = if wanted { sample(&group, at)? } else { Vec::new() };
+                evidence.push(Evidence {
+                    source: placement::source(program, at),
+                    partitions,
+                    recorded,
+                    keys,
+                });
+            }
+            let decision = placement::decide(&group, &evidence, &needs);
+            for (topic, repartitioned) in topics().zip(decision.repartitioned) {
+                let partitioner = decision.partitioner.map(|p| p.name().to_owned());
+                let placement =
+                    Placement { partitions: needs.partitions, partitioner, repartitioned };
+                sources.insert(topic.clone(), placement);
+                misplaced.extend((repartitioned && decision.misplaced).then(|| topic.clone()));
+            }
+            for name in names {
+                partitioners.extend(decision.partitioner.map(|p| (name.clone(), p)));
+                pinned.extend(partitions.map(|n| (name, n)));
+            }
+        }
+        let mut plan = placement::repartitioned(program, |topic| sources[topic].repartitioned);
+        for node in &mut plan.nodes {
+            if let NodeKind::Move { topic, partitions, .. } = &mut node.kind {
+                *partitions = partitions.or(pinned.get(topic).copied());
+            }
+        }
+        let manifest = Manifest {
+            sources,
+            ..describe(&plan, &plan.partitions(&facts.counts)?, &partitioners)
+        };
+        Ok(Target {
+            plan,
+            manifest,
+            migrations: BTreeMap::new(),
+            rebuilds: BTreeMap::new(),
+            misplaced,
+        })
+    }
+
+    /// Finds the topics that continue.
+    fn compare(&mut self, application: &str, facts: &Facts) {
+        let (recorded, options) = (&facts.recorded, facts.recorded.options(application));
+        // The first start of an application has nothing to replace.
+        let first = facts.active.is_none() && facts.committed.is_empty();
+        for (name, new) in &mut self.manifest.repartitions {
+            new.generation = match recorded.repartitions.get(name) {
+                Some(old) if (&old.spread, &old.layout) == (&new.spread, &new.layout) => {
+                    old.generation
+                }
+                None if first => 0,
+                _ => NEW,
+            };
+        }
+        let groups = key_groups(&self.plan);
+        for (name, change) in evolve::compare(&facts.layouts(), &self.plan) {
+            let Some(old) = facts.predecessor(&name, &change) else {
+                if let Change::Rebuild(reason) = change
+                    && !first
+                {
+                    self.rebuild(&name, &reason);
+                }
+                continue;
+            };
+            let (at, new) = (store_node(&self.plan, &name), &self.manifest.stores[&name].spread);
+            let follows_source = groups.iter().filter(|g| g.nodes.contains(&at)).all(|g| {
+                let mut inputs = g.moves.iter().map(|m| self.plan.nodes[*m].inputs[0].node);
+                !g.sources.is_empty()
+                    || inputs.any(|input| self.plan.nodes[input].inputs.is_empty())
+            });
+            let same_hash = old.spread.partitioner.as_ref().map_or(follows_source, |partitioner| {
+                old.spread.key_encoding == new.key_encoding
+                    && new.partitioner.as_ref().is_none_or(|p| p == partitioner)
+            });
+            let changelog = options.changelog_topic(&old.layout.name);
+            if old.spread.partitions != new.partitions || new.partitions > 1 && !same_hash {
+                self.rebuild(&name, "its keys belong to other partitions now");
+            } else if !facts.topics.contains_key(&changelog) && facts.has_state() {
+                self.rebuild(&name, &format!("its changelog {changelog} was deleted"));
+            } else {
+                let generation = if let Change::Migrate(migration) = change {
+                    self.migrations.insert(name.clone(), migration);
+                    NEW
+                } else {
+                    old.generation
+                };
+                self.manifest.stores.entry(name).and_modify(|store| store.generation = generation);
+            }
+        }
+    }
+
+    /// Sources whose offsets were all moved back to 0 from outside.
+    pub fn rewound(&self, facts: &Facts) -> Vec<String> {
+        let at_start = |topic: &str| {
+            let mut offsets = facts.inputs().filter(|o| *o.topic == *topic);
+            offsets.clone().any(|o| facts.is_foreign(o)) && offsets.all(|o| o.offset == 0)
+        };
+        let sources = self.plan.sources().filter(|(_, s)| s.kind != SourceKind::Global);
+        sources.filter(|(_, s)| at_start(&s.topic)).map(|(_, s)| s.topic.clone()).collect()
+    }
+
+    /// The stores that rows of these topics reach.
+    pub fn stores_behind(&self, topics: &[String]) -> Vec<String> {
+        let reached = |name: &&String| {
+            let above = self.plan.ancestors([store_node(&self.plan, name)]);
+            self.plan.sources().any(|(at, s)| above.contains(&at) && topics.contains(&s.topic))
+        };
+        self.manifest.stores.keys().filter(reached).cloned().collect()
+    }
+
+    /// A store is rebuilt, with new topics for it and for the repartitions before it.
+    pub fn rebuild(&mut self, store: &str, reason: &str) {
+        self.migrations.remove(store);
+        self.rebuilds.entry(store.to_owned()).or_insert_with(|| reason.to_owned());
+        self.manifest.stores.entry(store.to_owned()).and_modify(|store| store.generation = NEW);
+        let above = self.plan.ancestors([store_node(&self.plan, store)]);
+        for name in above.into_iter().filter_map(|at| move_name(&self.plan, at)) {
+            self.manifest.repartitions.entry(name.clone()).and_modify(|m| m.generation = NEW);
+        }
+    }
+
+    pub fn rebuild_all(&mut self, reason: &str) {
+        self.manifest.repartitions.values_mut().for_each(|m| m.generation = NEW);
+        for store in self.manifest.stores.keys().cloned().collect::<Vec<_>>() {
+            self.rebuild(&store, reason);
+        }
+    }
+
+    /// The nodes that a rebuild has to run.
+    pub fn replayed(&self) -> BTreeSet<usize> {
+        self.plan.ancestors(self.rebuilds.keys().map(|store| store_node(&self.plan, store)))
+    }
+
+    /// Whether processes that run the recorded manifest could not work beside this one.
+    pub fn needs_new_generation(&self, recorded: &Manifest) -> bool {
+        let new = self.manifest.options("").generations;
+        new.values().any(|generation| *generation == NEW)
+            || recorded.options("").generations.keys().any(|name| !new.contains_key(name))
+    }
+}

@@ -1,0 +1,193 @@
+//! The record of which plan an application's state belongs to, in `<application>-streams-plan`.
+//!
+//! A *generation* is a set of internal topics that fit together. It is proposed by a record, whose
+//! offset is its number, and takes effect when the group's offsets are committed with that number.
+//! Later records amend it with what needs no agreement, each naming the record that it replaces.
+
+use super::ranges::Connection;
+use crate::engine::{Checkpoint, Options};
+use crate::evolve::StoreLayout;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use wellhead_base::{Code, Error, Result};
+use wellhead_client::{TopicPartition, TopicPartitionOffset};
+use wellhead_record::partitioner::Partitioner;
+
+pub const TOPIC_SUFFIX: &str = "-streams-plan";
+const VERSION: u32 = 1;
+/// In a commit's metadata: the generation, and the offset at which a source was first read.
+pub const GENERATION: &str = "plan";
+pub const FIRST_OFFSET: &str = "from";
+/// In a proposal: the generation that it proposes.
+pub const NEW: i64 = -1;
+
+pub type Committed = BTreeMap<TopicPartition, TopicPartitionOffset>;
+
+pub fn checkpoint(committed: &TopicPartitionOffset) -> Checkpoint {
+    Checkpoint::parse(committed.metadata.as_deref())
+}
+
+pub fn committed_generation(committed: &Committed) -> Option<i64> {
+    committed.values().filter_map(|o| checkpoint(o).get(GENERATION)).max()
+}
+
+pub fn partition(application: &str) -> TopicPartition {
+    TopicPartition::new(format!("{application}{TOPIC_SUFFIX}"), 0)
+}
+
+/// How keys are spread over the partitions of an internal topic.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Spread {
+    pub partitions: i32,
+    /// None where keys stay in the partitions that their producers chose.
+    pub partitioner: Option<String>,
+    pub key_encoding: String,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Internal<T> {
+    /// The generation that created the topic.
+    pub generation: i64,
+    pub spread: Spread,
+    pub layout: T,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Placement {
+    /// Of the state that the source's keys meet. The topic may have grown since.
+    pub partitions: i32,
+    /// None for a custom partitioner.
+    pub partitioner: Option<String>,
+    pub repartitioned: bool,
+}
+
+/// A record that was not in the expected partition: topic, partition and offset.
+pub type Suspect = (String, i32, i64);
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Manifest {
+    pub topology: String,
+    pub stores: BTreeMap<String, Internal<StoreLayout>>,
+    /// The layout of a repartition is its columns.
+    pub repartitions: BTreeMap<String, Internal<String>>,
+    pub sources: BTreeMap<String, Placement>,
+}
+
+impl Manifest {
+    pub fn options(&self, application: &str) -> Options {
+        let stores = self.stores.iter().map(|(name, s)| (name.clone(), s.generation));
+        let moves = self.repartitions.iter().map(|(name, m)| (name.clone(), m.generation));
+        let partitioners = self.repartitions.iter().filter_map(|(name, m)| {
+            Some((name.clone(), Partitioner::parse(m.spread.partitioner.as_deref()?)?))
+        });
+        Options {
+            generations: stores.chain(moves).collect(),
+            partitioners: partitioners.collect(),
+            ..Options::new(application)
+        }
+    }
+
+    pub fn topics(&self, application: &str) -> Vec<String> {
+        let options = self.options(application);
+        let changelogs = self.stores.keys().map(|name| options.changelog_topic(name));
+        changelogs.chain(self.repartitions.keys().map(|name| options.move_topic(name))).collect()
+    }
+
+    pub fn number(&mut self, generation: i64) {
+        let stores = self.stores.values_mut().map(|s| &mut s.generation);
+        let all = stores.chain(self.repartitions.values_mut().map(|m| &mut m.generation));
+        all.filter(|g| **g == NEW).for_each(|g| *g = generation);
+    }
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Entry {
+    version: u32,
+    /// The generation that it amends, and the offset of the entry that it replaces.
+    amends: Option<(i64, i64)>,
+    /// Lets running members find the reason for a proposal.
+    suspects: Vec<Suspect>,
+    pub manifest: Manifest,
+}
+
+impl Entry {
+    pub fn proposal(manifest: &Manifest, suspects: &[Suspect]) -> Entry {
+        Entry {
+            version: VERSION,
+            amends: None,
+            suspects: suspects.to_vec(),
+            manifest: manifest.clone(),
+        }
+    }
+
+    pub fn amendment(manifest: &Manifest, generation: i64, replaces: i64) -> Entry {
+        Entry { amends: Some((generation, replaces)), ..Entry::proposal(manifest, &[]) }
+    }
+}
+
+pub struct Active {
+    pub generation: i64,
+    pub offset: i64,
+    pub manifest: Manifest,
+}
+
+/// The plan topic's entries by offset.
+#[derive(Default)]
+pub struct History(pub BTreeMap<i64, Entry>);
+
+impl History {
+    pub fn read(connection: Connection<'_>, application: &str) -> Result<History> {
+        let mut history = History::default();
+        connection.read(connection.extents([partition(application)])?, |set| {
+            for record in set.iter() {
+                let entry = serde_json::from_slice::<Entry>(record.value.unwrap_or_default());
+                let mut entry = entry.ok().filter(|e| e.version == VERSION).ok_or_else(|| {
+                    let text = format!(
+                        "offset {} of {} is damaged or from a later version of Wellhead. Use that \
+                         version, or run `wellhead streams reset {application}`",
+                        record.offset, set.topic
+                    );
+                    Error::new(Code::BAD_MSG, text)
+                })?;
+                entry.manifest.number(record.offset);
+                history.0.insert(record.offset, entry);
+            }
+            Ok(())
+        })?;
+        Ok(history)
+    }
+
+    pub fn end(&self) -> i64 {
+        self.0.last_key_value().map_or(0, |(offset, _)| offset + 1)
+    }
+
+    /// The manifest that belongs to these offsets. An amendment proves that its generation took
+    /// effect, also after another tool has replaced the offsets.
+    pub fn active(&self, application: &str, committed: &Committed) -> Result<Option<Active>> {
+        let amended = self.0.values().filter_map(|entry| Some(entry.amends?.0)).max();
+        let generation = committed_generation(committed).max(amended).unwrap_or(0);
+        let mut offset = generation;
+        for (at, entry) in &self.0 {
+            if entry.amends == Some((generation, offset)) {
+                offset = *at;
+            }
+        }
+        match self.0.get(&offset) {
+            Some(entry) => {
+                Ok(Some(Active { generation, offset, manifest: entry.manifest.clone() }))
+            }
+            None if generation == 0 && self.0.is_empty() => Ok(None),
+            None => Err(Error::new(
+                Code::STATE,
+                format!(
+                    "{application}{TOPIC_SUFFIX} has lost the plan of the application's state. \
+                     Run `wellhead streams reset {application}` to start again"
+                ),
+            )),
+        }
+    }
+
+    pub fn suspects_after(&self, offset: i64) -> impl Iterator<Item = &Suspect> {
+        self.0.range(offset + 1..).flat_map(|(_, entry)| &entry.suspects)
+    }
+}

@@ -1,0 +1,273 @@
+//! Finds out which partitioner wrote a source, and which sources must be repartitioned so that equal
+//! keys meet. Pure: the caller reads the records.
+
+use super::manifest::Placement;
+use crate::engine::{KeyEncoding, KeyGroup, feeding, key_groups, partition_of, short_name};
+use crate::format::{Decoder, Encoder, Format};
+use crate::plan::{Checked, Kind, NodeKind, NodeOp, Source};
+use crate::state::rows::{self, Rows};
+use crate::types::Type;
+use std::collections::{BTreeMap, HashMap};
+use wellhead_base::Result;
+use wellhead_client::RecordSet;
+use wellhead_record::partitioner::Partitioner;
+
+/// The defaults of librdkafka, of Java and of Sarama.
+const KNOWN: [Partitioner; 3] =
+    [Partitioner::ConsistentRandom, Partitioner::Murmur2Random, Partitioner::Fnv1aRandom];
+/// How many keys of each batch of a stream are checked. Of a table, all are.
+const CHECKED_KEYS: usize = 32;
+
+pub fn source(plan: &Checked, at: usize) -> &Source {
+    let NodeKind::Plan(NodeOp::Source(source)) = &plan.nodes[at].kind else {
+        unreachable!("node {at} is a source")
+    };
+    source
+}
+
+/// The name of the repartition that corrects a source's placement.
+pub fn repartition_name(topic: &str) -> String {
+    format!("placement-{}", short_name(topic))
+}
+
+/// Whether the group's encoder may be used. That of a registry would register a schema.
+fn can_encode(group: &KeyGroup) -> bool {
+    !group.moves.is_empty()
+        || !matches!(group.encoding.format, Format::Registered(_))
+            && group.encoding.encoder().is_ok()
+}
+
+/// The plan in which the chosen source topics are repartitioned by their keys.
+pub fn repartitioned(plan: &Checked, chosen: impl Fn(&str) -> bool) -> Checked {
+    let groups = key_groups(plan);
+    let sources: BTreeMap<usize, bool> =
+        groups.iter().flat_map(|g| g.sources.iter().map(|at| (*at, can_encode(g)))).collect();
+    let mut out = plan.clone();
+    for (at, encodes) in sources.into_iter().rev() {
+        let Source { topic, key_format, .. } = source(plan, at);
+        if chosen(topic) {
+            out.insert_move(at, None, repartition_name(topic), encodes.then(|| key_format.clone()));
+        }
+    }
+    out
+}
+
+/// A task cannot wait for rows that it has to send itself. So where a stream is joined with a
+/// repartitioned form of itself, the other side is repartitioned too.
+pub fn without_self_joins(plan: &Checked) -> Checked {
+    let mut out = plan.clone();
+    for name in plan.nodes.iter().filter_map(|n| Some(&n.store.as_ref()?.name)) {
+        let nodes = &out.nodes;
+        let at = nodes.iter().position(|n| n.store.as_ref().is_some_and(|s| s.name == *name));
+        let at = at.expect("stores keep their names");
+        let [left, right] = nodes[at].inputs[..] else { continue };
+        let feeding = feeding(&out);
+        let is_move = |n: usize| matches!(nodes[n].kind, NodeKind::Move { .. });
+        let returns = |n: usize| {
+            let from = || nodes[nodes[n].inputs[0].node].subtopology;
+            is_move(n) && feeding[from()].contains(&nodes[at].subtopology)
+        };
+        let direct = match (left.node, right.node) {
+            (l, r) if nodes[l].shape != Kind::Stream || nodes[r].shape != Kind::Stream => continue,
+            (l, r) if returns(l) && !is_move(r) => r,
+            (l, r) if returns(r) && !is_move(l) => l,
+            _ => continue,
+        };
+        let format = KeyEncoding::declared(&out, direct).format;
+        out.insert_move(direct, Some(at), format!("{name}-self"), Some(format));
+    }
+    out
+}
+
+/// Gives a source's keys as a repartition would write them, which a producer may not have done.
+pub struct KeyReader(Option<(Box<dyn Decoder>, Box<dyn Encoder>)>);
+
+impl KeyReader {
+    pub fn new(source: &Source, group: &KeyGroup) -> Result<KeyReader> {
+        let verbatim = source.key_format == group.encoding.format
+            && match source.key_format {
+                Format::Text => source.key[0].ty == Type::String,
+                Format::Raw | Format::Int32 | Format::Int64 => true,
+                _ => false,
+            };
+        if verbatim || !can_encode(group) {
+            return Ok(KeyReader(None));
+        }
+        Ok(KeyReader(Some((source.key_format.decoder(&source.key)?, group.encoding.encoder()?))))
+    }
+
+    /// Calls `each` with the offset and the key of every `step`th record that has a valid key.
+    pub fn read(
+        &mut self,
+        set: &RecordSet,
+        step: usize,
+        mut each: impl FnMut(i64, &[u8]),
+    ) -> Result<()> {
+        let records = (0..set.len()).step_by(step).filter_map(|i| set.get(i));
+        // Producers place an empty key like a missing one.
+        let records =
+            records.filter_map(|r| Some((r.offset, r.key.filter(|key| !key.is_empty())?)));
+        let Some((decoder, encoder)) = &mut self.0 else {
+            records.for_each(|(offset, key)| each(offset, key));
+            return Ok(());
+        };
+        let (mut offsets, mut raw): (Vec<_>, Vec<_>) = records.map(|(o, k)| (o, Some(k))).unzip();
+        let mut decoded = decoder.decode(&raw);
+        if !decoded.bad.is_empty() {
+            // The engine reports these records.
+            decoded.bad.iter().for_each(|(row, _)| raw[*row] = None);
+            (offsets, raw) = offsets.into_iter().zip(raw).filter(|(_, key)| key.is_some()).unzip();
+            decoded = decoder.decode(&raw);
+        }
+        decoded.stop.map_or(Ok(()), Err)?;
+        let mut keys = Rows::default();
+        encoder.encode(&rows::key_columns(&decoded.columns), &mut keys.bytes, &mut keys.ends)?;
+        offsets.into_iter().zip(keys.iter()).for_each(|(offset, key)| each(offset, key));
+        Ok(())
+    }
+}
+
+pub struct SampledKey {
+    pub key: Vec<u8>,
+    pub partition: i32,
+    /// The application has processed the record.
+    pub consumed: bool,
+}
+
+/// What is known of one source of a group.
+pub struct Evidence<'a> {
+    pub source: &'a Source,
+    pub partitions: i32,
+    pub recorded: Option<&'a Placement>,
+    pub keys: Vec<SampledKey>,
+}
+
+/// What existing state requires of a group.
+pub struct Constraints {
+    pub partitions: i32,
+    pub partitioner: Option<Partitioner>,
+    pub has_state: bool,
+    /// The sources are joined, and need the same number of partitions.
+    pub joined: bool,
+}
+
+pub struct Decision {
+    /// None: a custom partitioner that keeps equal keys together.
+    pub partitioner: Option<Partitioner>,
+    /// Per source.
+    pub repartitioned: Vec<bool>,
+    /// Records were processed in other partitions than those that their keys have from now on.
+    pub misplaced: bool,
+}
+
+pub fn decide(group: &KeyGroup, sources: &[Evidence<'_>], needs: &Constraints) -> Decision {
+    let hashable = can_encode(group) || needs.partitions == 1;
+    let fits =
+        |p, k: &SampledKey| hashable && partition_of(p, &k.key, needs.partitions) == k.partition;
+    let already = |s: &Evidence<'_>| s.recorded.is_some_and(|r| r.repartitioned);
+    let must_move = |p, s: &Evidence<'_>| {
+        already(s) || s.partitions != needs.partitions || !s.keys.iter().all(|k| fits(p, k))
+    };
+    let misplaced = |p| {
+        let keys = sources.iter().filter(|s| !already(s)).flat_map(|s| &s.keys);
+        keys.filter(|k| k.consumed && !fits(p, k)).count()
+    };
+    let recorded =
+        sources.iter().find_map(|s| Partitioner::parse(s.recorded?.partitioner.as_deref()?));
+    let cost = |p: &Partitioner| {
+        // A repartitioned table needs a changelog, so it costs more than a stream.
+        let weight = |s: &Evidence<'_>| 1 + s.source.kind as usize * sources.len();
+        let moved: usize = sources.iter().filter(|s| must_move(*p, s)).map(weight).sum();
+        let unexplained = sources.iter().filter(|s| {
+            s.keys
+                .iter()
+                .any(|k| !k.consumed && partition_of(*p, &k.key, s.partitions) != k.partition)
+        });
+        let changes = Some(*p) != recorded;
+        let blind = !sources.iter().flat_map(|s| &s.keys).any(|k| k.consumed);
+        // Without samples of what was processed, the recorded partitioner is what placed the state.
+        (
+            misplaced(*p),
+            changes && needs.has_state && (blind || moved > 0),
+            moved,
+            unexplained.count(),
+            changes,
+        )
+    };
+    let best = needs.partitioner.or(KNOWN.into_iter().min_by_key(cost)).unwrap_or(KNOWN[0]);
+    let repartitioned: Vec<bool> = sources.iter().map(|s| must_move(best, s)).collect();
+
+    let mut seen = HashMap::new();
+    let mut keys = sources.iter().flat_map(|s| &s.keys);
+    let unproven = needs.has_state && recorded.is_none() && keys.clone().count() < CHECKED_KEYS;
+    // New keys cannot be compared with processed ones that retention has deleted.
+    let settled = needs.has_state && recorded.is_some() && !keys.clone().any(|k| k.consumed);
+    // A sample cannot prove that two topics agree. It is trusted only where they have run so.
+    let custom = (repartitioned.contains(&true) || unproven && needs.partitions > 1)
+        && !settled
+        && group.moves.is_empty()
+        && needs.partitioner.is_none()
+        && (sources.len() == 1 || needs.has_state && recorded.is_none())
+        && sources.iter().all(|s| {
+            let fewer = s.partitions < needs.partitions && !needs.joined && sources.len() > 1;
+            !already(s) && (s.partitions == needs.partitions || fewer)
+        })
+        && keys.all(|k| *seen.entry(&k.key).or_insert(k.partition) == k.partition);
+    if custom {
+        return Decision {
+            partitioner: None,
+            repartitioned: vec![false; sources.len()],
+            misplaced: false,
+        };
+    }
+    Decision { partitioner: Some(best), repartitioned, misplaced: misplaced(best) > 0 }
+}
+
+/// Checks the batches of one source while the program runs.
+pub struct Monitor {
+    reader: KeyReader,
+    pub placement: Placement,
+    table: bool,
+    records: usize,
+    /// Doubles with each suspect, since a custom partitioner makes every record one.
+    quiet_until: usize,
+}
+
+impl Monitor {
+    pub fn all(
+        plan: &Checked,
+        sources: &BTreeMap<String, Placement>,
+    ) -> Result<BTreeMap<String, Monitor>> {
+        let mut out = BTreeMap::new();
+        for group in key_groups(plan) {
+            for &at in &group.sources {
+                let (source, table) = (source(plan, at), plan.nodes[at].shape == Kind::Table);
+                if let Some(placement) = sources.get(&source.topic).filter(|p| p.partitions > 1) {
+                    let (reader, placement) = (KeyReader::new(source, &group)?, placement.clone());
+                    let monitor = Monitor { reader, placement, table, records: 0, quiet_until: 0 };
+                    out.insert(source.topic.clone(), monitor);
+                }
+            }
+        }
+        Ok(out)
+    }
+
+    /// The offset of a record that calls for a new decision.
+    pub fn suspect(&mut self, set: &RecordSet) -> Result<Option<i64>> {
+        self.records += set.len();
+        if self.records < self.quiet_until {
+            return Ok(None);
+        }
+        let partitioner = self.placement.partitioner.as_deref().and_then(Partitioner::parse);
+        let step = if self.table { 1 } else { set.len().div_ceil(CHECKED_KEYS).max(1) };
+        let mut suspect = None;
+        self.reader.read(set, step, |offset, key| {
+            let expected = partitioner.map(|p| partition_of(p, key, self.placement.partitions));
+            suspect = suspect.or((expected != Some(set.partition)).then_some(offset));
+        })?;
+        if suspect.is_some() {
+            self.quiet_until = self.records * 2;
+        }
+        Ok(suspect)
+    }
+}

@@ -1,0 +1,307 @@
+//! SQL programs give the same results in one undisturbed process as in three that fail, whichever
+//! partitioner wrote their input, and after an edit.
+
+use super::cluster::{Faults, Rec, World};
+use super::{ALL, Kind, NONE, PARTITIONS, Program, Rows, each_seed};
+use crate::build::Builder;
+use crate::engine::partition_of;
+use crate::plan::{Checked, NodeOp};
+use crate::run::Rebuild;
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+use std::sync::Arc;
+use wellhead_base::env::Rng;
+use wellhead_client::TopicPartition;
+use wellhead_record::partitioner::Partitioner::{self, Consistent, Murmur2};
+
+const STREAMS: &str = "CREATE STREAM a (k string KEY, g string, v int) WITH (topic = 'in');
+    CREATE STREAM b (k string KEY, g string, v int) WITH (topic = 'other');";
+const TOTALS: &str = "CREATE TABLE out AS SELECT g, sum(v) AS n FROM a GROUP BY g";
+const PHASES: usize = 3;
+const ROWS: usize = 60;
+
+type Input = Vec<(TopicPartition, Rec)>;
+
+fn checked(sql: &str) -> Arc<Checked> {
+    let builder = Builder::new();
+    builder.sql(sql).expect("valid SQL");
+    Arc::new(builder.plan().and_then(|plan| plan.check()).expect("a valid plan"))
+}
+
+fn program(seed: u64, sql: &str, processes: usize, faults: Faults) -> Rc<Program> {
+    let kind = Kind { rows: Rows::Stay, processes, faults };
+    Program::new(Rc::new(World::new(seed, faults)), checked(sql), 0, kind, None)
+}
+
+fn record(key: &str, group: u64, value: i64, time: i64) -> Rec {
+    let value = format!(r#"{{"g":"k{group}","v":{value}}}"#);
+    Rec { key: Some(key.into()), value: Some(value.into()), time }
+}
+
+/// One phase of both topics. Without a partitioner a topic's keys lie anywhere.
+fn backlog(rng: &mut Rng, phase: usize, placed: [Option<Partitioner>; 2], disorder: bool) -> Input {
+    let (mut input, mut begun) = (Input::new(), BTreeSet::new());
+    for row in phase * ROWS..(phase + 1) * ROWS {
+        for (topic, partitioner) in super::INPUTS.into_iter().zip(placed) {
+            let key = format!("k{}", rng.below(9));
+            let anywhere = rng.below(PARTITIONS as u64) as i32;
+            let partition =
+                partitioner.map_or(anywhere, |p| partition_of(p, key.as_bytes(), PARTITIONS));
+            let tp = TopicPartition::new(topic, partition);
+            let behind = disorder && !begun.insert(tp.clone()) && rng.below(5) == 0;
+            let time = 10_000 + row as i64 * 100 - if behind { rng.below(2500) as i64 } else { 0 };
+            input.push((tp, record(&key, rng.below(9), 1, time)));
+        }
+    }
+    input
+}
+
+impl Program {
+    fn append(&self, input: &Input) {
+        for (tp, rec) in input {
+            self.world.append(tp, rec.clone());
+        }
+        self.world.clock.advance(1);
+    }
+
+    fn churn(&self) {
+        self.world.faults.set(self.kind.faults);
+        (self.alive()..self.kind.processes).for_each(|_| self.start());
+        (0..self.world.below(150)).for_each(|_| self.step());
+    }
+
+    /// The distinct values of `out`. A crash may repeat one, but never change it.
+    fn output(&self) -> BTreeSet<String> {
+        let topics = self.world.topics.borrow();
+        let records =
+            topics.iter().filter(|(tp, _)| *tp.topic == *"out").flat_map(|(_, log)| &log.records);
+        records.filter_map(|r| String::from_utf8(r.value.clone()?).ok()).collect()
+    }
+
+    /// Stops the processes after they have caught up. Returns the first value column of `out`.
+    fn finish(&self) -> BTreeMap<String, i64> {
+        self.settle();
+        let plan = self.plan.borrow().clone();
+        let sink =
+            plan.plan.nodes.iter().find(|n| matches!(n.op, NodeOp::Sink(_))).expect("a sink");
+        let counts = self.counts_in(sink.inputs[0]);
+        self.stop_all();
+        counts
+    }
+}
+
+fn total(output: &BTreeSet<String>) -> i64 {
+    let n = |text: &String| serde_json::from_str::<serde_json::Value>(text).unwrap()["n"].as_i64();
+    output.iter().filter_map(n).sum()
+}
+
+/// `expected` computes the sum of the column `n` for input that is in order.
+fn compare(sql: &str, placed: [Option<Partitioner>; 2], expected: impl Fn(&Input) -> i64) {
+    each_seed(4, |seed| {
+        let (mut rng, disorder) = (Rng::seeded(seed), seed % 2 == 1);
+        let phases: Vec<Input> =
+            (0..PHASES).map(|p| backlog(&mut rng, p, placed, disorder)).collect();
+        let [alone, several] = [(1, NONE), (3, ALL)].map(|(processes, faults)| {
+            let program = program(seed, sql, processes, faults);
+            for phase in &phases {
+                program.append(phase);
+                (1..processes).take(1).for_each(|_| program.churn());
+            }
+            // One row of one partition closes the windows of all.
+            let partition = partition_of(placed[0].unwrap_or(Consistent), b"end", PARTITIONS);
+            program.append(&vec![(
+                TopicPartition::new("in", partition),
+                record("end", 99, 0, 1_000_000),
+            )]);
+            program.settle();
+            program.world.clock.advance(10_000);
+            program.settle();
+            program.output()
+        });
+        let (missing, extra) = (&alone - &several, &several - &alone);
+        assert!(alone == several, "{sql}\nmissing {missing:?}\nextra {extra:?}");
+        let all = expected(&phases.concat());
+        assert!(
+            total(&alone) == all || disorder && total(&alone) > 0,
+            "{} of {all}",
+            total(&alone)
+        );
+    });
+}
+
+fn rows_of<'a>(input: &'a Input, topic: &'a str) -> impl Iterator<Item = &'a Rec> {
+    input.iter().filter(move |(tp, _)| *tp.topic == *topic).map(|(_, rec)| rec)
+}
+
+fn group_of(rec: &Rec) -> Vec<u8> {
+    rec.value.as_ref().unwrap()[6..8].to_vec()
+}
+
+/// How many rows of a topic have the key, within 300 ms of the time.
+fn partners(input: &Input, topic: &str, key: Option<Vec<u8>>, time: i64) -> i64 {
+    rows_of(input, topic).filter(|r| r.key == key && (r.time - time).abs() <= 300).count() as i64
+}
+
+const BY_KEY: [Option<Partitioner>; 2] = [Some(Consistent); 2];
+
+#[test]
+fn windows_close_in_every_partition_and_lose_no_row() {
+    for by in ["g, TUMBLE('1s')", "k, TUMBLE('1s')", "g, SESSION('300ms') GRACE '200ms'"] {
+        let sql = format!(
+            "{STREAMS} CREATE TABLE out AS SELECT count(*) AS n FROM a WHERE v > 0 GROUP BY {by} EMIT FINAL"
+        );
+        compare(&sql, BY_KEY, |_| (PHASES * ROWS) as i64);
+    }
+}
+
+#[test]
+fn a_window_waits_for_the_unmatched_rows_of_a_left_join() {
+    for (column, placed) in [("k", BY_KEY), ("g", [Some(Consistent), Some(Murmur2)])] {
+        let sql = format!(
+            "{STREAMS} CREATE TABLE out AS SELECT count(*) AS n
+             FROM a LEFT JOIN b WITHIN '300ms' ON a.{column} = b.k
+             GROUP BY a.v, TUMBLE('500ms') EMIT FINAL"
+        );
+        let key = |r: &Rec| if column == "k" { r.key.clone() } else { Some(group_of(r)) };
+        compare(&sql, placed, |input| {
+            rows_of(input, "in").map(|r| partners(input, "other", key(r), r.time).max(1)).sum()
+        });
+    }
+}
+
+#[test]
+fn a_stream_meets_itself_under_another_key() {
+    let sql = format!(
+        "{STREAMS} CREATE TABLE out AS SELECT count(*) AS n
+         FROM a x JOIN a y WITHIN '300ms' ON x.g = y.k GROUP BY TUMBLE('1s') EMIT FINAL"
+    );
+    compare(&sql, BY_KEY, |input| {
+        rows_of(input, "in").map(|r| partners(input, "in", Some(group_of(r)), r.time)).sum()
+    });
+}
+
+#[test]
+fn a_lookup_sees_the_table_of_its_time_whoever_wrote_it() {
+    let sql = STREAMS.replace("STREAM b", "TABLE b")
+        + "CREATE TABLE out AS SELECT count(*) AS n FROM a JOIN b ON a.g = b.k
+           GROUP BY b.g, TUMBLE('1s') EMIT FINAL";
+    for table in [Some(Murmur2), None] {
+        compare(&sql, [None, table], |input| {
+            let found = |r: &&Rec| {
+                rows_of(input, "other").any(|t| t.key == Some(group_of(r)) && t.time <= r.time)
+            };
+            rows_of(input, "in").filter(found).count() as i64
+        });
+    }
+}
+
+fn counts_by(input: &Input, key: impl Fn(&Rec) -> Vec<u8>) -> BTreeMap<String, i64> {
+    let mut out = BTreeMap::new();
+    rows_of(input, "in")
+        .for_each(|r| *out.entry(String::from_utf8(key(r)).unwrap()).or_insert(0) += 1);
+    out
+}
+
+#[test]
+fn totals_survive_edits_whenever_processes_die() {
+    each_seed(10, |seed| {
+        let (mut rng, mut input) = (Rng::seeded(seed), Input::new());
+        let program = program(seed, &format!("{STREAMS}{TOTALS}"), 3, ALL);
+        for (phase, columns) in
+            ["sum(v) AS n", "count(*) AS c, sum(v) AS n", "count(*) AS d"].iter().enumerate()
+        {
+            program.stop_all();
+            program
+                .plan
+                .replace(checked(&format!("{STREAMS}{}", TOTALS.replace("sum(v) AS n", columns))));
+            let rows = backlog(&mut rng, phase, BY_KEY, false);
+            program.append(&rows);
+            input.extend(rows);
+            program.churn();
+        }
+        assert_eq!(program.finish(), counts_by(&input, group_of));
+    });
+}
+
+#[test]
+fn a_source_may_grow_and_change_its_partitioner_while_the_program_runs() {
+    each_seed(10, |seed| {
+        let sql =
+            format!("{STREAMS} CREATE TABLE out AS SELECT k, count(*) AS n FROM a GROUP BY k");
+        let (mut rng, program) = (Rng::seeded(seed), program(seed, &sql, 3, ALL));
+        let mut input = backlog(&mut rng, 0, [Some(Murmur2); 2], false);
+        program.append(&input);
+        program.churn();
+        program.settle();
+        program.world.expire("in");
+        let mut later = backlog(&mut rng, 1, BY_KEY, false);
+        if seed % 2 == 0 {
+            program.world.add_topic("in", PARTITIONS + 2);
+            program.world.group.borrow_mut().rebalance();
+            later.retain(|(tp, _)| *tp.topic == *"in");
+            for (tp, rec) in &mut later {
+                tp.partition = partition_of(Murmur2, rec.key.as_ref().unwrap(), PARTITIONS + 2);
+            }
+        }
+        program.append(&later);
+        program.churn();
+        input.extend(later);
+        assert_eq!(program.finish(), counts_by(&input, |r| r.key.clone().unwrap()));
+    });
+}
+
+/// A program that has processed one backlog and stopped.
+fn stopped() -> (Rc<Program>, BTreeMap<String, i64>) {
+    let program = program(1, &format!("{STREAMS}{TOTALS}"), 1, NONE);
+    program.append(&backlog(&mut Rng::seeded(1), 0, BY_KEY, false));
+    let totals = program.finish();
+    assert_eq!(totals.values().sum::<i64>(), ROWS as i64);
+    (program, totals)
+}
+
+#[test]
+fn without_history_an_edit_migrates_or_is_refused() {
+    let (program, totals) = stopped();
+    program.world.expire("in");
+    let edit = |to: &str| {
+        program.plan.replace(checked(&format!("{STREAMS}{}", TOTALS.replace("AS n", to))))
+    };
+    edit("AS n, max(v) AS top");
+    let error = program.process().worker.begin().err().expect("a refusal").to_string();
+    for part in
+        ["the store aggregate-", "no longer has", "state.rebuild=partial", "streams reset program"]
+    {
+        assert!(error.contains(part), "{error}");
+    }
+    edit("AS renamed");
+    assert_eq!(program.finish(), totals);
+    edit("AS n, max(v) AS top");
+    program.config.borrow_mut().rebuild = Rebuild::Partial;
+    assert_eq!(program.finish(), BTreeMap::new());
+}
+
+#[test]
+fn a_rebuild_emits_no_partial_total() {
+    let (program, totals) = stopped();
+    let before = program.output();
+    program
+        .plan
+        .replace(checked(&format!("{STREAMS}{}", TOTALS.replace("AS n", "AS n, max(v) AS top"))));
+    program.finish();
+    let whole = totals.iter().map(|(g, n)| format!(r#"{{"g":"{g}","n":{n},"top":1}}"#));
+    assert_eq!(&program.output() - &before, whole.collect());
+}
+
+#[test]
+fn state_follows_offsets_that_were_reset_or_deleted() {
+    for reset in ["in", "", "deleted"] {
+        let (program, totals) = stopped();
+        program.world.group.borrow_mut().offsets.retain(|tp, offset| {
+            if tp.topic.starts_with(reset) {
+                *offset = tp.at(0);
+            }
+            reset != "deleted"
+        });
+        assert_eq!(program.finish(), totals, "{reset:?}");
+    }
+}

@@ -1,0 +1,206 @@
+//! Records on their way into the engine, and what the engine has to know of their partitions: gaps,
+//! key placement, end offsets and idleness.
+
+use super::{Running, Worker};
+use crate::run::input::input_of;
+use crate::run::manifest::{self, Suspect, checkpoint};
+use crate::run::placement::Monitor;
+use crate::run::ranges::partition_of;
+use crate::told::{Example, Fate};
+use std::ops::Range;
+use std::time::Duration;
+use wellhead_base::{Code, Error, Result};
+use wellhead_client::{Event, RecordSet, TopicPartition};
+
+/// How often idle partitions are advanced, in milliseconds.
+const IDLE_INTERVAL_MS: i64 = 100;
+/// How often end offsets are listed without a request, while rows wait.
+const PROBE_INTERVAL_MS: i64 = 1_000;
+/// A program that ends sooner needs no client for the plan topic.
+const PLAN_READER_DELAY_MS: i64 = 1_000;
+/// Rows that wait this long for other partitions are reported.
+const STALL_MS: i64 = 30_000;
+
+impl Worker {
+    pub(super) fn feed(&mut self, r: &mut Running, set: &RecordSet) -> Result<()> {
+        let tp = partition_of(set);
+        let Some(&expected) = r.positions.get(&tp) else { return Ok(()) };
+        if let Some(monitor) = r.monitors.get_mut(&*tp.topic)
+            && let Some(offset) = monitor.suspect(set)?
+            && !self.refresh(r, Some((tp.topic.to_string(), tp.partition, offset)))?
+        {
+            return Ok(());
+        }
+        if set.first_offset() < expected {
+            self.report_rewind(&tp, expected, set.first_offset())?;
+        }
+        self.check_gap(r, &tp, set.first_offset())?;
+        if r.restarts {
+            return Ok(());
+        }
+        let (now, next) = (self.clock.wall_ms(), set.last_offset() + 1);
+        input_of(set, set.len(), |input| r.engine.feed(&set.topic, set.partition, input, now))?;
+        r.engine.set_position(&tp.topic, tp.partition, next);
+        r.positions.insert(tp, next);
+        (r.fed_ms, r.dirty) = (self.clock.mono_ms(), true);
+        Ok(())
+    }
+
+    /// Reports records before `offset` that were deleted before they were read.
+    pub(super) fn check_gap(
+        &self,
+        r: &mut Running,
+        tp: &TopicPartition,
+        offset: i64,
+    ) -> Result<()> {
+        match r.positions.get(tp).copied().filter(|expected| *expected < offset) {
+            Some(expected) => {
+                let start = r.consumer.cached_watermarks(tp).0.min(offset);
+                // Only the partition's next owner purges rows that this process has not read.
+                r.restarts |= expected < start && r.move_topics.contains(&*tp.topic);
+                if r.restarts { Ok(()) } else { self.skip_deleted(r, tp, expected..start) }
+            }
+            None => Ok(()),
+        }
+    }
+
+    pub(super) fn skip_deleted(
+        &self,
+        r: &mut Running,
+        tp: &TopicPartition,
+        gone: Range<i64>,
+    ) -> Result<()> {
+        if gone.is_empty() {
+            return Ok(());
+        }
+        let reason = format!(
+            "the offsets {} to {} were deleted, by retention or by hand, before they were read",
+            gone.start,
+            gone.end - 1
+        );
+        self.out_of_range(&format!("{tp}: {reason}"))?;
+        let (partition, offset) = (Some(tp.partition), Some(gone.start));
+        let first = || Example { partition, offset, reason, line: None };
+        r.engine.report().add(Fate::Skipped, &tp.topic, (gone.end - gone.start) as u64, first);
+        r.positions.insert(tp.clone(), gone.end);
+        r.dirty = true;
+        Ok(())
+    }
+
+    pub(super) fn report_rewind(&self, tp: &TopicPartition, from: i64, to: i64) -> Result<()> {
+        self.out_of_range(&format!(
+            "{tp} was truncated or created again, so its position goes back from {from} to {to}"
+        ))
+    }
+
+    fn out_of_range(&self, text: &str) -> Result<()> {
+        let policy = self.config.client.iter().rfind(|(name, _)| name == "auto.offset.reset");
+        if policy.is_some_and(|(_, value)| value.eq_ignore_ascii_case("error")) {
+            let text = format!("{text}, and auto.offset.reset is error");
+            return Err(Error::new(Code::OFFSET_OUT_OF_RANGE, text));
+        }
+        tracing::warn!("{}: {text}", self.config.application);
+        Ok(())
+    }
+
+    /// Checks whether the deployment still fits the cluster. If not, the program starts again.
+    pub(super) fn refresh(&mut self, r: &mut Running, suspect: Option<Suspect>) -> Result<bool> {
+        self.suspects.extend(suspect);
+        r.restarts = !self.deployer().refresh(&mut r.writer, &mut r.deployment)?;
+        if !r.restarts {
+            self.suspects.clear();
+            for (topic, new) in Monitor::all(&self.plan, &r.deployment.manifest.sources)? {
+                if r.monitors.get(&topic).is_none_or(|old| old.placement != new.placement) {
+                    r.monitors.insert(topic, new);
+                }
+            }
+        }
+        Ok(!r.restarts)
+    }
+
+    /// Another process may have proposed a new generation.
+    pub(super) fn watch_plan(&mut self, r: &mut Running) -> Result<()> {
+        if r.plan_reader.is_none()
+            && r.deployment.generation.is_some()
+            && self.clock.mono_ms() >= r.started_ms + PLAN_READER_DELAY_MS
+        {
+            let reader = self.cluster.reader()?;
+            reader.assign(&[
+                manifest::partition(&self.config.application).at(r.deployment.plan_end)
+            ])?;
+            r.plan_reader = Some(reader);
+        }
+        let Some(reader) = r.plan_reader.as_ref().filter(|_| !r.restarts) else { return Ok(()) };
+        let new = |event: &Event| matches!(event, Event::Records(set) if set.last_offset() >= r.deployment.plan_end);
+        if reader.poll(100, Duration::ZERO)?.iter().any(new) {
+            self.refresh(r, None)?;
+        }
+        Ok(())
+    }
+
+    /// Lists the end offsets if the engine needs them. Returns whether idle partitions advance.
+    pub(super) fn probe(&self, r: &mut Running) -> bool {
+        let (now, wall) = (self.clock.mono_ms(), self.clock.wall_ms());
+        let mut idle = false;
+        if r.draining.is_none() && now - r.idle_ms >= IDLE_INTERVAL_MS {
+            r.idle_ms = now;
+            self.observe_peers(r);
+            idle = r.engine.has_idle_partitions(wall);
+        }
+        let periodic = now - r.probed_ms >= PROBE_INTERVAL_MS;
+        if periodic && r.engine.misses_requests() {
+            r.engine.request_progress(wall);
+        }
+        let waits = !r.engine.is_idle();
+        if waits && now - r.fed_ms >= STALL_MS {
+            r.fed_ms = now;
+            tracing::warn!(
+                "{}: rows have waited {} s for a partition or a process that does not progress",
+                self.config.application,
+                STALL_MS / 1000
+            );
+        }
+        if !(idle || r.engine.needs_probe() || periodic && (waits || r.probe_failed)) {
+            return false;
+        }
+        let sources = r.inputs(false);
+        let ends = if sources.is_empty() { Ok(Vec::new()) } else { self.cluster.probe(&sources) };
+        match &ends {
+            Ok(ends) => {
+                let ends =
+                    sources.iter().zip(ends).map(|(tp, end)| (&*tp.topic, tp.partition, *end));
+                r.engine.probed(wall, ends);
+            }
+            Err(_) if r.probe_failed || self.status.ending.asked() => {}
+            Err(e) => tracing::warn!(
+                "{}: waits for the end offsets of its sources: {}",
+                self.config.application,
+                e.message()
+            ),
+        }
+        (r.probed_ms, r.probe_failed) = (now, ends.is_err());
+        r.engine.suspend(r.probe_failed);
+        idle && !r.probe_failed
+    }
+
+    /// Fetches the event time that other processes have committed.
+    fn observe_peers(&self, r: &mut Running) {
+        let now = self.clock.mono_ms();
+        let due = r.engine.peer_interval_ms().is_some_and(|interval| now - r.asked_ms >= interval);
+        if !due || r.assigned.is_empty() || r.assigned == r.all {
+            return;
+        }
+        r.asked_ms = now;
+        let others: Vec<TopicPartition> = r.all.difference(&r.assigned).cloned().collect();
+        match r.consumer.committed(&others) {
+            Ok(offsets) => {
+                offsets.iter().for_each(|o| r.engine.observe(&checkpoint(o), self.clock.wall_ms()));
+            }
+            Err(e) => tracing::warn!(
+                "{}: cannot fetch the group's watermarks: {}",
+                self.config.application,
+                e.message()
+            ),
+        }
+    }
+}
