@@ -22,10 +22,10 @@ use crate::windows;
 use datafusion::arrow::array::ArrayRef;
 use datafusion::catalog::TableProvider;
 use datafusion::common::TableReference;
-use datafusion::execution::SendableRecordBatchStream;
 use datafusion::execution::memory_pool::FairSpillPool;
 use datafusion::execution::runtime_env::{RuntimeEnv, RuntimeEnvBuilder};
 use datafusion::execution::session_state::SessionStateBuilder;
+use datafusion::execution::{FunctionRegistry, SendableRecordBatchStream};
 use datafusion::logical_expr::LogicalPlan;
 use datafusion::physical_plan::{displayable, execute_stream};
 use datafusion::prelude::{SessionConfig, SessionContext};
@@ -167,6 +167,7 @@ impl Engine {
         };
         let Ready { mut tree, pseudo, in_order } = tree::ready(q, &known)?;
         let context = self.context(in_order);
+        tree::check_clauses(q, &mut tree, &|name| context.udf(name).is_ok())?;
         for (name, place) in tree::relations_of(&tree) {
             let table: Arc<dyn TableProvider> = match found(&name) {
                 Some((_, source)) => Arc::new(TopicTable::new(

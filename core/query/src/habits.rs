@@ -8,15 +8,15 @@
 use crate::nodes::{args, binary, called, text_of};
 use crate::walk::{Each, Look, walk, walk_expr, walk_items};
 use sqlparser::ast::{
-    AccessExpr, BinaryOperator, CopySource, Expr, FunctionArg, FunctionArgExpr, FunctionArguments,
-    Ident, LimitClause, ObjectName, Query, Select, SelectItem, SetExpr, SetOperator, SetQuantifier,
-    Spanned, Statement, TableFactor, TopQuantity, Value, WildcardAdditionalOptions,
+    BinaryOperator, CopyLegacyCsvOption, CopyLegacyOption, CopyOption, CopySource, Expr,
+    FunctionArg, FunctionArgExpr, Ident, LimitClause, ObjectName, Query, Select, SelectItem,
+    SetExpr, SetOperator, SetQuantifier, Spanned, Statement, TableFactor, TopQuantity, Value,
+    WildcardAdditionalOptions,
 };
-use sqlparser::dialect::GenericDialect;
 use sqlparser::parser::Parser;
 use std::ops::ControlFlow;
 use wellhead_base::{Error, Result};
-use wellhead_streams::sql::Place;
+use wellhead_streams::sql::{Dialect, Place};
 
 /// What others call a file that is read.
 const READERS: [&str; 8] = [
@@ -29,9 +29,6 @@ const READERS: [&str; 8] = [
     "read_ndjson",
     "read_ndjson_auto",
 ];
-
-/// Columns that the parser takes for functions without parentheses; every event has a user.
-const USERS: [&str; 3] = ["user", "current_user", "session_user"];
 
 /// Endings of names that are files' where a schema's table could stand.
 const FILES: [&str; 8] = ["csv", "tsv", "json", "jsonl", "ndjson", "parquet", "avro", "gz"];
@@ -46,10 +43,15 @@ pub fn settle(tree: &mut Statement) -> Result<()> {
         } else {
             columns.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
         };
-        let query = Parser::new(&GenericDialect {})
+        let query = Parser::new(&Dialect)
             .try_with_sql(&format!("SELECT {columns} FROM {table_name}"))
             .and_then(|mut p| p.parse_query());
         *source = CopySource::Query(query.map_err(|e| Error::invalid_arg(e.to_string()))?);
+    }
+    if let Statement::Copy { options, legacy_options, .. } = tree {
+        for option in legacy_options.drain(..) {
+            options.push(copy_option(option)?);
+        }
     }
     match walk(tree, &mut Habits) {
         ControlFlow::Break(e) => Err(e),
@@ -86,13 +88,14 @@ impl Look for Habits {
             TopQuantity::Constant(n) => number(n),
             TopQuantity::Expr(e) => e,
         });
+        let both = fetch.is_some() && top.is_some();
         let Some(n) = fetch.or(top) else { return ControlFlow::Continue(()) };
         match q.limit_clause.get_or_insert(LimitClause::LimitOffset {
             limit: None,
             offset: None,
             limit_by: Vec::new(),
         }) {
-            LimitClause::LimitOffset { limit, .. } if limit.is_none() => *limit = Some(n),
+            LimitClause::LimitOffset { limit, .. } if limit.is_none() && !both => *limit = Some(n),
             _ => return ControlFlow::Break(Error::invalid_arg("a question has one LIMIT")),
         }
         ControlFlow::Continue(())
@@ -128,37 +131,9 @@ impl Look for Habits {
                 return ControlFlow::Break(Error::invalid_arg(why));
             }
         }
-        let TableFactor::Table {
-            name,
-            args: given,
-            sample,
-            version,
-            partitions,
-            with_ordinality,
-            ..
-        } = t
-        else {
+        let TableFactor::Table { name, args: given, .. } = t else {
             return ControlFlow::Continue(());
         };
-        let no = match () {
-            () if sample.is_some() => {
-                "there is no TABLESAMPLE: WHERE random() < 0.1 takes one row of ten"
-            }
-            () if version.is_some() => {
-                "a topic has its records by time, not its versions: WHERE _timestamp <= TIMESTAMP \
-                 '...'"
-            }
-            () if !partitions.is_empty() => {
-                "WHERE _partition IN (0, 1) reads some partitions of a topic"
-            }
-            () if *with_ordinality => {
-                "there is no WITH ORDINALITY: row_number() OVER () numbers rows"
-            }
-            () => "",
-        };
-        if !no.is_empty() {
-            return ControlFlow::Break(Error::invalid_arg(no));
-        }
         if given.is_none() {
             // `FROM orders.csv`, where others want apostrophes too.
             let parts: Vec<&Ident> = name.0.iter().filter_map(|p| p.as_ident()).collect();
@@ -178,7 +153,7 @@ impl Look for Habits {
             return ControlFlow::Continue(());
         }
         let file = given.as_ref().and_then(|g| match g.args.as_slice() {
-            [FunctionArg::Unnamed(FunctionArgExpr::Expr(e))] => text_of(e),
+            [FunctionArg::Unnamed(FunctionArgExpr::Expr(e))] if g.settings.is_none() => text_of(e),
             _ => None,
         });
         let Some(file) = file else {
@@ -194,7 +169,6 @@ impl Look for Habits {
     }
     fn pre_visit_expr(&mut self, e: &mut Expr) -> ControlFlow<Error> {
         balance(e);
-        named(e);
         // `INTERVAL 7 DAY` is `INTERVAL '7' DAY`, also in the frame of a window.
         if let Expr::Interval(i) = e
             && let Expr::Value(v) = &mut *i.value
@@ -234,39 +208,22 @@ fn counted(body: &SetExpr) -> Option<SetOperator> {
     if all { Some(*op) } else { counted(left).or_else(|| counted(right)) }
 }
 
-/// `user` and `user.name` are columns.
-fn named(e: &mut Expr) {
-    let column = |e: &Expr| match e {
-        Expr::Function(f) if matches!(f.args, FunctionArguments::None) => f
-            .name
-            .0
-            .first()
-            .and_then(|p| p.as_ident())
-            .filter(|i| USERS.iter().any(|u| i.value.eq_ignore_ascii_case(u)))
-            .cloned(),
-        _ => None,
-    };
-    if let Some(i) = column(e) {
-        *e = Expr::Identifier(i);
-        return;
-    }
-    let Expr::CompoundFieldAccess { root, access_chain } = e else { return };
-    let Some(first) = column(root) else { return };
-    let dots = access_chain.iter().map_while(|a| {
-        if let AccessExpr::Dot(Expr::Identifier(i)) = a { Some(i.clone()) } else { None }
-    });
-    let parts: Vec<Ident> = std::iter::once(first).chain(dots).collect();
-    access_chain.drain(..parts.len() - 1);
-    let whole = if parts.len() > 1 {
-        Expr::CompoundIdentifier(parts)
-    } else {
-        Expr::Identifier(parts[0].clone())
-    };
-    if access_chain.is_empty() {
-        *e = whole;
-    } else {
-        **root = whole;
-    }
+/// `COPY ... TO 'file' CSV HEADER` means `(FORMAT csv, HEADER)`.
+fn copy_option(option: CopyLegacyOption) -> Result<CopyOption> {
+    Ok(match option {
+        CopyLegacyOption::Delimiter(c) => CopyOption::Delimiter(c),
+        CopyLegacyOption::Null(text) => CopyOption::Null(text),
+        CopyLegacyOption::Header => CopyOption::Header(true),
+        CopyLegacyOption::Csv(more) if more.iter().all(|o| *o == CopyLegacyCsvOption::Header) => {
+            CopyOption::Format(Ident::new("csv"))
+        }
+        other => {
+            return Err(Error::invalid_arg(format!(
+                "{other} is not supported in COPY: its options are FORMAT, HEADER, DELIMITER and \
+                 NULL, in parentheses"
+            )));
+        }
+    })
 }
 
 /// Keeps `a + b = a` a condition. The engine would take both sides for the same column when it
@@ -376,7 +333,6 @@ mod tests {
             ("SELECT a FROM t WHERE a SIMILAR TO 'x%'", "regexp_matches"),
             ("SELECT to_char(at, 'YYYY') FROM t", "strftime"),
             ("SELECT * FROM read_csv('a.csv', header = true)", "name alone"),
-            ("SELECT * FROM t TABLESAMPLE BERNOULLI (10)", "random() < 0.1"),
             ("SELECT a FROM t EXCEPT ALL SELECT a FROM u", "EXCEPT ALL is not there"),
             ("SELECT tag FROM t, unnest(t.tags) AS u(tag)", "stands in the SELECT"),
         ] {

@@ -6,12 +6,14 @@
 //! Nothing here knows a type, so that whoever has an engine can ask it the tree's text.
 
 mod aggregates;
+mod clauses;
 mod from;
 mod lookup;
 mod names;
 mod stars;
 mod window;
 
+pub use clauses::check_clauses;
 pub use from::Known;
 pub use lookup::{but_for_case, named, place, relations_of, rename};
 pub use window::WINDOW;
@@ -25,12 +27,13 @@ use names::names;
 use sqlparser::ast::{
     BinaryOperator, DataType, Expr, GroupByExpr, Ident, JoinConstraint, JoinOperator, OrderBy,
     OrderByExpr, OrderByKind, OrderByOptions, Query, Select, SelectItem, SetExpr, Statement,
-    UnaryOperator,
+    TableWithJoins, UnaryOperator,
 };
 use stars::Stars;
 use std::ops::ControlFlow;
 use wellhead_base::{Error, Result};
 use wellhead_streams::expr::{PSEUDO, functions};
+use wellhead_streams::sql::names::ordinal;
 use wellhead_streams::sql::{Place, Question, WINDOWS, like_pattern, type_of};
 
 /// What stands for CAST, by `functions`: its second argument is the name of the type.
@@ -53,9 +56,10 @@ pub fn ready(q: &Question, known: &dyn Fn(&str) -> Option<Known>) -> Result<Read
         other => other.clone(),
     };
     habits::settle(&mut tree).map_err(|e| q.place.of(&e))?;
+    check_clauses(q, &mut tree, &|_| false)?;
     let mut w = Writer {
         known,
-        within: &q.within,
+        within: q.within.clone(),
         ctes: Vec::new(),
         times: Vec::new(),
         depth: 0,
@@ -64,6 +68,12 @@ pub fn ready(q: &Question, known: &dyn Fn(&str) -> Option<Known>) -> Result<Read
     };
     if let ControlFlow::Break(e) = walk(&mut tree, &mut w) {
         return Err(q.place.of(&e));
+    }
+    if let Some((at, _)) = w.within.first() {
+        return Err(at.of(&Error::invalid_arg(
+            "WITHIN is not supported in this join: a one-off query needs JOIN name WITHIN '10s' ON \
+             ..., without USING or parentheses; or compare the times in ON",
+        )));
     }
     let (pseudo, in_order, ctes) = (w.pseudo, w.in_order, w.ctes);
     if pseudo {
@@ -75,7 +85,8 @@ pub fn ready(q: &Question, known: &dyn Fn(&str) -> Option<Known>) -> Result<Read
 
 struct Writer<'a> {
     known: &'a dyn Fn(&str) -> Option<Known>,
-    within: &'a [(Place, (i64, i64))],
+    /// The WITHIN clauses that have not been applied yet.
+    within: Vec<(Place, (i64, i64))>,
     ctes: Vec<String>,
     /// Of the queries around: the event time of what they read, where that is a stream.
     times: Vec<Option<Ident>>,
@@ -91,13 +102,8 @@ impl Look for Writer<'_> {
         }
         let outermost = self.depth == 0;
         self.depth += 1;
-        let mut time = None;
         if let SetExpr::Select(s) = &mut *q.body {
             let relations = relations(s, self.known, &self.ctes);
-            time = relations
-                .first()
-                .filter(|r| r.known.as_ref().is_some_and(|k| !k.table))
-                .map(|r| r.shown.clone());
             if let Err(e) = self.select(s, &mut q.order_by, &relations, outermost) {
                 return ControlFlow::Break(e);
             }
@@ -107,10 +113,17 @@ impl Look for Writer<'_> {
                     q.order_by = Self::order(s, &relations);
                 }
             }
-        } else {
-            self.sets(&mut q.body);
+        } else if let Err(e) = self.sets(&mut q.body) {
+            return ControlFlow::Break(e);
         }
-        self.times.push(time);
+        self.times.push(None);
+        ControlFlow::Continue(())
+    }
+    fn pre_visit_select(&mut self, s: &mut Select) -> ControlFlow<Error> {
+        let first = relations(s, self.known, &self.ctes).into_iter().next();
+        if let Some(time) = self.times.last_mut() {
+            *time = first.filter(|r| r.known.as_ref().is_some_and(|k| !k.table)).map(|r| r.shown);
+        }
         ControlFlow::Continue(())
     }
     fn post_visit_query(&mut self, _: &mut Query) -> ControlFlow<Error> {
@@ -127,15 +140,18 @@ impl Look for Writer<'_> {
 }
 
 impl Writer<'_> {
-    /// The sides of UNION and the like: the first names the columns.
-    fn sets(&mut self, body: &mut SetExpr) {
+    /// The operands of UNION, INTERSECT and EXCEPT.
+    fn sets(&mut self, body: &mut SetExpr) -> Result<()> {
         match body {
-            SetExpr::SetOperation { left, .. } => self.sets(left),
+            SetExpr::SetOperation { left, right, .. } => {
+                self.sets(left)?;
+                self.sets(right)
+            }
             SetExpr::Select(s) => {
                 let relations = relations(s, self.known, &self.ctes);
-                names(s, &relations);
+                self.select(s, &mut None, &relations, false)
             }
-            _ => {}
+            _ => Ok(()),
         }
     }
 
@@ -146,13 +162,21 @@ impl Writer<'_> {
         relations: &[Relation],
         outermost: bool,
     ) -> Result<()> {
-        self.joins(s, relations);
+        let times: Vec<_> = s.from.iter_mut().map(|from| self.joins(from)).collect();
         let sides: Vec<Ident> = relations.iter().map(|r| r.shown.clone()).collect();
         using::settle(s, order, &sides)?;
         let GroupByExpr::Expressions(groups, _) = &s.group_by else {
             names(s, relations);
             return Ok(());
         };
+        if s.projection
+            .iter()
+            .all(|i| matches!(i, SelectItem::UnnamedExpr(_) | SelectItem::ExprWithAlias { .. }))
+        {
+            for position in groups.iter().filter_map(window::integer) {
+                ordinal(position, &s.projection)?;
+            }
+        }
         let is_window = |e: &Expr| {
             let Expr::Function(f) = e else { return false };
             called(f).is_some_and(|n| WINDOWS.iter().any(|w| w.eq_ignore_ascii_case(&n)))
@@ -166,27 +190,16 @@ impl Writer<'_> {
             [at] => *at,
             _ => return Err(Error::invalid_arg("a query has one window")),
         };
-        window::window(s, at, order, relations, outermost)
+        window::window(s, at, times.into_iter().next().flatten(), order, relations, outermost)
     }
 
-    /// `JOIN b WITHIN '10s' ON ...`: the right row's time is so near to the left one's.
-    fn joins(&mut self, s: &mut Select, relations: &[Relation]) {
-        let Some(left) = relations.first().map(|r| r.shown.clone()) else { return };
-        for j in s.from.iter_mut().flat_map(|f| &mut f.joins) {
-            let Some(right) = relation(&j.relation, self.known, &self.ctes) else { continue };
-            let Some((_, (before, after))) =
-                self.within.iter().find(|(at, _)| *at == right.place && at.line > 0)
-            else {
-                continue;
-            };
-            let time =
-                |of: &Ident| Expr::CompoundIdentifier(vec![of.clone(), Ident::new(PSEUDO[0].0)]);
-            let near = Expr::Between {
-                expr: Box::new(time(&right.shown)),
-                negated: false,
-                low: Box::new(binary(time(&left), BinaryOperator::Minus, number(*before))),
-                high: Box::new(binary(time(&left), BinaryOperator::Plus, number(*after))),
-            };
+    /// Adds each WITHIN to its ON as a range of event times. Returns the event time of the joined
+    /// rows which, as in a continuous query, is the latest of the streams joined WITHIN a time.
+    fn joins(&mut self, from: &mut TableWithJoins) -> Option<Expr> {
+        let time_of =
+            |r: Relation| Expr::CompoundIdentifier(vec![r.shown, Ident::new(PSEUDO[0].0)]);
+        let mut time = time_of(relation(&from.relation, self.known, &self.ctes)?);
+        for j in &mut from.joins {
             if let JoinOperator::Join(c)
             | JoinOperator::Inner(c)
             | JoinOperator::Left(c)
@@ -195,10 +208,21 @@ impl Writer<'_> {
             | JoinOperator::RightOuter(c)
             | JoinOperator::FullOuter(c) = &mut j.join_operator
                 && let JoinConstraint::On(on) = c
+                && let Some(right) = relation(&j.relation, self.known, &self.ctes)
+                && let Some(at) = self.within.iter().position(|(at, _)| *at == right.place)
             {
+                let (right, (_, (before, after))) = (time_of(right), self.within.remove(at));
+                let near = Expr::Between {
+                    expr: Box::new(right.clone()),
+                    negated: false,
+                    low: Box::new(binary(time.clone(), BinaryOperator::Minus, number(before))),
+                    high: Box::new(binary(time.clone(), BinaryOperator::Plus, number(after))),
+                };
                 *on = binary(Expr::Nested(Box::new(on.clone())), BinaryOperator::And, near);
+                time = call("greatest", vec![time, right]);
             }
         }
+        Some(time)
     }
 
     /// Groups come by their columns, and rows of a table by its key: the same question has the same

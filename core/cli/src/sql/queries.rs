@@ -128,9 +128,13 @@ impl Queries {
         let mut next = catalog.clone();
         next.execute(&mut plan, s)?;
         let into = sink(&plan);
+        // An inherited grace period does not make it another program.
+        let mut identity = Plan::default();
+        catalog.without_inherited_grace().execute(&mut identity, s)?;
         // The same statement over the same topics is the same program, with its state and its place
         // in them.
-        let mut config = Config::new(format!("{PREFIX}{:016x}", mark(&plan.json_for_naming())), "");
+        let mut config =
+            Config::new(format!("{PREFIX}{:016x}", mark(&identity.json_for_naming())), "");
         config.client = self.cluster.properties(&[]);
         config.state_dir.clone_from(&self.state_dir);
         // Rows are to be seen soon, and nobody waits for them in masses here.

@@ -6,24 +6,20 @@ use sqlparser::ast::{Expr, Ident, Query, Statement, TableFactor};
 use std::ops::ControlFlow;
 use wellhead_base::Error;
 use wellhead_streams::plan::Source;
-use wellhead_streams::sql::{Catalog, Entry, Place, Question};
+use wellhead_streams::sql::{Catalog, Place, Question, names};
 
 /// What a name stands for in a catalog: as it is written, else the only one that is equal but for
 /// case.
 pub fn named(catalog: &Catalog, name: &str) -> Option<(String, Source)> {
-    let source = |e: &Entry| e.source.clone().map(|s| (e.name.clone(), s));
-    if let Some(e) = catalog.entries().find(|e| e.name == name) {
-        return source(e);
-    }
-    let meant = but_for_case(name, catalog.entries().map(|e| e.name.as_str()))?;
-    catalog.entries().find(|e| e.name == meant).and_then(source)
+    let (entry, _, _) = catalog.find(catalog.name_of(name)?).ok()?;
+    Some((entry.name.clone(), entry.source.clone()?))
 }
 /// The only one of `names` that is equal but for case.
 pub fn but_for_case<'a>(name: &str, names: impl Iterator<Item = &'a str>) -> Option<String> {
-    let mut found: Vec<&str> =
-        names.filter(|n| *n != name && n.eq_ignore_ascii_case(name)).collect();
-    found.dedup();
-    if let [one] = found.as_slice() { Some((*one).to_owned()) } else { None }
+    let mut others: Vec<&str> = names.filter(|n| *n != name).collect();
+    others.sort_unstable();
+    others.dedup();
+    names::find(name, others.iter().copied()).map(|at| others[at].to_owned())
 }
 
 /// The names in FROM that are no subquery's, each once, and where they stand.

@@ -18,70 +18,61 @@ pub struct Stars<'a> {
 impl Look for Stars<'_> {
     fn pre_visit_select(&mut self, s: &mut Select) -> ControlFlow<Error> {
         let relations = relations(s, self.known, self.ctes);
-        let but = || {
-            ExcludeSelectItem::Multiple(
-                PSEUDO.iter().map(|(n, _)| ObjectName::from(vec![Ident::new(*n)])).collect(),
-            )
-        };
-        let of = |r: &Relation| {
-            let opt_exclude = r.known.is_some().then(but);
-            let name = ObjectName::from(vec![r.shown.clone()]);
-            SelectItem::QualifiedWildcard(
-                SelectItemQualifiedWildcardKind::ObjectName(name),
-                WildcardAdditionalOptions { opt_exclude, ..WildcardAdditionalOptions::default() },
-            )
-        };
+        let tables: usize = s.from.iter().map(|from| 1 + from.joins.len()).sum();
+        if relations.iter().all(|r| r.known.is_none()) {
+            return ControlFlow::Continue(());
+        }
         let mut items = Vec::new();
         for item in std::mem::take(&mut s.projection) {
+            let plain = item == SelectItem::Wildcard(WildcardAdditionalOptions::default());
+            if plain && relations.len() == tables {
+                items.extend(relations.iter().map(all_of));
+            } else {
+                items.push(item);
+            }
+        }
+        for item in &mut items {
             match item {
-                SelectItem::Wildcard(o) if o.opt_exclude.is_none() && o.opt_except.is_none() => {
-                    items.extend(relations.iter().map(of));
-                }
-                // What USING put there leaves out more than those of every record.
+                SelectItem::Wildcard(options) => exclude_metadata(options),
                 SelectItem::QualifiedWildcard(
-                    SelectItemQualifiedWildcardKind::ObjectName(n),
-                    mut o,
-                ) if o.opt_exclude.is_some() => {
-                    let topic = relations.iter().any(|r| {
-                        r.known.is_some()
-                            && n.0
-                                .last()
-                                .and_then(|p| p.as_ident())
-                                .is_some_and(|i| i.value == r.shown.value)
-                    });
-                    if let (
-                        true,
-                        Some(ExcludeSelectItem::Multiple(names)),
-                        ExcludeSelectItem::Multiple(more),
-                    ) = (topic, &mut o.opt_exclude, but())
-                    {
-                        names.extend(more);
-                    }
-                    items.push(SelectItem::QualifiedWildcard(
-                        SelectItemQualifiedWildcardKind::ObjectName(n),
-                        o,
-                    ));
-                }
-                SelectItem::QualifiedWildcard(
-                    SelectItemQualifiedWildcardKind::ObjectName(n),
-                    o,
-                ) if o.opt_exclude.is_none() => {
-                    match relations.iter().find(|r| {
-                        n.0.last()
-                            .and_then(|p| p.as_ident())
-                            .is_some_and(|i| i.value == r.shown.value)
-                    }) {
-                        Some(r) => items.push(of(r)),
-                        None => items.push(SelectItem::QualifiedWildcard(
-                            SelectItemQualifiedWildcardKind::ObjectName(n),
-                            o,
-                        )),
+                    SelectItemQualifiedWildcardKind::ObjectName(of),
+                    options,
+                ) => {
+                    let of = of.0.last().and_then(|part| part.as_ident()).map(|i| &i.value);
+                    if relations.iter().any(|r| r.known.is_some() && Some(&r.shown.value) == of) {
+                        exclude_metadata(options);
                     }
                 }
-                other => items.push(other),
+                _ => {}
             }
         }
         s.projection = items;
         ControlFlow::Continue(())
     }
+}
+
+fn all_of(relation: &Relation) -> SelectItem {
+    let name = ObjectName::from(vec![relation.shown.clone()]);
+    SelectItem::QualifiedWildcard(
+        SelectItemQualifiedWildcardKind::ObjectName(name),
+        WildcardAdditionalOptions::default(),
+    )
+}
+
+/// Adds the metadata columns to those that the query excludes itself.
+fn exclude_metadata(options: &mut WildcardAdditionalOptions) {
+    let mut names = match options.opt_exclude.take() {
+        None => Vec::new(),
+        Some(ExcludeSelectItem::Single(name)) => vec![name],
+        Some(ExcludeSelectItem::Multiple(names)) => names,
+    };
+    let except = options.opt_except.take().into_iter();
+    let except = except.flat_map(|e| std::iter::once(e.first_element).chain(e.additional_elements));
+    for name in except.chain(PSEUDO.iter().map(|(name, _)| Ident::new(*name))) {
+        let name = ObjectName::from(vec![name]);
+        if !names.contains(&name) {
+            names.push(name);
+        }
+    }
+    options.opt_exclude = Some(ExcludeSelectItem::Multiple(names));
 }

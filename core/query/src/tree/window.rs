@@ -8,17 +8,20 @@ use sqlparser::ast::{
     BinaryOperator, Expr, GroupByExpr, Ident, OrderBy, OrderByKind, Select, SelectItem, Value,
 };
 use wellhead_base::{Error, Result};
-use wellhead_streams::expr::PSEUDO;
+use wellhead_streams::sql::names::ordinal;
 
 /// The start of the window that a row is in: `wellhead_window('HOP', time, size, advance)`. An
 /// engine has to know which rows there are beside it, so that this is no function of a row;
 /// `windows` puts something else in its place.
 pub const WINDOW: &str = "wellhead_window";
 
+const BOUNDS: [&str; 2] = ["window_start", "window_end"];
+
 /// Takes the window out of GROUP BY and puts the start of each row's windows there.
 pub fn window(
     s: &mut Select,
     at: usize,
+    event_time: Option<Expr>,
     order: &mut Option<OrderBy>,
     relations: &[Relation],
     outermost: bool,
@@ -28,7 +31,7 @@ pub fn window(
     let kind = called(&f).unwrap_or_default().to_ascii_uppercase();
     let mut given: Vec<Expr> = args(&f).into_iter().cloned().collect();
     if given.len() == if kind == "HOP" { 2 } else { 1 } {
-        let Some(first) = relations.first() else {
+        let Some((first, event_time)) = relations.first().zip(event_time) else {
             return Err(Error::invalid_arg(format!("{kind} wants a stream to read")));
         };
         if first.known.is_none() {
@@ -36,10 +39,7 @@ pub fn window(
                 "{kind} goes by a time: name its column, as {kind}(at, '10 seconds')"
             )));
         }
-        given.insert(
-            0,
-            Expr::CompoundIdentifier(vec![first.shown.clone(), Ident::new(PSEUDO[0].0)]),
-        );
+        given.insert(0, event_time);
     }
     let (time, size) = (given[0].clone(), given[1].clone());
     let start = if kind == "TUMBLE" {
@@ -52,34 +52,46 @@ pub fn window(
     } else {
         binary(start.clone(), BinaryOperator::Plus, size)
     };
-    groups[at] = start.clone();
-    let groups: Vec<Expr> =
-        groups.iter().enumerate().filter(|(i, _)| *i != at).map(|(_, e)| e.clone()).collect();
-    // An ordinal means a column as it was written.
-    let items = s.projection.clone();
-    let ordinal = |e: &Expr| -> Option<Expr> {
-        let Expr::Value(v) = e else { return None };
-        let Value::Number(n, _) = &v.value else { return None };
-        match items.get(n.parse::<usize>().ok()?.checked_sub(1)?)? {
-            SelectItem::UnnamedExpr(e) | SelectItem::ExprWithAlias { expr: e, .. } => {
-                Some(e.clone())
-            }
-            _ => None,
-        }
-    };
-    if let Some(OrderBy { kind: OrderByKind::Expressions(list), .. }) = order {
-        list.iter_mut().for_each(|o| o.expr = ordinal(&o.expr).unwrap_or_else(|| o.expr.clone()));
+    // Ordinals refer to the select list as it was written, and `whole_key` reorders it.
+    for group in groups.iter_mut() {
+        resolve_ordinal(group, &s.projection)?;
     }
+    if let Some(OrderBy { kind: OrderByKind::Expressions(list), .. }) = order {
+        for key in list {
+            // A position beyond the list refers to a column that `whole_key` adds.
+            let _ = resolve_ordinal(&mut key.expr, &s.projection);
+        }
+    }
+    groups[at] = start.clone();
+    groups.retain(|g| !BOUNDS.map(ident).contains(g));
+    let keys: Vec<Expr> = groups.iter().filter(|g| **g != start).cloned().collect();
+    // A selected integer does not split groups, and the engine would read it as an ordinal again.
+    groups.retain(|g| integer(g).is_none());
     if outermost
         && !s
             .projection
             .iter()
             .any(|i| matches!(i, SelectItem::Wildcard(_) | SelectItem::QualifiedWildcard(..)))
     {
-        whole_key(s, groups.iter().map(|g| ordinal(g).unwrap_or_else(|| g.clone())));
+        whole_key(s, keys.into_iter());
     }
     names(s, relations);
     bounds(s, order, &start, &end);
+    Ok(())
+}
+
+pub fn integer(e: &Expr) -> Option<i64> {
+    let Expr::Value(v) = e else { return None };
+    if let Value::Number(n, _) = &v.value { n.parse().ok() } else { None }
+}
+
+fn resolve_ordinal(e: &mut Expr, items: &[SelectItem]) -> Result<()> {
+    let Some(position) = integer(e) else { return Ok(()) };
+    let expr = |item: &SelectItem| match item {
+        SelectItem::UnnamedExpr(e) | SelectItem::ExprWithAlias { expr: e, .. } => Ok(e.clone()),
+        _ => Err(Error::invalid_arg("GROUP BY a position is not supported with * and a window")),
+    };
+    *e = ordinal(position, &items.iter().map(expr).collect::<Result<Vec<_>>>()?)?.clone();
     Ok(())
 }
 
@@ -119,7 +131,7 @@ fn bounds(s: &mut Select, order: &mut Option<OrderBy>, start: &Expr, end: &Expr)
 fn whole_key(s: &mut Select, groups: impl Iterator<Item = Expr>) {
     let mut rest = std::mem::take(&mut s.projection);
     let mut key = Vec::new();
-    let bounds = ["window_start", "window_end"].map(ident);
+    let bounds = BOUNDS.map(ident);
     for (i, g) in groups.chain(bounds).enumerate() {
         let same = |item: &SelectItem| match item {
             SelectItem::UnnamedExpr(e) => *e == g,

@@ -3,6 +3,7 @@
 
 mod aggregates;
 mod answers;
+mod clauses;
 #[path = "../common/mod.rs"]
 mod common;
 mod file_tables;

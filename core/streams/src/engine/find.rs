@@ -56,7 +56,11 @@ impl Task {
             NodeKind::Plan(NodeOp::Aggregate(_)) => {
                 self.operators.get(&at).map_or(Ok(None), |o| o.find(keys))
             }
-            NodeKind::Plan(NodeOp::Filter { .. } | NodeOp::Select { .. }) => {
+            // A SelectKey that keeps the partitioning has the same key values as its input.
+            NodeKind::Plan(NodeOp::SelectKey { .. }) if n.located.is_none() => Ok(None),
+            NodeKind::Plan(
+                NodeOp::Filter { .. } | NodeOp::Select { .. } | NodeOp::SelectKey { .. },
+            ) => {
                 let all = keys.without_limit();
                 let Some(rows) = self.find(
                     shared,

@@ -127,9 +127,7 @@ impl Materialize {
         for (new, old) in chunk.value_columns().iter().zip(&old_columns) {
             columns.push(rows::interleave(&[new, old], &picks)?);
         }
-        Ok(Chunk::new(chunk.schema.clone(), columns, key_part.times.clone())
-            .with_ops(Some(ops.into()))
-            .with_headers(key_part.headers))
+        Ok(key_part.replace(chunk.schema.clone(), columns).with_ops(Some(ops.into())))
     }
 }
 impl Operator for Materialize {

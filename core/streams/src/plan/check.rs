@@ -7,7 +7,7 @@ mod cut;
 mod joins;
 
 use super::checked::{Checked, CheckedNode, Edge, Kind, NodeKind, StoreSpec};
-use super::{NOT_WHOLE, Node, NodeId, NodeOp, Plan, SourceKind, names};
+use super::{NOT_WHOLE, Node, NodeId, NodeOp, Plan, RENAMED_KEY, SourceKind, names};
 use crate::expr::{Bound, Expr};
 use crate::format::Format;
 use crate::types::{Field, Schema, Type};
@@ -383,10 +383,10 @@ impl Checker<'_> {
         );
         // The same key under the same names moves nothing.
         let same = from.schema.key_len() == key
-            && columns
-                .iter()
-                .zip(from.schema.key_fields())
-                .all(|((n, e), f)| *n == f.name && *e == Expr::Col(f.name.clone()));
+            && columns.iter().zip(from.schema.key_fields()).all(|((n, e), f)| {
+                (*n == f.name || n.strip_prefix(RENAMED_KEY) == Some(&f.name))
+                    && *e == Expr::Col(f.name.clone())
+            });
         let located = if same { from.located } else { None };
         let kind = NodeKind::Plan(NodeOp::SelectKey { columns: columns.to_vec() });
         let inputs = vec![Edge { node: input, port: 0 }];

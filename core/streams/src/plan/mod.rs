@@ -29,6 +29,12 @@ pub type NodeId = usize;
 /// Stands for a length of time that milliseconds cannot say: a plan with one is refused.
 pub const NOT_WHOLE: i64 = i64::MIN;
 
+/// Boolean columns that a Select directly after a join can read: whether the row has a left side,
+/// and whether it has a right side.
+pub(crate) const HAS_SIDE: [&str; 2] = ["_has_left", "_has_right"];
+/// A SelectKey that only adds this prefix to key columns keeps the rows' partitioning.
+pub(crate) const RENAMED_KEY: &str = "_key_";
+
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Plan {
     pub nodes: Vec<Node>,

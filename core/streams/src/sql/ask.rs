@@ -1,21 +1,15 @@
-//! Questions: a SELECT that ends, all of SQL, which another engine answers.
+//! One-off queries: a SELECT without EMIT, as a standard SQL tree for a batch engine.
 //!
-//! Owns: what a question is among the statements of a script, and the words that streams have
-//! beyond SQL. Those leave the text here, so that what is left is a tree that any engine of SQL
-//! knows: a window becomes a call `TUMBLE(time, milliseconds)` in GROUP BY, WITHIN of a join stands
-//! beside the tree, and GRACE goes, as no row is late for a question that ends. Does not own: who
-//! answers.
+//! GRACE has no effect here, because a one-off query sees every row and none is late.
 
+use super::clauses::{Keywords, Refusal};
+use super::parse::{Text, is_word};
 use super::{Catalog, Entry, Place};
 use crate::agg::aggregate_in;
-use crate::expr::text::{self, Source};
-use crate::expr::{Expr, parse_duration};
+use crate::expr::{Expr, text};
 use crate::types::Type;
 use sqlparser::ast;
-use sqlparser::dialect::GenericDialect;
-use sqlparser::keywords::Keyword;
-use sqlparser::parser::Parser;
-use sqlparser::tokenizer::{Location, Token, TokenWithSpan, Word};
+use sqlparser::tokenizer::{Location, Token, TokenWithSpan};
 use std::collections::BTreeSet;
 use wellhead_base::{Error, Result};
 
@@ -26,12 +20,6 @@ pub const WINDOWS: [&str; 4] = ["TUMBLE", "HOP", "SESSION", "SLIDE"];
 /// How deep a question may be nested; those who plan it walk it recursively, with a stack that is
 /// made for this.
 const DEPTH_MAX: usize = 200;
-
-/// Words that may stand before a length of time: `TUMBLING (SIZE 10 SECONDS)`,
-/// `HOPPING (SIZE 10 SECONDS, ADVANCE BY 2 SECONDS)`.
-const BEFORE_LENGTH: [&str; 4] = ["SIZE", "ADVANCE", "BY", "INTERVAL"];
-
-const NOWHERE: Location = Location { line: 0, column: 0 };
 
 /// A question as it was written and as a tree.
 #[derive(Clone, Debug, PartialEq)]
@@ -46,8 +34,14 @@ pub struct Question {
     pub describes: bool,
     /// Every word of it.
     words: Vec<String>,
+    keywords: Keywords,
 }
 impl Question {
+    /// The error for a refused clause, with its position.
+    #[doc(hidden)]
+    pub fn refuse(&self, refusal: &Refusal) -> Error {
+        self.place.of(&self.keywords.locate(refusal))
+    }
     /// The topics that it may read: those whose streams and tables have a name that is in it.
     pub fn topics(&self, catalog: &Catalog) -> BTreeSet<String> {
         let named = |e: &&Entry| self.words.iter().any(|w| w.eq_ignore_ascii_case(&e.name));
@@ -82,7 +76,7 @@ pub fn like_pattern(pattern: &ast::Expr, by: &ast::Expr) -> Result<String> {
 pub(super) fn may_be_question(first: &TokenWithSpan) -> bool {
     const WORDS: [&str; 8] =
         ["SELECT", "WITH", "VALUES", "FROM", "COPY", "EXPLAIN", "DESCRIBE", "DESC"];
-    first.token == Token::LParen || WORDS.iter().any(|w| is(Some(first), w))
+    first.token == Token::LParen || WORDS.iter().any(|w| is_word(&first.token, w))
 }
 
 /// Whether a statement that begins with these tokens (no white space among them) is a question: it
@@ -114,56 +108,30 @@ pub(super) fn is_question(tokens: &[TokenWithSpan]) -> bool {
     begins && !(0..tokens.len()).any(emit)
 }
 
-/// Reads a question from its tokens, which are those of `source` from `from` on.
-pub(super) fn question(source: Source<'_>, mut tokens: Vec<TokenWithSpan>) -> Result<Question> {
-    let at = tokens.first().map_or(NOWHERE, |t| t.span.start);
-    let end = tokens.last().map_or(NOWHERE, |t| t.span.end);
-    let text = source
-        .0
-        .get(offset(source.0, at)..offset(source.0, end))
-        .unwrap_or(source.0)
-        .trim()
-        .to_owned();
-    let named = |t: &TokenWithSpan| match &t.token {
+/// Parses the next statement, which consists of `tokens`, as a one-off query.
+pub(super) fn question(t: &mut Text<'_>, tokens: &[TokenWithSpan]) -> Result<Question> {
+    let (script, place, span) = (t.source.0, t.place(), t.p.peek_token_ref().span);
+    let end = tokens.last().map_or(span.end, |t| t.span.end);
+    let text = script.get(offset(script, span.start)..offset(script, end)).unwrap_or(script);
+    let word = |t: &TokenWithSpan| match &t.token {
         Token::Word(w) => Some(w.value.clone()),
         _ => None,
     };
-    let names = tokens.iter().filter_map(named).collect();
-    let describes = is(tokens.first(), "DESCRIBE") || is(tokens.first(), "DESC");
-    if describes {
-        let described = tokens.remove(0);
-        if matches!(tokens.first().map(|t| &t.token), Some(Token::SingleQuotedString(_))) {
-            // A file's name alone is all of it.
-            tokens.insert(
-                0,
-                TokenWithSpan { token: Token::make_keyword("FROM"), span: described.span },
-            );
-        }
+    let describes = t.takes("DESCRIBE") || t.takes("DESC");
+    let mut prefix = Vec::new();
+    if describes && matches!(t.next(), Token::SingleQuotedString(_)) {
+        prefix.push(TokenWithSpan { token: Token::make_keyword("FROM"), span });
     }
-    let mut words = Words {
-        source,
-        rest: tokens.into_iter().peekable(),
-        out: Vec::new(),
-        within: Vec::new(),
-        window: None,
-        joined: None,
-    };
-    words.all()?;
-    let (within, out) = (words.within, words.out);
-    let dialect = GenericDialect {};
-    let mut p =
-        Parser::new(&dialect).with_recursion_limit(DEPTH_MAX).with_tokens_with_locations(out);
-    let tree = p.parse_statement();
-    let tree = tree.map_err(|e| source.parser(e, p.peek_token_ref().span.start))?;
-    let rest = p.peek_token_ref();
-    if rest.token != Token::EOF {
-        return Err(source.error(rest.span.start, "the question ends before this"));
-    }
-    Ok(Question { text, tree: Box::new(tree), within, place: placed(at), describes, words: names })
-}
-
-fn placed(at: Location) -> Place {
-    Place { line: at.line, column: at.column }
+    let (tree, streaming) = t.query_tree(prefix, DEPTH_MAX)?;
+    Ok(Question {
+        text: text.trim().to_owned(),
+        tree: Box::new(tree),
+        within: streaming.joins.iter().filter_map(|j| Some((j.place, j.within?))).collect(),
+        place,
+        describes,
+        words: tokens.iter().filter_map(word).collect(),
+        keywords: streaming.keywords,
+    })
 }
 
 /// The byte at which a place of the text stands.
@@ -178,222 +146,6 @@ fn offset(text: &str, at: Location) -> usize {
         .char_indices()
         .nth(at.column.saturating_sub(1) as usize)
         .map_or(rest.len(), |(i, _)| i)
-}
-
-/// Takes out what SQL has not.
-struct Words<'a> {
-    source: Source<'a>,
-    rest: std::iter::Peekable<std::vec::IntoIter<TokenWithSpan>>,
-    out: Vec<TokenWithSpan>,
-    within: Vec<(Place, (i64, i64))>,
-    /// `WINDOW TUMBLE(...)`, which goes into the GROUP BY that follows.
-    window: Option<Vec<TokenWithSpan>>,
-    /// Between JOIN and ON: where the right side's name stands.
-    joined: Option<Location>,
-}
-
-fn word(t: &TokenWithSpan) -> Option<&Word> {
-    if let Token::Word(w) = &t.token { Some(w).filter(|w| w.quote_style.is_none()) } else { None }
-}
-fn is(t: Option<&TokenWithSpan>, text: &str) -> bool {
-    t.and_then(word).is_some_and(|w| w.value.eq_ignore_ascii_case(text))
-}
-/// The name of a window, in its short form.
-fn window_name(t: &TokenWithSpan) -> Option<&'static str> {
-    let name = word(t)?.value.to_ascii_uppercase();
-    WINDOWS.into_iter().find(|w| match *w {
-        "TUMBLE" => name == "TUMBLE" || name == "TUMBLING",
-        "HOP" => name == "HOP" || name == "HOPPING",
-        "SLIDE" => name == "SLIDE" || name == "SLIDING",
-        w => name == w,
-    })
-}
-
-impl Words<'_> {
-    fn all(&mut self) -> Result<()> {
-        while let Some(t) = self.rest.next() {
-            let next = self.rest.peek();
-            let calls = next.is_some_and(|n| n.token == Token::LParen);
-            if let (Some(name), true) = (window_name(&t), calls) {
-                let call = self.call(name, &t)?;
-                self.out.extend(call);
-                self.grace()?;
-            } else if is(Some(&t), "WINDOW") && next.is_some_and(|n| window_name(n).is_some()) {
-                let Some(t) = self.rest.next() else { continue };
-                let name = window_name(&t).unwrap_or("TUMBLE");
-                if self.rest.peek().is_none_or(|n| n.token != Token::LParen) {
-                    return Err(self.source.error(
-                        t.span.start,
-                        format!("{name} is wanted with its length, as {name}('10 seconds')"),
-                    ));
-                }
-                self.window = Some(self.call(name, &t)?);
-                self.grace()?;
-            } else if is(Some(&t), "GROUP") && is(next, "BY") {
-                self.out.push(t);
-                self.out.extend(self.rest.next());
-                if let Some(window) = self.window.take() {
-                    self.out.extend(window);
-                    self.out.push(plain(Token::Comma));
-                }
-            } else if is(Some(&t), "JOIN") {
-                self.joined = next.map(|n| n.span.start);
-                self.out.push(t);
-            } else if is(Some(&t), "ON") || is(Some(&t), "USING") {
-                self.joined = None;
-                self.out.push(t);
-            } else if let (Some(at), true) = (self.joined, is(Some(&t), "WITHIN")) {
-                let within = self.span()?;
-                self.within.push((placed(at), within));
-            } else if self.joined.is_some() && is(Some(&t), "GRACE") {
-                self.duration("GRACE")?;
-            } else {
-                if self.window.is_some()
-                    && ["HAVING", "ORDER", "LIMIT", "UNION"].iter().any(|w| is(Some(&t), w))
-                {
-                    self.grouped();
-                }
-                self.out.push(t);
-            }
-        }
-        self.grouped();
-        Ok(())
-    }
-    /// A window without GROUP BY behind it is all that is grouped by.
-    fn grouped(&mut self) {
-        if let Some(window) = self.window.take() {
-            self.out.push(keyword("GROUP", Keyword::GROUP));
-            self.out.push(keyword("BY", Keyword::BY));
-            self.out.extend(window);
-        }
-    }
-    fn grace(&mut self) -> Result<()> {
-        if is(self.rest.peek(), "GRACE") {
-            self.rest.next();
-            if is(self.rest.peek(), "PERIOD") {
-                self.rest.next();
-            }
-            self.duration("GRACE")?;
-        }
-        Ok(())
-    }
-    /// `'10 seconds'`, or how much before and how much after.
-    fn span(&mut self) -> Result<(i64, i64)> {
-        if self.rest.peek().is_none_or(|t| t.token != Token::LParen) {
-            let ms = self.duration("WITHIN")?;
-            return Ok((ms, ms));
-        }
-        self.rest.next();
-        let before = self.duration("WITHIN")?;
-        self.wants(&Token::Comma)?;
-        let after = self.duration("WITHIN")?;
-        self.wants(&Token::RParen)?;
-        Ok((before, after))
-    }
-    fn wants(&mut self, token: &Token) -> Result<()> {
-        match self.rest.next() {
-            Some(t) if t.token == *token => Ok(()),
-            Some(t) => Err(self.source.error(t.span.start, format!("{token} is wanted here"))),
-            None => Err(Error::invalid_arg(format!("{token} is wanted (at the end)"))),
-        }
-    }
-    /// `'10 seconds'`, `INTERVAL '10' SECOND`, `10 SECONDS`, `SIZE 10 SECONDS`, in milliseconds.
-    fn duration(&mut self, of: &str) -> Result<i64> {
-        while BEFORE_LENGTH.iter().any(|w| is(self.rest.peek(), w)) {
-            self.rest.next();
-        }
-        let wrong = |s: &Self, at: Location| {
-            s.source.error(at, format!("{of} takes a length of time, as '10 seconds'"))
-        };
-        let Some(t) = self.rest.next() else {
-            return Err(Error::invalid_arg(format!("{of} takes a length of time (at the end)")));
-        };
-        let mut text = match &t.token {
-            Token::SingleQuotedString(s) => s.clone(),
-            Token::Number(n, _) => n.clone(),
-            _ => return Err(wrong(self, t.span.start)),
-        };
-        if text.trim().parse::<f64>().is_ok() {
-            let Some(unit) = self.rest.next() else { return Err(wrong(self, t.span.start)) };
-            let Some(w) = word(&unit) else { return Err(wrong(self, unit.span.start)) };
-            text = format!("{text} {}", w.value);
-        }
-        let ms = parse_duration(&text).map_err(|e| self.source.error(t.span.start, e.message()))?;
-        if ms < 0 {
-            Err(self
-                .source
-                .error(t.span.start, format!("{of} takes a length of time that is not negative")))
-        } else {
-            Ok(ms)
-        }
-    }
-    /// A window with its lengths in milliseconds; `name` was read.
-    fn call(&mut self, name: &'static str, at: &TokenWithSpan) -> Result<Vec<TokenWithSpan>> {
-        let lengths = if name == "HOP" { 2 } else { 1 };
-        let mut out = vec![
-            TokenWithSpan { token: Token::make_word(name, None), span: at.span },
-            plain(Token::LParen),
-        ];
-        self.rest.next();
-        let begins = |t: Option<&TokenWithSpan>| {
-            BEFORE_LENGTH.iter().any(|w| is(t, w))
-                || t.is_some_and(|t| {
-                    matches!(t.token, Token::SingleQuotedString(_) | Token::Number(..))
-                })
-        };
-        if !begins(self.rest.peek()) {
-            // The time: all up to the comma that is not within parentheses.
-            let mut depth = 0;
-            loop {
-                let Some(t) = self.rest.next() else {
-                    return Err(self.source.error(at.span.start, format!("{name} is not closed")));
-                };
-                match t.token {
-                    Token::LParen => depth += 1,
-                    Token::RParen if depth == 0 => {
-                        return Err(self.source.error(
-                            at.span.start,
-                            format!("{name} takes a length of time, as {name}('10 seconds')"),
-                        ));
-                    }
-                    Token::RParen => depth -= 1,
-                    Token::Comma if depth == 0 => break,
-                    _ => {}
-                }
-                out.push(t);
-            }
-            out.push(plain(Token::Comma));
-        }
-        for i in 0..lengths {
-            if i > 0 {
-                if self.rest.peek().is_none_or(|t| t.token != Token::Comma) {
-                    let why =
-                        "HOP('10s', '2s') has two lengths: of the window, and from one to the next";
-                    return Err(self.source.error(at.span.start, why));
-                }
-                self.rest.next();
-                out.push(plain(Token::Comma));
-            }
-            let ms = self.duration(name)?;
-            if ms == 0 {
-                return Err(self.source.error(
-                    at.span.start,
-                    format!("{name} takes a length of time that is not zero"),
-                ));
-            }
-            out.push(plain(Token::Number(ms.to_string(), false)));
-        }
-        self.wants(&Token::RParen)?;
-        out.push(plain(Token::RParen));
-        Ok(out)
-    }
-}
-
-fn plain(token: Token) -> TokenWithSpan {
-    TokenWithSpan::wrap(token)
-}
-fn keyword(text: &str, keyword: Keyword) -> TokenWithSpan {
-    plain(Token::Word(Word { value: text.to_owned(), quote_style: None, keyword }))
 }
 
 #[cfg(test)]

@@ -5,6 +5,8 @@
 //! the names that the user gave. A topic becomes a node of the plan when a query first reads it;
 //! where the plan reads it already in the same way, that node is used.
 
+mod insert;
+
 use super::lower::{self, Relation};
 use super::names;
 use super::options::Reader;
@@ -57,8 +59,17 @@ struct Object {
     entry: Entry,
     kind: Kind,
     schema: Arc<Schema>,
+    /// A query of the plan reads it.
+    queried: bool,
+    /// For CREATE ... AS: the event time column, which its topic has as the record timestamp.
+    time: Option<String>,
+    /// For CREATE ... AS: its grace period is that of its sources.
+    inherits_grace: bool,
 }
 impl Object {
+    fn new(entry: Entry, kind: Kind, schema: Arc<Schema>) -> Object {
+        Object { entry, kind, schema, queried: false, time: None, inherits_grace: false }
+    }
     fn topic(&self) -> Option<&str> {
         self.entry.sink.as_ref().map(|s| s.topic.as_str()).or(self
             .entry
@@ -156,6 +167,7 @@ impl Catalog {
     pub fn node(&mut self, plan: &mut Plan, name: &str) -> Result<(NodeId, Kind)> {
         self.adopt(plan)?;
         let r = self.relation(plan, name)?;
+        self.mark_queried(name);
         Ok((r.node, self.objects[self.object(name)?].kind))
     }
     /// From now on what queries have made is read from the topics that they fill, as by another
@@ -194,6 +206,17 @@ impl Catalog {
         }
     }
 
+    /// A copy in which CREATE ... AS inherits no grace period. The plans that it gives are those
+    /// whose hashes name the consumer groups of `wellhead sql`.
+    #[doc(hidden)]
+    pub fn without_inherited_grace(&self) -> Catalog {
+        let mut copy = self.clone();
+        for o in copy.objects.iter_mut().filter(|o| o.inherits_grace) {
+            Arc::make_mut(o).entry.grace_ms = 0;
+        }
+        copy
+    }
+
     /// Does what a statement says to the plan; where it is wrong plan and catalog stay as they
     /// were.
     pub fn execute(&mut self, plan: &mut Plan, s: &Statement) -> Result<Answer> {
@@ -203,6 +226,8 @@ impl Catalog {
         if answer.is_err() {
             plan.nodes.truncate(nodes);
             self.undo(objects);
+        } else {
+            insert::read_by(s).for_each(|name| self.mark_queried(name));
         }
         // The plan's checker speaks of nodes, which are not what was written.
         answer.map_err(|e| Place::default().of(&e))
@@ -285,42 +310,6 @@ impl Catalog {
         }
     }
 
-    fn insert(&mut self, plan: &mut Plan, into: &str, query: &Query) -> Result<Answer> {
-        no_limit(query)?;
-        let o = self.objects[self.object(into)?].clone();
-        let Some(sink) = o.entry.sink.clone() else {
-            return Err(Error::invalid_arg(format!(
-                "{into} is no topic but made by the program: rows cannot be inserted into it"
-            )));
-        };
-        if o.kind != Kind::Stream {
-            return Err(Error::invalid_arg(format!(
-                "{into} is {}; rows are inserted into streams",
-                article(o.kind)
-            )));
-        }
-        let mut r = self.query(plan, query)?;
-        if r.table {
-            r.node = plan.push(NodeOp::ToStream, vec![r.node]);
-        }
-        for f in o.schema.fields() {
-            let ty = &r.schema.fields()[r.schema.find(&f.name)?].ty;
-            if *ty != f.ty {
-                return Err(Error::invalid_arg(format!(
-                    "the column {} of {into} is {}, and the query gives {ty}",
-                    f.name, f.ty
-                )));
-            }
-        }
-        let names = |fields: &[Field]| fields.iter().map(|f| f.name.clone()).collect::<Vec<_>>();
-        let key = (o.schema.key_len() > 0).then(|| names(o.schema.key_fields()));
-        plan.push(
-            NodeOp::Sink(Sink { columns: Some(names(o.schema.value_fields())), key, ..sink }),
-            vec![r.node],
-        );
-        plan.check()?;
-        Ok(Answer::Done(format!("rows go into {into}")))
-    }
     fn show(&self, what: Show) -> Result<Answer> {
         let streams = match what {
             Show::Streams => true,
@@ -456,9 +445,10 @@ impl Catalog {
             node: Some(r.node),
             source: None,
             sink: Some(sink),
-            grace_ms: grace_ms.unwrap_or(0),
+            grace_ms: grace_ms.unwrap_or(r.grace_ms),
         };
-        Ok(Object { entry, kind, schema: r.schema })
+        let (time, inherits_grace) = (self.time_of(plan, r.node), grace_ms.is_none());
+        Ok(Object { time, inherits_grace, ..Object::new(entry, kind, r.schema) })
     }
 
     fn query(&mut self, plan: &mut Plan, q: &Query) -> Result<Relation> {
@@ -471,7 +461,7 @@ impl Catalog {
                     .map_err(|e| q.places.name(&j.with.name).of(&e))?,
             );
         }
-        lower::query(plan, q, sources)
+        lower::query(plan, q, &sources)
     }
     /// A stream or table as a node of the plan.
     fn relation(&mut self, plan: &mut Plan, name: &str) -> Result<Relation> {
@@ -485,15 +475,54 @@ impl Catalog {
             self.read.push(at);
         }
         let o = &self.objects[at];
-        let node = o.entry.node.expect("it was just made");
+        let node = o.with_inserted_rows(plan)?;
         Ok(Relation {
             node,
             schema: o.schema.clone(),
             table: o.kind != Kind::Stream,
             global: o.kind == Kind::GlobalTable,
-            time: time_of(plan, node),
+            time: self.time_of(plan, node),
             grace_ms: o.entry.grace_ms,
         })
+    }
+
+    /// The column that is the event time of a node's rows, where it has one.
+    fn time_of(&self, plan: &Plan, node: NodeId) -> Option<String> {
+        let n = plan.nodes.get(node)?;
+        let input = || n.inputs.first().and_then(|i| self.time_of(plan, *i));
+        match &n.op {
+            NodeOp::Source(s) => s
+                .time
+                .clone()
+                .or_else(|| self.objects.iter().find(|o| o.entry.node == Some(node))?.time.clone()),
+            NodeOp::Join(_) if lower::output(plan, *n.inputs.get(1)?).ok()?.1 => input(),
+            NodeOp::Filter { .. }
+            | NodeOp::Foreach { .. }
+            | NodeOp::Repartition { .. }
+            | NodeOp::ToStream
+            | NodeOp::ToTable
+            | NodeOp::Explode { .. } => input(),
+            NodeOp::Select { columns, keep } => {
+                let time = input()?;
+                match columns.iter().find(|(_, e)| *e == Expr::Col(time.clone())) {
+                    Some((name, _)) => Some(name.clone()),
+                    None => (*keep && !columns.iter().any(|(n, _)| *n == time)).then_some(time),
+                }
+            }
+            NodeOp::SelectKey { columns } => {
+                let time = input()?;
+                match columns.iter().find(|(_, e)| *e == Expr::Col(time.clone())) {
+                    Some((name, _)) => Some(name.clone()),
+                    None => Some(time),
+                }
+            }
+            NodeOp::Merge => {
+                let mut times = n.inputs.iter().map(|i| self.time_of(plan, *i));
+                let first = times.next()??;
+                times.all(|t| t.as_ref() == Some(&first)).then_some(first)
+            }
+            _ => None,
+        }
     }
 }
 
@@ -509,41 +538,6 @@ fn no_limit(q: &Query) -> Result<()> {
             "there is no LIMIT here: a stream has no end, and its reader stops it (the prompt, \
              `wellhead sql`, knows LIMIT)",
         )),
-    }
-}
-
-/// The column that is the event time of a node's rows, where it has one.
-fn time_of(plan: &Plan, node: NodeId) -> Option<String> {
-    let n = plan.nodes.get(node)?;
-    let input = || n.inputs.first().and_then(|i| time_of(plan, *i));
-    match &n.op {
-        NodeOp::Source(s) => s.time.clone(),
-        NodeOp::Filter { .. }
-        | NodeOp::Foreach { .. }
-        | NodeOp::Repartition { .. }
-        | NodeOp::ToStream
-        | NodeOp::ToTable
-        | NodeOp::Explode { .. } => input(),
-        NodeOp::Select { columns, keep } => {
-            let time = input()?;
-            match columns.iter().find(|(_, e)| *e == Expr::Col(time.clone())) {
-                Some((name, _)) => Some(name.clone()),
-                None => (*keep && !columns.iter().any(|(n, _)| *n == time)).then_some(time),
-            }
-        }
-        NodeOp::SelectKey { columns } => {
-            let time = input()?;
-            match columns.iter().find(|(_, e)| *e == Expr::Col(time.clone())) {
-                Some((name, _)) => Some(name.clone()),
-                None => Some(time),
-            }
-        }
-        NodeOp::Merge => {
-            let mut times = n.inputs.iter().map(|i| time_of(plan, *i));
-            let first = times.next()??;
-            times.all(|t| t.as_ref() == Some(&first)).then_some(first)
-        }
-        _ => None,
     }
 }
 
@@ -573,7 +567,7 @@ fn object(plan: &Plan, checked: Option<&Checked>, mut entry: Entry) -> Result<Ob
             plan::Kind::Table => Kind::Table,
             plan::Kind::Global => Kind::GlobalTable,
         };
-        return Ok(Object { entry, kind, schema: n.schema.clone() });
+        return Ok(Object::new(entry, kind, n.schema.clone()));
     }
     let Some(s) = &entry.source else {
         return Err(Error::invalid_arg(format!(
@@ -586,7 +580,7 @@ fn object(plan: &Plan, checked: Option<&Checked>, mut entry: Entry) -> Result<Ob
         SourceKind::Table => Kind::Table,
         SourceKind::Global => Kind::GlobalTable,
     };
-    Ok(Object { entry, kind, schema })
+    Ok(Object::new(entry, kind, schema))
 }
 fn sink_of(s: &Source) -> Sink {
     Sink {

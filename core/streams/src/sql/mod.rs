@@ -7,9 +7,14 @@
 
 mod ask;
 mod catalog;
+#[doc(hidden)]
+pub mod clauses;
+#[cfg(test)]
+mod column_tests;
 mod display;
 mod lower;
-mod names;
+#[doc(hidden)]
+pub mod names;
 mod options;
 mod parse;
 #[cfg(test)]
@@ -21,6 +26,8 @@ mod values;
 #[cfg(test)]
 mod writers_tests;
 
+#[doc(hidden)]
+pub use crate::expr::text::Sql as Dialect;
 pub use ask::{Question, WINDOWS, aggregates, like_pattern, type_of};
 pub use catalog::{Answer, Catalog, Entry};
 pub use parse::{ended, parse, parse_one, parse_placed, parse_script};
@@ -163,7 +170,6 @@ pub struct Places {
     filter: Place,
     having: Place,
     window: Place,
-    limit: Place,
 }
 impl PartialEq for Places {
     fn eq(&self, _: &Places) -> bool {
@@ -203,7 +209,7 @@ pub struct Join {
     /// How much earlier and how much later than the left row the right one may be, in milliseconds.
     pub within: Option<(i64, i64)>,
     pub grace_ms: Option<i64>,
-    /// The equal columns: left and right.
+    /// The equalities of ON. Where qualified names show it, the right side comes second.
     pub on: Vec<(Expr, Expr)>,
 }
 

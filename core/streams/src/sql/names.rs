@@ -1,15 +1,31 @@
-//! What a name means, of a stream, a table or a column: what is called exactly so, quoted or not;
-//! else the only one that is equal but for case. So names keep the case that topics and members of
-//! JSON have, and nobody has to type it.
+//! The rules for names and ordinals that both engines share.
+//!
+//! A name matches exactly, or else ignoring case. So names keep the case of their topics and JSON
+//! members, and a query need not repeat it.
 
-/// The place of what is called so. None: there is none, or there are several of which no one is
-/// meant.
-pub fn find<'a>(name: &str, among: impl Iterator<Item = &'a str> + Clone) -> Option<usize> {
-    among.clone().position(|n| n == name).or_else(|| {
-        let lower = name.to_lowercase();
-        let mut alike = among.enumerate().filter(|(_, n)| n.to_lowercase() == lower);
-        let first = alike.next()?.0;
-        alike.next().is_none().then_some(first)
+use wellhead_base::{Error, Result};
+
+/// The positions of the exact matches or, without one, of the case-insensitive matches.
+pub fn matching<'a>(name: &str, among: impl Iterator<Item = &'a str>) -> Vec<usize> {
+    let lower = name.to_lowercase();
+    let alike: Vec<_> = among.enumerate().filter(|(_, n)| n.to_lowercase() == lower).collect();
+    let exact = alike.iter().any(|(_, n)| *n == name);
+    alike.into_iter().filter(|(_, n)| !exact || *n == name).map(|(i, _)| i).collect()
+}
+
+/// The position of the only match.
+pub fn find<'a>(name: &str, among: impl Iterator<Item = &'a str>) -> Option<usize> {
+    if let [one] = matching(name, among)[..] { Some(one) } else { None }
+}
+
+/// The select item that an integer in GROUP BY refers to.
+pub fn ordinal<T>(position: i64, items: &[T]) -> Result<&T> {
+    let item = usize::try_from(position).ok().and_then(|p| items.get(p.checked_sub(1)?));
+    item.ok_or_else(|| {
+        Error::invalid_arg(format!(
+            "GROUP BY {position} is not a position in the select list, which has {} column(s)",
+            items.len()
+        ))
     })
 }
 

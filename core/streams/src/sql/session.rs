@@ -59,16 +59,25 @@ pub(crate) fn run(catalog: &mut Catalog, plan: &mut Plan, text: &str) -> Result<
         .collect()
 }
 
+/// An entry as the bindings keep it between calls.
+#[derive(Serialize, Deserialize)]
+struct SavedEntry {
+    #[serde(flatten)]
+    entry: Entry,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    queried: bool,
+}
+
 #[derive(Deserialize)]
 struct Given {
-    entries: Vec<Entry>,
+    entries: Vec<SavedEntry>,
     registry: Option<String>,
 }
 
 #[derive(Serialize)]
 struct Ran<'a> {
     plan: &'a Plan,
-    catalog: Vec<&'a Entry>,
+    catalog: Vec<SavedEntry>,
     answers: Vec<Told<'a>>,
 }
 /// An answer, and for one that is rows whether they are a table's.
@@ -88,7 +97,7 @@ pub fn run_json(plan: &str, catalog: &str, text: &str) -> Result<String> {
     let mut plan = Plan::from_json(plan)?;
     let wrong =
         |e: serde_json::Error| Error::invalid_arg(format!("the catalog cannot be read: {e}"));
-    let (entries, registry): (Vec<Entry>, _) = match catalog.trim() {
+    let (entries, registry): (Vec<SavedEntry>, _) = match catalog.trim() {
         "" => (Vec::new(), None),
         object if object.starts_with('{') => {
             let given: Given = serde_json::from_str(object).map_err(wrong)?;
@@ -96,7 +105,8 @@ pub fn run_json(plan: &str, catalog: &str, text: &str) -> Result<String> {
         }
         list => (serde_json::from_str(list).map_err(wrong)?, None),
     };
-    let mut c = Catalog::load(&plan, entries)?;
+    let mut c = Catalog::load(&plan, entries.iter().map(|e| e.entry.clone()).collect())?;
+    entries.iter().filter(|e| e.queried).for_each(|e| c.mark_queried(&e.entry.name));
     c.registry = registry;
     let answers = run(&mut c, &mut plan, text)?;
     let asked = answers.iter().any(|a| matches!(a, Answer::Query(_) | Answer::Made { .. }));
@@ -112,7 +122,9 @@ pub fn run_json(plan: &str, catalog: &str, text: &str) -> Result<String> {
         Answer::Query(node) | Answer::Made { node, .. } => Told { answer, kind: kind(*node) },
         _ => Told { answer, kind: None },
     });
-    let ran = Ran { plan: &plan, catalog: c.entries().collect(), answers: answers.collect() };
+    let saved = |e: &Entry| SavedEntry { entry: e.clone(), queried: c.is_queried(&e.name) };
+    let ran =
+        Ran { plan: &plan, catalog: c.entries().map(saved).collect(), answers: answers.collect() };
     serde_json::to_string(&ran)
         .map_err(|e| Error::new(Code::FAIL, format!("an answer as JSON: {e}")))
 }

@@ -83,7 +83,7 @@ fn joins_become_what_their_sides_are() {
         // A stream and a table: the stream is put under the table's key.
         (
             "SELECT u.name, c.n, u.id FROM clicks c LEFT JOIN users u ON c.user = u.id",
-            "select_key join select",
+            "select_key join select select",
         ),
         ("SELECT v.page, name FROM views v JOIN users u ON u.id = v.user", "join select"),
         // A global table is looked up where the row is.
@@ -534,6 +534,7 @@ fn wrong_ones_leave_nothing_behind() {
         ),
         ("SELECT n FROM clicks c FULL JOIN users u ON c.user = u.id", "JOIN or LEFT JOIN"),
         ("SELECT * FROM pages", "is a global table"),
+        ("SELECT page FROM views v JOIN users u ON v.user = v.page", "one side has to be of u"),
         ("CREATE TABLE t AS SELECT * FROM clicks", "t would be a stream"),
         ("CREATE STREAM clicks (a int)", "there is a stream or table clicks already"),
         ("CREATE STREAM s (a int) WITH (topc = 'x')", "did you mean topic?"),

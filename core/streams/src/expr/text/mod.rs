@@ -1,58 +1,20 @@
 //! Expressions from SQL text. `sqlparser` gives its tree, `read` makes ours of it and says no, with
-//! the place from `source`, to what has no meaning here. This file owns the dialect: quotes are for
+//! the place from `source`, to what has no meaning here. In the `dialect`, quotes are for
 //! names, apostrophes for texts without backslashes, `a.b` and `a['b']` look into JSON.
 
+mod dialect;
 mod read;
 mod source;
 
+pub use dialect::Sql;
 pub(crate) use read::{Reader, Tree, like_pattern, type_of};
 pub(crate) use source::Source;
 
 use super::{DEPTH_MAX, Expr};
 use sqlparser::ast;
-use sqlparser::dialect::Dialect;
 use sqlparser::parser::Parser;
 use sqlparser::tokenizer::{Location, Token, TokenWithSpan, Tokenizer};
 use wellhead_base::{Error, Result};
-
-/// How SQL is read here.
-#[derive(Debug)]
-pub(crate) struct Sql;
-impl Dialect for Sql {
-    fn is_delimited_identifier_start(&self, c: char) -> bool {
-        c == '"' || c == '`'
-    }
-    fn is_identifier_start(&self, c: char) -> bool {
-        c.is_alphabetic() || c == '_'
-    }
-    fn is_identifier_part(&self, c: char) -> bool {
-        c.is_alphanumeric() || c == '_'
-    }
-    fn supports_in_empty_list(&self) -> bool {
-        true
-    }
-    fn supports_filter_during_aggregation(&self) -> bool {
-        true
-    }
-    fn supports_array_typedef_with_brackets(&self) -> bool {
-        true
-    }
-    fn supports_numeric_literal_underscores(&self) -> bool {
-        true
-    }
-    fn supports_comma_separated_trim(&self) -> bool {
-        true
-    }
-    fn allow_extract_custom(&self) -> bool {
-        true
-    }
-    fn allow_extract_single_quotes(&self) -> bool {
-        true
-    }
-    fn supports_extract_comma_syntax(&self) -> bool {
-        true
-    }
-}
 
 /// The longest expression, in words. The parser's tree of `a + b + c` is as deep as it is long, and
 /// is dropped recursively. What stands between commas counts for itself, so that lists and the rows

@@ -11,7 +11,7 @@
 //! left row is answered once, also that it went and that it wants nothing, so results come in the
 //! order of answers.
 
-use super::sides::Picked;
+use super::sides::{self, Picked};
 use super::tables;
 use crate::chunk::{Chunk, Op};
 use crate::expr::Bound;
@@ -457,6 +457,7 @@ impl Operator for Resolve {
         let mut columns = rows.key_columns().to_vec();
         columns.extend(self.left.decode_values(left.iter())?);
         columns.extend(self.right.decode_values(right.iter())?);
+        sides::mark_sides(&self.schema, &mut columns, |i| [true, right.has(i)]);
         cx.emit(
             Chunk::new(self.schema.clone(), columns, rows.times.clone())
                 .with_ops(Some(ops.into()))
@@ -486,6 +487,7 @@ impl Operator for Resolve {
         let mut columns = self.left.decode_keys(found.iter().map(|k| Some(k.as_slice())))?;
         columns.extend(self.left.decode_values(left.iter())?);
         columns.extend(self.right.decode_values(right.iter())?);
+        sides::mark_sides(&self.schema, &mut columns, |i| [true, right.has(i)]);
         Ok(Some(Chunk::new(self.schema.clone(), columns, times)))
     }
 }

@@ -9,7 +9,7 @@
 //! Invariant: a key without versions here has its row in the table since a grace ago or longer (or
 //! has none since then).
 
-use super::sides::Picked;
+use super::sides::{self, Picked};
 use super::tables;
 use crate::chunk::Chunk;
 use crate::headers::Sparse;
@@ -139,6 +139,7 @@ impl Graced {
         let mut columns: Vec<ArrayRef> =
             rows::decode(&self.left, out.left.iter().map(Some), Layout::Plain)?;
         columns.extend(self.right.decode_values(out.right.iter())?);
+        sides::mark_sides(&self.schema, &mut columns, |i| [true, out.right.has(i)]);
         let headers = out.headers.finish(out.times.len());
         cx.emit(Chunk::new(self.schema.clone(), columns, out.times).with_headers(headers));
         Ok(())

@@ -5,7 +5,7 @@
 //! Streams a row without a value gives nothing, and one without a key gives something in a left
 //! join only.
 
-use super::sides::Picked;
+use super::sides::{self, Picked};
 use crate::chunk::Chunk;
 use crate::expr::Bound;
 use crate::ops::{Cx, NO_KEY, Operator, Passed, TableCodec, table::null_key, with_values};
@@ -78,6 +78,7 @@ impl Operator for Lookup {
         let rows = if kept.len() == chunk.len() { chunk } else { chunk.take(&kept)? };
         let mut columns = rows.columns.clone();
         columns.extend(right);
+        sides::mark_sides(&self.schema, &mut columns, |i| [true, found.has(i)]);
         cx.emit(rows.replace(self.schema.clone(), columns));
         Ok(())
     }

@@ -4,7 +4,9 @@ use crate::chunk::kernel;
 use crate::ops::TableCodec;
 use crate::plan::{CheckedNode, How};
 use crate::state::rows::{self, Rows};
-use arrow_array::{ArrayRef, UInt32Array};
+use crate::types::Schema;
+use arrow_array::{ArrayRef, BooleanArray, UInt32Array};
+use std::sync::Arc;
 use wellhead_base::Result;
 
 impl How {
@@ -28,6 +30,22 @@ pub(crate) fn take_nullable(columns: &[ArrayRef], at: &[Option<u32>]) -> Result<
     columns.iter().map(|c| arrow_select::take::take(c, &index, None).map_err(kernel)).collect()
 }
 
+/// Appends the columns `plan::HAS_SIDE` if the join's schema has them. `has` says of a row whether
+/// it has a left side and a right side.
+pub(crate) fn mark_sides(
+    schema: &Schema,
+    columns: &mut Vec<ArrayRef>,
+    has: impl Fn(usize) -> [bool; 2],
+) {
+    if columns.len() < schema.len() {
+        let rows = columns.first().map_or(0, |c| c.len());
+        for side in 0..2 {
+            let present: Vec<bool> = (0..rows).map(|row| has(row)[side]).collect();
+            columns.push(Arc::new(BooleanArray::from(present)));
+        }
+    }
+}
+
 /// Encoded rows, of which some are none.
 #[derive(Default)]
 pub(crate) struct Picked {
@@ -40,6 +58,9 @@ impl Picked {
         self.bytes.push(row.unwrap_or_default());
         self.some.push(row.is_some());
         self.some.len() - 1
+    }
+    pub fn has(&self, row: usize) -> bool {
+        self.some[row]
     }
     pub fn len(&self) -> usize {
         self.some.len()
@@ -60,6 +81,10 @@ pub(crate) struct Part {
     pub picks: Vec<(usize, usize)>,
 }
 impl Part {
+    pub fn has(&self, row: usize) -> bool {
+        let (source, at) = self.picks[row];
+        source == 0 || self.stored.has(at)
+    }
     pub fn row(&mut self, row: usize) {
         self.picks.push((0, row));
     }

@@ -303,6 +303,7 @@ impl StreamStream {
                 part.columns(here(port), |p| self.sides[port].codec.decode_values(p.iter()))?,
             );
         }
+        sides::mark_sides(&self.schema, &mut columns, |i| out.sides.each_ref().map(|s| s.has(i)));
         let headers = out.headers.finish(out.times.len());
         cx.emit(Chunk::new(self.schema.clone(), columns, out.times).with_headers(headers));
         Ok(())
@@ -315,7 +316,8 @@ impl StreamStream {
         } else {
             (&nulls[..], rows.value_columns())
         };
-        let columns = [rows.key_columns(), left, right].concat();
+        let mut columns = [rows.key_columns(), left, right].concat();
+        sides::mark_sides(&self.schema, &mut columns, |_| [port == 0, port == 1]);
         Ok(Chunk::new(self.schema.clone(), columns, rows.times.clone())
             .with_headers(rows.headers.clone()))
     }

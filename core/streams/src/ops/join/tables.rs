@@ -91,6 +91,10 @@ impl Operator for TableTable {
         let (left, right) = if port == 0 { (here, there) } else { (there, here) };
         columns.extend(left);
         columns.extend(right);
+        sides::mark_sides(&self.schema, &mut columns, |i| {
+            let has = [this[i].is_some(), other[i].is_some_and(|at| others.has(at as usize))];
+            [has[port], has[1 - port]]
+        });
         let headers = chunk
             .headers
             .as_ref()

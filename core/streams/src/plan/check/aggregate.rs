@@ -25,7 +25,7 @@ impl Checker<'_> {
         // The rows carry the groups as their key from here on.
         let keyed = from.schema.key_len() == by.len()
             && from.schema.key_fields().iter().zip(&a.by).all(|(f, n)| f.name == *n);
-        let keyed = if keyed { input } else { self.select_key(id, input, &by)? };
+        let keyed = if keyed { input } else { self.regroup(id, input, &by, a)? };
         let at = self.located(id, keyed, by.len())?;
         let schema = self.nodes[at].schema.clone();
         let mut fields = schema.key_fields().to_vec();
@@ -56,6 +56,28 @@ impl Checker<'_> {
             subtopology: 0,
         };
         Ok(self.add(n))
+    }
+
+    /// Re-keys by the groups. Columns of the old key that the aggregates read become values.
+    fn regroup(
+        &mut self,
+        id: NodeId,
+        input: usize,
+        by: &[(String, Expr)],
+        a: &Aggregate,
+    ) -> Result<usize> {
+        let old = self.nodes[input].schema.clone();
+        let at = self.select_key(id, input, by)?;
+        let mut fields = self.nodes[at].schema.fields().to_vec();
+        for field in old.key_fields() {
+            let name = field.name.as_str();
+            let mut inputs = a.columns.iter().filter_map(|(_, g)| g.arg.as_ref());
+            if inputs.any(|e| e.columns().contains(name)) && fields.iter().all(|f| f.name != name) {
+                fields.push(field.clone());
+            }
+        }
+        self.nodes[at].schema = Schema::new(fields, by.len())?;
+        Ok(at)
     }
 
     /// `table`: its input is one.

@@ -4,7 +4,7 @@
 use super::{CheckedNode, Checker, Edge, Kind, NodeKind, StoreSpec, default_key_format};
 use crate::expr::{Bound, Expr};
 use crate::format::Format;
-use crate::plan::{How, Join, NodeId, NodeOp};
+use crate::plan::{HAS_SIDE, How, Join, NodeId, NodeOp};
 use crate::types::{Field, Schema, Type};
 use std::sync::Arc;
 use wellhead_base::{Error, Result};
@@ -24,7 +24,7 @@ impl Checker<'_> {
         if self.strict {
             Self::joined_by_key(&l, &r, j)?;
         }
-        let schema = joined_schema(&l.schema, &r.schema, &j.prefix)?;
+        let schema = joined_schema(&l.schema, &r.schema, &j.prefix, self.reads_sides(id))?;
         // A global table is looked up at once, whatever the grace period (`Checked::warnings`).
         let grace_ms = j.grace_ms.filter(|_| r.shape != Kind::Global);
         let kind = NodeKind::Plan(NodeOp::Join(Join { grace_ms, ..j.clone() }));
@@ -107,6 +107,15 @@ impl Checker<'_> {
         })
     }
 
+    /// Whether a Select directly after this join reads one of `HAS_SIDE`.
+    fn reads_sides(&self, join: NodeId) -> bool {
+        let reads = |(_, e): &(String, Expr)| e.columns().iter().any(|c| HAS_SIDE.contains(c));
+        self.plan.nodes[join..]
+            .iter()
+            .filter(|n| n.inputs == [join])
+            .any(|n| matches!(&n.op, NodeOp::Select { columns, .. } if columns.iter().any(reads)))
+    }
+
     /// A stream-table join uses the key. Ignoring `on` would join the wrong rows.
     fn joined_by_key(l: &CheckedNode, r: &CheckedNode, j: &Join) -> Result<()> {
         let with_table = (l.shape, r.shape) == (Kind::Stream, Kind::Table);
@@ -157,16 +166,19 @@ impl Checker<'_> {
             l.schema.key_len()
         };
         let (mut left, mut right) = (left, right);
-        if self.nodes[left].located == Some(by) {
+        let placed = [l, r].map(|side| side.located == Some(by));
+        // With different key formats, a stream moves to its table, and a right table to the left.
+        let to_table = placed[1] && (l.shape, r.shape) == (Kind::Stream, Kind::Table);
+        if placed[0] && !to_table {
             let format = self.key_format(left);
-            if self.nodes[right].shape != Kind::Stream {
+            if r.shape != Kind::Stream && !placed[1] {
                 return Err(Error::invalid_arg(
                     "the right table is not partitioned by the key that it is joined by: write its \
                      source topic under that key",
                 ));
             }
             right = self.moved(id, right, by, None, Some(format))?;
-        } else if self.nodes[right].located == Some(by) {
+        } else if placed[1] {
             let format = self.key_format(right);
             if self.nodes[left].shape != Kind::Stream {
                 return Err(Error::invalid_arg(
@@ -288,7 +300,7 @@ fn same_keys(l: &CheckedNode, r: &CheckedNode) -> Result<()> {
 }
 
 /// The left side's columns and the right side's value columns.
-fn joined_schema(l: &Schema, r: &Schema, prefix: &str) -> Result<Arc<Schema>> {
+fn joined_schema(l: &Schema, r: &Schema, prefix: &str, has_side: bool) -> Result<Arc<Schema>> {
     let mut fields = l.fields().to_vec();
     for f in r.value_fields() {
         let name = if fields.iter().any(|g| g.name == f.name) {
@@ -297,6 +309,9 @@ fn joined_schema(l: &Schema, r: &Schema, prefix: &str) -> Result<Arc<Schema>> {
             f.name.clone()
         };
         fields.push(Field::new(name, f.ty.clone()));
+    }
+    if has_side {
+        fields.extend(HAS_SIDE.map(|name| Field::new(name, Type::Bool)));
     }
     Schema::new(fields, l.key_len())
 }

@@ -1,12 +1,11 @@
 //! GROUP BY, its window and HAVING into nodes of a plan.
 
-use super::scope::{Scope, rewrite};
+use super::scope::{Scope, rewrite, unique};
 use super::{Relation, output, select, upstream};
 use crate::agg::{self, aggregate_in};
 use crate::expr::{Expr, Scalar, col};
 use crate::plan::{self, Agg, Aggregate, NodeId, NodeOp, Plan, WINDOW_END, WINDOW_START};
-use crate::sql::{Item, Place, Query};
-use crate::types::Schema;
+use crate::sql::{Item, Place, Query, names};
 use wellhead_base::{Error, Result};
 
 pub(super) fn aggregate(
@@ -17,17 +16,8 @@ pub(super) fn aggregate(
     items: Vec<(String, Expr)>,
 ) -> Result<NodeId> {
     by_event_time(q, from)?;
-    let mut node = from.node;
-    let groups = groups(q, &from.schema, scope, &items)?;
-    let made: Vec<(String, Expr)> = groups.iter().filter(|(n, e)| *e != col(n)).cloned().collect();
-    if !made.is_empty() {
-        node = plan.push(NodeOp::Select { columns: made, keep: true }, vec![node]);
-    }
-    let having = q
-        .having
-        .as_ref()
-        .map(|h| scope.all_known(h).and_then(|()| scope.resolve(h)))
-        .transpose()?;
+    let groups = groups(q, scope, &items)?;
+    let having = q.having.as_ref().map(|e| with_aliases(e, scope, &items)).transpose()?;
     let columns = aggregates(&items, having.as_ref())?;
     // What comes behind sees groups, windows and results, and nothing else.
     let after = |e: &Expr| {
@@ -44,7 +34,8 @@ pub(super) fn aggregate(
                     Ok(None)
                 }
                 Expr::Col(c) => Err(Error::invalid_arg(format!(
-                    "the column \"{c}\" is neither grouped by nor inside an aggregate"
+                    "the column \"{}\" is neither grouped by nor inside an aggregate",
+                    label_of(c, scope)
                 ))),
                 _ => Ok(None),
             }
@@ -56,6 +47,7 @@ pub(super) fn aggregate(
         .iter()
         .map(|(n, e)| Ok((n.clone(), after(e).map_err(|e| item_at(n).of(&e))?)))
         .collect::<Result<_>>()?;
+    let (mut node, columns) = compute_groups(plan, from, &groups, columns)?;
     let grace_ms = q.window.as_ref().map_or(0, |w| w.grace_ms.unwrap_or(from.grace_ms));
     let aggs = columns
         .iter()
@@ -98,54 +90,118 @@ pub(super) fn aggregate(
     select(plan, node, &schema, items.clone(), same)
 }
 
-/// A window that names a column for its time names the event time of what is read.
+/// The column of `TUMBLE(column, ...)` must be the event time, by which windows are assigned.
 fn by_event_time(q: &Query, from: &Relation) -> Result<()> {
-    if let Some(w) = &q.window
-        && let (Some(said), true) = (&w.time, q.joins.is_empty())
-        && !from.time.as_ref().is_some_and(|t| t.eq_ignore_ascii_case(said))
+    let Some(written) = q.window.as_ref().and_then(|w| w.time.as_deref()) else { return Ok(()) };
+    let name = written.strip_prefix(&format!("{}.", q.from.shown())).unwrap_or(written);
+    let why = if written == "_timestamp" {
+        return Ok(());
+    } else if q.joins.iter().any(|j| j.within.is_some()) {
+        format!(
+            "a window by the column {written} is not supported after a join of two streams: omit \
+             the column to use the event time of the joined row, the later one of its two sides"
+        )
+    } else if name == "_timestamp" || names::find(name, from.time.as_deref().into_iter()).is_some()
     {
-        return Err(q.places.window.of(&Error::invalid_arg(format!(
-            "a window goes by the event time of {}, which is {}: say timestamp = '{said}' where \
-             the stream is created",
+        return Ok(());
+    } else {
+        format!(
+            "a window uses the event time of {}, which is {}: omit the column, or declare the \
+             stream WITH (timestamp = '{name}')",
             q.from.name,
-            from.time
-                .as_deref()
-                .map_or_else(|| "the record's own".to_owned(), |t| format!("\"{t}\""))
-        ))));
-    }
-    Ok(())
+            from.time.as_ref().map_or("the record's own".to_owned(), |t| format!("\"{t}\""))
+        )
+    };
+    Err(q.places.window.of(&Error::invalid_arg(why)))
+}
+
+/// Resolves an expression of GROUP BY or HAVING, which may use the select list's aliases. An input
+/// column hides an alias of the same name.
+fn with_aliases(e: &Expr, scope: &Scope<'_>, items: &[(String, Expr)]) -> Result<Expr> {
+    let alias = |name: &str| {
+        let (alias, value) = &items[names::find(name, items.iter().map(|(n, _)| n.as_str()))?];
+        let input = scope.column_of(&col(name)).map(|c| &scope.columns[c].name);
+        input.is_none_or(|input| input != name && alias == name).then_some(value)
+    };
+    rewrite(e, &mut |part| {
+        let aggregate = aggregate_in(part) == Some(part);
+        if aggregate || part.columns().iter().all(|c| alias(c).is_none()) {
+            return scope.resolve(part).map(Some);
+        }
+        Ok(if let Expr::Col(name) = part { alias(name).cloned() } else { None })
+    })
 }
 
 /// The groups, by the names that SELECT gives them.
-fn groups(
-    q: &Query,
-    schema: &Schema,
-    scope: &Scope<'_>,
-    items: &[(String, Expr)],
-) -> Result<Vec<(String, Expr)>> {
+fn groups(q: &Query, scope: &Scope<'_>, items: &[(String, Expr)]) -> Result<Vec<(String, Expr)>> {
     let mut groups: Vec<(String, Expr)> = Vec::new();
-    for (i, g) in q.group_by.iter().enumerate() {
-        let g = match g {
-            Expr::Col(name)
-                if schema.index(name).is_none() && items.iter().any(|(n, _)| n == name) =>
-            {
-                items
-                    .iter()
-                    .find(|(n, _)| n == name)
-                    .map(|(_, e)| e.clone())
-                    .expect("it was just found")
+    for (i, written) in q.group_by.iter().enumerate() {
+        let at = q.places.groups.get(i).copied().unwrap_or_default();
+        let group = match written {
+            Expr::Lit(Scalar::Int(n)) => {
+                names::ordinal(*n, items).map_err(|e| at.of(&e))?.1.clone()
             }
-            other => {
-                scope.all_known(other)?;
-                scope.resolve(other)?
-            }
+            other => with_aliases(other, scope, items)?,
         };
-        let name = items.iter().find(|(_, e)| *e == g).map(|(n, _)| n.clone());
-        let name = name
-            .unwrap_or_else(|| if let Expr::Col(c) = &g { c.clone() } else { format!("group{i}") });
-        groups.push((name, g));
+        if let Some(e) = aggregate_in(&group) {
+            return Err(at.of(&Error::invalid_arg(format!(
+                "GROUP BY {written} refers to the aggregate {e}, which cannot be grouped by"
+            ))));
+        }
+        let bound = q.window.is_some() && [col(WINDOW_START), col(WINDOW_END)].contains(&group);
+        let name = match (items.iter().find(|(_, e)| *e == group), &group) {
+            (_, Expr::Col(field)) if bound && scope.held_by(field, &scope.all()).is_empty() => {
+                continue;
+            }
+            _ if groups.iter().any(|(_, e)| *e == group) => continue,
+            (Some((name, _)), _) => name.clone(),
+            (None, Expr::Col(field)) => label_of(field, scope).to_owned(),
+            (None, _) => format!("group{i}"),
+        };
+        let taken = |n: &str| groups.iter().chain(items).any(|(name, e)| name == n && *e != group);
+        groups.push((unique(name, taken), group));
     }
     Ok(groups)
+}
+
+/// The SQL name of a field.
+fn label_of<'a>(field: &'a str, scope: &'a Scope<'_>) -> &'a str {
+    scope.held_by(field, &scope.all()).first().map_or(field, |c| &scope.columns[*c].label)
+}
+
+/// Adds the groups that are not fields yet. A group may take the name of a field that an aggregate
+/// reads, as in `SELECT n % 10 AS n, sum(n)`; that aggregate is returned reading a copy.
+fn compute_groups(
+    plan: &mut Plan,
+    from: &Relation,
+    groups: &[(String, Expr)],
+    mut aggregates: Vec<(String, Expr)>,
+) -> Result<(NodeId, Vec<(String, Expr)>)> {
+    let schema = &from.schema;
+    let is_key = |name: &str| schema.index(name).is_some_and(|i| i < schema.key_len());
+    let new = |(name, e): &&(String, Expr)| *e != col(name) || schema.index(name).is_none();
+    let computed: Vec<(String, Expr)> = groups.iter().filter(new).cloned().collect();
+    // Only SelectKey can replace a key field, and it drops the rest of the old key.
+    let rekeys = computed.iter().any(|(name, _)| is_key(name));
+    let mut columns = if rekeys { Vec::new() } else { computed.clone() };
+    for name in schema.fields().iter().map(|f| f.name.as_str()) {
+        let lost = computed.iter().any(|(n, _)| n == name) || (rekeys && is_key(name));
+        if lost && aggregates.iter().any(|(_, e)| e.columns().contains(name)) {
+            let copy = unique(format!("_input_{name}"), |n| schema.index(n).is_some());
+            for (_, e) in &mut aggregates {
+                *e = rewrite(e, &mut |e| Ok((*e == col(name)).then(|| col(&copy))))?;
+            }
+            columns.push((copy, col(name)));
+        }
+    }
+    let mut node = from.node;
+    if !columns.is_empty() {
+        node = plan.push(NodeOp::Select { columns, keep: true }, vec![node]);
+    }
+    if rekeys {
+        node = plan.push(NodeOp::SelectKey { columns: groups.to_vec() }, vec![node]);
+    }
+    Ok((node, aggregates))
 }
 
 /// The aggregates of SELECT and HAVING, each once; one that is a column by itself has that name.

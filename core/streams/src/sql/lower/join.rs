@@ -1,17 +1,25 @@
-//! JOIN ... ON into nodes of a plan: by which keys the sides meet, and what the right side's
-//! columns are called behind it.
+//! Lowers JOIN: re-keys the sides, joins them, and binds both sides' columns to the result.
 
-use super::scope::Scope;
+use super::scope::{Binding, Column, Scope, Step, unique, without_coalesce};
+use super::source::{self, ORIGIN_COLUMNS};
 use super::{Relation, output};
 use crate::expr::{Expr, col};
-use crate::plan::{How, Join, NodeId, NodeOp, Plan};
+use crate::plan::{HAS_SIDE, How, Join, NodeOp, Plan};
 use crate::sql;
 use crate::types::Schema;
+use std::ops::Range;
 use wellhead_base::{Error, Result};
 
+/// An input of a join, and its columns in the scope.
+struct Side {
+    rows: Relation,
+    columns: Range<usize>,
+}
+
+/// Lowers the query's join number `nth`.
 pub(super) fn join(
     plan: &mut Plan,
-    j: &sql::Join,
+    (nth, j): (usize, &sql::Join),
     left: Relation,
     right: Relation,
     scope: &mut Scope<'_>,
@@ -20,68 +28,82 @@ pub(super) fn join(
     if j.on.is_empty() {
         return Err(Error::invalid_arg(format!("the join with {name} needs ON")));
     }
-    let right_scope = Scope::of(name, &right.schema, scope.places);
-    j.on.iter().try_for_each(|(l, _)| scope.all_known(l))?;
-    let pairs =
-        j.on.iter()
-            .map(|(l, r)| Ok((scope.resolve(l)?, right_scope.resolve(r)?)))
-            .collect::<Result<Vec<_>>>()?;
-    sides_fit(j, &left, &right)?;
-    let Keyed { nodes: [left_node, right_node], lookup, right_key, looks_up } = if right.table {
-        by_table_key(plan, name, &left, &right, &pairs)?
-    } else {
-        by_pairs(plan, &left, &right, &pairs)
-    };
-    let on = looks_up.then(|| lookup.clone());
-    let right_schema =
-        if right_node == right.node { right.schema.clone() } else { output(plan, right_node)?.0 };
-    let left_schema =
-        if left_node == left.node { left.schema.clone() } else { output(plan, left_node)?.0 };
-    let prefix = format!("{name}_");
-    let (before_ms, after_ms) = j.within.unwrap_or((0, 0));
-    let grace_ms = if right.table {
-        j.grace_ms
-    } else {
-        Some(j.grace_ms.unwrap_or(left.grace_ms.max(right.grace_ms)))
-    };
-    if j.how == How::Outer && right.table && !left.table {
-        return Err(Error::invalid_arg(format!(
-            "a stream and a table are joined by JOIN or LEFT JOIN; {name} is a table"
-        )));
+    let mut left = Side { rows: left, columns: scope.all() };
+    let rows = source::enter(plan, name, right, scope)?;
+    let mut right = Side { rows, columns: left.columns.end..scope.columns.len() };
+    let pairs = j.on.iter().map(|pair| orient(pair, &left, &right, name, scope));
+    let (mut lookup, mut rights): (Vec<Expr>, Vec<Expr>) = pairs.collect::<Result<_>>()?;
+    sides_fit(j, &left.rows, &right.rows)?;
+    if right.rows.table {
+        lookup = by_table_key(name, &right.rows.schema, &lookup, &rights)?;
+        rights = key_of(&right.rows.schema);
     }
-    let op = Join { how: j.how, on, before_ms, after_ms, grace_ms, prefix: prefix.clone() };
-    let node = plan.push(NodeOp::Join(op), vec![left_node, right_node]);
-    let (schema, table) = output(plan, node)?;
-    // The right key is not among the joined columns: it is what it was found by.
-    let key_columns = key_of(&left_schema);
-    let mut columns = Vec::new();
-    for f in right.schema.fields() {
-        let to = if let Some(i) = right_key.iter().position(|k| *k == f.name) {
-            let by = if looks_up { &lookup[i] } else { &key_columns[i] };
-            match by {
-                Expr::Col(c) => Some(c.clone()),
-                _ => None,
+    if left.rows.table && j.how == How::Outer {
+        lookup = lookup.iter().map(|e| without_coalesce(e).clone()).collect();
+    }
+    let keeps_key = right.rows.global || (left.rows.table && key_of(&left.rows.schema) != lookup);
+    if !keeps_key {
+        left.rekey(plan, &lookup, &rights, nth, scope)?;
+        lookup = key_of(&left.rows.schema);
+    }
+    right.rekey(plan, &rights, &rights, nth, scope)?;
+    let (before_ms, after_ms) = j.within.unwrap_or((0, 0));
+    let grace_ms = left.rows.grace_ms.max(right.rows.grace_ms);
+    let op = Join {
+        how: j.how,
+        on: keeps_key.then(|| lookup.clone()),
+        before_ms,
+        after_ms,
+        grace_ms: j.grace_ms.or((!right.rows.table).then_some(grace_ms)),
+        prefix: format!("{name}_"),
+    };
+    let mut node = plan.push(NodeOp::Join(op), vec![left.rows.node, right.rows.node]);
+    let (mut schema, table) = output(plan, node)?;
+    if !source::has_origin(plan, node)? {
+        for name in ORIGIN_COLUMNS {
+            for column in scope.held_by(name, &left.columns) {
+                if scope.columns[column].metadata {
+                    scope.columns[column].binding = Binding::Dropped(Step::Source);
+                }
             }
-        } else {
-            let prefixed = format!("{prefix}{}", f.name);
-            let there = right_schema.index(&f.name).is_some();
-            there.then(
-                || if left_schema.index(&f.name).is_some() { prefixed } else { f.name.clone() },
-            )
-        };
-        if let Some(to) = to.filter(|t| schema.index(t).is_some()) {
-            columns.push((f.name.clone(), to));
         }
     }
-    scope.streams.push((name.to_owned(), columns));
-    Ok(Relation {
-        node,
-        schema,
-        table,
-        global: false,
-        time: None,
-        grace_ms: left.grace_ms.max(right.grace_ms),
-    })
+    let joined = Joined { scope, left: &left, schema: &schema, how: j.how, nth, computed: vec![] };
+    let computed = joined.bind(&right, &lookup);
+    if !computed.is_empty() {
+        let values = schema.value_fields().iter().map(|f| (f.name.clone(), col(&f.name)));
+        let columns = values.chain(computed).collect();
+        node = plan.push(NodeOp::Select { columns, keep: false }, vec![node]);
+        schema = output(plan, node)?.0;
+    }
+    let time = left.rows.time.filter(|_| right.rows.table);
+    Ok(Relation { node, schema, table, global: false, time, grace_ms })
+}
+
+/// Resolves an equality of ON into its left and its right operand.
+fn orient(
+    (a, b): &(Expr, Expr),
+    left: &Side,
+    right: &Side,
+    name: &str,
+    scope: &Scope<'_>,
+) -> Result<(Expr, Expr)> {
+    let reads =
+        |e: &Expr, side: &Side| e.columns().iter().all(|c| scope.find(c, &side.columns).is_ok());
+    let (l, r) = match (reads(a, left) && reads(b, right), reads(b, left) && reads(a, right)) {
+        (true, swapped) if !swapped || b.columns().is_empty() => (a, b),
+        (false, true) => (b, a),
+        _ => {
+            // Report an unknown or ambiguous column first.
+            for c in a.columns().union(&b.columns()) {
+                scope.find(c, &scope.all())?;
+            }
+            return Err(Error::invalid_arg(format!(
+                "ON {a} = {b}: one side has to be of {name}, and the other of the streams before it"
+            )));
+        }
+    };
+    Ok((scope.resolve_among(l, &left.columns)?, scope.resolve_among(r, &right.columns)?))
 }
 
 /// A stream comes first, and WITHIN is said exactly where both are streams.
@@ -102,81 +124,171 @@ fn sides_fit(j: &sql::Join, left: &Relation, right: &Relation) -> Result<()> {
             "two streams are joined WITHIN a time: JOIN {name} WITHIN '10 seconds' ON ..."
         )));
     }
+    if left.table && right.global {
+        return Err(Error::invalid_arg(format!(
+            "only a stream can be joined with the global table {name}: declare it as a TABLE"
+        )));
+    }
+    if j.how == How::Outer && right.table && !left.table {
+        return Err(Error::invalid_arg(format!(
+            "a stream and a table are joined by JOIN or LEFT JOIN; {name} is a table"
+        )));
+    }
     Ok(())
-}
-
-/// The two sides under the keys by which they meet.
-struct Keyed {
-    nodes: [NodeId; 2],
-    /// What the right key's columns are equal to on the left, in the key's order.
-    lookup: Vec<Expr>,
-    right_key: Vec<String>,
-    /// The left side keeps its key, and looks the right one up.
-    looks_up: bool,
 }
 
 fn key_of(s: &Schema) -> Vec<Expr> {
     s.key_fields().iter().map(|f| col(&f.name)).collect()
 }
 
-/// A table is met by its own key, which ON has to name whole.
-fn by_table_key(
-    plan: &mut Plan,
-    name: &str,
-    left: &Relation,
-    right: &Relation,
-    pairs: &[(Expr, Expr)],
-) -> Result<Keyed> {
-    let key = key_of(&right.schema);
-    let mut lookup = Vec::new();
-    for k in &key {
-        let found = pairs.iter().find(|(_, r)| r == k).map(|(l, _)| l.clone());
-        lookup.push(found.ok_or_else(|| {
+/// The left operands of ON in the order of the table's key, which ON has to name exactly.
+fn by_table_key(name: &str, table: &Schema, lefts: &[Expr], rights: &[Expr]) -> Result<Vec<Expr>> {
+    let operand = |k: &Expr| {
+        rights.iter().position(|r| r == k).map(|i| lefts[i].clone()).ok_or_else(|| {
             Error::invalid_arg(format!(
                 "{name} is a table and is joined by its whole key: {k} is missing in ON"
             ))
-        })?);
-    }
-    if pairs.len() != key.len() {
+        })
+    };
+    let lookup = key_of(table).iter().map(operand).collect::<Result<Vec<_>>>()?;
+    if lefts.len() != lookup.len() {
         return Err(Error::invalid_arg(format!(
-            "{name} is a table and is joined by its key alone: {}",
-            right.schema
+            "{name} is a table and is joined by its key alone: {table}"
         )));
     }
-    let right_key: Vec<String> = right.schema.key_fields().iter().map(|f| f.name.clone()).collect();
-    let other_key = key_of(&left.schema) != lookup;
-    let looks_up = right.global || (left.table && other_key);
-    let node = if other_key && !looks_up {
-        rekey(plan, left.node, &lookup, &right_key)
-    } else {
-        left.node
-    };
-    Ok(Keyed { nodes: [node, right.node], lookup, right_key, looks_up })
+    Ok(lookup)
 }
 
-/// Two streams get what ON compares as their keys.
-fn by_pairs(plan: &mut Plan, left: &Relation, right: &Relation, pairs: &[(Expr, Expr)]) -> Keyed {
-    let lookup: Vec<Expr> = pairs.iter().map(|(l, _)| l.clone()).collect();
-    let rights: Vec<Expr> = pairs.iter().map(|(_, r)| r.clone()).collect();
-    let names: Vec<String> = rights
-        .iter()
-        .enumerate()
-        .map(|(i, e)| if let Expr::Col(c) = e { c.clone() } else { format!("on{i}") })
-        .collect();
-    let mut keyed = |side: &Relation, by: &[Expr]| {
-        if key_of(&side.schema) == by { side.node } else { rekey(plan, side.node, by, &names) }
-    };
-    let nodes = [keyed(left, &lookup), keyed(right, &rights)];
-    Keyed { nodes, lookup, right_key: names, looks_up: false }
+impl Side {
+    /// Makes `by` the key. A column keeps its name, and an expression takes the right one's.
+    fn rekey(
+        &mut self,
+        plan: &mut Plan,
+        by: &[Expr],
+        rights: &[Expr],
+        nth: usize,
+        scope: &mut Scope<'_>,
+    ) -> Result<()> {
+        let Relation { node, schema, .. } = &mut self.rows;
+        if key_of(schema) == by {
+            return Ok(());
+        }
+        let mut key: Vec<(String, Expr)> = Vec::new();
+        for (i, e) in by.iter().enumerate() {
+            let name = match (e, &rights[i]) {
+                (Expr::Col(name), _) | (_, Expr::Col(name)) => name.clone(),
+                _ => format!("on{i}"),
+            };
+            key.push((unique(name, |n| key.iter().any(|(k, _)| k == n)), e.clone()));
+        }
+        let mut copies = Vec::new();
+        for (i, field) in schema.fields().iter().enumerate() {
+            let replacement = key.iter().find(|(name, _)| *name == field.name);
+            if replacement.map_or(i < schema.key_len(), |(_, e)| *e != col(&field.name)) {
+                for column in scope.held_by(&field.name, &self.columns) {
+                    let copy = scope.drop_or_keep(column, Step::Rekey(nth), schema);
+                    copies.extend(copy.map(|copy| (copy, col(&field.name))));
+                }
+            }
+        }
+        if !copies.is_empty() {
+            *node = plan.push(NodeOp::Select { columns: copies, keep: true }, vec![*node]);
+        }
+        *node = plan.push(NodeOp::SelectKey { columns: key }, vec![*node]);
+        *schema = output(plan, *node)?.0;
+        Ok(())
+    }
 }
 
-/// Under another key; a column keeps its name, anything else takes that of the column it is
-/// compared with.
-fn rekey(plan: &mut Plan, node: NodeId, by: &[Expr], names: &[String]) -> NodeId {
-    let columns = by
-        .iter()
-        .zip(names)
-        .map(|(e, n)| (if let Expr::Col(c) = e { c.clone() } else { n.clone() }, e.clone()))
-        .collect();
-    plan.push(NodeOp::SelectKey { columns }, vec![node])
+/// Binds the scope's columns to a join's result: the left fields, then the right value fields.
+struct Joined<'j, 'a> {
+    scope: &'j mut Scope<'a>,
+    left: &'j Side,
+    schema: &'j Schema,
+    how: How,
+    nth: usize,
+    computed: Vec<(String, Expr)>,
+}
+
+impl Joined<'_, '_> {
+    /// `lookup` is the value of the right key. Returns the fields to compute after the join.
+    fn bind(mut self, right: &Side, lookup: &[Expr]) -> Vec<(String, Expr)> {
+        let left = &self.left.rows.schema;
+        for index in right.columns.clone() {
+            let column = &mut self.scope.columns[index];
+            let collides = left.index(&column.name).is_some();
+            if collides {
+                column.label = format!("{}_{}", column.stream, column.name);
+            }
+            // A key that the join replaced does not make the left column ambiguous.
+            let replaced = column.binding != Binding::Field(column.name.clone());
+            column.secondary |= collides && replaced;
+            let Binding::Field(field) = &mut column.binding else { continue };
+            let at = right.rows.schema.index(field).expect("a bound column has a field");
+            match at.checked_sub(lookup.len()) {
+                Some(value) => field.clone_from(&self.schema.fields()[left.len() + value].name),
+                None => self.right_key(index, &lookup[at]),
+            }
+        }
+        if self.how == How::Outer {
+            for field in left.key_fields() {
+                for column in self.scope.held_by(&field.name, &self.left.columns) {
+                    self.compute(column, if_present(HAS_SIDE[0], &col(&field.name)));
+                }
+            }
+        }
+        self.computed
+    }
+
+    fn right_key(&mut self, right: usize, value: &Expr) {
+        let Expr::Col(field) = value else {
+            self.scope.columns[right].secondary = true;
+            self.scope.columns[right].unlisted = !self.scope.separate_keys();
+            return self.compute(right, if_present(HAS_SIDE[1], value));
+        };
+        let (equal, separate) =
+            (self.scope.held_by(field, &self.left.columns), self.scope.separate_keys());
+        let columns = &mut self.scope.columns;
+        let name = columns[right].name.clone();
+        let namesakes: Vec<_> =
+            equal.iter().copied().filter(|c| columns[*c].name == name).collect();
+        let shared = !namesakes.is_empty();
+        columns[right].secondary = shared;
+        match namesakes.iter().chain(&equal).next().copied() {
+            // The key is the value of a left expression, under the right column's name.
+            None => columns[right].label = name,
+            Some(left) if self.how == How::Outer => {
+                let merged = columns.len();
+                columns.push(Column {
+                    binding: Binding::Field(field.clone()),
+                    merges: Some([left, right]),
+                    ..Column::new("", if shared { &name } else { "" })
+                });
+                for column in namesakes.into_iter().chain(shared.then_some(right)) {
+                    (columns[column].secondary, columns[column].listed_as) = (true, Some(merged));
+                }
+            }
+            Some(left) => {
+                columns[right].listed_as = (shared || !separate).then_some(left);
+                if self.how == How::Inner && (shared || !separate) {
+                    let label = columns[left].label.clone();
+                    columns[right].label = label;
+                }
+            }
+        }
+        if self.how == How::Inner {
+            columns[right].binding = Binding::Field(field.clone());
+        } else {
+            self.compute(right, if_present(HAS_SIDE[1], value));
+        }
+    }
+
+    fn compute(&mut self, column: usize, value: Expr) {
+        let field = self.scope.drop_or_keep(column, Step::Join(self.nth), self.schema);
+        self.computed.extend(field.map(|field| (field, value)));
+    }
+}
+
+fn if_present(side: &str, value: &Expr) -> Expr {
+    Expr::Case { when: vec![(col(side), value.clone())], otherwise: None }
 }

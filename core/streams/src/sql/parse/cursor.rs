@@ -13,6 +13,8 @@ const CLAUSES: [&str; 21] = [
     "FULL", "INNER", "OUTER", "CROSS", "WINDOW", "ORDER", "LIMIT", "UNION", "AS", "VALUES",
 ];
 
+const BEFORE_DURATION: [&str; 4] = ["SIZE", "ADVANCE", "BY", "INTERVAL"];
+
 pub fn clause(word: &str) -> bool {
     CLAUSES.iter().any(|c| c.eq_ignore_ascii_case(word))
 }
@@ -66,10 +68,15 @@ impl<'a> Text<'a> {
         }
         found
     }
-    /// All of these words, one behind the other, or none.
+    pub fn sees_all(&self, words: &[&str]) -> bool {
+        words.iter().enumerate().all(|(i, w)| is_word(&self.p.peek_nth_token_ref(i).token, w))
+    }
+    pub fn at_end(&self) -> bool {
+        matches!(self.next(), Token::SemiColon | Token::EOF)
+    }
+    /// Consumes all of these words in sequence, or none.
     pub fn takes_all(&mut self, words: &[&str]) -> bool {
-        let found =
-            words.iter().enumerate().all(|(i, w)| is_word(&self.p.peek_nth_token_ref(i).token, w));
+        let found = self.sees_all(words);
         if found {
             words.iter().for_each(|_| self.p.advance_token());
         }
@@ -106,11 +113,9 @@ impl<'a> Text<'a> {
     pub fn word(&mut self, of: &str) -> Result<String> {
         let Token::Word(w) = self.next() else {
             let why = match self.next() {
-                Token::SingleQuotedString(file) if file.contains(['.', '/']) => format!(
-                    "a file is read by a SELECT without EMIT; here stands the name of {of}: \
-                     `wellhead load {file}` makes a topic of it, and with --dry-run shows its \
-                     columns"
-                ),
+                Token::SingleQuotedString(file) if file.contains(['.', '/']) => {
+                    not_a_file(file, of)
+                }
                 _ => format!("the name of {of} is wanted here"),
             };
             return Err(self.unexpected(why));
@@ -119,37 +124,19 @@ impl<'a> Text<'a> {
         self.p.advance_token();
         Ok(name)
     }
-    /// `AS name`, or a word that is no clause.
-    pub fn alias(&mut self, of: &str) -> Result<Option<String>> {
-        if self.takes("AS") {
-            return Ok(Some(self.word(of)?));
-        }
-        let Token::Word(w) = self.next() else { return Ok(None) };
-        if w.quote_style.is_none() && clause(&w.value) {
-            return Ok(None);
-        }
-        let name = w.value.clone();
-        self.p.advance_token();
-        Ok(Some(name))
-    }
     pub fn tree(&mut self) -> Result<Tree> {
         let at = self.here();
         let e = self.p.parse_expr();
         Ok(Tree { e: self.parsed(e)?, at })
     }
-    pub fn count(&mut self, of: &str) -> Result<u64> {
-        let n = match self.next() {
-            Token::Number(n, _) => n.parse().ok(),
-            _ => None,
-        };
-        let n = n.ok_or_else(|| self.unexpected(format!("after {of} stands a whole number")))?;
-        self.p.advance_token();
-        Ok(n)
+    pub fn sees_duration(&self) -> bool {
+        matches!(self.next(), Token::SingleQuotedString(_) | Token::Number(..))
+            || (BEFORE_DURATION.iter().any(|w| self.sees(w)) && *self.second() != Token::Comma)
     }
     /// `'10 seconds'`, `INTERVAL '10' SECOND`, `10 SECONDS`, `SIZE 10 SECONDS`.
     pub fn duration(&mut self, of: &str) -> Result<i64> {
         let at = self.here();
-        let _ = ["SIZE", "ADVANCE", "BY", "INTERVAL"].map(|w| self.takes(w));
+        let _ = BEFORE_DURATION.map(|w| self.takes(w));
         let wrong =
             |t: &Self| t.source.error(at, format!("{of} takes a length of time, as '10 seconds'"));
         let mut text = match self.next() {
@@ -172,6 +159,13 @@ impl<'a> Text<'a> {
     }
 }
 
-fn is_word(t: &Token, word: &str) -> bool {
+pub fn is_word(t: &Token, word: &str) -> bool {
     matches!(t, Token::Word(w) if w.quote_style.is_none() && w.value.eq_ignore_ascii_case(word))
+}
+
+pub fn not_a_file(file: &str, wanted: &str) -> String {
+    format!(
+        "a file is read by a SELECT without EMIT, and the name of {wanted} is required here: \
+         `wellhead load {file}` loads it into a topic, and with --dry-run shows its columns"
+    )
 }

@@ -1,21 +1,21 @@
-//! Statements from text: one after the other, and which each is. The words of a text are
-//! `cursor`'s, CREATE is `create`'s, SELECT `query`'s with what names mean by `scope`; everything
-//! that is an expression is `expr::text`'s.
+//! Parses a script into statements. `cursor` reads tokens and `create` parses CREATE. `streaming`
+//! parses the queries of both engines, and `query` and `scope` convert the continuous ones.
+//! Expressions are in `expr::text`.
 
 mod aggregate;
 mod create;
 mod cursor;
 mod query;
 mod scope;
+mod streaming;
 #[cfg(test)]
 mod tests;
 
-pub(super) use cursor::clause;
+pub(super) use cursor::{Text, clause, is_word};
 
 use super::{Place, Show, Statement, ask};
 use crate::expr::text::{Plain, Reader, Sql};
 use crate::types::nearest;
-use cursor::Text;
 use sqlparser::tokenizer::{Token, Tokenizer};
 use wellhead_base::{Error, Result};
 
@@ -127,15 +127,12 @@ impl Text<'_> {
         while !matches!(self.next(), Token::SemiColon | Token::EOF) {
             tokens.push(self.p.next_token());
         }
-        if ask::is_question(&tokens) {
-            return ask::question(self.source, tokens).map(Some);
-        }
         tokens.iter().for_each(|_| self.p.prev_token());
-        Ok(None)
+        ask::is_question(&tokens).then(|| ask::question(self, &tokens)).transpose()
     }
 
     fn statement(&mut self) -> Result<Statement> {
-        if self.sees("SELECT") {
+        if self.sees_query() {
             return Ok(Statement::Select(self.query()?));
         }
         if self.takes("CREATE") {

@@ -1,50 +1,134 @@
-//! A query that goes on: SELECT with its joins, groups and windows. Words that SQL has not (EMIT,
-//! WITHIN, GRACE, TUMBLE...) are read here.
+//! Converts the tree of a continuous query into a [`Query`], once `clauses` has accepted it.
 
+use super::super::clauses::{Checked, Engine::Continuous, scalar_function};
 use super::super::{From, Item, Join, Place, Places, Query, Windowed};
-use super::cursor::{Text, placed};
+use super::cursor::{Text, not_a_file, placed};
 use super::scope::Scope;
+use super::streaming::{Clause, JoinBounds, Streaming};
 use crate::agg::aggregate_in;
-use crate::expr::Expr;
 use crate::expr::text::{Reader, Tree};
-use crate::plan::{Emit, How, Window};
-use sqlparser::tokenizer::Token;
+use crate::expr::{DEPTH_MAX, Expr, Scalar, col};
+use crate::plan::How;
+use sqlparser::ast::{self, JoinConstraint, JoinOperator, SelectItem};
+use sqlparser::tokenizer::{Location, Token};
 use std::cell::RefCell;
 use wellhead_base::{Error, Result};
 
-/// What a query that goes on cannot do, and what does it.
-const NEVER: [(&str, &str); 6] = [
-    ("ORDER", "a stream has no end, so it cannot be sorted"),
-    ("UNION", "INSERT INTO the same stream from several queries"),
-    ("INTERSECT", "JOIN finds what is in both"),
-    ("EXCEPT", "a LEFT JOIN finds what is not in the other"),
-    ("OFFSET", "WHERE _offset >= n begins there"),
-    ("QUALIFY", "GROUP BY with a window keeps one row of each"),
-];
+/// The nesting levels that the parser counts for the statement around an expression.
+const STATEMENT_DEPTH: usize = 2;
 
-enum Raw {
-    All(Option<String>),
-    Expr(Tree, Option<String>),
+impl Text<'_> {
+    pub fn sees_query(&self) -> bool {
+        ["SELECT", "WITH", "FROM"].iter().any(|w| self.sees(w)) || *self.next() == Token::LParen
+    }
+
+    pub fn query(&mut self) -> Result<Query> {
+        if !self.sees_query() {
+            return Err(self.unexpected("SELECT is wanted here"));
+        }
+        let start = self.here();
+        let (tree, streaming) = self.query_tree(Vec::new(), DEPTH_MAX + STATEMENT_DEPTH)?;
+        let ast::Statement::Query(query) = tree else { return Err(unsupported(&tree)) };
+        check(&query).map_err(|refusal| streaming.keywords.locate(&refusal))?;
+        let ast::SetExpr::Select(select) = *query.body else { return Err(unsupported(&query)) };
+        let mut places = Places::default();
+        let sources = sources(&select, &streaming, &mut places)?;
+        let scope =
+            Scope { sources: &sources.iter().collect::<Vec<_>>(), seen: RefCell::default() };
+        let reader = Reader::new(self.source, &scope);
+        let mut converter = Converter { reader, streaming: &streaming, start, places };
+        let mut converted = converter.select(*select, &sources)?;
+        if let Some(ast::LimitClause::LimitOffset { limit: Some(n), .. }) = query.limit_clause {
+            let at = self.source.start(&n).map(placed).unwrap_or_default();
+            converted.limit = Some(match converter.expr(Clause::Limit, 0, n)?.0 {
+                Expr::Lit(Scalar::Int(n)) if n >= 0 => n.unsigned_abs(),
+                _ => return Err(error(at, "LIMIT takes a whole number")),
+            });
+        }
+        converted.places.names.extend(scope.seen.take());
+        Ok(converted)
+    }
 }
 
-/// A query as it is written. Names mean something only when the streams are known, which come later
-/// in the text.
-struct Clauses {
-    items: Vec<Raw>,
-    from: From,
-    joins: Vec<(Join, Tree)>,
-    filter: Option<Tree>,
-    group_by: Vec<Tree>,
-    window: Option<Windowed>,
-    having: Option<Tree>,
-    emit: Option<Emit>,
-    limit: Option<u64>,
+fn check(query: &ast::Query) -> Checked {
+    Continuous.query(query)?;
+    let Some(select) = query.body.as_select() else { return Ok(()) };
+    tables(select).try_for_each(|table| Continuous.table(table))?;
+    Continuous.select(select)
+}
+
+fn tables(select: &ast::Select) -> impl Iterator<Item = &ast::TableFactor> {
+    select.from.iter().flat_map(|from| {
+        std::iter::once(&from.relation).chain(from.joins.iter().map(|j| &j.relation))
+    })
+}
+
+/// The streams and tables of FROM and of each JOIN: at least one.
+fn sources(select: &ast::Select, streaming: &Streaming, places: &mut Places) -> Result<Vec<From>> {
+    let mut sources: Vec<From> = Vec::new();
+    for table in tables(select) {
+        let ast::TableFactor::Table { name, alias, .. } = table else {
+            return Err(unsupported(table));
+        };
+        let name = identifier(name)?;
+        let at = placed(name.span.start);
+        if name.quote_style == Some('\'') {
+            // sqlparser keeps no position for a name in apostrophes.
+            let clause = sources.len().checked_sub(1).map_or(Clause::From, Clause::Join);
+            let at = streaming.start_of(clause, 0).map_or(at, placed);
+            return Err(error(at, not_a_file(&name.value, "a stream or table")));
+        }
+        let alias = alias.as_ref().map(|a| a.name.value.clone());
+        let from = From { name: name.value.clone(), alias };
+        let shown = from.shown();
+        if sources.iter().any(|s| s.shown() == shown) {
+            let why = format!("two streams of the query are called {shown}: give one an alias");
+            return Err(error(at, why));
+        }
+        places.names.push((from.name.clone(), at));
+        sources.push(from);
+    }
+    if sources.is_empty() {
+        return Err(Error::invalid_arg(
+            "FROM is wanted: a continuous query reads a stream or table",
+        ));
+    }
+    Ok(sources)
+}
+
+struct Converter<'a> {
+    reader: Reader<'a>,
+    streaming: &'a Streaming,
+    /// The start of the query.
+    start: Location,
     places: Places,
 }
 
-impl Text<'_> {
-    pub fn query(&mut self) -> Result<Query> {
-        let Clauses {
+impl Converter<'_> {
+    fn select(&mut self, select: ast::Select, sources: &[From]) -> Result<Query> {
+        let mut items: Vec<Item> =
+            select.projection.into_iter().map(|item| self.item(item)).collect::<Result<_>>()?;
+        if items.is_empty() {
+            items.push(Item::All(None));
+        }
+        let joins = select.from.into_iter().flat_map(|from| from.joins).zip(&sources[1..]);
+        let joins = joins.map(|(join, with)| self.join(join, with)).collect::<Result<_>>()?;
+        let (mut filter, mut having) = (None, None);
+        if let Some(e) = select.selection {
+            let (e, at) = self.expr(Clause::Where, 0, e)?;
+            if let Some(e) = aggregate_in(&e) {
+                return Err(error(at, format!("{e} is an aggregate: use HAVING, not WHERE")));
+            }
+            (filter, self.places.filter) = (Some(e), at);
+        }
+        let (group_by, window) = self.groups(select.group_by)?;
+        if let Some(e) = select.having {
+            let (e, at) = self.expr(Clause::Having, 0, e)?;
+            (having, self.places.having) = (Some(e), at);
+        }
+        let (from, emit) = (sources[0].clone(), self.streaming.emit);
+        let places = std::mem::take(&mut self.places);
+        Ok(Query {
             items,
             from,
             joins,
@@ -53,316 +137,149 @@ impl Text<'_> {
             window,
             having,
             emit,
-            limit,
-            mut places,
-        } = self.clauses()?;
-        let sources: Vec<&From> =
-            std::iter::once(&from).chain(joins.iter().map(|j| &j.0.with)).collect();
-        for (i, s) in sources.iter().enumerate().skip(1) {
-            if sources[..i].iter().any(|t| t.shown() == s.shown()) {
-                let e = Error::invalid_arg(format!(
-                    "two streams of the query are called {}: give one an alias",
-                    s.shown()
-                ));
-                return Err(places.joins[i - 1].of(&e));
-            }
-        }
-        let scope = Scope { sources: &sources, seen: RefCell::default() };
-        let reader = Reader::new(self.source, &scope);
-        let items = items
-            .into_iter()
-            .map(|i| match i {
-                Raw::All(of) => Ok(Item::All(of)),
-                Raw::Expr(e, name) => Ok(Item::Expr { expr: reader.expr(&e)?, name }),
-            })
-            .collect::<Result<Vec<_>>>()?;
-        let one = |e: &Option<Tree>| e.as_ref().map(|e| reader.expr(e)).transpose();
-        let filter = one(&filter)?;
-        if let Some(e) = filter.as_ref().and_then(aggregate_in) {
-            let e = Error::invalid_arg(format!(
-                "{e} is an aggregate: conditions on those stand in HAVING, not in WHERE"
-            ));
-            return Err(places.filter.of(&e));
-        }
-        let group_by = group_by.iter().map(|e| reader.expr(e)).collect::<Result<Vec<_>>>()?;
-        if let Some((at, e)) =
-            places.groups.iter().zip(&group_by).find_map(|(at, e)| Some((at, aggregate_in(e)?)))
-        {
-            return Err(
-                at.of(&Error::invalid_arg(format!("{e} is an aggregate and cannot be grouped by")))
-            );
-        }
-        let having = one(&having)?;
-        let on = |(j, on): &(Join, Tree)| {
-            equal(&reader.expr(on)?, j.with.shown()).map_err(|e| placed(on.at).of(&e))
-        };
-        let on: Vec<Vec<(Expr, Expr)>> = joins.iter().map(on).collect::<Result<_>>()?;
-        let joins =
-            joins.iter().map(|j| j.0.clone()).zip(on).map(|(j, on)| Join { on, ..j }).collect();
-        places.names.extend(scope.seen.take());
-        Ok(Query {
-            items,
-            from: from.clone(),
-            joins,
-            filter,
-            group_by,
-            window,
-            having,
-            emit,
-            limit,
+            limit: None,
             places,
         })
     }
-    fn clauses(&mut self) -> Result<Clauses> {
-        self.wants("SELECT")?;
-        if self.sees("DISTINCT") {
-            return Err(self.unexpected(
-                "SELECT DISTINCT never ends over a stream: GROUP BY the columns, with count(*)",
-            ));
-        }
-        let mut places = Places::default();
-        let items = self.items(&mut places)?;
-        self.wants("FROM")?;
-        let at = self.place();
-        let from = self.from()?;
-        places.names.push((from.name.clone(), at));
-        let mut joins = Vec::new();
-        while let Some(how) = self.join_word()? {
-            let at = self.place();
-            places.joins.push(at);
-            joins.push(self.join(how)?);
-            places.names.push((joins.last().expect("it was just read").0.with.name.clone(), at));
-        }
-        let filter = self.condition("WHERE", &mut places.filter)?;
-        let (group_by, window) = self.groups(&mut places)?;
-        let having = self.condition("HAVING", &mut places.having)?;
-        let (mut emit, mut limit) = (self.emit()?, None);
-        places.limit = self.place();
-        if self.takes("LIMIT") {
-            limit = Some(self.count("LIMIT")?);
-            emit = emit.or(self.emit()?);
-        }
-        for (word, why) in NEVER {
-            if self.sees(word) {
-                return Err(
-                    self.unexpected(format!("there is no {word} in a query that goes on: {why}"))
-                );
+
+    fn item(&mut self, item: SelectItem) -> Result<Item> {
+        let nth = self.places.items.len();
+        self.places.items.push(placed(self.start_of(Clause::Select, nth)));
+        let (e, name) = match item {
+            SelectItem::UnnamedExpr(e) => (e, None),
+            SelectItem::ExprWithAlias { expr, alias } => (expr, Some(alias.value)),
+            SelectItem::Wildcard(_) => return Ok(Item::All(None)),
+            SelectItem::QualifiedWildcard(
+                ast::SelectItemQualifiedWildcardKind::ObjectName(of),
+                _,
+            ) => {
+                return Ok(Item::All(Some(identifier(&of)?.value.clone())));
             }
-        }
-        Ok(Clauses { items, from, joins, filter, group_by, window, having, emit, limit, places })
-    }
-    fn items(&mut self, places: &mut Places) -> Result<Vec<Raw>> {
-        let mut items = Vec::new();
-        loop {
-            places.items.push(self.place());
-            items.push(self.item()?);
-            if !self.takes_token(&Token::Comma) {
-                break;
-            }
-        }
-        Ok(items)
-    }
-    /// What stands behind a word, if that comes next, and where.
-    fn condition(&mut self, word: &str, at: &mut Place) -> Result<Option<Tree>> {
-        if !self.takes(word) {
-            return Ok(None);
-        }
-        *at = self.place();
-        self.tree().map(Some)
-    }
-    /// WINDOW and GROUP BY; the window may stand in either.
-    fn groups(&mut self, places: &mut Places) -> Result<(Vec<Tree>, Option<Windowed>)> {
-        let mut group_by = Vec::new();
-        let mut window = None;
-        if self.takes("WINDOW") {
-            places.window = self.place();
-            window = Some(self.window()?);
-        }
-        if self.takes("GROUP") {
-            self.wants("BY")?;
-            loop {
-                let at = self.place();
-                if ["TUMBLE", "HOP", "SESSION", "SLIDE"]
-                    .iter()
-                    .any(|w| self.sees_then(w, &Token::LParen))
-                {
-                    if window.is_some() {
-                        return Err(self.unexpected("a query has one window"));
-                    }
-                    places.window = at;
-                    window = Some(self.window()?);
-                } else {
-                    places.groups.push(at);
-                    group_by.push(self.tree()?);
-                }
-                if !self.takes_token(&Token::Comma) {
-                    break;
-                }
-            }
-        }
-        Ok((group_by, window))
-    }
-    fn item(&mut self) -> Result<Raw> {
-        if self.takes_token(&Token::Mul) {
-            return Ok(Raw::All(None));
-        }
-        if let [Token::Word(w), Token::Period, Token::Mul] = &self.p.peek_tokens::<3>() {
-            (0..3).for_each(|_| self.p.advance_token());
-            return Ok(Raw::All(Some(w.value.clone())));
-        }
-        let e = self.tree()?;
-        Ok(Raw::Expr(e, self.alias("the column")?))
-    }
-    fn from(&mut self) -> Result<From> {
-        if *self.next() == Token::LParen {
-            return Err(self.unexpected(
-                "a query inside a query: CREATE STREAM ... AS SELECT it first, and name it here",
-            ));
-        }
-        let name = self.name("a stream or table")?;
-        let alias = self.alias("the stream")?;
-        if *self.next() == Token::Comma {
-            return Err(self.unexpected("streams are joined by JOIN ... ON, not by a comma"));
-        }
-        Ok(From { name, alias })
+            other => return Err(unsupported(&other)),
+        };
+        Ok(Item::Expr { expr: self.expr(Clause::Select, nth, e)?.0, name })
     }
 
-    fn join_word(&mut self) -> Result<Option<How>> {
-        if self.takes("JOIN") {
-            return Ok(Some(How::Inner));
-        }
-        let how = if self.takes("INNER") {
-            How::Inner
-        } else if self.takes("LEFT") {
-            How::Left
-        } else if self.takes("FULL") {
-            How::Outer
-        } else if self.sees("RIGHT") || self.sees("CROSS") {
-            return Err(self.unexpected(
-                "a join is JOIN, LEFT JOIN or FULL OUTER JOIN: turn the sides of a right join \
-                 round",
-            ));
-        } else {
-            return Ok(None);
+    fn join(&mut self, join: ast::Join, with: &From) -> Result<Join> {
+        let nth = self.places.joins.len();
+        let place = self.places.names[nth + 1].1;
+        self.places.joins.push(place);
+        let (how, constraint) = match join.join_operator {
+            JoinOperator::Join(on) | JoinOperator::Inner(on) => (How::Inner, on),
+            JoinOperator::Left(on) | JoinOperator::LeftOuter(on) => (How::Left, on),
+            JoinOperator::FullOuter(on) => (How::Outer, on),
+            _ => return Err(unsupported(&join)),
         };
-        if how != How::Inner {
-            self.takes("OUTER");
+        let mut on = Vec::new();
+        match constraint {
+            JoinConstraint::On(e) => {
+                let (e, at) = self.expr(Clause::On, nth, e)?;
+                equalities(&e, with.shown(), &mut on).map_err(|e| at.of(&e))?;
+            }
+            JoinConstraint::Using(names) => {
+                for name in &names {
+                    let name = &identifier(name)?.value;
+                    on.push((col(name), Expr::Col(format!("{}.{name}", with.shown()))));
+                }
+            }
+            JoinConstraint::Natural | JoinConstraint::None => {
+                return Err(unsupported(&"JOIN without ON"));
+            }
         }
-        self.wants("JOIN")?;
-        Ok(Some(how))
-    }
-    fn join(&mut self, how: How) -> Result<(Join, Tree)> {
-        let with = self.from()?;
-        let mut within = None;
-        let mut grace_ms = None;
-        if self.takes("WITHIN") {
-            within = Some(if self.takes_token(&Token::LParen) {
-                let before = self.duration("WITHIN")?;
-                self.wants_token(&Token::Comma)?;
-                let after = self.duration("WITHIN")?;
-                self.wants_token(&Token::RParen)?;
-                (before, after)
-            } else {
-                let d = self.duration("WITHIN")?;
-                (d, d)
-            });
-        }
-        if self.takes("GRACE") {
-            self.takes("PERIOD");
-            grace_ms = Some(self.duration("GRACE")?);
-        }
-        self.wants("ON")?;
-        let on = self.tree()?;
-        Ok((Join { how, with, within, grace_ms, on: Vec::new() }, on))
+        let bounds = self.streaming.joins.iter().find(|bounds| bounds.place == place);
+        let &JoinBounds { within, grace_ms, .. } =
+            bounds.ok_or_else(|| unsupported(&"JOIN with a name in parentheses"))?;
+        Ok(Join { how, with: with.clone(), within, grace_ms, on })
     }
 
-    fn window(&mut self) -> Result<Windowed> {
-        let word = self.name("a window")?.to_ascii_uppercase();
-        self.wants_token(&Token::LParen)?;
-        let next = self.second().clone();
-        let time = match self.next() {
-            Token::Word(w) if next == Token::Comma && !w.value.eq_ignore_ascii_case("INTERVAL") => {
-                Some(w.value.clone())
-            }
-            _ => None,
+    fn groups(&mut self, group_by: ast::GroupByExpr) -> Result<(Vec<Expr>, Option<Windowed>)> {
+        let ast::GroupByExpr::Expressions(written, _) = group_by else {
+            return Err(unsupported(&group_by));
         };
-        if time.is_some() {
-            self.p.advance_token();
-            self.p.advance_token();
+        let (mut groups, mut window) = (Vec::new(), None);
+        for e in written {
+            if let (ast::Expr::Function(call), Some((at, windowed))) = (&e, &self.streaming.window)
+                && identifier(&call.name).is_ok_and(|name| placed(name.span.start) == *at)
+            {
+                self.places.window = *at;
+                let time = self.window_time(call).map_err(|e| at.of(&e))?;
+                window = Some(Windowed { time, ..windowed.clone() });
+                continue;
+            }
+            let (e, at) = self.expr(Clause::GroupBy, groups.len(), e)?;
+            if let Some(e) = aggregate_in(&e) {
+                return Err(error(at, format!("{e} is an aggregate and cannot be grouped by")));
+            }
+            self.places.groups.push(at);
+            groups.push(e);
         }
-        let size_ms = self.duration(&word)?;
-        let window = match word.as_str() {
-            "TUMBLE" | "TUMBLING" => Window::Tumbling { size_ms },
-            "SESSION" => Window::Session { gap_ms: size_ms },
-            "SLIDE" | "SLIDING" => Window::Sliding { size_ms },
-            "HOP" | "HOPPING" => {
-                if !self.takes_token(&Token::Comma) {
-                    return Err(self.unexpected(
-                        "HOP('10s', '2s') has two lengths: of the window, and from one to the next",
-                    ));
-                }
-                Window::Hopping { size_ms, advance_ms: self.duration(&word)? }
-            }
-            _ => {
-                return Err(
-                    self.unexpected(format!("{word} is no window: TUMBLE, HOP, SESSION or SLIDE"))
-                );
-            }
-        };
-        self.wants_token(&Token::RParen)?;
-        let grace_ms = if self.takes("GRACE") {
-            self.takes("PERIOD");
-            Some(self.duration("GRACE")?)
-        } else {
-            None
-        };
-        Ok(Windowed { window, time, grace_ms })
+        Ok((groups, window))
     }
-    fn emit(&mut self) -> Result<Option<Emit>> {
-        if !self.takes("EMIT") {
-            return Ok(None);
+
+    /// The column of `TUMBLE(column, ...)`.
+    fn window_time(&self, call: &ast::Function) -> Result<Option<String>> {
+        scalar_function(call).map_err(|r| Error::invalid_arg(r.to_string()))?;
+        let ast::FunctionArguments::List(list) = &call.args else { return Err(unsupported(call)) };
+        let Some(ast::FunctionArg::Unnamed(ast::FunctionArgExpr::Expr(first))) = list.args.first()
+        else {
+            return Err(unsupported(call));
+        };
+        match first {
+            ast::Expr::Value(v) if matches!(v.value, ast::Value::Number(..)) => Ok(None),
+            time => match self.reader.part(time)? {
+                Expr::Col(name) => Ok(Some(name)),
+                other => Err(Error::invalid_arg(format!(
+                    "a continuous window uses the event time, not the expression {other}: name \
+                     the stream's timestamp column, or omit the argument"
+                ))),
+            },
         }
-        for (word, emit) in
-            [("FINAL", Emit::Final), ("CHANGES", Emit::Changes), ("EVERY", Emit::Every)]
-        {
-            if self.takes(word) {
-                return Ok(Some(emit));
-            }
-        }
-        Err(self.unexpected("after EMIT stands FINAL, CHANGES or EVERY"))
+    }
+
+    /// Converts the `nth` expression of a clause.
+    fn expr(&self, clause: Clause, nth: usize, e: ast::Expr) -> Result<(Expr, Place)> {
+        let at = self.start_of(clause, nth);
+        Ok((self.reader.expr(&Tree { e, at })?, placed(at)))
+    }
+
+    fn start_of(&self, clause: Clause, nth: usize) -> Location {
+        self.streaming.start_of(clause, nth).unwrap_or(self.start)
     }
 }
 
-/// `a.x = b.y AND ...` as pairs, the joined stream's column second.
-fn equal(on: &Expr, right: &str) -> Result<Vec<(Expr, Expr)>> {
-    let parts = match on {
-        Expr::Call { name, args } if name == "and" => args.as_slice(),
-        _ => std::slice::from_ref(on),
-    };
-    let of_right = |e: &Expr| {
-        e.columns().iter().all(|c| c.strip_prefix(right).is_some_and(|r| r.starts_with('.')))
-    };
-    let of_left = |e: &Expr| {
-        !e.columns().iter().any(|c| c.strip_prefix(right).is_some_and(|r| r.starts_with('.')))
-    };
-    parts
-        .iter()
-        .map(|p| match p {
-            Expr::Call { name, args } if name == "=" && args.len() == 2 => {
-                match (of_left(&args[0]), of_right(&args[1])) {
-                    (true, true) => Ok((args[0].clone(), args[1].clone())),
-                    _ if of_left(&args[1]) && of_right(&args[0]) => {
-                        Ok((args[1].clone(), args[0].clone()))
-                    }
-                    _ => Err(Error::invalid_arg(format!(
-                        "{p}: one side has to be of {right}, written {right}.column, and the other \
-                         not"
-                    ))),
-                }
-            }
-            _ => Err(Error::invalid_arg(format!(
-                "a join is ON a.x = b.y, with AND between several; {p} is something else"
-            ))),
-        })
-        .collect()
+/// Splits `a.x = b.y AND ...` into pairs. An operand that is qualified by `right` comes second;
+/// unqualified columns are assigned to their sides when the schemas are known.
+fn equalities(on: &Expr, right: &str, pairs: &mut Vec<(Expr, Expr)>) -> Result<()> {
+    let of_right = |c: &&str| c.strip_prefix(right).is_some_and(|rest| rest.starts_with('.'));
+    let ordered =
+        |l: &Expr, r: &Expr| !l.columns().iter().any(of_right) && r.columns().iter().all(of_right);
+    match on {
+        Expr::Call { name, args } if name == "and" => {
+            args.iter().try_for_each(|e| equalities(e, right, pairs))
+        }
+        Expr::Call { name, args } if name == "=" && args.len() == 2 => {
+            let (a, b) = (args[0].clone(), args[1].clone());
+            pairs.push(if !ordered(&a, &b) && ordered(&b, &a) { (b, a) } else { (a, b) });
+            Ok(())
+        }
+        other => Err(Error::invalid_arg(format!(
+            "{other} is not supported in ON: in a continuous query a join is ON a.x = b.y, with \
+             AND between several; use WITHIN for a time range and WHERE for other conditions"
+        ))),
+    }
+}
+
+fn identifier(name: &ast::ObjectName) -> Result<&ast::Ident> {
+    match name.0.as_slice() {
+        [ast::ObjectNamePart::Identifier(name)] => Ok(name),
+        _ => Err(Error::invalid_arg(format!("a name with dots needs quotes: \"{name}\""))),
+    }
+}
+
+fn unsupported(what: &dyn std::fmt::Display) -> Error {
+    Error::invalid_arg(format!("{what} is not supported in a continuous query"))
+}
+
+fn error(at: Place, message: impl Into<String>) -> Error {
+    at.of(&Error::invalid_arg(message.into()))
 }

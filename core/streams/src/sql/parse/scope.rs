@@ -1,5 +1,6 @@
 //! What names mean in a query: columns of its streams, and aggregates.
 
+use super::super::clauses::Engine;
 use super::super::{From, Place};
 use super::cursor::placed;
 use crate::agg;
@@ -8,7 +9,7 @@ use crate::expr::{Expr, functions};
 use sqlparser::ast;
 use sqlparser::tokenizer::Location;
 use std::cell::RefCell;
-use wellhead_base::Result;
+use wellhead_base::{Error, Result};
 
 /// The streams that a query names.
 #[derive(Default)]
@@ -29,6 +30,9 @@ impl Names for Scope<'_> {
         Ok((used, Expr::Col(name)))
     }
     fn function(&self, reader: &Reader<'_>, name: &str, f: &ast::Function) -> Option<Result<Expr>> {
+        if let Err(refusal) = Engine::Continuous.function(f) {
+            return Some(Err(Error::invalid_arg(refusal.to_string())));
+        }
         if let Some(descending) = agg::arg_extreme(name) {
             return Some(super::aggregate::arg_extreme(reader, descending, f));
         }

@@ -1,0 +1,49 @@
+//! Applies the front end's clause rules to every node of a one-off query. DataFusion would ignore
+//! several of these clauses.
+
+use crate::nodes::called;
+use crate::walk::{Look, walk};
+use sqlparser::ast::{Expr, Query, Select, Statement, TableFactor};
+use std::ops::ControlFlow;
+use wellhead_base::{Error, Result};
+use wellhead_streams::sql::Question;
+use wellhead_streams::sql::clauses::{Checked, Engine::OneOff, scalar_function};
+
+/// `is_scalar` names the scalar functions that the engine has beside ours.
+pub fn check_clauses(
+    q: &Question,
+    tree: &mut Statement,
+    is_scalar: &dyn Fn(&str) -> bool,
+) -> Result<()> {
+    walk(tree, &mut Check { q, is_scalar }).break_value().map_or(Ok(()), Err)
+}
+
+struct Check<'a> {
+    q: &'a Question,
+    is_scalar: &'a dyn Fn(&str) -> bool,
+}
+
+impl Check<'_> {
+    fn report(&self, checked: Checked) -> ControlFlow<Error> {
+        checked.map_or_else(|r| ControlFlow::Break(self.q.refuse(&r)), ControlFlow::Continue)
+    }
+}
+
+impl Look for Check<'_> {
+    fn pre_visit_query(&mut self, query: &mut Query) -> ControlFlow<Error> {
+        self.report(OneOff.query(query))
+    }
+    fn pre_visit_select(&mut self, select: &mut Select) -> ControlFlow<Error> {
+        self.report(OneOff.select(select))
+    }
+    fn pre_visit_table_factor(&mut self, table: &mut TableFactor) -> ControlFlow<Error> {
+        self.report(OneOff.table(table))
+    }
+    fn pre_visit_expr(&mut self, e: &mut Expr) -> ControlFlow<Error> {
+        let Expr::Function(f) = e else { return ControlFlow::Continue(()) };
+        if called(f).is_some_and(|name| (self.is_scalar)(&name)) {
+            self.report(scalar_function(f))?;
+        }
+        self.report(OneOff.function(f))
+    }
+}

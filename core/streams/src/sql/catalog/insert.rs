@@ -1,0 +1,152 @@
+//! INSERT INTO ... SELECT, and how a program's queries see the inserted rows.
+//!
+//! A declared stream is read from its topic. A stream of CREATE ... AS is read from the node that
+//! computes it, so its readers merge that node with the queries that insert into its topic.
+
+use super::{Answer, Catalog, Object, article, no_limit};
+use crate::expr::col;
+use crate::plan::{NodeId, NodeOp, Plan, Sink};
+use crate::sql::{Kind, Query, Statement, lower};
+use crate::types::Field;
+use std::sync::Arc;
+use wellhead_base::{Error, Result};
+
+impl Catalog {
+    pub(super) fn insert(&mut self, plan: &mut Plan, into: &str, query: &Query) -> Result<Answer> {
+        no_limit(query)?;
+        let o = self.objects[self.object(into)?].clone();
+        let Some(sink) = o.entry.sink.clone() else {
+            return Err(Error::invalid_arg(format!(
+                "{into} is no topic but made by the program: rows cannot be inserted into it"
+            )));
+        };
+        if o.kind != Kind::Stream {
+            return Err(Error::invalid_arg(format!(
+                "{into} is {}; rows are inserted into streams",
+                article(o.kind)
+            )));
+        }
+        self.refuse_earlier_readers(&sink.topic, query)?;
+        let mut r = self.query(plan, query)?;
+        if r.table {
+            r.node = plan.push(NodeOp::ToStream, vec![r.node]);
+        }
+        for f in o.schema.fields() {
+            let ty = &r.schema.fields()[r.schema.find(&f.name)?].ty;
+            if *ty != f.ty {
+                return Err(Error::invalid_arg(format!(
+                    "the column {} of {into} is {}, and the query gives {ty}",
+                    f.name, f.ty
+                )));
+            }
+        }
+        let key = (o.schema.key_len() > 0).then(|| names(o.schema.key_fields()));
+        plan.push(
+            NodeOp::Sink(Sink { columns: Some(names(o.schema.value_fields())), key, ..sink }),
+            vec![r.node],
+        );
+        plan.check()?;
+        if o.is_computed() {
+            let at = self.object(into)?;
+            Arc::make_mut(&mut self.objects[at]).entry.grace_ms = o.entry.grace_ms.max(r.grace_ms);
+        }
+        Ok(Answer::Done(format!("rows go into {into}")))
+    }
+
+    /// A node's inputs precede it, so an existing reader cannot be given another input.
+    fn refuse_earlier_readers(&self, topic: &str, insert: &Query) -> Result<()> {
+        for o in self.objects.iter().filter(|o| o.is_computed() && o.topic() == Some(topic)) {
+            let name = o.entry.name.as_str();
+            if o.queried || sources(insert).any(|source| self.name_of(source) == Some(name)) {
+                return Err(Error::invalid_arg(format!(
+                    "a query of this program already reads {name} and would miss the inserted \
+                     rows: put INSERT INTO before every query that reads {name}, or declare \
+                     {name} with its columns and fill it by INSERT INTO alone"
+                )));
+            }
+        }
+        Ok(())
+    }
+
+    pub(in crate::sql) fn mark_queried(&mut self, name: &str) {
+        if let Some(at) = self.place(name).filter(|at| self.objects[*at].is_computed()) {
+            Arc::make_mut(&mut self.objects[at]).queried = true;
+        }
+    }
+
+    pub(in crate::sql) fn is_queried(&self, name: &str) -> bool {
+        self.place(name).is_some_and(|at| self.objects[at].queried)
+    }
+}
+
+impl Object {
+    /// Whether queries read it from a node that fills its topic, and not from that topic.
+    fn is_computed(&self) -> bool {
+        let read_from = self.entry.source.as_ref().map(|s| s.topic.as_str());
+        self.entry.node.is_some() && self.topic() != read_from
+    }
+
+    /// The node that has all of its rows.
+    pub(super) fn with_inserted_rows(&self, plan: &mut Plan) -> Result<NodeId> {
+        let node = self.entry.node.expect("an object that is read has a node");
+        if self.kind != Kind::Stream || !self.is_computed() {
+            return Ok(node);
+        }
+        let inserts = plan.nodes.iter().filter_map(|n| match &n.op {
+            NodeOp::Sink(s) if Some(s.topic.as_str()) == self.topic() && s.columns.is_some() => {
+                n.inputs.first().copied()
+            }
+            _ => None,
+        });
+        let mut inputs = vec![node];
+        for insert in inserts.collect::<Vec<_>>() {
+            inputs.push(self.conform(plan, insert)?);
+        }
+        Ok(if inputs.len() == 1 { node } else { plan.push(NodeOp::Merge, inputs) })
+    }
+
+    /// Gives inserted rows this stream's key and columns. The temporary names keep the rows' old
+    /// key, and make the checker repartition: the sources need not be co-partitioned.
+    fn conform(&self, plan: &mut Plan, mut node: NodeId) -> Result<NodeId> {
+        let temporary = |f: &Field| format!("_inserted_{}", f.name);
+        let restored =
+            |fields: &[Field]| fields.iter().map(|f| (f.name.clone(), col(temporary(f)))).collect();
+        let copies = self.schema.fields().iter().map(|f| (temporary(f), col(&f.name))).collect();
+        for op in [
+            NodeOp::Select { columns: copies, keep: false },
+            NodeOp::SelectKey { columns: restored(self.schema.key_fields()) },
+            NodeOp::Select { columns: restored(self.schema.value_fields()), keep: false },
+        ] {
+            node = plan.push(op, vec![node]);
+        }
+        if lower::output(plan, node).is_ok_and(|(schema, table)| schema == self.schema && !table) {
+            return Ok(node);
+        }
+        Err(Error::invalid_arg(format!(
+            "{} cannot be read: the program also writes rows with other columns to its topic",
+            self.entry.name
+        )))
+    }
+}
+
+/// The names that a statement adds readers of.
+pub(super) fn read_by(mut statement: &Statement) -> impl Iterator<Item = &str> {
+    while let Statement::Replace(inner) = statement {
+        statement = inner;
+    }
+    let query = match statement {
+        Statement::CreateAs { query, .. }
+        | Statement::Insert { query, .. }
+        | Statement::Select(query) => Some(query),
+        _ => None,
+    };
+    query.into_iter().flat_map(sources)
+}
+
+fn sources(query: &Query) -> impl Iterator<Item = &str> {
+    std::iter::once(&query.from).chain(query.joins.iter().map(|j| &j.with)).map(|f| f.name.as_str())
+}
+
+fn names(fields: &[Field]) -> Vec<String> {
+    fields.iter().map(|f| f.name.clone()).collect()
+}

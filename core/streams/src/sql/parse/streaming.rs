@@ -1,0 +1,451 @@
+//! The query parser of both engines.
+//!
+//! One pass over the tokens extracts the streaming clauses (EMIT, WITHIN, GRACE, WINDOW), and
+//! sqlparser parses the standard SQL that remains. In the tree a window is a call in GROUP BY,
+//! `TUMBLE([time,] milliseconds)`; the other streaming clauses are returned beside the tree.
+
+use super::super::clauses::{Keywords, Refusal};
+use super::super::{Place, Windowed};
+use super::cursor::{Text, is_word, placed};
+use crate::expr::text::Sql;
+use crate::plan::{Emit, Window};
+use sqlparser::ast;
+use sqlparser::keywords::Keyword;
+use sqlparser::parser::Parser;
+use sqlparser::tokenizer::{Location, Token, TokenWithSpan};
+use wellhead_base::{Error, Result};
+
+const EMIT_MODES: [(&str, Emit); 3] =
+    [("FINAL", Emit::Final), ("CHANGES", Emit::Changes), ("EVERY", Emit::Every)];
+const NO_EMIT_MODE: &str = "EMIT must be followed by FINAL, CHANGES or EVERY";
+
+/// What a query says beyond its standard SQL tree.
+#[derive(Default)]
+pub struct Streaming {
+    pub emit: Option<Emit>,
+    /// Every JOIN, in the order of the text.
+    pub joins: Vec<JoinBounds>,
+    /// The outermost query's window. Its time column is in the tree.
+    pub window: Option<(Place, Windowed)>,
+    /// Where each expression of the outermost query starts.
+    starts: Vec<(Clause, Location)>,
+    pub(in crate::sql) keywords: Keywords,
+}
+
+impl Streaming {
+    pub fn start_of(&self, clause: Clause, nth: usize) -> Option<Location> {
+        self.starts.iter().filter(|(c, _)| *c == clause).nth(nth).map(|(_, at)| *at)
+    }
+}
+
+#[derive(Default)]
+pub struct JoinBounds {
+    /// The position of the right side's name.
+    pub place: Place,
+    pub within: Option<(i64, i64)>,
+    pub grace_ms: Option<i64>,
+}
+
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub enum Clause {
+    Select,
+    From,
+    /// Between JOIN and ON; an index into `Streaming::joins`.
+    Join(usize),
+    On,
+    Where,
+    GroupBy,
+    Having,
+    Limit,
+    #[default]
+    Other,
+}
+
+/// The state of the pass at one level of brackets.
+#[derive(Default)]
+struct Level {
+    clause: Clause,
+    has_window: bool,
+    /// The call of a WINDOW clause, until the pass reaches the position of GROUP BY.
+    pending_window: Vec<TokenWithSpan>,
+}
+
+struct Pass<'t, 'a> {
+    text: &'t mut Text<'a>,
+    standard: Vec<TokenWithSpan>,
+    found: Streaming,
+    level: Level,
+    outer: Vec<Level>,
+}
+
+impl Text<'_> {
+    /// Parses `prefix` and the rest of the statement, nested at most `depth_max` deep.
+    pub fn query_tree(
+        &mut self,
+        prefix: Vec<TokenWithSpan>,
+        depth_max: usize,
+    ) -> Result<(ast::Statement, Streaming)> {
+        let (found, level) = Default::default();
+        let mut pass = Pass { text: self, standard: prefix, found, level, outer: Vec::new() };
+        while !pass.text.at_end() {
+            pass.step()?;
+        }
+        pass.flush_window();
+        let Pass { standard, found, level, .. } = pass;
+        let p =
+            Parser::new(&Sql).with_recursion_limit(depth_max).with_tokens_with_locations(standard);
+        let mut rest = Text { source: self.source, p };
+        let tree = rest.p.parse_statement();
+        let tree = rest.parsed(tree)?;
+        if rest.at_end() {
+            return Ok((tree, found));
+        }
+        Err(rest.unexpected(if rest.sees("EMIT") {
+            NO_EMIT_MODE
+        } else if level.clause == Clause::Select {
+            "FROM is wanted here"
+        } else {
+            "the statement ends before this"
+        }))
+    }
+}
+
+impl Pass<'_, '_> {
+    fn step(&mut self) -> Result<()> {
+        if self.sees_reserved_column() {
+            let TokenWithSpan { token, span } = self.text.p.next_token();
+            let token = Token::make_word(&token.to_string(), Some('"'));
+            self.standard.push(TokenWithSpan { token, span });
+            return Ok(());
+        }
+        let is_name = self.standard.last().is_some_and(|t| t.token == Token::Period)
+            || *self.text.second() == Token::Period
+            || (self.follows("AS") && !self.text.sees("SELECT"));
+        if !is_name {
+            self.refuse_foreign_syntax()?;
+            if self.streaming_clause()? || self.standard_clause()? {
+                return Ok(());
+            }
+        }
+        match self.text.next() {
+            Token::LParen | Token::LBracket | Token::LBrace => {
+                self.outer.push(std::mem::take(&mut self.level));
+            }
+            Token::RParen | Token::RBracket | Token::RBrace => {
+                self.flush_window();
+                self.level = self.outer.pop().unwrap_or_default();
+            }
+            _ => {}
+        }
+        let comma = *self.text.next() == Token::Comma;
+        self.copy();
+        if comma {
+            self.mark_start();
+        }
+        Ok(())
+    }
+
+    /// Whether a clause's keyword is next where no clause can start: `SELECT from, to FROM ...`.
+    fn sees_reserved_column(&self) -> bool {
+        const RESERVED: [&str; 9] = [
+            "SELECT",
+            "FROM",
+            "JOIN",
+            "WHERE",
+            "HAVING",
+            "QUALIFY",
+            "UNION",
+            "EXCEPT",
+            "INTERSECT",
+        ];
+        let t = &*self.text;
+        if !RESERVED.iter().any(|word| t.sees(word)) {
+            return false;
+        }
+        let ends_operand = match t.second() {
+            Token::Comma | Token::RParen | Token::Period | Token::Eq | Token::StringConcat => true,
+            Token::Plus | Token::Minus | Token::Mul | Token::Div => {
+                t.sees("FROM")
+                    && (self.follows("SELECT")
+                        || self.standard.last().is_some_and(|t| t.token == Token::Comma))
+            }
+            next => {
+                is_word(next, "AS")
+                    || (t.sees("FROM") && is_word(next, "FROM") && !self.follows("DISTINCT"))
+            }
+        };
+        ends_operand || ["WHERE", "AND", "OR"].iter().any(|word| self.follows(word))
+    }
+
+    /// Streaming syntax of other engines that sqlparser would only report as a syntax error.
+    fn refuse_foreign_syntax(&self) -> Result<()> {
+        let t = &*self.text;
+        let refusal = if t.sees_then("MATCH_RECOGNIZE", &Token::LParen) {
+            Refusal::new(
+                "MATCH_RECOGNIZE",
+                "match two events with a self-join (JOIN ... WITHIN), and longer patterns with \
+                 process() of the streams API",
+            )
+        } else if t.sees_all(&["PARTITION", "BY"])
+            && (self.outer.is_empty() || self.level.clause != Clause::Other)
+        {
+            Refusal::new(
+                "PARTITION BY",
+                "JOIN and GROUP BY repartition automatically; to write another key, declare a \
+                 stream with that KEY column and INSERT INTO it, or use select_key() of the \
+                 streams API",
+            )
+        } else if t.sees_all(&["FOR", "SYSTEM_TIME"]) {
+            Refusal::new(
+                "FOR SYSTEM_TIME AS OF",
+                "in a continuous query, JOIN table GRACE '10s' ON ... reads the table as of each \
+                 row's event time",
+            )
+        } else if t.sees_then("CUMULATE", &Token::LParen) {
+            Refusal::new("CUMULATE", "GROUP BY TUMBLE(...) EMIT CHANGES emits running results")
+        } else {
+            return Ok(());
+        };
+        Err(t.unexpected(refusal))
+    }
+
+    /// Consumes a streaming clause, if one is next.
+    fn streaming_clause(&mut self) -> Result<bool> {
+        let names_table = self.follows("FROM") || self.follows("JOIN");
+        let t = &mut *self.text;
+        if let Some(name) = window_name(t, 0) {
+            if self.level.clause == Clause::GroupBy {
+                let call = self.window(name)?;
+                self.standard.extend(call);
+                return Ok(true);
+            }
+            // `WITH session (a, b) AS ...` names a common table expression.
+            if names_table
+                || self.outer.iter().chain([&self.level]).any(|l| l.clause != Clause::Other)
+            {
+                let lengths = if name == "HOP" { "'1 minute', '10 seconds'" } else { "'1 minute'" };
+                return Err(t.unexpected(format!(
+                    "{name}(...) is not supported as a table function or in an expression: write \
+                     SELECT window_start, window_end, count(*) FROM name GROUP BY {name}({lengths})"
+                )));
+            }
+        } else if let Some(name) = window_name(t, 1).filter(|_| t.takes("WINDOW")) {
+            self.level.pending_window = self.window(name)?;
+            return Ok(true);
+        }
+        if names_table {
+            return Ok(false);
+        }
+        if let Some((_, emit)) = EMIT_MODES.iter().find(|(mode, _)| t.takes_all(&["EMIT", mode])) {
+            if self.found.emit.replace(*emit).is_some() || !(t.at_end() || t.sees("LIMIT")) {
+                return Err(t.unexpected("EMIT ends a query: only LIMIT may follow it"));
+            }
+            return Ok(true);
+        }
+        match self.level.clause {
+            // sqlparser would take the word for an alias.
+            Clause::From if t.sees("EMIT") => Err(t.unexpected(NO_EMIT_MODE)),
+            Clause::Join(join) if t.sees("WITHIN") || t.sees("GRACE") => {
+                let bounds = &mut self.found.joins[join];
+                (bounds.within, bounds.grace_ms) = (within(t)?, grace(t)?);
+                if t.sees("ON") || t.sees("USING") {
+                    Ok(true)
+                } else {
+                    Err(t.unexpected("ON is wanted here"))
+                }
+            }
+            _ => Ok(false),
+        }
+    }
+
+    /// Copies the keywords that open a standard clause, if they are next.
+    fn standard_clause(&mut self) -> Result<bool> {
+        let t = &*self.text;
+        let Token::Word(word) = t.next() else { return Ok(false) };
+        let before = |words: &[&str]| words.iter().any(|w| is_word(t.second(), w));
+        let clause = match word.keyword {
+            Keyword::SELECT => Clause::Select,
+            // Not that of IS DISTINCT FROM or of EXTRACT(day FROM at).
+            Keyword::FROM if self.level.clause == Clause::Select && !self.follows("DISTINCT") => {
+                Clause::From
+            }
+            Keyword::JOIN => Clause::Join(self.found.joins.len()),
+            Keyword::ON | Keyword::USING if matches!(self.level.clause, Clause::Join(_)) => {
+                Clause::On
+            }
+            Keyword::WHERE => Clause::Where,
+            Keyword::GROUP if before(&["BY"]) => Clause::GroupBy,
+            Keyword::HAVING => Clause::Having,
+            Keyword::LIMIT | Keyword::OFFSET if matches!(t.second(), Token::Number(..)) => {
+                Clause::Limit
+            }
+            Keyword::ORDER | Keyword::FETCH if before(&["BY", "FIRST", "NEXT"]) => Clause::Other,
+            Keyword::UNION | Keyword::EXCEPT | Keyword::INTERSECT | Keyword::QUALIFY
+                if self.level.clause != Clause::Select =>
+            {
+                Clause::Other
+            }
+            _ => return Ok(false),
+        };
+        if matches!(clause, Clause::Having | Clause::Limit | Clause::Other) {
+            self.flush_window();
+        }
+        self.copy();
+        match clause {
+            Clause::Select => self.level.has_window = false,
+            Clause::From if self.text.at_end() => {
+                return Err(self.text.unexpected("the name of a stream or table is wanted"));
+            }
+            Clause::Join(_) => {
+                let place = self.text.place();
+                self.found.joins.push(JoinBounds { place, ..JoinBounds::default() });
+            }
+            Clause::GroupBy => {
+                self.copy();
+                if !self.level.pending_window.is_empty() {
+                    self.standard.append(&mut self.level.pending_window);
+                    self.standard.push(TokenWithSpan::wrap(Token::Comma));
+                }
+            }
+            _ => {}
+        }
+        self.level.clause = clause;
+        self.mark_start();
+        Ok(true)
+    }
+
+    /// Consumes a window and its GRACE, and returns the call that replaces them.
+    fn window(&mut self, name: &str) -> Result<Vec<TokenWithSpan>> {
+        let t = &mut *self.text;
+        if std::mem::replace(&mut self.level.has_window, true) {
+            return Err(t.unexpected("a query has one window"));
+        }
+        let span = t.p.next_token().span;
+        let mut call =
+            vec![TokenWithSpan { token: Token::make_word(name, None), span }, t.p.next_token()];
+        if !t.sees_duration() {
+            let mut depth = 0;
+            while depth > 0 || *t.next() != Token::Comma {
+                depth +=
+                    i32::from(*t.next() == Token::LParen) - i32::from(*t.next() == Token::RParen);
+                if depth < 0 || t.at_end() {
+                    let why = format!("{name} takes a length of time, as {name}('10 seconds')");
+                    return Err(t.source.error(span.start, why));
+                }
+                call.push(t.p.next_token());
+            }
+            call.push(t.p.next_token());
+        }
+        let size_ms = length(t, name, &mut call)?;
+        let window = match name {
+            "TUMBLE" => Window::Tumbling { size_ms },
+            "SESSION" => Window::Session { gap_ms: size_ms },
+            "SLIDE" => Window::Sliding { size_ms },
+            _ if *t.next() == Token::Comma => {
+                call.push(t.p.next_token());
+                Window::Hopping { size_ms, advance_ms: length(t, name, &mut call)? }
+            }
+            _ => return Err(t.unexpected("HOP('10s', '2s') has two lengths: size and advance")),
+        };
+        if *t.next() == Token::Comma {
+            return Err(t.unexpected(format!(
+                "{name} has no offset, RETENTION or other further argument; GRACE follows the \
+                 closing parenthesis"
+            )));
+        }
+        t.wants_token(&Token::RParen)?;
+        call.push(TokenWithSpan::wrap(Token::RParen));
+        let windowed = Windowed { window, time: None, grace_ms: grace(t)? };
+        if self.outer.is_empty() {
+            self.found.window = Some((placed(span.start), windowed));
+        }
+        Ok(call)
+    }
+
+    /// A WINDOW clause without GROUP BY groups by the window alone.
+    fn flush_window(&mut self) {
+        if !self.level.pending_window.is_empty() {
+            self.standard.extend(["GROUP", "BY"].map(Token::make_keyword).map(TokenWithSpan::wrap));
+            self.standard.append(&mut self.level.pending_window);
+        }
+    }
+
+    /// Passes a token on. A keyword that lacks its operand becomes a name: `SELECT top FROM ...`.
+    fn copy(&mut self) {
+        let mut token = self.text.p.next_token();
+        if let Token::Word(word) = &mut token.token {
+            let next = self.text.next();
+            let is_name = match word.keyword {
+                Keyword::TOP => !matches!(next, Token::Number(..) | Token::LParen),
+                Keyword::CUBE | Keyword::ROLLUP => *next != Token::LParen && !self.follows("WITH"),
+                Keyword::TABLE | Keyword::UNNEST => *next != Token::LParen,
+                Keyword::ALL => {
+                    self.follows("SELECT") && (*next == Token::Comma || is_word(next, "FROM"))
+                }
+                _ => false,
+            };
+            if is_name {
+                word.keyword = Keyword::NoKeyword;
+            } else if word.keyword != Keyword::NoKeyword {
+                self.found.keywords.record(&word.value, placed(token.span.start));
+            }
+        }
+        self.standard.push(token);
+    }
+
+    fn mark_start(&mut self) {
+        if self.outer.is_empty() && window_name(self.text, 0).is_none() {
+            self.found.starts.push((self.level.clause, self.text.here()));
+        }
+    }
+
+    fn follows(&self, word: &str) -> bool {
+        self.standard.last().is_some_and(|t| is_word(&t.token, word))
+    }
+}
+
+/// The short name of the window whose call starts `ahead` tokens from here.
+fn window_name(t: &Text<'_>, ahead: usize) -> Option<&'static str> {
+    const SPELLINGS: [[&str; 2]; 4] =
+        [["TUMBLE", "TUMBLING"], ["HOP", "HOPPING"], ["SESSION", "SESSION"], ["SLIDE", "SLIDING"]];
+    if t.p.peek_nth_token_ref(ahead + 1).token != Token::LParen {
+        return None;
+    }
+    let token = &t.p.peek_nth_token_ref(ahead).token;
+    SPELLINGS.iter().find(|names| names.iter().any(|n| is_word(token, n))).map(|names| names[0])
+}
+
+/// Consumes a window's length and appends it to `call` in milliseconds.
+fn length(t: &mut Text<'_>, name: &str, call: &mut Vec<TokenWithSpan>) -> Result<i64> {
+    let at = t.place();
+    let ms = t.duration(name)?;
+    if ms == 0 {
+        let why = format!("{name} takes a length of time that is not zero");
+        return Err(at.of(&Error::invalid_arg(why)));
+    }
+    call.push(TokenWithSpan::wrap(Token::Number(ms.to_string(), false)));
+    Ok(ms)
+}
+
+/// `WITHIN '10s'` or `WITHIN (before, after)`.
+fn within(t: &mut Text<'_>) -> Result<Option<(i64, i64)>> {
+    if !t.takes("WITHIN") {
+        return Ok(None);
+    }
+    if !t.takes_token(&Token::LParen) {
+        return t.duration("WITHIN").map(|ms| Some((ms, ms)));
+    }
+    let before = t.duration("WITHIN")?;
+    t.wants_token(&Token::Comma)?;
+    let after = t.duration("WITHIN")?;
+    t.wants_token(&Token::RParen)?;
+    Ok(Some((before, after)))
+}
+
+fn grace(t: &mut Text<'_>) -> Result<Option<i64>> {
+    if !t.takes("GRACE") {
+        return Ok(None);
+    }
+    t.takes("PERIOD");
+    t.duration("GRACE").map(Some)
+}
