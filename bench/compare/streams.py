@@ -9,6 +9,7 @@ import statistics
 import subprocess
 import sys
 
+import processes
 from common import BUILD, HERE, Wellhead, jars, machine, run, section, warn
 
 RECORDS, SLOW_RECORDS, KEYS, PARTITIONS = 2_000_000, 40_000, 1_000_000, 2
@@ -183,7 +184,8 @@ def aims(f, results):
 
 def measure(f, names):
     results = []
-    asked = names or [*WORKLOADS, "restore", "latency"]
+    asked = names or [*WORKLOADS, "restore", "latency", "processes"]
+    scaling = []
     with Wellhead() as broker:
         work = Work(broker.address, sides(), f.rounds, results)
         work.rates([w for w in asked if w in WORKLOADS])
@@ -191,5 +193,7 @@ def measure(f, names):
             work.restore()
         if "latency" in asked:
             work.latency()
-    section("streams", "Streams", rates(results, f.rounds) + others(results))
+        if "processes" in asked:
+            scaling = processes.table(work.measure, broker.address, RECORDS, f.rounds)
+    section("streams", "Streams", rates(results, f.rounds) + others(results) + scaling)
     aims(f, results)

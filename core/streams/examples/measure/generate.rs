@@ -18,7 +18,9 @@ pub fn topic(bootstrap: &str, name: &str, partitions: &str) -> Result<()> {
         ..NewTopic::default()
     };
     for (_, r) in admin.create_topics(&[new], WAIT, false)? {
-        r?;
+        r.or_else(|e| {
+            if e.code == wellhead_streams::Code::TOPIC_ALREADY_EXISTS { Ok(()) } else { Err(e) }
+        })?;
     }
     Ok(())
 }

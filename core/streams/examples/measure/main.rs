@@ -6,7 +6,8 @@
 //! - `run WORKLOAD BOOTSTRAP TOPIC RECORDS`: from the start of the program to the commit behind the
 //!   last record. Workloads: stateless (filter and map), count (by key), tumbling (10 s, by key),
 //!   hop (10 s every 2 s), session (a gap of 500 ms), join (stream and table), words (re-keyed
-//!   count).
+//!   count), windowed-words (the same in windows of 10 s).
+//! - `member WORKLOAD BOOTSTRAP TOPIC`: one of several processes, driven through its input.
 //! - `restore BOOTSTRAP TOPIC RECORDS`: how long the state of a count by key takes to come back.
 //! - `app WORKLOAD BOOTSTRAP TOPIC` runs until it is killed;
 //!   `latency SIDE BOOTSTRAP FROM TO RATE SECONDS` measures whoever turns FROM into TO.
@@ -35,13 +36,13 @@ fn main() {
             work::run(workload, bootstrap, topic, records)
         }
         ["restore", bootstrap, topic, records] => work::restore(bootstrap, topic, records),
+        ["member", workload, bootstrap, topic] => work::member(workload, bootstrap, topic),
         ["app", workload, bootstrap, topic] => work::app(workload, bootstrap, topic),
         ["latency", side, bootstrap, from, to, rate, seconds] => {
             latency::latency(side, bootstrap, from, to, rate, seconds)
         }
         _ => Err(Error::invalid_arg(
-            "generate | topic | run | restore | app | latency; the head of the source says with \
-             what",
+            "generate | topic | run | member | restore | app | latency: see the head of main.rs",
         )),
     };
     if let Err(e) = done {

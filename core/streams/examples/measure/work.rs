@@ -37,6 +37,9 @@ pub fn plan(workload: &str, topic: &str) -> Result<Plan> {
             .select([("user", "user"), ("sent", "sent")])
             .to(out),
         "words" => b.stream(all(&[])).group_by(&["user"]).agg(&[count("n")]).to(out),
+        "windowed-words" => {
+            b.stream(all(&[])).group_by(&["user"]).window(tumbling(ten)).agg(&[count("n")]).to(out)
+        }
         "count" => by_key().agg(&[count("n")]).to(out),
         "tumbling" => by_key().window(tumbling(ten)).agg(&[count("n")]).to(out),
         "hop" => by_key()
@@ -158,6 +161,22 @@ pub fn app(workload: &str, bootstrap: &str, topic: &str) -> Result<()> {
     app.wait_running(WAIT)?;
     println!("running");
     app.wait_ended(Duration::from_secs(3600))
+}
+
+/// One process of a group. For each line of its input it catches up and prints its figures.
+pub fn member(workload: &str, bootstrap: &str, topic: &str) -> Result<()> {
+    let app = App::start(
+        &plan(workload, topic)?,
+        Functions::default(),
+        config(&format!("measure-{topic}"), bootstrap),
+    )?;
+    for _ in std::io::stdin().lines() {
+        app.catch_up(WAIT)?;
+        let (mut figures, (cpu, memory)) = (serde_json::json!(app.metrics(WAIT)?), usage());
+        (figures["cpu_seconds"], figures["memory_mb"]) = (cpu.into(), memory.into());
+        println!("{figures}");
+    }
+    app.stop(WAIT)
 }
 
 /// The state of a count by key comes back, from its changelog and from a snapshot.

@@ -43,6 +43,7 @@ use crate::plan::{Checked, NodeOp, Plan, SourceKind};
 use clients::Clients;
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, bounded};
 use ending::{Bell, Ending, bell};
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::thread::{JoinHandle, ThreadId};
@@ -232,7 +233,16 @@ pub struct Metrics {
     pub restored_snapshot: u64,
     pub restored_changelog: u64,
     /// The watermark of each window, join and processor, in milliseconds, by its store's name.
-    pub watermarks: std::collections::BTreeMap<String, i64>,
+    /// As JSON each is a member `watermark.NAME`.
+    #[serde(flatten, serialize_with = "prefixed")]
+    pub watermarks: BTreeMap<String, i64>,
+}
+
+fn prefixed<S: serde::Serializer>(
+    watermarks: &BTreeMap<String, i64>,
+    to: S,
+) -> Result<S::Ok, S::Error> {
+    to.collect_map(watermarks.iter().map(|(store, time)| (format!("watermark.{store}"), time)))
 }
 
 pub(crate) enum Ask {

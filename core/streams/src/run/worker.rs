@@ -112,6 +112,7 @@ pub struct Running {
     idle_ms: i64,
     probed_ms: i64,
     probe_failed: bool,
+    warned_of_partial_table: bool,
     /// The group gave it nothing: others do the work.
     onlooks: bool,
     onlooker: Option<Onlooker>,
@@ -336,6 +337,7 @@ impl Worker {
             idle_ms: now,
             probed_ms: now,
             probe_failed: false,
+            warned_of_partial_table: false,
             onlooks: false,
             onlooker: None,
             asked_ms: now,
@@ -545,6 +547,11 @@ impl Worker {
             || r.restarts
             || self.status.ending.asked()
         {
+            return Ok(());
+        }
+        // The group notices new partitions only with its next metadata refresh.
+        if r.behind.iter().any(|b| b.stamp.is_none()) && self.sources_grew(r)? {
+            r.restarts = true;
             return Ok(());
         }
         for waiter in r.behind.iter_mut().filter(|b| b.stamp.is_none()) {

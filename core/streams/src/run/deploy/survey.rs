@@ -62,7 +62,10 @@ impl Deployer<'_> {
         // Offsets first: the plan and the topics that they name are created before them.
         let committed: Committed =
             cluster.group_offsets(application)?.into_iter().map(|o| (o.tp(), o)).collect();
-        let topics = topics::existing(cluster)?;
+        let has_plan = manifest::committed_generation(&committed).is_some();
+        let plan_topic = has_plan.then(|| manifest::partition(application).topic.to_string());
+        let mut topics = topics::existing(cluster)?;
+        self.await_topics(&mut topics, plan_topic.as_slice())?;
         let history = match topics.get(&*manifest::partition(application).topic) {
             Some(_) => History::read(self.connection, application)?,
             None => History::default(),
@@ -71,6 +74,7 @@ impl Deployer<'_> {
         let mut suspects = self.suspects.to_vec();
         suspects.extend(active.iter().flat_map(|a| history.suspects_after(a.offset)).cloned());
         let recorded = active.as_ref().map(|a| a.manifest.clone()).unwrap_or_default();
+        self.await_topics(&mut topics, &recorded.topics(application))?;
         let mut facts = Facts {
             counts,
             topics,
@@ -84,6 +88,18 @@ impl Deployer<'_> {
             facts.recorded = self.adopt(&facts)?;
         }
         Ok(facts)
+    }
+
+    /// A broker may not know a new topic yet, so one counts as deleted only after a while.
+    fn await_topics(&self, topics: &mut BTreeMap<String, i32>, expected: &[String]) -> Result<()> {
+        for _ in 0..10 {
+            if expected.iter().all(|topic| topics.contains_key(topic)) {
+                break;
+            }
+            std::thread::sleep(std::time::Duration::from_millis(200));
+            *topics = topics::existing(self.connection.cluster)?;
+        }
+        Ok(())
     }
 
     /// Describes the topics that a release without manifests left for this program.

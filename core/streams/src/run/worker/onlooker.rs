@@ -33,7 +33,19 @@ impl Worker {
         let of_tasks =
             self.plan.of_plan.get(node).is_some_and(|at| self.plan.nodes[*at].shape == Kind::Table);
         if !r.onlooks || !of_tasks {
-            return r.engine.find(node, keys);
+            let rows = r.engine.find(node, keys)?;
+            let partial = of_tasks && !r.assigned.is_empty() && r.assigned != r.all;
+            if partial
+                && rows.is_empty()
+                && !std::mem::replace(&mut r.warned_of_partial_table, true)
+            {
+                tracing::warn!(
+                    "{}: a query found no row, but this process holds only some of the table's \
+                     partitions. Ask each process, or read the table's sink topic",
+                    self.config.application
+                );
+            }
+            return Ok(rows);
         }
         let mut o = match r.onlooker.take() {
             Some(o) => o,

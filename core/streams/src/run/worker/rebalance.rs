@@ -51,9 +51,7 @@ impl Worker {
         r.close_tasks(|id| tasks.contains(&id));
         let mut wanted = self.wanted(&r.engine, &tasks);
         let committed = Self::committed(r, &mut wanted, r.assigned.iter().cloned())?;
-        let topics = topics::existing(&*self.cluster)?;
-        let grown = r.deployment.counts.iter().any(|(topic, n)| topics.get(topic) > Some(n));
-        if grown || committed_generation(&committed) > r.deployment.generation {
+        if self.sources_grew(r)? || committed_generation(&committed) > r.deployment.generation {
             r.assigned.clear();
             r.restarts = true;
             return Ok(());
@@ -96,6 +94,11 @@ impl Worker {
         self.choose_moves(r)?;
         self.status.set(State::Running);
         Ok(())
+    }
+
+    pub(super) fn sources_grew(&self, r: &Running) -> Result<bool> {
+        let topics = topics::existing(&*self.cluster)?;
+        Ok(r.deployment.counts.iter().any(|(topic, n)| topics.get(topic) > Some(n)))
     }
 
     /// The tasks of the partitions that are assigned.
