@@ -18,7 +18,7 @@ use std::sync::{Arc, Mutex};
 use wellhead::streams::run;
 use wellhead::streams::run::told::{Example, Fate};
 use wellhead_base::{Code, Error, Result};
-use wellhead_files::{Options, Part, Progress, Together};
+use wellhead_files::{Part, Progress, ReadOptions, Together};
 
 /// The files of a name or a pattern as one table, with some of its columns.
 #[pyclass(name = "_Files", module = "wellhead._wellhead", frozen)]
@@ -44,11 +44,11 @@ impl Files {
         options: Vec<(String, String)>,
     ) -> PyResult<Self> {
         py.detach(|| {
-            let mut given = Options::default();
+            let mut given = ReadOptions::default();
             for (name, value) in &options {
                 given.set(name, value)?;
             }
-            let table = Together::open(wellhead_files::paths(name)?, &given)?;
+            let table = Together::open_with(wellhead_files::paths(name)?, &given)?;
             Ok(Self::of(Arc::new(table), None, told, Arc::default()))
         })
         .map_err(|e: Error| PyValueError::new_err(e.message().to_owned()))
@@ -161,6 +161,9 @@ impl Rows {
     /// Of the file that was read.
     fn ended(&mut self) {
         let Some(Part { reader, .. }) = self.now.take() else { return };
+        for found in reader.found_while_reading() {
+            tracing::warn!("{}: {found} (option {})", reader.name(), found.option);
+        }
         let bad = reader.unreadable();
         if let Some(first) = bad.first.first() {
             let first = || Example {

@@ -15,7 +15,7 @@ use std::time::{Duration, Instant};
 use wellhead::streams::Format;
 use wellhead_base::{Code, Error};
 use wellhead_cli::load::{FileDone, Input, Job, Shape, Watch, run_job};
-use wellhead_files::{Options, Reader, Told};
+use wellhead_files::{Found, ReadOptions, Reader, Told};
 
 /// How long one request to the cluster may take.
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -61,7 +61,7 @@ fn raise(e: &Error) -> PyErr {
     }
 }
 
-fn inputs(name: &str, source: &Bound<'_, PyAny>, options: &Options) -> PyResult<Vec<Input>> {
+fn inputs(name: &str, source: &Bound<'_, PyAny>, options: &ReadOptions) -> PyResult<Vec<Input>> {
     let py = source.py();
     if let Ok(path) = source.cast::<PyString>() {
         let files = wellhead_files::paths(path.to_str()?).map_err(|e| raise(&e))?;
@@ -70,12 +70,16 @@ fn inputs(name: &str, source: &Bound<'_, PyAny>, options: &Options) -> PyResult<
     let reader = if source.hasattr("__arrow_c_stream__")? {
         let batches = RecordBatchStreamReader::from_pyarrow_bound(source)?;
         let schema = batches.schema();
-        wellhead_files::table(name, &schema, Box::new(batches), options)
+        Reader::from_table(name, &schema, Box::new(batches), options)
     } else {
         let from = Readable { from: source.clone().unbind(), rest: Vec::new(), at: 0 };
-        py.detach(|| wellhead_files::read(name, from, options))
+        py.detach(|| Reader::from_reader(name, from, options))
     };
     Ok(vec![Input::Reader(Box::new(reader.map_err(|e| raise(&e))?))])
+}
+
+fn finding(f: &Found) -> (String, String, &'static str, bool) {
+    (f.what.clone(), f.found.clone(), f.option, f.sure)
 }
 
 /// What Python hears while it goes on.
@@ -87,9 +91,7 @@ struct Listener {
 }
 impl Watch for Listener {
     fn opened(&mut self, reader: &Reader) {
-        let found =
-            reader.understood().iter().map(|f| (f.what.clone(), f.found.clone(), f.option, f.sure));
-        self.understood.push(found.collect());
+        self.understood.push(reader.understood().iter().map(finding).collect());
     }
     fn goes_on(&mut self, reader: Option<&Reader>) -> bool {
         if self.raised.is_some() || self.looked.elapsed() < wait::SLICE {
@@ -124,6 +126,7 @@ fn file<'py>(py: Python<'py>, f: &FileDone) -> PyResult<Bound<'py, PyDict>> {
     d.set_item("lost", f.lost)?;
     d.set_item("changed", f.changed)?;
     d.set_item("infinite", f.endless)?;
+    d.set_item("warning", &f.warning)?;
     Ok(d)
 }
 
@@ -140,7 +143,8 @@ pub fn _load<'py>(
     options: Vec<(String, String)>,
     progress: Option<Py<PyAny>>,
 ) -> PyResult<Bound<'py, PyDict>> {
-    let mut settings = Options::default();
+    let mut settings = ReadOptions::default();
+    settings.time.clone_from(&shape.1);
     for (name, value) in options {
         settings.set(&name, &value).map_err(|e| raise(&e))?;
     }
@@ -188,6 +192,9 @@ pub fn _load<'py>(
     for f in &outcome.files {
         files.append(file(py, f)?)?;
     }
+    for (lines, f) in listener.understood.iter_mut().zip(&outcome.files) {
+        lines.extend(f.found.iter().map(finding));
+    }
     out.set_item("files", files)?;
     out.set_item("understood", listener.understood)?;
     out.set_item("created", outcome.made)?;
@@ -211,14 +218,14 @@ pub fn _load<'py>(
 fn look<'py>(
     py: Python<'py>,
     all: Vec<Input>,
-    settings: &Options,
+    settings: &ReadOptions,
     listener: &mut Listener,
 ) -> PyResult<Bound<'py, PyList>> {
     let files = PyList::empty(py);
     for input in all {
         let reader = match input {
             Input::File(path) => {
-                Box::new(py.detach(|| wellhead_files::open(path, settings)).map_err(|e| raise(&e))?)
+                Box::new(py.detach(|| Reader::open(path, settings)).map_err(|e| raise(&e))?)
             }
             Input::Reader(r) => r,
         };

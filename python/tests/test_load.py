@@ -145,3 +145,20 @@ def test_rows_and_values_as_programs_have_them(broker):
             assert c.poll(30).value() == want
     with pytest.raises(TypeError, match="rows as dicts, not tuple"):
         wellhead.load([(1, 2)], "tuples", broker)
+
+
+def test_lossy_guesses_warn_and_strict_refuses_them(broker, tmp_path):
+    path = tmp_path / "report.csv"
+    path.write_text("# Report\nid,ts\n1,1700000000\n2,\n")
+    with pytest.raises(ValueError, match="above the table"):
+        wellhead.load(path, "t", broker, strict=True)
+    with pytest.warns(UserWarning, match="above the table"):
+        wellhead.load(path, "t", broker)
+    with pytest.warns(UserWarning, match="above the table"):
+        wellhead.sql(f"SELECT * FROM '{path}'", bootstrap=broker)
+    options = {"comment": "#", "time": "ts", "time_unit": "s"}
+    with pytest.warns(UserWarning, match="time of loading"):
+        assert "timestamp_unit = 's'" in wellhead.load(path, "times", broker, **options).sql
+    path.write_text("id,ts\n1,1700000000\n2,1700000001\n")
+    with pytest.warns(UserWarning, match="has changed"):
+        assert wellhead.load(path, "times", broker, strict=True, **options).rows == 2

@@ -182,3 +182,71 @@ fn produce_takes_lines_of_other_systems() {
     desk.ok(&["produce", "raw", &file, "-D", ";"]);
     assert_eq!(desk.ok(&["consume", "raw", "-e", "-D", ";"]).0, "a\r\n;b\r\n;");
 }
+
+#[test]
+fn a_grown_file_adds_its_new_rows_and_a_changed_file_loads_again() {
+    let desk = Desk::new();
+    let mut original = String::from("id,amount,padding\n");
+    (0..1_000).for_each(|i| writeln!(original, "{i},10,{}", "x".repeat(200)).expect("memory"));
+    let grown = format!("{original}1000,10,x\n");
+    let corrected = grown.replace("\n500,10,", "\n500,99,");
+    for (name, text, message, records) in [
+        ("a.csv", &original, "1,000 rows", 1_000),
+        ("a.csv", &grown, "1,000 were there", 1_001),
+        ("copy.csv", &grown, "already", 1_001),
+        ("a.csv", &corrected, "has changed", 2_002),
+        ("a.csv", &corrected, "already", 2_002),
+        ("a.csv", &grown, "has changed", 3_003),
+    ] {
+        desk.file(name, text.as_bytes());
+        let said = desk.ok(&["load", name, "-t", "prices", "--key", "id"]).1;
+        assert!(said.contains(message), "{message}: {said}");
+        assert_eq!(desk.values("prices").len(), records, "{said}");
+    }
+}
+
+#[test]
+fn a_lossy_guess_is_reported_by_every_command() {
+    let desk = Desk::new();
+    desk.file("t.csv", b"Sales\na,b\n1,2\n3,4\n");
+    assert_eq!(desk.run(&["load", "t.csv", "--strict"]).status.code(), Some(1));
+    for args in [
+        &["load", "t.csv"][..],
+        &["load", "t.csv", "--json"],
+        &["sql", "-e", "SELECT * FROM 't.csv'"],
+    ] {
+        assert!(desk.ok(args).1.contains("above the table"), "{args:?}");
+    }
+    assert_eq!(desk.ok(&["sql", "-e", "SELECT * FROM 't.csv' WITH (skip = 1)"]).1, "");
+
+    desk.file("gaps.csv", b"id,ts\n1,1700000000\n2,\n");
+    assert_eq!(desk.run(&["load", "gaps.csv", "--time", "ts", "--strict"]).status.code(), Some(1));
+    let said = desk.ok(&["load", "gaps.csv", "--time", "ts"]).1;
+    assert!(said.contains("row 2; they get the time of loading"), "{said}");
+}
+
+#[test]
+fn parquet_with_int96_or_a_faulty_footer() {
+    let desk = Desk::new();
+    let select = |sql: &str| desk.ok(&["sql", "--json", "-e", sql]).0.replace('\n', "");
+    desk.file("spark.parquet", include_bytes!("../../files/vectors/int96.parquet"));
+    for time in ["at", "s.t", "l[0]", "m['k']"] {
+        let years = select(&format!("SELECT year({time}) AS y FROM 'spark.parquet'"));
+        assert_eq!(years, r#"{"y":2024}{"y":9999}{"y":1}"#, "{time}");
+    }
+    let texts = select("SELECT at FROM 'spark.parquet' WITH (type = 'at=string')");
+    assert!(texts.contains("9999-12-31"), "{texts}");
+    desk.ok(&["load", "spark.parquet"]);
+    let last = desk.values("spark").pop().expect("three rows");
+    assert_eq!(last.replace("253402214400000", "9999-12-31").matches("9999-12-31").count(), 4);
+
+    for bytes in [
+        &include_bytes!("../../files/vectors/no-row-count.parquet")[..],
+        include_bytes!("../../files/vectors/dictionary-offset-zero.parquet"),
+        include_bytes!("../../files/vectors/private-field.parquet"),
+    ] {
+        desk.file("old.parquet", bytes);
+        assert_eq!(select("SELECT * FROM 'old.parquet'"), r#"{"id":1}{"id":2}{"id":3}"#);
+        assert!(desk.ok(&["load", "--dry-run", "old.parquet"]).1.contains("3 rows"));
+    }
+}

@@ -8,7 +8,7 @@
 use chardetng::{EncodingDetector, Iso2022JpDetection, Utf8Detection};
 use encoding_rs::{
     CoderResult, Decoder, Encoding, ISO_8859_2, ISO_8859_4, UTF_8, UTF_16BE, UTF_16LE,
-    WINDOWS_1250, WINDOWS_1254, WINDOWS_1257, WINDOWS_1258,
+    WINDOWS_1250, WINDOWS_1252, WINDOWS_1254, WINDOWS_1257, WINDOWS_1258,
 };
 use std::io::{self, BufRead, BufReader, Read};
 use std::sync::{Arc, OnceLock};
@@ -104,15 +104,36 @@ fn count(mut bytes: &[u8]) -> (usize, usize) {
     }
 }
 
+/// Whether a byte is a symbol of windows-1252 beside no letter: a currency sign, a fraction or a
+/// superscript. Other code pages have letters there ("£512" would be "Ł512").
+fn is_western_symbol(bytes: &[u8], at: usize) -> bool {
+    let no_letter =
+        |i: usize| bytes.get(i).is_none_or(|b| b.is_ascii() && !b.is_ascii_alphabetic());
+    matches!(bytes[at], 0x80 | 0xa2 | 0xa3 | 0xa5 | 0xb1..=0xb3 | 0xb9 | 0xbc..=0xbe)
+        && no_letter(at.wrapping_sub(1))
+        && no_letter(at + 1)
+}
+
 fn guess(bytes: &[u8]) -> &'static Encoding {
+    let is_letter = |at: &usize| !bytes[*at].is_ascii() && !is_western_symbol(bytes, *at);
+    let letters = (0..bytes.len()).filter(is_letter).take(FEW_LETTERS).count();
+    if letters == 0 {
+        return WINDOWS_1252;
+    }
     let mut detector = EncodingDetector::new(Iso2022JpDetection::Deny);
     detector.feed(bytes, true);
     let guess = detector.guess(None, Utf8Detection::Deny);
     // A few letters say little. Of the pages for Latin letters the one of Western Europe is by far
     // the most common.
-    let few = bytes.iter().filter(|b| !b.is_ascii()).count() < FEW_LETTERS;
+    let few = letters < FEW_LETTERS;
     let latin = [WINDOWS_1250, WINDOWS_1254, WINDOWS_1257, WINDOWS_1258, ISO_8859_2, ISO_8859_4]
         .contains(&guess);
+    let price = |at: usize| {
+        bytes[at] == 0xa3 && bytes[at + 1].is_ascii_digit() && is_western_symbol(bytes, at)
+    };
+    if [WINDOWS_1250, ISO_8859_2].contains(&guess) && (0..bytes.len() - 1).any(price) {
+        return WINDOWS_1252;
+    }
     if !few || !latin {
         return guess;
     }
@@ -322,7 +343,7 @@ mod tests {
     fn marks_zeros_and_code_pages() {
         let text = "Tromsø, Ærø, Café Zoë, Malmö\n";
         let utf16: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
-        let latin = encoding_rs::WINDOWS_1252.encode(text).0.into_owned();
+        let latin = WINDOWS_1252.encode(text).0.into_owned();
         let marked = |mark: &[u8], bytes: &[u8]| [mark, bytes].concat();
         for (bytes, why) in [
             (text.as_bytes().to_vec(), Why::Valid),
@@ -363,7 +384,7 @@ mod tests {
         let mut bytes = b"Oslo\n".repeat(300);
         bytes.extend_from_slice(b"Troms\xf8 og \xc5lesund\n");
         let (why, text, late) = read(&bytes, None);
-        assert_eq!((why, late), (Why::Ascii, Some(encoding_rs::WINDOWS_1252)));
+        assert_eq!((why, late), (Why::Ascii, Some(WINDOWS_1252)));
         assert!(text.ends_with("Oslo\nTromsø og Ålesund\n"), "{}", &text[1490..]);
         let mut bytes = b"Oslo\n".repeat(300);
         bytes.extend_from_slice("Tromsø\n".as_bytes());

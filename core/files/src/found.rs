@@ -25,6 +25,12 @@ impl Found {
     pub fn open(what: impl Into<String>, found: impl Into<String>, option: &'static str) -> Found {
         Found { sure: false, ..Found::sure(what, found, option) }
     }
+    /// Whether this is a guess that drops or moves values, which `strict` refuses. All guesses of
+    /// these options do; the others only decide how a value is spelled or typed.
+    pub fn is_lossy(&self) -> bool {
+        const LOSSY: &[&str] = &["skip", "units", "names", "member", "time", "time_unit"];
+        !self.sure && LOSSY.contains(&self.option)
+    }
     /// Of a column whose times have more digits than ours.
     pub fn to_the_millisecond(column: &str) -> Found {
         Found::sure(short(column), "to the millisecond; string has all digits", "type")

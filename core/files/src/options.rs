@@ -3,6 +3,7 @@
 //! Invariant: an option has one name everywhere: `--decimal ,` of the command, `decimal=","` of
 //! Python, `WITH (decimal = ',')` of SQL.
 
+use crate::event_time::TimeUnit;
 use crate::number::Decimal;
 use crate::time::Order;
 use encoding_rs::Encoding;
@@ -84,6 +85,59 @@ pub struct Options {
     pub rows: usize,
 }
 
+/// [`Options`], whose fields are frozen, and the options that were added after release 2.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct ReadOptions {
+    pub base: Options,
+    /// Lines that begin with this character are skipped.
+    pub comment: Option<u8>,
+    /// Whether the row below the header holds units instead of values.
+    pub units: Option<bool>,
+    /// The column that is checked as the event time.
+    pub time: Option<String>,
+    /// The unit of numbers that are read as times.
+    pub time_unit: Option<TimeUnit>,
+}
+
+impl From<&Options> for ReadOptions {
+    fn from(base: &Options) -> ReadOptions {
+        ReadOptions { base: base.clone(), ..ReadOptions::default() }
+    }
+}
+
+impl ReadOptions {
+    /// Sets any option of [`NAMES`].
+    pub fn set(&mut self, name: &str, value: &str) -> Result<()> {
+        let name = name.to_ascii_lowercase();
+        let invalid = || invalid_value(&name, value);
+        match name.as_str() {
+            "comment" => self.comment = Some(character(value).ok_or_else(invalid)?),
+            "units" => self.units = Some(yes(value.trim()).ok_or_else(invalid)?),
+            "time_unit" => self.time_unit = Some(TimeUnit::parse(value).ok_or_else(invalid)?),
+            _ => self.base.set(&name, value)?,
+        }
+        Ok(())
+    }
+
+    /// Identifies the options that affect the rows. `load` stores its hash, so the text must not
+    /// change between releases.
+    pub fn fingerprint(&self) -> String {
+        let parts = [
+            Some(format!("{:?}", Options { strict: false, ..self.base.clone() })),
+            self.comment.map(|sign| format!(" comment={sign}")),
+            self.units.map(|units| format!(" units={units}")),
+            self.time_unit.map(|unit| format!(" time_unit={}", unit.symbol())),
+        ];
+        parts.into_iter().flatten().collect()
+    }
+}
+
+fn invalid_value(name: &str, value: &str) -> Error {
+    let takes = NAMES.iter().find(|(n, _)| *n == name).map_or("", |(_, takes)| takes);
+    Error::invalid_arg(format!("{name} is {takes}, not {value:?}"))
+}
+
 /// The options by name, each with what it takes.
 pub const NAMES: &[(&str, &str)] = &[
     ("file_format", "csv, json, parquet, avro or text"),
@@ -99,7 +153,10 @@ pub const NAMES: &[(&str, &str)] = &[
     ("member", "the array of rows in an object of JSON, such as result.records, or none"),
     ("null", "a text that stands for nothing"),
     ("spaces", "yes or no: whether spaces around a value belong to it"),
-    ("strict", "yes or no: whether a row that cannot be read is an error"),
+    ("strict", "yes or no: whether an unreadable row or a lossy guess is an error"),
+    ("comment", "one ASCII character that begins a comment line"),
+    ("units", "yes or no: whether the row below the header holds units"),
+    ("time_unit", "the unit of numbers that are times: s, ms, us or ns"),
 ];
 
 impl Options {
@@ -118,7 +175,7 @@ impl Options {
             n => n,
         };
         let known = NAMES.iter().find(|(n, _)| *n == name);
-        let Some((name, takes)) = known else {
+        let Some((name, _)) = known else {
             let names: Vec<&str> = NAMES.iter().map(|(n, _)| *n).collect();
             let near = nearest(name, &names)
                 .map(|n| format!("; did you mean \"{n}\"?"))
@@ -128,8 +185,7 @@ impl Options {
                 names.join(", ")
             )));
         };
-        self.take(name, value)
-            .ok_or_else(|| Error::invalid_arg(format!("{name} is {takes}, not {value:?}")))?
+        self.take(name, value).ok_or_else(|| invalid_value(name, value))?
     }
 
     /// None where the value is no good in a way that the list of names explains.
@@ -188,7 +244,7 @@ impl Options {
             "null" => self.nulls.push(trimmed.to_owned()),
             "spaces" => self.spaces = yes(trimmed)?,
             "strict" => self.strict = yes(trimmed)?,
-            _ => unreachable!("every name of the list is one of these"),
+            _ => return Some(Err(Error::invalid_arg(format!("set {name} with ReadOptions::set")))),
         }
         Some(Ok(()))
     }

@@ -1,7 +1,12 @@
 //! Parquet files. What is in them is said by themselves; only the wanted columns are read.
 
+mod footer;
+mod thrift;
+
+pub use footer::footer_needs_repair;
+
 use crate::arrow::{as_uuid, convert, found, told};
-use crate::found::Told;
+use crate::found::{Found, Told};
 use crate::options::Options;
 use crate::progress::Progress;
 use crate::rows::{Column, Opened, Rows};
@@ -10,8 +15,7 @@ use arrow_array::ArrayRef;
 use arrow_schema::{DataType, Field, Schema};
 use parquet::arrow::ProjectionMask;
 use parquet::arrow::arrow_reader::{
-    ArrowReaderMetadata, ArrowReaderOptions, ParquetRecordBatchReader,
-    ParquetRecordBatchReaderBuilder,
+    ArrowReaderMetadata, ParquetRecordBatchReader, ParquetRecordBatchReaderBuilder,
 };
 use parquet::basic::LogicalType;
 use parquet::schema::types::Type;
@@ -83,7 +87,7 @@ pub fn about(path: &std::path::Path) -> Result<About> {
     let file = File::open(path).map_err(|e| {
         Error::new(Code::FS, format!("cannot read {}: {}", path.display(), plain(&e)))
     })?;
-    let about = ArrowReaderMetadata::load(&file, ArrowReaderOptions::new()).map_err(broken)?;
+    let about = footer::load(&file).map_err(broken)?;
     let all =
         || about.schema().fields().iter().zip(about.parquet_schema().root_schema().get_fields());
     let uuids = all()
@@ -109,10 +113,13 @@ fn small(about: &ArrowReaderMetadata, column: &str) -> bool {
 pub fn open(source: Source, options: &Options) -> Result<Opened> {
     let progress = source.progress.clone();
     let file = source.seekable().map_err(|e| Error::new(Code::FS, plain(&e)))?;
-    let about = ArrowReaderMetadata::load(&file, ArrowReaderOptions::new()).map_err(broken)?;
+    let about = footer::load(&file).map_err(broken)?;
     let schema = marked(&about);
     let columns = told(&schema, options)?;
-    let (found, wanted) = (found(&schema, &columns), (0..columns.len()).collect());
+    let (mut found, wanted) = (found(&schema, &columns), (0..columns.len()).collect());
+    if footer::int96_leaves(&about).any(|int96| int96) {
+        found.push(Found::sure("INT96 timestamps", "read to the microsecond", "type"));
+    }
     progress.begin();
     let rows = Parquet {
         file,
@@ -141,7 +148,13 @@ impl Rows for Parquet {
             let mask = ProjectionMask::roots(builder.parquet_schema(), self.wanted.iter().copied());
             self.reader = Some(builder.with_projection(mask).build().map_err(broken)?);
         }
-        let Some(batch) = self.reader.as_mut().and_then(Iterator::next) else { return Ok(None) };
+        let total = self.about.metadata().file_metadata().num_rows() as u64;
+        let Some(batch) = self.reader.as_mut().and_then(Iterator::next) else {
+            if self.read != total {
+                return Err(broken(format!("it declares {total} rows and holds {}", self.read)));
+            }
+            return Ok(None);
+        };
         let batch = batch.map_err(broken)?;
         // They come in the file's order, each once.
         let mut order = self.wanted.clone();
@@ -153,8 +166,8 @@ impl Rows for Parquet {
         });
         let columns = made.collect::<Result<_>>()?;
         self.read += batch.num_rows() as u64;
-        let total = self.about.metadata().file_metadata().num_rows().max(1) as u64;
-        self.progress.share(self.read, total);
+
+        self.progress.share(self.read, total.max(1));
         Ok(Some((batch.num_rows(), columns)))
     }
 }

@@ -4,13 +4,14 @@
 //! from the same head that its rows begin with, so that a pipe is read as a file is.
 
 use crate::encoding::{self, Decode, Why};
+use crate::event_time::{EventTime, TimeUnit};
 use crate::found::{Found, Told};
-use crate::options::{Format, Options};
+use crate::options::{As, Format, Options, ReadOptions};
 use crate::progress::Progress;
 use crate::rows::{Column, Opened, Rows, Text, Texts};
 use crate::source::{Source, plain, spool};
 use crate::{arrow, avro, csv, foreign, json, lines, parquet};
-use arrow_array::{RecordBatch, RecordBatchOptions};
+use arrow_array::{ArrayRef, RecordBatch, RecordBatchOptions};
 use arrow_schema::{Schema, SchemaRef};
 use encoding_rs::Encoding;
 use std::io::{self, BufReader, Read, Seek};
@@ -18,6 +19,7 @@ use std::path::Path;
 use std::sync::{Arc, OnceLock};
 use std::time::SystemTime;
 use wellhead_base::{Code, Error, Result};
+use wellhead_streams::Type;
 
 /// Rows of a batch where no option says otherwise.
 const ROWS: usize = 8_192;
@@ -29,6 +31,10 @@ pub struct Reader {
     columns: Vec<Column>,
     schema: SchemaRef,
     found: Vec<Found>,
+    /// How many of `found` were known before the first batch.
+    found_at_open: usize,
+    event_time: Option<EventTime>,
+    time_unit: Option<TimeUnit>,
     rows: Box<dyn Rows>,
     told: Told,
     progress: Progress,
@@ -41,29 +47,14 @@ pub struct Reader {
 
 /// Opens a file, whatever it is packed with.
 pub fn open(path: impl AsRef<Path>, options: &Options) -> Result<Reader> {
-    let path = path.as_ref();
-    let stood = std::fs::metadata(path)
-        .ok()
-        .and_then(|m| Some((path.to_owned(), m.len(), m.modified().ok()?)));
-    let mut reader = Reader::of(Source::file(path)?, options)?;
-    reader.stood = stood;
-    Ok(reader)
+    Reader::open(path, &options.into())
 }
 
 /// Reads what is no file by itself, such as standard input. The name is for messages, and its
 /// ending may say the format. Where options are strict it is read to its end first, by way of a
 /// temporary file, so that no row is given before one that cannot be read.
 pub fn read(name: &str, from: impl Read + Send + 'static, options: &Options) -> Result<Reader> {
-    if !options.strict {
-        return Reader::of(Source::reader(name, Box::new(from))?, options);
-    }
-    let cannot = |e: io::Error| Error::new(Code::FS, format!("cannot read {name}: {}", plain(&e)));
-    let mut file = spool(from).map_err(cannot)?;
-    let again = file.try_clone().map_err(cannot)?;
-    Reader::of(Source::reader(name, Box::new(file.try_clone().map_err(cannot)?))?, options)?
-        .check()?;
-    file.rewind().map_err(cannot)?;
-    Reader::of(Source::reader(name, Box::new(again))?, options)
+    Reader::from_reader(name, from, &options.into())
 }
 
 /// Reads what a program has as Arrow's batches.
@@ -73,12 +64,61 @@ pub fn table(
     batches: arrow::Table,
     options: &Options,
 ) -> Result<Reader> {
-    let opened = arrow::open(schema, batches, options)?;
-    Ok(Reader::new(name.to_owned(), None, opened, Progress::default(), Arc::default(), options))
+    Reader::from_table(name, schema, batches, &options.into())
 }
 
 impl Reader {
-    fn of(source: Source, options: &Options) -> Result<Reader> {
+    /// Like [`open`], with all options.
+    pub fn open(path: impl AsRef<Path>, options: &ReadOptions) -> Result<Reader> {
+        let path = path.as_ref();
+        let stood = std::fs::metadata(path)
+            .ok()
+            .and_then(|m| Some((path.to_owned(), m.len(), m.modified().ok()?)));
+        let mut reader = Reader::of(Source::file(path)?, options)?;
+        reader.stood = stood;
+        Ok(reader)
+    }
+
+    /// Like [`read`], with all options.
+    pub fn from_reader(
+        name: &str,
+        from: impl Read + Send + 'static,
+        options: &ReadOptions,
+    ) -> Result<Reader> {
+        if !options.base.strict {
+            return Reader::of(Source::reader(name, Box::new(from))?, options);
+        }
+        let cannot =
+            |e: io::Error| Error::new(Code::FS, format!("cannot read {name}: {}", plain(&e)));
+        let mut file = spool(from).map_err(cannot)?;
+        let again = file.try_clone().map_err(cannot)?;
+        Reader::of(Source::reader(name, Box::new(file.try_clone().map_err(cannot)?))?, options)?
+            .check()?;
+        file.rewind().map_err(cannot)?;
+        Reader::of(Source::reader(name, Box::new(again))?, options)
+    }
+
+    /// Like [`table`], with all options. With `strict` and `time`, all batches are checked first.
+    pub fn from_table(
+        name: &str,
+        schema: &Schema,
+        batches: arrow::Table,
+        options: &ReadOptions,
+    ) -> Result<Reader> {
+        let reader = |batches: arrow::Table| {
+            let opened = arrow::open(schema, batches, &options.base)?;
+            Reader::new(name.to_owned(), None, opened, Progress::default(), Arc::default(), options)
+        };
+        if !options.base.strict || options.time.is_none() {
+            return reader(batches);
+        }
+        let batches: Vec<RecordBatch> =
+            batches.collect::<Result<_, _>>().map_err(|e| Error::invalid_arg(e.to_string()))?;
+        reader(Box::new(batches.clone().into_iter().map(Ok)))?.check()?;
+        reader(Box::new(batches.into_iter().map(Ok)))
+    }
+
+    fn of(source: Source, options: &ReadOptions) -> Result<Reader> {
         let (name, progress, late) = (source.name.clone(), source.progress.clone(), Arc::default());
         let about = |e: Error| Error::new(e.code, format!("{name}: {}", e.message()));
         let mut found = Vec::new();
@@ -92,7 +132,7 @@ impl Reader {
         let (format, mut opened) = begin(source, options, &mut found, &late).map_err(about)?;
         found.append(&mut opened.found);
         opened.found = found;
-        Ok(Reader::new(name, Some(format), opened, progress, late, options))
+        Reader::new(name, Some(format), opened, progress, late, options)
     }
     fn new(
         name: String,
@@ -100,27 +140,65 @@ impl Reader {
         opened: Opened,
         progress: Progress,
         late: Arc<OnceLock<&'static Encoding>>,
-        options: &Options,
-    ) -> Reader {
+        options: &ReadOptions,
+    ) -> Result<Reader> {
+        check_applicable(options, format, &opened.columns)
+            .map_err(|why| Error::invalid_arg(format!("{name}: {why}")))?;
         let fields: Vec<_> = opened
             .columns
             .iter()
             .map(|c| arrow_schema::Field::new(&c.field.name, c.field.ty.arrow(), true))
             .collect();
-        Reader {
+        let reader = Reader {
             name,
             format,
+            found_at_open: opened.found.len(),
+            event_time: options.time.clone().map(EventTime::new),
+            time_unit: options.time_unit,
             columns: opened.columns,
             schema: Arc::new(Schema::new(fields)),
             found: opened.found,
             rows: opened.rows,
-            told: Told { strict: options.strict, ..Told::default() },
+            told: Told { strict: options.base.strict, ..Told::default() },
             progress,
-            batch: if options.rows == 0 { ROWS } else { options.rows },
+            batch: if options.base.rows == 0 { ROWS } else { options.base.rows },
             read: 0,
             late,
             stood: None,
+        };
+        reader.refuse_lossy_guess()?;
+        Ok(reader)
+    }
+
+    fn refuse_lossy_guess(&self) -> Result<()> {
+        match self.found.iter().find(|f| self.told.strict && f.is_lossy()) {
+            None => Ok(()),
+            Some(f) => {
+                let advice = match f.option {
+                    "time" => "correct the rows or choose another column".to_owned(),
+                    option => format!("confirm or correct it with the option {option}"),
+                };
+                let text = format!("{}: {f}; strict refuses this: {advice}", self.name);
+                Err(Error::new(Code::FS, text))
+            }
         }
+    }
+
+    /// Updates the findings that depend on the rows that were read so far.
+    fn observe(&mut self, columns: &[ArrayRef]) -> Result<()> {
+        self.found.truncate(self.found_at_open);
+        if let Some(encoding) = self.late.get() {
+            let text = format!("{}, guessed from its letters", encoding.name());
+            self.found.push(Found::open("encoding further on", text, "encoding"));
+        }
+        if let Some(time) = &mut self.event_time {
+            let index = self.columns.iter().position(|c| c.field.name == time.column);
+            if let Some(values) = index.and_then(|i| columns.get(i)) {
+                time.observe(values, self.read, self.time_unit);
+            }
+            self.found.extend(time.findings());
+        }
+        self.refuse_lossy_guess()
     }
 
     pub fn name(&self) -> &str {
@@ -141,6 +219,14 @@ impl Reader {
     /// any case.
     pub fn understood(&self) -> &[Found] {
         &self.found
+    }
+    /// The part of [`Reader::understood`] that was not known when the file was opened.
+    pub fn found_while_reading(&self) -> &[Found] {
+        &self.found[self.found_at_open..]
+    }
+    /// The units of the numbers that were read from the event time column so far.
+    pub fn time_units(&self) -> impl Iterator<Item = TimeUnit> {
+        self.event_time.iter().flat_map(|time| &time.guessed.units).copied().chain(self.time_unit)
     }
     /// Reads these columns only, in this order. To be asked before the first batch.
     pub fn project(&mut self, columns: &[usize]) -> Result<()> {
@@ -179,17 +265,9 @@ impl Reader {
     pub fn next_batch(&mut self) -> Result<Option<RecordBatch>> {
         loop {
             let next = self.rows.next(self.batch, &mut self.told);
-            if let Some(encoding) = self.late.get()
-                && !self.found.iter().any(|f| f.what == LATE)
-            {
-                self.found.push(Found::open(
-                    LATE,
-                    format!("{}, guessed from its letters", encoding.name()),
-                    "encoding",
-                ));
-            }
             let next =
                 next.map_err(|e| Error::new(e.code, format!("{}: {}", self.name, e.message())))?;
+            self.observe(next.as_ref().map_or(&[], |(_, columns)| columns))?;
             let Some((rows, columns)) = next else {
                 self.progress.end();
                 return Ok(None);
@@ -214,8 +292,6 @@ impl Reader {
     }
 }
 
-const LATE: &str = "encoding further on";
-
 impl Iterator for Reader {
     type Item = Result<RecordBatch>;
     fn next(&mut self) -> Option<Self::Item> {
@@ -223,12 +299,36 @@ impl Iterator for Reader {
     }
 }
 
+/// Refuses options that would have no effect on this input.
+fn check_applicable(
+    options: &ReadOptions,
+    format: Option<Format>,
+    columns: &[Column],
+) -> Result<(), &'static str> {
+    let csv = format == Some(Format::Csv);
+    if !csv && (options.comment.is_some() || options.units.is_some()) {
+        return Err("comment and units are options of CSV files (file_format)");
+    }
+    let numeric_time =
+        |c: &Column| c.field.ty == Type::Int && options.time.as_ref() == Some(&c.field.name);
+    let declared = csv && options.base.types.iter().any(|(_, t)| *t == As::Type(Type::Timestamp));
+    if options.time_unit.is_some()
+        && !declared
+        && !columns.is_empty()
+        && !columns.iter().any(numeric_time)
+    {
+        return Err("time_unit needs an int column as the time, or a CSV column of type timestamp");
+    }
+    Ok(())
+}
+
 fn begin(
     source: Source,
-    options: &Options,
+    all: &ReadOptions,
     found: &mut Vec<Found>,
     late: &Arc<OnceLock<&'static Encoding>>,
 ) -> Result<(Format, Opened)> {
+    let options = &all.base;
     let magic = [(&b"PAR1"[..], Format::Parquet), (&b"Obj\x01"[..], Format::Avro)];
     let binary = magic.iter().find(|(m, _)| source.head.starts_with(m)).map(|(_, f)| *f);
     match options.format.or(binary) {
@@ -280,7 +380,7 @@ fn begin(
     let format = format.unwrap_or_else(|| {
         let format = if json::looks_so(&head) {
             Format::Json
-        } else if csv::looks_so(&head, whole, options) {
+        } else if all.comment.is_some() || csv::looks_so(&head, whole, options) {
             Format::Csv
         } else {
             Format::Text
@@ -297,7 +397,7 @@ fn begin(
     let opened = match format {
         Format::Json => json::open(&head, whole, from, options)?,
         Format::Text => lines::open(from, options),
-        _ => csv::open(&head, whole, from, options)?,
+        _ => csv::open(&head, whole, from, all)?,
     };
     Ok((format, opened))
 }

@@ -4,6 +4,7 @@
 //! A text without a zone is UTC. Where two numbers could both be the month, the file's order says
 //! which (`csv/guess.rs` finds it).
 
+use crate::event_time::TimeUnit;
 use wellhead_streams::calendar;
 
 /// Which number of a date comes first.
@@ -171,12 +172,7 @@ pub fn serial(days: f64) -> Option<When> {
 /// Milliseconds of a number that counts from 1970 on, in the unit that gives a year near ours:
 /// seconds, milli-, micro- or nanoseconds.
 pub fn epoch(n: i64) -> i64 {
-    match n.unsigned_abs() {
-        0..100_000_000_000 => n * 1000,
-        100_000_000_000..100_000_000_000_000 => n,
-        100_000_000_000_000..100_000_000_000_000_000 => n.div_euclid(1000),
-        _ => n.div_euclid(1_000_000),
-    }
+    TimeUnit::guess(n).millis(n)
 }
 
 #[cfg(test)]

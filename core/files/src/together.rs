@@ -6,8 +6,8 @@
 
 use crate::folders::Folders;
 use crate::found::Found;
-use crate::options::{As, Format, Options};
-use crate::reader::{Reader, open};
+use crate::options::{As, Format, Options, ReadOptions};
+use crate::reader::Reader;
 use arrow_array::{Array, ArrayRef, RecordBatch, RecordBatchOptions, StringArray, new_null_array};
 use arrow_cast::{CastOptions, cast_with_options};
 use arrow_schema::{Field as ArrowField, Schema, SchemaRef};
@@ -19,7 +19,7 @@ use wellhead_streams::{Field, Type};
 /// One file or several, and their columns. Nothing is open.
 #[derive(Clone, Debug)]
 pub struct Together {
-    files: Vec<(PathBuf, Options)>,
+    files: Vec<(PathBuf, ReadOptions)>,
     fields: Vec<Field>,
     folders: Folders,
     found: Vec<(PathBuf, Found)>,
@@ -37,9 +37,13 @@ fn common(a: &Type, b: &Type) -> Type {
 impl Together {
     /// `given` corrects what is found out of each.
     pub fn open(paths: Vec<PathBuf>, given: &Options) -> Result<Together> {
+        Together::open_with(paths, &given.into())
+    }
+    /// Like [`Together::open`], with all options.
+    pub fn open_with(paths: Vec<PathBuf>, given: &ReadOptions) -> Result<Together> {
         let (mut fields, mut files, mut found): (Vec<Field>, Vec<_>, Vec<_>) = Default::default();
         for path in paths {
-            let reader = open(&path, given)?;
+            let reader = Reader::open(&path, given)?;
             found.extend(reader.understood().iter().map(|f| (path.clone(), f.clone())));
             for c in reader.columns() {
                 match fields.iter_mut().find(|f| f.name == c.field.name) {
@@ -56,13 +60,13 @@ impl Together {
                 let meant = |c: &crate::Column| {
                     fields.iter().find(|f| f.name == c.field.name && f.ty != c.field.ty)
                 };
-                options.types.extend(
+                options.base.types.extend(
                     own.iter().filter_map(meant).map(|f| (f.name.clone(), As::Type(f.ty.clone()))),
                 );
             }
             (path, options)
         });
-        let files: Vec<(PathBuf, Options)> = files.collect();
+        let files: Vec<(PathBuf, ReadOptions)> = files.collect();
         let folders = Folders::of(files.iter().map(|(path, _)| path.as_path()));
         fields.retain(|f| folders.columns.iter().all(|(name, _)| *name != f.name));
         fields.extend(folders.columns.iter().map(|(name, ty)| Field::new(name, ty.clone())));
@@ -96,7 +100,7 @@ impl Together {
     /// The rows of one of the files, with these columns of the table.
     pub fn read(&self, file: usize, columns: &[usize]) -> Result<Part> {
         let (path, options) = &self.files[file];
-        let mut reader = open(path, options)?;
+        let mut reader = Reader::open(path, options)?;
         let mut wanted = Vec::new();
         let mut origin = |i: &usize| {
             let name = &self.fields[*i].name;

@@ -179,3 +179,94 @@ fn names_that_are_wrong() {
         assert!(got.2.contains(says), "{name}: {}", got.2);
     }
 }
+
+fn strict_error(name: &str, text: &str, options: &str) -> Option<String> {
+    let options = common::options(&format!("strict=yes {options}"));
+    let reader =
+        wellhead_files::Reader::from_reader(name, std::io::Cursor::new(text.to_owned()), &options);
+    reader.err().map(|e| e.message().to_owned())
+}
+
+#[test]
+fn strict_refuses_a_lossy_guess_until_it_is_confirmed() {
+    for (text, rows, message, confirmation) in [
+        ("Sales\n\nMarch\n\na,b\n1,2\n3,4\n", "1|2 3|4", "\"Sales\" on (skip 3)", "skip=3"),
+        ("Sales,\r\n,\r\na,b\r\n1,2\r\n", "1|2", "(skip 2)", "skip=2"),
+        ("# x, y, z\na,b\n1,2\n3,4\n", "1|2 3|4", "above the table", "comment=#"),
+        ("a,b\n,kg\nx,1\ny,2\n", "x|1 y|2", "below the header", "units=yes"),
+        ("a,b\nx,1,2\ny,3,4\n", "x|1|2 y|3|4", "moved right", "names=id,a,b"),
+        ("a,b\nx,1,2\nx,3,4\n", "x|1|2 x|3|4", "later rows 3", "names=a,b,c"),
+        ("a,b\nx,1\ny,2,p\nz,3,q\n", "x|1|- y|2|p z|3|q", "later rows 3", "names=a,b,c"),
+        ("a,b\nx,1\ny,2,p,5\nz,3,q,6\n", "x|1|-|- y|2|p|5 z|3|q|6", "rows 4", "names=a,b,c,d"),
+        ("a,b\nx,k\ny,l,p\nz,m,q\n", "x|k|- y|l|p z|m|q", "later rows 3", "names=a,b,c"),
+        ("x,1\ny,2,p\nz,3,q\n", "x|1|- y|2|p z|3|q", "later rows 3", "names=a,b,c"),
+        (r#"{"total":2,"rows":[{"a":1},{"a":2}]}"#, "1 2", "left out", "member=rows"),
+    ] {
+        let got = of("t.csv", text, "");
+        assert_eq!(got.1.join(" "), rows, "{text}");
+        assert!(got.2.contains(message), "{text}: {}", got.2);
+        assert!(strict_error("t.csv", text, "").is_some_and(|e| e.contains(message)), "{text}");
+        assert_eq!(of("t.csv", text, &format!("strict=yes {confirmation}")).1, got.1, "{text}");
+    }
+    assert_eq!(of("t.csv", "a,b\n,kg\nx,1\ny,2\n", "units=no header=yes").1.len(), 3);
+    assert_eq!(of("t.csv", "a,b\nx,1,2\ny,3,4\n", "skip=0").0, "a string, b int, column3 int");
+}
+
+#[test]
+fn rows_that_gain_a_field_are_all_read() {
+    for short in [1, 2, 48, 49, 50, 120] {
+        let got =
+            of("t.csv", format!("a,b\n{}{}", "x,1\n".repeat(short), "y,2,z\n".repeat(200)), "");
+        assert_eq!((got.0.as_str(), got.1.len()), ("a string, b int, column3 string", short + 200));
+    }
+}
+
+#[test]
+fn harmless_layouts_pass_strict() {
+    for (text, options, rows) in [
+        ("a,b\n1,2,\n3,4,\n", "", &["1|2", "3|4"][..]),
+        ("sep=;\n;\na;b\n1;2\n", "", &["1|2"]),
+        (",name\n0,x\n1,y\n", "", &["0|x", "1|y"]),
+        ("name\nx\ny;z\n", "", &["x", "y;z"]),
+        ("1,,\n2,3,4\n5,6,7\n", "", &["1|-|-", "2|3|4", "5|6|7"]),
+        (
+            "a, b, n\nx, \"1 St, Leeds\", 1\ny, \"2, York\", 2\n",
+            "",
+            &["x|1 St, Leeds|1", "y|2, York|2"],
+        ),
+        ("a; n\n  \"x; y, z\" ; 1\nw; 2\nv; 3\n", "", &["x; y, z|1", "w|2", "v|3"]),
+        ("n, a\n1, \"x,\ny, \"\"z\"\"\"\n2, \"\"\n", "", &["1|x,\ny, \"z\"", "2|-"]),
+        ("n, a\n1, \"Hi\" he said\n2, \"x, y\"\n", "", &["1|\"Hi\" he said", "2|x, y"]),
+        ("n,a\n1,\"x, \"\"y\"\"\"\n", "", &["1|x, \"y\""]),
+        ("n,a\n# 5,\"\n1,\"x\n# y\"\n#\n2,#z\n# end", "comment=#", &["1|x\n# y", "2|#z"]),
+        ("n,price\n1,$5\n2,€5\n", "", &["1|$5", "2|€5"]),
+    ] {
+        assert_eq!(of("t.csv", text, &format!("strict=yes {options}")).1, rows, "{text}");
+    }
+}
+
+#[test]
+fn comment_lines_affect_neither_types_nor_line_numbers() {
+    let text = "a,b\n# first\n1,2\n# second\n3,4\n5\n6,7\n";
+    let got = of("t.csv", text, "");
+    assert_eq!(got.0, "a int, b int");
+    assert!(got.2.contains("line 2: ") && got.2.contains("option comment"), "{}", got.2);
+    assert!(strict_error("t.csv", text, "comment=#").is_some_and(|e| e.contains("line 6: ")));
+}
+
+#[test]
+fn pound_signs_are_not_polish_letters() {
+    for rows in [1, 30] {
+        let bytes = [&b"n,note\n"[..], &b"1,paid \xa3512\n".repeat(rows)].concat();
+        assert_eq!(of("t.csv", bytes, "").1[0], "1|paid £512");
+    }
+}
+
+#[test]
+fn the_unit_of_a_numeric_timestamp_is_shown_and_can_be_set() {
+    let text = "at\n1700000000\n";
+    assert!(of("t.csv", text, "type=at=timestamp").2.contains("at: seconds since 1970"));
+    assert_eq!(of("t.csv", text, "type=at=timestamp time_unit=ms").1, ["1970-01-20T16:13:20"]);
+    assert!(strict_error("t.csv", "at\n20240131\n", "type=at=timestamp").is_some());
+    assert!(strict_error("t.csv", text, "time_unit=s").is_some_and(|e| e.contains("needs")));
+}

@@ -222,12 +222,10 @@ impl Engine {
         told: &Told,
     ) -> Result<Arc<dyn TableProvider>> {
         let paths = wellhead_files::paths(name)?;
-        if !paths.iter().all(|p| is_parquet(p)) {
-            return Ok(Arc::new(FileTable::open(
-                paths,
-                &files::options(tree, name)?,
-                told.clone(),
-            )?));
+        let options = files::options(tree, name)?;
+        // DataFusion's Parquet reader cannot apply the option `type`.
+        if !options.base.types.is_empty() || !paths.iter().all(|p| is_parquet(p)) {
+            return Ok(Arc::new(FileTable::open(paths, &options, told.clone())?));
         }
         let cannot = |e: &str| Error::invalid_arg(format!("{name} cannot be read: {e}"));
         let abouts = paths

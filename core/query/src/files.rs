@@ -22,7 +22,7 @@ use std::ops::{ControlFlow, Range};
 use std::path::PathBuf;
 use std::sync::Arc;
 use wellhead_base::Error;
-use wellhead_files::{Options, Together};
+use wellhead_files::{Found, ReadOptions, Reader, Together};
 
 /// One file, or several as one table.
 #[derive(Debug)]
@@ -36,18 +36,33 @@ impl FileTable {
     /// `given` corrects what is found out. What stays open is told.
     pub fn open(
         paths: Vec<PathBuf>,
-        given: &Options,
+        given: &ReadOptions,
         told: Told,
     ) -> wellhead_base::Result<FileTable> {
-        let files = Together::open(paths, given)?;
-        for (path, f) in files.understood().iter().filter(|(_, f)| !f.sure) {
-            told.note(format!(
-                "{}: {f}; WITH ({} = '...') behind its name says otherwise",
-                path.display(),
-                f.option
-            ));
+        let files = Together::open_with(paths, given)?;
+        for (path, found) in files.understood() {
+            report_guess(&told, &path.to_string_lossy(), found);
         }
         Ok(FileTable { schema: schema(files.fields().iter()), files: Arc::new(files), told })
+    }
+}
+
+fn report_guess(told: &Told, file: &str, found: &Found) {
+    if !found.sure {
+        let option = found.option;
+        told.note(format!(
+            "{file}: {found}; WITH ({option} = '...') behind its name says otherwise"
+        ));
+    }
+}
+
+/// Reports guesses, and the unreadable rows beyond the first `reported`.
+fn report_progress(told: &Told, reader: &Reader, reported: &mut u64) {
+    reader.found_while_reading().iter().for_each(|f| report_guess(told, reader.name(), f));
+    let bad = reader.unreadable();
+    if let Some(first) = bad.first.first() {
+        told.line(reader.name(), first.line, &first.why, bad.count - *reported);
+        *reported = bad.count;
     }
 }
 
@@ -113,7 +128,10 @@ impl PartitionStream for Lane {
         stream.spawn_blocking(move || {
             for file in all {
                 let mut part = files.read(file, &columns).map_err(external)?;
+                let mut reported = 0;
                 while let Some(batch) = part.next_batch().map_err(external)? {
+                    // A LIMIT may end the query with this batch.
+                    report_progress(&told, &part.reader, &mut reported);
                     // The same columns with what engines are told of them, as that a text is JSON.
                     if tx
                         .blocking_send(batch.with_schema(schema.clone()).map_err(Into::into))
@@ -130,9 +148,7 @@ impl PartitionStream for Lane {
                         bad.endless
                     ));
                 }
-                if let Some(first) = bad.first.first() {
-                    told.line(&name, first.line, &first.why, bad.count);
-                }
+                report_progress(&told, &part.reader, &mut reported);
             }
             Ok(())
         });
@@ -141,7 +157,7 @@ impl PartitionStream for Lane {
 }
 
 /// What is said behind a file's name: `FROM 'orders.csv' WITH (dates = 'dmy')`.
-pub fn options(tree: &Statement, file: &str) -> wellhead_base::Result<Options> {
+pub fn options(tree: &Statement, file: &str) -> wellhead_base::Result<ReadOptions> {
     struct Hints<'a>(&'a str, Vec<sqlparser::ast::Expr>);
     impl Look for Hints<'_> {
         fn pre_visit_table_factor(&mut self, t: &mut TableFactor) -> ControlFlow<Error> {
@@ -160,7 +176,7 @@ pub fn options(tree: &Statement, file: &str) -> wellhead_base::Result<Options> {
             ControlFlow::Continue(())
         }
     }
-    let (mut hints, mut out) = (Hints(file, Vec::new()), Options::default());
+    let (mut hints, mut out) = (Hints(file, Vec::new()), ReadOptions::default());
     let _ = walk(&mut tree.clone(), &mut hints);
     for h in hints.1 {
         let wrong = || {

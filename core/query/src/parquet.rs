@@ -4,7 +4,7 @@
 //! Owns: a type for each column that holds what every file has there, columns that stand in the
 //! names of folders, and UUIDs as texts.
 
-use datafusion::arrow::datatypes::{DataType, Field, Schema};
+use datafusion::arrow::datatypes::{DataType, Field, Schema, TimeUnit};
 use datafusion::common::{Column, Result, ScalarValue, plan_err};
 use datafusion::datasource::file_format::options::ReadOptions;
 use datafusion::datasource::listing::{ListingTable, ListingTableConfig, ListingTableUrl};
@@ -26,7 +26,9 @@ pub fn is_parquet(path: &Path) -> bool {
             .and_then(|mut f| f.read_exact(&mut magic))
             .is_ok_and(|()| magic == *b"PAR1")
     };
-    path.extension().is_some_and(|e| e.eq_ignore_ascii_case("parquet")) && begins()
+    path.extension().is_some_and(|e| e.eq_ignore_ascii_case("parquet"))
+        && begins()
+        && !wellhead_files::footer_needs_repair(path)
 }
 
 /// The largest whole number without a sign has 20 digits.
@@ -37,8 +39,11 @@ const BEYOND: DataType = DataType::Decimal128(20, 0);
 pub fn table(context: &SessionContext, paths: &[PathBuf], abouts: &[About]) -> Result<DataFrame> {
     let folders = Folders::of(paths.iter().map(PathBuf::as_path));
     let schema = Arc::new(common(paths, abouts, &folders)?);
-    let options = ParquetReadOptions::default()
-        .to_listing_options(&context.copied_config(), context.copied_table_options());
+    let mut table_options = context.copied_table_options();
+    // As in `abouts`: nanoseconds overflow before 1677 and after 2262.
+    table_options.parquet.global.coerce_int96 = Some("us".parse()?);
+    let options =
+        ParquetReadOptions::default().to_listing_options(&context.copied_config(), table_options);
     let options = options.with_file_extension("");
     // Those whose folders say the same.
     let mut groups: BTreeMap<Vec<Option<String>>, Vec<ListingTableUrl>> = BTreeMap::new();
@@ -99,6 +104,13 @@ fn common(paths: &[PathBuf], abouts: &[About], folders: &Folders) -> Result<Sche
                     f.name(),
                     known.data_type()
                 );
+            };
+            // Nanoseconds cannot hold every time of a coarser unit.
+            let both = match both {
+                DataType::Timestamp(TimeUnit::Nanosecond, zone) => {
+                    DataType::Timestamp(TimeUnit::Microsecond, zone)
+                }
+                other => other,
             };
             *known = known.clone().with_data_type(both);
         }

@@ -90,6 +90,9 @@ def load(
     member: Optional[str] = None,
     null: Union[None, str, Sequence[str]] = None,
     spaces: Optional[bool] = None,
+    comment: Optional[str] = None,
+    units: Optional[bool] = None,
+    time_unit: Optional[str] = None,
     **properties: Any,
 ) -> Loaded:
     """Brings a file or a table into a topic, which is made if it is not there. Rows become JSON objects.
@@ -97,7 +100,7 @@ def load(
     `source`: a path (`*` stands for any letters) or several, an open file, a table of pandas, polars, pyarrow or DuckDB, or rows as dicts.
     CSV, TSV, JSON, Parquet, Avro and logs are known by their content, packed or not. `topic`: else the file's name. `key`, `time`: the
     columns that are the records' key and time. `bootstrap`: as in `wellhead.table`. `format`:
-    "json", "csv" or "text". `strict`: a row that cannot be read is an error and
+    "json", "csv" or "text". `strict`: a row that cannot be read, or a guess that drops or moves values, is an error and
     nothing is loaded; else it is warned about and counted. A file that was loaded before is not loaded again without `again`, and one that
     was interrupted goes on. `dry_run`: nothing is loaded, and the result says how the source is understood. `progress(name, rows, bytes,
     total)` is called while it goes on.
@@ -110,6 +113,7 @@ def load(
         for name, value in {
             "file_format": file_format, "encoding": encoding, "separator": separator, "quote": quote, "decimal": decimal, "header": header,
             "skip": skip, "dates": dates, "member": member, "spaces": spaces, "strict": strict or None, "names": names,
+            "comment": comment, "units": units, "time_unit": time_unit,
         }.items()
         if value is not None
     ]  # fmt: skip
@@ -257,6 +261,8 @@ def _warn(loaded: Loaded, found: Dict[str, Any]) -> None:
         for what, as_what, option, sure in lines:
             if not sure:
                 warnings.warn(f"{file['name']}: {what}: {as_what} ({option}= says otherwise)", stacklevel=3)
+        if file.get("warning"):
+            warnings.warn(file["warning"], stacklevel=3)
         if file.get("changed"):
             warnings.warn(f"{file['name']} was written to while it was read: load it again once it is whole", stacklevel=3)
         if file.get("infinite"):

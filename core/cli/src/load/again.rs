@@ -6,57 +6,90 @@
 //! and looks at what was appended since: a row whose record is there is not sent again. Only
 //! records that somebody else wrote at that time, with the same key and value, could be taken for
 //! ours.
+//!
+//! Each checkpoint goes to two groups. One is named by the file's content, and recognizes a copy.
+//! The other is named by its path, and recognizes a file that has grown or changed: the checkpoint
+//! has a checksum of the records that were loaded.
 
+use crc_fast::{CrcAlgorithm, Digest};
 use std::collections::HashMap;
 use std::hash::{Hash, Hasher};
-use std::io::{Read, Seek, SeekFrom};
+use std::io::{BufReader, Read, Seek, SeekFrom};
 use std::path::Path;
 use std::time::Duration;
 use wellhead::admin::OffsetSpec;
 use wellhead::{Admin, Consumer, Event, Result, TopicPartition, TopicPartitionOffset};
-use wellhead_base::fnv::Fnv;
+use wellhead_base::fnv::{self, Fnv};
 
-/// Bytes at a file's beginning and end by which it is known again, together with its size.
-const LOOK_BYTES: u64 = 64 * 1024;
+/// Release 2 identified a file by its size and this many bytes at each end.
+const END_BYTES: u64 = 64 * 1024;
 
-/// A file's own mark: its size, beginning and end, and what is made of its rows.
-pub fn mark(path: &Path, shape: &str) -> Option<u64> {
-    let mut file = std::fs::File::open(path).ok()?;
-    let about = file.metadata().ok().filter(std::fs::Metadata::is_file)?;
-    let mut hash = Fnv::default();
-    hash.write(&about.len().to_le_bytes());
-    let mut piece = Vec::new();
-    file.by_ref().take(LOOK_BYTES).read_to_end(&mut piece).ok()?;
-    file.seek(SeekFrom::Start(about.len().saturating_sub(LOOK_BYTES))).ok()?;
-    file.take(LOOK_BYTES).read_to_end(&mut piece).ok()?;
-    hash.write(&piece);
-    hash.write(shape.as_bytes());
-    Some(hash.finish())
+pub fn checksum() -> Digest {
+    Digest::new(CrcAlgorithm::Crc64Nvme)
 }
 
-/// What was committed for a file.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Past {
-    Nothing,
-    /// So many rows, and what was sent after them.
-    Partly(u64),
-    /// All of them, so many.
-    Whole(u64),
+/// The hashes that name a file's groups. Each includes the options of the load.
+#[derive(Clone, Copy)]
+pub struct FileId {
+    content: u64,
+    path: u64,
+    /// Release 2's hash. It equals `content` if the ends cover the whole file.
+    ends: u64,
+}
+
+impl FileId {
+    /// None for anything but a regular file.
+    pub fn of(path: &Path, options: &str) -> Option<FileId> {
+        let size = std::fs::metadata(path).ok().filter(std::fs::Metadata::is_file)?.len();
+        let mut file = std::fs::File::open(path).ok()?;
+        let mut bytes = Vec::new();
+        file.by_ref().take(END_BYTES).read_to_end(&mut bytes).ok()?;
+        file.seek(SeekFrom::Start(size.saturating_sub(END_BYTES))).ok()?;
+        file.by_ref().take(END_BYTES).read_to_end(&mut bytes).ok()?;
+        let ends = fnv::hash(&[&size.to_le_bytes(), &bytes, options.as_bytes()]);
+        let mut content = ends;
+        if size > 2 * END_BYTES {
+            let mut whole = checksum();
+            file.rewind().ok()?;
+            std::io::copy(&mut BufReader::with_capacity(1 << 18, file), &mut whole).ok()?;
+            content = fnv::hash(&[&ends.to_le_bytes(), &whole.finalize().to_le_bytes()]);
+        }
+        let path = std::fs::canonicalize(path).ok()?;
+        let path = fnv::hash(&[path.as_os_str().as_encoded_bytes(), options.as_bytes()]);
+        Some(FileId { content, path, ends })
+    }
+}
+
+/// How far an earlier load came.
+#[derive(Debug)]
+pub struct Checkpoint {
+    pub rows: u64,
+    /// The load reached the end of the file.
+    pub complete: bool,
+    /// Of the records of these rows. Release 2 stored none.
+    pub checksum: Option<u64>,
+    end_offsets: Vec<i64>,
+}
+
+/// The checkpoints of earlier loads into the topic.
+#[derive(Default)]
+pub struct History {
+    pub same_content: Option<Checkpoint>,
+    pub same_path: Option<Checkpoint>,
+    /// Of release 2, for a file that may differ from this one in the middle.
+    pub same_ends: Option<Checkpoint>,
 }
 
 /// The place in a group where a load says how far it is.
 pub struct Book<'a> {
     admin: &'a Admin,
-    group: String,
+    file: FileId,
     topic: String,
     /// Of the topic that was written to: another one of its name is another topic.
     id: String,
     timeout: Duration,
     /// Where each partition ended behind our last record.
     ends: Vec<i64>,
-    /// Where each ended when this was opened.
-    now: Vec<i64>,
-    pub past: Past,
 }
 
 fn key_of(key: Option<&[u8]>, value: &[u8]) -> (u64, usize) {
@@ -73,52 +106,41 @@ impl<'a> Book<'a> {
         topic: &str,
         id: &str,
         partitions: usize,
-        mark: u64,
+        file: FileId,
         timeout: Duration,
-    ) -> Result<Book<'a>> {
-        let group = format!("wellhead-load-{topic}-{mark:016x}");
+    ) -> Result<(Book<'a>, History)> {
         let mut book = Book {
             admin,
-            group,
+            file,
             topic: topic.to_owned(),
             id: id.to_owned(),
             timeout,
             ends: Vec::new(),
-            now: Vec::new(),
-            past: Past::Nothing,
         };
         let all: Vec<TopicPartition> =
             (0..partitions).map(|p| TopicPartition::new(topic, p as i32)).collect();
-        let (first, last) =
-            (book.offsets(&all, OffsetSpec::Earliest)?, book.offsets(&all, OffsetSpec::Latest)?);
-        let committed = admin.list_group_offsets(&book.group, Some(&all), false, timeout)?;
-        let said: Option<Vec<(i64, Past)>> = committed
-            .iter()
-            .map(|c| Some((c.offset, book.read(c.metadata.as_deref()?)?)))
-            .collect();
-        // Whatever has no record any more was emptied, and takes the file again.
-        let empty = first == last;
-        match said.as_deref() {
-            Some([(_, past), ..])
-                if !empty
-                    && said
-                        .iter()
-                        .flatten()
-                        .zip(&last)
-                        .all(|((at, p), end)| p == past && at <= end) =>
-            {
-                book.past = *past;
-                book.ends = said.iter().flatten().map(|(at, _)| *at).collect();
-            }
-            _ => book.ends.clone_from(&last),
+        book.ends = book.offsets(&all, OffsetSpec::Latest)?;
+        // A topic that was emptied takes the file again.
+        if book.offsets(&all, OffsetSpec::Earliest)? == book.ends {
+            return Ok((book, History::default()));
         }
-        book.now = last;
-        Ok(book)
+        let read = |hash| -> Result<Option<Checkpoint>> {
+            Ok(book.parse(&admin.list_group_offsets(
+                &book.group(hash),
+                Some(&all),
+                false,
+                timeout,
+            )?))
+        };
+        let history = History {
+            same_content: read(file.content)?,
+            same_path: read(file.path)?,
+            same_ends: if file.ends == file.content { None } else { read(file.ends)? },
+        };
+        Ok((book, history))
     }
-    /// Begins from the file's first row, whatever was committed.
-    pub fn afresh(&mut self) -> Result<()> {
-        self.ends.clone_from(&self.now);
-        self.commit(Past::Partly(0))
+    fn group(&self, hash: u64) -> String {
+        format!("wellhead-load-{}-{hash:016x}", self.topic)
     }
     fn offsets(&self, of: &[TopicPartition], spec: OffsetSpec) -> Result<Vec<i64>> {
         let asked: Vec<_> = of.iter().map(|tp| (tp.clone(), spec)).collect();
@@ -128,15 +150,21 @@ impl<'a> Book<'a> {
             .map(|(_, o)| o.map(|o| o.offset))
             .collect()
     }
-    fn read(&self, text: &str) -> Option<Past> {
+    /// The metadata is `TOPIC_ID rows|all ROWS [CHECKSUM]`, the same in every partition.
+    fn parse(&self, committed: &[TopicPartitionOffset]) -> Option<Checkpoint> {
+        let text = committed.first()?.metadata.as_deref()?;
+        let consistent = committed
+            .iter()
+            .zip(&self.ends)
+            .all(|(c, end)| c.metadata.as_deref() == Some(text) && c.offset <= *end);
         let mut words = text.split(' ');
-        let (id, word, rows) = (words.next()?, words.next()?, words.next()?.parse().ok()?);
-        match word {
-            _ if id != self.id => None,
-            "rows" => Some(Past::Partly(rows)),
-            "all" => Some(Past::Whole(rows)),
-            _ => None,
-        }
+        let (id, state, rows) = (words.next()?, words.next()?, words.next()?.parse().ok()?);
+        (consistent && id == self.id).then(|| Checkpoint {
+            rows,
+            complete: state == "all",
+            checksum: words.next().and_then(|word| word.parse().ok()),
+            end_offsets: committed.iter().map(|c| c.offset).collect(),
+        })
     }
 
     /// Our records of a partition end before `offset` now.
@@ -146,27 +174,30 @@ impl<'a> Book<'a> {
         }
     }
     /// Everything sent so far is acknowledged: the next load may begin behind it.
-    pub fn commit(&mut self, past: Past) -> Result<()> {
-        let text = match past {
-            Past::Nothing => return Ok(()),
-            Past::Partly(rows) => format!("{} rows {rows}", self.id),
-            Past::Whole(rows) => format!("{} all {rows}", self.id),
-        };
+    pub fn commit(&self, rows: u64, complete: bool, checksum: u64) -> Result<()> {
+        let text =
+            format!("{} {} {rows} {checksum}", self.id, if complete { "all" } else { "rows" });
         let offsets = self.ends.iter().enumerate().map(|(p, end)| TopicPartitionOffset {
             metadata: Some(text.clone()),
             ..TopicPartitionOffset::new(self.topic.as_str(), p as i32, *end)
         });
-        let done = self.admin.alter_group_offsets(
-            &self.group,
-            &offsets.collect::<Vec<_>>(),
-            self.timeout,
-        )?;
-        done.into_iter().find_map(|o| o.error).map_or(Ok(()), Err)
+        let offsets: Vec<_> = offsets.collect();
+        // The path first: a crash in between must not make the file look changed since its load.
+        for hash in [self.file.path, self.file.content] {
+            let done = self.admin.alter_group_offsets(&self.group(hash), &offsets, self.timeout)?;
+            done.into_iter().find_map(|o| o.error).map_or(Ok(()), Err)?;
+        }
+        Ok(())
     }
 
     /// What was appended behind the committed ends. Ours are before its end then, whatever is
     /// committed next.
-    pub fn since(&mut self, properties: &[(String, String)]) -> Result<Sent> {
+    pub fn since(
+        &mut self,
+        checkpoint: &Checkpoint,
+        properties: &[(String, String)],
+    ) -> Result<Sent> {
+        self.ends.clone_from(&checkpoint.end_offsets);
         let all: Vec<TopicPartition> = (0..self.ends.len())
             .map(|p| TopicPartition::new(self.topic.as_str(), p as i32))
             .collect();
@@ -180,8 +211,9 @@ impl<'a> Book<'a> {
         if open.is_empty() {
             return Ok(sent);
         }
+        let group = self.group(self.file.content);
         let ours = [
-            ("group.id", self.group.as_str()),
+            ("group.id", group.as_str()),
             ("enable.auto.commit", "false"),
             ("enable.partition.eof", "true"),
         ];

@@ -2,7 +2,7 @@
 
 use crate::fail::{Failure, Result};
 use std::path::PathBuf;
-use wellhead_files::Options;
+use wellhead_files::ReadOptions;
 
 #[derive(clap::Args, Debug, Default)]
 pub struct Load {
@@ -28,7 +28,7 @@ pub struct Load {
     /// Show how the files are understood and their first rows, and load nothing
     #[arg(short = 'n', long)]
     pub dry_run: bool,
-    /// Load nothing if there is a row that cannot be read
+    /// Load nothing if a row cannot be read, or if a guess would drop or move values
     #[arg(long)]
     pub strict: bool,
     /// Load a file that is in the topic already once more
@@ -92,11 +92,20 @@ pub struct File {
     /// Whether spaces around a value belong to it: yes or no
     #[arg(long, value_name = "YES")]
     pub spaces: Option<String>,
+    /// Skip lines that begin with this character, such as #
+    #[arg(long, value_name = "CHARACTER")]
+    pub comment: Option<String>,
+    /// Whether the row below the header holds units instead of values: yes or no
+    #[arg(long, value_name = "YES")]
+    pub units: Option<String>,
+    /// The unit of numbers that are times: s, ms, us, ns
+    #[arg(long, value_name = "UNIT")]
+    pub time_unit: Option<String>,
 }
 
 impl File {
-    pub fn options(&self) -> Result<Options> {
-        let mut options = Options::default();
+    pub fn options(&self) -> Result<ReadOptions> {
+        let mut options = ReadOptions::default();
         let one = |name, value: &Option<String>| {
             value.iter().map(|v| (name, v.clone())).collect::<Vec<_>>()
         };
@@ -116,6 +125,9 @@ impl File {
             one("member", &self.member),
             many("null", &self.null),
             one("spaces", &self.spaces),
+            one("comment", &self.comment),
+            one("units", &self.units),
+            one("time_unit", &self.time_unit),
         ];
         for (name, value) in all.concat() {
             options.set(name, &value).map_err(|e| Failure::new(e.message()))?;

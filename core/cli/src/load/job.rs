@@ -5,15 +5,16 @@
 //! rows of a file go in its order. A job that is begun again after it was interrupted goes on
 //! behind what is there (`again`).
 
-use super::again::{Book, Past, Sent, mark};
+use super::again::{Book, Checkpoint, FileId, History, Sent, checksum};
 use super::records::{Maker, Shape};
-use std::path::PathBuf;
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 use wellhead::admin::NewTopic;
 use wellhead::streams::sql::{Column as SqlColumn, Kind, Statement};
 use wellhead::streams::{Field, Format, Scalar, Type};
 use wellhead::{Admin, Code, Error, Producer, ProducerRecord, Result};
-use wellhead_files::{BadRow, Column, Options, Reader, Told};
+use wellhead_files::{BadRow, Column, Found, ReadOptions, Reader, TimeUnit, Told};
 
 /// Rows between two moments at which all that was sent is acknowledged, and what a later job looks
 /// at again at most.
@@ -28,7 +29,7 @@ const SILENCE: Duration = Duration::from_secs(5);
 pub struct Job {
     pub topic: String,
     pub shape: Shape,
-    pub options: Options,
+    pub options: ReadOptions,
     /// Of a topic that is made.
     pub partitions: Option<i32>,
     pub replicas: Option<i32>,
@@ -47,7 +48,25 @@ impl Job {
         if let Some(Format::Registered(r)) = &mut shape.format {
             r.registry.clear();
         }
-        format!("{shape:?} {:?}", Options { strict: false, ..self.options.clone() })
+        format!("{shape:?} {}", self.options.fingerprint())
+    }
+
+    /// Whether the file still begins with the rows that were loaded up to the checkpoint.
+    fn extends(&self, path: &Path, checkpoint: &Checkpoint, watch: &mut dyn Watch) -> Result<bool> {
+        let mut reader = Reader::open(path, &self.options)?;
+        let mut maker = Maker::new(&mut reader, &self.shape, self.options.time_unit)?;
+        let (mut sum, mut left) = (checksum(), checkpoint.rows as usize);
+        while left > 0
+            && let Some(batch) = reader.next_batch()?
+        {
+            let records = maker.records(&batch, reader.texts())?;
+            (0..records.len().min(left)).for_each(|i| records.hash(i, &mut sum));
+            left = left.saturating_sub(records.len());
+            if !watch.goes_on(None) {
+                return Err(stopped());
+            }
+        }
+        Ok(left == 0 && checkpoint.checksum == Some(sum.finalize()))
     }
 }
 
@@ -89,6 +108,10 @@ pub struct Done {
     pub endless: u64,
     /// The rows end before the file does.
     pub stopped: bool,
+    /// Findings that were not known when the file was opened.
+    pub found: Vec<Found>,
+    /// How the file differs, or may differ, from an earlier load of it.
+    pub warning: Option<String>,
 }
 
 #[derive(Debug, Default)]
@@ -96,6 +119,8 @@ pub struct Outcome {
     pub made: bool,
     pub files: Vec<Done>,
     columns: Vec<Column>,
+    /// Of a numeric time column, over all files.
+    time_units: BTreeSet<TimeUnit>,
     format: Option<Format>,
 }
 
@@ -121,16 +146,27 @@ impl Outcome {
         if self.columns.iter().any(key) {
             with.push(("key_format".to_owned(), text("text")));
         }
-        if let Some(time) = &job.shape.time {
-            with.push(("timestamp".to_owned(), text(time)));
+        let time = self.columns.iter().find(|c| job.shape.time.as_ref() == Some(&c.field.name));
+        // Where no single unit fits, SQL uses the records' timestamps, which hold the same times.
+        let unit = self.time_units.first().filter(|_| self.time_units.len() == 1);
+        let mut scaled = None;
+        match time.map(|c| (c, &c.field.ty, unit)) {
+            Some((c, Type::Timestamp, _) | (c, Type::Int, Some(TimeUnit::Milliseconds))) => {
+                with.push(("timestamp".to_owned(), text(&c.field.name)));
+            }
+            Some((c, Type::Int, Some(unit))) if !key(c) => {
+                with.push(("timestamp".to_owned(), text(&c.field.name)));
+                with.push(("timestamp_unit".to_owned(), text(unit.symbol())));
+                scaled = Some(c);
+            }
+            _ => {}
         }
         // Fields of CSV go by their order, so that the key's is among them.
         let among = matches!(self.format, Some(Format::Csv { .. }));
         let mut columns = Vec::new();
         for c in &self.columns {
-            let column =
-                |key| SqlColumn { name: c.field.name.clone(), ty: c.field.ty.clone(), key };
-            columns.push(column(key(c) && !among));
+            let ty = if scaled == Some(c) { Type::Timestamp } else { c.field.ty.clone() };
+            columns.push(SqlColumn { name: c.field.name.clone(), ty, key: key(c) && !among });
         }
         if among {
             with.retain(|(n, _)| n != "key_format");
@@ -201,16 +237,11 @@ fn topic(admin: &Admin, job: &Job) -> Result<(String, usize, bool)> {
     }
 }
 
-/// Reads every row of a file without keeping one; an error names the first that cannot be read.
-fn check(path: &PathBuf, options: &Options) -> Result<()> {
-    wellhead_files::open(path, &Options { strict: true, ..options.clone() })?.check()
-}
-
 pub fn run(job: &Job, inputs: Vec<Input>, watch: &mut dyn Watch) -> Result<Outcome> {
-    if job.options.strict {
+    if job.options.base.strict {
         for input in &inputs {
             if let Input::File(path) = input {
-                check(path, &job.options)?;
+                Reader::open(path, &job.options)?.check()?;
             }
         }
     }
@@ -224,7 +255,7 @@ pub fn run(job: &Job, inputs: Vec<Input>, watch: &mut dyn Watch) -> Result<Outco
     for input in inputs {
         let (mut reader, path) = match input {
             Input::Reader(r) => (r, None),
-            Input::File(path) => match wellhead_files::open(&path, &job.options) {
+            Input::File(path) => match Reader::open(&path, &job.options) {
                 Ok(reader) => (Box::new(reader), Some(path)),
                 Err(e) if outcome.files.is_empty() => return Err(e),
                 // What became of the files before it is told as well.
@@ -242,7 +273,7 @@ pub fn run(job: &Job, inputs: Vec<Input>, watch: &mut dyn Watch) -> Result<Outco
         };
         watch.opened(&reader);
         outcome.columns(reader.columns());
-        let mut maker = Maker::new(&mut reader, &job.shape)?;
+        let mut maker = Maker::new(&mut reader, &job.shape, job.options.time_unit)?;
         outcome.format.get_or_insert_with(|| maker.format.clone());
         // Made only now: a file that cannot be read leaves no topic behind.
         if about.is_none() {
@@ -251,11 +282,14 @@ pub fn run(job: &Job, inputs: Vec<Input>, watch: &mut dyn Watch) -> Result<Outco
         let (id, partitions, made) = about.as_ref().expect("it was asked for just now");
         outcome.made = *made;
         let shape = job.made_of_rows();
-        let book = match path.as_deref().and_then(|p| mark(p, &shape)) {
-            // Without its offsets a load is one that cannot go on later, and no failure.
-            Some(mark) => Book::open(&admin, &job.topic, id, *partitions, mark, job.timeout).ok(),
-            None => None,
-        };
+        // Without its offsets a load is one that cannot go on later, and no failure.
+        let (book, history) = path
+            .as_deref()
+            .and_then(|p| FileId::of(p, &shape))
+            .and_then(|file| {
+                Book::open(&admin, &job.topic, id, *partitions, file, job.timeout).ok()
+            })
+            .unzip();
         let (done, sent) = (Done::default(), Sent::default());
         let mut sending = Sending {
             job,
@@ -264,18 +298,27 @@ pub fn run(job: &Job, inputs: Vec<Input>, watch: &mut dyn Watch) -> Result<Outco
             book,
             sent,
             rows: 0,
+            checksum: checksum(),
             done,
             heard: Instant::now(),
         };
-        let failed = sending.file(&mut reader, &mut maker).err();
+        let skip = match path.zip(history) {
+            Some((path, history)) => sending.resume(&path, history),
+            None => Ok(0),
+        };
+        let failed = skip.and_then(|skip| sending.file(&mut reader, &mut maker, skip)).err();
         if failed.is_some() {
             // What was sent before it is on its way.
-            let _ = sending.settle(None);
+            let _ = sending.settle();
         }
         let mut done = sending.done;
         reader.name().clone_into(&mut done.name);
         done.unreadable = reader.unreadable().clone();
         done.changed = reader.changed();
+        if !done.known {
+            done.found = reader.found_while_reading().to_vec();
+        }
+        outcome.time_units.extend(reader.time_units());
         done.endless = maker.endless + done.unreadable.endless;
         done.stopped |= failed.is_some();
         done.why = failed.or(done.why);
@@ -302,34 +345,94 @@ struct Sending<'a> {
     sent: Sent,
     /// Rows of the file so far.
     rows: u64,
+    /// Of their records.
+    checksum: crc_fast::Digest,
     done: Done,
     heard: Instant,
 }
 
 impl Sending<'_> {
-    fn file(&mut self, reader: &mut Reader, maker: &mut Maker) -> Result<()> {
-        let mut skip = 0;
-        if let Some(book) = &mut self.book {
-            let begun = match book.past {
-                Past::Whole(rows) if !self.job.again => {
-                    (self.done.known, self.done.there) = (true, rows);
-                    return Ok(());
-                }
-                Past::Partly(rows) if !self.job.again => {
-                    skip = rows;
-                    self.sent = book.since(&self.job.properties)?;
-                    Ok(())
-                }
-                _ => book.afresh(),
-            };
-            if begun.is_err() {
-                self.book = None;
+    /// The checkpoint to continue from. Sets `known` if nothing is left to load.
+    fn starting_point(&mut self, path: &Path, history: History) -> Result<Option<Checkpoint>> {
+        let (file, topic) = (path.display(), &self.job.topic);
+        let History { same_content, same_path, same_ends } = history;
+        // Keyed rows were overwritten by the later version, so a file that is changed back loads.
+        let overwritten = |c: &Checkpoint| {
+            self.job.shape.key.is_some()
+                && c.complete
+                && same_path.as_ref().is_some_and(|last| last.checksum != c.checksum)
+        };
+        let same_file = match (same_content.filter(|c| !overwritten(c)), same_path, same_ends) {
+            (Some(checkpoint), ..) => checkpoint,
+            (None, Some(last), _) if self.job.extends(path, &last, self.watch)? => {
+                return Ok(Some(last));
             }
+            (None, Some(last), _) => {
+                self.done.warning = Some(format!(
+                    "{file} has changed since it was loaded: all its rows are loaded, and the {} \
+                     earlier rows stay in {topic}",
+                    last.rows
+                ));
+                return Ok(None);
+            }
+            (None, None, Some(checkpoint)) => {
+                self.done.warning = Some(format!(
+                    "{file} was loaded by an older version, which recorded only its size and its \
+                     ends: if it has changed in the middle, load it with the option again"
+                ));
+                checkpoint
+            }
+            (None, None, None) => return Ok(None),
+        };
+        self.done.known = same_file.complete;
+        Ok(Some(same_file))
+    }
+
+    /// Continues an earlier load, if any. Returns the number of rows to skip.
+    fn resume(&mut self, path: &Path, history: History) -> Result<u64> {
+        let start = if self.job.again { None } else { self.starting_point(path, history)? };
+        let rows = start.as_ref().map_or(0, |c| c.rows);
+        match (&mut self.book, start) {
+            _ if self.done.known => {}
+            (Some(book), Some(start)) if !start.complete => {
+                self.sent = book.since(&start, &self.job.properties)?;
+            }
+            (_, start) => {
+                let sum = start.and_then(|c| c.checksum).unwrap_or(checksum().finalize());
+                self.commit(rows, false, sum);
+            }
+        }
+        Ok(rows)
+    }
+
+    fn commit(&mut self, rows: u64, complete: bool, checksum: u64) {
+        self.book.take_if(|book| book.commit(rows, complete, checksum).is_err());
+    }
+
+    /// Waits for all acknowledgements, then commits the rows so far.
+    fn checkpoint(&mut self, complete: bool) -> Result<()> {
+        self.settle()?;
+        self.commit(self.rows, complete, self.checksum.finalize());
+        Ok(())
+    }
+
+    fn file(&mut self, reader: &mut Reader, maker: &mut Maker, skip: u64) -> Result<()> {
+        if self.done.known {
+            self.done.there = skip;
+            // The printed statement needs the unit of a numeric time.
+            let numeric = |c: &Column| {
+                c.field.ty == Type::Int && self.job.shape.time.as_ref() == Some(&c.field.name)
+            };
+            if reader.columns().iter().any(numeric) {
+                while reader.next_batch()?.is_some() && self.watch.goes_on(Some(reader)) {}
+            }
+            return Ok(());
         }
         while let Some(batch) = reader.next_batch()? {
             let records = maker.records(&batch, reader.texts())?;
             for i in 0..records.len() {
                 self.rows += 1;
+                records.hash(i, &mut self.checksum);
                 if self.rows <= skip || self.sent.has(records.key(i), records.value(i)) {
                     self.done.there += 1;
                 } else {
@@ -346,16 +449,16 @@ impl Sending<'_> {
                     self.look(Duration::ZERO);
                     if !self.watch.goes_on(Some(reader)) {
                         self.done.stopped = true;
-                        return self.settle(None);
+                        return self.settle();
                     }
                 }
                 if self.rows.is_multiple_of(ROWS_PER_COMMIT) && self.rows > skip {
-                    self.settle(Some(Past::Partly(self.rows)))?;
+                    self.checkpoint(false)?;
                 }
             }
             self.watch.goes_on(Some(reader));
         }
-        self.settle(Some(Past::Whole(self.rows)))
+        self.checkpoint(true)
     }
 
     fn send(&mut self, record: &ProducerRecord<'_>) -> Result<()> {
@@ -409,8 +512,8 @@ impl Sending<'_> {
         }
     }
 
-    /// Waits until everything is acknowledged or lost, and says so to who comes later.
-    fn settle(&mut self, past: Option<Past>) -> Result<()> {
+    /// Waits until everything is acknowledged or lost.
+    fn settle(&mut self) -> Result<()> {
         self.heard = Instant::now();
         while self.producer.outstanding() > 0 || self.producer.reports_waiting() > 0 {
             let _ = self.producer.flush(Duration::from_millis(100));
@@ -425,15 +528,7 @@ impl Sending<'_> {
             }
         }
         self.look(Duration::ZERO);
-        if let Some(e) = self.done.why.take() {
-            return Err(e);
-        }
-        if let (Some(book), Some(past)) = (&mut self.book, past)
-            && book.commit(past).is_err()
-        {
-            self.book = None;
-        }
-        Ok(())
+        self.done.why.take().map_or(Ok(()), Err)
     }
 }
 

@@ -27,7 +27,7 @@ use wellhead::Code;
 use wellhead::streams::Format;
 use wellhead::streams::arrow::arrow_cast::display::{ArrayFormatter, FormatOptions};
 use wellhead::streams::format::Registered;
-use wellhead_files::{Options, Reader, Told};
+use wellhead_files::{Found, ReadOptions, Reader, Told};
 
 /// Rows that a dry run shows.
 const ROWS_SHOWN: usize = 5;
@@ -52,11 +52,17 @@ fn understood(reader: &Reader) -> Vec<String> {
     let more = if more > 0 { format!(" and {more} more") } else { String::new() };
     let format = reader.format().map_or("", |f| f.name());
     lines.push(format!("{} ({format}): {}{more}", reader.name(), columns.join(", ")));
-    for f in reader.understood() {
-        let mark = if f.sure { ' ' } else { '?' };
-        lines.push(format!("{mark} {f}  [--{}]", f.option.replace('_', "-")));
-    }
+    lines.extend(reader.understood().iter().map(finding));
     lines
+}
+
+fn finding(f: &Found) -> String {
+    format!("{} {f}  [--{}]", if f.sure { ' ' } else { '?' }, f.option.replace('_', "-"))
+}
+
+/// With `--json`, only guesses are printed, on standard error.
+fn report_guesses(file: &str, found: &[Found]) {
+    found.iter().filter(|f| !f.sure).for_each(|f| note(format_args!("{file}: {}", finding(f))));
 }
 
 struct Person {
@@ -66,7 +72,9 @@ struct Person {
 }
 impl Watch for Person {
     fn opened(&mut self, reader: &Reader) {
-        if !self.quiet {
+        if self.quiet {
+            self.bar.suspend(|| report_guesses(reader.name(), reader.understood()));
+        } else {
             self.bar.suspend(|| understood(reader).iter().for_each(say));
         }
         self.bar.set_length(reader.progress().total().unwrap_or(0));
@@ -101,13 +109,13 @@ fn topic_of(path: &Path) -> Option<String> {
     topic.chars().any(|c| c.is_ascii_alphanumeric()).then_some(topic)
 }
 
-fn inputs(args: &Load, options: &Options) -> Result<Vec<Input>> {
+fn inputs(args: &Load, options: &ReadOptions) -> Result<Vec<Input>> {
     let mut out = Vec::new();
     for given in &args.files {
         if given.as_os_str() == "-" {
             let name = "standard input";
             out.push(Input::Reader(Box::new(
-                wellhead_files::read(name, stdin(), options).map_err(failure)?,
+                Reader::from_reader(name, stdin(), options).map_err(failure)?,
             )));
         } else {
             out.extend(wellhead_files::paths(given).map_err(failure)?.into_iter().map(Input::File));
@@ -126,7 +134,9 @@ fn failure(e: wellhead::Error) -> Failure {
 }
 
 pub fn run(global: &Global, args: &Load) -> Done {
-    let options = Options { strict: args.strict, ..args.file.options()? };
+    let mut options = args.file.options()?;
+    options.base.strict = args.strict;
+    options.time.clone_from(&args.time);
     let inputs = inputs(args, &options)?;
     if args.dry_run {
         return dry(global, &options, inputs);
@@ -211,6 +221,14 @@ fn tell(global: &Global, job: &Job, outcome: &Outcome, stop: &Stop) -> Done {
     let topic = &job.topic;
     let mut failures = Vec::new();
     for f in &outcome.files {
+        if global.json {
+            report_guesses(&f.name, &f.found);
+        } else {
+            f.found.iter().map(finding).for_each(say);
+        }
+        if let Some(warning) = &f.warning {
+            note(format_args!("{warning}."));
+        }
         left_out(&f.unreadable, &f.name, "is left out", "Line");
         left_out(&f.refused, &f.name, "is left out", "Row");
         if f.endless > 0 {
@@ -288,12 +306,13 @@ fn tell(global: &Global, job: &Job, outcome: &Outcome, stop: &Stop) -> Done {
 }
 
 /// Shows what would be loaded: how each file is understood, and its first rows.
-fn dry(global: &Global, options: &Options, inputs: Vec<Input>) -> Done {
+fn dry(global: &Global, options: &ReadOptions, inputs: Vec<Input>) -> Done {
     let mut out = Out::stdout(global.json);
     for input in inputs {
-        let options = Options { rows: ROWS_SHOWN, ..options.clone() };
+        let mut options = options.clone();
+        options.base.rows = ROWS_SHOWN;
         let mut reader = match input {
-            Input::File(path) => wellhead_files::open(path, &options).map_err(failure)?,
+            Input::File(path) => Reader::open(path, &options).map_err(failure)?,
             Input::Reader(r) => *r,
         };
         let first = reader.next_batch().map_err(failure)?;

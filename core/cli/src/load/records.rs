@@ -14,7 +14,7 @@ use wellhead::streams::arrow::arrow_array::{
 use wellhead::streams::format::Encoder;
 use wellhead::streams::{Field, Format, Type, calendar};
 use wellhead::{Error, Result};
-use wellhead_files::{Column, Reader, Texts};
+use wellhead_files::{Column, Reader, Texts, TimeUnit};
 
 /// What becomes of the rows.
 #[derive(Clone, Debug, Default)]
@@ -52,6 +52,12 @@ impl Records {
     pub fn value(&self, i: usize) -> &[u8] {
         part(&self.values, &self.value_ends, i)
     }
+    /// Adds record `i` to a checksum, which is stored and must not change between releases.
+    pub fn hash(&self, i: usize, checksum: &mut crc_fast::Digest) {
+        // The key and the time are taken from the row, all of which is in the value.
+        checksum.update(self.value(i));
+        checksum.update(b"\n");
+    }
     pub fn time(&self, i: usize) -> i64 {
         self.times.get(i).copied().unwrap_or(0)
     }
@@ -69,6 +75,8 @@ enum Value {
 pub struct Maker {
     key: Option<(usize, Box<dyn Encoder>)>,
     time: Option<usize>,
+    /// None: guessed from the size of each number.
+    time_unit: Option<TimeUnit>,
     value: Value,
     pub format: Format,
     /// Numbers that JSON does not have, written as null.
@@ -77,7 +85,7 @@ pub struct Maker {
 
 impl Maker {
     /// The columns of `reader` are chosen here: it must not have given a batch yet.
-    pub fn new(reader: &mut Reader, shape: &Shape) -> Result<Maker> {
+    pub fn new(reader: &mut Reader, shape: &Shape, time_unit: Option<TimeUnit>) -> Result<Maker> {
         let columns: Vec<Column> = reader.columns().to_vec();
         let find = |name: &Option<String>| {
             name.as_ref()
@@ -126,7 +134,7 @@ impl Maker {
             Some(k) => Some((k, Format::Text.encoder(&[reader.columns()[k].field.clone()])?)),
             None => None,
         };
-        Ok(Maker { key, time, value, format, endless: 0 })
+        Ok(Maker { key, time, time_unit, value, format, endless: 0 })
     }
 
     pub fn records(&mut self, batch: &RecordBatch, texts: Option<&Texts>) -> Result<Records> {
@@ -161,13 +169,12 @@ impl Maker {
         }
         if let Some(i) = self.time {
             let column = batch.column(i);
+            let millis = |n| self.time_unit.map_or(wellhead_files::epoch(n), |unit| unit.millis(n));
             out.times = match column.as_primitive_opt::<TimestampMillisecondType>() {
                 Some(times) => times.iter().map(|t| t.unwrap_or(0)).collect(),
-                None => column
-                    .as_primitive::<Int64Type>()
-                    .iter()
-                    .map(|t| t.map_or(0, wellhead_files::epoch))
-                    .collect(),
+                None => {
+                    column.as_primitive::<Int64Type>().iter().map(|t| t.map_or(0, millis)).collect()
+                }
             };
         }
         Ok(out)
@@ -179,6 +186,8 @@ fn text_of(column: &ArrayRef, day: bool) -> ArrayRef {
     let times = column.as_primitive::<TimestampMillisecondType>().iter().map(|ms| {
         text.clear();
         calendar::write(ms?, &mut text);
+        // A column of dates may have a time of day beyond the rows that were sampled.
+        let day = day && ms? % calendar::DAY_MS == 0;
         let iso = String::from_utf8_lossy(&text);
         let short = if day { iso.split('T').next() } else { iso.strip_suffix(".000Z") };
         Some(match short {
@@ -221,7 +230,7 @@ mod tests {
             &wellhead_files::Options::default(),
         )
         .expect("a table");
-        let mut maker = Maker::new(&mut reader, shape).expect("a shape that fits");
+        let mut maker = Maker::new(&mut reader, shape, None).expect("a shape that fits");
         let batch = reader.next_batch().expect("rows").expect("a batch");
         let r = maker.records(&batch, reader.texts()).expect("records");
         let text = |b: &[u8]| String::from_utf8(b.to_vec()).expect("text");

@@ -2,6 +2,7 @@
 
 use super::guess::{Meaning, is_null};
 use super::trimmed;
+use crate::event_time::TimeUnit;
 use crate::found::short;
 use crate::number::{self, Decimal};
 use crate::options::Options;
@@ -21,20 +22,21 @@ pub enum Cell {
     Float(Decimal),
     /// Exact, to the digits that the column was said to have.
     Exact(Decimal),
-    Time(Order),
+    /// With the unit of numbers, unless it is guessed.
+    Time(Order, Option<TimeUnit>),
     /// Days of a spreadsheet.
     Serial,
 }
 
 impl Cell {
     /// `told`: somebody said the type.
-    pub fn of(name: &str, m: &Meaning, told: bool) -> Result<Cell> {
+    pub fn of(name: &str, m: &Meaning, told: bool, unit: Option<TimeUnit>) -> Result<Cell> {
         Ok(match &m.ty {
             Type::Bool => Cell::Bool,
             Type::Int => Cell::Int(m.decimal, told),
             Type::Float => Cell::Float(m.decimal),
             Type::Decimal { .. } => Cell::Exact(m.decimal),
-            Type::Timestamp => Cell::Time(m.order),
+            Type::Timestamp => Cell::Time(m.order, unit),
             Type::String => Cell::Text,
             Type::Json => Cell::Json,
             other => {
@@ -98,10 +100,11 @@ impl Cell {
                 let plain = number::plain(value, decimal).ok_or_else(|| not("a number"))?;
                 column.decimal_text(plain.as_bytes())?;
             }
-            Cell::Time(order) => {
+            Cell::Time(order, unit) => {
+                let millis = |n| unit.unwrap_or(TimeUnit::guess(n)).millis(n);
                 let when = time::parse(value, order)
                     .map(|w| w.ms)
-                    .or_else(|| value.parse().ok().map(time::epoch));
+                    .or_else(|| value.parse().ok().map(millis));
                 column.int(when.ok_or_else(|| not("a date or a time"))?);
             }
             Cell::Serial => {

@@ -5,9 +5,11 @@
 //! text in, `Dialect` out.
 
 use super::guess::Guess;
-use crate::options::Options;
+use crate::options::{Options, ReadOptions};
 use csv::{ByteRecord, ReaderBuilder};
 
+/// The separators that are detected.
+pub const SEPARATORS: &[u8] = b",;\t|";
 /// Rows that the shape is found from.
 const ROWS: usize = 1_000;
 /// Rows above a header at most: a longer preface is a table itself.
@@ -30,6 +32,12 @@ pub struct Dialect {
     pub quote: Option<Quote>,
     /// Rows above the header, or above the first row of values.
     pub above: usize,
+    /// The text of the first skipped row that has values.
+    pub first_skipped: Option<String>,
+    /// The header lacks the first column's name, so its names were moved right by one.
+    pub shifted: bool,
+    /// The fewest fields of a valid row: the header's, where later rows have more.
+    pub min_fields: usize,
     pub header: bool,
     /// Whether a header could also be a row of values.
     pub header_sure: bool,
@@ -149,7 +157,7 @@ fn in_apostrophes(text: &str, separators: &[u8]) -> bool {
 
 /// The separator and the quote that make the most even table.
 fn cut(text: &str, whole: bool, options: &Options) -> (u8, Option<Quote>, Vec<Row>) {
-    let separators: Vec<u8> = options.separator.map_or_else(|| b",;\t|".to_vec(), |s| vec![s]);
+    let separators: Vec<u8> = options.separator.map_or_else(|| SEPARATORS.to_vec(), |s| vec![s]);
     let quotes: Vec<Option<u8>> = match options.quote {
         Some(q) => vec![q],
         None if in_apostrophes(text, &separators) => vec![Some(b'\'')],
@@ -201,8 +209,12 @@ fn cut(text: &str, whole: bool, options: &Options) -> (u8, Option<Quote>, Vec<Ro
             .take(100)
             .filter(|l| !l.trim().is_empty())
             .all(|l| l.contains(&format!("{} ", char::from(separator))));
-    if prose {
-        return (b'\t', quote, rows(text, whole, b'\t', quote));
+    // A separator in one late row alone is text too.
+    let stray = options.separator.is_none()
+        && shape.above > 1
+        && found.iter().filter(|r| r.len() > 1).count() == 1;
+    if prose || stray {
+        return cut(text, whole, &Options { separator: Some(b'\t'), ..options.clone() });
     }
     (separator, quote, found)
 }
@@ -215,8 +227,8 @@ pub fn is_table(text: &str, whole: bool, options: &Options) -> bool {
 }
 
 /// Looks at a text's first rows. None where there is no row at all.
-pub fn find(text: &str, whole: bool, options: &Options) -> Option<Dialect> {
-    let mut options = options.clone();
+pub fn find(text: &str, whole: bool, all: &ReadOptions) -> Option<Dialect> {
+    let mut options = all.base.clone();
     // What Excel is told: "sep=;".
     let first = text.lines().next().unwrap_or("").trim();
     let said = first.to_ascii_lowercase().strip_prefix("sep=").map(|s| s.as_bytes().to_vec());
@@ -234,36 +246,24 @@ pub fn find(text: &str, whole: bool, options: &Options) -> Option<Dialect> {
         if fenced { rows.into_iter().filter(|r| !r[0].starts_with("```")).collect() } else { rows };
     rows.iter().find(|r| filled(r) > 0)?;
     let mut rows = rows;
-    if options.skip.is_none()
-        && let Some(n) = another(text, above, separator, quote, &rows)
-    {
-        rows.drain(..n);
-        above += n;
+    let detect = options.skip.is_none();
+    let mut start =
+        if detect { another(text, above, separator, quote, &rows).unwrap_or(0) } else { 0 };
+    let width = shape(&rows[start..]).width;
+    let mut shifted = false;
+    if detect {
+        start += first_row(&rows[start..], width, &options);
+        shifted = options.header != Some(false) && has_row_names(&rows[start..], width);
     }
-    let width = shape(&rows).width;
-    let mut title = if options.skip.is_some() { 0 } else { title(&rows, width) };
-    // A program that writes the rows' own names leaves their column without one: the header is one
-    // field shorter.
-    let shifted = title > 0
-        && width > 2
-        && rows[title - 1].len() + 1 == width
-        && filled(&rows[title - 1]) + 1 == width;
     if shifted {
-        title -= 1;
-        rows[title].insert(0, String::new());
+        rows[start].insert(0, String::new());
     }
-    above += title;
-    let rows = &rows[title..];
+    let first_skipped =
+        rows[..start].iter().find(|r| filled(r) > 0).map(|r| r.join(" ").trim().to_owned());
+    above += start;
+    let rows = &rows[start..];
 
-    let body = |from: usize| {
-        let mut columns = vec![Guess::default(); width];
-        for row in rows.iter().skip(from).filter(|r| filled(r) > 0) {
-            for (cell, column) in row.iter().zip(&mut columns) {
-                column.look(cell, 0, &options);
-            }
-        }
-        columns
-    };
+    let body = |from: usize| guesses(&rows[from..], width, &options);
     let below = body(1);
     let head = &rows[0];
     let (header, header_sure) = match options.header {
@@ -272,7 +272,7 @@ pub fn find(text: &str, whole: bool, options: &Options) -> Option<Dialect> {
     };
     // Without the row below the header a column of numbers would be one; columns of text have
     // nothing in it.
-    let units = header && rows.len() > 2 && {
+    let units = header && rows.len() > 2 && !is_comment(&rows[1], width) && {
         let (next, rest) = (&rows[1], body(2));
         let cells = || next.iter().zip(below.iter().zip(&rest));
         let no_value = |cell: &String| cell.is_empty() || cell == "-";
@@ -295,7 +295,77 @@ pub fn find(text: &str, whole: bool, options: &Options) -> Option<Dialect> {
         &rows[usize::from(header)..],
         &options,
     );
-    Some(Dialect { separator, quote, above, header, header_sure, units, names, renamed, fenced })
+    let units = all.units.unwrap_or(units);
+    let min_fields = if head.len() > 1 { head.len().min(names.len()) } else { names.len() };
+    Some(Dialect {
+        separator,
+        quote,
+        above,
+        first_skipped,
+        shifted,
+        min_fields,
+        header,
+        header_sure,
+        units,
+        names,
+        renamed,
+        fenced,
+    })
+}
+
+fn is_comment(row: &[String], width: usize) -> bool {
+    row[0].starts_with('#') && row.len() != width
+}
+
+fn guesses(rows: &[Row], width: usize, options: &Options) -> Vec<Guess> {
+    let mut columns = vec![Guess::default(); width];
+    for row in rows.iter().filter(|r| !is_comment(r, width)) {
+        for (cell, column) in row.iter().zip(&mut columns) {
+            column.look(cell, 0, options);
+        }
+    }
+    columns
+}
+
+/// The index of the table's first row. Short or sparse rows at the top are not a title if their
+/// values fit the columns below them, as when a program began to write another field.
+fn first_row(rows: &[Row], width: usize, options: &Options) -> usize {
+    let title = title(rows, width);
+    if title == 0 {
+        return 0;
+    }
+
+    let columns = guesses(&rows[title..], width, options);
+    let in_table = |row: &Row| row.len() > 1 && !is_comment(row, width);
+    let fits = |row: &&Row| {
+        let typed = || row.iter().zip(&columns).filter(|(cell, c)| c.typed() && !cell.is_empty());
+        in_table(row) && typed().count() > 0 && typed().all(|(cell, c)| c.fits(cell))
+    };
+    let below = guesses(&rows[title + 1..], width, options);
+    let (header, sure) = is_header(&rows[title], &rows[title..], &below);
+    let typed = columns.iter().any(Guess::typed);
+    if header && (sure || typed) {
+        return title;
+    }
+    let first = title - rows[..title].iter().rev().take_while(fits).count();
+    // Without a header so far, the full rows of one length above are the header and its rows.
+    let Some(length) = rows[..first].last().map(Vec::len) else { return 0 };
+    if header && length + 1 != width {
+        return first;
+    }
+    let full = |row: &&Row| in_table(row) && row.len() == length && filled(row) == length;
+    first - rows[..first].iter().rev().take_while(full).count()
+}
+
+/// Whether every row begins with a unique name for which the header has no field, as R writes it.
+fn has_row_names(rows: &[Row], width: usize) -> bool {
+    let body = || rows[1..].iter().filter(|r| filled(r) > 0 && !is_comment(r, width));
+    let mut names = std::collections::HashSet::new();
+    width > 2
+        && rows[0].len() + 1 == width
+        && rows[0].iter().all(|name| !name.is_empty() && name.parse::<f64>().is_err())
+        && body().all(|r| r.len() + 1 != width && names.insert(&r[0]))
+        && body().any(|r| r.get(width - 1).is_some_and(|last| !last.is_empty()))
 }
 
 /// Rows until another table begins, which is the longer one: behind an empty line, with another
@@ -336,7 +406,7 @@ fn title(rows: &[Row], width: usize) -> usize {
     let typical = full.get(full.len() / 2).copied().unwrap_or(1);
     let begins = |row: &[String]| {
         let n = filled(row);
-        let remark = row[0].starts_with('#') && row.len() < width;
+        let remark = is_comment(row, width);
         // An index without a name stands first in a header; a title does not leave the first cell
         // free.
         let index = row.len() == width && row[0].is_empty() && (n + 1 == width || n * 2 >= typical);
@@ -367,7 +437,7 @@ fn is_header(head: &[String], rows: &[Row], below: &[Guess]) -> (bool, bool) {
     if typed().any(|(b, cell)| !cell.is_empty() && !b.fits(cell)) {
         return (true, true);
     }
-    if typed().next().is_some() {
+    if typed().any(|(_, cell)| !cell.is_empty()) {
         return (false, true);
     }
     // All is text. A value comes again below it, a name does not.
@@ -417,7 +487,7 @@ mod tests {
     use super::*;
 
     fn of(text: &str) -> Dialect {
-        find(text, true, &Options::default()).expect("a table")
+        find(text, true, &ReadOptions::default()).expect("a table")
     }
     fn names(text: &str) -> String {
         let d = of(text);

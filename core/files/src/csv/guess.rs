@@ -5,6 +5,7 @@
 //! that is told. A few values among thousands that are something else are mistakes: their rows are
 //! named and left out. More of them make a column text, so that nothing is lost.
 
+use crate::event_time::GuessedUnits;
 use crate::number::{self, Decimal};
 use crate::options::Options;
 use crate::time::{self, Order};
@@ -89,6 +90,10 @@ pub struct Guess {
     pub null: Option<String>,
     /// A currency's sign stood beside a number.
     pub currency: Option<char>,
+    /// A different currency sign in the same column.
+    other_currency: Option<char>,
+    /// Present for a column that is declared as a timestamp without a unit.
+    pub time_units: Option<GuessedUnits>,
 }
 
 /// What the whole file says about what is open in one column.
@@ -119,6 +124,8 @@ pub enum Open {
     Odd(u64, String),
     /// It is no text: this value is a mistake.
     Mistake(u64, String),
+    /// Amounts in two currencies, which numbers could not tell apart.
+    Currencies(char, char),
     Long,
 }
 
@@ -133,6 +140,11 @@ impl Guess {
             return;
         }
         self.values += 1;
+        if let Some(units) = &mut self.time_units
+            && let Ok(n) = text.parse()
+        {
+            units.observe(n);
+        }
         if self.odds > HOPELESS && self.odds == self.values - 1 {
             self.odds += 1;
             return;
@@ -166,8 +178,10 @@ impl Guess {
             if self.spaced.is_none() && number::is_spaced(text) {
                 self.spaced = Some(text.to_owned());
             }
-            if self.currency.is_none() {
-                self.currency = text.chars().find(|c| number::CURRENCIES.contains(c));
+            if let Some(sign) = text.chars().find(|c| number::CURRENCIES.contains(c))
+                && *self.currency.get_or_insert(sign) != sign
+            {
+                self.other_currency = Some(sign);
             }
             return r;
         }
@@ -241,6 +255,10 @@ impl Guess {
         } else if self.all(self.point.fit) || self.all(self.comma.fit) {
             match &self.number_differs {
                 Some(text) if decimal.is_none() => m.open = Some(Open::Number(text.clone())),
+                _ if self.other_currency.is_some() => {
+                    m.open =
+                        self.currency.zip(self.other_currency).map(|(a, b)| Open::Currencies(a, b));
+                }
                 // Numbers differ in length, and the phones of a country do not.
                 _ if self.spaced.is_some()
                     && self.digits.is_some_and(|(least, most)| least == most) =>

@@ -6,11 +6,13 @@
 mod cell;
 mod dialect;
 mod guess;
+mod prepare;
 mod read;
 
+use crate::event_time::GuessedUnits;
 use crate::found::{Found, short};
 use crate::number::Decimal;
-use crate::options::{As, Options};
+use crate::options::{As, Options, ReadOptions};
 use crate::rows::{Column, Opened, Text, column};
 use cell::Cell;
 use csv::ByteRecord;
@@ -29,16 +31,18 @@ fn trimmed(text: &str) -> &str {
 }
 
 /// Opens a text as a table. `head` is its beginning, which `text` has too.
-pub fn open(head: &str, whole: bool, mut text: Text, options: &Options) -> Result<Opened> {
+pub fn open(head: &str, whole: bool, mut text: Text, all: &ReadOptions) -> Result<Opened> {
+    let options = &all.base;
     let skipped = skip(&mut text, options.skip.unwrap_or(0))
         .map_err(|e| Error::new(Code::FS, e.to_string()))?;
     let head = &head[head.split_inclusive('\n').take(skipped).map(str::len).sum::<usize>()..];
-    let Some(dialect) = dialect::find(head, whole, options) else {
+    let (head, text) = prepare::prepare(head, whole, text, all);
+    let Some(dialect) = dialect::find(&head, whole, all) else {
         return Ok(Opened::nothing(
             options.names.iter().map(|n| Column::new(n, Type::String)).collect(),
         ));
     };
-    let guesses = sample(head, whole, skipped as u64, &dialect, options);
+    let guesses = sample(&head, whole, skipped as u64, &dialect, all);
     let house = guess::house(&guesses, dialect.separator, options);
     let mut meanings: Vec<Meaning> = guesses.iter().map(|g| g.meaning(house)).collect();
     let mut cells = Vec::new();
@@ -68,7 +72,7 @@ pub fn open(head: &str, whole: bool, mut text: Text, options: &Options) -> Resul
         cells.push(if told == Some(&As::Serial) {
             Cell::Serial
         } else {
-            Cell::of(name, m, told.is_some())?
+            Cell::of(name, m, told.is_some(), all.time_unit)?
         });
     }
     let fields: Vec<Field> =
@@ -78,7 +82,8 @@ pub fn open(head: &str, whole: bool, mut text: Text, options: &Options) -> Resul
         .zip(&meanings)
         .map(|(f, m)| Column { field: f.clone(), date: m.ty == Type::Timestamp && m.date })
         .collect();
-    let found = found(&dialect, &guesses, &meanings, options);
+    let mut found = layout_guesses(&head, &dialect, all);
+    found.extend(self::found(&dialect, &guesses, &meanings, options));
     let rows = read::Csv::new(text, skipped as u64, dialect, fields, cells, options)?;
     Ok(Opened { columns, found, rows: Box::new(rows) })
 }
@@ -106,12 +111,19 @@ fn sample(
     whole: bool,
     before: u64,
     dialect: &Dialect,
-    options: &Options,
+    all: &ReadOptions,
 ) -> Vec<Guess> {
+    let options = &all.base;
     let mut guesses = vec![Guess::default(); dialect.names.len()];
+    for (name, guess) in dialect.names.iter().zip(&mut guesses) {
+        let declared = options.types.contains(&(name.clone(), As::Type(Type::Timestamp)));
+        guess.time_units = (declared && all.time_unit.is_none()).then(GuessedUnits::default);
+    }
     let mut look = |line: u64, record: &ByteRecord| {
         // Such a row is named and left out: it says nothing of what the columns are.
-        if record.iter().skip(dialect.names.len()).any(|c| !c.trim_ascii().is_empty()) {
+        if record.len() < dialect.min_fields
+            || record.iter().skip(dialect.names.len()).any(|c| !c.trim_ascii().is_empty())
+        {
             return;
         }
         for (cell, guess) in record.iter().zip(&mut guesses) {
@@ -177,6 +189,46 @@ fn named_as_time(name: &str) -> bool {
         || lower == "at"
 }
 
+/// The guesses that drop or move values. Each is reported until its option is given.
+fn layout_guesses(head: &str, dialect: &Dialect, options: &ReadOptions) -> Vec<Found> {
+    let mut out = Vec::new();
+    if let Some(first) = &dialect.first_skipped {
+        let text = format!(
+            "{} row{}, left out, from \"{}\" on (skip {})",
+            dialect.above,
+            if dialect.above == 1 { "" } else { "s" },
+            short(first),
+            lines_above(head, dialect),
+        );
+        out.push(Found::open("above the table", text, "skip"));
+    }
+    if dialect.units {
+        let found = Found::sure("units", "the row below the header is left out", "units");
+        out.push(Found { sure: options.units.is_some(), ..found });
+    }
+    let (fields, columns) = (dialect.min_fields, dialect.names.len());
+    if options.base.names.len() < columns {
+        if dialect.shifted {
+            let text = "one field shorter than the rows, so its names are moved right by one";
+            out.push(Found::open("header", text, "names"));
+        } else if fields < columns {
+            let text = format!(
+                "the first row has {fields} fields and later rows {columns}; missing fields at the \
+                 end of a row are null"
+            );
+            out.push(Found::open("columns", text, "names"));
+        }
+    }
+    out
+}
+
+/// The value of `skip` that skips the same rows. It counts empty lines too.
+fn lines_above(head: &str, dialect: &Dialect) -> usize {
+    let mut reader = dialect::reader(head.as_bytes(), dialect.separator, dialect.quote);
+    reader.byte_records().take(dialect.above).for_each(drop);
+    head.get(..reader.position().byte() as usize).map_or(0, |above| above.lines().count())
+}
+
 /// What is said of how the table is written.
 fn found_of_dialect(dialect: &Dialect, options: &Options) -> Vec<Found> {
     let mut out = Vec::new();
@@ -197,20 +249,12 @@ fn found_of_dialect(dialect: &Dialect, options: &Options) -> Vec<Found> {
     if dialect.quote.is_some_and(|q| q.escaped) {
         out.push(Found::open("quotes", "a backslash stands before those within a value", "quote"));
     }
-    if dialect.above > 0 {
-        let rows =
-            if dialect.above == 1 { "1 row".to_owned() } else { format!("{} rows", dialect.above) };
-        out.push(Found::sure("above the table", format!("{rows}, left out"), "skip"));
-    }
     let header = if dialect.header {
         "the first row names the columns"
     } else {
         "none, the columns are numbered"
     };
     out.push(Found { sure: dialect.header_sure, ..Found::sure("header", header, "header") });
-    if dialect.units {
-        out.push(Found::sure("units", "the row below the header is left out", "skip"));
-    }
     for (was, is) in dialect.renamed.iter().take(RENAMED_TOLD) {
         let was = if was.is_empty() {
             "a column without a name".to_owned()
@@ -259,6 +303,9 @@ fn found(
                 let what = format!("{}, but line {line} has \"{}\"", m.ty, short(value));
                 out.push(Found::open(name.clone(), what, "type"));
             }
+            Some(Open::Currencies(a, b)) => {
+                out.push(text(format!("it has amounts in {a} and in {b}"), "type"));
+            }
             Some(Open::Long) => {
                 out.push(text("a float would lose some of its digits".to_owned(), "type"));
             }
@@ -267,6 +314,7 @@ fn found(
         if m.ty == Type::String {
             continue;
         }
+        out.extend(g.time_units.as_ref().and_then(|units| units.finding(full)));
         let told = options.types.iter().any(|(n, _)| n == full);
         if m.ty == Type::Float && g.whole() && !told {
             out.push(Found::sure(

@@ -20,7 +20,7 @@ use wellhead_streams::Field;
 use wellhead_streams::format::Column;
 
 /// The most bytes of one row.
-const ROW_BYTES_MAX: u64 = 64 << 20;
+pub const ROW_BYTES_MAX: u64 = 64 << 20;
 /// A batch ends when its rows had so many bytes.
 const BATCH_BYTES: usize = 8 << 20;
 
@@ -157,7 +157,7 @@ impl Csv {
     /// Appends the row's values; the reason why it cannot be read.
     fn values(&self, columns: &mut [Column]) -> Result<(), String> {
         let (have, want) = (self.record.len(), self.cells.len());
-        if have < want {
+        if have < self.dialect.min_fields {
             return Err(format!(
                 "{have} field{} where there are {want} columns",
                 if have == 1 { "" } else { "s" }
@@ -213,7 +213,10 @@ impl Rows for Csv {
             bytes += self.record.as_slice().len();
             match self.values(&mut columns) {
                 Ok(()) => n += 1,
-                Err(why) => {
+                Err(mut why) => {
+                    if self.record.as_slice().starts_with(b"#") {
+                        why.push_str("; the option comment skips lines that begin with #");
+                    }
                     columns.iter_mut().for_each(|c| c.truncate(n));
                     let separator = char::from(self.dialect.separator).to_string();
                     let text: Vec<_> =

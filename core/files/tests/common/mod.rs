@@ -1,12 +1,12 @@
 //! Reads a file as a test sees it: its columns, its rows, and what a person is told.
 
 use std::io::Cursor;
-use wellhead_files::{Options, Reader, read};
+use wellhead_files::{ReadOptions, Reader};
 use wellhead_streams::array::RecordBatch;
 use wellhead_streams::arrow::arrow_cast::display::{ArrayFormatter, FormatOptions};
 
-fn options(text: &str) -> Options {
-    let mut o = Options::default();
+pub fn options(text: &str) -> ReadOptions {
+    let mut o = ReadOptions::default();
     for (name, value) in text.split_whitespace().filter_map(|p| p.split_once('=')) {
         o.set(name, value).expect(text);
     }
@@ -40,6 +40,6 @@ fn all(mut reader: Reader) -> (String, Vec<String>, String) {
     (columns.join(", "), rows, said.collect())
 }
 pub fn of(name: &str, bytes: impl Into<Vec<u8>>, set: &str) -> (String, Vec<String>, String) {
-    all(read(name, Cursor::new(bytes.into()), &options(set))
+    all(Reader::from_reader(name, Cursor::new(bytes.into()), &options(set))
         .unwrap_or_else(|e| panic!("{name}: {e}")))
 }
