@@ -167,7 +167,8 @@ impl Engine {
         };
         let Ready { mut tree, pseudo, in_order } = tree::ready(q, &known)?;
         let context = self.context(in_order);
-        tree::check_clauses(q, &mut tree, &|name| context.udf(name).is_ok())?;
+        let is_topic = |name: &str| found(name).is_some();
+        tree::check_clauses(q, &mut tree, &|name| context.udf(name).is_ok(), &is_topic)?;
         for (name, place) in tree::relations_of(&tree) {
             let table: Arc<dyn TableProvider> = match found(&name) {
                 Some((_, source)) => Arc::new(TopicTable::new(

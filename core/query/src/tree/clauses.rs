@@ -7,20 +7,23 @@ use sqlparser::ast::{Expr, Query, Select, Statement, TableFactor};
 use std::ops::ControlFlow;
 use wellhead_base::{Error, Result};
 use wellhead_streams::sql::Question;
-use wellhead_streams::sql::clauses::{Checked, Engine::OneOff, scalar_function};
+use wellhead_streams::sql::clauses::{Checked, Engine::OneOff, scalar_function, topic_options};
 
-/// `is_scalar` names the scalar functions that the engine has beside ours.
+/// `is_scalar` names the scalar functions that the engine has beside ours, and `is_topic` the
+/// declared streams and tables, whose names may look like those of files.
 pub fn check_clauses(
     q: &Question,
     tree: &mut Statement,
     is_scalar: &dyn Fn(&str) -> bool,
+    is_topic: &dyn Fn(&str) -> bool,
 ) -> Result<()> {
-    walk(tree, &mut Check { q, is_scalar }).break_value().map_or(Ok(()), Err)
+    walk(tree, &mut Check { q, is_scalar, is_topic }).break_value().map_or(Ok(()), Err)
 }
 
 struct Check<'a> {
     q: &'a Question,
     is_scalar: &'a dyn Fn(&str) -> bool,
+    is_topic: &'a dyn Fn(&str) -> bool,
 }
 
 impl Check<'_> {
@@ -37,6 +40,11 @@ impl Look for Check<'_> {
         self.report(OneOff.select(select))
     }
     fn pre_visit_table_factor(&mut self, table: &mut TableFactor) -> ControlFlow<Error> {
+        if let TableFactor::Table { name, with_hints, .. } = table
+            && name.0.iter().filter_map(|part| part.as_ident()).any(|i| (self.is_topic)(&i.value))
+        {
+            self.report(topic_options(!with_hints.is_empty()))?;
+        }
         self.report(OneOff.table(table))
     }
     fn pre_visit_expr(&mut self, e: &mut Expr) -> ControlFlow<Error> {

@@ -7,6 +7,7 @@ use wellhead_streams::sql;
 
 const STREAMS: &str = "
     CREATE STREAM s (k string, n int, at timestamp) WITH (timestamp = 'at');
+    CREATE STREAM `shop.orders` (n int);
     CREATE STREAM u (k string, n int, at timestamp) WITH (timestamp = 'at');";
 const ROWS: [(&str, &str, i64, i64); 5] = [
     ("s", "a", 1, 1000),

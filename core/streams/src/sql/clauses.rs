@@ -258,7 +258,7 @@ impl Engine {
                 // `FROM 'orders.csv' WITH (...)` has the options of a file.
                 let file = self == Engine::OneOff && name.to_string().contains(['.', '/']);
                 let hinted = !(with_hints.is_empty() || file) || !index_hints.is_empty();
-                never(hinted, "WITH after a table name", "put options into CREATE ... WITH")?;
+                topic_options(hinted)?;
                 never(version.is_some(), "AS OF", "write WHERE _timestamp <= TIMESTAMP '...'")?;
                 never(!partitions.is_empty(), "PARTITION", "write WHERE _partition IN (0, 1)")?;
                 never(json_path.is_some(), "FROM with a JSON path", named)?;
@@ -379,6 +379,11 @@ pub fn scalar_function(f: &Function) -> Checked {
     clauses.into_iter().flatten().next().map_or(Ok(()), |clause| {
         never(true, format_args!("{clause} with {}()", f.name), "it is not an aggregate")
     })
+}
+
+/// Refuses `FROM name WITH (...)` for a stream or table.
+pub fn topic_options(present: bool) -> Checked {
+    never(present, "WITH after a table name", "put options into CREATE ... WITH")
 }
 
 fn table_operator(table: &TableFactor) -> Refusal {

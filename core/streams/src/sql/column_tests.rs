@@ -179,6 +179,20 @@ fn record_metadata_survives_tables_and_joins() {
 }
 
 #[test]
+fn sides_with_different_key_formats_are_joined() {
+    for left in ["orders", "open"] {
+        let s = session(&format!(
+            "CREATE TABLE notes (id string KEY, note int) WITH (key_format = 'json');
+             CREATE STREAM out AS SELECT note FROM {left} JOIN notes USING (id)"
+        ));
+        let mut d = TestDriver::new(s.plan(), Functions::default()).unwrap();
+        d.pipe("notes", Some(br#"{"id":"o1"}"#), Some(br#"{"note":7}"#), 1).unwrap();
+        d.pipe(left, Some(b"o1"), Some(b"{}"), 2).unwrap();
+        assert_eq!(d.read("out").unwrap().value.unwrap(), br#"{"id":"o1","note":7}"#);
+    }
+}
+
+#[test]
 fn queries_see_inserted_rows() {
     let create = "CREATE STREAM sales AS SELECT id, n FROM orders;";
     let insert = "INSERT INTO sales SELECT id, 10 AS n FROM payments;";
