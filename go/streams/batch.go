@@ -109,7 +109,7 @@ func (b *Batch) Valid(name string) []bool {
 }
 
 // Value is one value: nil, bool, int64, float64, json.Number (a decimal), string, []byte,
-// time.Time or []any.
+// time.Time, []any, or map[string]any (a struct, or a map with its keys as text).
 func (b *Batch) Value(name string, row int) any {
 	c := b.find(name)
 	if c == nil {
@@ -138,6 +138,9 @@ func value(c *cabi.Column, row int) any {
 		return c.Strings[row]
 	case Bytes:
 		return c.Bytes[row]
+	}
+	if c.Members != nil || strings.HasPrefix(c.Type, "map<") {
+		return objectAt(c, row)
 	}
 	out := []any{}
 	for i := c.Offsets[row]; i < c.Offsets[row+1]; i++ {
@@ -284,6 +287,9 @@ func sizeOf(c *cabi.Column) int {
 	}
 	if c.Items != nil {
 		size = max(sizeOf(c.Items), c.Items.Len())
+	}
+	for _, member := range c.Members {
+		size = max(size, sizeOf(member))
 	}
 	return size
 }

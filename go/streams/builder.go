@@ -99,6 +99,16 @@ func FormatRegistry(url string) Format {
 	return Format{object{"registered": object{"registry": url}}}
 }
 
+// FormatDebezium reads Debezium's change events as the rows of the captured table. of is the
+// connector's converter: FormatJSON (with or without schemas), FormatRegistry or FormatAvro.
+func FormatDebezium(of Format) Format { return Format{object{"debezium": of.spec}} }
+
+// FormatTimestampUnits is the format of, where the numbers in some Timestamp columns are not
+// milliseconds. units maps a column to "d", "s", "ms", "us" or "ns".
+func FormatTimestampUnits(of Format, units map[string]string) Format {
+	return Format{object{"time_units": object{"of": of.spec, "units": units}}}
+}
+
 // WrittenUnder lets Avro be read that was written under other schemas, by Avro's rules: each by the id that it has in a registry, or under
 // 0 the one schema of records without a frame.
 func (f Format) WrittenUnder(schemas map[int]string) Format {

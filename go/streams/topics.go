@@ -54,6 +54,13 @@ func (f formatOption) sink(s *sinkSpec)     { s.op[f.member] = f.of(s.op["topic"
 // of is the format of a topic: a registry has schemas by the topic's name.
 func (f formatOption) of(topic any) any {
 	all, _ := f.format.spec.(object)
+	inner := func(spec any) any { return formatOption{f.member, Format{spec}}.of(topic) }
+	if of, ok := all["debezium"]; ok {
+		return object{"debezium": inner(of)}
+	}
+	if scaled, ok := all["time_units"].(object); ok {
+		return object{"time_units": object{"of": inner(scaled["of"]), "units": scaled["units"]}}
+	}
 	at, ok := all["registered"].(object)
 	if !ok {
 		return f.format.spec

@@ -138,7 +138,11 @@ impl Engine for Beside {
 fn schema(rows: &RecordBatchStreamReader) -> Result<Arc<Schema>> {
     let is_day = |t: &DataType| matches!(t, DataType::Date32 | DataType::Date64);
     let other = |t: &DataType| if t.is_nested() || t.is_null() { Type::Json } else { Type::String };
-    let ty = |t: &DataType| Type::of_arrow(t).filter(|_| !is_day(t)).unwrap_or_else(|| other(t));
+    let ty = |t: &DataType| {
+        Type::of_arrow(t)
+            .filter(|ty| !is_day(t) && (!ty.has_members() || ty.arrow() == *t))
+            .unwrap_or_else(|| other(t))
+    };
     let mut fields: Vec<Field> = Vec::new();
     for f in arrow_array::RecordBatchReader::schema(rows).fields() {
         let mut name = f.name().clone();

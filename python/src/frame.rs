@@ -14,8 +14,8 @@ use arrow_array::ffi::{FFI_ArrowArray, FFI_ArrowSchema};
 use arrow_array::ffi_stream::{FFI_ArrowArrayStream, RecordBatchStreamReader};
 use arrow_array::types::{Decimal128Type, Float64Type, Int64Type, TimestampMillisecondType};
 use arrow_array::{
-    Array, ArrayRef, Int64Array, ListArray, RecordBatch, RecordBatchIterator, RecordBatchOptions,
-    StructArray, UInt32Array,
+    Array, ArrayRef, Int64Array, RecordBatch, RecordBatchIterator, RecordBatchOptions, StructArray,
+    UInt32Array,
 };
 use arrow_buffer::{NullBuffer, OffsetBuffer};
 use arrow_pyarrow::FromPyArrow;
@@ -24,6 +24,7 @@ use pyo3::exceptions::{PyIndexError, PyOverflowError, PyTypeError, PyValueError}
 use pyo3::prelude::*;
 use pyo3::types::{PyBytes, PyCapsule, PyDict, PyList, PyString};
 use std::sync::Arc;
+use wellhead::streams::types::{self, nested};
 use wellhead::streams::{Decimal, Type};
 use wellhead_base::Code;
 
@@ -85,6 +86,19 @@ impl Frame {
         let text =
             |t: &DataType| Type::of_arrow(t).map_or_else(|| t.to_string(), |t| t.to_string());
         self.batch.schema().fields().iter().map(|f| text(f.data_type())).collect()
+    }
+    /// The kind of a type ("list", "struct", "map" or a scalar type) and the types inside it, by name.
+    #[staticmethod]
+    fn type_parts(name: &str) -> (String, Vec<(String, String)>) {
+        let part = |name: &str, ty: &Type| (name.to_owned(), ty.to_string());
+        match Type::parse(name) {
+            Ok(Type::List(of)) => ("list".to_owned(), vec![part("item", &of)]),
+            Ok(Type::Map(_, of)) => ("map".to_owned(), vec![part("item", &of)]),
+            Ok(Type::Struct(members)) => {
+                ("struct".to_owned(), members.iter().map(|m| part(&m.name, &m.ty)).collect())
+            }
+            _ => (name.to_owned(), Vec::new()),
+        }
     }
     /// `count` values of a column from row `start` on.
     fn values<'py>(
@@ -315,6 +329,8 @@ fn from_values(ty: &Type, values: &[Option<Bound<'_, PyAny>>], name: &str) -> Py
             Arc::new(ints.reinterpret_cast::<TimestampMillisecondType>())
         }
         Type::List(of) => from_lists(ty, of, values, name)?,
+        Type::Struct(members) => from_structs(members, &dicts(ty, values, name)?, name)?,
+        Type::Map(key, value) => from_maps(key, value, &dicts(ty, values, name)?, name)?,
     })
 }
 
@@ -343,14 +359,77 @@ fn from_lists(
         );
     }
     let nulls: NullBuffer = values.iter().map(Option::is_some).collect::<Vec<bool>>().into();
-    let item = Arc::new(Field::new("item", of.arrow(), true));
-    let list = ListArray::try_new(
-        item,
-        OffsetBuffer::new(ends.into()),
-        from_values(of, &items, name)?,
-        Some(nulls),
-    );
-    Ok(Arc::new(list.map_err(|e| failed(&e))?))
+    let items = from_values(of, &items, name)?;
+    Ok(nested::list_array(of, OffsetBuffer::new(ends.into()), items, Some(nulls)))
+}
+
+fn dicts<'py>(
+    ty: &Type,
+    values: &[Option<Bound<'py, PyAny>>],
+    name: &str,
+) -> PyResult<Vec<Option<Bound<'py, PyDict>>>> {
+    let dict = |v: &Bound<'py, PyAny>, row| {
+        v.cast::<PyDict>().cloned().map_err(|_| wrong_type(ty, name, v, row))
+    };
+    values.iter().enumerate().map(|(row, v)| v.as_ref().map(|v| dict(v, row)).transpose()).collect()
+}
+
+fn from_structs(
+    members: &[types::Field],
+    rows: &[Option<Bound<'_, PyDict>>],
+    name: &str,
+) -> PyResult<ArrayRef> {
+    let mut values = vec![vec![None; rows.len()]; members.len()];
+    for (row, dict) in rows.iter().enumerate() {
+        for (key, value) in dict.iter().flatten() {
+            let key = key.to_string();
+            let member = members.iter().position(|m| m.name == key).ok_or_else(|| {
+                PyValueError::new_err(format!("the column {name:?} has no member {key:?}"))
+            })?;
+            values[member][row] = Some(value).filter(|v| !v.is_none());
+        }
+    }
+    let columns = members
+        .iter()
+        .zip(&values)
+        .map(|(m, values)| from_values(&m.ty, values, &format!("{name}.{}", m.name)));
+    let nulls = rows.iter().map(Option::is_some).collect();
+    Ok(nested::struct_array(members, columns.collect::<PyResult<_>>()?, Some(nulls)))
+}
+
+fn from_maps(
+    key: &Type,
+    value: &Type,
+    rows: &[Option<Bound<'_, PyDict>>],
+    name: &str,
+) -> PyResult<ArrayRef> {
+    let entries = rows.iter().flatten().flatten();
+    let (keys, values): (Vec<_>, Vec<_>) =
+        entries.map(|(k, v)| (Some(k), Some(v).filter(|v| !v.is_none()))).unzip();
+    let offsets =
+        OffsetBuffer::from_lengths(rows.iter().map(|d| d.as_ref().map_or(0, PyDictMethods::len)));
+    let (keys, values) = (from_values(key, &keys, name)?, from_values(value, &values, name)?);
+    let nulls = rows.iter().map(Option::is_some).collect();
+    Ok(nested::map_array((key, &keys), (value, &values), &offsets, Some(&nulls)))
+}
+
+/// A struct or map column as dicts.
+fn to_dicts<'py>(py: Python<'py>, c: &ArrayRef) -> PyResult<Bound<'py, PyList>> {
+    let dicts: Vec<_> = (0..c.len()).map(|row| c.is_valid(row).then(|| PyDict::new(py))).collect();
+    let present = || dicts.iter().enumerate().filter_map(|(row, d)| Some((row, d.as_ref()?)));
+    if let Some(structs) = c.as_struct_opt() {
+        for (name, member) in structs.column_names().into_iter().zip(structs.columns()) {
+            let (name, values) = (PyString::new(py, name), to_list(py, member)?);
+            present().try_for_each(|(row, dict)| dict.set_item(&name, values.get_item(row)?))?;
+        }
+    } else {
+        for (row, dict) in present() {
+            let entries = c.as_map().value(row);
+            let (keys, values) = (to_list(py, entries.column(0))?, to_list(py, entries.column(1))?);
+            keys.iter().zip(values).try_for_each(|(k, v)| dict.set_item(k, v))?;
+        }
+    }
+    PyList::new(py, dicts)
 }
 
 fn wrong_type(ty: &Type, name: &str, v: &Bound<'_, PyAny>, row: usize) -> PyErr {
@@ -404,6 +483,7 @@ fn to_list<'py>(py: Python<'py>, c: &ArrayRef) -> PyResult<Bound<'py, PyList>> {
                 a.value(i)
             ))
         }
+        DataType::Struct(_) | DataType::Map(..) => to_dicts(py, c),
         DataType::List(_) => {
             let a = c.as_list::<i32>();
             let lists = rows

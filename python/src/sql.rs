@@ -7,6 +7,8 @@
 //! columns and aggregates are those of `wellhead_query::tree`, as for the command's own engine.
 //! Does not own: names of tables, and who answers.
 
+mod json_order;
+
 use crate::copy;
 use crate::frame::Frame;
 use crate::nulls;
@@ -303,6 +305,10 @@ fn sql_type(ty: &Type) -> Option<DataType> {
         Type::Bytes => DataType::Bytea,
         Type::Timestamp => DataType::Timestamp(None, ast::TimezoneInfo::None),
         Type::Json => DataType::JSON,
+        // Only streams' own parser reads this.
+        Type::Struct(_) | Type::Map(..) => {
+            DataType::Custom(ObjectName::from(vec![Ident::new(ty.to_string())]), Vec::new())
+        }
         Type::List(of) => {
             DataType::Array(ast::ArrayElemTypeDef::AngleBracket(Box::new(sql_type(of)?)))
         }
@@ -591,7 +597,7 @@ fn constant(ty: &Type, value: &ArrayRef) -> Option<ast::Expr> {
         Type::Int | Type::Float | Type::Decimal { .. } => {
             cast(text(arrow_cast::display::array_value_to_string(value, 0).ok()?), sql_type(ty)?)
         }
-        Type::Bytes | Type::List(_) => return None,
+        Type::Bytes | Type::List(_) | Type::Struct(_) | Type::Map(..) => return None,
     })
 }
 
@@ -617,6 +623,10 @@ fn computes(e: &ast::Expr) -> bool {
 }
 
 impl Look for Writer {
+    fn pre_visit_query(&mut self, q: &mut ast::Query) -> ControlFlow<Error> {
+        self.order_json_by_value(q);
+        ControlFlow::Continue(())
+    }
     fn pre_visit_select(&mut self, s: &mut ast::Select) -> ControlFlow<Error> {
         // `FROM orders` has its columns by now.
         s.flavor = ast::SelectFlavor::Standard;
@@ -640,6 +650,7 @@ impl Look for Writer {
         ControlFlow::Continue(())
     }
     fn pre_visit_expr(&mut self, e: &mut ast::Expr) -> ControlFlow<Error> {
+        self.aggregate_json_by_value(e);
         // A path into a column of JSON; `of.column` is none.
         let path = match &*e {
             ast::Expr::CompoundIdentifier(parts) => {

@@ -111,6 +111,13 @@ pub fn told(schema: &Schema, options: &Options) -> Result<Vec<Column>> {
 /// A column of that field as one of that type.
 pub fn convert(array: &ArrayRef, field: &ArrowField, ty: &Type) -> Result<ArrayRef> {
     let name = field.name();
+    if ty.has_members() {
+        // Through JSON, since Arrow's cast may match members by position.
+        let texts = convert(array, field, &Type::Json)?;
+        return wellhead_streams::format::from_json(texts.as_string(), ty).map_err(|(_, why)| {
+            Error::invalid_arg(format!("column \"{}\" does not fit {ty}: {why}", short(name)))
+        });
+    }
     let nested = *ty == Type::Json
         && !matches!(array.data_type(), DataType::Utf8 | DataType::LargeUtf8 | DataType::Utf8View);
     let made = if is_uuid(field) && *ty == Type::String {

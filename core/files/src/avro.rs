@@ -8,7 +8,7 @@ use arrow_array::ArrayRef;
 use std::io::{self, BufRead, BufReader, Read};
 use wellhead_base::{Code, Error, Result};
 use wellhead_streams::format::AvroBlocks;
-use wellhead_streams::{Field, Format, Type};
+use wellhead_streams::{Field, Type};
 
 /// The most bytes of a block, packed or not, and of the header's texts.
 const BLOCK_BYTES_MAX: u64 = 256 << 20;
@@ -94,8 +94,8 @@ pub fn open(source: Source, options: &Options) -> Result<Opened> {
         from.read_exact(&mut sync)
     };
     header().map_err(cannot)?;
-    let format = Format::Avro { schema: schema.clone(), framed: false, schema_id: None };
-    let mut fields = whole(format.fields("value")?.unwrap_or_default());
+    let mut fields = AvroBlocks::columns(&schema)?;
+    fields.iter_mut().for_each(|f| objects_as_json(&mut f.ty));
     for (name, told) in &options.types {
         let i = column(fields.iter().map(|f| f.name.as_str()), name)?;
         let As::Type(ty) = told else {
@@ -120,17 +120,13 @@ pub fn open(source: Source, options: &Options) -> Result<Opened> {
     })
 }
 
-/// A record within the record is one column and not one for each of its members, as in Parquet.
-fn whole(fields: Vec<Field>) -> Vec<Field> {
-    let mut out: Vec<Field> = Vec::new();
-    for f in fields {
-        match f.name.split_once('.') {
-            None => out.push(f),
-            Some((record, _)) if out.last().is_some_and(|l| l.name == record) => {}
-            Some((record, _)) => out.push(Field::new(record, Type::Json)),
-        }
+/// Records and maps are json unless the option `type` declares them, as in all other files.
+fn objects_as_json(ty: &mut Type) {
+    match ty {
+        Type::List(of) => objects_as_json(of),
+        Type::Struct(_) | Type::Map(..) => *ty = Type::Json,
+        _ => {}
     }
-    out
 }
 
 fn unpack(codec: &str, packed: Vec<u8>) -> io::Result<Vec<u8>> {

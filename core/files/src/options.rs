@@ -218,7 +218,7 @@ impl Options {
                     let ty = match ty.trim().to_ascii_lowercase().as_str() {
                         "serial" | "excel" => As::Serial,
                         "date" => As::Type(Type::Timestamp),
-                        t => match Type::parse(t) {
+                        _ => match Type::parse(ty) {
                             Ok(t) => As::Type(t),
                             Err(e) => return Some(Err(e)),
                         },

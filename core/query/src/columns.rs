@@ -16,7 +16,23 @@ pub fn type_of_field(f: &ArrowField) -> Option<Type> {
     if f.metadata().get(EXTENSION).is_some_and(|e| e == JSON) {
         return Some(Type::Json);
     }
-    Type::of_arrow(f.data_type())
+    wellhead_streams::types::nested::type_of(f)
+}
+
+/// The same, but None for a file's struct or map whose members would lose something in streams'
+/// types, such as dates and microseconds. DataFusion works on those, and they are shown as JSON.
+pub fn exact_type(f: &ArrowField) -> Option<Type> {
+    fn is_plain(t: &DataType) -> bool {
+        match t {
+            DataType::Struct(members) => members.iter().all(|m| is_plain(m.data_type())),
+            DataType::List(of) | DataType::LargeList(of) | DataType::Map(of, _) => {
+                is_plain(of.data_type())
+            }
+            _ => !(t.is_temporal() || t.is_decimal() || matches!(t, DataType::FixedSizeBinary(16))),
+        }
+    }
+    let t = f.data_type();
+    type_of_field(f).filter(|ty| !ty.has_members() || ty.arrow() == *t || is_plain(t))
 }
 
 /// The columns in the types that streams have.
@@ -83,7 +99,7 @@ pub fn columns(s: &DFSchema) -> Result<Arc<Schema>> {
         } else {
             Type::String
         };
-        let ty = type_of_field(f).filter(|_| !is_date(f.data_type())).unwrap_or(other);
+        let ty = exact_type(f).filter(|_| !is_date(f.data_type())).unwrap_or(other);
         fields.push(Field::new(name, ty));
     }
     Schema::new(fields, 0)

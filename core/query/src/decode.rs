@@ -21,7 +21,7 @@ use wellhead_streams::arrow::arrow_schema::SchemaRef;
 use wellhead_streams::arrow::arrow_select;
 use wellhead_streams::chunk::kernel;
 use wellhead_streams::expr::PSEUDO;
-use wellhead_streams::format::{Decoder, Format};
+use wellhead_streams::format::{Decoder, Format, SourceDecoder};
 
 /// Where a wanted column comes from.
 #[derive(Clone, Copy)]
@@ -39,9 +39,9 @@ pub struct Decoding {
     topic: Arc<Topic>,
     schema: SchemaRef,
     columns: Vec<Origin>,
-    key: Option<Box<dyn Decoder>>,
+    key: Option<SourceDecoder>,
     /// None: values are not looked at.
-    value: Option<Box<dyn Decoder>>,
+    value: Option<SourceDecoder>,
     /// The value's column that is the event time.
     time: Option<Origin>,
     sieve: Option<Sieve>,
@@ -52,6 +52,8 @@ pub struct Decoding {
 pub struct Decoded {
     pub batch: RecordBatch,
     pub rows: Option<Vec<u32>>,
+    /// The records that delete their key although they have a value, ascending.
+    pub deleted: Vec<u32>,
 }
 
 /// Which of some rows are wanted.
@@ -94,6 +96,7 @@ fn parsed(format: &Format, all: &[Field], wanted: &[usize]) -> Vec<usize> {
         Format::Json | Format::Avro { .. } | Format::Protobuf { .. } | Format::Registered(_) => {
             wanted.to_vec()
         }
+        Format::Debezium(of) | Format::TimeUnits { of, .. } => parsed(of, all, wanted),
         // Fields are found by their place, and a line of another shape shows by their number and
         // types.
         _ => (0..all.len()).collect(),
@@ -118,7 +121,8 @@ impl Decoding {
     ) -> Result<Decoding> {
         let mut decoding = Decoding::of(topic, columns, true, told)?;
         if let Some(test) = test {
-            let columns = Box::new(Decoding::of(topic, &test.columns, false, Told::default())?);
+            let columns =
+                Box::new(Decoding::of(topic, &test.columns, false, decoding.told.clone())?);
             decoding.sieve = Some(Sieve { test: test.clone(), columns });
         }
         Ok(decoding)
@@ -164,9 +168,13 @@ impl Decoding {
             key: if keys.is_empty() {
                 None
             } else {
-                Some(s.key_format.decoder(&fields(&s.key, &keys))?)
+                Some(SourceDecoder::key(s, &fields(&s.key, &keys), told.input_check())?)
             },
-            value: if values { Some(s.format.decoder(&fields(&s.fields, &wanted))?) } else { None },
+            value: if values {
+                Some(SourceDecoder::value(s, &fields(&s.fields, &wanted), told.input_check())?)
+            } else {
+                None
+            },
             topic: topic.clone(),
             sieve: None,
             told,
@@ -242,7 +250,7 @@ impl Decoding {
     /// strict.
     pub fn decode(&mut self, set: &RecordSet) -> Result<Decoded> {
         let rows = self.sieve.as_mut().map(|s| s.rows(set)).transpose()?.flatten();
-        let payloads = pick(set.values().collect(), rows.as_deref());
+        let mut payloads = pick(set.values().collect(), rows.as_deref());
         let (batch, bad) = self.read(set, rows.as_deref(), &payloads)?;
         let record = |i: usize| rows.as_ref().map_or(i as u32, |r| r[i]);
         if let Some((i, why)) = bad.first_key_value() {
@@ -255,13 +263,20 @@ impl Decoding {
             }
             self.told.unreadable(topic, set.partition, at, why, bad.len() as u64);
         }
+        let deletes = self.value.as_ref().map_or(&[][..], Decoder::deleted);
+        deletes.iter().for_each(|i| payloads[*i] = None);
+        let deleted = deletes.iter().map(|i| record(*i)).collect();
         if bad.is_empty() && payloads.iter().all(Option::is_some) {
-            return Ok(Decoded { batch, rows });
+            return Ok(Decoded { batch, rows, deleted });
         }
         let keep = |i: &usize| payloads[*i].is_some() && !bad.contains_key(i);
         let mask: BooleanArray = (0..payloads.len()).map(|i| Some(keep(&i))).collect();
         let batch = arrow_select::filter::filter_record_batch(&batch, &mask).map_err(kernel)?;
-        Ok(Decoded { batch, rows: Some((0..payloads.len()).filter(keep).map(record).collect()) })
+        Ok(Decoded {
+            batch,
+            rows: Some((0..payloads.len()).filter(keep).map(record).collect()),
+            deleted,
+        })
     }
 }
 

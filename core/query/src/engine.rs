@@ -10,6 +10,7 @@ use crate::copy::{self, Text};
 use crate::errors::{missing, plain, said};
 use crate::files::{self, FileTable};
 use crate::functions::{self, Meaning};
+use crate::json_order;
 use crate::limits::{STACK_BYTES, question_bytes_max};
 use crate::parquet::{self, is_parquet};
 use crate::rules;
@@ -121,7 +122,8 @@ impl Engine {
         context.register_table(TableReference::bare(name), table).map_err(|e| said(&e, q))?;
         let parsed = Parsed::Statement(Box::new(tree::ready(q, &|_| None)?.tree));
         let begun = self.runtime.block_on(self.runtime.spawn(async move {
-            let plan = sums::exact(context.state().statement_to_plan(parsed).await?)?;
+            let plan = context.state().statement_to_plan(parsed).await?;
+            let plan = sums::exact(json_order::rewrite(plan)?)?;
             let names = plan.schema().clone();
             let plan = context.state().create_physical_plan(&plan).await?;
             Ok::<_, datafusion::common::DataFusionError>((
@@ -192,10 +194,11 @@ impl Engine {
         }
         loop {
             let state = context.state();
-            let (parsed, copy) = copy::asked(&tree).map_err(|e| q.place.of(&e))?;
+            let (parsed, copy) =
+                copy::asked(&json_order::case::mark(&tree)).map_err(|e| q.place.of(&e))?;
             let planned = self.runtime.block_on(self.runtime.spawn(async move {
                 let plan = state.statement_to_plan(parsed).await?;
-                sums::exact(windows::place(plan)?)
+                sums::exact(json_order::rewrite(windows::place(plan)?)?)
             }));
             match planned.map_err(|e| {
                 Error::new(Code::FAIL, format!("the question cannot be planned: {e}"))
@@ -258,7 +261,11 @@ impl Engine {
         }
         if let Some(all) = state.scalar_functions() {
             all.extend(functions::all());
+            all.push(json_order::case::placeholder());
             all.push(Arc::new(windows::start()));
+        }
+        if let Some(all) = state.aggregate_functions() {
+            json_order::accept_json(all);
         }
         SessionContext::new_with_state(state.build())
     }

@@ -6,7 +6,7 @@
 //! CASE and the logic between conditions, which mean the same in both, and all that streams have
 //! not. Does not own: what the functions do.
 
-use crate::columns::{is_date, type_of_field, whole};
+use crate::columns::{exact_type, is_date, type_of_field, whole};
 use crate::errors::external;
 use crate::scan::normal;
 use crate::tree::CAST;
@@ -294,6 +294,10 @@ impl ExprPlanner for Meaning {
                 | (Some(Type::Float), Some(Type::Decimal { .. }))
         );
         let json = is(&left) || is(&right) || decimal;
+        if compares && !json && [&left, &right].contains(&&Some(Type::Timestamp)) {
+            string_as_time(&mut e.left, &e.right, schema);
+            string_as_time(&mut e.right, &e.left, schema);
+        }
         let list = matches!(left, Some(Type::List(_))) || matches!(right, Some(Type::List(_)));
         let name = match &e.op {
             B::Plus => "+",
@@ -322,13 +326,24 @@ impl ExprPlanner for Meaning {
         e: RawFieldAccessExpr,
         schema: &DFSchema,
     ) -> Result<PlannerResult<RawFieldAccessExpr>> {
-        let ty = e.expr.to_field(schema).ok().and_then(|(_, f)| type_of_field(&f));
+        let ty = e.expr.to_field(schema).ok().and_then(|(_, f)| exact_type(&f));
         match (&ty, &e.field_access) {
-            (Some(Type::Json | Type::String), GetFieldAccess::NamedStructField { name }) => {
-                Ok(PlannerResult::Planned(look(e.expr, &lit(name.clone()), "json_get")?))
-            }
-            (Some(Type::Json | Type::List(_)), GetFieldAccess::ListIndex { key }) => {
-                Ok(PlannerResult::Planned(call("list_get", vec![e.expr, (**key).clone()])))
+            (
+                Some(Type::Json | Type::String | Type::Map(..)),
+                GetFieldAccess::NamedStructField { name },
+            ) => Ok(PlannerResult::Planned(look(e.expr, &lit(name.clone()), "json_get")?)),
+            (
+                Some(Type::Json | Type::List(_) | Type::Map(..)),
+                GetFieldAccess::ListIndex { key },
+            ) => Ok(PlannerResult::Planned(call("list_get", vec![e.expr, (**key).clone()]))),
+            // DataFusion's own lists count from 1.
+            (None, GetFieldAccess::ListIndex { key }) if e.expr.get_type(schema)?.is_list() => {
+                let key = (**key).clone();
+                let key = Box::new(cast(key.clone().gt_eq(lit(0i64)), DataType::Int64) + key);
+                Ok(PlannerResult::Original(RawFieldAccessExpr {
+                    field_access: GetFieldAccess::ListIndex { key },
+                    ..e
+                }))
             }
             _ => Ok(PlannerResult::Original(e)),
         }
@@ -339,15 +354,21 @@ impl ExprPlanner for Meaning {
         qualifier: Option<&datafusion::common::TableReference>,
         nested: &[String],
     ) -> Result<PlannerResult<Vec<Expr>>> {
-        let column = Expr::Column(datafusion::common::Column::from((qualifier, field)));
-        if !matches!(type_of_field(field), Some(Type::Json | Type::String)) {
-            let get = |e, name: &String| {
-                datafusion::functions::core::get_field().call(vec![e, lit(name.clone())])
+        let mut e = Expr::Column(datafusion::common::Column::from((qualifier, field)));
+        let mut field = Some(field);
+        for (i, name) in nested.iter().enumerate() {
+            if let Some(Type::Json | Type::String | Type::Map(..)) = field.and_then(exact_type) {
+                let path = nested[i..].iter().fold("$".to_owned(), |p, n| p + &step(n));
+                return Ok(PlannerResult::Planned(call("json_get", vec![e, lit(path)])));
+            }
+            // DataFusion's own access to a struct lets it skip the other members in Parquet.
+            e = datafusion::functions::core::get_field().call(vec![e, lit(name.clone())]);
+            field = match field.map(ArrowField::data_type) {
+                Some(DataType::Struct(members)) => members.find(name).map(|(_, m)| &**m),
+                _ => None,
             };
-            return Ok(PlannerResult::Planned(nested.iter().fold(column, get)));
         }
-        let path = nested.iter().fold("$".to_owned(), |p, n| p + &step(n));
-        Ok(PlannerResult::Planned(call("json_get", vec![column, lit(path)])))
+        Ok(PlannerResult::Planned(e))
     }
     fn plan_extract(&self, args: Vec<Expr>) -> Result<PlannerResult<Vec<Expr>>> {
         Ok(PlannerResult::Planned(call("date_part", args)))
@@ -360,6 +381,17 @@ impl ExprPlanner for Meaning {
     }
     fn plan_position(&self, args: Vec<Expr>) -> Result<PlannerResult<Vec<Expr>>> {
         Ok(PlannerResult::Planned(call("strpos", args)))
+    }
+}
+
+/// Reads a string that is compared with a timestamp in microseconds. DataFusion would use
+/// nanoseconds, which end in the year 2262.
+pub fn string_as_time(string: &mut Expr, time: &Expr, schema: &DFSchema) {
+    if let (Ok(DataType::Utf8), Ok(DataType::Timestamp(unit, zone))) =
+        (string.get_type(schema), time.get_type(schema))
+        && unit != TimeUnit::Nanosecond
+    {
+        *string = cast(string.clone(), DataType::Timestamp(TimeUnit::Microsecond, zone));
     }
 }
 

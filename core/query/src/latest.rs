@@ -61,7 +61,9 @@ impl Latest {
             if let Some(row) = row {
                 let new = self.at.insert(place, (batch, row)).is_none();
                 self.key_bytes += if new { key.len() } else { 0 };
-            } else if value.is_none() && self.at.remove(&place).is_some() {
+            } else if (value.is_none() || decoded.deleted.binary_search(&(i as u32)).is_ok())
+                && self.at.remove(&place).is_some()
+            {
                 self.key_bytes -= key.len();
             }
         }

@@ -22,6 +22,8 @@ mod files;
 #[cfg(feature = "sql")]
 mod functions;
 mod habits;
+#[cfg(feature = "sql")]
+mod json_order;
 pub mod latest;
 pub mod limits;
 #[cfg(all(test, feature = "sql"))]

@@ -1,6 +1,7 @@
 //! What an answer leaves out, to be told behind it.
 
 use std::sync::{Arc, Mutex, PoisonError};
+use wellhead_streams::format::InputCheck;
 
 /// Records of a topic that could not be read, with one of them.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -14,8 +15,12 @@ pub struct Unreadable {
 
 /// Shared by all who read for one question.
 #[derive(Clone, Debug, Default)]
-pub struct Told(Arc<Mutex<Vec<Unreadable>>>, Arc<Mutex<Vec<String>>>);
+pub struct Told(Arc<Mutex<Vec<Unreadable>>>, Arc<Mutex<Vec<String>>>, InputCheck);
 impl Told {
+    /// Collects the warnings of the query's decoders.
+    pub fn input_check(&self) -> &InputCheck {
+        &self.2
+    }
     pub fn unreadable(&self, topic: &str, partition: i32, offset: i64, why: &str, count: u64) {
         let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         match all.iter_mut().find(|u| u.topic == topic) {
@@ -60,7 +65,7 @@ impl Told {
             }
         };
         let notes = self.1.lock().unwrap_or_else(PoisonError::into_inner).clone();
-        notes.into_iter().chain(self.all().iter().map(one)).collect()
+        notes.into_iter().chain(self.2.warnings()).chain(self.all().iter().map(one)).collect()
     }
     pub fn all(&self) -> Vec<Unreadable> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()

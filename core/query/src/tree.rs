@@ -289,6 +289,20 @@ impl Writer<'_> {
         match e {
             Expr::Identifier(i) => self.pseudo |= is_pseudo(i),
             Expr::CompoundIdentifier(parts) => self.pseudo |= parts.iter().any(is_pseudo),
+            // After a subscript DataFusion accepts `['name']`, but not `.name`.
+            Expr::CompoundFieldAccess { root, access_chain } => {
+                use sqlparser::ast::{AccessExpr, Subscript};
+                let in_name = matches!(**root, Expr::Identifier(_) | Expr::CompoundIdentifier(_));
+                for step in access_chain
+                    .iter_mut()
+                    .skip_while(|s| in_name && matches!(s, AccessExpr::Dot(_)))
+                {
+                    if let AccessExpr::Dot(Expr::Identifier(name)) = step {
+                        *step =
+                            AccessExpr::Subscript(Subscript::Index { index: text(&name.value) });
+                    }
+                }
+            }
             Expr::Cast { expr, data_type, format: None, .. } => {
                 if let Ok(ty) = type_of(data_type) {
                     let day = *data_type == DataType::Date;

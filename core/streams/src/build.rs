@@ -237,6 +237,10 @@ impl Source {
     pub fn json(topic: &str, columns: &[(&str, Type)]) -> Source {
         Self::new(topic, Format::Json, fields(columns))
     }
+    /// Values are Debezium's change events in JSON, for a table with these columns.
+    pub fn debezium(topic: &str, columns: &[(&str, Type)]) -> Source {
+        Self::new(topic, Format::Debezium(Box::new(Format::Json)), fields(columns))
+    }
     /// Values are UTF-8 text, in a column `value`.
     pub fn text(topic: &str) -> Source {
         Self::new(topic, Format::Text, vec![Field::new("value", Type::String)])
@@ -282,6 +286,11 @@ impl Source {
     /// The column that is the event time.
     pub fn time(mut self, column: &str) -> Source {
         self.0.time = Some(column.to_owned());
+        self
+    }
+    /// The numbers in this timestamp column count `unit` instead of milliseconds.
+    pub fn timestamp_unit(mut self, column: &str, unit: crate::format::TimeUnit) -> Source {
+        self.0.format = self.0.format.with_time_unit(column, unit);
         self
     }
     /// Event time goes on by itself when no record comes for so long.

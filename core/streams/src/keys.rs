@@ -165,6 +165,10 @@ fn column(f: &Field, v: &Value) -> Result<ArrayRef> {
                 f.name
             )));
         }
+        Type::Struct(_) | Type::Map(..) => {
+            crate::format::from_json(&StringArray::from(vec![v.to_string()]), &f.ty)
+                .map_err(|_| wrong())?
+        }
     })
 }
 

@@ -1,6 +1,9 @@
 //! The types of columns, and the schema that names them. Owns the correspondence to Arrow's types;
 //! nothing else decides it.
 
+pub mod nested;
+mod text;
+
 use crate::decimal::DIGITS_MAX;
 use arrow_schema::{DataType, TimeUnit};
 use serde::{Deserialize, Serialize};
@@ -27,6 +30,10 @@ pub enum Type {
     /// JSON text of any shape, kept as it came.
     Json,
     List(Box<Type>),
+    /// At least one member, with unique names. See [`Type::structure`].
+    Struct(Vec<Field>),
+    /// Keys (string, int or bool) and values. See [`Type::map`].
+    Map(Box<Type>, Box<Type>),
 }
 
 impl Type {
@@ -40,6 +47,35 @@ impl Type {
              as many or fewer of them behind the point"
         )))
     }
+    /// A struct type. Fails without members, or if two have the same name.
+    pub fn structure(members: Vec<Field>) -> Result<Type> {
+        if members.is_empty() {
+            return Err(Error::invalid_arg("a struct needs at least one member"));
+        }
+        let mut names = std::collections::HashSet::new();
+        if let Some(Field { name, .. }) = members.iter().find(|m| !names.insert(&m.name)) {
+            return Err(Error::invalid_arg(format!("a struct has two members named \"{name}\"")));
+        }
+        Ok(Type::Struct(members))
+    }
+    /// A map type. Fails unless the keys are string, int or bool.
+    pub fn map(key: Type, value: Type) -> Result<Type> {
+        if !matches!(key, Type::String | Type::Int | Type::Bool) {
+            return Err(Error::invalid_arg(format!("map keys are string, int or bool, not {key}")));
+        }
+        Ok(Type::Map(Box::new(key), Box::new(value)))
+    }
+    /// Whether this is a list, a struct or a map.
+    pub fn is_nested(&self) -> bool {
+        matches!(self, Type::List(_) | Type::Struct(_) | Type::Map(..))
+    }
+    /// Whether this is a struct or a map, or a list of them at any depth.
+    pub fn has_members(&self) -> bool {
+        match self {
+            Type::List(of) => of.has_members(),
+            other => other.is_nested(),
+        }
+    }
     /// Arrow's type of the column. JSON is text there.
     pub fn arrow(&self) -> DataType {
         match self {
@@ -50,9 +86,9 @@ impl Type {
             Type::String | Type::Json => DataType::Utf8,
             Type::Bytes => DataType::Binary,
             Type::Timestamp => DataType::Timestamp(TimeUnit::Millisecond, None),
-            Type::List(of) => {
-                DataType::List(Arc::new(arrow_schema::Field::new("item", of.arrow(), true)))
-            }
+            Type::List(of) => DataType::List(nested::child("item", of)),
+            Type::Struct(members) => DataType::Struct(nested::children(members)),
+            Type::Map(key, value) => DataType::Map(nested::entries(key, value), false),
         }
     }
     /// The type that holds a column of Arrow's, where there is one. Narrow numbers are widened and
@@ -85,8 +121,16 @@ impl Type {
             | DataType::FixedSizeBinary(_) => Type::Bytes,
             DataType::Timestamp(_, _) | DataType::Date32 | DataType::Date64 => Type::Timestamp,
             DataType::Dictionary(_, v) => Type::of_arrow(v)?,
-            DataType::List(f) | DataType::LargeList(f) => {
-                Type::List(Box::new(Type::of_arrow(f.data_type())?))
+            DataType::List(f) | DataType::LargeList(f) => Type::List(Box::new(nested::type_of(f)?)),
+            DataType::Struct(children) => {
+                let members =
+                    children.iter().map(|f| Some(Field::new(f.name(), nested::type_of(f)?)));
+                Type::structure(members.collect::<Option<_>>()?).ok()?
+            }
+            DataType::Map(entries, _) => {
+                let DataType::Struct(entry) = entries.data_type() else { return None };
+                let [key, value] = &entry[..] else { return None };
+                Type::map(nested::type_of(key)?, nested::type_of(value)?).ok()?
             }
             _ => return None,
         })
@@ -108,11 +152,10 @@ impl Type {
     }
     /// The name users write; aliases of SQL, Python and Arrow are understood too.
     pub fn parse(text: &str) -> Result<Type> {
-        let t = text.trim();
+        text::parse(text, 0)
+    }
+    fn parse_scalar(t: &str) -> Result<Type> {
         let lower = t.to_ascii_lowercase();
-        if let Some(inner) = lower.strip_prefix("list<").and_then(|r| r.strip_suffix('>')) {
-            return Ok(Type::List(Box::new(Type::parse(inner)?)));
-        }
         for name in ["decimal", "numeric", "dec"] {
             if let Some(rest) = lower.strip_prefix(name)
                 && (rest.is_empty() || rest.trim_start().starts_with('('))
@@ -132,8 +175,8 @@ impl Type {
             _ => {
                 return Err(Error::invalid_arg(format!(
                     "\"{t}\" is not a type: bool, int, float, decimal(digits, behind the point), \
-                     string, bytes, timestamp, json (objects and maps too) or list<...> of one of \
-                     them"
+                     string, bytes, timestamp, json, list<type>, struct<name: type, ...> or \
+                     map<key, value>"
                 )));
             }
         })
@@ -170,6 +213,8 @@ impl fmt::Display for Type {
             Type::Json => "json",
             Type::Decimal { precision, scale } => return write!(f, "decimal({precision},{scale})"),
             Type::List(of) => return write!(f, "list<{of}>"),
+            Type::Struct(members) => return text::write_struct(members, f),
+            Type::Map(key, value) => return write!(f, "map<{key}, {value}>"),
         })
     }
 }

@@ -9,6 +9,7 @@ import "C"
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
 	"unsafe"
 )
@@ -25,6 +26,8 @@ type Column struct {
 	Bytes   [][]byte
 	Offsets []int32
 	Items   *Column
+	// Members are the columns of a struct. The Items of a map are structs of key and value.
+	Members []*Column
 	// Valid is false where the row is null; nil: none is.
 	Valid []bool
 }
@@ -42,9 +45,21 @@ func (c *Column) Len() int {
 		return len(c.Strings)
 	case c.Type == "bytes":
 		return len(c.Bytes)
+	case c.Members != nil:
+		return c.Members[0].Len()
 	default:
 		return max(len(c.Offsets)-1, 0)
 	}
+}
+
+var bareName = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]*$`)
+
+// MemberType spells a struct member as the engine does.
+func MemberType(name, of string) string {
+	if !bareName.MatchString(name) {
+		name = `"` + strings.ReplaceAll(name, `"`, `""`) + `"`
+	}
+	return name + ": " + of
 }
 
 // readRows copies a struct array's columns.
@@ -141,7 +156,18 @@ func readColumn(a *C.struct_ArrowArray, s *C.struct_ArrowSchema, from, n int) (*
 				c.Bytes[i] = all[o[i]-first : o[i+1]-first : o[i+1]-first]
 			}
 		}
-	case format == "+l":
+	case format == "+s":
+		arrays, schemas := unsafe.Slice(a.children, a.n_children), unsafe.Slice(s.children, s.n_children)
+		texts := make([]string, len(arrays))
+		for i := range arrays {
+			member, err := readColumn(arrays[i], schemas[i], from, n)
+			if err != nil {
+				return nil, err
+			}
+			c.Members, texts[i] = append(c.Members, member), MemberType(member.Name, member.Type)
+		}
+		c.Type = "struct<" + strings.Join(texts, ", ") + ">"
+	case format == "+l", format == "+m":
 		o := ends()
 		first, last := o[0], o[len(o)-1]
 		items, err := readColumn(*a.children, *s.children, int(first), int(last-first))
@@ -149,6 +175,9 @@ func readColumn(a *C.struct_ArrowArray, s *C.struct_ArrowSchema, from, n int) (*
 			return nil, err
 		}
 		c.Items, c.Type, c.Offsets = items, "list<"+items.Type+">", make([]int32, n+1)
+		if format == "+m" {
+			c.Type = "map<" + items.Members[0].Type + ", " + items.Members[1].Type + ">"
+		}
 		for i := range c.Offsets {
 			if len(o) > i {
 				c.Offsets[i] = o[i] - first
@@ -206,7 +235,10 @@ func writeColumn(c *Column, rows int, a *C.struct_ArrowArray, s *C.struct_ArrowS
 			units[i], _ = decimalUnits(text, precision, scale)
 		}
 	case c.Items != nil:
+		// The engine accepts a list of entries for a map.
 		format, children = "+l", 1
+	case c.Members != nil:
+		format, buffers, children = "+s", 1, len(c.Members)
 	case c.Type == "string", c.Type == "bytes":
 		buffers = 3
 	}
@@ -219,6 +251,11 @@ func writeColumn(c *Column, rows int, a *C.struct_ArrowArray, s *C.struct_ArrowS
 	case c.Items != nil:
 		fill(a, 1, c.Offsets)
 		writeColumn(c.Items, c.Items.Len(), *a.children, *s.children)
+	case c.Members != nil:
+		arrays, schemas := unsafe.Slice(a.children, children), unsafe.Slice(s.children, children)
+		for i, member := range c.Members {
+			writeColumn(member, rows, arrays[i], schemas[i])
+		}
 	case c.Type == "bool":
 		fill(a, 1, bits(c.Bools))
 	case c.Type == "float":

@@ -92,7 +92,12 @@ def _typed(schema: Any) -> Columns:
     """The columns of a table of Arrow, with our types where they have one."""
     ours = _Frame.of(schema.empty_table(), []).types()
     types = (str(f.type) if str(f.type).startswith(_APART) else t for f, t in zip(schema, ours))
-    return list(zip(schema.names, types))
+    # So are structs and maps, unless their members have exactly our types.
+    return [(f.name, "" if _foreign(f.type, t) else t) for f, t in zip(schema, types)]
+
+
+def _foreign(arrow: Any, ours: str) -> bool:
+    return ours.replace("list<", "").startswith(("struct<", "map<")) and _arrow_type(ours) != arrow
 
 
 def _table(rows: Any) -> Any:

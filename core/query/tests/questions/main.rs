@@ -7,4 +7,5 @@ mod clauses;
 #[path = "../common/mod.rs"]
 mod common;
 mod file_tables;
+mod nested;
 mod pushed_down;

@@ -6,7 +6,7 @@
 
 use super::encoded;
 use crate::chunk::Chunk;
-use crate::expr::{Bound, Expr, Scalar, call, lit};
+use crate::expr::{Bound, Expr, Scalar, call, json_order, lit};
 use crate::plan::Agg;
 use crate::state::rows::{Layout, Rows, damaged};
 use crate::types::{Schema, Type};
@@ -136,14 +136,28 @@ impl Argument {
             match bound.ty() {
                 Type::Bool | Type::String | Type::Bytes | Type::Timestamp => Ok(bound),
                 ty if ty.numeric() => Ok(bound),
+                Type::Json => Bound::new(&call("json_sort_key", [key.expr.clone()]), schema),
                 ty => Err(Error::invalid_arg(format!(
                     "ORDER BY inside {}() cannot sort {ty}: CAST {} to a number or a string",
                     a.function, key.expr
                 ))),
             }
         };
-        let keys = written.order_by.iter().map(bind).collect::<Result<_>>()?;
-        Ok(Some(Argument { value: Bound::new(value, schema)?, keys, modifiers: Modifiers::of(a) }))
+        let (mut value, mut modifiers) = (value.clone(), Modifiers::of(a));
+        let is_json = value.ty(schema)? == Type::Json;
+        match json_order::argument_type(&a.function).filter(|_| is_json) {
+            // min and max order JSON by its sort key, which a JSON null does not have.
+            Some(Type::Json) => {
+                let key = SortKey { expr: value.clone(), descending: false, nulls_first: false };
+                let present = call("json_sort_key", [value.clone()]).is_not_null();
+                value = call("if", [present, value, lit(Scalar::Null)]);
+                modifiers = Modifiers { order_by: vec![key], limit: None, ignore_nulls: true };
+            }
+            Some(ty) => value = value.cast(ty),
+            None => {}
+        }
+        let keys = modifiers.order_by.iter().map(bind).collect::<Result<_>>()?;
+        Ok(Some(Argument { value: Bound::new(&value, schema)?, keys, modifiers }))
     }
 
     /// The type of the values that are aggregated.

@@ -286,6 +286,6 @@ pub fn extreme(t: &Type, max: bool) -> Box<dyn Accumulator> {
         Type::Bool => of::<bool>(t, max),
         Type::String | Type::Json => of::<String>(t, max),
         Type::Bytes => of::<Vec<u8>>(t, max),
-        Type::Int | Type::List(_) => of::<i64>(t, max),
+        _ => of::<i64>(t, max),
     }
 }

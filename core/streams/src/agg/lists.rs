@@ -5,9 +5,9 @@ use super::{Accumulator, NULL, encoded, no_retract, take_bytes, take_count};
 use crate::chunk::{Chunk, kernel};
 use crate::expr::Bound;
 use crate::state::rows::{self, Layout, Rows, put_len, take, take_len};
-use crate::types::{Schema, Type};
+use crate::types::{Schema, Type, nested};
 use arrow_array::cast::AsArray;
-use arrow_array::{Array, ArrayRef, ListArray, StringArray, UInt32Array};
+use arrow_array::{Array, ArrayRef, StringArray, UInt32Array};
 use arrow_buffer::OffsetBuffer;
 use std::sync::Arc;
 use wellhead_base::Result;
@@ -34,8 +34,7 @@ pub(super) fn list_column<'a>(
         return Ok(Arc::new(lengths.into_iter().map(join).collect::<StringArray>()));
     }
     let offsets = OffsetBuffer::from_lengths(lengths);
-    let field = arrow_schema::Field::new("item", ty[0].arrow(), true);
-    Ok(Arc::new(ListArray::try_new(Arc::new(field), offsets, items, None).map_err(kernel)?))
+    Ok(nested::list_array(&ty[0], offsets, items, None))
 }
 
 /// The values of a stream in the order of their arrival.

@@ -121,6 +121,7 @@ pub fn result_type(a: &Agg, schema: &Schema, table: bool) -> Result<Type> {
             | Type::String
             | Type::Timestamp
             | Type::Bool
+            | Type::Json
             | Type::Bytes) => t,
             t => return Err(Error::invalid_arg(format!("{}() cannot order {t}", a.function))),
         },
@@ -156,14 +157,7 @@ pub fn result_type(a: &Agg, schema: &Schema, table: bool) -> Result<Type> {
             }
         },
         "first" | "last" => need("a column")?,
-        "collect" => match need("a column")? {
-            t @ Type::List(_) => {
-                return Err(Error::invalid_arg(format!(
-                    "collect() makes lists of plain values, not of {t}"
-                )));
-            }
-            t => Type::List(Box::new(t)),
-        },
+        "collect" => Type::List(Box::new(need("a column")?)),
         "count_distinct" => {
             need("a column")?;
             Type::Int
@@ -227,8 +221,8 @@ fn column<F: column::Function + 'static>(of: F) -> Box<dyn Accumulator> {
 pub fn accumulator(a: &Agg, schema: &Schema, table: bool) -> Result<Box<dyn Accumulator>> {
     let arg = arg_type(a, schema)?;
     let out = result_type(a, schema, table)?;
-    let Modifiers { order_by, limit, ignore_nulls } = Modifiers::of(a);
-    let sorted = !order_by.is_empty();
+    let Modifiers { limit, ignore_nulls, .. } = Modifiers::of(a);
+    let sorted = Argument::new(a, schema)?.is_some_and(|arg| !arg.key_types().is_empty());
     let multiset = |t, report| column(MultisetAggregate { ty: [t], report, sorted, table });
     let by_arrival = a.function.ends_with("_by_offset");
     let choice = ordered::Choice { last: family(&a.function) == "last", by_arrival, ignore_nulls };
@@ -257,8 +251,8 @@ pub fn accumulator(a: &Agg, schema: &Schema, table: bool) -> Result<Box<dyn Accu
             let list = lists::Collect { ty: [t], between: separator(a), ignore_nulls };
             if table { column(ordered::CollectOfTable(list)) } else { column(list) }
         }
-        ("min", Some(t)) if table => multiset(t, Report::Least),
-        ("max", Some(t)) if table => multiset(t, Report::Greatest),
+        ("min", Some(t)) if table || sorted => multiset(t, Report::Least),
+        ("max", Some(t)) if table || sorted => multiset(t, Report::Greatest),
         ("min" | "max", Some(t)) => basic::extreme(&t, a.function == "max"),
         ("first", Some(t)) if sorted => multiset(t, Report::Least),
         ("last", Some(t)) if sorted => multiset(t, Report::Greatest),

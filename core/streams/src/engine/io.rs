@@ -2,7 +2,7 @@
 
 use super::future::FutureBound;
 use crate::chunk::{Chunk, Op, Origin};
-use crate::format::{Decoder, Encoder};
+use crate::format::{Decoder, Encoder, InputCheck, SourceDecoder};
 use crate::headers::{self, Headers};
 use crate::plan::{self, CheckedNode};
 use crate::state::rows::{self, Rows};
@@ -100,21 +100,22 @@ pub(crate) struct SourceReader {
     source: plan::Source,
     schema: Arc<Schema>,
     dead_schema: Arc<Schema>,
-    key: Option<Box<dyn Decoder>>,
-    value: Box<dyn Decoder>,
+    key: Option<SourceDecoder>,
+    value: SourceDecoder,
 }
 
 impl SourceReader {
     pub fn new(source: &plan::Source, schema: &Arc<Schema>) -> Result<SourceReader> {
+        let check = InputCheck::logged(source);
         let key = if source.key.is_empty() {
             None
         } else {
-            Some(source.key_format.decoder(&source.key)?)
+            Some(SourceDecoder::key(source, &source.key, &check)?)
         };
         let dead_schema = Schema::new(plan::dead_letter_fields(), 1)?;
         Ok(SourceReader {
             key,
-            value: source.format.decoder(&source.fields)?,
+            value: SourceDecoder::value(source, &source.fields, &check)?,
             source: source.clone(),
             schema: schema.clone(),
             dead_schema,
@@ -142,6 +143,8 @@ impl SourceReader {
         for (i, why) in got.bad {
             bad.entry(i).or_insert(why);
         }
+        let deleted = self.value.deleted();
+        let is_delete = |i: usize| input.values[i].is_none() || deleted.binary_search(&i).is_ok();
         let mut times: Vec<i64> = input.times.to_vec();
         if let Some(name) = &self.source.time {
             let c = &columns[self.schema.find(name)?];
@@ -154,7 +157,7 @@ impl SourceReader {
                 for i in (0..n).filter(|i| c.is_null(*i)) {
                     // A deletion has no columns to take a time from.
                     times[i] = input.times[i];
-                    if input.values[i].is_some() {
+                    if !is_delete(i) {
                         bad.entry(i).or_insert_with(|| format!("it has no event time \"{name}\""));
                     }
                 }
@@ -174,9 +177,8 @@ impl SourceReader {
                 format!("{topic}-{partition} at offset {}: {why}", input.offsets[*i]),
             ));
         }
-        let ops: Option<Arc<[Op]>> = input.values.iter().any(Option::is_none).then(|| {
-            input.values.iter().map(|v| if v.is_none() { Op::Delete } else { Op::Insert }).collect()
-        });
+        let ops: Option<Arc<[Op]>> = (!deleted.is_empty() || input.values.contains(&None))
+            .then(|| (0..n).map(|i| if is_delete(i) { Op::Delete } else { Op::Insert }).collect());
         let mut rows = Chunk::new(self.schema.clone(), columns, times)
             .with_ops(ops)
             .with_headers(input.headers.cloned());

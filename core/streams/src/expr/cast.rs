@@ -7,17 +7,18 @@
 //! its quotes), and as a list its elements, each cast by itself. Text as JSON must be JSON. What
 //! has more digits than a decimal's places is rounded, halves away from zero.
 
+mod nested;
+
 use super::eval::{Kernel, Numbers, decimal_column, int_column, strict};
 use super::{civil, json};
 use crate::chunk::kernel as arrow_error;
 use crate::decimal;
-use crate::format::Format;
-use crate::types::{Field, Type};
+use crate::types::Type;
 use arrow_array::builder::StringBuilder;
 use arrow_array::cast::AsArray;
 use arrow_array::types::{Decimal128Type, Float64Type, Int64Type};
 use arrow_array::{
-    Array, ArrayRef, BinaryArray, BooleanArray, Float64Array, Int64Array, ListArray, StringArray,
+    Array, ArrayRef, BinaryArray, BooleanArray, Float64Array, Int64Array, StringArray,
     TimestampMillisecondArray,
 };
 use std::borrow::Cow;
@@ -57,14 +58,8 @@ fn texts(a: &StringArray, of: bool) -> impl Iterator<Item = Option<Cow<'_, str>>
 
 pub(crate) fn kernel(from: &Type, to: &Type) -> Result<Kernel> {
     let none = || Error::invalid_arg(format!("there is no cast from {from} to {to}"));
-    if let (Type::List(a), Type::List(b)) = (from, to) {
-        return list_kernel(a, b);
-    }
-    if let (Type::String | Type::Json, Type::List(of)) = (from, to) {
-        let elements = list_kernel(&Type::Json, of)?;
-        return Ok(Arc::new(move |args, rows| {
-            elements(&[super::Value::Array(json_lists(args[0].array().as_string())?)], rows)
-        }));
+    if to.is_nested() {
+        return nested::kernel(from, to)?.ok_or_else(none);
     }
     if let Some(kernel) = exact_kernel(from, to) {
         return Ok(kernel);
@@ -236,31 +231,6 @@ fn exact_kernel(from: &Type, to: &Type) -> Option<Kernel> {
     }
 }
 
-/// Texts as lists of JSON. What is no array is null.
-fn json_lists(a: &StringArray) -> Result<ArrayRef> {
-    let array = |s: &&str| serde_json::from_str::<Vec<serde::de::IgnoredAny>>(s).is_ok();
-    let objects: Vec<Option<String>> =
-        a.iter().map(|s| s.filter(array).map(|s| format!("{{\"l\":{s}}}"))).collect();
-    let objects: Vec<Option<&[u8]>> =
-        objects.iter().map(|o| o.as_deref().map(str::as_bytes)).collect();
-    let field = Field::new("l", Type::List(Box::new(Type::Json)));
-    Ok(Format::Json.decoder(&[field])?.decode(&objects).columns.remove(0))
-}
-
-fn list_kernel(from: &Type, to: &Type) -> Result<Kernel> {
-    if from == to {
-        return Ok(Arc::new(|args, _| Ok(args[0].array().clone())));
-    }
-    let items = kernel(from, to)?;
-    let field = Arc::new(arrow_schema::Field::new("item", to.arrow(), true));
-    Ok(Arc::new(move |args, _| {
-        let a = args[0].array().as_list::<i32>();
-        let rows = a.values().len();
-        let values = items(&[super::Value::Array(a.values().clone())], rows)?;
-        Ok(Arc::new(ListArray::new(field.clone(), a.offsets().clone(), values, a.nulls().cloned())))
-    }))
-}
-
 /// A column as texts, or as JSON texts: there strings and times stand in quotes.
 fn write_column(a: &ArrayRef, ty: &Type, quoted: bool) -> StringArray {
     let mut out = StringBuilder::with_capacity(a.len(), a.len() * 8);
@@ -332,6 +302,8 @@ pub(crate) fn write_value(
             }
             out.push(']');
         }
+        Type::Struct(members) => nested::write_struct(a, members, row, out),
+        Type::Map(key, value) => nested::write_map(a, (key, value), row, out),
     }
     true
 }

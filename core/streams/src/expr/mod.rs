@@ -11,6 +11,7 @@ mod display;
 mod eval;
 pub mod functions;
 pub(crate) mod json;
+pub mod json_order;
 #[cfg(test)]
 mod tests;
 pub(crate) mod text;

@@ -6,11 +6,12 @@
 //! Arrow, so a column refuses bytes beyond 2 GiB instead of overflowing.
 
 use crate::decimal;
-use crate::types::Type;
+use crate::types::{Field, Type, nested};
+use arrow_array::cast::AsArray;
 use arrow_array::types::TimestampMillisecondType;
 use arrow_array::{
-    ArrayRef, BinaryArray, BooleanArray, Decimal128Array, Float64Array, Int64Array, ListArray,
-    PrimitiveArray, StringArray,
+    ArrayRef, BinaryArray, BooleanArray, Decimal128Array, Float64Array, Int64Array, PrimitiveArray,
+    StringArray,
 };
 use arrow_buffer::{BooleanBuffer, Buffer, NullBuffer, OffsetBuffer, ScalarBuffer};
 use std::sync::Arc;
@@ -30,7 +31,9 @@ enum Data {
     Decimal(Vec<i128>),
     /// String, Json and Bytes: where each row ends, beginning with 0, and the bytes.
     Bytes(Vec<i32>, Vec<u8>),
+    /// List and Map. The elements of a map are structs of key and value.
     List(Vec<i32>, Box<Column>),
+    Struct(Vec<Column>),
 }
 
 /// Bytes that no longer fit under offsets of 32 bits.
@@ -50,6 +53,16 @@ impl Column {
             Type::Decimal { .. } => Data::Decimal(Vec::with_capacity(rows)),
             Type::String | Type::Json | Type::Bytes => Data::Bytes(ends(), Vec::new()),
             Type::List(of) => Data::List(ends(), Box::new(Column::new(of, 0))),
+            Type::Map(key, value) => {
+                let entry = vec![
+                    Field::new("key", (**key).clone()),
+                    Field::new("value", (**value).clone()),
+                ];
+                Data::List(ends(), Box::new(Column::new(&Type::Struct(entry), 0)))
+            }
+            Type::Struct(members) => {
+                Data::Struct(members.iter().map(|m| Column::new(&m.ty, rows)).collect())
+            }
         };
         Column { ty: ty.clone(), data, valid: Vec::with_capacity(rows), nulls: 0 }
     }
@@ -75,6 +88,7 @@ impl Column {
                 child.truncate(end as usize);
                 ends.push(end);
             }
+            Data::Struct(members) => null_members(members, self.valid.len()),
         }
         self.valid.push(false);
         self.nulls += 1;
@@ -193,6 +207,39 @@ impl Column {
         self.valid.push(true);
         Ok(())
     }
+    /// The column of a struct's member, if it is declared. Append one value, which replaces an
+    /// earlier one of this row, and call `end_struct` after the last member.
+    pub(super) fn member(&mut self, name: &[u8]) -> Option<&mut Column> {
+        let (Type::Struct(members), Data::Struct(columns)) = (&self.ty, &mut self.data) else {
+            unreachable!("a member of a column of {}", self.ty)
+        };
+        let column = &mut columns[members.iter().position(|m| m.name.as_bytes() == name)?];
+        column.truncate(self.valid.len());
+        Some(column)
+    }
+    /// Ends a struct. Members without a value are null.
+    pub(super) fn end_struct(&mut self) {
+        let Data::Struct(members) = &mut self.data else {
+            unreachable!("a struct for a column of {}", self.ty)
+        };
+        self.valid.push(true);
+        members.iter_mut().filter(|m| m.len() < self.valid.len()).for_each(Column::null);
+    }
+    /// Adds a map entry, whose key and value `append` appends. Call `list` after the last one.
+    pub(super) fn entry(
+        &mut self,
+        append: impl FnOnce(&mut Column, &mut Column) -> Result<(), String>,
+    ) -> Result<(), String> {
+        let entries = self.elements();
+        let Data::Struct(pair) = &mut entries.data else { unreachable!("an entry of no map") };
+        let (key, value) = pair.split_at_mut(1);
+        append(&mut key[0], &mut value[0])?;
+        if key[0].valid.last() == Some(&false) {
+            return Err("a map key is null".to_owned());
+        }
+        entries.end_struct();
+        Ok(())
+    }
     /// Keeps the first `rows`, and drops elements of a list that has not ended.
     pub fn truncate(&mut self, rows: usize) {
         if rows < self.valid.len() {
@@ -212,6 +259,7 @@ impl Column {
                 ends.truncate(rows + 1);
                 child.truncate(ends[ends.len() - 1] as usize);
             }
+            Data::Struct(members) => members.iter_mut().for_each(|m| m.truncate(rows)),
         }
     }
     /// Makes a row that was appended null.
@@ -244,12 +292,43 @@ impl Column {
                 Arc::new(StringArray::new(offsets(ends), Buffer::from_vec(bytes), nulls))
             }
             (Data::List(ends, child), Type::List(of)) => {
-                let item = Arc::new(arrow_schema::Field::new("item", of.arrow(), true));
-                Arc::new(ListArray::new(item, offsets(ends), child.finish(), nulls))
+                nested::list_array(of, offsets(ends), child.finish(), nulls)
             }
-            (Data::List(..), ty) => unreachable!("a list in a column of {ty}"),
+            (Data::List(ends, entries), Type::Map(key, value)) => {
+                let entries = entries.finish();
+                let pair = entries.as_struct().columns();
+                nested::map_array((key, &pair[0]), (value, &pair[1]), &ends, nulls.as_ref())
+            }
+            (Data::Struct(columns), Type::Struct(members)) => nested::struct_array(
+                members,
+                columns.into_iter().map(Column::finish).collect(),
+                nulls,
+            ),
+            (Data::List(..) | Data::Struct(_), ty) => unreachable!("children in a column of {ty}"),
         }
     }
+}
+
+/// Makes `row` null in all members, discarding the values of a struct that failed halfway.
+#[inline(never)]
+fn null_members(members: &mut [Column], row: usize) {
+    for member in members {
+        member.truncate(row);
+        member.null();
+    }
+}
+
+/// Makes these rows null in all columns.
+pub(super) fn null_rows<'a>(
+    columns: Vec<ArrayRef>,
+    rows: impl ExactSizeIterator<Item = &'a usize>,
+) -> Vec<ArrayRef> {
+    let Some(first) = columns.first().filter(|_| rows.len() > 0) else { return columns };
+    let mut mask = vec![false; first.len()];
+    rows.for_each(|row| mask[*row] = true);
+    let mask = BooleanArray::from(mask);
+    let nulled = |c| arrow_select::nullif::nullif(c, &mask).expect("the lengths are equal");
+    columns.iter().map(|c| nulled(c.as_ref())).collect()
 }
 
 /// The columns of a decoder that reads row by row: a row's values are appended one column after the
@@ -261,7 +340,7 @@ pub(crate) struct Rows {
 }
 
 impl Rows {
-    pub fn new(fields: &[crate::types::Field], rows: usize) -> Rows {
+    pub fn new(fields: &[Field], rows: usize) -> Rows {
         Rows {
             columns: fields.iter().map(|f| Column::new(&f.ty, rows)).collect(),
             bad: Vec::new(),

@@ -1,69 +1,21 @@
 //! JSON as Kafka Connect's converter has it with schemas (`schemas.enable=true`):
 //! `{"schema": ..., "payload": {...}}`. Sinks such as JDBC's need the schema in every record.
 //!
-//! Owns: the schema of columns, and which records are such. The payload is `json`'s, but for json
-//! columns: Connect has no type of any shape, so they are written as texts. Debezium's envelope is
-//! read with names such as "after.id".
+//! This file writes it, and `read` reads it. Connect has no type for arbitrary JSON, so json columns
+//! are written as strings.
 
-use super::{Decoded, Decoder, frame, json};
+mod read;
+
+pub(super) use read::{Accept, Reader};
+
+use super::{frame, json};
 use crate::types::{Field, Type};
-use arrow_array::Array;
-use serde::Deserialize;
-use serde::de::IgnoredAny;
 use serde_json::{Value, json};
-
-pub(super) struct Reader {
-    of: json::Reader,
-}
-impl Reader {
-    pub fn new(fields: &[Field]) -> Reader {
-        let within: Vec<Field> = fields
-            .iter()
-            .map(|f| Field::new(format!("payload.{}", f.name), f.ty.clone()))
-            .collect();
-        Reader { of: json::Reader::new(&within) }
-    }
-}
-
-#[derive(Deserialize)]
-struct Envelope {
-    #[serde(rename = "schema")]
-    _schema: IgnoredAny,
-    payload: Option<IgnoredAny>,
-}
-
-impl Decoder for Reader {
-    fn decode(&mut self, payloads: &[Option<&[u8]>]) -> Decoded {
-        let mut all = self.of.decode(payloads);
-        // A record of another shape has none of the members: it is looked at again, so that it is
-        // not a row of nulls.
-        for (row, payload) in payloads.iter().enumerate() {
-            let Some(bytes) = payload.filter(|_| all.columns.iter().all(|c| c.is_null(row))) else {
-                continue;
-            };
-            let Err(at) = all.bad.binary_search_by_key(&row, |(r, _)| *r) else { continue };
-            if !serde_json::from_slice::<Envelope>(bytes).is_ok_and(|e| e.payload.is_some()) {
-                let why = "it has no \"schema\" and \"payload\", as Kafka Connect's converter \
-                           writes with schemas.enable=true";
-                all.bad.insert(at, (row, why.to_owned()));
-            }
-        }
-        all
-    }
-}
 
 pub(super) fn writer(fields: &[Field]) -> frame::Writer {
     let texts: Vec<Field> =
         fields.iter().map(|f| Field::new(f.name.as_str(), text(&f.ty))).collect();
-    let members: Vec<Value> = texts
-        .iter()
-        .map(|f| {
-            let mut s = schema(&f.ty);
-            s["field"] = f.name.as_str().into();
-            s
-        })
-        .collect();
-    let schema = json!({"type": "struct", "fields": members, "optional": false});
+    let schema = struct_schema(&texts, false);
     let head = format!("{{\"schema\":{schema},\"payload\":");
     frame::Writer::around(head.into(), Box::new(json::Writer::new(&texts)), b"}")
 }
@@ -73,8 +25,21 @@ fn text(ty: &Type) -> Type {
     match ty {
         Type::Json => Type::String,
         Type::List(of) => Type::List(Box::new(text(of))),
+        Type::Map(key, value) => Type::Map(key.clone(), Box::new(text(value))),
+        Type::Struct(members) => {
+            Type::Struct(members.iter().map(|m| Field::new(&m.name, text(&m.ty))).collect())
+        }
         ty => ty.clone(),
     }
+}
+fn struct_schema(fields: &[Field], optional: bool) -> Value {
+    let member = |f: &Field| {
+        let mut s = schema(&f.ty);
+        s["field"] = f.name.as_str().into();
+        s
+    };
+    let members: Vec<Value> = fields.iter().map(member).collect();
+    json!({"type": "struct", "fields": members, "optional": optional})
 }
 fn schema(ty: &Type) -> Value {
     let plain = |kind: &str| json!({"type": kind, "optional": true});
@@ -100,6 +65,11 @@ fn schema(ty: &Type) -> Value {
             })
         }
         Type::List(of) => json!({"type": "array", "items": schema(of), "optional": true}),
+        Type::Struct(members) => struct_schema(members, true),
+        // A map is written as an object, so its keys are strings.
+        Type::Map(_, of) => {
+            json!({"type": "map", "keys": plain("string"), "values": schema(of), "optional": true})
+        }
     }
 }
 

@@ -27,12 +27,6 @@ pub(super) struct Csv {
 
 impl Csv {
     pub fn new(delimiter: char, fields: &[Field]) -> Result<Csv> {
-        if let Some(f) = fields.iter().find(|f| matches!(f.ty, Type::List(_))) {
-            return Err(Error::invalid_arg(format!(
-                "a field of CSV holds no list, and column \"{}\" is {}",
-                f.name, f.ty
-            )));
-        }
         let byte = u8::try_from(delimiter)
             .ok()
             .filter(|b| b.is_ascii() && !matches!(b, b'"' | b'\n' | b'\r'));
@@ -265,11 +259,6 @@ mod tests {
         for delimiter in ['"', '\n', 'é'] {
             assert!(Format::Csv { delimiter }.decoder(&fs).is_err());
         }
-        let list = Field::new("l", Type::List(Box::new(Type::Int)));
-        assert_eq!(
-            Format::Csv { delimiter: ',' }.encoder(&[list]).err().expect("an error").message(),
-            "a field of CSV holds no list, and column \"l\" is list<int>"
-        );
     }
 
     proptest! {

@@ -13,30 +13,41 @@ mod avro;
 mod column;
 mod connect;
 mod csv;
+mod debezium;
 mod frame;
+mod input_check;
 mod json;
+mod logical;
 mod number;
 mod protobuf;
 mod raw;
 mod registered;
+mod source;
 mod text;
+mod time_unit;
 mod written;
 
 #[cfg(test)]
 mod framed_tests;
 #[cfg(test)]
+mod nested_tests;
+#[cfg(test)]
 mod tests;
 
 pub use avro::{AvroHead, AvroOptions, Block as AvroBlock, Blocks as AvroBlocks, WriterSchema};
 pub use column::Column;
+pub use input_check::InputCheck;
 pub use registered::{Registered, Whole, read_json};
+pub use source::SourceDecoder;
+pub use time_unit::TimeUnit;
 
 use crate::registry::SchemaKind;
 use crate::types::{Field, Type};
 use arrow_array::{
-    Array, ArrayRef, cast::AsArray, types::Int64Type, types::TimestampMillisecondType,
+    Array, ArrayRef, StringArray, cast::AsArray, types::Int64Type, types::TimestampMillisecondType,
 };
 use base64::Engine;
+use std::collections::BTreeMap;
 use wellhead_base::{Error, Result};
 
 /// How the bytes of a key or of a value are to be read and written.
@@ -80,6 +91,11 @@ pub enum Format {
     FramedProtobuf { descriptors: Vec<u8>, message: String, schema_id: Option<u32> },
     /// Any of the last three, by the schemas that a registry has.
     Registered(Registered),
+    /// Debezium's change events in another format: `Json` (with or without Connect's schemas), Avro
+    /// or `Registered`. The columns are those of the captured table. It cannot be written.
+    Debezium(Box<Format>),
+    /// Another format whose numbers in these timestamp columns are not milliseconds.
+    TimeUnits { of: Box<Format>, units: BTreeMap<String, TimeUnit> },
 }
 
 /// What a decoder made of some records: a column for each field, and the rows that could not be
@@ -98,6 +114,10 @@ pub struct Decoded {
 pub trait Decoder: Send {
     /// A null payload gives a row of nulls, which is not bad.
     fn decode(&mut self, payloads: &[Option<&[u8]>]) -> Decoded;
+    /// The rows of the last `decode` that delete their key although they have a payload, ascending.
+    fn deleted(&self) -> &[usize] {
+        &[]
+    }
 }
 
 /// Writes rows of columns as payloads.
@@ -136,7 +156,9 @@ impl Format {
                 protobuf::Set::parse(descriptors, message)?,
                 fields,
             )?),
-            Format::ConnectJson => Box::new(connect::Reader::new(fields)),
+            Format::ConnectJson => {
+                Box::new(connect::Reader::new(fields, connect::Accept::WithSchema))
+            }
             Format::FramedJson { schema_id } => Box::new(frame::Reader {
                 of: Box::new(json::Reader::new(fields)),
                 schema_id: *schema_id,
@@ -155,6 +177,12 @@ impl Format {
                 })
             }
             Format::Registered(r) => Box::new(registered::Reader::new(r, fields)?),
+            Format::Debezium(of) => {
+                Box::new(debezium::Reader::new(of, fields, debezium::Mode::Changelog)?)
+            }
+            Format::TimeUnits { of, units } => {
+                time_unit::decoder(of, units, fields, |fields| of.decoder(fields))?
+            }
         })
     }
     /// An encoder of `fields`.
@@ -193,14 +221,74 @@ impl Format {
                 )?)
             }
             Format::Registered(r) => Box::new(registered::Writer::new(r, fields)?),
+            Format::Debezium(_) => {
+                return Err(Error::invalid_arg(
+                    "Debezium's format can be read but not written: write json, connect_json or avro",
+                ));
+            }
+            Format::TimeUnits { of, units } => time_unit::encoder(of, units, fields)?,
         })
+    }
+    /// Declares the unit of the numbers in a timestamp column.
+    pub fn with_time_unit(self, column: &str, unit: TimeUnit) -> Format {
+        let (of, mut units) = match self {
+            Format::TimeUnits { of, units } => (of, units),
+            other => (Box::new(other), BTreeMap::new()),
+        };
+        units.insert(column.to_owned(), unit);
+        Format::TimeUnits { of, units }
+    }
+    fn without_time_units(&self) -> &Format {
+        match self {
+            Format::TimeUnits { of, .. } => of.without_time_units(),
+            other => other,
+        }
+    }
+    /// Whether the payloads are JSON, possibly behind a schema id.
+    fn is_json(&self) -> bool {
+        match self {
+            Format::Json | Format::ConnectJson | Format::FramedJson { .. } => true,
+            Format::Registered(r) => r.kind == Some(SchemaKind::Json),
+            Format::Debezium(of) | Format::TimeUnits { of, .. } => of.is_json(),
+            _ => false,
+        }
+    }
+    fn avro_schema(&self) -> Result<Option<avro::Schema>> {
+        match self {
+            Format::Avro { schema, .. } | Format::AvroWith(AvroOptions { schema, .. }) => {
+                avro::Schema::parse(schema).map(Some)
+            }
+            Format::Registered(r) if r.kind() == SchemaKind::Avro && !r.schemas.is_empty() => {
+                avro::Schema::parse(&r.union()?).map(Some)
+            }
+            _ => Ok(None),
+        }
     }
     /// As what a topic holds that is to be read: what a registry has is looked up. Without
     /// `declared` columns it has to be there.
     pub fn read(self, declared: bool) -> Result<Format> {
         match self {
             Format::Registered(r) if r.schemas.is_empty() => {
-                r.looked_up(declared).map(Format::Registered)
+                let subject = r.subject.clone();
+                let found = Format::Registered(r.looked_up(declared)?);
+                if !declared && let Ok(Some(schema)) = found.avro_schema() {
+                    for Field { name, ty } in schema.unconverted() {
+                        tracing::warn!(
+                            "{subject}: column \"{name}\" holds the raw value of a logical type; \
+                             declare it as {ty} to convert it"
+                        );
+                    }
+                }
+                Ok(found)
+            }
+            Format::Debezium(of) => Ok(Format::Debezium(match *of {
+                Format::Registered(r) if r.schemas.is_empty() => {
+                    Box::new(Format::Registered(r.looked_up(declared)?))
+                }
+                _ => of,
+            })),
+            Format::TimeUnits { of, units } => {
+                Ok(Format::TimeUnits { of: Box::new(of.read(declared)?), units })
             }
             other => Ok(other),
         }
@@ -237,6 +325,8 @@ impl Format {
                 Some(protobuf::Set::parse(descriptors, message)?.fields()?)
             }
             Format::Registered(r) => r.fields(name)?,
+            Format::Debezium(of) => of.avro_schema()?.and_then(|s| s.typed_fields(Some("after"))),
+            Format::TimeUnits { of, .. } => of.fields(name)?,
         })
     }
 }
@@ -286,7 +376,7 @@ fn columns_of(fields: &[Field], columns: &[ArrayRef]) -> Result<usize> {
         )));
     }
     for (f, c) in fields.iter().zip(columns) {
-        if *c.data_type() != f.ty.arrow() {
+        if !c.data_type().equals_datatype(&f.ty.arrow()) {
             return Err(Error::invalid_arg(format!(
                 "column \"{}\" is {} where the encoder writes {}",
                 f.name,
@@ -314,7 +404,27 @@ fn integers(column: &ArrayRef) -> &[i64] {
 pub(crate) fn check_json(text: &str) -> Result<(), String> {
     json::check(text.as_bytes())
 }
-pub(crate) use json::{write_text as write_json_text, write_value as write_json};
+pub(crate) use json::{
+    children as json_children, write_text as write_json_text, write_value as write_json,
+};
+
+/// Parses JSON texts as a nested type. The error is the first row that does not fit, and why.
+pub fn from_json(texts: &StringArray, ty: &Type) -> Result<ArrayRef, (usize, String)> {
+    let mut parsed = parse_texts(texts, ty);
+    parsed.bad.into_iter().next().map_or_else(|| Ok(parsed.columns.remove(0)), Err)
+}
+/// Parses JSON texts as a nested type. A row that does not fit is null.
+pub(crate) fn from_json_or_null(texts: &StringArray, ty: &Type) -> ArrayRef {
+    parse_texts(texts, ty).columns.remove(0)
+}
+fn parse_texts(texts: &StringArray, ty: &Type) -> Decoded {
+    let mut rows = column::Rows::new(&[Field::new("", ty.clone())], texts.len());
+    for json in texts {
+        let outcome = json.map_or(Ok(()), |json| text::read(json, &mut rows.columns[0]));
+        rows.end(outcome);
+    }
+    rows.finish()
+}
 
 /// A piece of someone's payload in a message: short, and with what cannot be printed escaped.
 pub(crate) fn quoted(text: &str) -> String {

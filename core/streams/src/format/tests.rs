@@ -27,6 +27,11 @@ pub(super) fn cell(ty: &Type, column: &ArrayRef, row: usize) -> serde_json::Valu
             let items = column.as_list::<i32>().value(row);
             (0..items.len()).map(|i| cell(of, &items, i)).collect()
         }
+        Type::Struct(_) | Type::Map(..) => {
+            let mut text = Vec::new();
+            write_json(ty, column, row, &mut text);
+            serde_json::from_slice(&text).expect("JSON")
+        }
     }
 }
 
@@ -48,12 +53,8 @@ fn one_column_formats_return_what_they_wrote() {
         Some(-0.0),
         Some(1e300),
     ]));
-    let texts: ArrayRef = std::sync::Arc::new(arrow_array::StringArray::from(vec![
-        Some("é"),
-        None,
-        Some(""),
-        Some("x"),
-    ]));
+    let texts: ArrayRef =
+        std::sync::Arc::new(StringArray::from(vec![Some("é"), None, Some(""), Some("x")]));
     let bytes: ArrayRef = std::sync::Arc::new(arrow_array::BinaryArray::from(vec![
         Some(&b"\xff"[..]),
         None,
@@ -192,7 +193,7 @@ fn a_format_refuses_columns_it_cannot_hold() {
         e.expect_err("too big").message(),
         "1099511627776 of column \"x\" does not fit the 32 bits of the format int32"
     );
-    let text: ArrayRef = std::sync::Arc::new(arrow_array::StringArray::from(vec!["a"]));
+    let text: ArrayRef = std::sync::Arc::new(StringArray::from(vec!["a"]));
     let e = Format::Json.encoder(&[x(Type::Int)]).expect("an encoder").encode(
         &[text],
         &mut Vec::new(),

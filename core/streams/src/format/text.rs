@@ -18,7 +18,13 @@ pub(super) struct Text {
 }
 impl Text {
     pub fn new(fields: &[Field]) -> Result<Text> {
-        if !matches!(fields, [Field { ty: Type::Decimal { .. }, .. }]) {
+        if !matches!(
+            fields,
+            [Field {
+                ty: Type::Decimal { .. } | Type::List(_) | Type::Struct(_) | Type::Map(..),
+                ..
+            }]
+        ) {
             one_field(
                 "text",
                 fields,
@@ -70,7 +76,7 @@ impl Encoder for Text {
     }
 }
 
-/// Appends the value that `text` is to a column of its type. Not for lists.
+/// Appends the value that `text` is to a column of its type. Nested values are JSON.
 pub(super) fn read(text: &str, column: &mut Column) -> Result<(), String> {
     let not = |what: &str| format!("{} is not {what}", super::quoted(text));
     match column.ty() {
@@ -90,12 +96,15 @@ pub(super) fn read(text: &str, column: &mut Column) -> Result<(), String> {
             let ms = text.parse().ok().or_else(|| calendar::parse(text));
             column.int(ms.ok_or_else(|| not("a time (ISO 8601, or milliseconds)"))?);
         }
-        Type::List(_) => unreachable!("a list has no text; the decoder was not made"),
+        Type::List(_) | Type::Struct(_) | Type::Map(..) => {
+            json::check(text.as_bytes()).map_err(|e| format!("not JSON: {e}"))?;
+            json::append(text.trim_ascii().as_bytes(), column)?;
+        }
     }
     Ok(())
 }
 
-/// Appends a value's text. The row is not null. Not for lists.
+/// Appends a value's text. The row is not null. Nested values are JSON.
 pub(super) fn write(ty: &Type, column: &ArrayRef, row: usize, out: &mut Vec<u8>) {
     match ty {
         Type::String | Type::Json => {
@@ -117,6 +126,6 @@ pub(super) fn write(ty: &Type, column: &ArrayRef, row: usize, out: &mut Vec<u8>)
             out.extend_from_slice(if column.as_boolean().value(row) { b"true" } else { b"false" });
         }
         Type::Timestamp => calendar::write(super::integers(column)[row], out),
-        Type::List(_) => unreachable!("a list has no text; the encoder was not made"),
+        Type::List(_) | Type::Struct(_) | Type::Map(..) => json::write_value(ty, column, row, out),
     }
 }

@@ -1,9 +1,10 @@
 //! A format as plans have it in JSON: its name, or an object of its name with its options.
 
-use super::{AvroHead, AvroOptions, Format, Registered, WriterSchema};
+use super::{AvroHead, AvroOptions, Format, Registered, TimeUnit, WriterSchema};
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::Value;
+use std::collections::BTreeMap;
 
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -38,6 +39,11 @@ enum Written {
         schema_id: Option<u32>,
     },
     Registered(Registered),
+    Debezium(Box<Format>),
+    TimeUnits {
+        of: Box<Format>,
+        units: BTreeMap<String, TimeUnit>,
+    },
 }
 
 /// JSON with options: `{"json": {"framed": true, "schema_id": 7}}` or
@@ -98,6 +104,8 @@ impl Serialize for Format {
                 Written::Protobuf { descriptors, message, framed: true, schema_id }
             }
             Format::Registered(r) => Written::Registered(r),
+            Format::Debezium(of) => Written::Debezium(of),
+            Format::TimeUnits { of, units } => Written::TimeUnits { of, units },
         };
         written.serialize(s)
     }
@@ -143,6 +151,8 @@ impl<'de> Deserialize<'de> for Format {
                 Format::AvroWith(AvroOptions { schema, head, schema_id, writers })
             }
             Written::Registered(r) => Format::Registered(r),
+            Written::Debezium(of) => Format::Debezium(of),
+            Written::TimeUnits { of, units } => Format::TimeUnits { of, units },
             Written::Protobuf { descriptors, message, framed: true, schema_id } => {
                 Format::FramedProtobuf { descriptors, message, schema_id }
             }

@@ -13,10 +13,13 @@
 //! | decimal | the same, where no digit is lost |
 //! | timestamp | timestamps, dates; what is finer than a millisecond is dropped |
 //! | list | lists of any kind whose elements are taken |
+//! | struct | structs, by member name; a missing member is null |
+//! | map | maps, and lists of structs of key and value |
+//! | list, struct, map | JSON texts |
 //! | json | texts that are JSON; anything else but times of day, durations, intervals and unions becomes JSON |
 
 use crate::format;
-use crate::types::Type;
+use crate::types::{Type, nested};
 use arrow_array::builder::StringBuilder;
 use arrow_array::cast::AsArray;
 use arrow_array::types::Float64Type;
@@ -38,7 +41,15 @@ pub(super) fn column(given: &ArrayRef, ty: &Type) -> Result<ArrayRef, String> {
     }
     match ty {
         Type::Json => return json(given),
+        _ if ty.is_nested() && Type::of_arrow(from) == Some(Type::String) => {
+            return format::from_json(plain(given, &DataType::Utf8)?.as_string(), ty)
+                .map_err(|(row, why)| format!("{}: row {row}: {why}", refused(from, ty)));
+        }
         Type::List(of) => return list(given, of),
+        Type::Struct(members) => {
+            return structure(given.as_struct_opt().ok_or_else(|| refused(from, ty))?, members);
+        }
+        Type::Map(key, value) => return map(given, key, value)?.ok_or_else(|| refused(from, ty)),
         _ if *from == ty.arrow() => return Ok(given.clone()),
         _ => {}
     }
@@ -136,8 +147,36 @@ fn list(given: &ArrayRef, of: &Type) -> Result<ArrayRef, String> {
     let all = lists(given)?
         .ok_or_else(|| refused(given.data_type(), &Type::List(Box::new(of.clone()))))?;
     let values = column(all.values(), of).map_err(|e| format!("with elements {e}"))?;
-    let item = Arc::new(Field::new("item", of.arrow(), true));
-    Ok(Arc::new(ListArray::new(item, all.offsets().clone(), values, all.nulls().cloned())))
+    Ok(nested::list_array(of, all.offsets().clone(), values, all.nulls().cloned()))
+}
+
+fn structure(given: &StructArray, members: &[crate::types::Field]) -> Result<ArrayRef, String> {
+    let names = given.column_names();
+    if let Some(extra) = names.iter().find(|n| members.iter().all(|m| m.name != **n)) {
+        return Err(format!("with a member \"{extra}\" that is not declared"));
+    }
+    let columns = members.iter().map(|m| match names.iter().position(|n| *n == m.name) {
+        Some(i) => column(&nested::member(given, i), &m.ty)
+            .map_err(|e| format!("with member \"{}\" {e}", m.name)),
+        None => Ok(new_null_array(&m.ty.arrow(), given.len())),
+    });
+    Ok(nested::struct_array(members, columns.collect::<Result<_, _>>()?, given.nulls().cloned()))
+}
+
+/// None unless it is a map or a list of pairs.
+fn map(given: &ArrayRef, key: &Type, value: &Type) -> Result<Option<ArrayRef>, String> {
+    let list = lists(given)?;
+    let entries = match &list {
+        Some(list) => list.values().as_struct_opt().map(|pairs| (list.offsets(), pairs.columns())),
+        None => given.as_map_opt().map(|map| (map.offsets(), map.entries().columns())),
+    };
+    let Some((offsets, [keys, values])) = entries else { return Ok(None) };
+    let keys = column(keys, key).map_err(|e| format!("with keys {e}"))?;
+    let values = column(values, value).map_err(|e| format!("with values {e}"))?;
+    if keys.null_count() > 0 {
+        return Err("with a null key".to_owned());
+    }
+    Ok(Some(nested::map_array((key, &keys), (value, &values), offsets, given.nulls())))
 }
 
 /// Values within each other, ready to be written row by row.

@@ -606,6 +606,7 @@ fn source(
     let format = o.value_format(&topic)?.unwrap_or(Format::Json).read(declared(false))?;
     let key_format = o.key_format(&topic)?.map(|f| f.read(declared(true))).transpose()?;
     let time = o.text("timestamp")?;
+    let time_units = o.text("timestamp_unit")?;
     let partitions = o.int("partitions")?.map(|n| i32::try_from(n).unwrap_or(i32::MAX));
     let grace_ms = o.duration("grace")?.unwrap_or(0);
     let idle_after_ms = o.duration("idle_after")?;
@@ -646,6 +647,8 @@ fn source(
         )));
     }
     let key_format = key_format.unwrap_or(if key.len() > 1 { Format::Json } else { Format::Text });
+    let format =
+        super::options::with_time_units(format, time_units.as_deref(), &fields, time.as_deref())?;
     let source_kind = match kind {
         Kind::Stream => SourceKind::Stream,
         Kind::Table => SourceKind::Table,

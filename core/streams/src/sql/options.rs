@@ -13,15 +13,17 @@ use super::Options;
 use crate::expr::{Scalar, parse_duration};
 use crate::format::{AvroHead, AvroOptions, Format, Registered, WriterSchema, from_base64};
 use crate::registry::SchemaKind;
-use crate::types::nearest;
+use crate::types::{Field, Type, nearest};
 use serde_json::{Map, Value};
 use wellhead_base::{Code, Error, Result};
 
-const FORMATS: [&str; 12] = [
+const FORMATS: [&str; 14] = [
     "raw",
     "text",
     "json",
     "connect_json",
+    "debezium_json",
+    "debezium_avro",
     "csv",
     "int64",
     "int32",
@@ -150,6 +152,17 @@ impl<'a> Reader<'a> {
                 _ => Format::Json,
             },
             "connect_json" => Format::ConnectJson,
+            "debezium" | "debezium_json" | "debezium-json" if format == OF_VALUE.format => {
+                Format::Debezium(Box::new(Format::Json))
+            }
+            "debezium_avro" | "debezium-avro-confluent" if format == OF_VALUE.format => {
+                Format::Debezium(Box::new(self.avro(of_topic, names)?))
+            }
+            other if other.starts_with("debezium") && format == OF_KEY.format => {
+                return Err(Error::invalid_arg(
+                    "keys are not change events: omit key_format, or use connect_json or avro",
+                ));
+            }
             "csv" | "delimited" => {
                 let given = self.text(delimiter)?;
                 let delimiter =
@@ -340,6 +353,31 @@ impl<'a> Reader<'a> {
             }
         }
     }
+}
+
+/// Applies the option `timestamp_unit`. `'created=s, seen=us'` names its columns. A bare `'s'` is
+/// for the event time column or, without one, for all timestamp columns.
+pub(super) fn with_time_units(
+    mut format: Format,
+    option: Option<&str>,
+    fields: &[Field],
+    event_time: Option<&str>,
+) -> Result<Format> {
+    for part in option.into_iter().flat_map(|o| o.split(',')) {
+        let (column, unit) =
+            part.rsplit_once('=').map_or((event_time, part), |(c, unit)| (Some(c.trim()), unit));
+        let unit = unit.to_owned().try_into().map_err(Error::invalid_arg)?;
+        let applies = |f: &&Field| f.ty == Type::Timestamp && column.is_none_or(|c| c == f.name);
+        if !fields.iter().any(|f| applies(&f)) {
+            let column = column.map_or("a column".to_owned(), |c| format!("\"{c}\""));
+            return Err(Error::invalid_arg(format!(
+                "timestamp_unit needs {column} to be declared as timestamp, outside the key"
+            )));
+        }
+        format =
+            fields.iter().filter(applies).fold(format, |of, f| of.with_time_unit(&f.name, unit));
+    }
+    Ok(format)
 }
 
 enum Given {

@@ -194,7 +194,7 @@ fn read_again(
     }
     for ((f, given), back) in schema.fields().iter().zip(cells).zip(&read.rows.columns) {
         // JSON may be written in another way, and lists have items of their own.
-        let exact = !matches!(f.ty, Type::Json | Type::List(_));
+        let exact = f.ty != Type::Json && !f.ty.is_nested();
         for row in (0..written.len()).filter(|row| written[*row].value.is_some()) {
             let same = given.is_null(row) == back.is_null(row)
                 && (!exact || given.slice(row, 1) == back.slice(row, 1));

@@ -6,17 +6,17 @@
 //! (values). Invariant: what one version wrote the next one reads.
 
 use crate::chunk::kernel;
-use crate::types::Type;
+use crate::types::{Type, nested};
 use arrow_array::builder::{
-    BinaryBuilder, BooleanBuilder, Decimal128Builder, Float64Builder, Int64Builder, ListBuilder,
-    StringBuilder, make_builder,
+    BinaryBuilder, BooleanBuilder, Decimal128Builder, Float64Builder, Int64Builder, StringBuilder,
 };
 use arrow_array::cast::AsArray;
 use arrow_array::types::{Decimal128Type, Float64Type, Int64Type, TimestampMillisecondType};
 use arrow_array::{
     Array, ArrayRef, BinaryArray, BooleanArray, Decimal128Array, Float64Array, Int64Array,
-    ListArray, StringArray, TimestampMillisecondArray,
+    StringArray, TimestampMillisecondArray,
 };
+use arrow_buffer::{NullBufferBuilder, OffsetBuffer};
 use std::sync::Arc;
 use wellhead_base::{Code, Error, Result};
 
@@ -68,7 +68,9 @@ enum Col<'a> {
     Decimal(&'a Decimal128Array),
     Text(&'a StringArray),
     Bytes(&'a BinaryArray),
-    List(&'a ListArray, Type),
+    /// A list or map with its offsets, or a struct without, and the child columns. It is encoded
+    /// as the number of entries (but for a struct), then each entry's children.
+    Nested(&'a ArrayRef, Option<&'a [i32]>, Vec<Col<'a>>),
 }
 
 fn typed<'a>(t: &Type, c: &'a ArrayRef) -> Col<'a> {
@@ -80,7 +82,19 @@ fn typed<'a>(t: &Type, c: &'a ArrayRef) -> Col<'a> {
         Type::Decimal { .. } => Col::Decimal(c.as_primitive::<Decimal128Type>()),
         Type::String | Type::Json => Col::Text(c.as_string::<i32>()),
         Type::Bytes => Col::Bytes(c.as_binary::<i32>()),
-        Type::List(of) => Col::List(c.as_list::<i32>(), (**of).clone()),
+        Type::List(of) => {
+            let list = c.as_list::<i32>();
+            Col::Nested(c, Some(list.value_offsets()), vec![typed(of, list.values())])
+        }
+        Type::Map(key, value) => {
+            let map = c.as_map();
+            let children = vec![typed(key, map.keys()), typed(value, map.values())];
+            Col::Nested(c, Some(map.value_offsets()), children)
+        }
+        Type::Struct(members) => {
+            let children = members.iter().zip(c.as_struct().columns());
+            Col::Nested(c, None, children.map(|(m, c)| typed(&m.ty, c)).collect())
+        }
     }
 }
 
@@ -104,6 +118,14 @@ fn one_of_equals(x: f64) -> f64 {
 pub(crate) fn key_columns(columns: &[ArrayRef]) -> Vec<ArrayRef> {
     let odd = |x: &f64| x.to_bits() != one_of_equals(*x).to_bits();
     let one = |c: &ArrayRef| -> ArrayRef {
+        if let Some(s) = c.as_struct_opt() {
+            let members = key_columns(s.columns());
+            return Arc::new(arrow_array::StructArray::new(
+                s.fields().clone(),
+                members,
+                s.nulls().cloned(),
+            ));
+        }
         match c.as_primitive_opt::<Float64Type>() {
             Some(f) if f.values().iter().any(odd) => {
                 Arc::new(f.unary::<_, Float64Type>(one_of_equals))
@@ -154,7 +176,7 @@ impl Col<'_> {
             Col::Decimal(a) => a.is_valid(row),
             Col::Text(a) => a.is_valid(row),
             Col::Bytes(a) => a.is_valid(row),
-            Col::List(a, _) => a.is_valid(row),
+            Col::Nested(a, ..) => a.is_valid(row),
         };
         if !valid {
             out.push(0);
@@ -182,12 +204,12 @@ impl Col<'_> {
             }
             Col::Text(a) => text(out, a.value(row).as_bytes()),
             Col::Bytes(a) => text(out, a.value(row)),
-            Col::List(a, of) => {
-                let items = a.value(row);
-                put_len(out, items.len());
-                let col = typed(of, &items);
-                for i in 0..items.len() {
-                    col.put(i, layout, out);
+            Col::Nested(_, None, members) => members.iter().for_each(|m| m.put(row, layout, out)),
+            Col::Nested(_, Some(offsets), children) => {
+                let entries = nested::range(offsets, row);
+                put_len(out, entries.len());
+                for i in entries {
+                    children.iter().for_each(|c| c.put(i, layout, out));
                 }
             }
         }
@@ -259,7 +281,7 @@ enum Build {
     Decimal(Decimal128Builder),
     Text(StringBuilder),
     Bytes(BinaryBuilder),
-    List(ListBuilder<Box<dyn arrow_array::builder::ArrayBuilder>>, Type),
+    Nested(Box<NestedBuilder>),
 }
 
 impl Build {
@@ -274,9 +296,9 @@ impl Build {
             }
             Type::String | Type::Json => Build::Text(StringBuilder::with_capacity(len, len * 8)),
             Type::Bytes => Build::Bytes(BinaryBuilder::with_capacity(len, len * 8)),
-            Type::List(of) => {
-                Build::List(ListBuilder::new(make_builder(&of.arrow(), len)), (**of).clone())
-            }
+            Type::List(of) => NestedBuilder::start(t, [&**of]),
+            Type::Map(key, value) => NestedBuilder::start(t, [&**key, &**value]),
+            Type::Struct(members) => NestedBuilder::start(t, members.iter().map(|m| &m.ty)),
         }
     }
     fn null(&mut self) {
@@ -287,7 +309,7 @@ impl Build {
             Build::Decimal(b) => b.append_null(),
             Build::Text(b) => b.append_null(),
             Build::Bytes(b) => b.append_null(),
-            Build::List(b, _) => b.append_null(),
+            Build::Nested(b) => b.null(),
         }
     }
     fn read(&mut self, from: &mut &[u8], layout: Layout, scratch: &mut Vec<u8>) -> Result<()> {
@@ -313,17 +335,7 @@ impl Build {
                 std::str::from_utf8(text(from, layout, scratch)?).map_err(|_| damaged())?,
             ),
             Build::Bytes(b) => b.append_value(text(from, layout, scratch)?),
-            Build::List(b, of) => {
-                let n = take_len(from)?;
-                if n > from.len() {
-                    return Err(damaged());
-                }
-                let mut items = Build::new(of, n);
-                for _ in 0..n {
-                    items.read(from, layout, scratch)?;
-                }
-                append_items(b, &items.finish());
-            }
+            Build::Nested(b) => b.read(from, layout, scratch)?,
         }
         Ok(())
     }
@@ -336,40 +348,59 @@ impl Build {
             Build::Decimal(b) => Arc::new(b.finish()),
             Build::Text(b) => Arc::new(b.finish()),
             Build::Bytes(b) => Arc::new(b.finish()),
-            Build::List(b, _) => Arc::new(b.finish()),
+            Build::Nested(b) => b.finish(),
         }
     }
 }
 
-/// Lists are rare and short: their items go over one by one.
-fn append_items(
-    list: &mut ListBuilder<Box<dyn arrow_array::builder::ArrayBuilder>>,
-    items: &ArrayRef,
-) {
-    let values = list.values().as_any_mut();
-    for i in 0..items.len() {
-        let null = items.is_null(i);
-        if let Some(b) = values.downcast_mut::<StringBuilder>() {
-            b.append_option((!null).then(|| items.as_string::<i32>().value(i)));
-        } else if let Some(b) = values.downcast_mut::<Int64Builder>() {
-            b.append_option((!null).then(|| items.as_primitive::<Int64Type>().value(i)));
-        } else if let Some(b) = values.downcast_mut::<Float64Builder>() {
-            b.append_option((!null).then(|| items.as_primitive::<Float64Type>().value(i)));
-        } else if let Some(b) = values.downcast_mut::<Decimal128Builder>() {
-            b.append_option((!null).then(|| items.as_primitive::<Decimal128Type>().value(i)));
-        } else if let Some(b) = values.downcast_mut::<BooleanBuilder>() {
-            b.append_option((!null).then(|| items.as_boolean().value(i)));
-        } else if let Some(b) = values.downcast_mut::<BinaryBuilder>() {
-            b.append_option((!null).then(|| items.as_binary::<i32>().value(i)));
-        } else if let Some(b) =
-            values.downcast_mut::<arrow_array::builder::TimestampMillisecondBuilder>()
-        {
-            b.append_option(
-                (!null).then(|| items.as_primitive::<TimestampMillisecondType>().value(i)),
-            );
+struct NestedBuilder {
+    ty: Type,
+    children: Vec<Build>,
+    lengths: Vec<usize>,
+    valid: NullBufferBuilder,
+}
+
+impl NestedBuilder {
+    fn start<'a>(ty: &Type, children: impl IntoIterator<Item = &'a Type>) -> Build {
+        Build::Nested(Box::new(NestedBuilder {
+            ty: ty.clone(),
+            children: children.into_iter().map(|t| Build::new(t, 0)).collect(),
+            lengths: Vec::new(),
+            valid: NullBufferBuilder::new(0),
+        }))
+    }
+    fn null(&mut self) {
+        if let Type::Struct(_) = self.ty {
+            self.children.iter_mut().for_each(Build::null);
+        }
+        self.lengths.push(0);
+        self.valid.append_null();
+    }
+    fn read(&mut self, from: &mut &[u8], layout: Layout, scratch: &mut Vec<u8>) -> Result<()> {
+        let entries = if let Type::Struct(_) = self.ty { 1 } else { take_len(from)? };
+        for _ in 0..entries {
+            self.children.iter_mut().try_for_each(|c| c.read(from, layout, scratch))?;
+        }
+        self.lengths.push(entries);
+        self.valid.append_non_null();
+        Ok(())
+    }
+    fn finish(&mut self) -> ArrayRef {
+        let mut children: Vec<ArrayRef> = self.children.drain(..).map(Build::finish).collect();
+        let offsets = OffsetBuffer::from_lengths(self.lengths.drain(..));
+        let nulls = self.valid.finish();
+        match &self.ty {
+            Type::List(of) => nested::list_array(of, offsets, children.remove(0), nulls),
+            Type::Map(key, value) => nested::map_array(
+                (key, &children[0]),
+                (value, &children[1]),
+                &offsets,
+                nulls.as_ref(),
+            ),
+            Type::Struct(members) => nested::struct_array(members, children, nulls),
+            ty => unreachable!("{ty} is not nested"),
         }
     }
-    list.append(true);
 }
 
 fn text<'a, 'b: 'a>(

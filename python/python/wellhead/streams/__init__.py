@@ -22,7 +22,16 @@ from . import functions as functions
 from ._app import App, Diff
 from ._driver import Record, TestDriver
 from ._expr import Expr, When, call, col, expr, lit, when
-from ._formats import avro, connect_json, csv, framed_json, protobuf, registry
+from ._formats import (
+    avro,
+    connect_json,
+    csv,
+    debezium,
+    framed_json,
+    protobuf,
+    registry,
+    timestamp_units,
+)
 from ._frame import Column, Frame
 from ._live_view import LiveView
 from ._process import State
@@ -89,6 +98,7 @@ __all__ = [
     "count",
     "count_distinct",
     "csv",
+    "debezium",
     "earliest_by_offset",
     "expr",
     "first",
@@ -108,6 +118,7 @@ __all__ = [
     "sliding",
     "stddev",
     "string_agg",
+    "timestamp_units",
     "tumble",
     "variance",
     "when",

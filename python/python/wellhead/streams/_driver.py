@@ -161,7 +161,7 @@ def _write(v: Any, format: Any, fields: Optional[Sequence[Mapping[str, str]]]) -
     if v is None or isinstance(v, bytes):
         return v
     name = format_name(format)
-    if name == "json":
+    if name == "json" or (name == "text" and isinstance(v, dict)):
         return json.dumps(v, default=_json_default).encode()
     if name == "text":
         return _text(v)

@@ -217,6 +217,10 @@ class Expr:
         """What is done with JSON."""
         return Json(self)
 
+    def field(self, name: str) -> "Expr":
+        """A member of a struct or JSON object, or a map's value for this key."""
+        return call("json_get", self, '$["' + name.replace('"', '""') + '"]')
+
     @property
     def list(self) -> "Lists":
         """What is done with lists."""

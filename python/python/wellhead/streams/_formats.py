@@ -84,6 +84,12 @@ Where = Callable[[], Optional[str]]
 
 def of_registry(written: Any, topic: str, part: str, where: Where) -> Optional[Dict[str, Any]]:
     """What the plan has for a `registry` format of a topic's keys or values; None for others."""
+    if isinstance(written, dict) and "debezium" in written:
+        inner = of_registry(written["debezium"], topic, part, where)
+        return inner and {"debezium": inner}
+    if isinstance(written, dict) and "time_units" in written:
+        inner = of_registry(written["time_units"]["of"], topic, part, where)
+        return inner and {"time_units": {**written["time_units"], "of": inner}}
     if not isinstance(written, dict) or "registry" not in written:
         return None
     options = dict(written["registry"])
@@ -113,7 +119,7 @@ def sink_format(given: FormatLike, what: str, topic: str, part: str, where: Wher
     made = of_registry(written, topic, part, where)
     if made is None:
         return written
-    if made["registered"].get("kind") == "protobuf":
+    if made.get("registered", {}).get("kind") == "protobuf":
         return look_up(made, False, part)[0]  # of columns alone none is made
     return made
 
@@ -128,12 +134,32 @@ def connect_json() -> Dict[str, Any]:
     return {"json": {"connect": True}}
 
 
+def debezium(of: FormatLike = "json") -> Dict[str, Any]:
+    """Debezium's change events, as the rows of the captured table.
+
+    `of` is the connector's converter: "json" (with or without schemas), `registry()` or `avro()`.
+    """
+    return {"debezium": format_json(of)}
+
+
+def timestamp_units(units: Mapping[str, str], of: FormatLike = "json") -> Dict[str, Any]:
+    """The format `of`, where the numbers in these timestamp columns are not milliseconds.
+
+    Units are "d", "s", "ms", "us" and "ns": `timestamp_units({"at": "s"})`.
+    """
+    return {"time_units": {"of": format_json(of), "units": dict(units)}}
+
+
 def format_json(given: FormatLike, what: str = "format") -> Any:
     if isinstance(given, str):
         if given == "csv":
             return csv()
         if given == "registry":
             return registry()
+        if given in ("debezium", "debezium_json", "debezium_avro"):
+            return debezium("registry" if given == "debezium_avro" else "json")
+        if given == "connect_json":
+            return connect_json()
         if given not in _NAMES:
             import difflib
 
@@ -147,5 +173,8 @@ def format_json(given: FormatLike, what: str = "format") -> Any:
 def format_name(given: Any) -> str:
     if isinstance(given, str):
         return given
+    inner = given.get("debezium") or given.get("time_units", {}).get("of")
+    if inner and format_name(inner) == "json":
+        return "json"
     # Behind a frame it is no JSON that Python's own could read.
     return "framed_json" if given.get("json", {}).get("framed") else str(next(iter(given)))

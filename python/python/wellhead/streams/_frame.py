@@ -1,6 +1,7 @@
 """`Frame`: rows as columns, as functions get them and as tables show them."""
 
 import datetime as _dt
+import functools
 import json as _json
 from typing import Any, Dict, Iterator, List, Optional, Tuple
 
@@ -184,6 +185,18 @@ def _cell(v: Any) -> str:
     return str(v)
 
 
+@functools.lru_cache(maxsize=256)
+def _type_parts(type: str) -> Tuple[str, Dict[str, str]]:
+    kind, parts = _Frame.type_parts(type)
+    return kind, dict(parts)
+
+
+def _member_type(type: str, name: Any) -> str:
+    """The type of a struct's member or of a map's values."""
+    kind, parts = _type_parts(type)
+    return parts.get(name if kind == "struct" else "item", "")
+
+
 def _python(values: List[Any], type: str) -> List[Any]:
     """The border's values as Python's own."""
     if type == "timestamp":
@@ -191,6 +204,9 @@ def _python(values: List[Any], type: str) -> List[Any]:
     if type.startswith("list<"):
         inner = type[5:-1]
         return [None if v is None else _python(v, inner) for v in values]
+    if type.startswith(("struct<", "map<")) and "timestamp" in type:
+        for value in filter(None, values):
+            value.update({k: _python([v], _member_type(type, k))[0] for k, v in value.items()})
     return values
 
 
@@ -204,8 +220,10 @@ def _engine(value: Any, type: str) -> Any:
         return _json.dumps(value)
     if type.startswith("list<") and not isinstance(value, (str, bytes)):
         inner = type[5:-1]
-        if inner in ("timestamp", "json") or inner.startswith("list<"):
+        if _converts(inner):
             return [_engine(v, inner) for v in value]
+    if isinstance(value, dict):
+        return {k: _engine(v, _member_type(type, k)) for k, v in value.items()}
     return value
 
 
@@ -220,4 +238,4 @@ def native(given: Any, types: Columns) -> _Frame:
 
 
 def _converts(type: Optional[str]) -> bool:
-    return type is not None and (type in ("timestamp", "json") or type.startswith("list<"))
+    return type is not None and (type in ("timestamp", "json") or bool(_type_parts(type)[1]))

@@ -23,6 +23,17 @@ class Type(str):
     def list_of(item: Any) -> "Type":
         return Type(f"list<{type_name(item)}>")
 
+    @staticmethod
+    def struct_of(members: Mapping[str, Any]) -> "Type":
+        """A struct with a type for each member. In a schema, the mapping alone means the same."""
+        quoted = {name.replace('"', '""'): type_name(t) for name, t in members.items()}
+        return Type("struct<" + ", ".join(f'"{name}": {t}' for name, t in quoted.items()) + ">")
+
+    @staticmethod
+    def map_of(key: Any, value: Any) -> "Type":
+        """A map with keys of type str, int or bool. `dict[K, V]` means JSON instead."""
+        return Type(f"map<{type_name(key)}, {type_name(value)}>")
+
 
 Type.BOOL, Type.INT, Type.FLOAT, Type.STRING = Type("bool"), Type("int"), Type("float"), Type("string")
 Type.BYTES, Type.TIMESTAMP, Type.JSON = Type("bytes"), Type("timestamp"), Type("json")
@@ -47,6 +58,8 @@ def type_name(t: Any) -> str:
     """The engine's name of a type: of a Python type, a text or a `Type`. What a text means the engine says."""
     if isinstance(t, str):
         return str(t)
+    if isinstance(t, Mapping):
+        return str(Type.struct_of(t))
     known = _PYTHON.get(t)
     if known is not None:
         return str(known)

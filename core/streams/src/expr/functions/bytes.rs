@@ -39,6 +39,7 @@ pub(super) const TABLE: &[Function] = &[
                             a.error(format!("{} is a list; hash what is in it", a.describe(i)))
                         );
                     }
+                    Some(Type::Struct(_) | Type::Map(..)) => a.force(i, &Type::Json)?,
                     Some(_) => {}
                 }
             }
@@ -260,7 +261,7 @@ fn hash_column(v: &Value, ty: &Type, hashes: &mut [u64]) {
             let s = a.as_string::<i32>();
             run(hashes, &|i, seed| xxh64(s.value(i).as_bytes(), seed));
         }
-        Type::List(_) => unreachable!("binding refuses lists"),
+        Type::List(_) | Type::Struct(_) | Type::Map(..) => unreachable!("binding leaves scalars"),
     }
 }
 

@@ -4,6 +4,7 @@
 use super::{Args, Function, MANY, Outcome, row};
 use crate::chunk::kernel as arrow_error;
 use crate::expr::eval::{Kernel, Numbers, Texts, Value, apply, nulls, strict};
+use crate::expr::json_order;
 use crate::types::Type;
 use arrow_array::cast::AsArray;
 use arrow_array::types::Float64Type;
@@ -49,10 +50,14 @@ pub(crate) enum Op {
     Ge,
 }
 
-fn comparable(args: &mut Args<'_>, of: &[usize]) -> Result<Type> {
+pub(super) fn comparable(args: &mut Args<'_>, of: &[usize]) -> Result<Type> {
     let ty = args.common(of)?;
-    if let Type::List(_) = ty {
-        return Err(args.error(format!("lists like {} cannot be compared", args.describe(of[0]))));
+    if ty.is_nested() {
+        let kind = if let Type::List(_) = ty { "lists" } else { "structs and maps" };
+        let first = args.describe(of[0]);
+        return Err(
+            args.error(format!("{kind} like {first} cannot be compared: cast them to json"))
+        );
     }
     Ok(ty)
 }
@@ -64,6 +69,9 @@ fn binary(args: &mut Args<'_>, op: Op) -> Result<Outcome> {
 
 /// Compares two values of one type.
 pub(crate) fn kernel(op: Op, ty: &Type) -> Kernel {
+    if *ty == Type::Json {
+        return by_json_order(kernel(op, &Type::String));
+    }
     if *ty == Type::Float {
         // Arrow's kernels have IEEE's total order, in which minus zero is below zero.
         return match op {
@@ -84,6 +92,14 @@ pub(crate) fn kernel(op: Op, ty: &Type) -> Kernel {
         Op::Ge => arrow_ord::cmp::gt_eq,
     };
     Arc::new(move |args, _| Ok(Arc::new(f(&args[0], &args[1]).map_err(arrow_error)?)))
+}
+/// Applies a comparison of strings to the sort keys of two JSON values.
+fn by_json_order(compare: Kernel) -> Kernel {
+    let keys = |value: &Value| match value {
+        Value::Array(a) => Value::Array(json_order::keys(a)),
+        Value::Scalar(a) => Value::Scalar(json_order::keys(a)),
+    };
+    Arc::new(move |args, rows| compare(&[keys(&args[0]), keys(&args[1])], rows))
 }
 // SQL's = is exact.
 #[allow(clippy::float_cmp)]
@@ -112,9 +128,11 @@ fn distinct(args: &mut Args<'_>) -> Result<Outcome> {
     let ty = comparable(args, &[0, 1])?;
     if ty != Type::Float {
         let f = arrow_ord::cmp::distinct;
+        let differ: Kernel =
+            Arc::new(move |args, _| Ok(Arc::new(f(&args[0], &args[1]).map_err(arrow_error)?)));
         return Ok(Outcome::Kernel(
             Type::Bool,
-            Arc::new(move |args, _| Ok(Arc::new(f(&args[0], &args[1]).map_err(arrow_error)?))),
+            if ty == Type::Json { by_json_order(differ) } else { differ },
         ));
     }
     let differ = kernel(Op::Ne, &ty);

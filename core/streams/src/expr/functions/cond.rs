@@ -84,7 +84,7 @@ fn coalesce(args: &mut Args<'_>) -> Result<Outcome> {
 
 fn nullif(args: &mut Args<'_>) -> Result<Outcome> {
     let kept = args.list[0].clone();
-    let ty = args.common(&[0, 1])?;
+    let ty = compare::comparable(args, &[0, 1])?;
     let result = kept.ty.clone().unwrap_or_else(|| ty.clone());
     // a keeps its own type; only the comparison sees the common one.
     if kept.ty.is_some() {
@@ -92,9 +92,7 @@ fn nullif(args: &mut Args<'_>) -> Result<Outcome> {
     } else {
         args.list.push(args.list[0].clone());
     }
-    if let Type::List(_) = ty {
-        return Err(args.error("lists cannot be compared"));
-    }
+
     let eq = compare::kernel(Op::Eq, &ty);
     Ok(Outcome::Kernel(
         result,
@@ -109,10 +107,8 @@ fn nullif(args: &mut Args<'_>) -> Result<Outcome> {
 
 fn extreme(args: &mut Args<'_>, op: Op) -> Result<Outcome> {
     let all: Vec<usize> = (0..args.len()).collect();
-    let ty = args.common(&all)?;
-    if let Type::List(_) = ty {
-        return Err(args.error("lists cannot be compared"));
-    }
+    let ty = compare::comparable(args, &all)?;
+    let is_json = ty == Type::Json;
     let better = compare::kernel(op, &ty);
     Ok(Outcome::Kernel(
         ty,
@@ -122,7 +118,10 @@ fn extreme(args: &mut Args<'_>, op: Op) -> Result<Outcome> {
                 let next = next.clone().into_array(rows)?;
                 let wins = better(&[Value::Array(next.clone()), Value::Array(best.clone())], rows)?;
                 let wins = wins.as_boolean();
-                let take = |i: usize| if wins.is_null(i) { best.is_null(i) } else { wins.value(i) };
+                let absent = |i: usize| {
+                    best.is_null(i) || is_json && best.as_string::<i32>().value(i).trim() == "null"
+                };
+                let take = |i: usize| if wins.is_null(i) { absent(i) } else { wins.value(i) };
                 let mask = BooleanArray::new(BooleanBuffer::collect_bool(rows, take), None);
                 best = arrow_select::zip::zip(&mask, &next, &best).map_err(arrow_error)?;
             }

@@ -2,6 +2,7 @@
 //! binding makes the arguments the types it wants and gives the type and the kernel of the result.
 //! What each does is in the file of its kind.
 
+mod access;
 mod arith;
 mod bytes;
 mod compare;

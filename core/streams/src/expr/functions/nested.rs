@@ -2,10 +2,12 @@
 //! count from the end.
 
 use super::compare::{self, Op};
-use super::{Args, Function, Outcome, row};
+use super::{Args, Function, Outcome, access, row};
 use crate::chunk::kernel as arrow_error;
 use crate::expr::eval::{Kernel, Numbers, Texts, Value, strict};
 use crate::expr::json::{self, Step};
+use crate::expr::json_order;
+use crate::expr::typed::convert;
 use crate::types::Type;
 use arrow_array::builder::StringBuilder;
 use arrow_array::cast::AsArray;
@@ -59,10 +61,23 @@ pub(super) const TABLE: &[Function] = &[
         },
     ),
     row(
+        "json_sort_key",
+        &[],
+        (1, 1),
+        "json_sort_key(json): a string that sorts, groups and joins as the value compares",
+        |a| {
+            a.force(0, &Type::Json)?;
+            Ok(Outcome::Kernel(
+                Type::String,
+                Arc::new(|args, _| Ok(json_order::keys(args[0].array()))),
+            ))
+        },
+    ),
+    row(
         "list_get",
         &["list_element", "element_at"],
         (2, 2),
-        "list_get(list, n), list[n]: the item at n, the first is 0; of JSON too",
+        "list_get(list, n), list[n]: the item at n, the first is 0; of JSON and maps too",
         list_get,
     ),
     row(
@@ -75,10 +90,21 @@ pub(super) const TABLE: &[Function] = &[
 ];
 
 fn text_or_json(args: &mut Args<'_>) -> Result<()> {
-    if args.ty(0) == Some(&Type::Json) { Ok(()) } else { args.want(0, &Type::String) }
+    if args.ty(0).is_some_and(|ty| *ty == Type::Json || ty.is_nested()) {
+        args.force(0, &Type::Json)
+    } else {
+        args.want(0, &Type::String)
+    }
 }
 
-fn at_path(args: &mut Args<'_>, scalar: bool) -> Result<Outcome> {
+pub(super) fn at_path(args: &mut Args<'_>, scalar: bool) -> Result<Outcome> {
+    if let Some(path) = args.constant_text(1)
+        && args.ty(0).is_some_and(Type::is_nested)
+    {
+        let steps = json::parse_path(path).map_err(|e| args.error(e))?;
+        let found = access::path(args.list[0].clone(), &steps)?;
+        return Ok(Outcome::Done(if scalar { convert(found, &Type::String)? } else { found }));
+    }
     text_or_json(args)?;
     args.want(1, &Type::String)?;
     let ty = if scalar { Type::String } else { Type::Json };
@@ -121,7 +147,11 @@ fn json_column<'a>(
     out.finish()
 }
 
-fn list_get(args: &mut Args<'_>) -> Result<Outcome> {
+pub(super) fn list_get(args: &mut Args<'_>) -> Result<Outcome> {
+    if let Some(Type::Map(key, value)) = args.ty(0).cloned() {
+        args.want(1, &key)?;
+        return Ok(Outcome::Kernel((*value).clone(), access::map_lookup(*value)));
+    }
     args.want(1, &Type::Int)?;
     if args.ty(0) == Some(&Type::Json) {
         return Ok(Outcome::Kernel(
@@ -167,11 +197,14 @@ fn list_contains(args: &mut Args<'_>) -> Result<Outcome> {
     let Some(Type::List(of)) = args.ty(0).cloned() else {
         return Err(args.error(format!("{} is no list", args.describe(0))));
     };
-    if matches!(*of, Type::List(_)) {
-        return Err(args.error("lists of lists cannot be compared"));
+    if of.is_nested() {
+        return Err(args.error("lists of lists, structs or maps cannot be compared"));
     }
     if let Type::Decimal { .. } = *of {
         args.settle(1);
+    }
+    if *of == Type::Json && args.ty(1).is_some_and(Type::numeric) {
+        args.force(1, &of)?;
     }
     args.want(1, &of)?;
     let eq: Kernel = compare::kernel(Op::Eq, &of);

@@ -118,7 +118,7 @@ fn recase(
 }
 
 fn length(args: &mut Args<'_>) -> Result<Outcome> {
-    if !matches!(args.ty(0), Some(Type::Bytes | Type::List(_))) {
+    if !matches!(args.ty(0), Some(Type::Bytes | Type::List(_) | Type::Map(..))) {
         want_texts(args, 1)?;
     }
     Ok(Outcome::Kernel(
@@ -136,7 +136,7 @@ fn length(args: &mut Args<'_>) -> Result<Outcome> {
                 (Some(s), ..) => (0..rows).map(|i| s.value(i).chars().count() as i64).collect(),
                 (_, Some(b), _) => b.offsets().lengths().map(|n| n as i64).collect(),
                 (.., Some(l)) => l.offsets().lengths().map(|n| n as i64).collect(),
-                _ => unreachable!("binding saw to the type"),
+                _ => a.as_map().offsets().lengths().map(|n| n as i64).collect(),
             };
             Ok(int_column(lengths, a.nulls().cloned(), &Type::Int))
         }),

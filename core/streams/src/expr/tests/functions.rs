@@ -323,6 +323,7 @@ fn json_and_lists() {
         ("json_length(j)", "int", "null | 2 | null | null"),
         ("json_valid(s)", "bool", "false | false | null | false"),
         ("json_valid(j)", "bool", "true | true | null | true"),
+        ("json_sort_key(9) < json_sort_key(10)", "bool", "true | true | true | true"),
         ("l[0]", "string", r#""u" | null | null | "w""#),
         ("list_get(l, -1)", "string", r#""w" | null | null | "w""#),
         ("list_get(l, b)", "string", r#""w" | null | null | null"#),

@@ -3,6 +3,7 @@
 //! names, apostrophes for texts without backslashes, `a.b` and `a['b']` look into JSON.
 
 mod dialect;
+pub(crate) mod nested_type;
 mod read;
 mod source;
 
@@ -34,6 +35,7 @@ pub(crate) fn parser<'a>(text: &'a str, dialect: &'a Sql) -> Result<Parser<'a>> 
             ),
         ));
     }
+    let tokens = nested_type::fold_casts(tokens);
     Ok(Parser::new(dialect).with_recursion_limit(DEPTH_MAX).with_tokens_with_locations(tokens))
 }
 

@@ -341,7 +341,7 @@ impl<'a> Reader<'a> {
         chain: &[ast::AccessExpr],
         depth: usize,
     ) -> Result<Expr> {
-        for (i, a) in chain.iter().enumerate() {
+        for a in chain {
             let step = match a {
                 ast::AccessExpr::Dot(ast::Expr::Identifier(i)) => json::Step::Key(i.value.clone()),
                 ast::AccessExpr::Subscript(ast::Subscript::Index { index }) => match self
@@ -352,8 +352,10 @@ impl<'a> Reader<'a> {
                     Expr::Lit(Scalar::Int(n)) if chain.len() > 1 || json_of(&base).is_some() => {
                         json::Step::Index(n)
                     }
-                    other if i + 1 == chain.len() => return Ok(call("list_get", [base, other])),
-                    _ => return Err(self.no(index, "a place inside JSON is a number or a text")),
+                    other => {
+                        base = call("list_get", [base, other]);
+                        continue;
+                    }
                 },
                 ast::AccessExpr::Dot(e) => return Err(self.no(e, "after a dot stands a name")),
                 ast::AccessExpr::Subscript(s) => {
@@ -547,7 +549,12 @@ pub(crate) fn type_of(t: &ast::DataType) -> Result<Type> {
         return Ok(Type::List(Box::new(type_of(of)?)));
     }
     let text = t.to_string();
-    if let ast::DataType::Decimal(_) | ast::DataType::Numeric(_) | ast::DataType::Dec(_) = t {
+    if text.ends_with('>')
+        || matches!(
+            t,
+            ast::DataType::Decimal(_) | ast::DataType::Numeric(_) | ast::DataType::Dec(_)
+        )
+    {
         return Type::parse(&text);
     }
     let text = text.split('(').next().unwrap_or_default();

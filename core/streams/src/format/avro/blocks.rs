@@ -25,7 +25,17 @@ pub struct Block {
 impl Blocks {
     pub fn new(schema: &str, fields: &[Field]) -> Result<Blocks> {
         let options = AvroOptions { schema: schema.to_owned(), ..AvroOptions::default() };
-        Ok(Blocks { reader: Reader::new(&options, fields)?, fields: fields.to_vec() })
+        Ok(Blocks {
+            reader: Reader::new(&options, fields)?.with_logical_json(),
+            fields: fields.to_vec(),
+        })
+    }
+
+    /// The columns of a file with this schema, with nested and logical types.
+    pub fn columns(schema: &str) -> Result<Vec<Field>> {
+        let schema = super::Schema::parse(schema)?;
+        let single = || vec![Field::new("value", schema.typed_column(schema.root))];
+        Ok(schema.typed_fields(None).unwrap_or_else(single))
     }
 
     /// The timestamps among the columns whose writer has more digits than milliseconds.

@@ -13,7 +13,7 @@
 //! | bytes, fixed (and decimals in them) | bytes (string, where it is UTF-8) |
 //! | string, enum | string (bytes; json for a string that holds JSON) |
 //! | array of T | list of T's column |
-//! | record, map, any other union, an array of those | json (bytes in it are base64) |
+//! | record, map, any other union, an array of those | json, with bytes in base64 (struct, map) |
 //!
 //! What is no record (`"string"`, `"long"`: keys of Java's producers) is one column of any name,
 //! and a null there no payload.
@@ -39,6 +39,7 @@ mod read;
 mod resolve;
 mod schema;
 mod single;
+mod typed;
 mod write;
 
 #[cfg(test)]

@@ -1,5 +1,7 @@
 //! Avro to columns: one pass over the payload by a plan made from the schema and the fields.
 
+mod typed;
+
 use super::resolve::resolve;
 use super::schema::{Id, Node, Schema};
 use super::{AvroHead, AvroOptions, DEPTH_MAX, single};
@@ -65,6 +67,11 @@ impl Reader {
             )));
         }
         Ok(Reader { sources, fields: fields.to_vec(), head: options.head })
+    }
+    /// Shows logical types inside json columns as text.
+    pub(super) fn with_logical_json(mut self) -> Reader {
+        self.sources.iter_mut().for_each(|s| s.schema.logical_json = true);
+        self
     }
     /// The timestamps among the columns of a record that lose digits.
     pub(super) fn shortened(&self) -> Vec<&str> {
@@ -191,7 +198,7 @@ fn root(schema: &Schema, fields: &[Field], own: bool) -> Result<Plan> {
     }
     match fields {
         [] => Ok(Plan::Skip(schema.root)),
-        [f] if own && !schema.fits(schema.root, &f.ty) => Err(schema.misfit(schema.root, f)),
+        [f] if own && !schema.reads(schema.root, &f.ty) => Err(schema.misfit(schema.root, f)),
         [_] => Ok(Plan::Column(0, schema.root)),
         _ => Err(super::one_value(fields)),
     }
@@ -214,7 +221,7 @@ fn plan(
         let name = format!("{prefix}{name}");
         let whole = fields.iter().position(|f| f.name == name);
         if let Some(i) = whole {
-            if own && !schema.fits(*id, &fields[i].ty) {
+            if own && !schema.reads(*id, &fields[i].ty) {
                 return Err(schema.misfit(*id, &fields[i]));
             }
             found[i] = true;
@@ -449,7 +456,7 @@ impl<'a> Cursor<'a> {
         Ok(())
     }
 
-    /// Appends a value; `Schema::fits` has said that the column takes it.
+    /// Appends a value; `Schema::reads` has said that the column takes it.
     fn read(&mut self, id: Id, column: &mut Column, depth: u32) -> Result<(), String> {
         let depth = Self::deeper(depth)?;
         let schema = self.schema;
@@ -460,6 +467,10 @@ impl<'a> Cursor<'a> {
         {
             let (_, branch) = self.branch(id)?;
             return self.read(branch, column, depth);
+        }
+        if let Some(logical) = self.logical(id).filter(|l| l.converts_to(column.ty())) {
+            let (logical, raw) = self.raw(logical, node)?;
+            return logical.append(raw, column);
         }
         match node {
             Node::Null => column.null(),
@@ -523,9 +534,9 @@ impl<'a> Cursor<'a> {
                 }
                 column.list()?;
             }
-            Node::Map(_) | Node::Record(_) | Node::Union(_) => {
-                unreachable!("such a value is a json column")
-            }
+            Node::Map(of) => self.read_map(*of, column, depth)?,
+            Node::Record(fields) => self.read_struct(fields, column, depth)?,
+            Node::Union(_) => unreachable!("the branch was read above"),
         }
         Ok(())
     }
@@ -539,6 +550,11 @@ impl<'a> Cursor<'a> {
         let depth = Self::deeper(depth)?;
         let schema = self.schema;
         let node = schema.node(id);
+        if let Some(logical) = self.logical(id).filter(|_| schema.logical_json) {
+            let (logical, raw) = self.raw(logical, node)?;
+            put(&logical.text(raw)?, to);
+            return Ok(());
+        }
         match node {
             Node::Null => to.extend_from_slice(b"null"),
             Node::Bool => put(&self.bool()?, to),

@@ -11,8 +11,10 @@
 use super::DEPTH_MAX;
 use super::binary::{long, prefixed};
 use super::schema::{Id, Node, Schema};
+use crate::format::logical::Logical;
 use serde_json::Value;
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
+use std::mem::discriminant;
 use wellhead_base::{Error, Result};
 
 /// `writer` as `reader`.
@@ -27,8 +29,21 @@ pub(super) fn resolve(writer: &Schema, reader: &Schema) -> Result<Schema> {
             "what was written under one Avro schema cannot be read as the other: {e}"
         ))
     })?;
+    let mut logical: BTreeMap<_, _> =
+        reader.logical.iter().map(|(id, l)| (id + shift, *l)).collect();
+    for ((written, read), id) in &r.made {
+        let Some(wanted) = reader.logical.get(read) else { continue };
+        // The writer's unit and scale apply, as after ALTER COLUMN from timestamp(3) to (6).
+        let own = writer.logical.get(written).filter(|own| {
+            discriminant(*own) == discriminant(wanted)
+                || matches!((own, wanted), (Logical::Date, Logical::Timestamp { .. }))
+        });
+        logical.insert(*id, *own.unwrap_or(wanted));
+    }
     Ok(Schema {
         nodes: r.nodes,
+        logical,
+        logical_json: false,
         root,
         named: HashMap::new(),
         extras: HashMap::new(),

@@ -2,9 +2,10 @@
 
 use super::{AvroHead, binary, single};
 use crate::avro_text::{full, texts};
+use crate::format::logical::Logical;
 use crate::types::{Field, Type, nearest};
 use serde_json::Value;
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use wellhead_base::{Error, Result};
 
 pub(super) type Id = usize;
@@ -71,12 +72,16 @@ pub(crate) struct Schema {
     pub(super) named: HashMap<Id, Named>,
     /// By record and place.
     pub(super) extras: HashMap<(Id, usize), Extra>,
+    /// Logical types that have no node of their own.
+    pub(super) logical: BTreeMap<Id, Logical>,
+    /// Whether json columns show those as text instead of their raw values. Set for files.
+    pub(super) logical_json: bool,
     /// Of its canonical form.
     pub(super) fingerprint: u64,
 }
 
 /// A schema with more columns than this does not describe a table.
-const COLUMNS_MAX: usize = 4096;
+pub(super) const COLUMNS_MAX: usize = 4096;
 
 impl Schema {
     /// Whether a time in it has digits that a timestamp column has not.
@@ -91,6 +96,7 @@ impl Schema {
             names: HashMap::new(),
             named: HashMap::new(),
             extras: HashMap::new(),
+            logical: BTreeMap::new(),
         };
         let root = p.node(&json, "")?;
         Ok(Schema {
@@ -98,6 +104,8 @@ impl Schema {
             root,
             named: p.named,
             extras: p.extras,
+            logical: p.logical,
+            logical_json: false,
             fingerprint: single::fingerprint(&json),
         })
     }
@@ -229,7 +237,7 @@ impl Schema {
     }
     /// The error for a column whose type is not that of its field.
     pub(super) fn misfit(&self, id: Id, f: &Field) -> Error {
-        let is = self.column(id);
+        let is = if f.ty.is_nested() { self.typed_column(id) } else { self.column(id) };
         Error::invalid_arg(format!(
             "column \"{}\" is {} where the Avro schema's field is {is}",
             f.name, f.ty
@@ -269,6 +277,7 @@ struct Parser {
     names: HashMap<String, Id>,
     named: HashMap<Id, Named>,
     extras: HashMap<(Id, usize), Extra>,
+    logical: BTreeMap<Id, Logical>,
 }
 
 fn wrong(what: impl std::fmt::Display) -> Error {
@@ -292,7 +301,12 @@ impl Parser {
                 Ok(self.add(Node::Union(branches)))
             }
             Value::Object(o) => match &v["type"] {
-                Value::String(kind) => self.complex(kind, v, namespace),
+                Value::String(kind) => {
+                    let id = self.complex(kind, v, namespace)?;
+                    self.logical
+                        .extend(annotation(&self.nodes[id], v).map(|logical| (id, logical)));
+                    Ok(id)
+                }
                 Value::Null => Err(wrong(format!("no type in {}", Value::Object(o.clone())))),
                 inner => self.node(inner, namespace),
             },
@@ -408,8 +422,29 @@ impl Parser {
     }
 }
 
-/// The decimal that a schema says. None where it says none that a column can hold: then it is
-/// bytes, as the specification has it.
+/// The logical type of a node, by Avro's `logicalType` or the `connect.name` of Connect's converters.
+fn annotation(node: &Node, v: &Value) -> Option<Logical> {
+    Some(match (node, v["logicalType"].as_str().unwrap_or_default()) {
+        (Node::Int, "time-millis") => Logical::Time { per_ms: 1 },
+        (Node::Long, "time-micros") => Logical::Time { per_ms: 1000 },
+        (Node::Bytes | Node::Fixed(_), "decimal") => {
+            Logical::Decimal { scale: v["scale"].as_i64().unwrap_or(0) }
+        }
+        (Node::Bytes, "big-decimal") => Logical::VariableDecimal,
+        (Node::Fixed(12), "duration") => Logical::Duration,
+        (Node::Fixed(16), "uuid") => Logical::Uuid,
+        (Node::Int | Node::Long | Node::Bytes | Node::String, _) => {
+            Logical::of_connect(v["connect.name"].as_str()?, &v["connect.parameters"])?
+        }
+        // The union of a subject's versions keeps a record's full name only as an alias.
+        (Node::Record(_), _) => texts(&v["aliases"])
+            .chain(v["connect.name"].as_str())
+            .find_map(|name| Logical::of_connect(name, &Value::Null))?,
+        _ => return None,
+    })
+}
+
+/// A decimal that a decimal column can hold. Wider ones are bytes with an `annotation`.
 fn decimal(v: &Value, size: Option<usize>) -> Option<Node> {
     // 16 bytes hold all that a column does.
     if size.is_some_and(|n| n > 64) {

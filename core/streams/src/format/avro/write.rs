@@ -9,8 +9,9 @@ use super::binary::{long, prefixed};
 use super::schema::{Id, Node, Schema};
 use super::{AvroHead, AvroOptions, single};
 use crate::decimal;
+use crate::format::logical::Logical;
 use crate::format::{BASE64, Encoder, columns_of, frame, integers};
-use crate::types::{Field, Type};
+use crate::types::{Field, Type, nested};
 use arrow_array::types::{Decimal128Type, Float64Type};
 use arrow_array::{Array, ArrayRef, cast::AsArray};
 use base64::Engine;
@@ -155,7 +156,8 @@ impl Writer {
                 integer(node, x as i64, out)?;
             }
             (Node::Int | Node::Long | Node::Date | Node::Time(_), _) => {
-                integer(node, integers(column)[row], out)?;
+                let unit = time_node(schema, inner).filter(|_| *ty == Type::Timestamp);
+                integer(unit.as_ref().unwrap_or(node), integers(column)[row], out)?;
             }
             (Node::Float | Node::Double, Type::Int) => {
                 let x = integers(column)[row] as f64;
@@ -195,23 +197,57 @@ impl Writer {
             (Node::Decimal { .. }, Type::String) => {
                 self.json(inner, &Value::from(column.as_string::<i32>().value(row)), out)?;
             }
-            (Node::Array(of), Type::List(t)) => {
-                let list = column.as_list::<i32>();
-                let (from, to) =
-                    (list.value_offsets()[row] as usize, list.value_offsets()[row + 1] as usize);
-                if to > from {
-                    long((to - from) as i64, out);
-                    for i in from..to {
-                        self.value(*of, t, list.values(), i, out)
-                            .map_err(|e| format!("an element: {e}"))?;
-                    }
-                }
-                out.push(0);
-            }
+            _ if ty.is_nested() => self.nested(node, ty, column, row, out)?,
             (_, Type::Bytes) => bytes(node, column.as_binary::<i32>().value(row), out)?,
             (_, Type::String) => bytes(node, column.as_string::<i32>().value(row).as_bytes(), out)?,
             _ => unreachable!("{ty} for {node:?}; the encoder was not made"),
         }
+        Ok(())
+    }
+    /// Appends a list, map or struct that is not null.
+    fn nested(
+        &self,
+        node: &Node,
+        ty: &Type,
+        column: &ArrayRef,
+        row: usize,
+        out: &mut Vec<u8>,
+    ) -> Result<(), String> {
+        let (of, ty, offsets, keys, values) = match (node, ty) {
+            (Node::Array(of), Type::List(ty)) => {
+                let list = column.as_list::<i32>();
+                (of, ty, list.value_offsets(), None, list.values())
+            }
+            (Node::Map(of), Type::Map(key, ty)) => {
+                let map = column.as_map();
+                (of, ty, map.value_offsets(), Some((key, map.keys())), map.values())
+            }
+            (Node::Record(fields), Type::Struct(members)) => {
+                for (name, id) in fields {
+                    match members.iter().position(|m| m.name == *name) {
+                        Some(i) => self
+                            .value(*id, &members[i].ty, column.as_struct().column(i), row, out)
+                            .map_err(|e| format!("member \"{name}\": {e}"))?,
+                        None => out.extend(self.schema.null(*id).expect("`takes` checked it")),
+                    }
+                }
+                return Ok(());
+            }
+            _ => unreachable!("`takes` refuses {ty} for {node:?}"),
+        };
+        let (entries, mut name) = (nested::range(offsets, row), Vec::new());
+        if !entries.is_empty() {
+            long(entries.len() as i64, out);
+        }
+        for i in entries {
+            if let Some((key, keys)) = keys {
+                name.clear();
+                crate::format::text::write(key, keys, i, &mut name);
+                prefixed(&name, out);
+            }
+            self.value(*of, ty, values, i, out).map_err(|e| format!("an element: {e}"))?;
+        }
+        out.push(0);
         Ok(())
     }
     /// Appends a JSON value, by what the schema wants there. A union takes the first branch that
@@ -365,8 +401,36 @@ fn bytes(node: &Node, x: &[u8], out: &mut Vec<u8>) -> Result<(), String> {
     Ok(())
 }
 
+/// The Avro time with the same unit as a node's Connect logical type.
+fn time_node(schema: &Schema, id: Id) -> Option<Node> {
+    match schema.logical.get(&id)? {
+        Logical::Date => Some(Node::Date),
+        Logical::Timestamp { per_ms } | Logical::Time { per_ms } => Some(Node::Time(*per_ms)),
+        _ => None,
+    }
+}
+
 /// Whether a column of that type can be written; an int is a double and a decimal too.
 fn takes(schema: &Schema, id: Id, ty: &Type) -> bool {
+    let inner = schema.nullable(id).0;
+    match (schema.node(inner), ty) {
+        (Node::Array(of), Type::List(ty)) if ty.is_nested() => return takes(schema, *of, ty),
+        (Node::Map(of), Type::Map(_, ty)) => return takes(schema, *of, ty),
+        (Node::Record(fields), Type::Struct(members)) => {
+            let written = |(name, id): &(String, Id)| match members.iter().find(|m| m.name == *name)
+            {
+                Some(member) => takes(schema, *id, &member.ty),
+                None => schema.null(*id).is_some(),
+            };
+            return fields.iter().all(written)
+                && members.iter().all(|m| fields.iter().any(|(name, _)| *name == m.name));
+        }
+        // The text of a wide decimal, UUID or duration is not its bytes.
+        (Node::Bytes | Node::Fixed(_), Type::String) if schema.logical.contains_key(&inner) => {
+            return false;
+        }
+        _ => {}
+    }
     match (ty, &schema.column(id)) {
         (Type::Int, Type::Float | Type::Decimal { .. }) => true,
         // A float would have to be rounded, and a longer decimal too: a cast says that it may be.

@@ -21,12 +21,15 @@
 //! | timestamp | a whole number of milliseconds, or a text in ISO 8601 |
 //! | json | any value, as its text stands |
 //! | list | an array of what the element's type takes, or of nulls |
+//! | struct | an object; missing members are null and undeclared ones are skipped |
+//! | map | an object whose names are the keys |
 //!
 //! **How.** Two steps for each chunk. The first finds where the used values lie in each record:
 //! `shape` verifies that a record repeats the shape of one before, else `scan` goes through it
 //! member by member. The second turns the values of one column at a time into that column. Both
 //! steps are held to serde_json by property tests.
 
+mod nested;
 mod read;
 mod scan;
 mod shape;
@@ -38,6 +41,7 @@ mod tests;
 use super::column::Column;
 use super::{Decoded, Decoder};
 use crate::types::{Field, Type};
+pub(crate) use nested::{append, children};
 use scan::{Fault, Scan};
 use shape::{Leaf, Shapes};
 pub(crate) use write::{Writer, write_text, write_value};

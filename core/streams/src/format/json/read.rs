@@ -1,7 +1,7 @@
 //! Values to columns: what each type takes of the JSON that `scan` found well-formed.
 
-use super::scan::{Scan, load, no_digit};
-use super::{Field, Span, Type};
+use super::scan::{load, no_digit};
+use super::{Field, Span, Type, nested};
 use crate::calendar;
 use crate::format::base64_text;
 use crate::format::column::Column;
@@ -132,7 +132,7 @@ fn short_float(bytes: &[u8], from: usize, to: usize) -> Option<f64> {
 }
 
 /// Appends a well-formed value.
-fn value(text: &[u8], escaped: bool, column: &mut Column) -> Result<(), String> {
+pub(super) fn value(text: &[u8], escaped: bool, column: &mut Column) -> Result<(), String> {
     let first = text[0];
     if first == b'n' {
         column.null();
@@ -163,7 +163,9 @@ fn value(text: &[u8], escaped: bool, column: &mut Column) -> Result<(), String> 
         }
         Type::Bool if matches!(first, b't' | b'f') => column.bool(first == b't'),
         Type::Bytes if first == b'"' => base64_text(plain(text, escaped)?.as_bytes(), column)?,
-        Type::List(_) if first == b'[' => list(text, column)?,
+        Type::List(_) if first == b'[' => nested::list(text, column)?,
+        Type::Struct(_) if first == b'{' => nested::structure(text, column)?,
+        Type::Map(..) if first == b'{' => nested::map(text, column)?,
         ty => return Err(format!("{} where {} was declared", kind(first), a(ty))),
     }
     Ok(())
@@ -208,26 +210,6 @@ fn plain(text: &[u8], escaped: bool) -> Result<String, String> {
         bytes.extend_from_slice(inner);
     }
     String::from_utf8(bytes).map_err(|_| "not UTF-8".to_owned())
-}
-
-fn list(text: &[u8], column: &mut Column) -> Result<(), String> {
-    let mut scan = Scan::new(text);
-    scan.at = 1;
-    scan.space();
-    while scan.peek() != b']' {
-        let start = scan.at;
-        // The record's scan passed here before, with the depth of the whole.
-        let escaped = scan.value(0).map_err(|f| f.to_string())?;
-        value(&text[start..scan.at], escaped, column.elements())
-            .map_err(|e| format!("an element: {e}"))?;
-        scan.space();
-        if scan.peek() == b',' {
-            scan.at += 1;
-            scan.space();
-        }
-    }
-    column.list()?;
-    Ok(())
 }
 
 /// Appends a text's content. The escapes are well-formed; only a half of a surrogate pair is

@@ -9,6 +9,7 @@
 use super::{Field, Type};
 use crate::decimal;
 use crate::format::{Encoder, columns_of, integers, write_base64};
+use crate::types::nested;
 use arrow_array::types::{Decimal128Type, Float64Type};
 use arrow_array::{Array, ArrayRef, cast::AsArray};
 use wellhead_base::Result;
@@ -66,7 +67,34 @@ pub(crate) fn write_value(ty: &Type, column: &ArrayRef, row: usize, out: &mut Ve
             }
             out.push(b']');
         }
+        Type::Struct(members) => write_struct(members, column, row, out),
+        Type::Map(key, value) => write_map(key, value, column, row, out),
     }
+}
+
+fn write_struct(members: &[Field], column: &ArrayRef, row: usize, out: &mut Vec<u8>) {
+    for (i, (member, values)) in members.iter().zip(column.as_struct().columns()).enumerate() {
+        out.push(if i == 0 { b'{' } else { b',' });
+        json(&member.name, out);
+        out.push(b':');
+        write_value(&member.ty, values, row, out);
+    }
+    out.push(b'}');
+}
+
+fn write_map(key: &Type, value: &Type, column: &ArrayRef, row: usize, out: &mut Vec<u8>) {
+    let map = column.as_map();
+    let quote = (*key != Type::String).then_some(b'"');
+    out.push(b'{');
+    for (n, i) in nested::range(map.value_offsets(), row).enumerate() {
+        out.extend((n > 0).then_some(b','));
+        out.extend(quote);
+        write_value(key, map.keys(), i, out);
+        out.extend(quote);
+        out.push(b':');
+        write_value(value, map.values(), i, out);
+    }
+    out.push(b'}');
 }
 
 /// Appends a value as it stands, but for the line breaks around its parts and the space behind

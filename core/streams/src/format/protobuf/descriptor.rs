@@ -241,15 +241,53 @@ impl Set {
         };
         if f.repeated && !self.map(f) { Type::List(Box::new(one)) } else { one }
     }
+    /// The key and value fields of a map.
+    pub(super) fn entry(&self, f: &FieldDef) -> Option<(&FieldDef, &FieldDef)> {
+        let entry = &self.messages[f.kind.message().filter(|_| self.map(f))?];
+        entry.field(1).zip(entry.field(2)).filter(|(k, v)| k.name == "key" && v.name == "value")
+    }
+    /// A field's type for an error about `declared`, with messages spelled out as deep as that is.
+    pub(super) fn describe(&self, f: &FieldDef, declared: &Type) -> Type {
+        let declared = match declared {
+            Type::List(of) => of,
+            other => other,
+        };
+        if let (Type::Map(_, of), Some((key, value))) = (declared, self.entry(f)) {
+            return Type::Map(Box::new(self.column(key)), Box::new(self.describe(value, of)));
+        }
+        let (Type::Struct(members), Some(message)) = (declared, f.kind.message()) else {
+            return self.column(f);
+        };
+        let member = |f: &FieldDef| {
+            let declared = members.iter().find(|m| m.name == f.name);
+            Field::new(
+                &f.name,
+                declared.map_or_else(|| self.column(f), |m| self.describe(f, &m.ty)),
+            )
+        };
+        let one = Type::Struct(self.messages[message].fields.iter().map(member).collect());
+        if f.repeated { Type::List(Box::new(one)) } else { one }
+    }
     pub(super) fn fits(&self, f: &FieldDef, ty: &Type) -> bool {
         if self.column(f) == *ty {
             return true;
         }
         let of = match ty {
             Type::List(of) if f.repeated && !self.map(f) => of,
+            Type::Map(key, value) => {
+                return self
+                    .entry(f)
+                    .is_some_and(|(k, v)| self.fits(k, key) && self.fits(v, value));
+            }
             _ if f.repeated => return false,
             ty => ty,
         };
+        if let (Type::Struct(members), Some(message)) = (of, f.kind.message()) {
+            let fields = &self.messages[message].fields;
+            return members
+                .iter()
+                .all(|m| fields.iter().any(|f| f.name == m.name && self.fits(f, &m.ty)));
+        }
         match f.kind {
             Kind::Int { .. } | Kind::Zigzag { .. } | Kind::Fixed { .. } => {
                 matches!(of, Type::Int | Type::Float | Type::Timestamp)

@@ -154,7 +154,7 @@ impl Set {
         Ok(())
     }
     /// A message behind its length, or before the end of its group.
-    fn delimited(
+    pub(super) fn delimited(
         f: &FieldDef,
         out: &mut Vec<u8>,
         write: impl FnOnce(&mut Vec<u8>) -> Result<(), String>,

@@ -17,7 +17,8 @@
 //! | google.protobuf.StringValue and its like, google.type.Decimal | `name.value` (as `name` its value's column) |
 //! | message that contains itself | json |
 //! | repeated T | list of T's column |
-//! | repeated message, map | list of json, json |
+//! | repeated message, map | list of json, json (list of struct, map) |
+//! | message | dotted names (struct, json) |
 //!
 //! **What is not there.** A field that tracks presence (`optional`, `oneof`, messages, proto2) is
 //! null; another (proto3's plain fields) is its zero, unless the message around it is absent: then

@@ -1,8 +1,10 @@
 //! Messages to columns. Fields come in any order and more than once, so a row's values are noted as
 //! they pass and become columns at the message's end; elements of lists are appended at once.
 
+mod nested;
+
 use super::DEPTH_MAX;
-use super::descriptor::{FieldDef, Kind, Set};
+use super::descriptor::{FieldDef, Kind, Message, Set};
 use super::wire::{Fields, Value, unzigzag};
 use crate::format::column::{Column, Rows};
 use crate::format::{Decoded, Decoder, json, not_utf8, write_base64};
@@ -120,20 +122,7 @@ impl Reader {
         };
         if let Some(c) = action.column {
             if f.repeated && !self.set.map(f) {
-                let column = rows.columns[c].elements();
-                if packed {
-                    let mut numbers = Fields::new(inner);
-                    while !numbers.is_empty() {
-                        let v = match f.kind.wire_type() {
-                            0 => Value::Varint(numbers.varint()?),
-                            1 => Value::Fixed64(u64::from_le_bytes(numbers.fixed()?)),
-                            _ => Value::Fixed32(u32::from_le_bytes(numbers.fixed()?)),
-                        };
-                        self.append(f.kind, v, column)?;
-                    }
-                } else {
-                    self.append(f.kind, value, column)?;
-                }
+                self.elements(f.kind, value, rows.columns[c].elements())?;
             } else if f.kind.message().is_some() {
                 match &mut row.noted[c] {
                     Noted::Parts(p) => p.push(inner),
@@ -158,6 +147,13 @@ impl Reader {
                 _ if !row.present[target.node] => {
                     column.null();
                     Ok(())
+                }
+                Noted::Nothing if matches!(column.ty(), Type::Map(..)) => {
+                    self.append_field(f, &[], column)
+                }
+                Noted::Parts(parts) if matches!(column.ty(), Type::Map(..)) => {
+                    let entries: Vec<Value> = parts.iter().map(|p| Value::Bytes(p)).collect();
+                    self.append_field(f, &entries, column)
                 }
                 Noted::Nothing if self.set.map(f) => column.bytes(b"{}").map_err(str::to_owned),
                 _ if f.repeated && !self.set.map(f) => column.list().map_err(str::to_owned),
@@ -215,6 +211,11 @@ impl Reader {
                 }
                 column.bytes(b)?;
             }
+            (Kind::Message(m) | Kind::Group(m), Value::Bytes(b) | Value::Group(b))
+                if matches!(column.ty(), Type::Struct(_)) =>
+            {
+                self.append_struct(m, b, column)?;
+            }
             (Kind::Message(_) | Kind::Group(_), Value::Bytes(b) | Value::Group(b))
                 if self.set.is_timestamp(kind) =>
             {
@@ -255,19 +256,7 @@ impl Reader {
             return Err(format!("more than {DEPTH_MAX} messages within each other"));
         }
         let m = &self.set.messages[message];
-        let mut seen: BTreeMap<u32, Vec<Value>> = BTreeMap::new();
-        let mut fields = Fields::new(bytes);
-        while let Some((number, value)) = fields.next()? {
-            let Some(f) = m.field(number) else { continue };
-            if let Some(oneof) = f.oneof {
-                for other in
-                    m.fields.iter().filter(|o| o.oneof == Some(oneof) && o.number != number)
-                {
-                    seen.remove(&other.number);
-                }
-            }
-            seen.entry(number).or_default().push(value);
-        }
+        let seen = occurrences(m, bytes)?;
         to.push(b'{');
         let mut first = true;
         for f in &m.fields {
@@ -422,6 +411,22 @@ impl Reader {
     }
 }
 
+/// The values of a message's known fields, by field number.
+fn occurrences<'a>(m: &Message, bytes: &'a [u8]) -> Result<BTreeMap<u32, Vec<Value<'a>>>, String> {
+    let mut seen: BTreeMap<u32, Vec<Value>> = BTreeMap::new();
+    let mut fields = Fields::new(bytes);
+    while let Some((number, value)) = fields.next()? {
+        let Some(f) = m.field(number) else { continue };
+        if let Some(oneof) = f.oneof {
+            for other in m.fields.iter().filter(|o| o.oneof == Some(oneof) && o.number != number) {
+                seen.remove(&other.number);
+            }
+        }
+        seen.entry(number).or_default().push(value);
+    }
+    Ok(seen)
+}
+
 fn put<T: serde::Serialize + ?Sized>(x: &T, to: &mut Vec<u8>) {
     serde_json::to_writer(to, x)
         .expect("a vector takes what is written, and these values have a form in JSON");
@@ -495,7 +500,7 @@ fn plan(
         let column = fields.iter().position(|c| c.name == name);
         if let Some(i) = column {
             if !set.fits(f, &fields[i].ty) {
-                let is = set.column(f);
+                let is = set.describe(f, &fields[i].ty);
                 return Err(Error::invalid_arg(format!(
                     "column \"{name}\" is {} where the Protobuf field is {is}",
                     fields[i].ty

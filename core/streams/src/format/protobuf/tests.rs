@@ -82,6 +82,29 @@ fn as_protobuf_has_it() {
 }
 
 #[test]
+fn messages_and_maps_as_nested_types() {
+    use crate::format::nested_tests::{encode, fields};
+    let v = &vectors()[0];
+    let columns = fields(
+        "buyer struct<age: int, address: struct<city: string>>, labels map<string, int>, \
+         stops list<struct<city: string>>",
+    );
+    let d = decode(&v.format, &columns, &v.payloads.iter().map(Vec::as_slice).collect::<Vec<_>>());
+    assert_eq!(d.bad, []);
+    assert_eq!(row(&columns, &d, 0)["buyer"], json!({"age": 40, "address": {"city": "Bonn"}}));
+    for (i, want) in v.rows.iter().enumerate() {
+        let got = row(&columns, &d, i);
+        let cities =
+            want["stops"].as_array().expect("a list").iter().map(|s| json!({"city": s["city"]}));
+        assert_eq!((&got["labels"], &got["stops"]), (&want["labels"], &cities.collect()));
+    }
+    let written = encode(&v.format, &columns, &d.columns);
+    assert_eq!(decode(&v.format, &columns, &written.iter().collect::<Vec<_>>()).columns, d.columns);
+    let refused = v.format.decoder(&fields("buyer struct<aeg: int>")).err().expect("no such field");
+    assert!(refused.message().contains("age: int"), "{refused}");
+}
+
+#[test]
 fn some_columns_and_other_types() {
     let v = &vectors()[0];
     let fields = [

@@ -3,7 +3,7 @@
 use super::descriptor::{FieldDef, Kind, Set};
 use super::wire::{put_tag, put_varint, zigzag};
 use crate::format::{Encoder, columns_of, integers};
-use crate::types::{Field, Type};
+use crate::types::{Field, Type, nested};
 use arrow_array::{Array, ArrayRef, cast::AsArray, types::Float64Type};
 use wellhead_base::{Error, Result};
 
@@ -92,6 +92,11 @@ impl Writer {
                 out,
             );
         }
+        match ty {
+            Type::Struct(members) => return self.structure(f, members, column, row, out),
+            Type::Map(key, value) => return self.map(f, (key, value), column, row, out),
+            _ => {}
+        }
         let Type::List(of) = ty else {
             let start = out.len();
             put_tag(f.number, f.kind.wire_type(), out);
@@ -114,6 +119,9 @@ impl Writer {
         if (from..to).any(|i| items.is_null(i)) {
             return Err("a null in a list, which Protobuf has not".to_owned());
         }
+        if let Type::Struct(members) = &**of {
+            return (from..to).try_for_each(|i| self.structure(f, members, items, i, out));
+        }
         if !f.packed {
             for i in from..to {
                 put_tag(f.number, f.kind.wire_type(), out);
@@ -133,6 +141,52 @@ impl Writer {
             self.value(f.kind, of, items, i, out)?;
         }
         prefix(start, out);
+        Ok(())
+    }
+    fn structure(
+        &self,
+        f: &FieldDef,
+        members: &[Field],
+        column: &ArrayRef,
+        row: usize,
+        out: &mut Vec<u8>,
+    ) -> Result<(), String> {
+        let message = &self.set.messages[f.kind.message().expect("only a message fits a struct")];
+        put_tag(f.number, f.kind.wire_type(), out);
+        Set::delimited(f, out, |out| {
+            message.fields.iter().try_for_each(|f| {
+                match members.iter().position(|m| m.name == f.name) {
+                    Some(i) => self
+                        .column(f, &members[i].ty, column.as_struct().column(i), row, out)
+                        .map_err(|e| format!("member \"{}\": {e}", f.name)),
+                    None if f.required => {
+                        Err(format!("the required field \"{}\" is missing", f.name))
+                    }
+                    None => Ok(()),
+                }
+            })
+        })
+    }
+    fn map(
+        &self,
+        f: &FieldDef,
+        (key, value): (&Type, &Type),
+        column: &ArrayRef,
+        row: usize,
+        out: &mut Vec<u8>,
+    ) -> Result<(), String> {
+        let (key_field, value_field) = self.set.entry(f).expect("only a map field fits a map");
+        let map = column.as_map();
+        for i in nested::range(map.value_offsets(), row) {
+            if map.values().is_null(i) {
+                return Err("a Protobuf map cannot hold a null".to_owned());
+            }
+            put_tag(f.number, 2, out);
+            let start = out.len();
+            self.column(key_field, key, map.keys(), i, out)?;
+            self.column(value_field, value, map.values(), i, out)?;
+            prefix(start, out);
+        }
         Ok(())
     }
     fn value(
@@ -282,7 +336,7 @@ fn plan(
             let float =
                 matches!(f.kind, Kind::Double | Kind::Float) && !f.repeated && *ty == Type::Int;
             if !set.fits(f, ty) && !float {
-                let is = set.column(f);
+                let is = set.describe(f, ty);
                 return Err(Error::invalid_arg(format!(
                     "column \"{name}\" is {ty} where the Protobuf field is {is}"
                 )));

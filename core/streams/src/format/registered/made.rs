@@ -15,7 +15,7 @@ pub(super) fn schema(
     alone: bool,
 ) -> Result<String> {
     match kind {
-        SchemaKind::Avro if alone => Ok(avro(&fields[0].ty).to_string()),
+        SchemaKind::Avro if alone => Ok(avro("Key", &fields[0].ty)?.to_string()),
         SchemaKind::Avro => {
             // A record's name is made of letters that one may have.
             let fits = |c: char| if c.is_ascii_alphanumeric() { c } else { '_' };
@@ -68,15 +68,16 @@ fn avro_record(name: &str, fields: &[(&str, &Type)]) -> Result<Value> {
                 fields.iter().filter_map(|(f, t)| Some((f.strip_prefix(&prefix)?, *t))).collect();
             avro_record(&format!("{name}_{first}"), &within)?
         } else {
-            avro(ty)
+            avro(&format!("{name}.{first}_record"), ty)?
         };
         members.push(json!({ "name": first, "type": ["null", of], "default": null }));
     }
     Ok(json!({ "type": "record", "name": name, "fields": members }))
 }
 
-fn avro(ty: &Type) -> Value {
-    match ty {
+/// `name` is the full name for a record at this place.
+fn avro(name: &str, ty: &Type) -> Result<Value> {
+    Ok(match ty {
         Type::Bool => json!("boolean"),
         Type::Int => json!("long"),
         Type::Float => json!("double"),
@@ -88,8 +89,13 @@ fn avro(ty: &Type) -> Value {
         Type::String | Type::Json => json!("string"),
         Type::Bytes => json!("bytes"),
         Type::Timestamp => json!({ "type": "long", "logicalType": "timestamp-millis" }),
-        Type::List(of) => json!({ "type": "array", "items": ["null", avro(of)] }),
-    }
+        Type::List(of) => json!({ "type": "array", "items": ["null", avro(name, of)?] }),
+        Type::Map(_, of) => json!({ "type": "map", "values": ["null", avro(name, of)?] }),
+        Type::Struct(members) => {
+            let members: Vec<_> = members.iter().map(|m| (m.name.as_str(), &m.ty)).collect();
+            avro_record(name, &members)?
+        }
+    })
 }
 
 /// As our JSON is written.
@@ -102,6 +108,14 @@ fn json(ty: &Type) -> Value {
         Type::Timestamp => json!({ "type": "integer", "title": TIMESTAMP }),
         Type::Json => json!({}),
         Type::List(of) => json!({ "type": "array", "items": with_null(json(of)) }),
+        Type::Map(_, of) => {
+            json!({ "type": "object", "additionalProperties": with_null(json(of)) })
+        }
+        Type::Struct(members) => {
+            let members: Map<String, Value> =
+                members.iter().map(|m| (m.name.clone(), with_null(json(&m.ty)))).collect();
+            json!({ "type": "object", "properties": members })
+        }
     }
 }
 fn with_null(mut schema: Value) -> Value {

@@ -138,7 +138,7 @@ impl Registered {
         self.kind = kind;
         self.schemas = all.iter().filter(|s| Some(s.kind) == kind).map(|s| (**s).clone()).collect();
     }
-    fn kind(&self) -> SchemaKind {
+    pub(super) fn kind(&self) -> SchemaKind {
         self.kind.or(self.schemas.last().map(|s| s.kind)).unwrap_or(SchemaKind::Avro)
     }
     /// One column is one value and no record.
@@ -146,7 +146,7 @@ impl Registered {
         fields.len() == 1 && self.subject.ends_with("-key")
     }
     /// Avro's schema of all versions.
-    fn union(&self) -> Result<String> {
+    pub(super) fn union(&self) -> Result<String> {
         avro_text::union(&self.schemas.iter().map(|s| s.schema.as_str()).collect::<Vec<_>>())
     }
     /// Protobuf's message of all versions.

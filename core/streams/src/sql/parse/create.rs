@@ -3,7 +3,7 @@
 use super::super::{Column, Kind, Options, Statement};
 use super::cursor::Text;
 use crate::expr::Expr;
-use crate::expr::text::{Plain, Reader, type_of};
+use crate::expr::text::{Plain, Reader, nested_type, type_of};
 use crate::types::Type;
 use sqlparser::tokenizer::Token;
 use wellhead_base::Result;
@@ -171,13 +171,14 @@ impl Text<'_> {
     }
     fn data_type(&mut self) -> Result<Type> {
         let at = self.here();
-        // `list<int>` is how the other fronts write it; to the parser that is no type.
-        if (self.sees("list") || self.sees("array")) && *self.second() == Token::Lt {
-            self.p.advance_token();
-            self.p.advance_token();
-            let of = self.data_type()?;
-            self.wants_token(&Token::Gt)?;
-            return Ok(Type::List(Box::new(of)));
+        if nested_type::starts(self.next(), self.second()) {
+            let parsed = nested_type::parse(std::iter::repeat_with(|| self.p.next_token().token));
+            let mut ty = parsed.map_err(|e| self.source.error(at, e.message()))?;
+            while self.takes_token(&Token::LBracket) {
+                self.wants_token(&Token::RBracket)?;
+                ty = Type::parse(&format!("{ty}[]"))?;
+            }
+            return Ok(ty);
         }
         let t = self.p.parse_data_type();
         type_of(&self.parsed(t)?).map_err(|e| self.source.error(at, e.message()))
