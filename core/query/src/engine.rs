@@ -259,6 +259,9 @@ impl Engine {
         if let Some(planners) = state.expr_planners() {
             planners.insert(0, Arc::new(Meaning));
         }
+        if let Some(all) = state.aggregate_functions() {
+            crate::percentile::install(all);
+        }
         if let Some(all) = state.scalar_functions() {
             all.extend(functions::all());
             all.push(json_order::case::placeholder());

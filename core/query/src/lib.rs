@@ -33,6 +33,8 @@ pub mod panes;
 #[cfg(feature = "sql")]
 mod parquet;
 #[cfg(feature = "sql")]
+mod percentile;
+#[cfg(feature = "sql")]
 mod rules;
 pub mod scan;
 #[cfg(feature = "sql")]

@@ -34,6 +34,10 @@ fn names_and_modifiers_mean_what_sql_says() {
         ("percentile_cont(0.25) WITHIN GROUP (ORDER BY v)", "1.75"),
         ("quantile_disc(v, 0.5)", "2"),
         ("quantile_disc(v, 0)", "1"),
+        ("quantile(v, 0.0078125)", "1.0234375"),
+        ("quantile(CAST(v AS decimal(5,0)), 0.5)", "3.5"),
+        ("quantile(DISTINCT v % 2, 0.5)", "0.5"),
+        ("percentile_cont(0.75) WITHIN GROUP (ORDER BY v DESC)", "1.75"),
         ("percentile_disc(1) WITHIN GROUP (ORDER BY v)", "9"),
     ] {
         for groups in ["", " GROUP BY g"] {
@@ -44,5 +48,8 @@ fn names_and_modifiers_mean_what_sql_says() {
         }
     }
     assert!(wrong.is_empty(), "{wrong:#?}");
+    let moving = "quantile(v, 0.5) OVER (ORDER BY at ROWS 1 PRECEDING)";
+    s.is(&format!("SELECT {moving} AS x FROM s ORDER BY at DESC LIMIT 1"), &[r#"{"x":3.5}"#]);
+    assert!(s.run("SELECT quantile(v, 2) FROM s").unwrap_err().contains("0 to 1"));
     assert!(s.run("SELECT sum(v LIMIT 2) FROM s").unwrap_err().contains("LIMIT"));
 }

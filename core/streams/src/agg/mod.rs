@@ -27,7 +27,7 @@ mod tests;
 
 pub use argument::{Argument, Modifiers, SortKey};
 pub use names::{FUNCTIONS, arg_extreme, arguments, family, is_percentile, named, skips_nulls};
-pub use percentile::RANK_TOLERANCE;
+pub use percentile::{RANK_TOLERANCE, interpolate};
 
 use crate::decimal::{self, DIGITS_MAX};
 use crate::expr::{Bound, Expr, Scalar};

@@ -34,12 +34,7 @@ impl Number for f64 {
         self.total_cmp(other)
     }
     fn interpolate(self, greater: f64, fraction: f64) -> f64 {
-        let distance = greater - self;
-        if distance.is_finite() {
-            self + distance * fraction
-        } else {
-            self * (1.0 - fraction) + greater * fraction
-        }
+        interpolate(self, greater, fraction)
     }
     fn output(values: Vec<Option<f64>>, _: &Type) -> ArrayRef {
         Arc::new(Float64Array::from(values))
@@ -81,6 +76,16 @@ impl Number for i128 {
     }
     fn take(from: &mut &[u8]) -> Result<i128> {
         Ok(i128::from_be_bytes(take(from, 16)?.try_into().expect("sixteen bytes were taken")))
+    }
+}
+
+/// Linear interpolation that also holds for infinite and very distant values.
+pub fn interpolate(from: f64, to: f64, fraction: f64) -> f64 {
+    let distance = to - from;
+    if distance.is_finite() {
+        from + distance * fraction
+    } else {
+        from * (1.0 - fraction) + to * fraction
     }
 }
 
