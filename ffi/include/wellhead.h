@@ -1471,6 +1471,20 @@ int32_t wh_streams_start(const uint8_t *plan,
                          uint64_t *program,
                          struct wh_error *err);
 
+// Resets a stopped application: deletes its offsets and its changelog and repartition topics, so
+// that it starts as a new one. Input and output topics are kept. Properties are those of
+// wh_streams_start. Each request may take `timeout_ms`. The batch's arena is a JSON list of the
+// deleted topics, empty if the application never ran. NON_EMPTY_GROUP while it runs.
+//
+// # Safety
+// As wh_streams_check.
+int32_t wh_streams_reset(const struct wh_property *properties_ptr,
+                         size_t property_count,
+                         int32_t timeout_ms,
+                         uint64_t *batch,
+                         struct wh_view *view,
+                         struct wh_error *err);
+
 // What the program is doing: `state` gets WH_STREAMS_...
 //
 // # Safety

@@ -13,6 +13,7 @@ use crate::log;
 use arrow_array::RecordBatchIterator;
 use arrow_array::ffi_stream::FFI_ArrowArrayStream;
 use std::sync::Arc;
+use wellhead::streams::run::admin::Applications;
 use wellhead::streams::run::{App, Config, State};
 use wellhead::streams::{Chunk, Expr, Format, Keys, Plan};
 use wellhead_base::{Code, Error, Result};
@@ -198,6 +199,34 @@ pub unsafe extern "C" fn wh_streams_start(
         out.put(handle::insert(Object::Program(Arc::new(app)))?);
         registered.keep();
         Ok(())
+    })
+}
+
+/// Resets a stopped application: deletes its offsets and its changelog and repartition topics, so
+/// that it starts as a new one. Input and output topics are kept. Properties are those of
+/// wh_streams_start. Each request may take `timeout_ms`. The batch's arena is a JSON list of the
+/// deleted topics, empty if the application never ran. NON_EMPTY_GROUP while it runs.
+///
+/// # Safety
+/// As wh_streams_check.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn wh_streams_reset(
+    properties_ptr: *const wh_property,
+    property_count: usize,
+    timeout_ms: i32,
+    batch: *mut u64,
+    view: *mut wh_view,
+    err: *mut wh_error,
+) -> i32 {
+    border(err, || {
+        // SAFETY: the caller's promise (tested: table.c).
+        let (props, answer) =
+            unsafe { (properties(properties_ptr, property_count)?, Answer::new(batch, view)?) };
+        log::listen();
+        let config = Config::from_pairs(props)?;
+        let apps = Applications::new(&config.client, timeout(timeout_ms))?;
+        let deleted = apps.reset(&config.application)?;
+        answer.put(Batch::text(json(&deleted)?))
     })
 }
 

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"sort"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -102,6 +103,33 @@ func (b *Builder) Start(conf kafka.ConfigMap) (*App, error) {
 	}
 	a.handle.Store(h)
 	return a, nil
+}
+
+// Reset deletes the stopped application's offsets and state, so that it starts as a new one, and
+// returns the changelog and repartition topics that it deleted. Input and output topics are kept.
+// conf is that of Start. It fails with kafka.ErrNonEmptyGroup while the application runs.
+//
+// A reset that has begun is not cancelled. The time left until the context's deadline, or 30
+// seconds without one, limits each of its requests.
+func (b *Builder) Reset(ctx context.Context, conf kafka.ConfigMap) ([]string, error) {
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	props, err := propertiesOf(conf, b.name)
+	if err != nil {
+		return nil, err
+	}
+	timeout := 30 * time.Second
+	if deadline, ok := ctx.Deadline(); ok {
+		timeout = max(time.Until(deadline), time.Millisecond)
+	}
+	answer, e := cabi.StreamsReset(props, int(timeout/time.Millisecond))
+	if e != nil {
+		return nil, errorOf(e)
+	}
+	var deleted []string
+	err = json.Unmarshal(answer, &deleted)
+	return deleted, err
 }
 
 func propertiesOf(conf kafka.ConfigMap, name string) ([]cabi.Property, error) {
@@ -247,6 +275,30 @@ func (a *App) MetricsContext(ctx context.Context) (Metrics, error) {
 	}
 	return bounded(ctx, func(timeoutMs int) (Metrics, error) {
 		return metricsOf(cabi.StreamsMetrics(h, timeoutMs))
+	})
+}
+
+// Watermarks returns the watermark of each window, join and processor by the name of its store, in
+// milliseconds since the Unix epoch. They are not in Metrics, which is comparable with ==.
+func (a *App) Watermarks(ctx context.Context) (map[string]int64, error) {
+	h, err := a.open()
+	if err != nil {
+		return nil, err
+	}
+	return bounded(ctx, func(timeoutMs int) (map[string]int64, error) {
+		text, e := cabi.StreamsMetrics(h, timeoutMs)
+		if e != nil {
+			return nil, errorOf(e)
+		}
+		var metrics map[string]int64
+		err := json.Unmarshal(text, &metrics)
+		watermarks := map[string]int64{}
+		for name, value := range metrics {
+			if store, ok := strings.CutPrefix(name, "watermark."); ok {
+				watermarks[store] = value
+			}
+		}
+		return watermarks, err
 	})
 }
 

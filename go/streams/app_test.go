@@ -309,3 +309,43 @@ func ExampleTestDriver() {
 	fmt.Println(string(r.Value))
 	// Output: {"auction":2,"price":120.0}
 }
+
+func TestResetRecomputesTheState(t *testing.T) {
+	broker, dir := testBroker(t), t.TempDir()
+	conf := kafka.ConfigMap{"bootstrap.servers": broker.BootstrapServers()}
+	b, counts := wordCount()
+	if deleted, err := b.Reset(testContext(t), conf); err != nil || len(deleted) != 0 {
+		t.Fatalf("before the first start: %v, %v", deleted, err)
+	}
+	app := started(t, b, broker, dir)
+	produce(t, broker, "lines", "a a", "b")
+	eventually(t, app, counts, []string{"word", "n"}, "a,2", "b,1")
+	var refusal kafka.Error
+	_, err := b.Reset(testContext(t), conf)
+	if !errors.As(err, &refusal) || refusal.Code() != kafka.ErrNonEmptyGroup {
+		t.Fatalf("while it runs: %v", err)
+	}
+	must(t, app.Stop(testContext(t)))
+	if deleted, err := b.Reset(testContext(t), conf); err != nil || len(deleted) == 0 {
+		t.Fatalf("after it stopped: %v, %v", deleted, err)
+	}
+	app = started(t, b, broker, dir)
+	eventually(t, app, counts, []string{"word", "n"}, "a,2", "b,1")
+	if m, err := app.Metrics(); err != nil || m.RecordsIn != 2 {
+		t.Errorf("the input is not read again: %+v, %v", m, err)
+	}
+	must(t, app.Stop(testContext(t)))
+}
+
+func TestWatermarks(t *testing.T) {
+	broker, b := testBroker(t), New("watermarks")
+	counts := b.Stream("in", Fields{{"k", String}, {"at", Timestamp}}, EventTime("at")).
+		GroupBy("k").Window(Tumble(time.Minute)).Agg(Count("n")).Named("minutes")
+	app := started(t, b, broker, "")
+	produce(t, broker, "in", `{"k":"a","at":1700000000000}`)
+	eventually(t, app, counts, []string{"k", "n"}, "a,1")
+	if w, err := app.Watermarks(testContext(t)); err != nil || w["minutes"] != 1700000000000 {
+		t.Errorf("%v, %v", w, err)
+	}
+	must(t, app.Stop(testContext(t)))
+}

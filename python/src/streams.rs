@@ -248,6 +248,18 @@ impl App {
             .map_err(|e| raise(&e))?;
         Ok(Self { engine: Kept::new(Arc::new(engine)), raised })
     }
+    /// Resets a stopped application, and returns the deleted topics.
+    #[staticmethod]
+    fn reset(py: Python<'_>, config: Vec<(String, String)>, timeout: f64) -> PyResult<Vec<String>> {
+        let config = run::Config::from_pairs(config).map_err(|e| raise(&e))?;
+        let timeout = Duration::try_from_secs_f64(timeout.clamp(-1.0, f64::from(i32::MAX)))
+            .map_err(|e| PyValueError::new_err(format!("timeout: {e}")))?;
+        log::listen();
+        let reset = move || {
+            run::admin::Applications::new(&config.client, timeout)?.reset(&config.application)
+        };
+        wait::run(py, reset)?.map_err(|e| raise(&e))
+    }
     /// `starting`, `restoring`, `running`, `stopped` or `failed`.
     fn state(&self) -> PyResult<&'static str> {
         Ok(match self.engine()?.state() {

@@ -45,6 +45,11 @@ pub enum Command {
         #[command(subcommand)]
         command: Group,
     },
+    /// List, describe and reset stream applications
+    Streams {
+        #[command(subcommand)]
+        command: crate::streams::Streams,
+    },
     /// Make several nodes one cluster, and look how safe its records are
     Cluster {
         #[command(subcommand)]
@@ -596,6 +601,9 @@ mod tests {
             "wellhead consume t -o s@1700000000000 -o e@2026-01-01",
             "wellhead consume t u -G g --json",
             "wellhead group list",
+            "wellhead streams list",
+            "wellhead streams describe a b",
+            "wellhead streams reset a",
             "wellhead group describe g h",
             "wellhead group reset g --to-earliest --execute",
             "wellhead group reset g --topic t:0,1 --shift-by -5",

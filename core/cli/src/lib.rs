@@ -31,6 +31,7 @@ mod schemas;
 mod serve;
 mod sql;
 mod stop;
+mod streams;
 mod tell;
 mod time;
 mod topic;
@@ -110,6 +111,7 @@ fn dispatch(cli: Cli) -> Done {
         Command::Load(a) => load::run(&global, &a),
         Command::Consume(a) => consume::run(&global, &a),
         Command::Group { command } => group::run(&global, command),
+        Command::Streams { command } => streams::run(&global, command),
         Command::Sql(a) => sql::run(&global, &a),
         Command::Bench { command } => bench::run(&global, command),
         Command::Completions { shell } => {

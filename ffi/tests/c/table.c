@@ -266,6 +266,9 @@ static void every_bad_argument(const world *w) {
         BAD(wh_streams_start, INVALID_ARG, TEXT(TABLE_PLAN), props[i], 1, NULL, 0, &o.b);
     BAD(wh_streams_start, INVALID_ARG, TEXT(TABLE_PLAN), NULL, 1, NULL, 0, &o.b);
     BAD(wh_streams_start, INVALID_ARG, TEXT(TABLE_PLAN), NULL, 0, NULL, 0, &o.b); /* no application.id */
+    BAD(wh_streams_reset, INVALID_ARG, NULL, 0, 0, &o.b, &o.v);
+    BAD(wh_streams_reset, INVALID_ARG, NULL, 1, 0, &o.b, &o.v);
+    BAD(wh_streams_reset, INVALID_ARG, NULL, 0, 0, NULL, &o.v);
     BAD(wh_streams_start, INVALID_ARG, TEXT(TABLE_PLAN), NULL, 0, NULL, 0, NULL);
     BAD(wh_driver_new, INVALID_ARG, TEXT(TABLE_PLAN), NULL, 0, NULL, 0, (uint64_t *)odd);
     const wh_partition_count no_topic = {.topic = NULL, .topic_len = 4, .partitions = 1}, bad_topic = {.topic = bad_text, .topic_len = 2, .partitions = 1},

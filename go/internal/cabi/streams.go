@@ -205,6 +205,15 @@ func StreamsStart(plan []byte, props []Property, functions []Function) (uint64, 
 	return uint64(h), failure(code, &e)
 }
 
+// StreamsReset resets an application and returns the deleted topics as JSON.
+func StreamsReset(props []Property, timeoutMs int) ([]byte, *Error) {
+	p, n := properties(props)
+	defer C.free(unsafe.Pointer(p))
+	return text(func(bh *C.uint64_t, v *C.wh_view, e *C.wh_error) C.int32_t {
+		return C.wh_streams_reset(p, n, millis(timeoutMs), bh, v, e)
+	})
+}
+
 // StreamsState is one of the constants.
 func StreamsState(h uint64) (int, *Error) {
 	var e C.wh_error

@@ -4,17 +4,17 @@ use super::{Checked, Kind, NodeKind, NodeOp};
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
-/// What becomes of the stores and internal topics of an old plan under a new one.
+/// The stores and internal topics of two plans, compared by name. The application decides at its
+/// start whether a store that was added or changed is migrated or rebuilt.
 #[derive(Clone, Debug, Default, PartialEq, Eq, serde::Serialize)]
 pub struct Diff {
     /// In both: the new plan goes on with their state.
     pub kept: Vec<String>,
-    /// Only in the new plan: they begin empty.
+    /// Only in the new plan.
     pub added: Vec<String>,
     /// Only in the old plan: nobody reads them any more.
     pub orphaned: Vec<String>,
-    /// In both, but their columns differ: the state cannot be read and begins empty under a new
-    /// name is needed.
+    /// In both, but their columns differ.
     pub changed: Vec<String>,
 }
 

@@ -28,11 +28,11 @@ class Diff(NamedTuple):
 
     #: In both: the new plan goes on with their state.
     kept: List[str]
-    #: Only in the new plan: they begin empty.
+    #: Only in the new plan: they are migrated or rebuilt at the start.
     added: List[str]
     #: Only in the old plan: nobody reads them any more.
     orphaned: List[str]
-    #: In both, with other columns: their state cannot be read.
+    #: In both, with other columns: they are migrated or rebuilt at the start.
     changed: List[str]
 
 
@@ -331,6 +331,22 @@ class App:
             if self._ended:
                 _live.apps.discard(self)
                 self._close()
+
+    def reset(self, timeout: float = 30.0) -> List[str]:
+        """Deletes the application's offsets and state, so that it starts as a new one.
+
+        Returns the changelog and repartition topics that were deleted; none if it never ran. Input
+        and output topics are kept. Each request may take `timeout` seconds. Raises RuntimeError
+        while this object runs, and KafkaException while another process of the application does.
+        """
+        if not self._ended:
+            raise RuntimeError("the application is running: call stop() before reset()")
+        address, broker = borrow(self._bootstrap)
+        try:
+            config = [("application.id", self.application_id), ("bootstrap.servers", address)]
+            return _App.reset(config + self._config, timeout)
+        finally:
+            give_back(broker)
 
     def _close(self) -> None:
         broker, self._broker = self._broker, None
