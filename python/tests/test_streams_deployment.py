@@ -48,7 +48,8 @@ class Shop:
 
     def rows(self):
         self.app.catch_up(60)
-        return self.table.to_pylist()
+        rows = self.table.to_pylist()
+        return [{k: v for k, v in row.items() if k != "_timestamp"} for row in rows]
 
     def run(self, query, **options):
         with self.build(query, **options):
@@ -73,6 +74,16 @@ def test_an_edit_is_rebuilt_migrated_or_refused(shop):
         shop.run(COUNT.replace("count(*)", "sum(v)"))
     shop.write("a", [("ann", 2.5)])
     assert shop.run(both, v="float") == [{"k": "ann", "n": 101, "top": 10.0}]
+
+
+def test_a_rebuild_joins_old_rows_with_a_table_that_is_added(shop):
+    shop.create("a")
+    shop.create("b")
+    shop.write("b", [("ann", 7)], timestamp=1000)
+    shop.write("a", [("ann", 1)] * 3)
+    shop.run(COUNT)
+    joined = "SELECT sum(b.v) AS total FROM a JOIN b ON a.k = b.id"
+    assert shop.run(f"{COUNT}; {joined}") == [{"total": 21}]
 
 
 def test_a_deleted_changelog_is_rebuilt(shop, admin):

@@ -1,7 +1,7 @@
 //! Fills the topics of a new generation, by migration and by replaying the sources, and commits it.
 
 use super::target::{Facts, Target};
-use super::{Deployer, consumed, emits_events, store_node};
+use super::{Deployer, consumed, emits_events, history_sources, store_node};
 use crate::engine::{Checkpoint, Engine, Moves, TaskId};
 use crate::plan::{Kind, NodeKind, NodeOp, SourceKind};
 use crate::run::changelog::Writer;
@@ -13,7 +13,7 @@ use crate::run::restore::{store_checkpoint, unrestorable};
 use crate::run::{Rebuild, former, topics};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use wellhead_base::{Code, Result};
+use wellhead_base::{Code, Error, Result};
 use wellhead_client::{ProducerRecord, TopicPartition};
 
 /// The last record of each key of the tables' sinks: topic, partition and key to value and time.
@@ -141,7 +141,15 @@ impl Deployer<'_> {
             for (tp, extent) in self.connection.extents(partitions)? {
                 let Some(committed) = facts.committed.get(&tp) else { continue };
                 let (mut entries, mut assembler) = (BTreeMap::new(), Assembler::default());
-                let range = extent.start..committed.offset.min(extent.end);
+                let windowed = target.plan.nodes[store_node(&target.plan, store)]
+                    .store
+                    .as_ref()
+                    .is_some_and(|s| s.retention_ms.is_some());
+                if committed.offset > extent.end || extent.start > 0 && !windowed {
+                    let lost = Error::new(Code::OFFSET_OUT_OF_RANGE, "it has lost records");
+                    return Err(unrestorable(&old.application, migration.from(), &tp, &lost));
+                }
+                let range = extent.start..committed.offset;
                 self.connection.read(Ranges::from([(tp.clone(), range)]), |set| {
                     set.iter().filter_map(|r| Some((r.key?, r.value))).try_for_each(
                         |(key, value)| {
@@ -182,7 +190,7 @@ impl Deployer<'_> {
         let (plan, now_ms) = (&target.plan, self.connection.clock.wall_ms());
         let nodes = if repeats { (0..plan.nodes.len()).collect() } else { target.replayed() };
         let (mut ranges, mut rest) = (Ranges::new(), Ranges::new());
-        for (_, source) in plan.sources().filter(|(at, _)| nodes.contains(at)) {
+        for (at, source) in plan.sources().filter(|(at, _)| nodes.contains(at)) {
             let extents = self
                 .connection
                 .extents(partitions_of(&source.topic, facts.counts[&source.topic]))?;
@@ -195,7 +203,11 @@ impl Deployer<'_> {
                 continue;
             }
             for (tp, extent) in extents {
-                let range = facts.committed.get(&tp).map_or(0..0, consumed);
+                let mut range = facts.committed.get(&tp).map_or(0..0, consumed);
+                if target.is_added_table(facts, at) {
+                    range = extent.clone();
+                    offsets.entry(tp.clone()).and_modify(|(offset, _)| *offset = extent.end);
+                }
                 rest.insert(tp.clone(), offsets[&tp].0.max(extent.start)..extent.end);
                 ranges.insert(tp, range.start.max(extent.start)..range.end.min(extent.end));
             }
@@ -212,7 +224,9 @@ impl Deployer<'_> {
             }
         }
 
-        let (tables, events) = sinks(target, &nodes, repeats);
+        let (mut tables, events) = sinks(target, &nodes, repeats);
+        // Results from a part of the input must not replace those from all of it.
+        tables.retain(|_| self.config.rebuild != Rebuild::Partial);
         let (mut rows, mut paused, mut unread) =
             (TableRows::new(), BTreeSet::new(), ranges.clone());
         let mut open: BTreeSet<TopicPartition> = ranges.keys().cloned().collect();
@@ -267,9 +281,12 @@ impl Deployer<'_> {
 
     /// Offsets without records are transaction markers, unless the topic is compacted.
     fn check_gaps(&self, target: &Target, gaps: &Ranges) -> Result<()> {
-        for (_, source) in target.plan.sources().filter(|(_, s)| s.kind == SourceKind::Stream) {
-            if let Some(rebuild) = target.rebuilds.first_key_value()
-                && self.config.rebuild != Rebuild::Partial
+        let needed = target
+            .rebuilds
+            .iter()
+            .flat_map(|r| history_sources(&target.plan, r.0).map(move |source| (r, source)));
+        for (rebuild, source) in needed {
+            if self.config.rebuild != Rebuild::Partial
                 && gaps.keys().any(|tp| *tp.topic == source.topic)
                 && self.connection.cluster.is_compacted(&source.topic)?
             {

@@ -16,7 +16,7 @@ use super::ranges::{Connection, partitions_of};
 use super::{Config, Rebuild, topics};
 use crate::engine::{Engine, Moves, Options};
 use crate::ops::Functions;
-use crate::plan::{Checked, Kind, NodeKind, NodeOp, SourceKind};
+use crate::plan::{Checked, Kind, NodeKind, NodeOp, Source, SourceKind};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
@@ -70,6 +70,20 @@ fn emits_events(plan: &Checked, at: usize) -> bool {
         NodeKind::Plan(NodeOp::Foreach { .. }) => true,
         _ => false,
     }
+}
+
+/// The sources of which a store needs every record. Of other tables it needs the current rows.
+fn history_sources<'a>(
+    plan: &'a Checked,
+    store: &str,
+) -> impl Iterator<Item = &'a Source> + use<'a> {
+    let above = plan.ancestors([store_node(plan, store)]).into_iter();
+    let above = plan.ancestors(above.filter(|at| {
+        plan.nodes[*at].shape == Kind::Stream && matches!(plan.nodes[*at].kind, NodeKind::Plan(_))
+    }));
+    plan.sources()
+        .filter(move |(at, s)| above.contains(at) && s.kind != SourceKind::Global)
+        .map(|(_, s)| s)
 }
 
 impl Deployer<'_> {
@@ -236,10 +250,7 @@ impl Deployer<'_> {
         plan: &Checked,
         store: &str,
     ) -> Result<Option<String>> {
-        let above = plan.ancestors([store_node(plan, store)]);
-        for (_, source) in
-            plan.sources().filter(|(at, s)| above.contains(at) && s.kind == SourceKind::Stream)
-        {
+        for source in history_sources(plan, store) {
             let partitions = partitions_of(&source.topic, facts.counts[&source.topic]);
             for (tp, extent) in self.connection.extents(partitions)? {
                 let Some(committed) = facts.committed.get(&tp) else { continue };
@@ -287,7 +298,9 @@ impl Deployer<'_> {
     }
 
     fn check_rebuilds(&self, facts: &Facts, target: &Target) -> Result<()> {
-        for rebuild in target.rebuilds.iter().filter(|_| facts.has_state()) {
+        for rebuild in
+            target.rebuilds.iter().filter(|_| facts.has_state() || facts.committed.is_empty())
+        {
             let obstacle = match self.config.rebuild {
                 Rebuild::Auto => self.missing_history(facts, &target.plan, rebuild.0)?,
                 Rebuild::Never => Some("state.rebuild is never".to_owned()),
@@ -308,6 +321,9 @@ impl Deployer<'_> {
             let mut possible = self.config.rebuild != Rebuild::Never;
             for store in &stores {
                 possible &= self.missing_history(facts, &target.plan, store)?.is_none();
+                for source in history_sources(&target.plan, store) {
+                    possible &= !self.connection.cluster.is_compacted(&source.topic)?;
+                }
             }
             // State that was right until the topic grew must not become wrong.
             if possible || facts.counts[&topic] > target.manifest.sources[&topic].partitions {
@@ -368,10 +384,20 @@ impl Deployer<'_> {
         if !facts.has_state() && !lost_offsets {
             return;
         }
-        for (store, reason) in &target.rebuilds {
-            tracing::warn!(
-                "{application}: the store {store} is rebuilt from its sources: {reason}"
-            );
+        for (store, reason) in
+            target.rebuilds.iter().filter(|(store, _)| !target.is_source_table(store))
+        {
+            if facts.has_state() {
+                tracing::warn!(
+                    "{application}: the store {store} was rebuilt from its sources: {reason}. Keys \
+                     that only the previous program wrote stay in the sink topics"
+                );
+            } else {
+                tracing::warn!(
+                    "{application}: the store {store} starts empty, and will hold only what the \
+                     sources still have: {reason}"
+                );
+            }
         }
         let (used, mut unused) =
             (target.manifest.topics(application), facts.recorded.topics(application));

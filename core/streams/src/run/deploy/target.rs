@@ -4,7 +4,7 @@
 use super::{consumed, store_node};
 use crate::engine::{KeyGroup, key_groups};
 use crate::evolve::{self, Change, Migration, StoreLayout};
-use crate::plan::{Checked, NodeKind, SourceKind};
+use crate::plan::{Checked, Kind, NodeKind, NodeOp, SourceKind};
 use crate::run::manifest::{
     Active, Committed, GENERATION, Internal, Manifest, NEW, Placement, Spread, Suspect, checkpoint,
 };
@@ -113,6 +113,7 @@ impl Target {
     ) -> Result<Target> {
         let mut target = Target::placed(program, facts, sample)?;
         target.compare(application, facts);
+        target.include_related(facts);
         Ok(target)
     }
 
@@ -254,6 +255,70 @@ impl Target {
         }
     }
 
+    /// Extends the changes to what could not continue beside them.
+    fn include_related(&mut self, facts: &Facts) {
+        // Equal branches are told apart by a number, which shifts when one of them is removed.
+        let shifted = self
+            .migrations
+            .iter()
+            .filter(|(name, m)| m.from() != *name && facts.recorded.stores.contains_key(*name));
+        shifted
+            .map(|(name, _)| name.clone())
+            .collect::<Vec<_>>()
+            .iter()
+            .for_each(|store| self.renew_repartitions(store));
+        for store in self.rebuilds.keys().cloned().collect::<Vec<_>>() {
+            let (plan, at) = (&self.plan, store_node(&self.plan, &store));
+            let above = plan.ancestors([at]);
+            let sources =
+                plan.sources().filter(|(at, s)| above.contains(at) && s.kind != SourceKind::Global);
+            let (mut old, mut new) = (false, false);
+            for (at, source) in sources {
+                let known = facts.inputs().any(|o| *o.topic == source.topic);
+                (old, new) = (old || known, new || !known && !self.is_added_table(facts, at));
+            }
+            // An operator that retracts rows must have seen the very rows that its input holds.
+            let retracts = plan.nodes[plan.nodes[at].inputs[0].node].shape == Kind::Table;
+            let kept = |name: &String| {
+                !self.rebuilds.contains_key(name)
+                    && !self.is_source_table(name)
+                    && above.contains(&store_node(plan, name))
+            };
+            if old && new || retracts && self.manifest.stores.keys().any(kept) {
+                self.rebuild_all(&format!("it must agree with {store}, which is rebuilt"));
+            }
+        }
+    }
+
+    /// Whether a store holds the rows of a repartitioned table source.
+    pub fn is_source_table(&self, store: &str) -> bool {
+        let origin = self.plan.nodes[store_node(&self.plan, store)].origin;
+        matches!(self.plan.plan.nodes[origin].op, NodeOp::Source(_))
+    }
+
+    /// Whether a source is a table that an edit has added, and whose changes become no events. A
+    /// rebuild reads it to its end, so that the replayed rows find it.
+    pub fn is_added_table(&self, facts: &Facts, at: usize) -> bool {
+        let (plan, source) = (&self.plan, placement::source(&self.plan, at));
+        let mut tables = BTreeSet::from([at]);
+        for (reader, node) in plan.nodes.iter().enumerate() {
+            if !node.inputs.iter().any(|edge| tables.contains(&edge.node)) {
+                continue;
+            }
+            if let NodeKind::Plan(
+                NodeOp::ToStream | NodeOp::Foreach { .. } | NodeOp::Sink(_) | NodeOp::DeadLetters,
+            ) = node.kind
+            {
+                return false;
+            }
+            let lookup = node.shape == Kind::Stream && matches!(node.kind, NodeKind::Plan(_));
+            tables.extend((!lookup).then_some(reader));
+        }
+        source.kind == SourceKind::Table
+            && facts.has_state()
+            && facts.inputs().all(|o| *o.topic != source.topic)
+    }
+
     /// Sources whose offsets were all moved back to 0 from outside.
     pub fn rewound(&self, facts: &Facts) -> Vec<String> {
         let at_start = |topic: &str| {
@@ -278,6 +343,10 @@ impl Target {
         self.migrations.remove(store);
         self.rebuilds.entry(store.to_owned()).or_insert_with(|| reason.to_owned());
         self.manifest.stores.entry(store.to_owned()).and_modify(|store| store.generation = NEW);
+        self.renew_repartitions(store);
+    }
+
+    fn renew_repartitions(&mut self, store: &str) {
         let above = self.plan.ancestors([store_node(&self.plan, store)]);
         for name in above.into_iter().filter_map(|at| move_name(&self.plan, at)) {
             self.manifest.repartitions.entry(name.clone()).and_modify(|m| m.generation = NEW);
