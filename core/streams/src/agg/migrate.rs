@@ -79,7 +79,9 @@ impl StateFormat<'_> {
     /// An accumulator of one slot that reads and writes this format.
     fn accumulator(&self) -> Result<Box<dyn Accumulator>> {
         let key = SortKey { expr: col("key"), descending: false, nulls_first: false };
-        let order_by = if self.sorted { vec![key] } else { Vec::new() };
+        // min and max of JSON add their own sort key.
+        let explicit = self.sorted && !matches!(self.function, "min" | "max");
+        let order_by = if explicit { vec![key] } else { Vec::new() };
         let a = Agg {
             function: self.function.to_owned(),
             arg: Some(Modifiers { order_by, ..Modifiers::default() }.wrap(col("value"))),

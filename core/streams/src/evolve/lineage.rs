@@ -6,7 +6,9 @@
 use crate::agg;
 use crate::expr::{Expr, functions};
 use crate::format::Format;
-use crate::plan::{Agg, Aggregate, Checked, CheckedNode, Join, Kind, NodeKind, NodeOp, Source};
+use crate::plan::{
+    Agg, Aggregate, Checked, CheckedNode, HAS_SIDE, Join, Kind, NodeKind, NodeOp, Source,
+};
 use crate::types::Type;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -246,9 +248,14 @@ impl Lineage {
         if left.time != right.time {
             self.time = format!("{}, {}", left.time, right.time);
         }
-        // The right side's values come last, perhaps renamed.
+        // The right side's values follow the left side's columns, perhaps renamed.
         let added = self.columns.iter_mut().skip(left.columns.len());
-        for (column, of) in added.rev().zip(right.columns.iter().rev()) {
+        let (markers, values): (Vec<_>, Vec<_>) =
+            added.partition(|c| HAS_SIDE.contains(&c.name.as_str()));
+        for marker in markers {
+            marker.origin = format!("{}({})", marker.name, self.rows);
+        }
+        for (column, of) in values.into_iter().rev().zip(right.columns.iter().rev()) {
             column.origin = format!("right({})", of.origin);
         }
     }

@@ -106,6 +106,29 @@ fn aggregates_are_reordered_renamed_dropped_and_widened() {
 }
 
 #[test]
+fn aggregates_of_json_migrate() {
+    for kind in ["STREAM", "TABLE"] {
+        let plan = |items| sql(kind, "json", &format!("SELECT g, {items} FROM a GROUP BY g"));
+        assert_migrates(&plan("min(v), sum(v), max(v)"), &plan("max(v), sum(v)"), &["a"]);
+    }
+}
+
+#[test]
+fn columns_of_a_join_are_the_same_with_and_without_the_right_key() {
+    let plan = |items: &str| {
+        let b = Builder::new();
+        b.sql(&format!(
+            "CREATE STREAM a (k string KEY, g string);
+             CREATE TABLE b (k string KEY, v int, w string);
+             CREATE TABLE out AS SELECT g, {items} FROM a LEFT JOIN b ON a.k = b.k GROUP BY g"
+        ))
+        .unwrap();
+        b.plan().unwrap()
+    };
+    assert_migrates(&plan("count(b.k), sum(v), max(w)"), &plan("sum(v), max(w)"), &["a", "b"]);
+}
+
+#[test]
 fn journals_follow_their_aggregate() {
     let query = |items| format!("SELECT k, {items} FROM a GROUP BY k");
     let old = sql("STREAM", "int", &query("median(v), count(DISTINCT v), quantile_disc(v, 0.9)"));
