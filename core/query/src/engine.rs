@@ -122,7 +122,7 @@ impl Engine {
         context.register_table(TableReference::bare(name), table).map_err(|e| said(&e, q))?;
         let parsed = Parsed::Statement(Box::new(tree::ready(q, &|_| None)?.tree));
         let begun = self.runtime.block_on(self.runtime.spawn(async move {
-            let plan = context.state().statement_to_plan(parsed).await?;
+            let plan = json_order::accept_json(context.state())?.statement_to_plan(parsed).await?;
             let plan = sums::exact(json_order::rewrite(plan)?)?;
             let names = plan.schema().clone();
             let plan = context.state().create_physical_plan(&plan).await?;
@@ -197,7 +197,7 @@ impl Engine {
             let (parsed, copy) =
                 copy::asked(&json_order::case::mark(&tree)).map_err(|e| q.place.of(&e))?;
             let planned = self.runtime.block_on(self.runtime.spawn(async move {
-                let plan = state.statement_to_plan(parsed).await?;
+                let plan = json_order::accept_json(state)?.statement_to_plan(parsed).await?;
                 sums::exact(json_order::rewrite(windows::place(plan)?)?)
             }));
             match planned.map_err(|e| {
@@ -267,9 +267,7 @@ impl Engine {
             all.push(json_order::case::placeholder());
             all.push(Arc::new(windows::start()));
         }
-        if let Some(all) = state.aggregate_functions() {
-            json_order::accept_json(all);
-        }
+
         SessionContext::new_with_state(state.build())
     }
 }

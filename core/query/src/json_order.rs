@@ -13,6 +13,7 @@ use datafusion::arrow::array::ArrayRef;
 use datafusion::arrow::datatypes::{DataType, Field, FieldRef};
 use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::common::{DFSchema, Result, ScalarValue};
+use datafusion::execution::{FunctionRegistry, SessionState};
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
 use datafusion::logical_expr::function::{AccumulatorArgs, StateFieldsArgs};
 use datafusion::logical_expr::type_coercion::functions::fields_with_udf;
@@ -27,14 +28,20 @@ use wellhead_streams::expr::json_order::{argument_type, with_keys, without_keys}
 
 const COLLECT: &str = "array_agg";
 
-/// Lets the planner accept json for these functions. Their plans must go through [`rewrite`].
-pub fn accept_json(aggregates: &mut [Arc<AggregateUDF>]) {
-    for function in aggregates {
+/// A state whose aggregates accept json. Its plans must go through [`rewrite`]. It is only for
+/// planning SQL, since the optimizer looks up aggregates too and needs the real ones.
+pub fn accept_json(mut state: SessionState) -> Result<SessionState> {
+    for (name, function) in state.aggregate_functions().clone() {
+        if name != function.name() {
+            continue;
+        }
         let collects = (function.name() == COLLECT).then_some(Type::Json);
         let Some(reads) = argument_type(function.name()).or(collects) else { continue };
         let signature = Signature::variadic_any(Volatility::Immutable);
-        *function = Arc::new(JsonAggregate { inner: function.clone(), reads, signature }.into());
+        state
+            .register_udaf(Arc::new(JsonAggregate { inner: function, reads, signature }.into()))?;
     }
+    Ok(state)
 }
 
 pub fn rewrite(plan: LogicalPlan) -> Result<LogicalPlan> {

@@ -43,6 +43,8 @@ fn members_of_json_and_of_structs_give_the_same_answers() {
             ("min(o.p) x FROM @ HAVING max(o.r) > 10", "9"),
             ("max(o.r) x FROM @ GROUP BY id % 2 ORDER BY x DESC LIMIT 2", "20 10"),
             ("sum(o.p) + avg(o.r) x FROM @", "130.0"),
+            ("count(DISTINCT id % 2) + count(*) x FROM @", "6"),
+            ("count(DISTINCT id) + count(*) + max(o.r) x FROM @", "28.0"),
             ("median(o.r) x FROM @", "9.5"),
             ("o.p x FROM @ ORDER BY o.p", "9 10 100 null"),
             ("DISTINCT o.r x FROM @ ORDER BY 1", "5 9 10 20"),
