@@ -87,7 +87,7 @@ impl Frame {
             |t: &DataType| Type::of_arrow(t).map_or_else(|| t.to_string(), |t| t.to_string());
         self.batch.schema().fields().iter().map(|f| text(f.data_type())).collect()
     }
-    /// The kind of a type ("list", "struct", "map" or a scalar type) and the types inside it, by name.
+    /// The kind of a type ("list", "struct", "map" or a scalar) and the types inside it.
     #[staticmethod]
     fn type_parts(name: &str) -> (String, Vec<(String, String)>) {
         let part = |name: &str, ty: &Type| (name.to_owned(), ty.to_string());

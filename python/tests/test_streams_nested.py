@@ -1,12 +1,16 @@
 """Structs, maps, the order of JSON, Debezium and timestamp units from Python."""
 
+import json
 from datetime import datetime, timezone
 from decimal import Decimal
 from pathlib import Path
+from typing import Any
 
 import pytest
+from conftest import heard
 
 import wellhead
+from wellhead.admin import NewTopic
 from wellhead.streams import App, Frame, TestDriver, Type, col, debezium, timestamp_units
 
 FIXTURE = Path(__file__).parents[2] / "core/streams/src/format/debezium/fixture/orders.tsv"
@@ -71,3 +75,52 @@ def test_queries_order_members_by_value(
     answer = wellhead.sql("SELECT " + query.replace("@", f"'{path}' {options}"))
     (column,) = answer.to_pydict().values()
     assert [float(x) for x in column] == want
+
+
+@pytest.mark.parametrize("key_type", [int, str])
+def test_a_join_with_a_debezium_table_finds_every_row(
+    broker: Any, admin: Any, group: str, key_type: type
+) -> None:
+    customers, orders = f"{group}.customers", f"{group}.orders"
+    topics = [NewTopic(t, 3, config={"retention.ms": "-1"}) for t in (customers, orders)]
+    for future in admin.create_topics(topics).values():
+        future.result(30)
+    conf = {"bootstrap.servers": broker.bootstrap_servers, "partitioner": "murmur2_random"}
+    with wellhead.Producer(conf) as producer:
+        for i in range(40):
+            key = json.dumps({"schema": {}, "payload": {"id": key_type(i)}})
+            producer.produce(customers, '{"op":"c","after":{"v":1}}', key, timestamp=1000)
+            if i < 10:
+                producer.produce(customers, '{"op":"d","after":null}', key, timestamp=1000)
+            producer.produce(orders, json.dumps({"customer": key_type(i)}), timestamp=2000)
+        assert producer.flush(30) == 0
+    app = App(group, broker.bootstrap_servers)
+    joined = app.sql(f"""
+        CREATE TABLE c (id {key_type.__name__} KEY, v int)
+          WITH (topic = '{customers}', format = 'debezium_json');
+        CREATE STREAM o (customer {key_type.__name__}) WITH (topic = '{orders}');
+        SELECT count(*) AS n FROM o JOIN c ON o.customer = c.id""")
+    with app:
+        app.catch_up(60)
+        assert [row["n"] for row in joined.to_pylist()] == [30]
+
+
+def test_a_program_warns_of_a_misspelt_column(caplog: pytest.LogCaptureFixture) -> None:
+    app = App("misspelt")
+    app.stream("t", schema={"userid": int}).to("out")
+    TestDriver(app).pipe("t", {"userId": 1})
+    heard(lambda: caplog.text, lambda text: 'did you mean "userId"' in text)
+
+
+def test_declaring_a_unit_rebuilds_the_state(broker: Any, admin: Any, group: str) -> None:
+    admin.create_topics([NewTopic(group, 1)])[group].result(30)
+    with wellhead.Producer({"bootstrap.servers": broker.bootstrap_servers}) as producer:
+        producer.produce(group, '{"at":1700000000}')
+        assert producer.flush(30) == 0
+    for option, year in [("", 1970), (", timestamp_unit = 's'", 2023)]:
+        app = App(group, broker.bootstrap_servers)
+        latest = app.sql(f"""CREATE STREAM t (at timestamp) WITH (topic = '{group}'{option});
+                             SELECT max(year(at)) AS y FROM t""")
+        with app:
+            app.catch_up(60)
+            assert [row["y"] for row in latest.to_pylist()] == [year]

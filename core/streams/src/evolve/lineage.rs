@@ -193,7 +193,7 @@ impl Lineage {
             column.origin = if is_scalar(format) {
                 format!("{}:{part}", source.topic)
             } else {
-                format!("{}.{}", source.topic, column.name)
+                format!("{}.{}", source.topic, format.origin(&column.name))
             };
         }
         self.rows.clone_from(&source.topic);

@@ -1,8 +1,8 @@
 //! JSON as Kafka Connect's converter has it with schemas (`schemas.enable=true`):
 //! `{"schema": ..., "payload": {...}}`. Sinks such as JDBC's need the schema in every record.
 //!
-//! This file writes it, and `read` reads it. Connect has no type for arbitrary JSON, so json columns
-//! are written as strings.
+//! This file writes it, and `read` reads it. Connect has no type for arbitrary JSON, so json
+//! columns are written as strings.
 
 mod read;
 

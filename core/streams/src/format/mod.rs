@@ -223,7 +223,7 @@ impl Format {
             Format::Registered(r) => Box::new(registered::Writer::new(r, fields)?),
             Format::Debezium(_) => {
                 return Err(Error::invalid_arg(
-                    "Debezium's format can be read but not written: write json, connect_json or avro",
+                    "Debezium's format is read-only: write json, connect_json or avro",
                 ));
             }
             Format::TimeUnits { of, units } => time_unit::encoder(of, units, fields)?,
@@ -237,6 +237,20 @@ impl Format {
         };
         units.insert(column.to_owned(), unit);
         Format::TimeUnits { of, units }
+    }
+    /// What a column reads of a record. State that was built from another origin is stale.
+    pub(crate) fn origin(&self, column: &str) -> String {
+        match self {
+            Format::Debezium(_) => debezium::path("after", column),
+            Format::TimeUnits { of, units } => match units.get(column) {
+                None | Some(TimeUnit::Milliseconds) => of.origin(column),
+                Some(unit) => format!("{} in {unit:?}", of.origin(column)),
+            },
+            _ => column.to_owned(),
+        }
+    }
+    pub(crate) fn is_debezium(&self) -> bool {
+        matches!(self.without_time_units(), Format::Debezium(_))
     }
     fn without_time_units(&self) -> &Format {
         match self {

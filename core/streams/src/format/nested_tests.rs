@@ -103,7 +103,7 @@ fn members_and_elements_are_typed() {
 fn nested_keys_and_values_survive_repartitioning_and_a_restart() {
     let mut session = Session::new();
     let sql = "CREATE STREAM t (k map<string, int>, v struct<j: json>);
-               CREATE TABLE out AS SELECT k, collect(v) AS vs, collect(v.j) AS js FROM t GROUP BY k";
+               CREATE TABLE out AS SELECT k, collect(v) vs, collect(v.j) js FROM t GROUP BY k";
     session.run(sql).unwrap();
     let mut d = TestDriver::with_partitions(
         session.plan(),
@@ -159,7 +159,8 @@ fn timestamp_units_are_read_and_written() {
 
 #[test]
 fn logical_types_of_avro_files_are_readable() {
-    let fixed = |size: u8, logical: &str| json!({"type": "fixed", "name": "f", "size": size, "logicalType": logical});
+    let fixed =
+        |n: u8, of: &str| json!({"type": "fixed", "name": "f", "size": n, "logicalType": of});
     let wide = json!({"type": "bytes", "logicalType": "decimal", "precision": 77, "scale": 2});
     for (ty, bytes, want) in [
         (wide.clone(), &[4, 0, 150][..], "1.50"),

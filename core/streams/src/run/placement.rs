@@ -3,7 +3,7 @@
 
 use super::manifest::Placement;
 use crate::engine::{KeyEncoding, KeyGroup, feeding, key_groups, partition_of, short_name};
-use crate::format::{Decoder, Encoder, Format};
+use crate::format::{Decoder, Encoder, Format, InputCheck, SourceDecoder};
 use crate::plan::{Checked, Kind, NodeKind, NodeOp, Source};
 use crate::state::rows::{self, Rows};
 use crate::types::Type;
@@ -80,11 +80,12 @@ pub fn without_self_joins(plan: &Checked) -> Checked {
 }
 
 /// Gives a source's keys as a repartition would write them, which a producer may not have done.
-pub struct KeyReader(Option<(Box<dyn Decoder>, Box<dyn Encoder>)>);
+pub struct KeyReader(Option<(SourceDecoder, Box<dyn Encoder>)>);
 
 impl KeyReader {
     pub fn new(source: &Source, group: &KeyGroup) -> Result<KeyReader> {
         let verbatim = source.key_format == group.encoding.format
+            && !source.format.is_debezium()
             && match source.key_format {
                 Format::Text => source.key[0].ty == Type::String,
                 Format::Raw | Format::Int32 | Format::Int64 => true,
@@ -93,7 +94,8 @@ impl KeyReader {
         if verbatim || !can_encode(group) {
             return Ok(KeyReader(None));
         }
-        Ok(KeyReader(Some((source.key_format.decoder(&source.key)?, group.encoding.encoder()?))))
+        let decoder = SourceDecoder::key(source, &source.key, &InputCheck::default())?;
+        Ok(KeyReader(Some((decoder, group.encoding.encoder()?))))
     }
 
     /// Calls `each` with the offset and the key of every `step`th record that has a valid key.

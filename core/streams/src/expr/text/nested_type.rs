@@ -1,5 +1,5 @@
-//! Nested types in SQL text. `sqlparser` knows each spelling in a different dialect and `list<T>` in
-//! none, so their tokens go to [`Type::parse`] instead.
+//! Nested types in SQL text. `sqlparser` knows each spelling in a different dialect and `list<T>`
+//! in none, so their tokens go to [`Type::parse`] instead.
 
 use crate::types::Type;
 use sqlparser::tokenizer::{Token, TokenWithSpan};
@@ -12,7 +12,8 @@ pub(crate) fn starts(first: &Token, second: &Token) -> bool {
 }
 
 fn is_keyword(token: &Token, keyword: &str) -> bool {
-    matches!(token, Token::Word(w) if w.quote_style.is_none() && w.value.eq_ignore_ascii_case(keyword))
+    let Token::Word(w) = token else { return false };
+    w.quote_style.is_none() && w.value.eq_ignore_ascii_case(keyword)
 }
 
 /// Consumes a nested type up to its closing bracket.

@@ -422,7 +422,8 @@ impl Parser {
     }
 }
 
-/// The logical type of a node, by Avro's `logicalType` or the `connect.name` of Connect's converters.
+/// The logical type of a node, by Avro's `logicalType` or the `connect.name` of Connect's
+/// converters.
 fn annotation(node: &Node, v: &Value) -> Option<Logical> {
     Some(match (node, v["logicalType"].as_str().unwrap_or_default()) {
         (Node::Int, "time-millis") => Logical::Time { per_ms: 1 },

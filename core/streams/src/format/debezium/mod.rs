@@ -1,7 +1,8 @@
 //! Debezium's change events: `{before, after, source, op, ts_ms}` in any other format.
 //!
-//! A column is the member of `after` with its name. Columns that start with `__` are metadata, named
-//! as by Debezium's ExtractNewRecordState transformation: `__op`, `__ts_ms`, `__source_table`.
+//! A column is the member of `after` with its name. Columns that start with `__` are metadata,
+//! named as by Debezium's ExtractNewRecordState transformation: `__op`, `__ts_ms`,
+//! `__source_table`.
 
 #[cfg(test)]
 mod tests;
