@@ -49,6 +49,8 @@ pub struct Worker {
     suspects: Vec<Suspect>,
     /// Since when the start waits for other members to leave.
     waiting_since: Option<i64>,
+    /// An earlier deployment of this process became outdated.
+    restarted: bool,
 }
 
 /// Somebody who waits until the program has processed what there was.
@@ -183,6 +185,7 @@ impl Worker {
             clock,
             suspects,
             waiting_since,
+            restarted: false,
         }
     }
 
@@ -216,7 +219,7 @@ impl Worker {
                 return Ok(());
             }
             self.status.set(State::Restoring);
-            waiters = r.behind;
+            (waiters, self.restarted) = (r.behind, true);
         }
     }
 
@@ -255,7 +258,12 @@ impl Worker {
             }
             Some(_) => {}
             None => {
-                tracing::warn!("{text}");
+                // After a new key placement the other members leave by themselves.
+                if self.restarted {
+                    tracing::info!("{text}");
+                } else {
+                    tracing::warn!("{text}");
+                }
                 self.waiting_since = Some(self.clock.mono_ms());
             }
         }

@@ -138,6 +138,10 @@ fn groups(q: &Query, scope: &Scope<'_>, items: &[(String, Expr)]) -> Result<Vec<
     for (i, written) in q.group_by.iter().enumerate() {
         let at = q.places.groups.get(i).copied().unwrap_or_default();
         let group = match written {
+            // Releases 1 and 2, like ksqlDB, read `SELECT count(*) ... GROUP BY 1` as one group.
+            Expr::Lit(Scalar::Int(1)) if items.iter().all(|(_, e)| aggregate_in(e).is_some()) => {
+                written.clone()
+            }
             Expr::Lit(Scalar::Int(n)) => {
                 names::ordinal(*n, items).map_err(|e| at.of(&e))?.1.clone()
             }
