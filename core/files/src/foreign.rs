@@ -3,7 +3,7 @@
 
 /// First bytes of files that are no text.
 const BINARY: &[(&[u8], &str)] = &[
-    (b"\xd0\xcf\x11\xe0", "it is a document of old Office: save the sheet as CSV"),
+    (b"\xd0\xcf\x11\xe0", "it is an old or encrypted Office file: save it as plain .xlsx or CSV"),
     (b"ARROW1", "it is an Arrow file, which is not read: write it as Parquet"),
     (b"\xff\xff\xff\xff", "it is a stream of Arrow, which is not read: write it as Parquet"),
     (b"FEA1", "it is a Feather file, which is not read: write it as Parquet"),

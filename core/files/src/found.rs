@@ -28,7 +28,7 @@ impl Found {
     /// Whether this is a guess that drops or moves values, which `strict` refuses. All guesses of
     /// these options do; the others only decide how a value is spelled or typed.
     pub fn is_lossy(&self) -> bool {
-        const LOSSY: &[&str] = &["skip", "units", "names", "member", "time", "time_unit"];
+        const LOSSY: &[&str] = &["skip", "units", "names", "member", "sheet", "time", "time_unit"];
         !self.sure && LOSSY.contains(&self.option)
     }
     /// Of a column whose times have more digits than ours.

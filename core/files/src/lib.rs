@@ -30,6 +30,7 @@ mod rows;
 mod source;
 mod time;
 mod together;
+mod workbook;
 mod zip;
 
 pub use arrow::{Table, convert, uuids};

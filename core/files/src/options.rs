@@ -14,7 +14,7 @@ use wellhead_streams::types::nearest;
 /// What a file's bytes are, once unpacked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Format {
-    /// Separated fields, whatever the separator: CSV, TSV.
+    /// Separated fields, whatever the separator: CSV, TSV. Also a workbook's sheet.
     Csv,
     /// Objects: one a line, one behind the other, in an array, or a single one.
     Json,
@@ -37,7 +37,7 @@ impl Format {
     /// The format that a name or an ending of files says.
     pub fn of(name: &str) -> Option<Format> {
         Some(match name.to_ascii_lowercase().as_str() {
-            "csv" | "tsv" | "tab" | "psv" => Format::Csv,
+            "csv" | "tsv" | "tab" | "psv" | "xlsx" | "xlsm" => Format::Csv,
             "json" | "jsonl" | "ndjson" | "geojson" => Format::Json,
             "parquet" | "pq" | "parq" => Format::Parquet,
             "avro" => Format::Avro,
@@ -98,6 +98,8 @@ pub struct ReadOptions {
     pub time: Option<String>,
     /// The unit of numbers that are read as times.
     pub time_unit: Option<TimeUnit>,
+    /// A workbook's sheet, by name or by position from 1.
+    pub sheet: Option<String>,
 }
 
 impl From<&Options> for ReadOptions {
@@ -112,6 +114,7 @@ impl ReadOptions {
         let name = name.to_ascii_lowercase();
         let invalid = || invalid_value(&name, value);
         match name.as_str() {
+            "sheet" => self.sheet = Some(value.to_owned()),
             "comment" => self.comment = Some(character(value).ok_or_else(invalid)?),
             "units" => self.units = Some(yes(value.trim()).ok_or_else(invalid)?),
             "time_unit" => self.time_unit = Some(TimeUnit::parse(value).ok_or_else(invalid)?),
@@ -128,6 +131,7 @@ impl ReadOptions {
             self.comment.map(|sign| format!(" comment={sign}")),
             self.units.map(|units| format!(" units={units}")),
             self.time_unit.map(|unit| format!(" time_unit={}", unit.symbol())),
+            self.sheet.as_ref().map(|sheet| format!(" sheet={sheet}")),
         ];
         parts.into_iter().flatten().collect()
     }
@@ -140,7 +144,7 @@ fn invalid_value(name: &str, value: &str) -> Error {
 
 /// The options by name, each with what it takes.
 pub const NAMES: &[(&str, &str)] = &[
-    ("file_format", "csv, json, parquet, avro or text"),
+    ("file_format", "csv, xlsx, json, parquet, avro or text"),
     ("encoding", "a code page, such as utf-8, utf-16le, windows-1252 or shift_jis"),
     ("separator", "one ASCII character, or comma, semicolon, tab, pipe, space"),
     ("quote", "one ASCII character, or none"),
@@ -157,6 +161,7 @@ pub const NAMES: &[(&str, &str)] = &[
     ("comment", "one ASCII character that begins a comment line"),
     ("units", "yes or no: whether the row below the header holds units"),
     ("time_unit", "the unit of numbers that are times: s, ms, us or ns"),
+    ("sheet", "the name of a workbook's sheet, or its position from 1"),
 ];
 
 impl Options {

@@ -10,7 +10,7 @@ use crate::options::{As, Format, Options, ReadOptions};
 use crate::progress::Progress;
 use crate::rows::{Column, Opened, Rows, Text, Texts};
 use crate::source::{Source, plain, spool};
-use crate::{arrow, avro, csv, foreign, json, lines, parquet};
+use crate::{arrow, avro, csv, foreign, json, lines, parquet, workbook};
 use arrow_array::{ArrayRef, RecordBatch, RecordBatchOptions};
 use arrow_schema::{Schema, SchemaRef};
 use encoding_rs::Encoding;
@@ -208,6 +208,11 @@ impl Reader {
     pub fn format(&self) -> Option<Format> {
         self.format
     }
+    /// Like [`Reader::format`], but "xlsx" for a workbook.
+    pub fn format_name(&self) -> Option<&'static str> {
+        let workbook = self.found.iter().any(|f| f.option == "sheet");
+        if workbook { Some("xlsx") } else { self.format.map(Format::name) }
+    }
     pub fn columns(&self) -> &[Column] {
         &self.columns
     }
@@ -328,6 +333,12 @@ fn begin(
     found: &mut Vec<Found>,
     late: &Arc<OnceLock<&'static Encoding>>,
 ) -> Result<(Format, Opened)> {
+    if source.is_workbook() {
+        return Ok((Format::Csv, workbook::open(source, all)?));
+    }
+    if all.sheet.is_some() {
+        return Err(Error::invalid_arg("sheet is an option of .xlsx workbooks, and this is none"));
+    }
     let options = &all.base;
     let magic = [(&b"PAR1"[..], Format::Parquet), (&b"Obj\x01"[..], Format::Avro)];
     let binary = magic.iter().find(|(m, _)| source.head.starts_with(m)).map(|(_, f)| *f);
@@ -397,7 +408,7 @@ fn begin(
     let opened = match format {
         Format::Json => json::open(&head, whole, from, options)?,
         Format::Text => lines::open(from, options),
-        _ => csv::open(&head, whole, from, all)?,
+        _ => csv::open(&head, whole, from, all, &[])?,
     };
     Ok((format, opened))
 }

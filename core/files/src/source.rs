@@ -104,7 +104,7 @@ impl Source {
             |e: io::Error| Error::new(Code::FS, format!("cannot read {name}: {}", plain(&e)));
         let mut magic = Vec::new();
         from.by_ref().take(8).read_to_end(&mut magic).map_err(cannot)?;
-        let packing = Packing::of(&magic);
+        let mut packing = Packing::of(&magic);
         let raw = Cursor::new(magic).chain(from);
         let (mut inner, mut packed) = (name.clone(), String::new());
         let from: Box<dyn Read + Send> = match packing {
@@ -116,17 +116,23 @@ impl Source {
             Some(Packing::Bzip2) => Box::new(bzip2::read::MultiBzDecoder::new(raw)),
             Some(Packing::Xz) => Box::new(lzma_rust2::XzReader::new(raw, true)),
             Some(Packing::Zip) => {
-                let file = match &path {
+                let mut file = match &path {
                     Some(p) => File::open(p).map_err(cannot)?,
                     None => spool(raw).map_err(cannot)?,
                 };
-                let (one, beside, from) = crate::zip::only(file, progress.clone())
-                    .map_err(|e| Error::new(Code::FS, format!("cannot read {name}: {e}")))?;
-                if !beside.is_empty() {
-                    packed = format!(", {one}; beside it {beside}");
+                if crate::zip::is_workbook(&file) {
+                    packing = None;
+                    file.rewind().map_err(cannot)?;
+                    Box::new(file)
+                } else {
+                    let (one, beside, from) = crate::zip::only(file, progress.clone())
+                        .map_err(|e| Error::new(Code::FS, format!("cannot read {name}: {e}")))?;
+                    if !beside.is_empty() {
+                        packed = format!(", {one}; beside it {beside}");
+                    }
+                    inner = one;
+                    from
                 }
-                inner = one;
-                from
             }
         };
         let mut rest = Rest { from, failed: None };
@@ -147,6 +153,11 @@ impl Source {
             progress,
             rest,
         })
+    }
+
+    /// Whether the content is still a zip archive: any other than a workbook was unpacked.
+    pub fn is_workbook(&self) -> bool {
+        Packing::of(&self.head) == Some(Packing::Zip)
     }
 
     /// All of its content, from the first byte on.

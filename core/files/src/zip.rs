@@ -19,6 +19,22 @@ fn is_table(name: &str) -> bool {
     name.rsplit_once('.')
         .and_then(|(_, ending)| Format::of(ending))
         .is_some_and(|f| f != Format::Text)
+// A workbook beside a table usually describes it.
+&& !name.to_ascii_lowercase().contains(".xls")
+}
+
+/// Whether the file is an .xlsx workbook, which is a zip archive.
+pub fn is_workbook(file: &File) -> bool {
+    let mut buffer = vec![0; RECOMMENDED_BUFFER_SIZE];
+    let archive = file.try_clone().ok().and_then(|f| ZipArchive::from_file(f, &mut buffer).ok());
+    let Some(archive) = archive else { return false };
+    let mut entries = archive.entries(&mut buffer);
+    while let Ok(Some(entry)) = entries.next_entry() {
+        if entry.file_path().as_bytes().to_ascii_lowercase().ends_with(b"workbook.xml.rels") {
+            return true;
+        }
+    }
+    false
 }
 
 /// The name and the content of the only table, and the names of what else there is.
@@ -39,7 +55,9 @@ pub fn only(
             continue;
         }
         if name == "[Content_Types].xml" || name == "META-INF/manifest.xml" {
-            return Err("it is a workbook or a document: save its sheet as CSV".to_owned());
+            return Err(
+                "it is an office document other than .xlsx: save it as .xlsx or CSV".to_owned()
+            );
         }
         count += 1;
         let table = is_table(&name);

@@ -270,3 +270,38 @@ fn the_unit_of_a_numeric_timestamp_is_shown_and_can_be_set() {
     assert!(strict_error("t.csv", "at\n20240131\n", "type=at=timestamp").is_some());
     assert!(strict_error("t.csv", text, "time_unit=s").is_some_and(|e| e.contains("needs")));
 }
+
+/// Written by openpyxl in the 1904 date system: an empty sheet, "Sales" from B2 on, and "Notes".
+const WORKBOOK: &[u8] = include_bytes!("../vectors/openpyxl.xlsx");
+
+#[test]
+fn a_workbook_keeps_the_types_of_its_cells() {
+    let got = of("no extension", WORKBOOK, "");
+    assert_eq!(
+        got.0,
+        "id int, code string, price float, at timestamp, took string, paid bool, note string"
+    );
+    assert_eq!(
+        got.1,
+        [
+            "1|1.10|1.234|2024-03-01T00:00:00|10:30:00|true|Tromsø, \"N\"\nC:\\",
+            "2|12|-|9999-12-31T23:59:58.500|36:00:00|false|-",
+            "3|7|-|-|-|-|-",
+        ]
+    );
+    for message in ["not read: \"Notes\"", "(skip 3)", "stored as text", "first in row 7"] {
+        assert!(got.2.contains(message), "{message}: {}", got.2);
+    }
+    assert_eq!(of("t.xlsx", WORKBOOK, "strict=yes sheet=sales skip=3").1, got.1);
+    assert_eq!(of("t.xlsx", WORKBOOK, "sheet=3").1, ["5"]);
+    assert_eq!(of("t.xlsx", WORKBOOK, "sheet=1").1, [""; 0]);
+    for (bytes, options, message) in [
+        (WORKBOOK, "strict=yes skip=3", "option sheet"),
+        (WORKBOOK, "sheet=Sale", "among \"Empty\", \"Sales\", \"Notes\""),
+        (&WORKBOOK[..2000], "", "no whole zip"),
+    ] {
+        let reader =
+            wellhead_files::Reader::from_reader("t.xlsx", bytes, &common::options(options));
+        assert!(reader.is_err_and(|e| e.message().contains(message)), "{message}");
+    }
+}

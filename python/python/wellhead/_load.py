@@ -93,12 +93,13 @@ def load(
     comment: Optional[str] = None,
     units: Optional[bool] = None,
     time_unit: Optional[str] = None,
+    sheet: Union[None, str, int] = None,
     **properties: Any,
 ) -> Loaded:
     """Brings a file or a table into a topic, which is made if it is not there. Rows become JSON objects.
 
     `source`: a path (`*` stands for any letters) or several, an open file, a table of pandas, polars, pyarrow or DuckDB, or rows as dicts.
-    CSV, TSV, JSON, Parquet, Avro and logs are known by their content, packed or not. `topic`: else the file's name. `key`, `time`: the
+    CSV, TSV, XLSX, JSON, Parquet, Avro and logs are known by their content, packed or not. `topic`: else the file's name. `key`, `time`: the
     columns that are the records' key and time. `bootstrap`: as in `wellhead.table`. `format`:
     "json", "csv" or "text". `strict`: a row that cannot be read, or a guess that drops or moves values, is an error and
     nothing is loaded; else it is warned about and counted. A file that was loaded before is not loaded again without `again`, and one that
@@ -113,7 +114,7 @@ def load(
         for name, value in {
             "file_format": file_format, "encoding": encoding, "separator": separator, "quote": quote, "decimal": decimal, "header": header,
             "skip": skip, "dates": dates, "member": member, "spaces": spaces, "strict": strict or None, "names": names,
-            "comment": comment, "units": units, "time_unit": time_unit,
+            "comment": comment, "units": units, "time_unit": time_unit, "sheet": sheet,
         }.items()
         if value is not None
     ]  # fmt: skip

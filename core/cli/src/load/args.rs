@@ -6,8 +6,8 @@ use wellhead_files::ReadOptions;
 
 #[derive(clap::Args, Debug, Default)]
 pub struct Load {
-    /// CSV, TSV, JSON, Parquet, Avro or logs, packed or not; "-" is standard input, "*" stands for
-    /// any letters
+    /// CSV, TSV, XLSX, JSON, Parquet, Avro or logs, packed or not; "-" is standard input, "*" stands
+    /// for any letters
     #[arg(value_name = "FILE", required = true)]
     pub files: Vec<PathBuf>,
     /// Where the rows go; the topic is made if it is not there [default: the first file's name]
@@ -51,7 +51,7 @@ pub struct Load {
 #[derive(clap::Args, Debug, Default, Clone)]
 #[command(next_help_heading = "Where a file is understood wrongly")]
 pub struct File {
-    /// What the file is: csv, json, parquet, avro, text
+    /// What the file is: csv, xlsx, json, parquet, avro, text
     #[arg(long, value_name = "FORMAT")]
     pub file_format: Option<String>,
     /// Its encoding, such as utf-8, windows-1252 or shift_jis
@@ -101,6 +101,9 @@ pub struct File {
     /// The unit of numbers that are times: s, ms, us, ns
     #[arg(long, value_name = "UNIT")]
     pub time_unit: Option<String>,
+    /// The sheet of a workbook: its name, or its position from 1
+    #[arg(long, value_name = "NAME")]
+    pub sheet: Option<String>,
 }
 
 impl File {
@@ -128,6 +131,7 @@ impl File {
             one("comment", &self.comment),
             one("units", &self.units),
             one("time_unit", &self.time_unit),
+            one("sheet", &self.sheet),
         ];
         for (name, value) in all.concat() {
             options.set(name, &value).map_err(|e| Failure::new(e.message()))?;

@@ -50,7 +50,7 @@ fn understood(reader: &Reader) -> Vec<String> {
         .collect();
     let more = reader.columns().len().saturating_sub(NAMED);
     let more = if more > 0 { format!(" and {more} more") } else { String::new() };
-    let format = reader.format().map_or("", |f| f.name());
+    let format = reader.format_name().unwrap_or_default();
     lines.push(format!("{} ({format}): {}{more}", reader.name(), columns.join(", ")));
     lines.extend(reader.understood().iter().map(finding));
     lines
@@ -337,7 +337,7 @@ fn dry(global: &Global, options: &ReadOptions, inputs: Vec<Input>) -> Done {
                 .collect();
             out.value(&json!({
                 "file": reader.name(),
-                "format": reader.format().map(|f| f.name()),
+                "format": reader.format_name(),
                 "columns": columns,
                 "understood": found,
                 "unreadable": counted(reader.unreadable()),

@@ -126,6 +126,8 @@ pub enum Open {
     Mistake(u64, String),
     /// Amounts in two currencies, which numbers could not tell apart.
     Currencies(char, char),
+    /// Numbers in a workbook's text cells.
+    TextCells,
     Long,
 }
 

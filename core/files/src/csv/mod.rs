@@ -30,8 +30,15 @@ fn trimmed(text: &str) -> &str {
     text.trim_matches(|c: char| c.is_whitespace() || matches!(c, '\0' | '\u{feff}'))
 }
 
-/// Opens a text as a table. `head` is its beginning, which `text` has too.
-pub fn open(head: &str, whole: bool, mut text: Text, all: &ReadOptions) -> Result<Opened> {
+/// Opens a text as a table. `head` is its beginning, which `text` has too. `cell_types` are
+/// those that a workbook's cells demand of their columns.
+pub fn open(
+    head: &str,
+    whole: bool,
+    mut text: Text,
+    all: &ReadOptions,
+    cell_types: &[Option<Type>],
+) -> Result<Opened> {
     let options = &all.base;
     let skipped = skip(&mut text, options.skip.unwrap_or(0))
         .map_err(|e| Error::new(Code::FS, e.to_string()))?;
@@ -45,6 +52,17 @@ pub fn open(head: &str, whole: bool, mut text: Text, all: &ReadOptions) -> Resul
     let guesses = sample(&head, whole, skipped as u64, &dialect, all);
     let house = guess::house(&guesses, dialect.separator, options);
     let mut meanings: Vec<Meaning> = guesses.iter().map(|g| g.meaning(house)).collect();
+    for (m, cells) in meanings.iter_mut().zip(cell_types) {
+        match (cells, &m.ty) {
+            (Some(Type::String), Type::Int | Type::Float) => {
+                (m.ty, m.open) = (Type::String, Some(Open::TextCells))
+            }
+            (Some(Type::Float), Type::Int | Type::Float) => {
+                (m.ty, m.decimal) = (Type::Float, Decimal::Point)
+            }
+            _ => {}
+        }
+    }
     let mut cells = Vec::new();
     for (name, told) in &options.types {
         let m = &mut meanings[column(dialect.names.iter().map(String::as_str), name)?];
@@ -305,6 +323,9 @@ fn found(
             }
             Some(Open::Currencies(a, b)) => {
                 out.push(text(format!("it has amounts in {a} and in {b}"), "type"));
+            }
+            Some(Open::TextCells) => {
+                out.push(text("its numbers are stored as text".to_owned(), "type"));
             }
             Some(Open::Long) => {
                 out.push(text("a float would lose some of its digits".to_owned(), "type"));
