@@ -98,13 +98,15 @@ def load(
 ) -> Loaded:
     """Brings a file or a table into a topic, which is made if it is not there. Rows become JSON objects.
 
-    `source`: a path (`*` stands for any letters) or several, an open file, a table of pandas, polars, pyarrow or DuckDB, or rows as dicts.
-    CSV, TSV, XLSX, JSON, Parquet, Avro and logs are known by their content, packed or not. `topic`: else the file's name. `key`, `time`: the
-    columns that are the records' key and time. `bootstrap`: as in `wellhead.table`. `format`:
-    "json", "csv" or "text". `strict`: a row that cannot be read, or a guess that drops or moves values, is an error and
-    nothing is loaded; else it is warned about and counted. A file that was loaded before is not loaded again without `again`, and one that
-    was interrupted goes on. `dry_run`: nothing is loaded, and the result says how the source is understood. `progress(name, rows, bytes,
-    total)` is called while it goes on.
+    `source`: a path (`*` stands for any letters) or several, an open file, a table of pandas,
+    polars, pyarrow or DuckDB, or rows as dicts. CSV, TSV, XLSX, JSON, Parquet, Avro and logs are
+    known by their content, packed or not. `topic`: else the file's name. `key`, `time`: the columns
+    that are the records' key and time. `bootstrap`: as in `wellhead.table`. `format`: "json", "csv"
+    or "text". `strict`: a row that cannot be read, or a guess that drops or moves values, is an
+    error and nothing is loaded; else it is warned about and counted. A file that was loaded before
+    is not loaded again without `again`, and one that was interrupted goes on. `dry_run`: nothing is
+    loaded, and the result says how the source is understood. `progress(name, rows, bytes, total)`
+    is called while it goes on.
 
     The arguments from `types` on correct what was understood wrongly: `types={"zip": str}`, `dates="dmy"`, `decimal=","`. Others are
     properties of the clients, as `config`.

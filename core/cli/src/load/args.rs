@@ -6,8 +6,8 @@ use wellhead_files::ReadOptions;
 
 #[derive(clap::Args, Debug, Default)]
 pub struct Load {
-    /// CSV, TSV, XLSX, JSON, Parquet, Avro or logs, packed or not; "-" is standard input, "*" stands
-    /// for any letters
+    /// CSV, TSV, XLSX, JSON, Parquet, Avro or logs, packed or not; "-" is standard input, "*"
+    /// stands for any letters
     #[arg(value_name = "FILE", required = true)]
     pub files: Vec<PathBuf>,
     /// Where the rows go; the topic is made if it is not there [default: the first file's name]
