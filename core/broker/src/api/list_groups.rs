@@ -20,7 +20,7 @@ pub fn handle(
     let request: ListGroupsRequest = body.decode(&context)?;
     let rights = context.rights(node);
     let all_of_them = rights.cluster(Operation::Describe).is_ok();
-    let listed = node.coordinator.read_all(|groups, _| groups.list().collect::<Vec<_>>());
+    let listed = node.coordinator.list();
     Ok(context.later(async move {
         let all = match listed.await {
             Ok(all) => all,
@@ -36,7 +36,6 @@ pub fn handle(
         };
         let groups = all
             .into_iter()
-            .flatten()
             .filter(|g| {
                 wanted(&request.states_filter, g.state.name())
                     && wanted(&request.types_filter, CLASSIC)

@@ -17,6 +17,7 @@ use crate::cluster::Membership;
 use crate::commands;
 use crate::local::Local;
 use crate::shards::{Op, Shards, read_op};
+use futures_core::future::BoxFuture;
 use parking_lot::Mutex;
 use std::future::Future;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -25,7 +26,7 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 use wellhead_base::Code;
 use wellhead_base::env::Rng;
-use wellhead_state::group::{Effects, Groups, Now, Reply, Token};
+use wellhead_state::group::{Effects, Groups, Listed, Now, Reply, Token};
 use wellhead_state::image::OFFSETS_TOPIC;
 
 /// Kafka's place of a group: `abs(javaHash(group)) % partitions`.
@@ -178,6 +179,15 @@ impl Coordinator {
             }
             Ok(out)
         }
+    }
+
+    /// The groups for this node's ListGroups response.
+    pub(crate) fn list(&self) -> BoxFuture<'static, Answered<Vec<Listed>>> {
+        if let Some(member) = self.inner.membership.upgrade().filter(|m| m.member()) {
+            return Box::pin(async move { member.shards.list(&member.local).await });
+        }
+        let shards = self.read_all(|groups, _| groups.list().collect::<Vec<_>>());
+        Box::pin(async move { Ok(shards.await?.into_iter().flatten().collect()) })
     }
 
     /// Makes the group's partition ready for requests: the topic made, the partition loaded.

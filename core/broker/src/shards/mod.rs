@@ -17,6 +17,7 @@
 //! Invariants: no answer that depends on a record is given before the record is durable; nothing is
 //! appended after `close`; a partition's earlier shard is closed before its next one reads the log.
 
+mod list;
 mod load;
 mod shard;
 
@@ -56,6 +57,8 @@ pub(crate) struct Shards {
     shards: Mutex<BTreeMap<i32, Arc<Shard>>>,
     shared: Shared,
     stopping: AtomicBool,
+    /// By partition. Taken after `shards`.
+    handovers: Mutex<BTreeMap<i32, list::Handover>>,
     /// Turns that the driver took, for a test that it sleeps between them.
     #[cfg(test)]
     pub turns: std::sync::atomic::AtomicU64,
@@ -75,6 +78,7 @@ impl Shards {
             config: OnceLock::new(),
             shards: Mutex::default(),
             shared: Shared::new(),
+            handovers: Mutex::default(),
             stopping: AtomicBool::new(false),
             #[cfg(test)]
             turns: 0.into(),
@@ -139,6 +143,7 @@ impl Shards {
     pub fn left(&self, partition: i32) {
         let mut shards = self.shards.lock();
         if let Some(shard) = shards.remove(&partition) {
+            self.record_handover(partition, &shard);
             shard.abandon(&self.shared, Code::NOT_COORDINATOR);
             shard.close();
         }

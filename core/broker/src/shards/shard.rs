@@ -18,7 +18,9 @@ use wellhead_base::bugs::{self, Bug};
 use wellhead_base::env::{Clock, Rng};
 use wellhead_log::Origin;
 use wellhead_record::{BatchBuilder, BuilderOptions, Codec, NO_HEADERS};
-use wellhead_state::group::{Append, Effects, GroupConfig, Groups, Now, Reply, Stored, Token};
+use wellhead_state::group::{
+    Append, Effects, GroupConfig, Groups, Listed, Now, Reply, Stored, Token,
+};
 
 /// A request does not wait longer for its partition to load: the client is told to ask again.
 pub(super) const LOAD_WAIT_MS: i64 = 2_000;
@@ -196,6 +198,11 @@ impl Shard {
     /// Whether the groups are still here.
     pub(super) fn leads(&self) -> bool {
         self.partition.leads_in(self.epoch)
+    }
+
+    /// The groups, also after the leadership has ended. Empty unless they are loaded.
+    pub(super) fn list(&self) -> Vec<Listed> {
+        self.state.lock().ready.groups.list().collect()
     }
 
     /// Registers for the log's advance.

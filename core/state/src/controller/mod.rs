@@ -343,6 +343,7 @@ impl Controller {
                 && directories::any_left(broker, failed)
             {
                 (standing.fenced, contact.back_at) = (false, None);
+                self.reconciler.note_offline(image);
                 records = with_settled(image, vec![change(Some(false), false)], Lost::Nothing);
             }
         } else if beat.want_fence {

@@ -5,10 +5,11 @@
 //! Replicas change only through reassignments, which drop a replica only when all that stay are in
 //! the ISR.
 
+use super::isr::find;
 use super::{At, Controller, moves};
 use crate::image::{Image, Partition, Record};
 use crate::placement::Placer;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use wellhead_base::TopicId;
 
 /// Bounds the metadata batch of one step; the next step continues.
@@ -18,6 +19,9 @@ const RETURN_DELAY_MS: i64 = 1_000;
 /// The delay doubles, up to this, each time the replica loses the leadership within `STABLE_MS`.
 const RETURN_DELAY_MAX_MS: i64 = 300_000;
 const STABLE_MS: i64 = 60_000;
+/// The minimum delay for a partition that was offline. After a restart of all nodes, most leaders
+/// would otherwise move again just as clients reconnect and groups rejoin.
+const RETURN_DELAY_AFTER_OUTAGE_MS: i64 = 15_000;
 
 /// The controller's settings for convergence.
 #[derive(Debug, Clone, Copy)]
@@ -35,6 +39,8 @@ pub(super) struct Reconciler {
     /// The metadata offset at which the replicas last needed no change.
     converged_at: Option<i64>,
     returns: BTreeMap<(TopicId, i32), LeaderReturn>,
+    /// Partitions that were offline, and whose preferred replica has not led since.
+    restarted: BTreeSet<(TopicId, i32)>,
 }
 
 /// Exponential backoff of one partition's preferred election.
@@ -49,6 +55,10 @@ impl Controller {
     /// The next step towards the wanted state; empty when there is nothing to do yet.
     pub fn reconcile(&mut self, at: At, image: &Image, policy: &Policy) -> Vec<Record> {
         let leaving = image.decommissioning_nodes();
+
+        self.reconciler.restarted.retain(|(topic, index)| {
+            find(image, *topic, *index).is_ok_and(|(_, p)| p.replicas.first() != Some(&p.leader))
+        });
         if self.reconciler.converged_at != Some(at.offset) {
             let records = reassignments(image, policy, &leaving);
             if !records.is_empty() {
@@ -65,6 +75,14 @@ impl Controller {
 }
 
 impl Reconciler {
+    /// To be called before a broker is unfenced, which may bring offline partitions back.
+    pub(super) fn note_offline(&mut self, image: &Image) {
+        for topic in image.topics() {
+            let offline = (0..).zip(&topic.partitions).filter(|(_, p)| p.leader < 0);
+            self.restarted.extend(offline.map(|(index, _)| (topic.id, index)));
+        }
+    }
+
     fn return_leaders(&mut self, now_ms: i64, image: &Image, leaving: &[i32]) -> Vec<Record> {
         let previous = std::mem::take(&mut self.returns);
         let mut records = Vec::new();
@@ -86,7 +104,10 @@ impl Reconciler {
                 });
                 let ready = p.isr.contains(preferred) && !leaving.contains(preferred);
                 state.in_sync_since_ms = ready.then(|| state.in_sync_since_ms.unwrap_or(now_ms));
-                let due = state.in_sync_since_ms.is_some_and(|ms| now_ms - ms >= state.delay_ms);
+                let minimum_ms =
+                    if self.restarted.contains(&key) { RETURN_DELAY_AFTER_OUTAGE_MS } else { 0 };
+                let wait_ms = state.delay_ms.max(minimum_ms);
+                let due = state.in_sync_since_ms.is_some_and(|ms| now_ms - ms >= wait_ms);
                 if due && records.len() < RECORDS_PER_STEP_MAX {
                     records.extend(moves::preferred(image, topic, index, p));
                     let delay_ms = (state.delay_ms * 2).min(RETURN_DELAY_MAX_MS);

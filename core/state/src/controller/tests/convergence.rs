@@ -145,3 +145,18 @@ fn leadership_returns_promptly_and_backs_off_from_a_flapping_node() {
     assert_eq!(seconds_until_return(&mut c, 14, POLICY), Some(1));
     assert_eq!(seconds_until_return(&mut c, 15, Policy { return_leaders: false, ..POLICY }), None);
 }
+
+#[test]
+fn leaders_stay_for_a_while_after_a_full_restart() {
+    let mut c = Cluster::of(2);
+    c.topic("t", &[1, 2], &[]);
+    (1..=2).for_each(|id| c.die(id));
+    c.join(2, 12, -1).unwrap();
+    c.join(1, 11, -1).unwrap();
+    c.catch_up("t");
+    for (elapsed_ms, leader) in [(0, 2), (14_999, 2), (1, 1)] {
+        c.now += elapsed_ms;
+        c.step(POLICY);
+        assert_eq!(c.p("t").leader, leader);
+    }
+}
