@@ -42,6 +42,9 @@ PROPERTIES = [
     "super.users=User:ANONYMOUS",
     "default.replication.factor=3",
     "min.insync.replicas=2",
+    # Leaders move only with a stop: the checks ask leaders directly, and the order in which a query
+    # merges two partitions depends on who leads them.
+    "auto.leader.rebalance.enable=false",
     "offsets.topic.num.partitions=3",
     "offsets.retention.minutes=2147483647",
     "log.message.timestamp.after.max.ms=9223372036854775807",

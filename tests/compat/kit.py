@@ -140,7 +140,12 @@ def configs(admin: AdminClient, kind: ResourceType, names: list[str]) -> dict[st
 
 
 def group_names(admin: AdminClient) -> list[str]:
-    return sorted(g.group_id for g in admin.list_consumer_groups().result().valid)
+    """librdkafka reports a coordinator that is loading, and does not retry."""
+    deadline = time.monotonic() + PATIENCE_S
+    while (listed := admin.list_consumer_groups().result()).errors:
+        assert time.monotonic() < deadline, listed.errors
+        time.sleep(0.1)
+    return sorted(g.group_id for g in listed.valid)
 
 
 def everything(address: str) -> dict[str, Any]:

@@ -16,12 +16,14 @@ pytestmark = pytest.mark.cluster
 
 
 def spread(address: str, brokers: set[int]) -> bool:
-    """Whether each partition is in sync on exactly these nodes, and one of them leads it."""
+    """Whether each partition is in sync on exactly these nodes, and no leader is about to move."""
     try:
         topics = AdminClient({"bootstrap.servers": address}).list_topics(timeout=5).topics
     except KafkaException:
         return False  # librdkafka leaves a question with a broker that has just died.
     partitions = [p for t in topics.values() for p in t.partitions.values()]
+    if any(p.replicas[0] in brokers and p.leader != p.replicas[0] for p in partitions):
+        return False
     return all(set(p.isrs) == brokers and p.leader in brokers for p in partitions)
 
 

@@ -16,7 +16,7 @@ import subprocess
 import time
 from pathlib import Path
 
-from conftest import REPO, need
+from conftest import REPO, need, until
 
 HERE = Path(__file__).resolve().parent / "java"
 BUILD = Path(os.environ.get("WELLHEAD_CACHE", REPO / "build")) / "java"
@@ -237,6 +237,29 @@ class Kafka:
             seconds=120,
         )
         assert outcome.code == 0, outcome
+        until(self._serves_everything, 120)
+
+    def _serves_everything(self) -> bool:
+        """After a restart, Kafka's metadata names it as the leader before it has taken up its
+        partitions and loaded its groups. librdkafka's admin calls do not retry those errors."""
+        from confluent_kafka import KafkaException, TopicPartition
+        from confluent_kafka.admin import AdminClient, OffsetSpec
+
+        admin = AdminClient({"bootstrap.servers": self.address, "log_level": 0})
+        try:
+            topics = admin.list_topics(timeout=10).topics
+            ends = {
+                TopicPartition(name, index): OffsetSpec.latest()
+                for name, topic in topics.items()
+                for index in topic.partitions
+            }
+            if not ends:
+                return True
+            for future in admin.list_offsets(ends, request_timeout=10).values():
+                future.result()
+            return not admin.list_consumer_groups(request_timeout=10).result().errors
+        except KafkaException:
+            return False
 
     def stop(self, sig=signal.SIGTERM) -> None:
         """A clean stop, which leaves the data directory whole, or a kill."""

@@ -220,6 +220,8 @@ def kafkas(kafka_node, jvm, tmp_path_factory):
         # It starts again, so that leader epochs rise.
         kafka.start(jvm)
         write(kafka.address, "from-kafka-none", 10, at=T + 40_000)
+        # The old client may have cached metadata from the middle of the restart.
+        admin = AdminClient({"bootstrap.servers": kafka.address, "log_level": 2})
         for f in admin.delete_records([ck.TopicPartition("from-kafka-gzip", 0, 1500)]).values():
             f.result(60)
         said["clean"] = look(jvm, kafka.address)
