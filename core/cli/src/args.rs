@@ -561,8 +561,16 @@ pub fn read(
     args: impl IntoIterator<Item = impl Into<std::ffi::OsString> + Clone>,
 ) -> Result<Cli, clap::Error> {
     let mut command = command();
-    let matches = command.try_get_matches_from_mut(args)?;
-    Cli::from_arg_matches(&matches).map_err(|e| e.format(&mut command))
+    let args: Vec<_> = args.into_iter().map(Into::into).collect();
+    let matches = command.try_get_matches_from_mut(&args)?;
+    let mut cli = Cli::from_arg_matches(&matches).map_err(|e| e.format(&mut command))?;
+    if !cli.global.property.is_empty() {
+        cli.global.property = crate::global::all_properties(self::command(), &args)?;
+        if let Command::Serve(serve) = &mut cli.command {
+            serve.property.clone_from(&cli.global.property);
+        }
+    }
+    Ok(cli)
 }
 
 #[cfg(test)]

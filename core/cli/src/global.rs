@@ -1,6 +1,7 @@
 //! What may be typed with every command.
 
-use clap::Args;
+use clap::{Arg, ArgMatches, Args, Command};
+use std::ffi::OsString;
 use std::path::PathBuf;
 
 #[derive(Args, Debug, Clone, Default)]
@@ -35,6 +36,27 @@ pub struct Global {
         help_heading = "Everywhere"
     )]
     pub timeout: u64,
+}
+
+/// Every `-X` of a valid command line, in order. Of a global argument, clap keeps only the values
+/// after the last subcommand that has any, so this parses the line with one `-X` per subcommand.
+pub fn all_properties(
+    command: Command,
+    args: &[OsString],
+) -> Result<Vec<(String, String)>, clap::Error> {
+    const ID: &str = "property";
+    fn add_to_subcommands(command: Command, arg: &Arg) -> Command {
+        command.mut_subcommands(|sub| {
+            // `serve -c` has the same id.
+            let has_own = sub.get_arguments().any(|own| own.get_id() == ID);
+            add_to_subcommands(if has_own { sub } else { sub.arg(arg) }, arg)
+        })
+    }
+    let command = command.mut_arg(ID, |arg| arg.global(false));
+    let arg = command.get_arguments().find(|arg| arg.get_id() == ID).expect("-X exists").clone();
+    let matches = add_to_subcommands(command, &arg).try_get_matches_from(args)?;
+    let levels = std::iter::successors(Some(&matches), |m| m.subcommand().map(|(_, sub)| sub));
+    Ok(levels.filter_map(|m: &ArgMatches| m.get_many(ID)).flatten().cloned().collect())
 }
 
 /// `name=value`; the value may hold further `=`.

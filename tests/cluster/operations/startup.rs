@@ -274,3 +274,17 @@ fn a_secret_made_by_root_belongs_to_the_user_of_the_node() {
     let owner = |name| fs::metadata(data.join(name)).unwrap().uid();
     assert_eq!(owner("cluster.secret"), owner("meta.properties"));
 }
+
+#[test]
+fn client_properties_count_before_between_and_after_subcommands() {
+    let cluster = Cluster::start(1, "");
+    for line in [
+        "-X no.such=1 topic list -X client.id=a",
+        "-X no.such=1 topic -X client.id=a list",
+        "-X client.id=a topic -X no.such=1 list -X client.id=b",
+    ] {
+        let refused = cluster.try_run(line);
+        assert!(!refused.ok && refused.stderr.contains("no.such"), "{line}: {refused:?}");
+    }
+    cluster.run("-X security.protocol=ssl topic list -X security.protocol=plaintext");
+}
