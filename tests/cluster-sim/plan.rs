@@ -92,9 +92,7 @@ impl Plan {
         }
         let mut set = |k: &str, v: u64| plan.properties.push((k.to_owned(), v.to_string()));
         set("offsets.topic.num.partitions", 1 + rng.below(2));
-        // As with the defaults, a session outlasts a heartbeat that hangs at a firewall.
-        let session_ms = if plan.one_way { 2_700 } else { 400 };
-        set("broker.session.timeout.ms", session_ms + rng.below(600));
+        set("broker.session.timeout.ms", 400 + rng.below(600));
         set("broker.heartbeat.interval.ms", 60 + rng.below(100));
         // As with the defaults, a firewalled leader is fenced before it drops its followers.
         let lag_ms = if plan.one_way { 10_000 } else { 500 };

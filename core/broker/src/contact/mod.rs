@@ -76,7 +76,8 @@ impl Contact {
         self.quorum.leads().is_some()
     }
 
-    /// Asks the controller, which may be this node. NOT_CONTROLLER while none is known.
+    /// Asks the controller, which may be this node. NOT_CONTROLLER while none is known, and as soon
+    /// as another one is elected: a heartbeat that waited for its timeout would miss its session.
     pub async fn ask_controller<R: Request>(
         &self,
         request: &R,
@@ -91,9 +92,27 @@ impl Contact {
             )
         };
         let place = self.controller().ok_or_else(none)?;
-        self.links.ask(&place, Lane::Control, request, version, within).await.map_err(|e| match e {
+        let response = tokio::select! {
+            biased;
+            response = self.links.ask(&place, Lane::Control, request, version, within) => response,
+            Some(successor) = self.successor_of(place.node) => {
+                Err(LinkError::Lost(format!("node {successor} has become the controller")))
+            }
+        };
+        response.map_err(|e| match e {
             LinkError::Refused(why) | LinkError::Lost(why) => Error::new(Code::NOT_CONTROLLER, why),
             LinkError::Stranger(why) => Error::new(Code::CLUSTER_AUTHORIZATION_FAILED, why),
         })
+    }
+
+    /// Waits until another node is the controller. None when the quorum has stopped.
+    async fn successor_of(&self, controller: i32) -> Option<i32> {
+        let mut status = self.quorum.status();
+        loop {
+            match &status.leader {
+                Some(leader) if leader.node_id != controller => return Some(leader.node_id),
+                _ => status = self.quorum.changed(&status).await.ok()?,
+            }
+        }
     }
 }
