@@ -9,7 +9,8 @@ import threading
 from pathlib import Path
 
 import pytest
-from confluent_kafka import Consumer
+from confluent_kafka import Consumer, ElectionType
+from confluent_kafka.admin import AdminClient
 
 import wire
 from cluster import Cluster, Writer, guards, logins, lost, schemas, until
@@ -110,11 +111,36 @@ def upgrade(old: Path, new: Path, folder: Path) -> list[str]:
         return found
 
 
-def test_a_cluster_is_upgraded_node_by_node(tmp_path: Path) -> None:
+@pytest.fixture(autouse=True)
+def released() -> None:
     if not RELEASED.exists():
         reason = "the rolling upgrade: the last release is not built"
         with open(CHECKOUT / "build" / "skipped", "a") as skipped:
             print(reason, file=skipped)
         pytest.skip(reason)
+
+
+def test_a_cluster_is_upgraded_node_by_node(tmp_path: Path) -> None:
     found = upgrade(RELEASED, WELLHEAD, tmp_path)
     assert not found, "\n".join(found[:20])
+
+
+def test_a_damaged_leader_resigns_during_the_upgrade(tmp_path: Path) -> None:
+    with Cluster(RELEASED, tmp_path) as c:
+        c.found()
+        create(c.address, "t")
+        send(c.address, "t", [(0, None, "a record", None, FAR_MS)])
+        (node,) = [n for n in c.nodes if n.address == c.leader("t")]
+        node.end()
+        node.start(WELLHEAD, "-cwellhead.scrub.interval.ms=100", "-creplica.lag.time.max.ms=5000")
+        c.settle()
+        admin = AdminClient({"bootstrap.servers": c.address})
+        admin.elect_leaders(ElectionType.PREFERRED).result(PATIENCE_S)
+        until("the upgraded node leads", lambda: c.leader("t") == node.address)
+        (segment,) = (node.data / "t-0").glob("*.log")
+        intact = segment.read_bytes()
+        segment.write_bytes(intact.replace(b"a record", b"bit rot!"))
+        until("another node leads", lambda: c.leader("t") != node.address)
+        until("it is repaired", lambda: "t-0 is fetched again" in node.log.read_text())
+        c.settle()
+        assert segment.read_bytes() == intact

@@ -152,6 +152,30 @@ def test_wildcard_listeners_with_tls_survive_restarts_and_new_addresses(network,
         assert_replicated(network, expected[0])
 
 
+def test_a_survivor_with_a_wildcard_listener_recovers(network: Network, token: str) -> None:
+    args = "serve --data=/data --listen=0.0.0.0:9092 --admin=0.0.0.0:9644 --join=a,b,c"
+    env = {"WELLHEAD_TOKEN": token}
+    nodes = [Container(network, n, args.split(), env, {"/data": network.home / n}) for n in "abc"]
+    network.publish(nodes)
+    start(nodes)
+    fill(network, "c:9092", "--replication-factor 3")
+    for node in reversed(nodes):
+        node.kill()
+    *lost, survivor = nodes
+    network.wellhead("c:9092", f"cluster recover --execute --data {network.home / 'c'}")
+    token = network.wellhead("c:9092", f"cluster token --data {network.home / 'c'}")
+    for node in nodes:
+        node.env["WELLHEAD_TOKEN"] = token
+    survivor.move(13)
+    network.publish(nodes)
+    start([survivor])
+    until(lambda: addresses(network, "c:9092") == [f"{survivor.address}:9092"])
+    for node in lost:
+        shutil.rmtree(node.mounts["/data"])
+    start(lost)
+    assert_replicated(network, "c:9092")
+
+
 def test_user_add_takes_the_address_from_the_data_directory(network):
     args = "serve --data=/data --listen=192.0.2.1:19092 --admin=0.0.0.0:9644 --login"
     start([Container(network, "a", args.split(), {}, {"/data": network.home / "a"})])

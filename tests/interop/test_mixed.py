@@ -8,9 +8,10 @@ with nothing but our commands. Java takes minutes to start on a busy machine: he
 import re
 import signal
 import subprocess
+from pathlib import Path
 
 import pytest
-from conftest import Server, until
+from conftest import WELLHEAD, Server, need, until
 from jvm import Kafka, _run, free_port, java
 from nodes import Joined, Nodes
 
@@ -161,11 +162,35 @@ def theirs(tmp_path, jvm):
     k.stop(signal.SIGKILL)
 
 
+def damage_a_leader(nodes: Nodes, ours: Server) -> None:
+    """Node 2 gives up the damaged partition, and repairs it."""
+    leaders = [leader for leader, _ in in_sync(nodes, [1, 2])]
+    index = leaders.index(2)
+    (segment,) = (ours.data / f"t-{index}").glob("*.log")
+    intact = segment.read_bytes()
+    with segment.open("r+b") as file:
+        file.seek(70)
+        file.write(bytes([intact[70] ^ 1]))
+    # A repair begins only after another broker has become the leader.
+    until(lambda: f"t-{index} is fetched again" in ours.log_path.read_text(), 120)
+    in_sync(nodes, [1, 2])
+    until(lambda: segment.exists() and segment.read_bytes() == intact, SLOW)
+
+
+def crash_at(server: Server, syscall: str, path: Path) -> None:
+    """Starts the server, and kills it as it is about to change this file."""
+    strace = [need("strace"), "-f", "-P", path, "-e", f"inject=/^{syscall}:signal=KILL"]
+    serve = [WELLHEAD, "serve", "--data", server.data, "--listen", server.address, *server.args]
+    done = subprocess.run([*strace, *serve], capture_output=True, text=True, timeout=SLOW)
+    assert done.returncode == -signal.SIGKILL, done.stderr[-2000:]
+
+
 def test_a_broker_of_ours_among_apache_kafkas(tmp_path, theirs):
     controller = theirs.properties["controller.quorum.voters"].split("@")[1]
 
     def node(me, others):
         kafkas = [f"wellhead.kafka.controllers={controller}", f"wellhead.kafka.nodes={others}"]
+        kafkas += ["wellhead.scrub.interval.ms=500", "replica.lag.time.max.ms=10000"]
         return [word for setting in (f"node.id={me}", *kafkas) for word in ("-c", setting)]
 
     ours = Server(tmp_path / "2", node(2, "1@127.0.0.1,3@127.0.0.1"))
@@ -178,6 +203,9 @@ def test_a_broker_of_ours_among_apache_kafkas(tmp_path, theirs):
         assert {leader for leader, _ in in_sync(nodes, [1, 2])} == {1, 2}
         journal = Journal(nodes, "t")
         journal.write()
+        journal.check()
+
+        damage_a_leader(nodes, ours)
         journal.check()
 
         ours.kill()
@@ -212,6 +240,9 @@ def test_a_broker_of_ours_among_apache_kafkas(tmp_path, theirs):
         journal.write(300, "-X", "enable.idempotence=false")
         ours.stop()
         ours.args += ["-c", "wellhead.kafka.takeover=yes"]
+        # Just before the new quorum's commit point, and after it.
+        crash_at(ours, "rename", ours.data / "cluster-quorum.state.part")
+        crash_at(ours, "unlink", next(ours.data.glob("kafka-*.checkpoint")))
         ours.start()
         token = nodes.run("cluster", "token", "--data", ours.data).strip()
         third.stop()

@@ -3,6 +3,7 @@
 //! itself runs on a thread that may block, one partition after the other, so that it never takes
 //! more than one core from the clients.
 
+use crate::cluster::keepers::Keepers;
 use crate::config::{int_now, log_config, millis_now, text_now};
 use crate::login::owner;
 use crate::node::Node;
@@ -225,6 +226,7 @@ async fn scrub(node: Arc<Node>) {
         {
             continue;
         }
+        scrub_metadata(&node).await;
         let finding = node.clone();
         let mut all =
             node.spawn_blocking(move || logs(&finding, |_| true)).await.unwrap_or_default();
@@ -245,6 +247,19 @@ async fn scrub(node: Arc<Node>) {
             }
         }
         finished = Some(Instant::now());
+    }
+}
+
+/// Snapshots keep these files small, so they are read in one step.
+async fn scrub_metadata(node: &Node) {
+    let Some(Keepers::Ours(quorum)) = node.cluster().map(|c| &*c.quorum) else { return };
+    match quorum.scrub().await {
+        Ok(repaired) => node.repairs.repaired.add(u64::from(repaired)),
+        Err(_) if node.stopping() => {}
+        Err(e) => tracing::error!(
+            "cannot verify or replace this node's metadata files: {e}. Check its disk, and restart \
+             it while the other voters run (docs/recovery.md)"
+        ),
     }
 }
 

@@ -12,13 +12,13 @@ pub use shrink::Outcome;
 
 use crate::config::Config;
 use crate::dirs::Places;
-use crate::identity::{MEMBER_FORMAT, data_format};
+use crate::identity::{MEMBER_FORMAT, backup, data_format};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use wellhead_base::env::SystemClock;
 use wellhead_base::{Error, Result};
 pub use wellhead_log::{Finding, Passed, Severity};
-use wellhead_log::{cost_of_going_past, glance, go_past, inspect, real_disk};
+use wellhead_log::{cost_of_going_past, go_past, inspect, real_disk};
 use wellhead_quorum::QUORUM_TOPIC;
 use wellhead_state::image::METADATA_TOPIC;
 
@@ -34,7 +34,7 @@ pub fn directories(dir: &Path, properties: &[(String, String)]) -> Result<Vec<Pa
 
 /// Whether the directory belongs to a member of a cluster. Blocks on the disk.
 pub fn is_member(dir: &Path) -> bool {
-    glance::meta_properties(&*real_disk(), dir)
+    backup::meta_properties(&*real_disk(), dir)
         .is_ok_and(|meta| data_format(dir, &meta).is_ok_and(|format| format == MEMBER_FORMAT))
 }
 

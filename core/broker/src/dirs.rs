@@ -12,7 +12,7 @@
 //! where they are (`cluster::places`).
 
 use crate::config::Config;
-use crate::identity::{FORMAT_KEY, Identity, MEMBER_FORMAT, new_id};
+use crate::identity::{FORMAT_KEY, Identity, MEMBER_FORMAT, backup, new_id};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -122,7 +122,7 @@ impl Dirs {
         // All of them before the first is opened: one that is another cluster's must not cost the
         // others a recovery.
         for (path, _) in places.all() {
-            known.push(match glance::meta_properties(&**disk, path) {
+            known.push(match backup::meta_properties(&**disk, path) {
                 Ok(meta) => Ok((Identity::read(path, &meta, node_id)?, meta)),
                 Err(e) => Err(e),
             });
@@ -168,7 +168,10 @@ impl Dirs {
                 identity.node = Some(node_id);
                 identity.member = member;
                 let log = LogDir::open(path, disk.clone(), clock.clone(), options.clone())?;
-                identity.complete(&meta).map_or(Ok(()), |new| log.set_meta_properties(&new))?;
+                let damaged = backup::set_damaged_aside(&**disk, path);
+                if let Some(new) = identity.complete(&meta).or(damaged.then_some(meta)) {
+                    log.set_meta_properties(&new)?;
+                }
                 Ok(log)
             });
             // Somebody works with it: that is no matter of one disk.
@@ -301,6 +304,14 @@ impl Dirs {
         self.online().for_each(|(_, log)| log.set_replicated());
         self.joined.store(true, Ordering::Release);
         Ok(())
+    }
+    /// Refreshes each directory's copy of its `meta.properties`. Blocks on the disk.
+    pub(crate) fn back_up_identity(&self, disk: &dyn Disk) {
+        for (path, _) in self.online() {
+            if let Err(e) = backup::write(disk, path) {
+                tracing::warn!("cannot write {}: {e}", path.join(backup::NAME).display());
+            }
+        }
     }
     /// The one with the cluster's metadata.
     pub fn metadata(&self) -> (&LogDir, TopicId) {

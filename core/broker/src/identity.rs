@@ -2,6 +2,8 @@
 //! format's number and where it stands, the ids of cluster, node and directory. Does not own: the
 //! file itself (`log`), what else is in the directory.
 
+pub(crate) mod backup;
+
 use std::collections::BTreeMap;
 use std::path::Path;
 use wellhead_base::env::Rng;

@@ -49,6 +49,8 @@ pub(crate) struct State {
     pub was_in_sync: bool,
     /// It may have been away for longer than tombstones are kept; see `Partition::missed_deletes`.
     pub may_be_stale: bool,
+    /// The leader's epoch and log start, until `Partition::adopt_starts` has made that durable.
+    pub pending_start: Option<(i32, i64)>,
 }
 
 /// See the module.
@@ -76,6 +78,7 @@ impl Seat {
                 partition_epoch: -1,
                 was_in_sync: false,
                 may_be_stale: false,
+                pending_start: None,
             }),
             following: Mutex::new(()),
             visible,

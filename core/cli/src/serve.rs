@@ -277,7 +277,7 @@ fn join(args: &Serve, data: &Path, properties: &mut Vec<(String, String)>) -> Re
     });
     let place =
         last(properties, &["metadata.log.dir"]).map_or_else(|| data.to_owned(), PathBuf::from);
-    let new = !place.join("meta.properties").exists();
+    let new = !["meta.properties", "node.identity"].iter().any(|name| place.join(name).exists());
     let has_seeds = last(properties, &["wellhead.join"]).is_some()
         || ["controller.quorum.voters", "controller.quorum.bootstrap.servers"]
             .iter()

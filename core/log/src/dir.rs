@@ -266,18 +266,21 @@ impl LogDir {
             .iter()
             .flat_map(|(t, _, n)| (0..*n as i32).map(|p| (t.to_string(), p)))
             .collect();
-        let mut there = Vec::new();
-        for ((topic, partition), id) in
-            names.iter().zip(topics.iter().flat_map(|(_, id, n)| std::iter::repeat_n(*id, *n)))
-        {
-            let name = format!("{topic}-{partition}");
-            if let Some(p) = shared.get(&name) {
-                there.push(p);
-            } else if shared.store.has(&name) {
-                there.push(self.partition(topic, *partition, id, LogConfig::default())?);
+        // A repair that closed a partition first leaves its folder, which the second pass deletes.
+        for _ in 0..2 {
+            let mut there = Vec::new();
+            for ((topic, partition), id) in
+                names.iter().zip(topics.iter().flat_map(|(_, id, n)| std::iter::repeat_n(*id, *n)))
+            {
+                let name = format!("{topic}-{partition}");
+                if let Some(p) = shared.get(&name) {
+                    there.push(p);
+                } else if shared.store.has(&name) {
+                    there.push(self.partition(topic, *partition, id, LogConfig::default())?);
+                }
             }
+            leave(shared, &there, Leaving::DeletedLater)?;
         }
-        leave(shared, &there, Leaving::DeletedLater)?;
         // Also of those whose folders were lost.
         shared.store.points.forget(&names)
     }

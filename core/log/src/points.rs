@@ -181,6 +181,11 @@ impl Checkpoint<'_> {
         }
     }
 
+    pub(crate) fn raise_start(&mut self, topic: &str, partition: i32, offset: i64) {
+        let start = self.starts.entry((topic.to_owned(), partition)).or_default();
+        *start = offset.max(*start);
+    }
+
     /// Replaces the files in which something changed, durably.
     pub(crate) fn write(self) -> Result<(), LogError> {
         for (map, new, name) in [

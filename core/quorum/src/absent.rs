@@ -104,6 +104,9 @@ impl Quorum {
     pub async fn hand_over(&self) -> Result<(), Refused> {
         match *self {}
     }
+    pub async fn scrub(&self) -> io::Result<bool> {
+        match *self {}
+    }
     pub async fn close(&self) {
         match *self {}
     }

@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 use std::fs;
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
+use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
@@ -32,9 +33,23 @@ fn files(folder: &Path, suffix: &str) -> Vec<PathBuf> {
 }
 
 fn flip_last_byte(path: &Path) {
-    let mut bytes = fs::read(path).unwrap();
-    *bytes.last_mut().unwrap() ^= 1;
-    fs::write(path, bytes).unwrap();
+    // In place, since a running node may append to the file.
+    let bytes = fs::read(path).unwrap();
+    let (file, last) = (fs::File::options().write(true).open(path).unwrap(), bytes.len() - 1);
+    file.write_all_at(&[bytes[last] ^ 1], last as u64).unwrap();
+}
+
+fn rejoin(node: &Node, token: &str) {
+    let mut rejoin = Command::new(program());
+    rejoin.args(["cluster", "recover", "--rejoin", "--execute", "--data"]).arg(&node.data);
+    assert!(rejoin.env("WELLHEAD_TOKEN", token).output().unwrap().status.success());
+}
+
+fn assert_start_fails(node: &mut Node, advice: &str) {
+    let logged = node.log().len();
+    node.start();
+    wait_for("the node exits", || !node.runs());
+    assert!(node.log()[logged..].contains(advice), "{advice}");
 }
 
 fn assert_records(cluster: &Cluster, topic: &str, count: u32) {
@@ -246,9 +261,7 @@ fn copies_of_all_directories_become_a_separate_cluster() {
     assert!(offline(copy.node(1), "cluster recover --new-cluster --keep 2,3 --execute").ok);
     let (token, first) = (secret_of(&copy.node(1).data), copy.node(1).address.clone());
     for node in &mut copy.nodes[1..] {
-        let mut rejoin = Command::new(program());
-        rejoin.args(["cluster", "recover", "--rejoin", "--execute", "--data"]).arg(&node.data);
-        assert!(rejoin.env("WELLHEAD_TOKEN", &token).output().unwrap().status.success());
+        rejoin(node, &token);
         node.args = vec!["--join".into(), first.clone()];
     }
     copy.nodes.iter_mut().for_each(Node::start);
@@ -258,4 +271,124 @@ fn copies_of_all_directories_become_a_separate_cluster() {
     copy.run("topic delete t");
     assert_records(&original, "t", 50);
     assert_ne!(copy.status()["cluster"], original.status()["cluster"]);
+}
+
+fn two_nodes(args: &str) -> Cluster {
+    let cluster = Cluster::start(2, args);
+    cluster.run("topic create t -p 1 --replication-factor 2");
+    cluster.write("t", 0..50);
+    cluster.wait_in_sync("t", 2);
+    cluster
+}
+
+#[test]
+fn a_lost_identity_and_secret_are_restored() {
+    let mut cluster = two_nodes("");
+    let faults: [fn(&Path); 3] = [
+        |path| fs::remove_file(path).unwrap(),
+        |path| fs::write(path, &fs::read(path).unwrap()[..20]).unwrap(),
+        |path| fs::write(path, [0xff; 50]).unwrap(),
+    ];
+    let node = cluster.node(2);
+    let paths = ["meta.properties", "cluster.secret"].map(|name| node.data.join(name));
+    let contents = || paths.each_ref().map(|path| fs::read(path).unwrap());
+    let intact = contents();
+    for fault in faults {
+        node.kill();
+        paths.iter().for_each(|path| fault(path));
+        node.start();
+        node.wait_ready();
+        assert_eq!(contents(), intact);
+    }
+
+    // The first node has no token in its configuration.
+    let node = cluster.node(1);
+    node.kill();
+    fs::remove_file(node.data.join("meta.properties")).unwrap();
+    fs::remove_file(node.data.join("cluster.secret")).unwrap();
+    assert!(offline(node, "cluster token").stderr.contains("copy it from another node"));
+    assert_start_fails(node, "copy it from another node");
+    fs::copy(&paths[1], node.data.join("cluster.secret")).unwrap();
+    node.start();
+    node.wait_ready();
+    assert_records(&cluster, "t", 50);
+
+    let node = cluster.node(2);
+    node.kill();
+    fs::remove_file(&paths[0]).unwrap();
+    fs::remove_file(node.data.join("node.identity")).unwrap();
+    assert_start_fails(node, "Restore that file");
+}
+
+#[test]
+fn the_scrub_repairs_the_metadata_of_the_only_voter() {
+    let mut cluster = two_nodes("-c wellhead.scrub.interval.ms=100");
+    let snapshot = ("__cluster_metadata-0", ".checkpoint");
+    // The second fault finds no new entry to take a snapshot of.
+    for faults in [
+        [("__cluster_quorum-0", ".log"), snapshot],
+        [("__cluster_metadata-0", ".log"), ("", "quorum.state")],
+    ] {
+        let node = cluster.node(1);
+        for (folder, suffix) in faults {
+            let logged = node.log().len();
+            flip_last_byte(files(&node.data.join(folder), suffix).iter().max().unwrap());
+            wait_for(suffix, || node.log()[logged..].contains("replaced by a new snapshot"));
+        }
+        node.kill();
+        node.start();
+        node.wait_ready();
+        assert!(files(&node.data, "-stray").is_empty());
+    }
+    cluster.wait_in_sync("t", 2);
+    assert_records(&cluster, "t", 50);
+}
+
+#[test]
+fn the_only_voter_that_starts_damaged_says_how_to_recover() {
+    let mut cluster = two_nodes("");
+    let node = cluster.node(1);
+    node.stop();
+    flip_last_byte(&node.data.join("cluster-quorum.state"));
+    node.start();
+    wait_for("the advice", || node.log().contains("`wellhead cluster recover --keep`"));
+    cluster.nodes.iter_mut().for_each(Node::kill);
+    let [damaged, intact] = &mut cluster.nodes[..] else { unreachable!() };
+    assert!(offline(intact, "cluster recover --keep 1 --execute").ok);
+    rejoin(damaged, &secret_of(&intact.data));
+
+    // The retired token must not replace a lost secret.
+    fs::remove_file(intact.data.join("cluster.secret")).unwrap();
+    assert_start_fails(intact, "has retired this token");
+    intact.env = vec![("WELLHEAD_TOKEN".into(), secret_of(&damaged.data))];
+    damaged.args = vec!["--join".into(), intact.address.clone()];
+    cluster.nodes.iter_mut().for_each(Node::start);
+    cluster.wait_in_sync("t", 2);
+    assert_records(&cluster, "t", 50);
+}
+
+#[test]
+fn a_node_with_several_directories_recovers_the_cluster() {
+    let mut cluster = Cluster::start(1, "");
+    let [first, second, config] = ["d2", "more", "config"].map(|n| cluster.dir.path().join(n));
+    fs::write(&config, format!("log.dirs={},{}", first.display(), second.display())).unwrap();
+    let config = format!("--config {}", config.display());
+    cluster.join(&config);
+    cluster.run("topic create t -p 2 --replication-factor 2");
+    cluster.write("t", 0..50);
+    assert!(command(&cluster.servers(), "produce t -p 1", "record-00050\n").ok);
+    assert_ne!(second.join("t-0").exists(), second.join("t-1").exists());
+    cluster.nodes.iter_mut().for_each(Node::kill);
+    let node = cluster.node(2);
+    let recovered = offline(node, &format!("cluster recover --new-cluster --execute {config}"));
+    assert!(recovered.ok, "{recovered:?}");
+    node.args.truncate(2);
+    node.env.clear();
+    node.start();
+    node.wait_ready();
+    cluster.join("");
+    cluster.wait_in_sync("t", 2);
+    let mut records = cluster.read("t");
+    records.sort_unstable();
+    assert!(records.into_iter().eq(0..51));
 }

@@ -193,3 +193,27 @@ fn a_deleted_key_stays_deleted_on_an_absent_and_on_a_restored_replica() {
     let rows = rows(&c);
     assert!(rows.contains("stays:kept") && !rows.contains("gone"), "{rows}");
 }
+
+#[test]
+fn a_wrong_epoch_in_the_last_batch_is_repaired_after_a_crash() {
+    let (mut c, id) = filled("-c wellhead.scrub.bytes.per.second=0");
+    let data = c.node(id).data.clone();
+    let folder = data.join("t-0");
+    // An epoch from the future, and then that of the batch before.
+    for (record, epoch) in [(300, 1 << 20), (301, 0i32)] {
+        wait_leads(&c, id);
+        let before = content(&folder).len();
+        c.write("t", record..record + 1);
+        let intact = content(&folder);
+        c.node(id).stop();
+        fs::remove_file(data.join(".kafka_cleanshutdown")).unwrap();
+        edit(&folder, usize::MAX, |bytes| {
+            let batch = bytes.len() - (intact.len() - before);
+            bytes[batch + 12..batch + 16].copy_from_slice(&epoch.to_be_bytes());
+        });
+        assert_ne!(content(&folder), intact);
+        c.node(id).start();
+        wait_for("the batch is fetched again", || content(&folder) == intact);
+        c.wait_in_sync("t", 3);
+    }
+}

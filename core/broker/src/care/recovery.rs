@@ -10,7 +10,7 @@ use crate::config::Config;
 use crate::contact::secret::Token;
 use crate::contact::secret_file;
 use crate::dirs::{Places, open_error};
-use crate::identity::{Identity, new_id};
+use crate::identity::{Identity, backup, new_id};
 use crate::look::bounds;
 use crate::metadata::salvage::{self, STAGING, Salvaged};
 use crate::metadata::{encode_snapshot, open_log};
@@ -20,7 +20,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
 use wellhead_base::env::{Clock, Disk, OpenMode, Rng, SystemClock};
 use wellhead_base::{Code, Error, Result};
-use wellhead_log::{CommitMode, LogDir, LogDirOptions, LogError, Overlay, glance, real_disk};
+use wellhead_log::{CommitMode, LogDir, LogDirOptions, LogError, Overlay, real_disk};
 use wellhead_quorum::{
     Blocking, Damage, Member, Options, QUORUM_TOPIC, Quorum, Times, begun, under_repair,
 };
@@ -154,7 +154,7 @@ impl StoppedMember {
         let (places, real) = (Places::new(dir, &config), real_disk());
         let mut paths: Vec<&PathBuf> = places.all().map(|(path, _)| path).collect();
         paths.sort_by_key(|path| (!begun(&*real, path), **path != places.metadata));
-        let meta = glance::meta_properties(&*real, paths[0])?;
+        let meta = backup::meta_properties(&*real, paths[0])?;
         let node_id = meta.get("node.id").and_then(|id| id.parse().ok()).unwrap_or(config.node_id);
         let Identity {
             member: true, cluster: Some(cluster_id), directory: Some(directory_id), ..
@@ -294,9 +294,15 @@ impl StoppedMember {
             }
         }
         for dir in &self.dirs {
-            let mut meta = dir.meta_properties()?;
+            let mut meta = backup::meta_properties(&*self.disk, dir.path())?;
             meta.insert("cluster.id".to_owned(), cluster_id.to_owned());
             dir.set_meta_properties(&meta)?;
+            // It has the old cluster id. The next registration writes it again.
+            let copy = dir.path().join(backup::NAME);
+            if self.disk.exists(&copy) {
+                self.disk.remove_file(&copy).map_err(failed)?;
+                self.disk.sync_dir(dir.path()).map_err(failed)?;
+            }
         }
         Ok(())
     }

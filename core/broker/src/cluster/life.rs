@@ -33,7 +33,7 @@ pub(super) async fn live(cluster: Weak<Cluster>) {
     // Since when there is trouble, and when it is to be told.
     let mut say_at: Option<Instant> = None;
     let mut answered = false;
-    let (mut was_fenced, mut tidied, mut placed_at, mut told_full) = (true, false, -1, false);
+    let (mut was_fenced, mut tidied, mut placed_at, mut told_full) = (true, false, None, false);
     loop {
         let pause = {
             let Some(cluster) = cluster.upgrade() else { return };
@@ -47,6 +47,10 @@ pub(super) async fn live(cluster: Weak<Cluster>) {
                 }
                 if cluster.epoch() < 0 {
                     cluster.set_epoch(register(&cluster).await?);
+                    local
+                        .blocking
+                        .in_place(|| local.dirs.back_up_identity(&**local.metadata.disk()));
+                    advise_seeds(&local, &cluster);
                 }
                 beat(&cluster, false).await
             };
@@ -92,7 +96,7 @@ pub(super) async fn live(cluster: Weak<Cluster>) {
                             cluster.me
                         );
                     }
-                    SOON * 4
+                    (SOON * 4).min(interval(&local.config))
                 }
             }
         };
@@ -117,6 +121,17 @@ fn ended(local: &Local, cluster: &Cluster) -> Option<Error> {
             cluster.me
         ),
     ))
+}
+
+/// An empty directory knows its cluster only from the configuration; see `node::conflict`.
+fn advise_seeds(local: &Local, cluster: &Cluster) {
+    if local.config.join.is_empty() && !cluster.quorum.kafkas() {
+        tracing::warn!(
+            "node {} has no seed list, so it cannot rejoin by itself if it loses its disk: add \
+             --join and WELLHEAD_TOKEN to its configuration (docs/deployment.md)",
+            cluster.me
+        );
+    }
 }
 
 fn warning_due(say_at: &mut Option<Instant>) -> bool {

@@ -1,11 +1,13 @@
 //! Which of this node's data directories has which replica, for the controller (Kafka's
 //! AssignReplicasToDirs): where one fails, only what lies in it is led by others. A node with one
-//! directory has nothing to tell.
+//! directory has nothing to tell, except to Kafka's controllers: a damaged leader assigns its
+//! replica to the lost directory (KIP-858), and back once another broker leads.
 //!
 //! Owns: what is told, and when. Does not own: where a replica goes (`dirs`), what follows when a
 //! directory fails (`state::controller`).
 
 use super::Cluster;
+use super::repair::must_resign;
 use crate::dirs::Noted;
 use crate::local::Local;
 use std::collections::BTreeMap;
@@ -18,20 +20,26 @@ use wellhead_wire::messages::assign_replicas_to_dirs_request::{
     DirectoryData, PartitionData, TopicData,
 };
 
+/// Kafka's `DirectoryId.LOST`. The image shows it as unassigned.
+const LOST: TopicId = TopicId(2u128.to_be_bytes());
 /// Replicas of one request.
 const ASKED_MAX: usize = 2_000;
 /// Less than a session, as the next sign of life waits for it.
 const ANSWER: Duration = Duration::from_secs(1);
 
-/// Tells what the metadata do not know yet. `looked` is the metadata offset at which all was told.
-pub(super) async fn tell(cluster: &Cluster, looked: &mut i64) -> Result<()> {
+/// Tells what the metadata do not know yet. `looked` has the metadata offset and the count of
+/// damage events at which nothing was left to report.
+pub(super) async fn tell(cluster: &Cluster, looked: &mut Option<(i64, u64)>) -> Result<()> {
     let local =
         cluster.local.upgrade().ok_or_else(|| Error::new(Code::FAIL, "the node is closed"))?;
-    let applied = cluster.applied();
-    if !local.dirs.several() || *looked == applied {
+    let state = Some((cluster.applied(), local.dirs.damage_events()));
+    // Before metadata.version 3.7 the registration has no directories.
+    let under_kafka = cluster.quorum.kafkas()
+        && local.metadata.image().node(cluster.me).is_some_and(|b| !b.directories.is_empty());
+    if !(local.dirs.several() || under_kafka) || *looked == state {
         return Ok(());
     }
-    let unknown = unknown(&local);
+    let unknown = unknown(&local, under_kafka);
     if !unknown.is_empty() {
         let asked = &unknown[..unknown.len().min(ASKED_MAX)];
         let answer = cluster.ask_controller(&request(cluster, asked), 0, ANSWER).await?;
@@ -48,14 +56,18 @@ pub(super) async fn tell(cluster: &Cluster, looked: &mut i64) -> Result<()> {
         // What it has taken comes back by the metadata, after which this looks again.
         return Ok(());
     }
-    *looked = applied;
+    *looked = state;
     Ok(())
 }
 
-fn unknown(local: &Local) -> Vec<Placed> {
+fn unknown(local: &Local, under_kafka: bool) -> Vec<Placed> {
     let me = local.node_id();
     let whole = local.dirs.all().iter().all(|d| d.in_service());
+    let image = local.metadata.image();
     let place = |topic: &Topic, i: i32, p: &Partition| {
+        if under_kafka && must_resign(local, &image, topic, i) {
+            return Some(Placed { topic: topic.id, partition: i, directory: LOST });
+        }
         let noted = Noted::of(p, me);
         let open = local.partitions.get(topic.id, i).and_then(|p| local.dirs.holding(&p.log));
         let directory =
@@ -78,7 +90,6 @@ fn unknown(local: &Local) -> Vec<Placed> {
             directory,
         })
     };
-    let image = local.metadata.image();
     let mut unknown = Vec::new();
     for topic in image.topics() {
         let here = topic.partitions.iter().enumerate().filter(|(_, p)| p.replicas.contains(&me));

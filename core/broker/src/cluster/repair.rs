@@ -10,6 +10,7 @@
 mod report;
 
 use super::{Cluster, Membership, roles};
+use crate::config::rules;
 use crate::local::Local;
 use crate::partitions::Partition;
 use report::{Damaged, Log, Report};
@@ -22,13 +23,14 @@ use wellhead_base::TopicId;
 use wellhead_base::bugs::{self, Bug};
 use wellhead_log::LogError;
 use wellhead_state::controller::{DamageReport, LogReport};
-use wellhead_state::image;
+use wellhead_state::image::{self, Image, Topic};
+use wellhead_state::replica::{Repair, RepairInput, RepairStep, damaged_leader_resigns};
 
 const TICK: Duration = Duration::from_millis(50);
 /// Reports are repeated this often: elections wait for time to pass, and controllers change.
 const REPEAT_MS: i64 = 250;
-/// The pause after a repair that failed, and between warnings of leaderless partitions.
-const RETRY_MS: i64 = 30_000;
+/// A lasting problem is logged after a third of this, and then at this interval.
+const WARN_INTERVAL_MS: i64 = 30_000;
 const PARTITIONS_PER_REPORT: usize = 1_000;
 const EPOCHS_PER_REPORT: usize = 64;
 
@@ -37,10 +39,7 @@ type Key = (TopicId, i32);
 struct Case {
     /// A repair replaces the partition, which closes the case.
     partition: Weak<Partition>,
-    found_ms: i64,
-    /// The metadata offset from which the replica may truncate.
-    released_at: Option<i64>,
-    retry_ms: i64,
+    repair: Repair,
 }
 
 #[derive(Default)]
@@ -51,7 +50,23 @@ struct Repairs {
     /// The metadata offset and the count of damage events at the last round.
     seen: (i64, u64),
     due_ms: Option<i64>,
-    warn_ms: Option<i64>,
+    leaderless_warning: WarningTimer,
+    report_warning: WarningTimer,
+}
+
+/// When a lasting problem is logged next.
+#[derive(Default)]
+struct WarningTimer(Option<i64>);
+
+impl WarningTimer {
+    fn due(&mut self, problem: bool, now_ms: i64) -> bool {
+        self.0 = problem.then(|| self.0.unwrap_or(now_ms + WARN_INTERVAL_MS / 3));
+        let due = self.0.is_some_and(|at_ms| now_ms >= at_ms);
+        if due {
+            self.0 = Some(now_ms + WARN_INTERVAL_MS);
+        }
+        due
+    }
 }
 
 pub(super) fn spawn(membership: &Arc<Membership>) -> JoinHandle<()> {
@@ -86,12 +101,19 @@ impl Repairs {
         self.warn_of(local, &leaderless, now_ms);
         let idle = self.cases.is_empty() && leaderless.is_empty();
         self.due_ms = (!idle).then_some(now_ms + REPEAT_MS);
-        // A replica that is about to truncate must not be elected for the log that it has now.
-        let stays = |key: &Key| self.cases.get(key).is_none_or(|case| case.released_at.is_none());
+        let stays = |key: &Key| self.cases.get(key).is_none_or(|case| !case.repair.is_released());
         let logs = leaderless.iter().filter(|(key, _)| stays(key));
         let logs = logs.filter_map(|(key, epoch)| log_report(local, *key, *epoch)).collect();
-        if let Err(e) = self.report(cluster, damaged, logs).await {
-            tracing::debug!("the replicas could not be reported: {e}");
+        let result = self.report(cluster, damaged, logs).await;
+        if self.report_warning.due(result.is_err(), now_ms)
+            && let Err(e) = result
+        {
+            tracing::warn!(
+                "cannot report {} damaged and {} leaderless replica(s) to the controller: {e}. \
+                 Their repair and election wait for it; check `wellhead cluster status`",
+                self.cases.len(),
+                leaderless.len()
+            );
         }
     }
 
@@ -101,10 +123,9 @@ impl Repairs {
             if p.log.defect().is_some() && !bugs::on(Bug::DamageNotReported) {
                 let (key, partition) = ((topic, index), Arc::downgrade(&p));
                 let earlier = known.remove(&key);
-                let retry_ms = earlier.as_ref().map_or(now_ms, |case| case.retry_ms);
+                let repair = Repair::new(now_ms, earlier.as_ref().map(|case| case.repair));
                 let same = earlier.filter(|case| case.partition.ptr_eq(&partition));
-                let new = Case { partition, found_ms: now_ms, released_at: None, retry_ms };
-                self.cases.insert(key, same.unwrap_or(new));
+                self.cases.insert(key, same.unwrap_or(Case { partition, repair }));
             }
         }
         local.repairs.damaged.store(self.cases.len() as u64, Ordering::Relaxed);
@@ -113,38 +134,41 @@ impl Repairs {
     /// Starts the repairs that may begin, and returns the damage that is still to be reported.
     fn advance(&mut self, membership: &Arc<Membership>, now_ms: i64) -> Vec<DamageReport> {
         let local = &membership.local;
-        let (applied, me) = (local.metadata.applied(), local.node_id());
-        let reports_work = local.metadata.image().feature_level() > 0;
+        let metadata_offset = local.metadata.applied();
+        let controller_takes_reports = local.metadata.image().feature_level() > 0;
         let (mut reports, mut ready) = (Vec::new(), Vec::new());
         for (key, case) in &mut self.cases {
             let Some((p, state)) = case.partition.upgrade().zip(state_of(local, *key)) else {
                 continue;
             };
-            let readable = p.log.failed().is_none() && p.log.load().is_ok();
-            let may_begin = if *state.replicas == [me] {
-                true
-            } else if reports_work {
-                // A forced election has chosen it since.
-                case.released_at.take_if(|at| applied >= *at && state.counts_on(me));
-                if case.released_at.is_none() {
+            let input = RepairInput {
+                now_ms,
+                node_id: local.node_id(),
+                partition: &state,
+                metadata_offset,
+                controller_takes_reports,
+                log_loads: p.log.load().is_ok(),
+                lag_ms: local.config.int("replica.lag.time.max.ms"),
+            };
+            match case.repair.step(&input) {
+                RepairStep::Report => {
+                    let readable = input.log_loads && p.log.failed().is_none();
                     reports.push(DamageReport { topic: key.0, partition: key.1, readable });
                 }
-                case.released_at.is_some_and(|at| applied >= at)
-            } else {
-                // Other controllers take no reports: the leader drops a follower that lags.
-                let lagged = now_ms - case.found_ms > local.config.int("replica.lag.time.max.ms");
-                state.leader >= 0 && !state.counts_on(me) && (lagged || p.log.load().is_err())
-            };
-            if may_begin && self.running.is_none() && now_ms >= case.retry_ms {
-                case.retry_ms = now_ms + RETRY_MS;
-                ready.push((*key, p));
+                RepairStep::Begin if self.running.is_none() => {
+                    case.repair.on_started(now_ms);
+                    ready.push((*key, p));
+                }
+                RepairStep::Begin | RepairStep::Wait => {}
             }
         }
         if !ready.is_empty() {
             let membership = membership.clone();
             self.running = Some(local.spawn_blocking(move || {
                 for (key, p) in ready {
-                    if let Err(e) = repair(&membership, key, &p) {
+                    if let Err(e) = repair(&membership, key, &p)
+                        && !matches!(e, LogError::Gone)
+                    {
                         tracing::error!("{}-{} cannot be repaired yet: {e}", p.log.topic(), key.1);
                     }
                 }
@@ -172,7 +196,7 @@ impl Repairs {
             for (Damaged(d), released) in report.damaged.iter().zip(response.released) {
                 let key = (d.topic, d.partition);
                 if let Some(case) = self.cases.get_mut(&key).filter(|_| released) {
-                    case.released_at = Some(response.metadata_offset);
+                    case.repair.on_released(response.metadata_offset);
                     logs.retain(|log| (log.topic, log.partition) != key);
                 }
             }
@@ -181,14 +205,8 @@ impl Repairs {
     }
 
     fn warn_of(&mut self, local: &Local, leaderless: &[(Key, i32)], now_ms: i64) {
-        let Some((key, _)) = leaderless.first() else {
-            self.warn_ms = None;
-            return;
-        };
-        if now_ms < *self.warn_ms.get_or_insert(now_ms + RETRY_MS / 3) {
-            return;
-        }
-        self.warn_ms = Some(now_ms + RETRY_MS);
+        let due = self.leaderless_warning.due(!leaderless.is_empty(), now_ms);
+        let Some((key, _)) = leaderless.first().filter(|_| due) else { return };
         let image = local.metadata.image();
         let Some((topic, p)) = image.topic_by_id(key.0).zip(state_of(local, *key)) else { return };
         let needed = if p.eligible.is_empty() { &*p.replicas } else { &p.eligible };
@@ -201,6 +219,19 @@ impl Repairs {
             key.1
         );
     }
+}
+
+/// Whether this node must give up a damaged partition that it leads, because the controller takes
+/// no damage reports. `room` does that during an upgrade, and `places` under Kafka's controllers.
+pub(super) fn must_resign(local: &Local, image: &Image, topic: &Topic, index: i32) -> bool {
+    let state = &topic.partitions[index as usize];
+    if state.leader != local.node_id() || image.feature_level() > 0 {
+        return false;
+    }
+    local.partitions.get(topic.id, index).filter(|p| p.log.defect().is_some()).is_some_and(|p| {
+        let min_isr = rules(&local.config, image, topic).min_isr_of(&state.replicas, &state.adding);
+        damaged_leader_resigns(state, min_isr, p.log.failed().is_none())
+    })
 }
 
 fn state_of(local: &Local, (topic, index): Key) -> Option<image::Partition> {

@@ -200,6 +200,9 @@ pub(super) fn tell(membership: &Membership, keys: &BTreeSet<Key>) {
                 if let Some((_, config)) = &config {
                     p.log.set_config(config.clone());
                 }
+                if current && role.replicas.len() > 1 {
+                    p.log.check_last_epoch(epoch);
+                }
                 p.assign(now_ms, me, role);
                 if name.as_ref() == OFFSETS_TOPIC && !as_before {
                     if leads {

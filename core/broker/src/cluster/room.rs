@@ -4,9 +4,12 @@
 //! (`replication`).
 //!
 //! The node stays: it serves what it has, and keeps the partitions that nobody else has in sync.
+//! During an upgrade, a damaged leader leaves the ISR in the same way.
 
 use super::Cluster;
+use super::repair::must_resign;
 use crate::local::Local;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use wellhead_base::{Code, Error, Result, TopicId};
 use wellhead_state::image::{Image, Partition};
@@ -24,15 +27,17 @@ const ALTER_PARTITION: i16 = 3;
 pub(super) async fn make(cluster: &Cluster, told: &mut bool) -> Result<()> {
     let local =
         cluster.local.upgrade().ok_or_else(|| Error::new(Code::FAIL, "the node is closed"))?;
-    if local.dirs.full().is_none() {
-        *told = false;
+    let full = local.dirs.full().is_some();
+    *told &= full;
+    let damaged = local.repairs.damaged.load(Ordering::Relaxed) > 0 && !cluster.quorum.kafkas();
+    if !full && !damaged {
         return Ok(());
     }
     let topics = crowded(&local);
     if topics.is_empty() {
         return Ok(());
     }
-    if !std::mem::replace(told, true) {
+    if full && !std::mem::replace(told, true) {
         let count: usize = topics.iter().map(|t| t.partitions.len()).sum();
         tracing::warn!(
             "the disk of node {} is full: others take over {count} partition(s) until there is \
@@ -59,7 +64,8 @@ fn crowded(local: &Local) -> Vec<TopicData> {
             .partitions
             .iter()
             .enumerate()
-            .filter(|(i, p)| p.isr.len() > 1 && p.isr.contains(&me) && full(topic.id, *i));
+            .filter(|(_, p)| p.isr.len() > 1 && p.isr.contains(&me))
+            .filter(|(i, _)| full(topic.id, *i) || must_resign(local, &image, topic, *i as i32));
         let partitions: Vec<PartitionData> =
             ours.take(left).map(|(i, p)| without(&image, me, i as i32, p)).collect();
         left -= partitions.len();

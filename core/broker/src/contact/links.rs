@@ -171,13 +171,7 @@ impl Links {
     /// Of a node that has the cluster's secret. Blocks on the disk.
     pub fn new(local: &Local) -> Result<Links> {
         let dir = local.dirs.metadata().0.path();
-        let none = || {
-            Error::invalid_arg(format!(
-                "{} has no {}: copy it from another node of the cluster",
-                dir.display(),
-                secret_file::NAME
-            ))
-        };
+        let none = || secret_file::missing(dir);
         let secret = secret_file::read(&**local.metadata.disk(), dir)?.ok_or_else(none)?;
         let cluster = local.dirs.cluster_id().to_owned();
         let me = Me { secret, cluster, node: local.node_id(), directory: local.directory_id };

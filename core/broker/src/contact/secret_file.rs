@@ -35,6 +35,16 @@ pub fn read(disk: &dyn Disk, dir: &Path) -> Result<Option<Secret>> {
     }
 }
 
+/// The error of a member that has lost the file.
+pub(crate) fn missing(dir: &Path) -> Error {
+    Error::invalid_arg(format!(
+        "{} has no {NAME}, so the node cannot authenticate to its cluster: copy it from another \
+         node, or start this one with --join and the WELLHEAD_TOKEN that `wellhead cluster token` \
+         prints there",
+        dir.display()
+    ))
+}
+
 /// The file's text, or the beginning of one that is too long to be a secret.
 pub(crate) fn content(disk: &dyn Disk, path: &Path) -> io::Result<String> {
     let file = disk.open(path, OpenMode::Read)?;

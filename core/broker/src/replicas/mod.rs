@@ -271,6 +271,7 @@ impl Partition {
         };
         match step {
             Step::Ignore => return Ok(()),
+            Step::Refuse(offset) if self.log.confirm_suspect_epoch(offset) => return Ok(()),
             Step::Refuse(offset) => return Err(refusal(offset, watermark)),
             Step::Cut(offset) => {
                 self.log.cut(offset, epoch)?;
@@ -312,9 +313,30 @@ impl Partition {
         {
             f.appended(told.high_watermark, end);
             show(&self.log, f.watermark());
+            let start = told.log_start.min(f.watermark());
+            state.pending_start = (start > self.log.log_start_offset()).then_some((epoch, start));
         }
-        drop(state);
-        Ok(self.log.raise_start(told.log_start)?)
+        Ok(())
+    }
+
+    /// Whether [`Self::adopt_starts`] has work to do for this partition.
+    pub(crate) fn has_pending_start(&self) -> bool {
+        self.seat.state.lock().pending_start.is_some()
+    }
+
+    /// Raises the log starts of these followers to their leaders', durably. All callers pass the
+    /// partitions in the same order, each once. Blocks on the disk.
+    pub(crate) fn adopt_starts(partitions: &[&Self]) -> Vec<Result<(), LogError>> {
+        let guards: Vec<_> = partitions.iter().map(|p| p.seat.following.lock()).collect();
+        let start = |p: &Self| {
+            let pending = p.seat.state.lock().pending_start.take();
+            pending.filter(|(epoch, _)| *epoch == p.leader_epoch()).map_or(0, |(_, start)| start)
+        };
+        let starts: Vec<_> = partitions.iter().map(|p| (&*p.log, start(p))).collect();
+        let results = PartitionLog::raise_starts(&starts);
+        drop(guards);
+        partitions.iter().for_each(|p| p.seat.visible.wake());
+        results
     }
 }
 

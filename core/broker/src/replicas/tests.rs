@@ -155,6 +155,7 @@ impl Cluster {
                 Told { leader_epoch, diverges, high_watermark, log_start, records: &mut records },
             )
             .unwrap();
+        Partition::adopt_starts(&[follower]).remove(0).unwrap();
         true
     }
     /// Everybody syncs and fetches until all have everything.

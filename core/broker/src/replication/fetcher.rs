@@ -314,6 +314,7 @@ impl Fetcher {
             );
         }
         let (mut turn, kafkas) = (0, self.rim.kafkas(self.source.leader));
+        let mut new_starts = BTreeMap::new();
         for mut one in news {
             if kafkas && one.code == Code::OFFSET_OUT_OF_RANGE {
                 match self.rim.beginning(self.source, one.key).await {
@@ -332,12 +333,33 @@ impl Fetcher {
             turn += one.records.len();
             let records = body + one.records.start..body + one.records.end;
             self.take_one(number, &one, &mut frame[records]);
+            let partition = self.follows.get(&one.key).and_then(|f| f.partition.upgrade());
+            new_starts.extend(partition.filter(|p| p.has_pending_start()).map(|p| (one.key, p)));
             if turn >= TURN_BYTES {
                 turn = 0;
                 tokio::task::yield_now().await;
             }
         }
+        self.adopt_starts(&new_starts);
         self.patience = Instant::now() + PATIENCE;
+    }
+
+    /// Retention moves many log starts at once, so they share one write of the checkpoint. The next
+    /// request acknowledges them.
+    fn adopt_starts(&mut self, partitions: &BTreeMap<Key, Arc<Partition>>) {
+        if partitions.is_empty() {
+            return;
+        }
+        let Some(local) = self.rim.local.upgrade() else { return };
+        let all: Vec<&Partition> = partitions.values().map(Arc::as_ref).collect();
+        let results = local.blocking.in_place(|| Partition::adopt_starts(&all));
+        for ((key, partition), result) in partitions.iter().zip(results) {
+            if let Err(e) = result {
+                self.refused(*key, partition, &e.into());
+            } else if self.follows.get(key).is_some_and(|follow| follow.until.is_none()) {
+                self.due.insert(*key);
+            }
+        }
     }
 
     fn take_one(&mut self, number: u64, news: &News, records: &mut [u8]) {

@@ -12,12 +12,13 @@ use crate::epochs::{EPOCHS_BYTES_MAX, Epochs};
 use crate::error::LogError;
 use crate::files::{keep_damaged, read_derived, remove_if_there};
 use crate::folder::Defect;
-use crate::marker;
 use crate::points::Point;
 use crate::segment::{Segment, file_name, parse_name};
+use crate::{ReadUpTo, marker};
 use parking_lot::MutexGuard;
 use std::path::PathBuf;
 use wellhead_base::env::OpenMode;
+use wellhead_record::BatchRef;
 
 const COPY_BYTES: u64 = 1 << 20;
 
@@ -38,6 +39,49 @@ impl PartitionLog {
     /// Declares that the whole replica must be fetched again.
     pub fn distrust(&self, why: &str) {
         self.folder.mark_defect(LogError::corrupt(self.path(), why), Some(0));
+    }
+
+    /// Marks the last batch as damaged if it alone has a leader epoch above the partition's
+    /// `current` one. No checksum covers that field.
+    pub fn check_last_epoch(&self, current: i32) {
+        let last = self.recent_epochs(1).ok().and_then(|mut epochs| epochs.pop());
+        let Some((_, start)) = last.filter(|(epoch, _)| *epoch > current) else { return };
+        let bytes =
+            self.read(start, 1, ReadUpTo::LogEnd, true).ok().and_then(|s| s.to_bytes().ok());
+        let end = bytes.and_then(|bytes| Some(BatchRef::parse(&bytes).ok()?.last_offset() + 1));
+        if end == Some(self.log_end_offset()) {
+            self.distrust_epoch(start);
+        }
+    }
+
+    /// The leader's log diverges at `offset`. Marks the last batch as damaged, and returns true, if
+    /// it begins there and its leader epoch also contradicted this replica's own checkpoint.
+    pub fn confirm_suspect_epoch(&self, offset: i64) -> bool {
+        let suspect = self.log().is_ok_and(|log| log.suspect_batch == Some(offset..log.end()));
+        if suspect {
+            self.distrust_epoch(offset);
+        }
+        suspect
+    }
+
+    fn distrust_epoch(&self, offset: i64) {
+        let what = format!("the batch at offset {offset} has a wrong leader epoch");
+        self.folder.mark_defect(LogError::corrupt(self.path(), what), Some(offset));
+    }
+
+    /// For a damaged log that a snapshot is about to replace: begins a new segment, so that
+    /// [`Self::delete_records`] removes all current ones.
+    pub fn roll_past_damage(&self) -> Result<(), LogError> {
+        let _cleaning = self.cleaning.lock();
+        self.folder.writable()?;
+        let mut log = self.log()?;
+        let in_use = self.syncer.view().segments.last().is_some_and(|active| active.size() > 0);
+        if in_use {
+            log.roll_now(&self.syncer, self.folder.store.clock.wall_ms())?;
+        }
+        self.folder.store.findings.forget(self.topic(), self.partition());
+        self.folder.clear_defect();
+        Ok(())
     }
 
     /// There is no other replica, so missing records are handled as on a single node. True when
@@ -63,6 +107,10 @@ impl PartitionLog {
     /// of that segment.
     pub fn plan_repair(&self) -> Result<RepairPlan<'_>, LogError> {
         let cleaning = self.cleaning.lock();
+        // The folder may belong to a new topic of the same name by now.
+        if self.folder.is_deleted() {
+            return Err(LogError::Gone);
+        }
         let store = &self.folder.store;
         let names = match store.disk.read_dir(self.path()) {
             Ok(names) => names,

@@ -11,6 +11,7 @@ use crate::append::{AppendInfo, Appended, Origin};
 use crate::error::{AppendError, LogError};
 use crate::state::Log;
 use crate::sync::Ends;
+use std::collections::BTreeMap;
 
 impl PartitionLog {
     /// How far it is written, and how far synced. Loads the log.
@@ -72,17 +73,34 @@ impl PartitionLog {
         log.check_fence(epoch)?;
         Ok(self.begin_anew(&mut log, offset)?)
     }
-    /// As a follower: the leader's log starts at `offset`. The new start is durable on return,
-    /// since the next fetch acknowledges it.
-    pub fn raise_start(&self, offset: i64) -> Result<(), LogError> {
-        let offsets = self.offsets()?;
-        let offset = offset.min(offsets.high_watermark);
-        if offset > offsets.log_start {
-            self.flush_to(offset)?;
-            self.record_start(offset)?;
-            self.syncer.raise_start(offset);
+    /// As followers: the leaders' logs start at these offsets. Makes the new starts durable, with
+    /// one checkpoint write per directory, and returns a result for each log.
+    pub fn raise_starts(starts: &[(&Self, i64)]) -> Vec<Result<(), LogError>> {
+        let mut results = vec![Ok(()); starts.len()];
+        let mut by_directory = BTreeMap::<_, Vec<_>>::new();
+        for (index, &(log, offset)) in starts.iter().enumerate() {
+            results[index] = log.offsets().and_then(|offsets| {
+                let offset = offset.min(offsets.high_watermark);
+                if offset > offsets.log_start {
+                    log.flush_to(offset)?;
+                    let batch = by_directory.entry(&log.folder.store.path).or_default();
+                    batch.push((index, log, offset));
+                }
+                Ok(())
+            });
         }
-        Ok(())
+        for batch in by_directory.into_values() {
+            let mut checkpoint = batch[0].1.folder.store.points.begin();
+            // A deleted partition must not leave its start to a new one of the same name.
+            for (_, log, offset) in batch.iter().filter(|(_, log, _)| !log.folder.is_deleted()) {
+                checkpoint.raise_start(log.topic(), log.partition(), *offset);
+            }
+            let written = checkpoint.write();
+            for (index, log, offset) in batch {
+                results[index] = written.clone().map(|()| log.syncer.raise_start(offset));
+            }
+        }
+        results
     }
 
     pub(super) fn record_start(&self, offset: i64) -> Result<(), LogError> {

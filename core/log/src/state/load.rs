@@ -395,6 +395,7 @@ fn load_epochs(
             let error = LogError::corrupt(&path, "it disagrees with the last batch's leader epoch");
             p.mark_defect(error, Some(h.base_offset));
         }
+        log.suspect_batch = Some(h.base_offset..h.next_offset());
         epochs = None;
     }
     let scanned_all = recovered.is_some_and(|r| r.from_start);

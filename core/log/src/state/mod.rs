@@ -32,6 +32,9 @@ pub(crate) struct Log {
     dir_looked: bool,
     epochs: Epochs,
     epochs_dirty: bool,
+    /// The offsets of a batch whose leader epoch disagreed with the checkpoint after a crash.
+    /// Either may be wrong, since the checkpoint is not synced.
+    pub(crate) suspect_batch: Option<std::ops::Range<i64>>,
     producers: Producers,
     /// Offsets of the producer snapshots on disk, ascending.
     snapshots: Vec<i64>,

@@ -123,3 +123,53 @@ fn a_flipped_offset_or_epoch_of_the_last_batch_is_repaired() {
         assert_eq!(heal(&in_memory(&sim).open()).unwrap(), Some(RECORDS - 1));
     }
 }
+
+#[test]
+fn a_repair_that_races_with_the_deletion_leaves_no_files() {
+    for deletion_first in [true, false] {
+        let sim = damaged(false, |b| b[220] ^= 1);
+        let dir = in_memory(&sim).open();
+        let old = open(&dir);
+        let plan = old.plan_repair().unwrap();
+        std::thread::scope(|scope| {
+            scope.spawn(|| {
+                while !deletion_first && !old.folder().is_deleted() {
+                    std::thread::yield_now();
+                }
+                dir.delete(&[("t".into(), ID, 1)]).unwrap();
+            });
+            while deletion_first && !old.folder().is_deleted() {
+                std::thread::yield_now();
+            }
+            assert_eq!(plan.apply().is_err(), deletion_first);
+        });
+        assert!(!sim.disk().exists(Path::new("/data/t-0")));
+        // A late repair does not touch a new topic of the same name.
+        catch_up(&open(&dir));
+        assert!(matches!(old.plan_repair(), Err(LogError::Gone)));
+        assert_eq!(values(&open(&dir)).len() as i64, RECORDS);
+    }
+}
+
+#[test]
+fn many_log_starts_cost_one_checkpoint_write() {
+    let changes = |count: i32| {
+        let sim = SimDisk::new();
+        let open_all = |dir: &LogDir| -> Vec<_> {
+            (0..count).map(|i| dir.partition("t", i, ID, LogConfig::default()).unwrap()).collect()
+        };
+        let dir = in_memory(&sim).open();
+        let logs = open_all(&dir);
+        logs.iter().for_each(|log| catch_up(log));
+        let before = sim.changes();
+        let starts: Vec<_> = logs.iter().map(|log| (&**log, 7)).collect();
+        assert!(PartitionLog::raise_starts(&starts).iter().all(Result::is_ok));
+        let changes = sim.changes() - before;
+        drop((logs, dir));
+        sim.power_cut(0);
+        let dir = in_memory(&sim).open();
+        assert!(open_all(&dir).iter().all(|log| log.offsets().unwrap().log_start == 7));
+        changes
+    };
+    assert_eq!(changes(10), changes(1));
+}

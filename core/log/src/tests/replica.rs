@@ -185,9 +185,9 @@ fn a_follower_begins_anew_where_its_leaders_log_starts() {
                 ["1000 of 2", "1001 of 2", "1002 of 2"].map(String::from).to_vec()
             )
         );
-        p.raise_start(1_002).unwrap();
+        PartitionLog::raise_starts(&[(&p, 1_002)]).remove(0).unwrap();
         assert_eq!(offsets(&p).0, 1_002);
-        p.raise_start(5_000).unwrap();
+        PartitionLog::raise_starts(&[(&p, 5_000)]).remove(0).unwrap();
         assert_eq!(offsets(&p).0, 1_003, "only what is visible goes");
         dir.close().unwrap();
         drop((p, dir));

@@ -13,6 +13,7 @@ use parking_lot::Mutex;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use wellhead_base::bugs::{self, Bug};
 use wellhead_base::env::{Clock, Disk, OpenMode};
 use wellhead_base::limits::METADATA_SNAPSHOT_BYTES_MAX;
@@ -27,6 +28,8 @@ pub(crate) struct Checkpoints {
     pub dir: PathBuf,
     /// One snapshot at a time is put in its place or read.
     pub placing: Mutex<()>,
+    /// The next snapshot is written even if it ends where the current one does.
+    pub damaged: AtomicBool,
 }
 
 pub(crate) fn name(offset: i64, epoch: i32) -> String {
@@ -48,7 +51,9 @@ impl Checkpoints {
         change: impl FnOnce(&mut Kept),
     ) -> io::Result<()> {
         let _placing = self.placing.lock();
-        if self.keeper.kept().base.is_some_and(|b| b.last.index >= base.last.index) {
+        let damaged = self.damaged.swap(false, Ordering::AcqRel);
+        let (current, new) = (self.keeper.kept().base.map(|b| b.last.index), Some(base.last.index));
+        if current > new || current == new && !damaged {
             return Ok(());
         }
         let (offset, name) = (base.offset, name(base.offset, base.epoch));

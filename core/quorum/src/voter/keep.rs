@@ -71,6 +71,15 @@ impl Keeper {
         self.state.lock().0.vote
     }
 
+    /// Replaces a damaged file with the state in memory. Blocks on the disk.
+    pub fn rewrite(&self) -> io::Result<()> {
+        let state = self.state.lock();
+        if state.1 {
+            return Err(io::Error::other("an earlier change of the voter's state failed"));
+        }
+        replace(&*self.disk, &self.dir, FILE, &encode(&state.0))
+    }
+
     /// Changes the file, durably on return. Blocks on the disk.
     pub fn change(&self, f: impl FnOnce(&mut Kept)) -> io::Result<()> {
         let mut state = self.state.lock();

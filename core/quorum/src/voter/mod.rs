@@ -15,6 +15,7 @@ mod receiver;
 mod repair;
 mod room;
 mod runtime;
+mod scrub;
 mod trust;
 mod types;
 

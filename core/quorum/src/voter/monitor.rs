@@ -136,8 +136,9 @@ impl Monitor {
             {
                 tracing::warn!(
                     "this node does not stand for election as the controller: {why}. Start the \
-                     other voters. If no voter has intact metadata, run `wellhead cluster \
-                     recover` (docs/recovery.md)"
+                     other voters. If one of them is lost, or this node was the only voter, \
+                     nothing proves that another copy is complete: stop all nodes and run \
+                     `wellhead cluster recover --keep` on an intact one (docs/recovery.md)"
                 );
             }
             let hurry = starting && self.state.lock().gate.is_some();

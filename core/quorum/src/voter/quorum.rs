@@ -11,6 +11,7 @@ use super::links::Links;
 use super::monitor::Monitor;
 use super::receiver::Receiver;
 use super::room::Room;
+use super::scrub::Scrubber;
 use super::types::{Membership, Metrics, Seeded, Stored, Types, Vote, Watched, log_id, refused};
 use crate::damage::REPAIR_MARKER;
 use crate::members::Member;
@@ -40,6 +41,7 @@ pub struct Quorum {
     monitor: Arc<Monitor>,
     tasks: [JoinHandle<()>; 2],
     room: Arc<Room>,
+    scrubber: Scrubber,
     times: Times,
 }
 
@@ -58,6 +60,7 @@ fn checkpoints(o: &Options, keeper: &Arc<Keeper>) -> Arc<Checkpoints> {
         log: o.metadata.clone(),
         dir: o.dir.path().to_owned(),
         placing: parking_lot::Mutex::default(),
+        damaged: false.into(),
     })
 }
 
@@ -133,7 +136,7 @@ impl Quorum {
         let checkpoints = checkpoints(&o, &keeper);
         let (dir, disk, clock, image, blocking) =
             (o.dir.clone(), o.disk.clone(), o.clock.clone(), o.image.clone(), o.blocking);
-        let votes = keeper.clone();
+        let (votes, snapshots) = (keeper.clone(), checkpoints.clone());
         let work = move || {
             let room = Room::open(disk, &dir, blocking);
             let entries = Entries::open(&dir, keeper, clock, blocking, room.clone())?;
@@ -167,6 +170,13 @@ impl Quorum {
         ];
         Ok(Self {
             me: o.me,
+            scrubber: Scrubber {
+                raft: raft.clone(),
+                checkpoints: snapshots,
+                dir: o.dir,
+                image: o.image,
+                blocking,
+            },
             receiver: Receiver::new(me, raft.clone(), entries, monitor.clone()),
             raft,
             lead,
@@ -335,6 +345,14 @@ impl Quorum {
     pub async fn newest_snapshot(&self) -> Result<Option<Checkpoint>, Refused> {
         let newest = self.raft.get_snapshot().await.map_err(|e| Refused::Stopped(e.to_string()))?;
         Ok(newest.map(|s| s.snapshot))
+    }
+
+    /// Verifies this member's files, and returns whether it had to replace them.
+    pub async fn scrub(&self) -> io::Result<bool> {
+        if self.repairing() || self.status().failed.is_some() {
+            return Ok(false);
+        }
+        self.scrubber.run().await
     }
 
     /// Takes a snapshot now, whatever the policy says.

@@ -14,6 +14,7 @@
 
 mod follower;
 mod leader;
+mod repair;
 #[cfg(test)]
 mod tests;
 
@@ -21,6 +22,7 @@ use crate::image::Role;
 
 pub use follower::{Follower, Step};
 pub use leader::{Fetch, Fetched, Leader, Proposal};
+pub use repair::{Repair, RepairInput, RepairStep, damaged_leader_resigns};
 
 /// How far a replica's log is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]

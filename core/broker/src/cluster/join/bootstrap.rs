@@ -7,9 +7,11 @@
 //! vote that includes it can be unanimous.
 
 use super::messages::Candidate;
-use super::{Concurrent, JoinRequest, JoinResponse, addresses, inter_broker, serve_joins};
+use super::{
+    Concurrent, JoinRequest, JoinResponse, addresses, find_running, inter_broker, serve_joins,
+};
 use crate::config::Config;
-use crate::contact::hello::Me;
+use crate::contact::hello::{Me, Proven};
 use crate::contact::links::{LinkError, Links};
 use crate::contact::secret::Token;
 use crate::listeners::{Listener, Spot};
@@ -103,6 +105,7 @@ impl Bootstrap {
     async fn search(&self, cluster_exists: &AtomicBool) -> Result<Role> {
         let (started, mut warn_after) = (Instant::now(), FIRST_WARNING);
         let mut existed = false;
+        self.find_own_seed().await;
         loop {
             let survey = self.survey().await?;
             if let Some(id) = survey.assigned {
@@ -136,6 +139,21 @@ impl Bootstrap {
                 tracing::warn!("{}. Retrying", survey.explain(exists, is_seed));
             }
             tokio::time::sleep(RETRY_PAUSE).await;
+        }
+    }
+
+    /// A node with a wildcard listener learns its position in the list by reaching itself. If a
+    /// member answered first, it would assign the next free id instead.
+    async fn find_own_seed(&self) {
+        if self.seeds.len() < 2 || self.configured_id.is_some() || self.ballot.lock().node.is_some()
+        {
+            return;
+        }
+        let is_me = |peer: Proven| peer.directory == self.incarnation;
+        if let Some((_, own)) = find_running(&self.links, &self.seeds, is_me).await
+            && let Some(index) = self.seeds.iter().position(|seed| *seed == own)
+        {
+            self.is_seed(index);
         }
     }
 

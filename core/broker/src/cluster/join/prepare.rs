@@ -10,7 +10,7 @@ use crate::contact::links::Links;
 use crate::contact::secret::{Secret, Token};
 use crate::contact::{address_file, secret_file};
 use crate::dirs::{Places, open_error};
-use crate::identity::{MEMBER_FORMAT, data_format, new_id};
+use crate::identity::{MEMBER_FORMAT, backup, data_format, new_id};
 use std::collections::BTreeMap;
 use std::fs;
 use std::io::{self, Write};
@@ -18,8 +18,9 @@ use std::path::Path;
 use tokio::runtime::Handle;
 use wellhead_base::env::Rng;
 use wellhead_base::{Code, Error, Result, TopicId};
-use wellhead_log::{glance, real_disk};
+use wellhead_log::real_disk;
 use wellhead_net::Address;
+use wellhead_quorum::begun;
 
 /// Marks a directory that was created at the address of a cluster's member (`node::conflict`).
 pub(crate) const CONFLICT_FILE: &str = "cluster.conflict";
@@ -30,7 +31,7 @@ type MetaProperties = BTreeMap<String, String>;
 pub(crate) fn prepare(dir: &Path, config: &mut Config, runtime: &Handle) -> Result<()> {
     let place = Places::new(dir, config).metadata;
     let disk = real_disk();
-    let meta = match glance::meta_properties(&*disk, &place) {
+    let meta = match backup::meta_properties(&*disk, &place) {
         Ok(meta) => meta,
         // Opening the directory gives the better error.
         Err(_) if config.join.is_empty() => return Ok(()),
@@ -44,6 +45,10 @@ pub(crate) fn prepare(dir: &Path, config: &mut Config, runtime: &Handle) -> Resu
         return kafka::joins::prepare(&place, &meta, &*disk, config, runtime);
     }
     let token = configured_token(config)?;
+    // Opening the directory explains that it has lost its identity.
+    if meta.is_empty() && begun(&*disk, &place) {
+        return Ok(());
+    }
     if data_format(&place, &meta)? == MEMBER_FORMAT {
         return prepare_member(&place, &meta, token, runtime);
     }
@@ -84,7 +89,7 @@ pub(crate) fn adopt_node_id(dir: &Path, config: &mut Config) -> Result<()> {
     if let Ok(why) = fs::read_to_string(place.join(CONFLICT_FILE)) {
         return Err(Error::invalid_arg(format!("{CONFLICT_FILE}: {}", why.trim())));
     }
-    let Ok(meta) = glance::meta_properties(&*real_disk(), &place) else { return Ok(()) };
+    let Ok(meta) = backup::meta_properties(&*real_disk(), &place) else { return Ok(()) };
     if (data_format(&place, &meta)? == MEMBER_FORMAT || !config.join.is_empty())
         && config.given("node.id").is_none()
         && let Some(id) = meta.get("node.id").and_then(|id| id.parse().ok())
@@ -96,7 +101,7 @@ pub(crate) fn adopt_node_id(dir: &Path, config: &mut Config) -> Result<()> {
 
 /// The token of the cluster whose node has its metadata in `dir`.
 pub(crate) fn token(dir: &Path) -> Result<String> {
-    let meta = glance::meta_properties(&*real_disk(), dir)?;
+    let meta = backup::meta_properties(&*real_disk(), dir)?;
     let Some(cluster) = meta.get("cluster.id") else {
         return Err(Error::invalid_arg(format!(
             "{} is no node's data directory yet: start the first node with it once (wellhead serve \
@@ -105,6 +110,10 @@ pub(crate) fn token(dir: &Path) -> Result<String> {
             dir.display()
         )));
     };
+    // A new secret would lock the member out of its cluster.
+    if begun(&*real_disk(), dir) && secret_file::read(&*real_disk(), dir)?.is_none() {
+        return Err(secret_file::missing(dir));
+    }
     secret_file::token(dir, cluster).map(|t| t.to_string())
 }
 
@@ -177,7 +186,7 @@ fn prepare_member(
     possible()?;
     let (disk, dir) = (real_disk(), place.display());
     let cluster = meta.get("cluster.id").cloned().unwrap_or_default();
-    let stored = secret_file::read(&*disk, place).ok().flatten();
+    let mut stored = secret_file::read(&*disk, place).ok().flatten();
     match token {
         Some(t) if t.cluster != cluster => {
             return Err(Error::invalid_arg(format!(
@@ -193,10 +202,23 @@ fn prepare_member(
             return Err(Error::invalid_arg(format!(
                 "the token has another secret than {dir}/cluster.secret. After `wellhead cluster \
                  recover`, the old token is retired: give every node the one that `wellhead \
-                 cluster token` prints on the recovered node (docs/recovery.md)"
+                 cluster token` prints on the recovered node (docs/recovery.md). If the file is \
+                 damaged instead, move it away: the node restores it from the token"
             )));
         }
-        Some(t) => secret_file::keep(place, &t)?,
+        Some(t) if is_retired(place, &t.secret) => {
+            return Err(Error::invalid_arg(format!(
+                "`wellhead cluster recover` has retired this token in {dir}: use the one of the \
+                 recovered cluster (docs/recovery.md)"
+            )));
+        }
+        Some(t) => {
+            if has_own_secret(place) {
+                tracing::warn!("{dir}/cluster.secret is unusable: it is restored from the token");
+            }
+            secret_file::keep(place, &t)?;
+            stored = Some(t.secret);
+        }
         None => kafka::takeover::not_alone(place, &*disk)?,
     }
     // If another process has this very directory open, opening it reports that.
@@ -218,6 +240,11 @@ fn has_own_secret(place: &Path) -> bool {
         |name: &str| name == "__cluster_quorum-0" || name.starts_with("cluster.secret.retired");
     let entries = real_disk().read_dir(place).unwrap_or_default();
     entries.iter().any(|(name, _)| name.to_str().is_some_and(ours))
+}
+
+fn is_retired(place: &Path, secret: &Secret) -> bool {
+    let read = |n| fs::read_to_string(place.join(format!("cluster.secret.retired-{n}"))).ok();
+    (1..u32::MAX).map_while(read).any(|text| text == secret.to_text())
 }
 
 /// A standalone node with the token's cluster id, which the other seeds have yet to join.

@@ -1,6 +1,7 @@
 //! Damaged replicas, elections by logs, agreed defaults and the feature level.
 use super::*;
 use crate::image::{Rules, declared_defaults, levels};
+use crate::replica::{Repair, RepairInput, RepairStep, damaged_leader_resigns};
 
 /// Restarts a broker with these features.
 fn start_with(
@@ -179,4 +180,40 @@ fn a_session_shorter_than_two_ticks_expires() {
         c.run(Controller::on_time);
     }
     assert_eq!((c.image.active(1), c.image.active(2)), (true, false));
+}
+
+#[test]
+fn a_repair_begins_only_when_no_election_counts_on_the_replica() {
+    use RepairStep::{Begin, Report, Wait};
+    let mut c = upgraded(TWO);
+    let in_sync = c.p("t").clone();
+    assert!(damage(&mut c, 3, true));
+    let removed = c.p("t").clone();
+    let input = RepairInput {
+        now_ms: 0,
+        node_id: 3,
+        partition: &removed,
+        metadata_offset: 7,
+        controller_takes_reports: true,
+        log_loads: true,
+        lag_ms: 100,
+    };
+    let mut repair = Repair::new(0, None);
+    assert_eq!(repair.step(&input), Report);
+    repair.on_released(7);
+    assert_eq!(repair.step(&RepairInput { metadata_offset: 6, ..input }), Wait);
+    assert_eq!(repair.step(&input), Begin);
+    repair.on_started(0);
+    assert_eq!(repair.step(&input), Wait);
+    assert_eq!(repair.step(&RepairInput { partition: &in_sync, ..input }), Report);
+
+    let input = RepairInput { controller_takes_reports: false, now_ms: 101, ..input };
+    let step = |input| Repair::new(0, None).step(&input);
+    assert_eq!(step(input), Begin);
+    assert_eq!(step(RepairInput { now_ms: 100, ..input }), Wait);
+    assert_eq!(step(RepairInput { now_ms: 0, log_loads: false, ..input }), Begin);
+    assert_eq!(step(RepairInput { partition: &in_sync, ..input }), Wait);
+    assert!(damaged_leader_resigns(&in_sync, 2, true));
+    assert!(!damaged_leader_resigns(&removed, 2, true));
+    assert!(damaged_leader_resigns(&removed, 2, false));
 }
