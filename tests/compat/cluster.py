@@ -42,8 +42,7 @@ PROPERTIES = [
     "super.users=User:ANONYMOUS",
     "default.replication.factor=3",
     "min.insync.replicas=2",
-    # Leaders move only with a stop: the checks ask leaders directly, and the order in which a query
-    # merges two partitions depends on who leads them.
+    # Leaders move only with a stop, since the checks ask leaders and coordinators directly.
     "auto.leader.rebalance.enable=false",
     "offsets.topic.num.partitions=3",
     "offsets.retention.minutes=2147483647",

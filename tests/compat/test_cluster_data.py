@@ -58,8 +58,11 @@ def check_programs(root: Path, expected: Json) -> list[str]:
     """Queries go on from their state, as their input is gone, and a file is not loaded twice."""
     with Cluster(WELLHEAD, root / "clean") as c:
         c.open()
-        send(c.address, "sales", expected["clean"]["more_sales"])
-        found = run_programs(c, root / "state-sql")
+        # One partition at a time: a query defines no order between the rows of two partitions.
+        for partition in (0, 1):
+            rows = [row for row in expected["clean"]["more_sales"] if row[0] == partition]
+            send(c.address, "sales", rows)
+            found = run_programs(c, root / "state-sql")
         return differences(expected["clean"]["programs"], found, "programs")
 
 
