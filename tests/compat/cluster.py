@@ -42,6 +42,8 @@ PROPERTIES = [
     "super.users=User:ANONYMOUS",
     "default.replication.factor=3",
     "min.insync.replicas=2",
+    # Leaders move only with a stop, since the checks ask leaders and coordinators directly.
+    "auto.leader.rebalance.enable=false",
     "offsets.topic.num.partitions=3",
     "offsets.retention.minutes=2147483647",
     "log.message.timestamp.after.max.ms=9223372036854775807",
