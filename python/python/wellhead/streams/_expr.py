@@ -202,6 +202,10 @@ class Expr:
     def ceil(self) -> "Expr":
         return call("ceil", self)
 
+    def field(self, name: str) -> "Expr":
+        """A member of a struct or JSON object, or a map's value for this key."""
+        return call("json_get", self, '$["' + name.replace('"', '""') + '"]')
+
     @property
     def str(self) -> "Strings":
         """What is done with texts."""
@@ -216,10 +220,6 @@ class Expr:
     def json(self) -> "Json":
         """What is done with JSON."""
         return Json(self)
-
-    def field(self, name: str) -> "Expr":
-        """A member of a struct or JSON object, or a map's value for this key."""
-        return call("json_get", self, '$["' + name.replace('"', '""') + '"]')
 
     @property
     def list(self) -> "Lists":
