@@ -250,3 +250,23 @@ fn parquet_with_int96_or_a_faulty_footer() {
         assert!(desk.ok(&["load", "--dry-run", "old.parquet"]).1.contains("3 rows"));
     }
 }
+
+#[test]
+fn the_printed_statement_gives_rows_the_times_of_the_load() {
+    let desk = Desk::new();
+    for (topic, first, second, unit) in [
+        ("s", "", "", "seconds"),
+        ("ms", "000", "000", "milliseconds"),
+        ("ns", "000000000", "000000000", "nanoseconds"),
+        ("mixed", "", "000000", "read as seconds or microseconds"),
+    ] {
+        desk.file("t.csv", format!("ts\n1700000000{first}\n1700000001{second}\n").as_bytes());
+        let load = ["load", "t.csv", "-t", topic, "--time", "ts"];
+        let (create, said) = desk.ok(&load);
+        assert!(said.contains(&format!("ts: {unit} since 1970")), "{said}");
+        assert_eq!(desk.ok(&load).0, create, "also for a file that is loaded already");
+        let sql = format!("{create} SELECT count(*) AS n FROM {topic} GROUP BY TUMBLE('10s')");
+        let rows = desk.ok(&["sql", "--json", "-e", &sql]).0;
+        assert!(rows.contains("1700000010000") && rows.contains(r#""n":2"#), "{create}{rows}");
+    }
+}
