@@ -261,6 +261,8 @@ soak: build sim-bugs soak-border hostile ## ten times the seeds, more kills, lea
 	export PROPTEST_RNG_SEED=$$RANDOM; echo "seed $$PROPTEST_RNG_SEED"; $(MAKE) test-rust
 	cd python && WELLHEAD_ORACLE_SEEDS=1000:200 WELLHEAD_KILL_ROUNDS=50 \
 		$(PY) -m pytest -q tests/test_oracle.py tests/test_nexmark.py
+	cd python && WELLHEAD_STATEMENT_SEEDS=1000:1000 WELLHEAD_PROCESS_SEEDS=1000:100 \
+		$(PY) -m pytest -q tests/test_statements.py
 	WELLHEAD_SEED=$$RANDOM WELLHEAD_FAULT_ROUNDS=60 WELLHEAD_KILL_ROUNDS=300 \
 		$(PY) -m pytest -q tests/interop/test_faults.py tests/interop/test_kill.py
 

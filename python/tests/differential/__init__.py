@@ -1,0 +1,1 @@
+"""The generator and the engines of test_statements.py."""

@@ -1,0 +1,19 @@
+"""One process of a program: member.py APPLICATION BOOTSTRAP SQL PROPERTIES.
+
+It answers each line of input with its metrics, and stops cleanly at the end of input.
+"""
+
+import json
+import sys
+
+import wellhead.streams as ws
+
+application, bootstrap, sql, properties = sys.argv[1:]
+app = ws.App(application, bootstrap, json.loads(properties))
+app.sql(sql)
+with app:
+    for command in sys.stdin:
+        app.wait_running(120)
+        if command.strip() == "catch up":
+            app.catch_up(120)
+        print(json.dumps(app.metrics(120)), flush=True)

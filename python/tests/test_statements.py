@@ -1,0 +1,72 @@
+"""Differential tests of whole SQL statements: every engine must give DuckDB's result.
+
+WELLHEAD_STATEMENT_SEEDS=1000:500 runs 500 seeds from 1000 on in the test driver and the one-off
+engine. WELLHEAD_PROCESS_SEEDS does the same for real processes.
+"""
+
+import os
+from collections.abc import Iterable, Iterator
+
+import pytest
+
+import wellhead
+
+pytest.importorskip("duckdb")
+pytest.importorskip("pyarrow")
+
+from differential.engines import difference, in_duckdb, in_one_off_engine, in_test_driver
+from differential.processes import Topics, check_in_processes
+from differential.statements import draw_case
+
+# The listed seeds each failed once. A change to the generator's draws needs new ones.
+DRIVER_SEEDS = [
+    *range(56),
+    64,  # migration of min() of JSON
+    441,  # exact percentiles
+    528,  # a window after a left join
+    2821,  # INSERT INTO a derived stream
+]
+PROCESS_SEEDS = [
+    46,  # a chain of outer joins
+    58,  # a join with a table that was written with murmur2
+    162,  # EMIT FINAL after a repartition, with kills and idle partitions
+    1778,  # int to float
+    2240,  # an added aggregate
+]
+
+
+def seeds(variable: str, default: Iterable[int]) -> Iterable[int]:
+    if variable not in os.environ:
+        return default
+    first, count = map(int, os.environ[variable].split(":"))
+    return range(first, first + count)
+
+
+@pytest.fixture(scope="module")
+def bootstrap(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
+    config = {"wellhead.durability": "page-cache", "group.initial.rebalance.delay.ms": 0}
+    with wellhead.Broker(tmp_path_factory.mktemp("data"), listen="127.0.0.1:0", config=config) as b:
+        yield b.bootstrap_servers
+
+
+@pytest.mark.parametrize("seed", seeds("WELLHEAD_STATEMENT_SEEDS", DRIVER_SEEDS))
+def test_driver(seed: int) -> None:
+    case = draw_case(seed)
+    print(case)
+    found = difference(case, in_test_driver(case), in_duckdb(case))
+    assert not found, found
+
+
+@pytest.mark.skipif("WELLHEAD_BIN" not in os.environ, reason="WELLHEAD_BIN names the command")
+@pytest.mark.parametrize("seed", seeds("WELLHEAD_STATEMENT_SEEDS", range(28)))
+def test_one_off_engine(seed: int, bootstrap: str) -> None:
+    case, prefix = draw_case(seed), f"once{seed}-"
+    Topics(case, bootstrap, prefix).write(case.records)
+    found = difference(case, in_one_off_engine(case, bootstrap, prefix), in_duckdb(case))
+    assert not found, found
+
+
+@pytest.mark.parametrize("seed", seeds("WELLHEAD_PROCESS_SEEDS", PROCESS_SEEDS))
+def test_processes(seed: int, bootstrap: str) -> None:
+    case = draw_case(seed)
+    check_in_processes(case, Topics(case, bootstrap, f"run{seed}-"), in_duckdb(case))
