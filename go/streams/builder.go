@@ -363,11 +363,11 @@ func (b *Builder) Describe() (string, error) {
 type Diff struct {
 	// Kept: the new plan goes on with their state.
 	Kept []string
-	// Added begin empty.
+	// Added are migrated from an orphaned store, or rebuilt from the sources, at the start.
 	Added []string
 	// Orphaned: nobody reads them any more.
 	Orphaned []string
-	// Changed have other columns now, so that their state cannot be read.
+	// Changed have other columns now, and are migrated or rebuilt at the start.
 	Changed []string
 }
 

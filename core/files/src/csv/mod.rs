@@ -55,10 +55,10 @@ pub fn open(
     for (m, cells) in meanings.iter_mut().zip(cell_types) {
         match (cells, &m.ty) {
             (Some(Type::String), Type::Int | Type::Float) => {
-                (m.ty, m.open) = (Type::String, Some(Open::TextCells))
+                (m.ty, m.open) = (Type::String, Some(Open::TextCells));
             }
             (Some(Type::Float), Type::Int | Type::Float) => {
-                (m.ty, m.decimal) = (Type::Float, Decimal::Point)
+                (m.ty, m.decimal) = (Type::Float, Decimal::Point);
             }
             _ => {}
         }
