@@ -38,7 +38,7 @@ pub fn plan(workload: &str, topic: &str) -> Result<Plan> {
             .to(out),
         "words" => b.stream(all(&[])).group_by(&["user"]).agg(&[count("n")]).to(out),
         "windowed-words" => {
-            b.stream(all(&[])).group_by(&["user"]).window(tumbling(ten)).agg(&[count("n")]).to(out)
+            b.stream(all(&[])).group_by(&["user"]).window(tumbling(ten)).agg(&[count("n")]).to(out);
         }
         "count" => by_key().agg(&[count("n")]).to(out),
         "tumbling" => by_key().window(tumbling(ten)).agg(&[count("n")]).to(out),
