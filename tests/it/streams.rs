@@ -136,9 +136,12 @@ fn tasks_are_shared_with_a_second_process_and_come_back() {
     until("tasks of both", || tasks(&one) == 4 && tasks(&two) == 4);
     let kept = |a: &App| a.metrics(WAIT).map(|m| (m.kept_tasks, m.restored_snapshot + m.restored_changelog)).expect("metrics");
     assert_eq!(kept(&one), (4, 0), "what stays with a process keeps its state");
+    let read = |a: &App| a.metrics(WAIT).expect("metrics").counters.records_in;
+    let before = read(&one) + read(&two);
     produce(&bootstrap, "lines", lines(400));
     until("the words of both", || counted(&[&one, &two]) == 1600);
     assert!(counted(&[&one]) > 0 && counted(&[&two]) > 0, "both have words");
+    assert_eq!(read(&one) + read(&two) - before, 400 + 800, "lines and repartitioned words");
     // Rows went through a topic, and once they are committed nothing of them stays there.
     let admin = Admin::new([("bootstrap.servers", bootstrap.as_str())]).expect("an admin");
     let moves =
@@ -150,7 +153,7 @@ fn tasks_are_shared_with_a_second_process_and_come_back() {
     };
     until("moved rows are gone", || {
         let ends = offsets(OffsetSpec::Latest);
-        ends.iter().sum::<i64>() == 800 && offsets(OffsetSpec::Earliest) == ends
+        ends.iter().all(|end| *end > 0) && offsets(OffsetSpec::Earliest) == ends
     });
     one.stop(WAIT).expect("it stops");
     until("tasks of the second", || tasks(&two) == 8);

@@ -30,6 +30,7 @@ mod rows;
 mod source;
 mod time;
 mod together;
+#[cfg(feature = "xlsx")]
 mod workbook;
 mod zip;
 

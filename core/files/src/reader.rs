@@ -10,7 +10,7 @@ use crate::options::{As, Format, Options, ReadOptions};
 use crate::progress::Progress;
 use crate::rows::{Column, Opened, Rows, Text, Texts};
 use crate::source::{Source, plain, spool};
-use crate::{arrow, avro, csv, foreign, json, lines, parquet, workbook};
+use crate::{arrow, avro, csv, foreign, json, lines, parquet};
 use arrow_array::{ArrayRef, RecordBatch, RecordBatchOptions};
 use arrow_schema::{Schema, SchemaRef};
 use encoding_rs::Encoding;
@@ -334,7 +334,10 @@ fn begin(
     late: &Arc<OnceLock<&'static Encoding>>,
 ) -> Result<(Format, Opened)> {
     if source.is_workbook() {
-        return Ok((Format::Csv, workbook::open(source, all)?));
+        #[cfg(feature = "xlsx")]
+        return Ok((Format::Csv, crate::workbook::open(source, all)?));
+        #[cfg(not(feature = "xlsx"))]
+        return Err(Error::invalid_arg("reading a workbook needs the Cargo feature xlsx"));
     }
     if all.sheet.is_some() {
         return Err(Error::invalid_arg("sheet is an option of .xlsx workbooks, and this is none"));

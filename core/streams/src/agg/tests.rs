@@ -231,7 +231,8 @@ proptest! {
         q in 0.0..=1.0f64,
     ) {
         let mut a =
-            accumulator(&Agg { param: Some(q), ..agg("approx_quantile") }, &schema(&Type::Float), false)
+            accumulator(&Agg { param: Some(q), ..agg("approx_quantile") },
+                &schema(&Type::Float), false)
                 .unwrap();
         a.resize(1);
         let c: ArrayRef = Arc::new(Float64Array::from(values.clone()));

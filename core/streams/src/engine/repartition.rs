@@ -1,4 +1,5 @@
-//! The records of a repartition topic, and the partition of each row. docs/format.md has the layout.
+//! The records of a repartition topic, and the partition of each row. docs/format.md has the
+//! layout.
 
 use super::Options;
 use super::inbox::{Item, NEVER};

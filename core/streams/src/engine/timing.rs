@@ -160,7 +160,10 @@ fn needs_order(plan: &Checked, at: usize) -> bool {
         || stream_join(plan, at) == Some(Kind::Table)
         || match &n.kind {
             NodeKind::Plan(NodeOp::Aggregate(a)) => {
-                a.columns.iter().any(|(_, g)| !COMMUTATIVE.contains(&g.function.as_str()))
+                let mut functions = a.columns.iter().map(|(_, g)| g.function.as_str());
+                // Lists keep the order that the releases gave them: batch by batch, as they arrive.
+                !functions.clone().any(|f| matches!(f, "collect" | "string_agg"))
+                    && functions.any(|f| !COMMUTATIVE.contains(&f))
             }
             NodeKind::Plan(NodeOp::ToTable) => true,
             NodeKind::Materialize => is_move(plan, n.inputs[0].node),
@@ -215,6 +218,10 @@ fn input_lag(plan: &Checked, nodes: &[Node], reader: usize) -> i64 {
             },
             Some(NodeOp::Join(j)) if waits(plan, at).is_some() => {
                 let span = match j.how {
+                    // The next window closes only after the watermark has passed the grace period.
+                    _ if stream_join(plan, at) == Some(Kind::Table) => {
+                        j.grace_ms.unwrap_or(0).min(1)
+                    }
                     How::Inner => 0,
                     How::Left => j.after_ms,
                     How::Outer => j.after_ms.max(j.before_ms),

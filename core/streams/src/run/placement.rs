@@ -1,5 +1,5 @@
-//! Finds out which partitioner wrote a source, and which sources must be repartitioned so that equal
-//! keys meet. Pure: the caller reads the records.
+//! Finds out which partitioner wrote a source, and which sources must be repartitioned so that
+//! equal keys meet. Pure: the caller reads the records.
 
 use super::manifest::Placement;
 use crate::engine::{KeyEncoding, KeyGroup, feeding, key_groups, partition_of, short_name};

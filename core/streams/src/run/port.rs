@@ -209,11 +209,21 @@ impl Cluster for Network {
         Ok(found.into_iter().map(|g| g.group_id).collect())
     }
     fn group_offsets(&self, group: &str) -> Result<Vec<TopicPartitionOffset>> {
-        let group = group.to_owned();
-        let mut found =
-            self.ask(move |admin, timeout| admin.list_group_offsets(&group, None, true, timeout))?;
-        found.retain(|o| o.offset >= 0);
-        Ok(found)
+        let list = |group: String| {
+            let mut found = self
+                .ask(move |admin, timeout| admin.list_group_offsets(&group, None, true, timeout))?;
+            found.retain(|o| o.offset >= 0);
+            Ok::<_, Error>(found)
+        };
+        let found = list(group.to_owned())?;
+        // See `Earlier`.
+        let Some(other) = self.clients.other_group(group).filter(|_| found.is_empty()) else {
+            return Ok(found);
+        };
+        let (earlier, prefix) = (list(other.to_owned())?, format!("{group}-"));
+        let ours =
+            earlier.iter().any(|o| o.topic.starts_with(&prefix) && o.topic.ends_with("-changelog"));
+        Ok(if ours { earlier } else { found })
     }
     fn members(&self, group: &str) -> Result<Vec<String>> {
         self.bury(group)?;

@@ -31,7 +31,8 @@ use wellhead_client::{Event, OFFSET_BEGINNING, TopicPartition, TopicPartitionOff
 const POLL: Duration = Duration::from_millis(20);
 /// Other processes see repartitioned rows only after a commit, so it comes this soon.
 const EXCHANGE_COMMIT_MS: i64 = 100;
-/// How long a start waits for the members of an earlier generation to leave, and how often it looks.
+/// How long a start waits for the members of an earlier generation to leave, and how often it
+/// looks.
 const MEMBERS_WAIT_MS: i64 = 120_000;
 const MEMBERS_POLL: Duration = Duration::from_millis(200);
 

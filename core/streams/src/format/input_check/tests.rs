@@ -1,3 +1,5 @@
+//! Warnings about missing columns and wrong timestamp units.
+
 use super::*;
 use crate::format::nested_tests::fields;
 use crate::format::{Decoder, SourceDecoder};

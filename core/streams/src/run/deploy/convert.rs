@@ -22,7 +22,8 @@ type TableRows = BTreeMap<(Arc<str>, i32, Option<Vec<u8>>), (Option<Vec<u8>>, i6
 type Offsets = BTreeMap<TopicPartition, (i64, Checkpoint)>;
 
 impl Deployer<'_> {
-    /// Returns false if another process has committed meanwhile. `repeats`: events are emitted again.
+    /// Returns false if another process has committed meanwhile. `repeats`: events are emitted
+    /// again.
     pub(super) fn convert(
         &self,
         writer: &mut Writer,
@@ -45,7 +46,12 @@ impl Deployer<'_> {
         topics::internal(cluster, &engine, &options, self.config, true)?;
         engine.open_all()?;
 
-        let mut offsets = Offsets::new();
+        // Topics that continue are committed too: release 0.1 may have used another group.
+        let internal = target.manifest.topics(application);
+        let kept =
+            facts.committed.iter().filter(|(tp, _)| internal.iter().any(|t| **t == *tp.topic));
+        let mut offsets: Offsets =
+            kept.map(|(tp, o)| (tp.clone(), (o.offset, checkpoint(o)))).collect();
         for (_, source) in target.plan.sources().filter(|(_, s)| s.kind != SourceKind::Global) {
             let partitions = partitions_of(&source.topic, facts.counts[&source.topic]);
             for (tp, extent) in self.connection.extents(partitions)? {

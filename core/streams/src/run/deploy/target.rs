@@ -1,5 +1,6 @@
-//! Decides how a program runs on what the cluster holds: the placement of its keys, and which stores
-//! continue, migrate or are rebuilt. Pure, apart from the samples that it asks its caller for.
+//! Decides how a program runs on what the cluster holds: the placement of its keys, and which
+//! stores continue, migrate or are rebuilt. Pure, apart from the samples that it asks its caller
+//! for.
 
 use super::{consumed, store_node};
 use crate::engine::{KeyGroup, key_groups};

@@ -148,7 +148,8 @@ const BY_KEY: [Option<Partitioner>; 2] = [Some(Consistent); 2];
 fn windows_close_in_every_partition_and_lose_no_row() {
     for by in ["g, TUMBLE('1s')", "k, TUMBLE('1s')", "g, SESSION('300ms') GRACE '200ms'"] {
         let sql = format!(
-            "{STREAMS} CREATE TABLE out AS SELECT count(*) AS n FROM a WHERE v > 0 GROUP BY {by} EMIT FINAL"
+            "{STREAMS} CREATE TABLE out AS SELECT count(*) AS n FROM a WHERE v > 0
+             GROUP BY {by} EMIT FINAL"
         );
         compare(&sql, BY_KEY, |_| (PHASES * ROWS) as i64);
     }

@@ -131,7 +131,8 @@ impl Worker {
             r.plan_reader = Some(reader);
         }
         let Some(reader) = r.plan_reader.as_ref().filter(|_| !r.restarts) else { return Ok(()) };
-        let new = |event: &Event| matches!(event, Event::Records(set) if set.last_offset() >= r.deployment.plan_end);
+        let known = r.deployment.plan_end;
+        let new = |e: &Event| matches!(e, Event::Records(set) if set.last_offset() >= known);
         if reader.poll(100, Duration::ZERO)?.iter().any(new) {
             self.refresh(r, None)?;
         }
