@@ -2,6 +2,7 @@
 
 import json
 import re
+import sys
 
 import pytest
 from conftest import NOWHERE
@@ -45,6 +46,8 @@ def cells(tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("IPYTHONDIR", str(tmp_path / "ipython"))
     monkeypatch.setenv("WELLHEAD_BOOTSTRAP", NOWHERE)
+    # IPython sets the prompt, which would make later tests look like an interactive session.
+    monkeypatch.setattr(sys, "ps1", "", raising=False)
     shell = shells.InteractiveShell.instance()
     shell.run_line_magic("load_ext", "wellhead")
     yield Cells(shell, capsys)
