@@ -22,24 +22,20 @@ type Script = Arc<dyn Fn(&RequestHeader, u16) -> Option<(Vec<u8>, usize)> + Send
 
 struct Fake {
     port: u16,
-    task: tokio::task::JoinHandle<()>,
+    /// Dropping it waits for a script that is still running, whose allocations would otherwise
+    /// count against the next test.
+    _runtime: tokio::runtime::Runtime,
     connections: Arc<AtomicUsize>,
-}
-
-impl Drop for Fake {
-    fn drop(&mut self) {
-        self.task.abort();
-    }
 }
 
 impl Fake {
     fn start(script: Script) -> Fake {
-        let rt = wellhead_net::runtime().expect("the runtime");
+        let rt = tokio::runtime::Runtime::new().expect("a runtime");
         let listener = rt.block_on(TcpListener::bind("127.0.0.1:0")).expect("listening");
         let port = listener.local_addr().expect("an address").port();
         let connections = Arc::new(AtomicUsize::new(0));
         let count = connections.clone();
-        let task = rt.spawn(async move {
+        rt.spawn(async move {
             let mut open = tokio::task::JoinSet::new();
             while let Ok((c, _)) = listener.accept().await {
                 count.fetch_add(1, Ordering::SeqCst);
@@ -49,7 +45,7 @@ impl Fake {
                 });
             }
         });
-        Fake { port, task, connections }
+        Fake { port, _runtime: rt, connections }
     }
     fn address(&self) -> String {
         format!("127.0.0.1:{}", self.port)
