@@ -1,36 +1,42 @@
-//! One question by HTTP, as a client: a connection, a request, its answer. For what stands beside a
-//! cluster: a schema registry, an identity provider.
+//! A blocking HTTP client for schema registries and identity providers, over `ureq`.
 //!
-//! Owns: addresses, and HTTP/1.1 as far as a short answer needs it. An answer's length is bounded
-//! here, and nothing is allocated that did not come.
+//! This module sets the policy: limits, redirects, proxies and credentials in URLs.
+
+#[cfg(test)]
+mod tests;
+#[cfg(feature = "tls")]
+mod transport;
 
 use crate::tls;
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
-use std::io::{BufRead, BufReader, Read, Write};
-use std::net::{TcpStream, ToSocketAddrs};
+use percent_encoding::{
+    AsciiSet, CONTROLS, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode,
+};
+use std::net::IpAddr;
 use std::time::Duration;
+use ureq::http::{Request, Uri};
+use ureq::unversioned::resolver::DefaultResolver;
+use ureq::unversioned::transport::{ConnectProxyConnector, Connector, TcpConnector};
+use ureq::{Agent, Proxy};
 use wellhead_auth::basic;
 
-/// The longest wait for a connection, and for the next bytes of an answer.
-const PATIENCE: Duration = Duration::from_secs(10);
-/// The longest answer.
-const BYTES_MAX: u64 = 16 << 20;
-const HEAD_LINES_MAX: usize = 200;
+/// The longest wait for a connection, and for the response headers.
+const STEP_TIMEOUT: Duration = Duration::from_secs(10);
+/// The longest time for a whole request, so that a slow body cannot hold a thread.
+const TOTAL_TIMEOUT: Duration = Duration::from_secs(60);
+const BODY_BYTES_MAX: u64 = 16 << 20;
+const REDIRECTS_MAX: u32 = 5;
 
-/// Where somebody answers.
+/// An HTTP or HTTPS endpoint.
 #[derive(Clone)]
 pub struct Place {
-    encrypted: bool,
-    host: String,
-    port: u16,
-    /// What stands before each path.
-    prefix: String,
-    /// `Authorization`, from a name and a password in the address.
-    login: Option<String>,
+    /// Without credentials.
+    uri: Uri,
+    /// The `Authorization` header for the user name and password in the URL.
+    authorization: Option<String>,
 }
 impl std::fmt::Debug for Place {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "{}:{}{}", self.host, self.port, self.prefix)
+        self.uri.fmt(f)
     }
 }
 
@@ -50,112 +56,147 @@ pub struct Said {
 }
 
 impl Place {
-    /// The error says what is wrong with the address, and has no part of it.
+    /// The error never quotes the URL, which may contain a password.
     pub fn parse(url: &str) -> Result<Place, &'static str> {
         const FORM: &str = "write http://HOST:PORT or https://HOST";
         let (scheme, rest) = url.split_once("://").ok_or(FORM)?;
-        let encrypted = scheme.eq_ignore_ascii_case("https");
-        if !encrypted && !scheme.eq_ignore_ascii_case("http") {
+        let scheme = scheme.to_ascii_lowercase();
+        // Split off here, since people leave characters in passwords that a URL may not have.
+        let authority = &rest[..rest.find(['/', '?', '#']).unwrap_or(rest.len())];
+        let credentials = authority.rsplit_once('@').map(|(credentials, _)| credentials);
+        let rest = &rest[credentials.map_or(0, |c| c.len() + 1)..];
+        if !["http", "https"].contains(&&*scheme) || rest.contains(['#', '\r', '\n']) {
             return Err(FORM);
         }
-        let (authority, path) = rest.split_at(rest.find(['/', '?', '#']).unwrap_or(rest.len()));
-        let (login, place) = match authority.rsplit_once('@') {
-            Some((login, place)) => (Some(basic::write(&decoded(login))), place),
-            None => (None, authority),
-        };
-        let (host, port) = match place.rsplit_once(':') {
-            Some((host, port)) if !port.contains(']') => {
-                (host, port.parse().map_err(|_| "its port is no number up to 65535")?)
-            }
-            _ => (place, if encrypted { 443 } else { 80 }),
-        };
-        let host = host.trim_start_matches('[').trim_end_matches(']');
-        let odd = |c: char| c.is_whitespace() || c.is_control();
-        if host.is_empty() || host.contains(odd) || path.contains(odd) || path.contains('#') {
-            return Err(FORM);
+        let uri = format!("{scheme}://{}", utf8_percent_encode(rest, CONTROLS));
+        let uri: Uri = uri.parse().map_err(|_| FORM)?;
+        let authority = uri.authority().filter(|a| !a.host().is_empty()).ok_or(FORM)?;
+        if authority.port().is_none() && authority.as_str() != authority.host() {
+            return Err("its port is not a number up to 65535");
         }
-        Ok(Place {
-            encrypted,
-            host: host.to_owned(),
-            port,
-            prefix: path.trim_end_matches('/').to_owned(),
-            login,
-        })
+        let header = |text| basic::write(&percent_decode_str(text).collect::<Vec<u8>>());
+        Ok(Place { uri, authorization: credentials.map(header) })
     }
 
-    /// Whether others on the way can read what is sent.
+    /// Whether requests are sent unencrypted.
     pub fn is_plain(&self) -> bool {
-        !self.encrypted
+        self.uri.scheme_str() == Some("http")
     }
     pub fn has_query(&self) -> bool {
-        self.prefix.contains('?')
+        self.uri.query().is_some()
+    }
+    /// The host name or IP address, without brackets.
+    pub fn host(&self) -> &str {
+        bare_host(&self.uri)
+    }
+    pub fn port(&self) -> u16 {
+        self.uri.port_u16().unwrap_or(if self.is_plain() { 80 } else { 443 })
     }
 
-    /// The answer, or why there is none. Waits. `trusted` says whose certificates are believed; by
-    /// default whom this machine trusts.
+    /// Sends a request and waits for the response. Without `trusted`, the system's CAs apply.
+    ///
+    /// HTTPS requests to other hosts try the environment's proxy first and then go directly,
+    /// because internal hosts are often missing from `NO_PROXY`.
     pub fn ask(
         &self,
         question: &Question<'_>,
         trusted: Option<&tls::Client>,
     ) -> Result<Said, String> {
-        let host =
-            if self.host.contains(':') { format!("[{}]", self.host) } else { self.host.clone() };
-        let Question { method, path, body, .. } = question;
-        let path = format!("{}{path}", self.prefix);
-        let slash = if path.starts_with('/') { "" } else { "/" };
-        let mut request = format!(
-            "{method} {slash}{path} HTTP/1.1\r\nHost: {host}:{}\r\nConnection: \
-             close\r\nUser-Agent: wellhead\r\n",
-            self.port
-        );
-        let own = self.login.as_deref().map(|l| ("Authorization", l));
-        for (name, value) in question.headers.iter().copied().chain(own) {
-            if value.contains(['\r', '\n']) {
-                return Err(format!("a line ends within {name}"));
-            }
-            request.extend([name, ": ", value, "\r\n"]);
-        }
-        let length = body.len().to_string();
-        request.extend(["Content-Length: ", &length, "\r\n\r\n", body]);
-        let stream = self.connect()?;
-        if self.encrypted {
-            let stream = tls::over(stream, &self.host, trusted)?;
-            exchange(stream, &request).map_err(|e| tls::told(&e))
-        } else {
-            exchange(stream, &request).map_err(|e| e.to_string())
+        let host = self.host();
+        let local = host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
+        let applies = |proxy: &Proxy| !self.is_plain() && !local && !proxy.is_no_proxy(&self.uri);
+        let direct = || self.send(question, trusted, None);
+        match Proxy::try_from_env().filter(applies) {
+            None => direct(),
+            proxy => self.send(question, trusted, proxy).or_else(|first| {
+                direct().map_err(|second| format!("through the proxy: {first}; directly: {second}"))
+            }),
         }
     }
-    fn connect(&self) -> Result<TcpStream, String> {
-        let all = (self.host.as_str(), self.port)
-            .to_socket_addrs()
-            .map_err(|e| format!("its name cannot be resolved ({e})"))?;
-        let mut why = "its name has no address".to_owned();
-        for at in all {
-            let ready = TcpStream::connect_timeout(&at, PATIENCE).and_then(|s| {
-                s.set_read_timeout(Some(PATIENCE))?;
-                s.set_write_timeout(Some(PATIENCE))?;
-                Ok(s)
-            });
-            match ready {
-                Ok(s) => return Ok(s),
-                Err(e) => why = e.to_string(),
-            }
+
+    #[cfg_attr(not(feature = "tls"), allow(unused_variables))]
+    fn send(
+        &self,
+        question: &Question<'_>,
+        trusted: Option<&tls::Client>,
+        proxy: Option<Proxy>,
+    ) -> Result<Said, String> {
+        let Question { method, path, headers, body } = *question;
+        let config = Agent::config_builder()
+            .http_status_as_error(false)
+            .user_agent("wellhead")
+            .proxy(proxy)
+            // A redirect must not leave HTTPS, or turn a POST into a GET. It drops credentials.
+            .https_only(!self.is_plain())
+            .max_redirects(if method == "GET" { REDIRECTS_MAX } else { 0 })
+            .timeout_connect(Some(STEP_TIMEOUT))
+            .timeout_recv_response(Some(STEP_TIMEOUT))
+            .timeout_global(Some(TOTAL_TIMEOUT))
+            .build();
+        let connector = ().chain(ConnectProxyConnector::default()).chain(TcpConnector::default());
+        #[cfg(feature = "tls")]
+        let connector = connector.chain(transport::TlsConnector(trusted.cloned()));
+        let agent = Agent::with_parts(config, connector, DefaultResolver::default());
+
+        let base = self.uri.to_string();
+        let base = if path.is_empty() { &base } else { base.trim_end_matches('/') };
+        let mut request = Request::builder().method(method).uri(format!("{base}{path}"));
+        let explicit = headers.iter().any(|(name, _)| name.eq_ignore_ascii_case("authorization"));
+        let from_url = self.authorization.as_deref().filter(|_| !explicit);
+        for (name, value) in headers.iter().copied().chain(from_url.map(|v| ("Authorization", v))) {
+            request = request.header(name, value);
         }
-        Err(why)
+        let request =
+            request.header("Connection", "close").body(body).map_err(|e| e.to_string())?;
+        let response = match method {
+            "POST" | "PUT" => agent.run(request),
+            _ => agent.run(request.map(|_| ())),
+        };
+        let mut response = response.map_err(|e| self.describe(e))?;
+        let status = response.status();
+        if let Some(target) = response.headers().get("location").filter(|_| status.is_redirection())
+        {
+            let target = shown(target.to_str().unwrap_or("another URL"));
+            return Err(format!("the server redirects to {target}: configure that URL instead"));
+        }
+        let body = response.body_mut().with_config().limit(BODY_BYTES_MAX).read_to_vec();
+        Ok(Said { status: status.as_u16(), body: body.map_err(|e| self.describe(e))? })
+    }
+
+    fn describe(&self, error: ureq::Error) -> String {
+        use ureq::Error;
+        match error {
+            #[cfg(feature = "tls")]
+            Error::Io(e) => tls::told(&e),
+            Error::Protocol(e) if self.is_plain() => {
+                format!("the response is not HTTP ({e}); if the server uses TLS, write https://")
+            }
+            Error::BodyExceedsLimit(limit) => {
+                format!("the response exceeds the limit of {limit} bytes")
+            }
+            Error::RequireHttpsOnly(_) => "the server redirects from HTTPS to plain HTTP".into(),
+            Error::TooManyRedirects => format!("more than {REDIRECTS_MAX} redirects"),
+            Error::TlsRequired => "HTTPS needs the feature `tls` of the crate wellhead".into(),
+            other => other.to_string(),
+        }
     }
 }
 
-/// An address without its login.
+fn bare_host(uri: &Uri) -> &str {
+    uri.host().unwrap_or_default().trim_matches(['[', ']'])
+}
+
+/// A URL for messages: without credentials and query, even if it is malformed.
 pub fn shown(url: &str) -> String {
-    let (scheme, rest) = url.split_once("://").map_or(("", url), |(s, r)| (s, r));
-    let end = rest.find('/').unwrap_or(rest.len());
-    let place = rest[..end].rsplit_once('@').map_or(&rest[..end], |(_, place)| place);
-    let between = if scheme.is_empty() { "" } else { "://" };
-    format!("{scheme}{between}{place}{}", &rest[end..])
+    let (scheme, rest) = url.split_at(url.find("://").map_or(0, |at| at + 3));
+    let rest = rest.rsplit('@').next().unwrap_or_default();
+    format!("{scheme}{}", rest.split('?').next().unwrap_or_default())
 }
 
-fn decoded(text: &str) -> Vec<u8> {
-    percent_decode_str(text).collect()
+/// The path of a `file:` URL, in the forms that Java accepts.
+pub fn file_path(url: &str) -> Option<std::path::PathBuf> {
+    let path = url.strip_prefix("file:")?;
+    Some(path.strip_prefix("//").unwrap_or(path).into())
 }
 
 /// A part of a path, or a value of a form.
@@ -164,135 +205,4 @@ pub fn encoded(text: &str) -> String {
     const ENCODED: &AsciiSet =
         &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
     utf8_percent_encode(text, ENCODED).to_string()
-}
-
-fn exchange(mut stream: impl Read + Write, request: &str) -> std::io::Result<Said> {
-    stream.write_all(request.as_bytes())?;
-    stream.flush()?;
-    answer(BufReader::new(stream.take(BYTES_MAX)))
-}
-
-fn answer(mut from: impl BufRead) -> std::io::Result<Said> {
-    // An alert of TLS.
-    if from.fill_buf()?.starts_with(&[0x15, 0x03]) {
-        return Err(bad("it speaks TLS: write https://"));
-    }
-    let first = line(&mut from)?;
-    let status = first
-        .strip_prefix("HTTP/1.")
-        .and_then(|r| r.split(' ').nth(1))
-        .and_then(|s| s.parse().ok());
-    let status: u16 = status.ok_or_else(|| bad("what answers there does not speak HTTP"))?;
-    let (mut length, mut chunked) = (None, false);
-    for n in 0.. {
-        let header = line(&mut from)?;
-        if header.is_empty() {
-            break;
-        }
-        if n == HEAD_LINES_MAX {
-            return Err(bad("its answer's head has no end"));
-        }
-        let Some((name, value)) = header.split_once(':') else { continue };
-        match name.trim().to_ascii_lowercase().as_str() {
-            "content-length" => length = value.trim().parse::<u64>().ok(),
-            "transfer-encoding" => chunked = value.to_ascii_lowercase().contains("chunked"),
-            _ => {}
-        }
-    }
-    let mut body = Vec::new();
-    if chunked {
-        loop {
-            let size = line(&mut from)?;
-            let size = size.split(';').next().unwrap_or_default().trim();
-            let size =
-                u64::from_str_radix(size, 16).map_err(|_| bad("its answer is broken off"))?;
-            if size == 0 {
-                break;
-            }
-            exactly(&mut from, size, &mut body)?;
-            line(&mut from)?;
-        }
-    } else if let Some(length) = length {
-        exactly(&mut from, length, &mut body)?;
-    } else if status != 204 {
-        from.read_to_end(&mut body)?;
-    }
-    Ok(Said { status, body })
-}
-
-fn bad(why: impl Into<String>) -> std::io::Error {
-    std::io::Error::other(why.into())
-}
-
-fn exactly(from: &mut impl BufRead, length: u64, to: &mut Vec<u8>) -> std::io::Result<()> {
-    let got = from.by_ref().take(length).read_to_end(to)?;
-    if got as u64 == length {
-        Ok(())
-    } else {
-        Err(bad(format!("its answer is broken off, or longer than {BYTES_MAX} bytes")))
-    }
-}
-
-fn line(from: &mut impl BufRead) -> std::io::Result<String> {
-    let mut bytes = Vec::new();
-    from.take(64 << 10).read_until(b'\n', &mut bytes)?;
-    if bytes.pop() != Some(b'\n') {
-        return Err(bad("its answer is broken off"));
-    }
-    Ok(String::from_utf8_lossy(&bytes).trim_end().to_owned())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn addresses() {
-        let a = Place::parse("http://me:p%40ss@registry:8081/api/").expect("an address");
-        assert_eq!(
-            (a.host.as_str(), a.port, a.prefix.as_str(), a.encrypted),
-            ("registry", 8081, "/api", false)
-        );
-        assert_eq!(a.login.as_deref(), Some("Basic bWU6cEBzcw=="));
-        assert!(!format!("{a:?}").contains("bWU6"));
-        let a = Place::parse("HTTPS://[::1]").expect("an address");
-        assert_eq!((a.host.as_str(), a.port, a.encrypted), ("::1", 443, true));
-        for (url, says) in [
-            ("registry:8081", "http://HOST"),
-            ("http://r:port", "port"),
-            ("http://", "http://HOST"),
-            ("ftp://a", "http://HOST"),
-        ] {
-            assert!(Place::parse(url).expect_err(url).contains(says), "{url}");
-        }
-        assert_eq!(decoded("%+5%4%zz%41"), b"%+5%4%zzA", "only two digits are a byte");
-        assert_eq!(shown("http://a:b@c:1/x"), "http://c:1/x");
-        assert_eq!(encoded(":.ctx:a/b é"), "%3A.ctx%3Aa%2Fb%20%C3%A9");
-    }
-
-    #[test]
-    fn answers_as_servers_give_them() {
-        let said = |text: &str| {
-            answer(text.as_bytes()).map(|s| (s.status, String::from_utf8(s.body).expect("text")))
-        };
-        let all = (200, "{\"a\": 1}".to_owned());
-        for text in [
-            "HTTP/1.1 200 OK\r\ncontent-length: 8\r\n\r\n{\"a\": 1}more",
-            "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n3;x\r\n{\"a\r\n5\r\n\": \
-             1}\r\n0\r\n\r\n",
-            "HTTP/1.0 200 OK\n\n{\"a\": 1}",
-        ] {
-            assert_eq!(said(text).expect(text), all);
-        }
-        assert_eq!(said("HTTP/1.1 204 No Content\r\n\r\n").expect("no body"), (204, String::new()));
-        for broken in [
-            "",
-            "SSH-2.0\r\n",
-            "HTTP/1.1 200 OK\r\n",
-            "HTTP/1.1 200 OK\r\ncontent-length: 9\r\n\r\n{}",
-            "HTTP/1.1 200 OK\r\ntransfer-encoding: chunked\r\n\r\nffffffffffffffff\r\n{}",
-        ] {
-            assert!(said(broken).is_err(), "{broken:?}");
-        }
-    }
 }

@@ -8,6 +8,7 @@ pub mod error;
 mod fork;
 pub mod frame;
 mod guarded;
+#[cfg(feature = "http")]
 pub mod http;
 mod hung_up;
 pub mod in_process;

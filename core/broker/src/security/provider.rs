@@ -1,24 +1,33 @@
-//! The identity provider whose tokens a listener takes. Owns: its keys, from a file or from its
-//! address, and when they are read again. Does not own: what is asked of a token (`auth::jwt`).
+//! A listener's identity provider: loads its signing keys from a file or a URL, and reloads them
+//! when they rotate. `auth::jwt` validates the tokens.
 
 use super::files::{Named, modified, read_file};
 use parking_lot::{Mutex, RwLock};
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant, SystemTime};
-use wellhead_auth::Secret;
 use wellhead_auth::jwt::{self, Keys, Terms};
+use wellhead_auth::{Secret, jaas};
 use wellhead_net::http::{self, Place, Question};
+use wellhead_net::tls;
 
 const URL: &str = "sasl.oauthbearer.jwks.endpoint.url";
 
+/// The shortest time between two reloads that tokens cause.
+const RELOAD_INTERVAL: Duration = Duration::from_secs(1);
+/// How long an authentication waits for such a reload.
+const RELOAD_WAIT: Duration = Duration::from_secs(10);
+
 pub struct Bearer {
     terms: Terms,
+    keys: Arc<KeyCache>,
+    /// When the last such reload began. Locked while it runs, so that clients share one.
+    reloaded: Arc<tokio::sync::Mutex<Option<Instant>>>,
+}
+
+struct KeyCache {
     known: RwLock<Arc<Keys>>,
     from: From,
-    /// A token names a key that is not known.
-    missed: AtomicBool,
     /// Why the keys could not be read the last time: said once.
     why: Mutex<Option<String>>,
 }
@@ -28,6 +37,7 @@ enum From {
     File(PathBuf, Mutex<Option<SystemTime>>),
     Page {
         place: Place,
+        trusted: Option<tls::Client>,
         shown: String,
         every: Duration,
         last: Mutex<Option<Instant>>,
@@ -48,12 +58,24 @@ impl Bearer {
             scope_claim: of("", "sasl.oauthbearer.scope.claim.name"),
             ..Terms::default()
         };
+        if terms.audience.is_empty() {
+            tracing::warn!(
+                "sasl.oauthbearer.expected.audience is not set, so every token that has an \
+                 audience (aud) is rejected"
+            );
+        } else if terms.audience.iter().any(|a| a == jwt::ANY_AUDIENCE) {
+            tracing::warn!(
+                "sasl.oauthbearer.expected.audience=* accepts tokens for other applications"
+            );
+        }
         let bearer = |known: Keys, from: From| Bearer {
             terms,
-            known: RwLock::new(Arc::new(known)),
-            from,
-            missed: AtomicBool::new(false),
-            why: Mutex::new(None),
+            keys: Arc::new(KeyCache {
+                known: RwLock::new(Arc::new(known)),
+                from,
+                why: Mutex::new(None),
+            }),
+            reloaded: Arc::default(),
         };
         if url.is_empty() {
             return Err((
@@ -63,9 +85,9 @@ impl Bearer {
                     .into(),
             ));
         }
-        let path =
-            url.strip_prefix("file://").or_else(|| (!url.contains("://")).then_some(url.as_str()));
-        if let Some(path) = path.map(PathBuf::from) {
+        if let Some(path) =
+            http::file_path(&url).or_else(|| (!url.contains("://")).then(|| url.clone().into()))
+        {
             let time = Mutex::new(modified(&path));
             let keys = read_file(&path)
                 .and_then(|text| Keys::parse(&text).map_err(|e| format!("{}: {e}", path.display())))
@@ -83,25 +105,69 @@ impl Bearer {
                  not allow that"
             );
         }
-        let new =
-            bearer(Keys::default(), From::Page { place, shown, every, last: Mutex::new(None) });
+        let trusted = truststore(&of("OAUTHBEARER", "sasl.jaas.config"))
+            .map_err(|e| ("sasl.jaas.config", e))?;
+        let new = bearer(
+            Keys::default(),
+            From::Page { place, trusted, shown, every, last: Mutex::new(None) },
+        );
         // A provider that is away keeps nobody else from using this node.
         new.renew("sasl.oauthbearer");
         Ok(new)
     }
 
-    /// Whose token it is, and until when; the error is for the operator's log.
+    /// Validates a token with the keys at hand. The error is for the operator's log.
     pub fn check(&self, token: &Secret, now_s: i64) -> Result<jwt::Bearer, String> {
-        let keys = self.known.read().clone();
-        let checked = jwt::check(token, &keys, &self.terms, now_s);
-        if checked.is_err() && keys.lack_that_of(token) {
-            self.missed.store(true, Ordering::Relaxed);
-        }
-        checked
+        let keys = self.keys.known.read().clone();
+        jwt::check(token, &keys, &self.terms, now_s)
     }
 
-    /// Takes on keys that have changed. What cannot be read leaves everything as it was. Waits.
+    /// Validates a token. If no known key signed it, reloads the keys and tries again.
+    pub async fn verify(&self, token: &Secret, now_s: i64) -> Result<jwt::Bearer, String> {
+        let (arrived, keys) = (Instant::now(), self.keys.known.read().clone());
+        let checked = jwt::check(token, &keys, &self.terms, now_s);
+        if checked.is_ok() || !keys.may_be_stale_for(token) {
+            return checked;
+        }
+        let reload = async {
+            let mut last = self.reloaded.clone().lock_owned().await;
+            match *last {
+                Some(at) if at > arrived => return,
+                Some(at) => tokio::time::sleep(RELOAD_INTERVAL.saturating_sub(at.elapsed())).await,
+                None => {}
+            }
+            let keys = self.keys.clone();
+            let _ = tokio::task::spawn_blocking(move || {
+                *last = Some(Instant::now());
+                keys.reload("sasl.oauthbearer", true);
+            })
+            .await;
+        };
+        let _ = tokio::time::timeout(RELOAD_WAIT, reload).await;
+        self.check(token, now_s)
+    }
+
+    /// Reloads the keys if their file changed or the refresh interval has passed. Blocks.
     pub(crate) fn renew(&self, listener: &str) {
+        self.keys.reload(listener, false);
+    }
+}
+
+/// The CAs of the JWKS endpoint, from options of the JAAS line as in Kafka.
+fn truststore(line: &str) -> Result<Option<tls::Client>, String> {
+    if !line.contains("ssl.truststore.location") {
+        return Ok(None);
+    }
+    let module = jaas::parse(line)?;
+    let path = module.get("ssl.truststore.location").unwrap_or_default();
+    let found = tls::authorities(&read_file(path.as_ref())?, module.get("ssl.truststore.password"));
+    let authorities = Some(found.map_err(|e| format!("{path}: {e}"))?);
+    tls::Client::new(&tls::ClientSettings { authorities, ..Default::default() }).map(Some)
+}
+
+impl KeyCache {
+    /// Keeps the current keys if the new ones cannot be read. Blocks.
+    fn reload(&self, listener: &str, forced: bool) {
         let read = match &self.from {
             From::File(path, time) => {
                 let now = modified(path);
@@ -110,9 +176,8 @@ impl Bearer {
                 }
                 read_file(path).and_then(|text| Keys::parse(&text))
             }
-            From::Page { place, shown, every, last } => {
-                let missed = self.missed.swap(false, Ordering::Relaxed);
-                if !missed && last.lock().is_some_and(|at| at.elapsed() < *every) {
+            From::Page { place, trusted, shown, every, last } => {
+                if !forced && last.lock().is_some_and(|at| at.elapsed() < *every) {
                     return;
                 }
                 let asked = place.ask(
@@ -121,7 +186,7 @@ impl Bearer {
                         headers: &[("Accept", "application/json")],
                         ..Question::default()
                     },
-                    None,
+                    trusted.as_ref(),
                 );
                 let keys = match asked {
                     Ok(said) if said.status == 200 => {
@@ -194,8 +259,8 @@ mod tests {
                     VvirOsbsWwgdzlbLq0JmgG2VdfVL-WfEW6XUPVKfrgw",
     };
 
-    #[test]
-    fn a_token_with_a_new_key_has_the_provider_asked_again() {
+    #[tokio::test]
+    async fn the_first_token_with_a_rotated_key_is_accepted() {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
         let url = format!("http://{}/keys", listener.local_addr().expect("an address"));
         // What it says to whoever comes next; then it is away.
@@ -221,11 +286,13 @@ mod tests {
         let check = |key: &Key| bearer.check(&key.token(), 1_800_000_000).map(|b| b.subject);
         assert_eq!(check(&OLD), Ok("ann".to_owned()));
         bearer.renew("l"); // Nobody is asked, as nothing is new.
-        assert!(check(&NEW).expect_err("its key is not known").contains("does not name"));
-        bearer.renew("l");
+        let token = NEW.token();
+        let verify = || bearer.verify(&token, 1_800_000_000);
+        assert!(verify().await.expect_err("its key is not known").contains("does not name"));
         assert_eq!(check(&OLD), Ok("ann".to_owned()), "what cannot be read changes nothing");
-        bearer.renew("l");
-        assert_eq!(check(&NEW), Ok("ann".to_owned()));
+        let (first, second) = tokio::join!(verify(), verify());
+        assert!(first.is_ok() && second.is_ok());
+        assert_eq!(*bearer.keys.why.lock(), None, "a fourth request would have failed");
         assert!(check(&OLD).is_err());
         provider.join().expect("it was asked three times");
     }

@@ -27,7 +27,7 @@ pub(super) struct Source {
 
 #[derive(Debug)]
 struct Asked {
-    place: Place,
+    endpoint: Endpoint,
     shown: String,
     login: Option<Secret>,
     scope: String,
@@ -35,6 +35,13 @@ struct Asked {
     assertion: Option<PathBuf>,
     extensions: Vec<(String, String)>,
     trusted: Option<tls::Client>,
+}
+
+#[derive(Debug)]
+enum Endpoint {
+    Http(Place),
+    /// A file with the token, such as a projected service account token of Kubernetes.
+    File(PathBuf),
 }
 
 impl Source {
@@ -54,8 +61,12 @@ impl Source {
                 )),
             };
         };
-        let place =
-            Place::parse(&url).map_err(|why| Error::invalid_arg(format!("{URL}: {why}")))?;
+        let endpoint = match http::file_path(&url) {
+            Some(path) => Endpoint::File(path),
+            None => Endpoint::Http(
+                Place::parse(&url).map_err(|why| Error::invalid_arg(format!("{URL}: {why}")))?,
+            ),
+        };
         let of = |name: &str, option: &str| {
             props.given(name).or_else(|| line?.get(option).map(str::to_owned))
         };
@@ -72,7 +83,7 @@ impl Source {
         };
         let id = of("sasl.oauthbearer.client.id", "clientId");
         let secret = of("sasl.oauthbearer.client.secret", "clientSecret").unwrap_or_default();
-        if id.is_none() && assertion.is_none() {
+        if id.is_none() && assertion.is_none() && matches!(endpoint, Endpoint::Http(_)) {
             return Err(Error::invalid_arg(format!(
                 "{URL} needs sasl.oauthbearer.client.id and sasl.oauthbearer.client.secret"
             )));
@@ -93,13 +104,13 @@ impl Source {
             line.iter().flat_map(|l| l.extensions()).map(|(k, v)| (k.to_owned(), v.to_owned())),
         );
         let asked = Asked {
-            place,
+            endpoint,
             shown: http::shown(&url),
             login: id.map(|id| Secret(basic::write(format!("{id}:{secret}").as_bytes()))),
             scope: of("sasl.oauthbearer.scope", "scope").unwrap_or_default(),
             assertion,
             extensions,
-            trusted: trusted(props)?,
+            trusted: trusted(props, line)?,
         };
         Ok(Some(Source { asked: Arc::new(asked), kept: Mutex::new(None) }))
     }
@@ -129,12 +140,16 @@ fn unsupported(what: String, instead: &str) -> Error {
 }
 
 /// Whose certificates are believed there, when it is not whom this machine trusts.
-fn trusted(props: &impl Texts) -> Result<Option<tls::Client>> {
+fn trusted(props: &impl Texts, line: Option<&jaas::Module>) -> Result<Option<tls::Client>> {
     let bad = |name: &str, why: String| Error::new(Code::SSL, format!("{name}: {why}"));
     let authorities = if let Some(pem) = props.given("https.ca.pem") {
         tls::authorities(pem.as_bytes(), None).map_err(|e| bad("https.ca.pem", e))?
     } else if let Some(path) = props.given("https.ca.location").filter(|l| l != "probe") {
         read_trusted(&path).map_err(|e| bad("https.ca.location", e))?
+    } else if let Some(path) = line.and_then(|l| l.get("ssl.truststore.location")) {
+        let password = line.and_then(|l| l.get("ssl.truststore.password"));
+        let bytes = std::fs::read(path).map_err(|e| bad(path, e.to_string()))?;
+        tls::authorities(&bytes, password).map_err(|e| bad(path, e))?
     } else {
         return Ok(None);
     };
@@ -144,6 +159,14 @@ fn trusted(props: &impl Texts) -> Result<Option<tls::Client>> {
 
 impl Asked {
     fn ask(&self, now_ms: i64) -> std::result::Result<Token, String> {
+        let place = match &self.endpoint {
+            Endpoint::Http(place) => place,
+            Endpoint::File(path) => {
+                let token = std::fs::read_to_string(path).map_err(|e| e.to_string())?;
+                let body = serde_json::json!({ "access_token": token.trim() }).to_string().into();
+                return read(&http::Said { status: 200, body }, now_ms, &self.extensions);
+            }
+        };
         let mut form = match &self.assertion {
             None => "grant_type=client_credentials".to_owned(),
             Some(path) => {
@@ -161,7 +184,7 @@ impl Asked {
             ("Content-Type", "application/x-www-form-urlencoded"),
         ];
         headers.extend(self.login.as_ref().map(|l| ("Authorization", l.0.as_str())));
-        let said = self.place.ask(
+        let said = place.ask(
             &Question { method: "POST", path: "", headers: &headers, body: &form },
             self.trusted.as_ref(),
         )?;

@@ -3,7 +3,6 @@
 
 use super::{ClientSettings, ServerSettings};
 use std::convert::Infallible;
-use std::net::TcpStream;
 
 const WHY: &str =
     "this program was compiled without TLS: the feature `tls` of the crate wellhead has it";
@@ -47,12 +46,6 @@ pub async fn accept(
     _: tokio::net::TcpStream,
 ) -> Result<(tokio::net::TcpStream, Option<String>), String> {
     match server.0 {}
-}
-pub(crate) fn over(_: TcpStream, _: &str, _: Option<&Client>) -> Result<TcpStream, String> {
-    Err(WHY.into())
-}
-pub(crate) fn told(e: &std::io::Error) -> String {
-    e.to_string()
 }
 pub fn identity(_: &[u8], _: Option<&[u8]>, _: Option<&str>) -> Result<Identity, String> {
     Err(WHY.into())

@@ -3,16 +3,15 @@
 
 use super::{Client, ClientSettings, Server, words};
 use std::io;
-use std::net::TcpStream;
 use tokio_rustls::rustls::pki_types::ServerName;
 use tokio_rustls::rustls::{ClientConnection, StreamOwned};
 
 /// `trusted` says whose certificates are believed; by default whom this machine trusts.
-pub(crate) fn over(
-    stream: TcpStream,
+pub(crate) fn over<S: io::Read + io::Write>(
+    stream: S,
     host: &str,
     trusted: Option<&Client>,
-) -> Result<StreamOwned<ClientConnection, TcpStream>, String> {
+) -> Result<StreamOwned<ClientConnection, S>, String> {
     let name = ServerName::try_from(host.to_owned())
         .map_err(|_| format!("TLS: no certificate could be for the name {host}"))?;
     let client =

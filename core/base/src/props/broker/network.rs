@@ -385,7 +385,13 @@ pub const ROWS: &[Property] = &[
         "3600000",
         "How often that address is asked again, in milliseconds.",
     ),
-    row("sasl.oauthbearer.expected.audience", Kind::List, "", "Tokens must be for one of these."),
+    row(
+        "sasl.oauthbearer.expected.audience",
+        Kind::List,
+        "",
+        "Tokens must be for one of these. If unset, a token with an audience is rejected; `*` \
+         accepts any.",
+    ),
     row("sasl.oauthbearer.expected.issuer", Kind::Str, "", "Tokens must be of this issuer."),
     row(
         "sasl.oauthbearer.clock.skew.seconds",
@@ -405,7 +411,7 @@ pub const ROWS: &[Property] = &[
         Kind::Int(i64::MIN, MAX),
         "0",
         "A login is good for so long, in milliseconds, and is then renewed on the same connection; \
-         0: for ever.",
+         0: until its token expires.",
     ),
     row(
         "connection.failed.authentication.delay.ms",
@@ -454,5 +460,25 @@ pub const ROWS: &[Property] = &[
         Kind::Bool,
         "false",
         "Whether what no access control entry speaks of is open to everybody.",
+    ),
+    row(
+        "wellhead.audit.log.file",
+        Kind::Str,
+        "",
+        "The file to which authentications, denied requests and changes to users, ACLs and quotas \
+         are appended as JSON lines; by default none.",
+    ),
+    row(
+        "wellhead.auth.allow.stale.metadata",
+        Kind::Bool,
+        "false",
+        "Whether a restarted node serves clients from its stored users and ACLs before it has \
+         caught up with the cluster's metadata.",
+    ),
+    row(
+        "wellhead.auth.close.invalid.sessions",
+        Kind::Bool,
+        "true",
+        "Whether a connection is closed when its token expires or its user is deleted.",
     ),
 ];
