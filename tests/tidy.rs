@@ -197,7 +197,7 @@ const UNSAFE_BLOCKS: &[(&str, usize)] = &[
     ("ffi/src/plain.rs", 6),
     ("ffi/src/producer.rs", 7),
     ("ffi/src/stats.rs", 1),
-    ("ffi/src/streams.rs", 12),
+    ("ffi/src/streams.rs", 13),
     ("tests/fuzz/fuzz_targets/c_abi_sequence.rs", 2),
 ];
 

@@ -1471,6 +1471,17 @@ int32_t wh_streams_start(const uint8_t *plan,
                          uint64_t *program,
                          struct wh_error *err);
 
+// Sets the credentials and TLS settings with which this process calls the schema registry at
+// `url`: basic.auth.*, bearer.auth.* and schema.registry.ssl.* (docs/oauth.md).
+//
+// # Safety
+// As wh_streams_check.
+int32_t wh_registry_configure(const uint8_t *url,
+                              size_t url_len,
+                              const struct wh_property *properties_ptr,
+                              size_t property_count,
+                              struct wh_error *err);
+
 // Resets a stopped application: deletes its offsets and its changelog and repartition topics, so
 // that it starts as a new one. Input and output topics are kept. Properties are those of
 // wh_streams_start. Each request may take `timeout_ms`. The batch's arena is a JSON list of the

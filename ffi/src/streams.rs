@@ -202,6 +202,28 @@ pub unsafe extern "C" fn wh_streams_start(
     })
 }
 
+/// Sets the credentials and TLS settings with which this process calls the schema registry at
+/// `url`: basic.auth.*, bearer.auth.* and schema.registry.ssl.* (docs/oauth.md).
+///
+/// # Safety
+/// As wh_streams_check.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn wh_registry_configure(
+    url: *const u8,
+    url_len: usize,
+    properties_ptr: *const wh_property,
+    property_count: usize,
+    err: *mut wh_error,
+) -> i32 {
+    border(err, || {
+        // SAFETY: the caller's promise (tested: table.c).
+        let (url, props) = unsafe {
+            (text(url, url_len, "the URL")?, properties(properties_ptr, property_count)?)
+        };
+        wellhead::streams::registry::configure(url, &props)
+    })
+}
+
 /// Resets a stopped application: deletes its offsets and its changelog and repartition topics, so
 /// that it starts as a new one. Input and output topics are kept. Properties are those of
 /// wh_streams_start. Each request may take `timeout_ms`. The batch's arena is a JSON list of the

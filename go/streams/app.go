@@ -132,6 +132,17 @@ func (b *Builder) Reset(ctx context.Context, conf kafka.ConfigMap) ([]string, er
 	return deleted, err
 }
 
+// ConfigureRegistry sets the credentials and TLS settings with which streams in this process call
+// the schema registry at url: basic.auth.*, bearer.auth.* and schema.registry.ssl.*. Call it
+// before a builder uses that registry.
+func ConfigureRegistry(url string, conf kafka.ConfigMap) error {
+	props, err := propertiesOf(conf, "")
+	if err != nil {
+		return err
+	}
+	return check(cabi.RegistryConfigure(url, props))
+}
+
 func propertiesOf(conf kafka.ConfigMap, name string) ([]cabi.Property, error) {
 	given, err := conf.Properties()
 	if err != nil {

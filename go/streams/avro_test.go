@@ -97,3 +97,19 @@ func TestABoundIsRoundedDownToMilliseconds(t *testing.T) {
 		}
 	}
 }
+
+func TestRegistryCredentials(t *testing.T) {
+	registry := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		http.Error(w, "sent "+r.Header.Get("Authorization"), http.StatusUnauthorized)
+	}))
+	defer registry.Close()
+	conf := kafka.ConfigMap{"bearer.auth.token": "abc"}
+	if err := ConfigureRegistry(registry.URL, conf); err != nil {
+		t.Fatal(err)
+	}
+	statement := "CREATE STREAM s WITH (format = 'registry', registry = '" + registry.URL + "')"
+	_, err := New("credentials").SQL(statement)
+	if err == nil || !strings.Contains(err.Error(), "sent Bearer abc") {
+		t.Fatal(err)
+	}
+}

@@ -85,8 +85,8 @@ mod _wellhead {
     use super::sql::{_compute, _panes, _sql_names, _sql_ready};
     #[pymodule_export]
     use super::streams::{
-        _parse_expr, _plan_check, _plan_describe, _plan_diff, _plan_sql, _registered, App,
-        TestDriver,
+        _configure_registry, _parse_expr, _plan_check, _plan_describe, _plan_diff, _plan_sql,
+        _registered, App, TestDriver,
     };
     #[pymodule_export]
     use super::table::Table;

@@ -121,6 +121,18 @@ pub fn _plan_sql(plan: &str, catalog: &str, text: &str) -> PyResult<String> {
     wellhead::streams::sql::run_json(plan, catalog, text).map_err(|e| raise(&e))
 }
 
+/// Applies the registry's properties to `url`, and returns the other properties.
+#[pyfunction]
+pub fn _configure_registry(
+    url: &str,
+    mut properties: Vec<(String, String)>,
+) -> PyResult<Vec<(String, String)>> {
+    use wellhead::streams::registry::{configure, is_property};
+    configure(url, &properties).map_err(|e| raise(&e))?;
+    properties.retain(|(name, _)| !is_property(name));
+    Ok(properties)
+}
+
 /// What a registry has for a source's format: both as JSON, with the columns.
 #[pyfunction]
 pub fn _registered(

@@ -6,6 +6,7 @@ use crate::global::Global;
 use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
+use wellhead::streams::registry;
 use wellhead::{Admin, Broker, Code, Error};
 use wellhead_base::props;
 
@@ -14,8 +15,8 @@ use wellhead_base::props;
 pub struct Cluster {
     pub bootstrap: String,
     properties: Vec<(String, String)>,
-    /// The schema registry that -X names.
-    registry: Option<String>,
+    /// The properties of the schema registry's client.
+    registry: Vec<(String, String)>,
     pub timeout: Duration,
     /// What was last heard when something was not answered, and when.
     heard: Arc<Mutex<Option<(Heard, Instant)>>>,
@@ -89,12 +90,10 @@ impl Cluster {
         Self::at(bootstrap, global)
     }
     pub fn at(bootstrap: String, global: &Global) -> Self {
-        let ours = ["bootstrap.servers", "metadata.broker.list", REGISTRY];
-        let properties =
-            global.property.iter().filter(|(k, _)| !ours.contains(&k.as_str())).cloned().collect();
-        let registry =
-            global.property.iter().rev().find(|(k, _)| k == REGISTRY).map(|(_, v)| v.clone());
-        let mut properties: Vec<_> = properties;
+        let ours = ["bootstrap.servers", "metadata.broker.list"];
+        let given = global.property.iter().filter(|(k, _)| !ours.contains(&k.as_str())).cloned();
+        let (registry, mut properties): (Vec<_>, Vec<_>) =
+            given.partition(|(k, _)| registry::is_property(k));
         if !says_who(&properties)
             && let Some(owner) = as_owner(Path::new(DATA), &bootstrap)
         {
@@ -110,10 +109,20 @@ impl Cluster {
         self
     }
 
-    /// The schema registry that a command was given, or that the environment names.
-    pub fn registry(&self, given: Option<&String>) -> Option<String> {
+    /// The URL of the schema registry, from a flag, a property or the environment. Requests to it
+    /// use this command's credentials from now on.
+    pub fn registry(&self, given: Option<&String>) -> Result<Option<String>> {
+        let property = self.registry.iter().rev().find(|(k, _)| k == REGISTRY).map(|(_, v)| v);
         let env = || std::env::var("WELLHEAD_REGISTRY").ok().filter(|s| !s.is_empty());
-        given.or(self.registry.as_ref()).cloned().or_else(env)
+        let url = given.or(property).cloned().or_else(env);
+        if let Some(url) = &url {
+            self.configure_registry(url)?;
+        }
+        Ok(url)
+    }
+
+    fn configure_registry(&self, url: &str) -> Done {
+        Ok(registry::configure(url, &[&self.properties[..], &self.registry].concat())?)
     }
 
     /// A client's properties: ours first, then what -X says.

@@ -34,7 +34,7 @@ pub fn run(global: &Global, args: &Consume) -> Done {
         None => Format::plain(args.key_delimiter.as_deref(), &args.delimiter, null),
     };
     let schemas =
-        cluster.registry(args.registry.as_ref()).map(|url| Schemas::at(&url)).transpose()?;
+        cluster.registry(args.registry.as_ref())?.map(|url| Schemas::at(&url)).transpose()?;
     let printer = Printer {
         out: Out::stdout(global.json),
         format,

@@ -147,7 +147,7 @@ impl Config {
         self.props.iter()
     }
 
-    fn texts(&self) -> impl Texts + '_ {
+    pub fn texts(&self) -> impl Texts + '_ {
         struct Of<'a>(&'a Config);
         impl Texts for Of<'_> {
             fn text(&self, name: &str) -> String {

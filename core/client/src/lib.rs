@@ -12,6 +12,7 @@ mod login;
 pub mod offset;
 mod offsets;
 pub mod producer;
+pub mod registry_auth;
 #[cfg(test)]
 mod silence_tests;
 pub mod stats;

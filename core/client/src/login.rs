@@ -167,8 +167,14 @@ impl Login {
         Ok(true)
     }
 
+    /// The user name and password as a header of HTTP Basic authentication.
+    pub fn basic_header(&self) -> String {
+        let (user, password) = &*self.user.read();
+        wellhead_auth::basic::write(format!("{user}:{}", password.0).as_bytes())
+    }
+
     /// The program may still be fetching the first one.
-    async fn token(&self) -> std::result::Result<Token, NetError> {
+    pub async fn token(&self) -> std::result::Result<Token, NetError> {
         if let Some(provider) = &self.provider {
             return provider.token().await.map_err(NetError::Login);
         }

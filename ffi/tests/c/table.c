@@ -266,6 +266,8 @@ static void every_bad_argument(const world *w) {
         BAD(wh_streams_start, INVALID_ARG, TEXT(TABLE_PLAN), props[i], 1, NULL, 0, &o.b);
     BAD(wh_streams_start, INVALID_ARG, TEXT(TABLE_PLAN), NULL, 1, NULL, 0, &o.b);
     BAD(wh_streams_start, INVALID_ARG, TEXT(TABLE_PLAN), NULL, 0, NULL, 0, &o.b); /* no application.id */
+    BAD(wh_registry_configure, INVALID_ARG, NULL, 1, NULL, 0);
+    BAD(wh_registry_configure, INVALID_ARG, T, 1, NULL, 1);
     BAD(wh_streams_reset, INVALID_ARG, NULL, 0, 0, &o.b, &o.v);
     BAD(wh_streams_reset, INVALID_ARG, NULL, 1, 0, &o.b, &o.v);
     BAD(wh_streams_reset, INVALID_ARG, NULL, 0, 0, NULL, &o.v);

@@ -205,6 +205,15 @@ func StreamsStart(plan []byte, props []Property, functions []Function) (uint64, 
 	return uint64(h), failure(code, &e)
 }
 
+// RegistryConfigure sets this process's credentials for a schema registry.
+func RegistryConfigure(url string, props []Property) *Error {
+	p, n := properties(props)
+	defer C.free(unsafe.Pointer(p))
+	var e C.wh_error
+	data := (*C.uint8_t)(unsafe.StringData(url))
+	return failure(C.wh_registry_configure(data, C.size_t(len(url)), p, n, &e), &e)
+}
+
 // StreamsReset resets an application and returns the deleted topics as JSON.
 func StreamsReset(props []Property, timeoutMs int) ([]byte, *Error) {
 	p, n := properties(props)

@@ -10,7 +10,14 @@ from ._conf import _text
 from ._found import columns as found_columns
 from ._found import first_records, schema_ids
 from ._told import LeftOut, left_out
-from ._wellhead import KafkaException, TopicPartition, _plan_check, _Table, _Told
+from ._wellhead import (
+    KafkaException,
+    TopicPartition,
+    _configure_registry,
+    _plan_check,
+    _Table,
+    _Told,
+)
 from .admin import AdminClient, OffsetSpec
 
 if TYPE_CHECKING:
@@ -36,6 +43,8 @@ class _Cluster:
         given = dict(config)
         self._registry: Optional[str] = given.pop("schema.registry.url", None)
         self._config = [(str(k), _text(v)) for k, v in given.items() if v is not None]
+        url = self._registry or registry_of(bootstrap if isinstance(bootstrap, Broker) else "")
+        self._config = _configure_registry(url or "", self._config)
         self._address: Optional[str] = None
         self._broker: Optional[Broker] = None
 

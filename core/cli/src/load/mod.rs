@@ -162,7 +162,7 @@ pub fn run(global: &Global, args: &Load) -> Done {
                 Failure::new("Avro's records name their schema by its id in a registry")
                     .hint("--registry URL says where one is.")
             };
-            let registry = cluster.registry(args.registry.as_ref()).ok_or_else(needed)?;
+            let registry = cluster.registry(args.registry.as_ref())?.ok_or_else(needed)?;
             Some(Format::Registered(Registered::value(&registry, &topic)))
         }
         Some(_) => Some(Format::Json),

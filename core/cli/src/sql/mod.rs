@@ -44,7 +44,7 @@ pub fn run(global: &Global, args: &Sql) -> Done {
     let signals = Signals::listen()?;
     let json = global.json || !stdout().is_terminal();
     let registry = cluster
-        .registry(args.registry.as_ref())
+        .registry(args.registry.as_ref())?
         .or_else(|| embedded.as_ref().and_then(Broker::registry_url));
     let mut session = Session::new(cluster, json, signals.clone(), args.state_dir.clone())?;
     session.catalog.registry = registry;

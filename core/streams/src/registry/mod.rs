@@ -19,6 +19,8 @@ use std::collections::HashMap;
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 use wellhead_base::{Code, Error, Result};
+use wellhead_client::registry_auth::RegistryAuth;
+pub use wellhead_client::registry_auth::is_property;
 use wellhead_net::http::{self, Place, Question, encoded};
 
 /// The newest versions of a subject that are read: those before give no columns of their own.
@@ -75,11 +77,32 @@ pub struct Registry {
     /// They hold the same, and are asked in turn.
     addresses: Vec<Place>,
     shown: String,
+    /// Kept here and not in the plan, because plans are stored and printed.
+    auth: Mutex<Option<Arc<RegistryAuth>>>,
     /// By context and id.
     known: Mutex<HashMap<(String, u32), Arc<RegisteredSchema>>>,
 }
 
 static ALL: LazyLock<Mutex<HashMap<String, Arc<Registry>>>> = LazyLock::new(Mutex::default);
+
+/// Sets the credentials and TLS settings with which this process calls the registry at `url`.
+///
+/// `properties` are a client's, with `basic.auth.*`, `bearer.auth.*` and `schema.registry.ssl.*`.
+/// A later call with any of these replaces the earlier settings for the same URL.
+pub fn configure(url: &str, properties: &[(String, String)]) -> Result<()> {
+    let explicit = properties.iter().any(|(k, _)| is_property(k) && k != "schema.registry.url");
+    let auth = RegistryAuth::read(properties).map_err(|e| {
+        Error::new(e.code, format!("the schema registry's settings: {}", e.message()))
+    })?;
+    if explicit && url.is_empty() {
+        return Err(Error::invalid_arg("the schema registry's settings need schema.registry.url"));
+    } else if explicit {
+        *Registry::at(url)?.auth.lock() = Some(Arc::new(auth));
+    } else if auth.tls.is_some() && !url.is_empty() {
+        Registry::at(url)?.auth.lock().get_or_insert(Arc::new(auth));
+    }
+    Ok(())
+}
 
 /// The context that a subject names, as `:.context:`, which has ids of its own.
 fn context(subject: &str) -> &str {
@@ -93,7 +116,7 @@ impl Registry {
     /// The registry at an address, or at several with commas that hold the same. Nobody is asked
     /// yet.
     pub fn at(url: &str) -> Result<Arc<Registry>> {
-        let url = url.trim();
+        let url = url.trim().trim_end_matches('/');
         if let Some(known) = ALL.lock().get(url) {
             return Ok(known.clone());
         }
@@ -113,7 +136,12 @@ impl Registry {
             .map(|one| place(one).map_err(|why| wrong(one, why)))
             .collect::<Result<_>>()?;
         let shown = url.split(',').map(http::shown).collect::<Vec<_>>().join(",");
-        let new = Arc::new(Registry { addresses, shown, known: Mutex::default() });
+        let new = Arc::new(Registry {
+            addresses,
+            shown,
+            auth: Mutex::default(),
+            known: Mutex::default(),
+        });
         Ok(ALL.lock().entry(url.to_owned()).or_insert(new).clone())
     }
     /// Its address without a login.
@@ -123,10 +151,13 @@ impl Registry {
 
     /// What is said, or why it is refused. Who does not answer, or is overburdened, is asked again.
     fn ask(&self, method: &str, path: &str, body: &str) -> Result<Result<Value, Refused>> {
-        let headers = [
+        let auth = self.auth.lock().clone().unwrap_or_default();
+        let authorization = auth.header()?;
+        let mut headers = vec![
             ("Accept", "application/vnd.schemaregistry.v1+json, application/json"),
             ("Content-Type", "application/vnd.schemaregistry.v1+json"),
         ];
+        headers.extend(authorization.as_deref().map(|value| ("Authorization", value)));
         let question = Question { method, path, headers: &headers, body };
         let mut why = String::new();
         for attempt in 0..ATTEMPTS {
@@ -134,7 +165,25 @@ impl Registry {
                 std::thread::sleep(PAUSE * (1 << (attempt - 1)));
             }
             for address in &self.addresses {
-                match address.ask(&question, None) {
+                let response = match address.ask(&question, auth.tls.as_ref()) {
+                    Err(e) if auth.tls_inherited && e.contains("certificate") => {
+                        address.ask(&question, None).or(Err(e))
+                    }
+                    other => other,
+                };
+                match response {
+                    Ok(said) if said.status == 401 => {
+                        let why = format!(
+                            "authentication failed (401 {}). Set basic.auth.user.info or \
+                             bearer.auth.token together with schema.registry.url",
+                            text(&said.body)
+                        );
+                        return Err(self.failed(Code::INVALID_ARG, &why));
+                    }
+                    Ok(said) if said.status == 403 => {
+                        let why = format!("access denied (403 {})", text(&said.body));
+                        return Err(self.failed(Code::INVALID_ARG, &why));
+                    }
                     Ok(said) if said.status == 429 || said.status >= 500 => {
                         why = format!("{} {}", said.status, text(&said.body));
                     }

@@ -10,7 +10,14 @@ from .. import _live
 from .._broker import Broker, borrow, give_back, registry_of, same_cluster
 from .._conf import _text
 from .._told import LeftOut, left_out
-from .._wellhead import KafkaError, KafkaException, _App, _plan_describe, _plan_diff
+from .._wellhead import (
+    KafkaError,
+    KafkaException,
+    _App,
+    _configure_registry,
+    _plan_describe,
+    _plan_diff,
+)
 from ._formats import FormatLike
 from ._frame import Frame
 from ._plan import PlanBuilder, Shape
@@ -62,6 +69,8 @@ class App:
         self._config = [(str(k), _text(os.fspath(v) if isinstance(v, os.PathLike) else v)) for k, v in given.items() if v is not None]
         self._plan = PlanBuilder()
         self._plan.registry = lambda: registry or registry_of(self._bootstrap)
+        url = registry or registry_of(bootstrap if isinstance(bootstrap, Broker) else "")
+        self._config = _configure_registry(url or "", self._config)
         self._sources: Dict[str, Tuple[Any, _Rows]] = {}
         #: By topic: the rows' shape and the sink, for tests that read what was written.
         self._sinks: Dict[str, Tuple[Shape, Dict[str, Any]]] = {}
